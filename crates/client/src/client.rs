@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::TryFutureExt;
+use futures_util::{TryFutureExt, future::Either};
 use palisade_clock::Timestamp;
 use palisade_wire::{
     self as wire, BytesLike, CommitProtocol, Expiry, KeySpan, Outcome, ReadKind, SessionId, TxnId,
@@ -161,7 +161,8 @@ impl Client {
         key: impl BytesLike,
         value: impl BytesLike,
     ) -> Result<Committed, ClientError> {
-        self.commit_internal(wire::Commit::new().put(key, value)).await
+        let value = wire::NewValue::Bytes(value.into_bytes_like());
+        self.write_key(wire::Write { key: key.into_bytes_like(), value }).await
     }
 
     /// Writes a key that has no value yet.
@@ -233,7 +234,8 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn delete(&self, key: impl BytesLike) -> Result<Committed, ClientError> {
-        self.commit_internal(wire::Commit::new().delete(key)).await
+        self.write_key(wire::Write { key: key.into_bytes_like(), value: wire::NewValue::Deleted })
+            .await
     }
 
     /// Deletes all keys of a span at one timestamp, however many there are. A commit can also
@@ -319,6 +321,26 @@ impl Client {
         self.admit_expiries(&commit.expiries).await?;
         let kept = commit.expiries.kept();
         self.commit_with_results(commit.internal(), &kept).await.map(|(committed, _)| committed)
+    }
+
+    /// Commits the put or the delete of one key. That needs few of the steps of other commits, so
+    /// its future is a fraction of theirs.
+    async fn write_key(&self, write: wire::Write) -> Result<Committed, ClientError> {
+        let started = {
+            let mut commit = wire::Commit::new();
+            commit.writes.push(write);
+            commit.check_transaction().map_err(ClientError::rejected)?;
+            if self.needs_deadlines(&commit) {
+                Either::Right(Box::pin(self.commit_internal(commit)))
+            } else {
+                let call = Call::Commit { commit, locks: None, protocol: self.commit_protocol };
+                Either::Left(self.transport.start(self.command(call, self.deadline())))
+            }
+        };
+        match started {
+            Either::Left(call) => Committed::of(&self.seen(call.await?)),
+            Either::Right(commit) => commit.await,
+        }
     }
 
     /// Commits like [`Client::commit`]. The calls that write one key build this type directly.

@@ -4,7 +4,10 @@
 //! and its expiry over all tries, so its range runs it at most once. See
 //! `palisade_txn::OutcomeTable`.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    mem,
+};
 
 use palisade_clock::Timestamp;
 use palisade_wire::{MAX_LIFETIME_US, RangeId, SessionId, TxnId};
@@ -25,6 +28,8 @@ pub(crate) struct Sessions {
     /// Sequence numbers without an outcome, by session and range. Each list is sorted. Kept by
     /// range, so that a stuck range does not keep other ranges from forgetting outcomes.
     unsettled: BTreeMap<(SessionId, RangeId), VecDeque<u64>>,
+    /// The last list that has become empty, for the next commit that needs one.
+    spare: VecDeque<u64>,
     /// The commits among them whose range is retired. Any range may have inherited their outcomes,
     /// so they count as unsettled at all ranges.
     inherited: BTreeSet<TxnId>,
@@ -39,6 +44,7 @@ impl Sessions {
             current: first,
             next_sequence: 1,
             unsettled: BTreeMap::new(),
+            spare: VecDeque::new(),
             inherited: BTreeSet::new(),
             learned: (now_ts, now_us),
         }
@@ -48,7 +54,8 @@ impl Sessions {
     pub(crate) fn begin(&mut self, range: RangeId) -> TxnId {
         let txn = TxnId { session: self.current, sequence: self.next_sequence };
         self.next_sequence += 1;
-        self.unsettled.entry((txn.session, range)).or_default().push_back(txn.sequence);
+        let sequences = self.unsettled.entry((txn.session, range));
+        sequences.or_insert_with(|| mem::take(&mut self.spare)).push_back(txn.sequence);
         txn
     }
 
@@ -80,6 +87,9 @@ impl Sessions {
 
     fn first_unsettled(&self, session: SessionId, range: RangeId) -> Option<u64> {
         let own = self.unsettled.get(&(session, range)).and_then(VecDeque::front).copied();
+        if self.inherited.is_empty() {
+            return own;
+        }
         let of_session = TxnId { session, sequence: 0 }..=TxnId { session, sequence: u64::MAX };
         let inherited = self.inherited.range(of_session).next().map(|txn| txn.sequence);
         own.into_iter().chain(inherited).min()
@@ -96,7 +106,7 @@ impl Sessions {
                 sequences.remove(at);
             }
             if sequences.is_empty() {
-                self.unsettled.remove(&(txn.session, range));
+                self.spare = self.unsettled.remove(&(txn.session, range)).unwrap_or_default();
             }
         }
     }

@@ -204,10 +204,19 @@ impl<M> Default for Effects<M> {
 }
 
 impl<M> Effects<M> {
+    /// Returns true if there are none.
+    pub fn is_empty(&self) -> bool {
+        let Self { appends, sends, committed, reads, .. } = self;
+        appends.len() + sends.len() + committed.len() + reads.len() == 0 && !self.has_rare()
+    }
+
+    fn has_rare(&self) -> bool {
+        self.refused_reads.len() + self.lagging.len() + self.revoked.len() + self.invalid.len() > 0
+    }
+
     /// Adds all effects to `out`, with wrapped messages. Keeps the memory for the next ones.
     pub fn move_to<N>(&mut self, out: &mut Effects<N>, wrap: impl Fn(M) -> N) {
-        let Self { appends, sends, committed, reads, refused_reads, lagging, revoked, invalid } =
-            self;
+        let Self { appends, sends, committed, reads, .. } = self;
         let wrap = |Outgoing { to, message, after }| Outgoing { to, message: wrap(message), after };
         move_all(appends, &mut out.appends);
         if !sends.is_empty() {
@@ -215,14 +224,13 @@ impl<M> Effects<M> {
         }
         move_all(committed, &mut out.committed);
         move_all(reads, &mut out.reads);
-        if refused_reads.len() + lagging.len() + revoked.len() + invalid.len() == 0 {
-            return;
+        if self.has_rare() {
+            // Their memory is not kept.
+            out.refused_reads.extend(std::mem::take(&mut self.refused_reads));
+            out.lagging.extend(std::mem::take(&mut self.lagging));
+            out.revoked.extend(std::mem::take(&mut self.revoked));
+            out.invalid.extend(std::mem::take(&mut self.invalid));
         }
-        // These are rare, so their memory is not kept.
-        out.refused_reads.extend(std::mem::take(refused_reads));
-        out.lagging.extend(std::mem::take(lagging));
-        out.revoked.extend(std::mem::take(revoked));
-        out.invalid.extend(std::mem::take(invalid));
     }
 
     /// Frees the memory that [`Effects::move_to`] has kept.

@@ -147,8 +147,8 @@ impl EntryLog {
     /// If one of them is not in memory.
     pub(crate) fn copy_committed(&self, committed: u64, index: u64, out: &mut Vec<Entry>) -> usize {
         let entry = |at| self.entry(at).expect("it is not forgotten before");
-        // They were appended a round trip ago, and are applied next.
-        for at in committed + 1..=index.min(committed + PREFETCH_ENTRIES) {
+        // They were appended a round trip ago, and are applied next. The first one is read at once.
+        for at in committed + 2..=index.min(committed + PREFETCH_ENTRIES) {
             prefetch(&entry(at).payload);
         }
         let mut bytes = 0;
@@ -171,17 +171,16 @@ impl EntryLog {
         if !(self.first_index()..=self.last_index()).contains(&from) {
             return Vec::new();
         }
-        let mut bytes = 0;
-        let within = |entry: &&Entry| {
-            let first = bytes == 0;
-            bytes += bytes_of(entry);
-            first || bytes <= max_bytes
-        };
-        let entries = || self.entries.iter_from(from).take(MAX_MESSAGE_ENTRIES);
-        let count = entries().take_while(within).count();
-        let mut slice = Vec::with_capacity(count);
-        slice.extend(entries().take(count).cloned());
-        slice
+        let last = self.last_index().min(from + MAX_MESSAGE_ENTRIES as u64 - 1);
+        let (mut end, mut bytes) = (from + 1, bytes_of(&self.entries[from]));
+        while end <= last {
+            bytes += bytes_of(&self.entries[end]);
+            if bytes > max_bytes {
+                break;
+            }
+            end += 1;
+        }
+        (from..end).map(|index| self.entries[index].clone()).collect()
     }
 
     /// Appends an entry in memory, and requests its write.
@@ -363,8 +362,8 @@ impl EntryLog {
         u64::try_from(share).unwrap_or(u64::MAX)
     }
 
-    /// Returns how many entries a replica may lack, and still catch up within a short pause: at most
-    /// `max_entries`, and fewer if the entries here are large, as batches are.
+    /// Returns how many entries a replica may lack, and still catch up within a short pause: at
+    /// most `max_entries`, and fewer if the entries here are large, as batches are.
     pub(crate) fn short_lag_entries(&self, max_entries: u64) -> u64 {
         let by_bytes = SHORT_LAG_BYTES / self.bytes_of_last(1).max(1);
         by_bytes.clamp(LEAST_LAG_ENTRIES, max_entries)

@@ -14,7 +14,7 @@ use palisade_clock::{read_monotonic_us, read_wall_us};
 use palisade_control::{Decision, Endpoint, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
 use palisade_shard::{
-    ConnectionId, Damage, Input, PeerBody, PeerMessage, RangeEnvelope, RefusalCause,
+    ConnectionId, Damage, Input, Notices, PeerBody, PeerMessage, RangeEnvelope, RefusalCause,
     RejectionStorm, Runtime, SLOW_US, ShardEffects, SlowRequest, WrongSize,
 };
 use palisade_sync::Sender;
@@ -264,12 +264,29 @@ impl Executor {
     }
 
     fn carry_out(&self, effects: ShardEffects) {
-        let ShardEffects { appends, mut sends, mut replies, reconnects, installs, .. } = effects;
-        let ShardEffects { relays, slow, storm, invalid, diverged, decisions, .. } = effects;
-        for peer in effects.suspected {
+        let ShardEffects { appends, mut sends, mut replies, installs, relays, .. } = effects;
+        if let Some(notices) = effects.notices {
+            self.handle_notices(*notices);
+        }
+        self.write(appends);
+        self.send(&mut sends);
+        self.reply(&mut replies);
+        self.runtime.borrow_mut().shard_mut().reuse_lists(sends, replies);
+        relays.into_iter().for_each(|envelope| self.relay(envelope));
+        for descriptor in installs {
+            self.install(descriptor.clone());
+            let all = (0..self.siblings.len()).map(|at| (at, descriptor.clone()));
+            self.unsent.borrow_mut().extend(all);
+        }
+        self.send_installs();
+    }
+
+    fn handle_notices(&self, notices: Notices) {
+        let Notices { reconnects, slow, storm, invalid, diverged, decisions, .. } = notices;
+        for peer in notices.suspected {
             tracing::info!("{} suspects {peer}: its heartbeats have ceased", self.at);
         }
-        for damage in effects.damage {
+        for damage in notices.damage {
             match damage {
                 Damage::Found(table) => tracing::error!("{}: {table}", self.at),
                 Damage::Unreadable(entry) => tracing::error!(
@@ -299,7 +316,6 @@ impl Executor {
             );
             process::abort();
         }
-        self.write(appends);
         if let Some((range, InvalidMessage { from, reason })) = invalid {
             let from = from.map_or("the log".to_owned(), |peer| peer.to_string());
             tracing::error!(
@@ -317,17 +333,6 @@ impl Executor {
         }
         let peers = self.peers.borrow();
         reconnects.iter().filter_map(|at| peers.get(at)).for_each(|peer| peer.close());
-        drop(peers);
-        self.send(&mut sends);
-        self.reply(&mut replies);
-        self.runtime.borrow_mut().shard_mut().reuse_lists(sends, replies);
-        relays.into_iter().for_each(|envelope| self.relay(envelope));
-        for descriptor in installs {
-            self.install(descriptor.clone());
-            let all = (0..self.siblings.len()).map(|at| (at, descriptor.clone()));
-            self.unsent.borrow_mut().extend(all);
-        }
-        self.send_installs();
     }
 
     /// Writes to the log. If the log is full, the process stops, which is like a crash just before

@@ -83,6 +83,6 @@ pub use throttle::{
     thresholds::LOG_RESERVE_BYTES,
     usage::StateSize,
 };
-pub use turn::{ConnectionId, Damage, Input, ShardEffects};
+pub use turn::{ConnectionId, Damage, Input, Notices, ShardEffects};
 pub use view::ReplicaView;
 pub use work::{TICK_US, TURN_WORK};

@@ -96,7 +96,7 @@ pub(crate) struct Metrics {
     pub(crate) log_failure: Option<String>,
     /// True if the cause is a resource of the process.
     pub(crate) lacks_resources: bool,
-    /// Entries applied.
+    /// Commands applied.
     pub(crate) applied: u64,
     /// The units of work that applying them has taken.
     pub(crate) applied_work: u64,
@@ -221,9 +221,9 @@ impl Metrics {
         }
     }
 
-    /// Takes the slow requests that are not reported yet.
-    pub(crate) fn take_slow(&mut self) -> Vec<SlowRequest> {
-        std::mem::take(&mut self.slow)
+    /// Takes the slow requests that are not reported yet, if there are any.
+    pub(crate) fn take_slow(&mut self) -> Option<Vec<SlowRequest>> {
+        (!self.slow.is_empty()).then(|| std::mem::take(&mut self.slow))
     }
 }
 

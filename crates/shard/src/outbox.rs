@@ -138,7 +138,9 @@ impl Outbox {
         now: Now,
         post: impl FnOnce(&mut Vec<(PeerAddress, PeerBody)>),
     ) {
-        self.sends.append(&mut self.own_sends);
+        if !self.own_sends.is_empty() {
+            self.sends.append(&mut self.own_sends);
+        }
         if self.appends > self.durable_appends {
             self.unsynced_since_us.get_or_insert(now.monotonic_us);
         }
@@ -172,6 +174,6 @@ impl Outbox {
 pub(crate) fn reuse<T>(mut used: Vec<T>, next: &mut Vec<T>) {
     if next.capacity() == 0 && used.capacity() <= MAX_IDLE_QUEUE {
         used.clear();
-        *next = used;
+        mem::swap(next, &mut used);
     }
 }

@@ -195,6 +195,25 @@ impl Replicas {
         Some(replica)
     }
 
+    /// Reports to a replica that the shard's first `appends` writes are durable. Returns it if it
+    /// runs in this turn.
+    ///
+    /// In Raft, that report usually only releases messages that the outbox holds. A replica that
+    /// the next tick runs anyway is then left alone.
+    pub(crate) fn durable(
+        &mut self,
+        range: RangeId,
+        appends: u64,
+        turn: &Turn<'_>,
+    ) -> Option<&mut Replica> {
+        let replica = self.replicas.get_mut(&range)?;
+        if !replica.durable(appends, turn) && self.active.contains(&range) {
+            return None;
+        }
+        self.touched.insert(range);
+        Some(replica)
+    }
+
     /// Returns the ranges whose replicas were called in this turn.
     pub(crate) fn touched(&self) -> &BTreeSet<RangeId> {
         &self.touched
@@ -510,8 +529,8 @@ impl Replicas {
         disk: &mut Disk,
         effects: &mut ShardEffects,
     ) {
-        for range in self.removals.drain(..) {
-            outbox.append(range, Append::Removal, effects);
+        if !self.removals.is_empty() {
+            self.removals.drain(..).for_each(|it| outbox.append(it, Append::Removal, effects));
         }
         disk.free_closed_after(outbox.appends());
     }

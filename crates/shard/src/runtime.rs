@@ -353,14 +353,12 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         }
         self.shard.take_inputs(inbox, now);
         let mut effects = self.shard.end_turn(now);
-        if let Some(stop) = effects.stop.take() {
+        if let Some(stop) = effects.notices.as_mut().and_then(|it| it.stop.take()) {
             self.failure = Some(stop);
         }
-        effects.table_reads.drain(..).for_each(|read| self.tables.read(read));
+        self.shard.pass_table_io(&mut self.tables);
         let due_us = [effects.wake_after_us, self.tables.read_due_us()];
         effects.wake_after_us = due_us.into_iter().flatten().min();
-        // Nothing waits for these writes but the next checkpoint.
-        effects.table_writes.drain(..).for_each(|write| self.tables.write(write));
         if self.shard.wants_table_sync() {
             self.tables.sync();
         }

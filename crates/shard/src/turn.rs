@@ -5,7 +5,7 @@ use palisade_base::Work;
 use palisade_clock::{Hlc, Now, Timestamp};
 use palisade_control::{Decision, MapUpdate};
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
-use palisade_storage::{Disk, TableRead, TableWrite};
+use palisade_storage::Disk;
 use palisade_wire::{
     ClusterVersion, Commit, Operation, Outcome, PeerAddress, RangeId, Rejection, Request, Response,
     ShardId,
@@ -76,32 +76,45 @@ pub struct ShardEffects {
     pub sends: Vec<(PeerAddress, PeerMessage)>,
     /// Replies to clients.
     pub replies: Vec<(ConnectionId, Response)>,
-    /// Peers that messages do not reach. The driver closes its connection to each, and opens
-    /// another.
-    pub reconnects: Vec<PeerAddress>,
-    /// Peers whose heartbeats have ceased to arrive, for the operator's log.
-    pub suspected: Vec<PeerAddress>,
     /// Changes of the range map, to be installed in every shard of this node, including this one.
     pub installs: Vec<MapUpdate>,
-    /// The changes of the range map that were applied here, if this shard leads the control plane's
-    /// range, for the operator.
-    pub decisions: Vec<Decision>,
     /// Messages for shards of this node, which may include this one. The driver passes each to its
     /// [next shard](RangeEnvelope::next_shard), as [`Input::Relayed`]. It may drop them.
     pub relays: Vec<RangeEnvelope>,
-    /// Tables that are to be written. The runtime passes them to the file.
-    pub(crate) table_writes: Vec<TableWrite>,
-    /// Parts of tables that are to be read. The runtime passes them to the file.
-    pub(crate) table_reads: Vec<TableRead>,
-    /// Damage that no other replica can repair. The runtime ends the shard.
-    pub(crate) stop: Option<StopError>,
-    /// Damage that was found, and ranges that were repaired, for the operator.
-    pub damage: Vec<Damage>,
     /// Messages for ranges whose shards are not known yet.
     pub(crate) addressed: Vec<Addressed>,
     /// Reads that the shard starts again at a timestamp, in the same turn: those of watches that
     /// have waited long enough, and those that have found an expired row.
     pub(crate) restarted_reads: Vec<(RequestOrigin, Operation)>,
+    /// The rare effects, if there are any.
+    pub notices: Option<Box<Notices>>,
+    /// True if the turn has written to tables or a checkpoint. The driver may then pass its
+    /// duration to [`Shard::record_storage_turn`](crate::Shard::record_storage_turn).
+    pub has_storage_work: bool,
+    /// Microseconds after which the next turn is due, unless an input causes one earlier.
+    pub wake_after_us: Option<u64>,
+}
+
+impl ShardEffects {
+    /// Returns the notices, to add one.
+    pub(crate) fn notices(&mut self) -> &mut Notices {
+        self.notices.get_or_insert_default()
+    }
+}
+
+/// The effects that few turns have. They are apart, so that the other turns do not move them.
+#[derive(Debug, Default)]
+pub struct Notices {
+    /// Peers that messages do not reach. The driver closes its connection to each, and opens
+    /// another.
+    pub reconnects: Vec<PeerAddress>,
+    /// Peers whose heartbeats have ceased to arrive, for the operator's log.
+    pub suspected: Vec<PeerAddress>,
+    /// The changes of the range map that were applied here, if this shard leads the control plane's
+    /// range, for the operator.
+    pub decisions: Vec<Decision>,
+    /// Damage that was found, and ranges that were repaired, for the operator.
+    pub damage: Vec<Damage>,
     /// Requests that took long, for the operator.
     pub slow: Vec<SlowRequest>,
     /// Many rejections in a short time, for the operator.
@@ -112,11 +125,8 @@ pub struct ShardEffects {
     /// A range whose replica here holds other data than most others, after the entry at this index.
     /// The driver must stop the node.
     pub diverged: Option<(RangeId, u64)>,
-    /// True if the turn has written to tables or a checkpoint. The driver may then pass its
-    /// duration to [`Shard::record_storage_turn`](crate::Shard::record_storage_turn).
-    pub has_storage_work: bool,
-    /// Microseconds after which the next turn is due, unless an input causes one earlier.
-    pub wake_after_us: Option<u64>,
+    /// Damage that no other replica can repair. The runtime ends the shard.
+    pub(crate) stop: Option<StopError>,
 }
 
 /// What happened to a replica with damaged data.
@@ -232,7 +242,7 @@ impl<'a> Turn<'a> {
     /// Counts a message that was ignored because no correct peer sends it, and reports it.
     pub(crate) fn invalid(&mut self, range: RangeId, message: InvalidMessage) {
         if self.metrics.count_invalid(self.now.monotonic_us) {
-            self.effects.invalid = Some((range, message));
+            self.effects.notices().invalid = Some((range, message));
         }
     }
 

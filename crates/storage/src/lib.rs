@@ -47,8 +47,8 @@ pub use fault::StorageFault;
 pub use format::{MAX_CHUNK_BYTES, RecordItem, SharedItem, item, put_row, row_bytes};
 pub use history::{Query, READER_ROUNDING_US};
 pub use memtable::{
-    AppliedWrite, ChangedKeys, ChangedSize, Collected, Evicted, Generation, KeyBounds, LiveData,
-    MAX_PREFETCHED_KEYS, Memtable, PageEnd, ReadError, RecentWrite, TableRow, Version,
+    AppliedWrite, ChangedKeys, ChangedSize, Collected, Evicted, Generation, KeyBounds, KeyHint,
+    LiveData, MAX_PREFETCHED_KEYS, Memtable, PageEnd, ReadError, RecentWrite, TableRow, Version,
     WrittenChanges, merged_spans, span_bytes,
 };
 pub use read::{

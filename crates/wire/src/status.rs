@@ -250,10 +250,14 @@ impl ShardStatus {
     /// Returns the encoding of [`Outcome::Status`](crate::Outcome::Status).
     pub fn to_bytes(&self) -> Bytes {
         let of_version_20 = |clock| (self, clock, self.cluster_version, &self.loads);
+        // About the size of the histograms.
+        let out = Vec::with_capacity(2048);
         let encoded = match &self.clock {
-            Some(clock) if self.lapses.is_empty() => postcard::to_stdvec(&of_version_20(clock)),
-            Some(clock) => postcard::to_stdvec(&(of_version_20(clock), &self.lapses)),
-            None => postcard::to_stdvec(self),
+            Some(clock) if self.lapses.is_empty() => {
+                postcard::to_extend(&of_version_20(clock), out)
+            }
+            Some(clock) => postcard::to_extend(&(of_version_20(clock), &self.lapses), out),
+            None => postcard::to_extend(self, out),
         };
         encoded.expect("a status always encodes").into()
     }

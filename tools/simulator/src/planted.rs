@@ -230,7 +230,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("break-promises", "", 2, |p| protocol(p, ProtocolFault::BreakPromises)),
     fault("early-reads", "", 26, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 10, |p| {
+    fault("no-joint-consensus", "", 2, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
@@ -242,8 +242,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
     fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 4, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("unfed-tail", "", 163, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("hasty-tail", "", 2, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
     fault("stand-unlooked", LEASES, 1, |p| {
@@ -296,11 +296,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 16, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 2, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
     fault("forget-decisions", "", 40, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
-    fault("forget-read-locks", "", 7, |p| {
+    fault("forget-read-locks", "", 0, |p| {
         let faults = [FaultKind::OneWay, FaultKind::CutClients];
         focused(p, TestFault::ForgetReadLocks, Some(Mode::Chain), &faults);
         (p.nodes, p.ranges_per_mode, p.delay_us) = (5, 3, 10_000);
@@ -344,7 +344,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
     }),
     // All nodes replay the changes of the range map, so no peer sends the latest one first.
-    fault("revive-replicas", "", 2, |p| {
+    fault("revive-replicas", "", 5, |p| {
         let faults = [FaultKind::PowerLoss, FaultKind::Operator];
         focused(p, TestFault::ReviveReplicas, Some(Mode::Chain), &faults);
         (p.fault_us, p.fault_interval_us, p.operator_interval_us) = (40_000_000, 400_000, 100_000);
@@ -363,32 +363,32 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
-    fault("switch-without-prepared", "", 5, |p| switches(p, TestFault::SwitchWithoutPrepared)),
+    fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
-    fault("merge-fed-batches", "", 0, |p| {
+    fault("merge-fed-batches", "", 1, |p| {
         plans(p, TestFault::MergeFedBatches, &[]);
         (p.transaction_percent, p.read_percent, p.callers, p.think_us) = (0, 20, 16, 1_000);
     }),
     fault("succeed-without-outcomes", "", 4, |p| {
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
-    fault("retire-prepared", "", 2, |p| plans(p, TestFault::RetirePrepared, &[])),
-    fault("unsynced-shadow", "shadows are durable", 0, |p| {
+    fault("retire-prepared", "", 11, |p| plans(p, TestFault::RetirePrepared, &[])),
+    fault("unsynced-shadow", "shadows are durable", 1, |p| {
         plans(p, TestFault::UnsyncedShadow, &[FaultKind::SlowDisk]);
     }),
     fault("revive-retired", "a retired replica", 1, |p| {
         plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
     }),
-    fault("early-founder", "at most one range", 0, |p| plans(p, TestFault::EarlyFounder, &[])),
+    fault("early-founder", "at most one range", 1, |p| plans(p, TestFault::EarlyFounder, &[])),
     fault("equal-thresholds", "comes to rest", 77, |p| {
         *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_plain_splits(p.seed) };
         plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
-    fault("settle-inherited", "", 1, |p| retries(p, RouterFault::SettleInherited)),
-    fault("drop-retired-tokens", TRANSACTIONS, 3, |p| {
+    fault("settle-inherited", "", 0, |p| retries(p, RouterFault::SettleInherited)),
+    fault("drop-retired-tokens", TRANSACTIONS, 19, |p| {
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
     }),
@@ -407,7 +407,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 2, |p| {
+    fault("ignore-deleted-spans", "", 41, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
@@ -434,7 +434,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.history_us, p.tables.inline_bytes, p.snapshot_percent) = (200_000_000, 1_000, 50);
     }),
     fault("whole-watches", "watches return", 5, |p| plant(p, TestFault::WholeWatches)),
-    fault("watch-no-late-writes", "watches return", 5, |p| {
+    fault("watch-no-late-writes", "watches return", 41, |p| {
         plant(p, TestFault::Storage(StorageFault::WatchNoLateWrites));
     }),
     fault("other-state", "replicas hold the same data", 1, |p| {
@@ -449,7 +449,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
-    fault("early-batches", "commits have the forms", 0, |p| {
+    fault("early-batches", "commits have the forms", 1, |p| {
         plant(p, TestFault::EarlyBatches);
         p.first_version = ClusterVersion::RECORDED_VERSIONS;
     }),
@@ -478,7 +478,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 33, |p| {
+    fault("unconfirmed-aborts", "", 12, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);

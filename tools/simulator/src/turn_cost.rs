@@ -2,10 +2,10 @@
 //!
 //! This does not use the shard's own count of its work, so that it sees what that count misses.
 
-use palisade_shard::{Shard, ShardEffects};
+use palisade_shard::ShardEffects;
 use palisade_wire::{Outcome, Response};
 
-/// Tenths of a microsecond for each input, reply, message, write and applied entry.
+/// Tenths of a microsecond for each input, reply, message, write and applied command.
 const STEP: u64 = 10;
 
 /// Tenths of a microsecond for each row of a page.
@@ -14,12 +14,7 @@ const ROW: u64 = 2;
 /// Bytes that are copied in a tenth of a microsecond.
 const COPIED_BYTES: u64 = 128;
 
-/// Returns the number of entries that a shard has applied, over all of its replicas.
-pub(crate) fn applied(shard: &Shard) -> u64 {
-    shard.views().map(|view| view.applied_index()).sum()
-}
-
-/// Returns how long a turn takes that applies some entries and has some effects, in microseconds.
+/// Returns how long a turn takes that applies some commands and has some effects, in microseconds.
 /// `slowness` divides the speed of the machine.
 pub(crate) fn turn_us(applied: u64, effects: &ShardEffects, slowness: u64) -> u64 {
     let steps =

@@ -19,7 +19,8 @@ use palisade_clock::Now;
 use palisade_control::{MapUpdate, RangeMap};
 use palisade_replication::Append;
 use palisade_shard::{
-    ConnectionId, Damage, Input, PeerBody, PeerMessage, RangeMessage, Runtime, Shard, ShardEffects,
+    ConnectionId, Damage, Input, Notices, PeerBody, PeerMessage, RangeMessage, Runtime, Shard,
+    ShardEffects,
 };
 use palisade_timekeeping::TimeInput;
 use palisade_wire::{
@@ -380,12 +381,9 @@ impl World {
         runtime.log_mut().set_disk_full(is_full);
         runtime.tables_mut().set_disk_full(is_full);
         inputs.into_iter().for_each(|input| place.inbox.push(input));
-        let visits_replicas = self.costs.is_none();
-        let applied = visits_replicas.then(|| turn_cost::applied(runtime.shard()));
-        let runs = runtime.shard().replica_runs();
+        let (applied, runs) = (runtime.shard().applied_commands(), runtime.shard().replica_runs());
         let effects = runtime.turn(&mut place.inbox, now);
-        let applied =
-            applied.map_or(0, |it| turn_cost::applied(runtime.shard()).saturating_sub(it));
+        let applied = runtime.shard().applied_commands() - applied;
         if let Some(costs) = &mut self.costs {
             costs.add_turn(runtime.shard().replica_runs() - runs, &effects);
         }
@@ -395,7 +393,7 @@ impl World {
         self.record.mix(self.now_us);
         self.record.mix(effects.appends.len() as u64 ^ (effects.sends.len() as u64) << 20);
         // Nothing is promised about the data of a cluster with a liar, or about an older copy.
-        if visits_replicas && !self.lies.are_told() && !is_copy && self.violation.is_none() {
+        if self.costs.is_none() && !self.lies.are_told() && !is_copy && self.violation.is_none() {
             self.violation = self.invariants.after_turn(at, runtime.shard(), now).err();
             if self.parameters.has_users && self.violation.is_none() {
                 self.violation =
@@ -488,7 +486,8 @@ impl World {
     fn carry_out(&mut self, node: usize, slot: usize, effects: ShardEffects) {
         // The simulated network has no connections between nodes.
         let ShardEffects { sends, replies, installs, relays, wake_after_us, .. } = effects;
-        let ShardEffects { invalid, diverged, damage, .. } = effects;
+        let Notices { invalid, diverged, damage, .. } =
+            effects.notices.map(|it| *it).unwrap_or_default();
         // Otherwise, a table that was reused too early would be repaired without a trace.
         if !self.nodes[node].has_damaged_table
             && let Some(Damage::Found(table)) =

@@ -247,10 +247,12 @@ async fn read_answers(
     decoder: &mut FrameDecoder,
     report: impl Fn(ConnectionEvent),
 ) -> Result<Infallible, ConnectError> {
+    let mut last_count = 0;
     loop {
-        let mut answers = Vec::new();
+        let mut answers = Vec::with_capacity(last_count);
         // Answers that precede a refusal count.
         let decoded = decode_answers(decoder, &mut answers);
+        last_count = answers.len();
         if !answers.is_empty() {
             report(ConnectionEvent::Answers(answers));
         } else if !decoder.buffer().is_empty() {

@@ -12,6 +12,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
+    mem,
     pin::pin,
     rc::Rc,
     sync::Arc,
@@ -313,35 +314,41 @@ impl Shared {
         let mut core = self.core.borrow_mut();
         let Core { router, effects, replies } = &mut *core;
         router.step(input, now_us, effects);
-        let mut failed = Vec::new();
         while !effects.is_empty() {
-            for effect in effects.drain(..) {
-                match effect {
-                    RouterEffect::Send { to, request } => failed.extend(self.push(to, &request)),
+            let mut failed = Vec::new();
+            // In place, because an effect is as large as a request.
+            for effect in &mut *effects {
+                match *effect {
+                    RouterEffect::Send { to, ref request } => self.push(to, request, &mut failed),
                     RouterEffect::Connect(at) => {
                         self.connections.borrow_mut().insert(at, Rc::default());
                         self.unconnected.borrow_mut().push(at);
                         self.earlier.notify_one();
                     }
                     RouterEffect::Reconnect(at) => failed.extend(self.close(at)),
-                    RouterEffect::Complete { id, result } => replies.complete(id, result),
+                    RouterEffect::Complete { id, ref mut result } => {
+                        replies.complete(id, mem::replace(result, Err(ClientError::Closed)));
+                    }
                 }
             }
-            failed.drain(..).for_each(|input| router.step(input, now_us, effects));
+            effects.clear();
+            if !failed.is_empty() {
+                failed.into_iter().for_each(|input| router.step(input, now_us, effects));
+            }
         }
     }
 
-    /// Passes a request to its shard. Returns the input for the router if that is not possible now.
-    fn push(&self, to: PeerAddress, request: &Request) -> Option<RouterInput> {
+    /// Passes a request to its shard. Adds an input for the router if that is not possible now.
+    fn push(&self, to: PeerAddress, request: &Request, failed: &mut Vec<RouterInput>) {
         let request_id = request.request_id;
         let connections = self.connections.borrow();
         let connection = connections.get(&to);
         if let Some(outcome) = connection.and_then(|connection| connection.refuse(request)) {
             let response = Response { request_id, outcome };
-            return Some(RouterInput::Answer { from: to, response });
+            failed.push(RouterInput::Answer { from: to, response });
+        } else if !connection.is_some_and(|connection| connection.push(request)) {
+            failed.push(RouterInput::NotSent { to, request_id });
         }
-        let is_accepted = connection.is_some_and(|connection| connection.push(request));
-        (!is_accepted).then_some(RouterInput::NotSent { to, request_id })
     }
 
     /// Closes the connection to a shard, and returns the input for the router.

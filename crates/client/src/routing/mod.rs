@@ -434,7 +434,7 @@ impl Router {
     fn begin(&mut self, call: Call, commit: Option<PendingCommit>, new: NewCall) -> u64 {
         let NewCall { id, deadline_us, timeout_us, is_restore } = new;
         let request_id = self.next_request_id();
-        let pending = Pending {
+        let pending = Box::new(Pending {
             id,
             bytes: call.bytes(),
             window: None,
@@ -452,7 +452,7 @@ impl Router {
             reason: "the shard did not answer",
             may_have_run: false,
             collected_at: Vec::new(),
-        };
+        });
         self.requests.insert(request_id, pending);
         self.dispatch_again(request_id);
         request_id

@@ -250,11 +250,11 @@ impl Requests {
         self.pending.len() >= MAX_PENDING || self.bytes >= MAX_PENDING_BYTES
     }
 
-    pub(super) fn insert(&mut self, request_id: u64, pending: Pending) {
+    pub(super) fn insert(&mut self, request_id: u64, pending: Box<Pending>) {
         self.bytes += pending.bytes;
         self.next_check_us = self.next_check_us.min(pending.deadline_us);
         self.locking.extend(pending.call.locks_for().map(|owner| (owner, request_id)));
-        self.pending.insert(request_id, Box::new(pending));
+        self.pending.insert(request_id, pending);
     }
 
     pub(super) fn get_mut(&mut self, request_id: u64) -> Option<&mut Pending> {
@@ -365,8 +365,8 @@ impl Requests {
 mod tests {
     use super::*;
 
-    fn pending(deadline_us: u64) -> Pending {
-        Pending {
+    fn pending(deadline_us: u64) -> Box<Pending> {
+        Box::new(Pending {
             is_restore: false,
             id: Some(CallId(0)),
             call: Call::Topology,
@@ -384,7 +384,7 @@ mod tests {
             reason: "",
             may_have_run: false,
             collected_at: Vec::new(),
-        }
+        })
     }
 
     #[test]

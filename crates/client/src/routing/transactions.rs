@@ -157,7 +157,7 @@ impl Router {
         }
         (pending.may_have_run, pending.retry_us) = (false, None);
         let request_id = self.next_request_id();
-        self.requests.insert(request_id, *pending);
+        self.requests.insert(request_id, pending);
         Some(request_id)
     }
 

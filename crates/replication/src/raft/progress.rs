@@ -127,6 +127,9 @@ impl Progress {
         max_bytes: usize,
         even_empty: bool,
     ) -> Option<(u64, Vec<Entry>)> {
+        if self.next_index > log.last_index() && !even_empty {
+            return None;
+        }
         if self.next_index < log.first_index() {
             self.next_index = log.first_index();
             self.state = State::Lagging;

@@ -290,14 +290,12 @@ impl Controller {
     /// Remembers the changes of the range map that were applied in this turn. Only the leader
     /// reports them.
     pub(crate) fn remember_decisions(&mut self, replicas: &Replicas, effects: &mut ShardEffects) {
-        if effects.decisions.is_empty() {
-            return;
-        }
-        self.decisions.extend(effects.decisions.iter().cloned());
+        let Some(notices) = &mut effects.notices else { return };
+        self.decisions.extend(notices.decisions.iter().cloned());
         let surplus = self.decisions.len().saturating_sub(MAX_DECISIONS);
         self.decisions.drain(..surplus);
         if !replicas.sequences(RangeId::CONTROL) {
-            effects.decisions.clear();
+            notices.decisions.clear();
         }
     }
 

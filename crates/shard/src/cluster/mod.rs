@@ -213,8 +213,12 @@ impl Cluster {
         }
         self.peers.watch_speed(disk_waits_since_us, now.monotonic_us);
         let changed = self.peers.tick(now.monotonic_us);
-        effects.suspected.extend(changed.suspected);
-        effects.reconnects.extend(self.peers.broken_connections(now.monotonic_us));
+        for peer in changed.suspected {
+            effects.notices().suspected.push(peer);
+        }
+        for peer in self.peers.broken_connections(now.monotonic_us) {
+            effects.notices().reconnects.push(peer);
+        }
         let is_new = self.is_admitted() && !mem::replace(&mut self.was_admitted, true);
         is_new || changed.any || earlier_slowness != self.peers.slowness()
     }

@@ -141,9 +141,15 @@ impl Group {
         });
     }
 
-    /// Records that the shard's writes up to a number are durable.
-    pub(crate) fn durable(&mut self, number: u64, cx: Context<'_>) {
+    /// Records that the shard's writes up to a number are durable. Returns true if
+    /// [`Group::end_turn`] may have effects because of that.
+    pub(crate) fn durable(&mut self, number: u64, cx: Context<'_>) -> bool {
         either!(self, running => running.call(cx, |it, effects| it.durable(number, cx, effects)));
+        match self {
+            Self::Raft(running) => !running.effects.is_empty(),
+            // A member passes on what is stable.
+            Self::Chain(_) => true,
+        }
     }
 
     pub(crate) fn propose(
@@ -423,6 +429,14 @@ impl Group {
 
     pub(crate) fn role(&self) -> Role {
         either!(self, running => running.protocol.role())
+    }
+
+    /// Returns true if this replica is the leader, or the first member of its chain.
+    pub(crate) fn leads(&self) -> bool {
+        match self {
+            Self::Raft(running) => running.protocol.holds_proposals(),
+            Self::Chain(running) => matches!(running.protocol.role(), Role::Head | Role::Single),
+        }
     }
 
     /// Returns the Raft term, or the chain epoch.

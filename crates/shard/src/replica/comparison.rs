@@ -158,7 +158,7 @@ impl Comparison {
         let is_contradicted =
             votes.iter().any(|(crc, votes)| *crc != own.crc && 2 * votes > voters.len());
         if is_contradicted {
-            turn.effects.diverged = Some((member.descriptor.range, own.index));
+            turn.effects.notices().diverged = Some((member.descriptor.range, own.index));
         }
     }
 }

@@ -138,9 +138,9 @@ impl Repair {
         member.applied.engine.begin_repair();
         member.group.set_impaired(true);
         if member.has_others() {
-            turn.effects.damage.push(Damage::Unreadable(entry));
+            turn.effects.notices().damage.push(Damage::Unreadable(entry));
         } else {
-            turn.effects.stop = Some(entry.into());
+            turn.effects.notices().stop = Some(entry.into());
         }
     }
 
@@ -163,7 +163,10 @@ impl Repair {
             SlotUse::History if !member.has_others() => {
                 if member.applied.engine.drop_damaged_history(damaged.slot) {
                     turn.metrics.damaged_tables += 1;
-                    turn.effects.damage.push(Damage::Found(member.damaged_table(damaged)));
+                    turn.effects
+                        .notices()
+                        .damage
+                        .push(Damage::Found(member.damaged_table(damaged)));
                 }
             }
             SlotUse::Rows | SlotUse::History => self.begin_repair(damaged, member, turn),
@@ -210,7 +213,7 @@ impl Repair {
         turn: &mut Turn<'_>,
     ) {
         turn.metrics.damaged_tables += 1;
-        turn.effects.damage.push(Damage::Found(damaged));
+        turn.effects.notices().damage.push(Damage::Found(damaged));
         member.applied.engine.begin_repair();
         self.progress = Some(Progress { slot: Some(damaged.slot), ..Progress::default() });
         member.group.set_impaired(true);
@@ -267,7 +270,7 @@ impl Repair {
     pub(super) fn state_was_replaced(&mut self, member: &Member<'_>, turn: &mut Turn<'_>) {
         if self.is_damaged() {
             self.progress = Some(Progress { catches_up: true, ..Progress::default() });
-            turn.effects.damage.push(Damage::Repaired(member.descriptor.range));
+            turn.effects.notices().damage.push(Damage::Repaired(member.descriptor.range));
         }
     }
 }

@@ -372,6 +372,12 @@ impl Replica {
         }
     }
 
+    /// Records that the shard's first `appends` writes are durable. Returns true if something may
+    /// follow from that at the end of the turn.
+    pub(crate) fn durable(&mut self, appends: u64, turn: &Turn<'_>) -> bool {
+        self.group.durable(appends, turn.context()) || !self.plan_role.is_none()
+    }
+
     /// Makes a new replica the shadow that some predecessors on this node feed.
     pub(crate) fn begin_shadow(&mut self, predecessors: &[(RangeId, ShardId)]) {
         self.plan_role = PlanRole::shadow(predecessors, &mut self.applied.engine);
@@ -495,7 +501,9 @@ impl Replica {
         }
         let Parts { mut member, transfers, repair, plan_role, .. } = self.parts();
         plan_role.after_entries(repair, &mut member, turn);
-        transfers.send_snapshots(mem::take(&mut effects.lagging), repair, &mut member, turn);
+        if !effects.lagging.is_empty() {
+            transfers.send_snapshots(mem::take(&mut effects.lagging), repair, &mut member, turn);
+        }
         sends.append(&mut self.outgoing);
         self.checkpoints.wrote(appends, written, &mut self.applied.engine, turn.disk);
         self.backlog.count_unapplied(appends, self.applied.index, &self.group);
@@ -591,7 +599,12 @@ impl Replica {
         let (range, oldest_ts) = (self.descriptor.range, self.oldest_ts(oldest_ts));
         let (at, commands) = ((entry.index, entry.term), Commands::of(&entry.payload).count_left());
         turn.work.apply(commands, entry.payload.len());
-        let answer = |outcome| self.proposals.answer(range, at, outcome, turn);
+        let is_awaited = !self.proposals.is_empty();
+        let answer = |outcome| {
+            if is_awaited {
+                self.proposals.answer(range, at, outcome, turn);
+            }
+        };
         match self.applied.apply_blind(&entry, oldest_ts, self.config.planted, answer) {
             Some(read_keys) => turn.work.keys(read_keys, 0),
             None => match self.apply_any(&entry, oldest_ts, turn) {
@@ -640,7 +653,7 @@ impl Replica {
         }
         if let Some((update, decision)) = changed.map(|changed| *changed) {
             turn.effects.installs.push(update);
-            turn.effects.decisions.push(decision);
+            turn.effects.notices().decisions.push(decision);
         }
         let Some(settling) = settling else { return Ok(Some(outcome)) };
         let answer = self.leading().and_then(|mut leading| leading.settle(&settling, turn));

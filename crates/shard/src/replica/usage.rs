@@ -8,7 +8,6 @@ use std::mem;
 use palisade_replication::Entry;
 use palisade_storage::Disk;
 use palisade_wal::Retained;
-use palisade_wire::Role;
 
 use super::{Replica, checkpoint::with_headers, leader::Leader};
 use crate::throttle::{
@@ -33,10 +32,9 @@ impl Replica {
 
     /// Corrects the part of this replica in the tally of all.
     pub(crate) fn count_in(&mut self, total: &mut Tally) {
-        let leads = matches!(self.group.role(), Role::Leader | Role::Head | Role::Single);
         let has_history = self.engine().keeps_history() || self.engine().history_tables() > 0;
         let tally = Tally {
-            leaderships: leads.into(),
+            leaderships: self.group.leads().into(),
             histories: has_history.into(),
             damaged: self.is_damaged().into(),
             installing: self.distributed().is_some_and(|it| it.prepared.has_staged()).into(),

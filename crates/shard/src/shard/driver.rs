@@ -4,7 +4,7 @@ use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
 use palisade_control::{NodeAddress, NodeDescriptor};
 use palisade_replication::Append;
-use palisade_storage::{TableProgress, TableReadId};
+use palisade_storage::{ShardTables, TableProgress, TableReadId};
 use palisade_wal::{Position, Retained};
 use palisade_wire::{
     ClusterVersion, ControlLease, NodeId, NodeVersions, PeerAddress, RangeId, Response, ShardId,
@@ -373,6 +373,16 @@ impl Shard {
     ) {
         reuse(sends, &mut self.effects.sends);
         reuse(replies, &mut self.effects.replies);
+    }
+
+    /// Passes the reads and writes of SSTables that a turn has queued to their file.
+    #[inline]
+    pub(crate) fn pass_table_io(&mut self, tables: &mut impl ShardTables) {
+        if self.disk.has_queued() {
+            self.disk.take_reads().into_iter().for_each(|read| tables.read(read));
+            // Nothing waits for these writes but the next checkpoint.
+            self.disk.take_writes().into_iter().for_each(|write| tables.write(write));
+        }
     }
 
     /// Takes back the list of a turn's writes.

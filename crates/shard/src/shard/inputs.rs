@@ -64,7 +64,7 @@ impl Shard {
         while !self.replicas.owes_reads()
             && taken_bytes < TURN_INPUT_BYTES
             && self.work.is_below_eighths(REQUESTS_EIGHTHS)
-            && let Some((taken, bytes)) = inbox.next_request(now.monotonic_us)
+            && let Some((mut taken, bytes)) = inbox.next_request(now.monotonic_us)
         {
             self.metrics.requests += 1;
             self.metrics.queue.record(now.monotonic_us.saturating_sub(taken.since_us));
@@ -75,8 +75,7 @@ impl Shard {
             }
             taken_bytes += bytes;
             self.work.input(bytes);
-            let Taken { connection, request, since_us, .. } = taken;
-            self.client_request(connection, since_us, request, now);
+            self.client_request(taken.connection, taken.since_us, &mut taken.request, now);
         }
         self.inputs_wait = !inbox.is_empty();
     }

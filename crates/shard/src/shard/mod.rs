@@ -156,10 +156,10 @@ impl Shard {
     /// If [`Input::Durable`] reports more writes than were requested.
     pub fn step(&mut self, input: Input, now: Now) {
         match input {
-            Input::Request { connection, request } => {
+            Input::Request { connection, mut request } => {
                 assert!(!is_peer(connection), "{connection:?} is a number of a peer");
                 self.metrics.requests += 1;
-                self.client_request(connection, now.monotonic_us, request, now);
+                self.client_request(connection, now.monotonic_us, &mut request, now);
             }
             Input::Peer { from, message } => self.receive(from, message, now),
             Input::Durable { appends } => self.durable(appends, now),
@@ -187,8 +187,7 @@ impl Shard {
                 self.cluster.group_write_durable(written);
             }
             let (mut turn, Parts { cluster, replicas, .. }) = self.lend(now);
-            let Some(replica) = replicas.touch(range) else { continue };
-            replica.group.durable(appends, turn.context());
+            let Some(replica) = replicas.durable(range, appends, &turn) else { continue };
             if let Some(descriptor) = cluster.early_founder(replica) {
                 replica.install(&descriptor, &mut turn);
             }
@@ -371,8 +370,9 @@ impl Shard {
     /// Completes the effects of the turn with the replies and messages that may leave.
     fn release_effects(&mut self, now: Now) {
         let out = &mut self.effects;
-        (out.table_writes, out.table_reads) = (self.disk.take_writes(), self.disk.take_reads());
-        out.slow = self.metrics.take_slow();
+        if let Some(slow) = self.metrics.take_slow() {
+            out.notices().slow = slow;
+        }
         let responses = self.requests.release_replies(out, &mut self.metrics, now);
         self.outbox.end_turn(now, |sends| {
             if !self.clock.is_broken() {
@@ -385,7 +385,9 @@ impl Shard {
         self.metrics.count_sent(out.sends.iter().map(|(_, message)| &message.body));
         self.name_lacking_resources();
         let replies = self.effects.replies.iter().map(|(_, response)| response);
-        self.effects.storm = self.metrics.count_rejections(replies, now.monotonic_us);
+        if let Some(storm) = self.metrics.count_rejections(replies, now.monotonic_us) {
+            self.effects.notices().storm = Some(storm);
+        }
     }
 
     /// Calls a method of a replica and marks it as touched. Returns `None` if the range is unknown.

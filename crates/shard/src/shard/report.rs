@@ -199,6 +199,11 @@ impl Shard {
         self.cluster.ranges()
     }
 
+    /// Returns how many commands the replicas have applied since the start.
+    pub fn applied_commands(&self) -> u64 {
+        self.metrics.applied
+    }
+
     /// Returns how often a replica has ended a turn or was dropped. Idle replicas add nothing.
     pub fn replica_runs(&self) -> u64 {
         self.replicas.runs()

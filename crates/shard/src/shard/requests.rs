@@ -1,5 +1,7 @@
 //! The order in which a request passes the owners of a shard.
 
+use std::mem;
+
 use palisade_access::Identity;
 use palisade_clock::Now;
 use palisade_control::{
@@ -26,17 +28,17 @@ impl Shard {
         &mut self,
         connection: ConnectionId,
         since_us: u64,
-        request: Request,
+        request: &mut Request,
         now: Now,
     ) {
-        let Request { request_id, may_forward, is_restore, mut operation, .. } = request;
+        let Request { request_id, may_forward, is_restore, ref mut operation, .. } = *request;
         operation.adapt_to(self.versions().cluster, is_restore);
         let origin = RequestOrigin { connection, request_id, since_us, is_restore };
-        let copy = may_forward.then(|| operation.clone());
+        let copy = may_forward.then(|| Box::new(operation.clone()));
         let mut served = self.serve(origin, operation, now);
         if let (Err(Rejection::NotServing { hint: Some(to) }), Some(operation)) = (&served, copy) {
             let Self { requests, cluster, outbox, .. } = self;
-            served = requests.forward(origin, *to, operation, cluster.peers(), outbox, now);
+            served = requests.forward(origin, *to, *operation, cluster.peers(), outbox, now);
         }
         self.answer(origin, served, now);
     }
@@ -85,7 +87,7 @@ impl Shard {
 
     /// Serves the reads that the replicas have handed back.
     pub(super) fn serve_restarted_reads(&mut self, now: Now) {
-        for (origin, operation) in std::mem::take(&mut self.effects.restarted_reads) {
+        for (origin, operation) in mem::take(&mut self.effects.restarted_reads) {
             self.work.input(0);
             self.request(origin, operation, now);
         }
@@ -99,8 +101,8 @@ impl Shard {
             return self.answer(origin, Err(Rejection::Draining), now);
         }
         match self.throttle.recheck(verdict) {
-            Verdict::Admitted(Paced::Request(origin, operation)) => {
-                let served = self.serve_paced(origin, operation, now);
+            Verdict::Admitted(Paced::Request(origin, mut operation)) => {
+                let served = self.serve_paced(origin, &mut operation, now);
                 self.answer(origin, served, now);
             }
             Verdict::Admitted(Paced::Part { coordinator, range, request }) => {
@@ -124,8 +126,8 @@ impl Shard {
     }
 
     /// Starts a request, and replies at once if its outcome is known already.
-    fn request(&mut self, origin: RequestOrigin, operation: Operation, now: Now) {
-        let served = self.serve(origin, operation, now);
+    fn request(&mut self, origin: RequestOrigin, mut operation: Operation, now: Now) {
+        let served = self.serve(origin, &mut operation, now);
         self.answer(origin, served, now);
     }
 
@@ -133,10 +135,11 @@ impl Shard {
         self.lend(now).0.answer(origin, served);
     }
 
+    /// Starts a request. May leave a placeholder in `operation`, which is costly to move.
     fn serve(
         &mut self,
         origin: RequestOrigin,
-        operation: Operation,
+        operation: &mut Operation,
         now: Now,
     ) -> Result<Served, Rejection> {
         match operation {
@@ -154,10 +157,10 @@ impl Shard {
             return Err(Rejection::Draining);
         }
         operation.check()?;
-        match operation {
+        match *operation {
             Operation::RangeMap => return Ok(Served::Done(self.topology(now))),
             Operation::MapPart(query) => return Ok(Served::Done(self.topology_part(query, now))),
-            Operation::Recover(request) => return self.recover(&request, now),
+            Operation::Recover(ref request) => return self.recover(request, now),
             Operation::KeepVersions { at_ts } => return self.requests.keep_versions(at_ts, now),
             Operation::Protect(readers) => return Ok(self.requests.keep_versions_of(readers, now)),
             _ if !self.cluster.is_admitted() => {
@@ -170,33 +173,31 @@ impl Shard {
         }
         // First, so that no older program is sent a request that it can't decode.
         operation.check_for(self.versions().cluster)?;
-        check_sequencer(&operation, &self.replicas)?;
-        if self.throttle.is_free_for(&operation) {
-            return self.serve_paced(origin, operation, now);
+        check_sequencer(operation, &self.replicas)?;
+        if !self.throttle.pass_request(origin, operation, now)? {
+            return Ok(Served::Pending);
         }
-        match self.throttle.pass_request(origin, operation, now)? {
-            Some(operation) => self.serve_paced(origin, operation, now),
-            None => Ok(Served::Pending),
-        }
+        self.serve_paced(origin, operation, now)
     }
 
     /// Starts a request that the log has room for.
     fn serve_paced(
         &mut self,
         origin: RequestOrigin,
-        mut operation: Operation,
+        operation: &mut Operation,
         now: Now,
     ) -> Result<Served, Rejection> {
         self.clock.check(now)?;
-        if !self.requests.pass(origin, &mut operation, now)? {
+        if !self.requests.pass(origin, operation, now)? {
             return Ok(Served::Pending);
         }
-        match &operation {
+        match operation {
             Operation::Policy(request) => self.serve_policy(origin, request, now),
             Operation::Finalize => self.cluster.finalize(&self.replicas),
             Operation::Control(change) => self.propose_change(origin, change, now),
             _ => {
-                let request = self.meter.begin_request(&operation, &self.work);
+                let request = self.meter.begin_request(operation, &self.work);
+                let operation = mem::replace(operation, Operation::Status);
                 let (mut turn, Parts { cluster, replicas, .. }) = self.lend(now);
                 let served = dispatch(origin, operation, cluster.ranges(), replicas, &mut turn)?;
                 self.meter.count_request(request, &self.work);

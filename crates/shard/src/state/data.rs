@@ -17,7 +17,7 @@ use super::{
     effect::{Effect, NotApplied},
     large_values,
     writes::{
-        WRITE_KEYS, collected_versions, evaluate, keep, prefetch, write, write_blind,
+        Hints, WRITE_KEYS, collected_versions, evaluate, keep, prefetch, write, write_blind,
         write_inherited,
     },
 };
@@ -155,14 +155,16 @@ impl DataState {
         if self.distributed.prepared.writes_any(commits.keys()) {
             return None;
         }
-        let written = commits.writes();
-        prefetch(engine, commits.keys(), written);
+        let (mut hints, mut written) = (Hints::new(), 0);
+        prefetch(engine, &commits, &mut hints);
         for BlindCommit { proposed_ts, mut attempt, writes } in commits {
+            let hints = hints.get(written..).unwrap_or_default();
+            written += writes.len();
             let commit_ts =
                 begin_commit(engine, &mut self.outcomes, proposed_ts, &mut attempt, planted);
             let earlier = settled(self.outcomes.record_if_new(&attempt, commit_ts));
             if earlier.is_none() {
-                write_blind(engine, commit_ts, writes, payload);
+                write_blind(engine, commit_ts, (writes, hints), payload);
             }
             answer(earlier.unwrap_or(Outcome::Committed { commit_ts, waited_us: 0 }));
         }

@@ -3,12 +3,17 @@
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
-use palisade_storage::{Engine, MAX_PREFETCHED_KEYS, Version};
+use palisade_storage::{Engine, KeyHint, MAX_PREFETCHED_KEYS, Version};
+use palisade_txn::{BlindCommits, MAX_BATCH_WRITES};
 use palisade_wire::{
     BlindWrites, Commit, DeadlineChange, Evaluation, NewValue, RowHeader, Span, Write,
 };
+use smallvec::SmallVec;
 
 use super::deadlines::RowsAt;
+
+/// The hints for the keys of an entry.
+pub(super) type Hints = SmallVec<[KeyHint; MAX_BATCH_WRITES]>;
 
 /// Writing a key takes about as long as reading this many.
 pub(super) const WRITE_KEYS: usize = 4;
@@ -35,34 +40,39 @@ pub(super) fn write(
     });
 }
 
-/// Like [`write`], for writes that lie in the `payload` of their entry. The caller prefetches the
-/// keys, and collects garbage.
+/// Like [`write`], for writes that lie in the `payload` of their entry. `hints` begins with those
+/// of their keys, or is empty. The caller collects garbage.
 #[inline]
 pub(super) fn write_blind(
     engine: &mut Engine,
     commit_ts: Timestamp,
-    writes: BlindWrites<'_>,
+    (writes, hints): (BlindWrites<'_>, &[KeyHint]),
     payload: &Bytes,
 ) {
-    let keep = |value: &[u8]| match shares_payload(value, payload.len()) {
-        true => payload.slice_ref(value),
-        false => Bytes::copy_from_slice(value),
-    };
-    for (key, value) in writes {
-        write_value(engine, commit_ts, key, value.map(keep));
+    for (at, (key, value)) in writes.enumerate() {
+        match value {
+            Some(value) if !shares_payload(value, payload.len()) && !RowHeader::begins(value) => {
+                engine.write_copy(
+                    commit_ts,
+                    key,
+                    value,
+                    hints.get(at).copied().unwrap_or_default(),
+                );
+            }
+            // A value that gets a header is copied with it.
+            value => write_value(engine, commit_ts, key, value.map(|it| payload.slice_ref(it))),
+        }
     }
     engine.end_writes();
 }
 
-/// Prefetches `count` keys, unless there is only one: that would save no time.
+/// Prefetches the keys of some commits, and appends a hint for each. A single key gets none: that
+/// would save no time.
 #[inline]
-pub(super) fn prefetch<'a>(
-    engine: &Engine,
-    mut keys: impl Iterator<Item = &'a [u8]>,
-    count: usize,
-) {
-    if count > 1 {
-        (0..count.div_ceil(MAX_PREFETCHED_KEYS)).for_each(|_| engine.prefetch(keys.by_ref()));
+pub(super) fn prefetch(engine: &Engine, commits: &BlindCommits<'_>, hints: &mut Hints) {
+    let mut keys = commits.keys();
+    while hints.len() < commits.writes() && commits.writes() > 1 {
+        hints.extend_from_slice(&engine.prefetch_values(keys.by_ref()));
     }
 }
 

@@ -190,32 +190,34 @@ impl Throttle {
             || room.growth_allowance_bytes(replicas.state_size(), reserve).is_some()
     }
 
-    /// Returns true in the usual case, in which [`Throttle::pass_request`] would return a client's
-    /// operation and change nothing.
+    /// Returns true if a client's operation may be served at once. Otherwise queues it, and leaves
+    /// a placeholder.
     #[inline]
-    pub(crate) fn is_free_for(&self, operation: &Operation) -> bool {
-        !self.pacing.is_limited() && self.log.room.accepts(operation, self.reserve)
-    }
-
-    /// Returns a client's operation if it may be served at once, or queues it.
     pub(crate) fn pass_request(
         &mut self,
         origin: RequestOrigin,
-        operation: Operation,
+        operation: &mut Operation,
         now: Now,
-    ) -> Result<Option<Operation>, Rejection> {
+    ) -> Result<bool, Rejection> {
         if let Operation::Commit { request, .. } | Operation::CommitDistributed { request, .. } =
             &operation
             && self.is_refused(&request.commit)
         {
-            return Ok(Some(operation));
+            return Ok(true);
         }
-        if !self.log.room.accepts(&operation, self.reserve) {
+        if !self.log.room.accepts(operation, self.reserve) {
             return Err(Rejection::LogFull);
         }
-        match self.pacing.pass(Paced::Request(origin, operation), now) {
-            None => Ok(None),
-            Some(Verdict::Admitted(Paced::Request(_, operation))) => Ok(Some(operation)),
+        if !self.pacing.is_limited() {
+            return Ok(true);
+        }
+        let write = Paced::Request(origin, std::mem::replace(operation, Operation::Status));
+        match self.pacing.pass(write, now) {
+            None => Ok(false),
+            Some(Verdict::Admitted(Paced::Request(_, admitted))) => {
+                *operation = admitted;
+                Ok(true)
+            }
             Some(_) => Err(Rejection::LogFull),
         }
     }

@@ -206,6 +206,12 @@ impl Disk {
         }
     }
 
+    /// Returns true if reads or writes are queued.
+    #[inline]
+    pub fn has_queued(&self) -> bool {
+        !self.queued_reads.is_empty() || !self.queued_writes.is_empty()
+    }
+
     /// Returns the queued reads. Call [`Disk::end_read`] once for each.
     pub fn take_reads(&mut self) -> Vec<TableRead> {
         self.reads_in_flight += self.queued_reads.len();
@@ -493,8 +499,9 @@ impl Disk {
     /// Frees the slots of closed engines once the first `appends` writes to the log are durable.
     /// These must remove their records.
     pub fn free_closed_after(&mut self, appends: u64) {
-        let slots = std::mem::take(&mut self.closed);
-        self.free_after(appends, slots);
+        if !self.closed.is_empty() {
+            self.obsolete.push_back((appends, std::mem::take(&mut self.closed)));
+        }
     }
 
     /// Takes in that the shard's first `appends` writes to the log are durable.

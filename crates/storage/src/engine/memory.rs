@@ -47,14 +47,14 @@ impl Engine {
             ..EngineMemory::default()
         };
         let few_bytes = self.least_released_bytes().max(self.config.format.inline_bytes);
-        if self.rows_bytes() <= few_bytes {
+        let (rows_bytes, changed_bytes) = (self.rows_bytes(), self.changed_bytes());
+        if rows_bytes <= few_bytes {
             memory.fixed_bytes = self.memtable.newest_memory_bytes();
-        } else if self.changed_bytes() <= few_bytes {
+        } else if changed_bytes <= few_bytes {
             memory.fixed_bytes = self.memtable.changed_memory_bytes();
         }
         // The history grows even if few rows change: by a hot key, or by deletes of empty spans.
-        let has_many_changes = self.rows_bytes().min(self.changed_bytes()) > few_bytes;
-        if has_many_changes || self.history.has_sealed_segments() {
+        if rows_bytes.min(changed_bytes) > few_bytes || self.history.has_sealed_segments() {
             memory.changed_bytes = self.changes_memory_bytes(logged_bytes);
         }
         match self.staged.dirty_bytes() {

@@ -38,7 +38,7 @@ use crate::{
     format::{SharedItem, WriteRef},
     history::{History, HistoryFlush, HistoryRead, Readers},
     manifest::{Manifest, ReadableManifests},
-    memtable::{AppliedWrite, LiveData, Memtable, WrittenChanges},
+    memtable::{AppliedWrite, KeyHint, LiveData, Memtable, WrittenChanges},
     read::{Load, RowReader},
     record::StoredData,
     seed::{Feed, SeedError, Seeding},
@@ -374,14 +374,34 @@ impl Engine {
     /// As [`Memtable::write_at`].
     #[inline]
     pub fn write(&mut self, ts: Timestamp, key: &[u8], value: Option<Bytes>) {
-        self.record(WriteRef::key(ts, key, value.as_ref()));
+        self.record_key(ts, key, value.as_deref());
         if self.is_feeding() {
             self.feed.add_write(AppliedWrite::Key(ts, Bytes::copy_from_slice(key), value.clone()));
         }
+        self.memtable.write_at(ts, key, value);
+    }
+
+    /// Like [`Engine::write`], with a copy of a value. It often needs no allocation. `hint` is
+    /// from [`Engine::prefetch_values`], or the default.
+    ///
+    /// # Panics
+    ///
+    /// As [`Memtable::write_at`].
+    #[inline]
+    pub fn write_copy(&mut self, ts: Timestamp, key: &[u8], value: &[u8], hint: KeyHint) {
+        if self.is_feeding() {
+            return self.write(ts, key, Some(Bytes::copy_from_slice(value)));
+        }
+        self.record_key(ts, key, Some(value));
+        self.memtable.write_copy(ts, key, value, hint);
+    }
+
+    #[inline]
+    fn record_key(&mut self, ts: Timestamp, key: &[u8], value: Option<&[u8]>) {
+        self.record(WriteRef { ts, is_span: false, key, value });
         if ts == self.last_ts() || !self.config.planted.is(StorageFault::WatchNoLateWrites) {
             self.watched.key_was_written(ts, key);
         }
-        self.memtable.write_at(ts, key, value);
     }
 
     /// Writes a range tombstone, before or after the other writes of its transaction. Those stay.
@@ -414,7 +434,9 @@ impl Engine {
     pub fn end_writes(&mut self) {
         if self.keeps_history() {
             self.history.end_transaction(&self.config);
-            self.advance_spill(0);
+            if self.history.is_spilling() {
+                self.advance_spill(0);
+            }
         }
     }
 

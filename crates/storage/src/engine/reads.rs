@@ -6,6 +6,7 @@ use palisade_clock::Timestamp;
 
 use super::Engine;
 use crate::{
+    KeyHint, MAX_PREFETCHED_KEYS,
     memtable::{ReadError, Version},
     read::{ColdKey, ColdSpan, FoundValue, MAX_COPIED_BYTES, Miss, RowReader, Wanted},
 };
@@ -91,15 +92,18 @@ impl Engine {
         self.memtable.is_in_memory()
     }
 
-    /// Loads what writes of the first [few](crate::MAX_PREFETCHED_KEYS) keys need into the
+    /// Loads what writes of the first [few](MAX_PREFETCHED_KEYS) keys need into the
     /// processor's caches.
     pub fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
         self.memtable.prefetch(keys);
     }
 
-    /// Like [`Engine::prefetch`], for reads.
-    pub fn prefetch_values<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
-        self.memtable.prefetch_values(keys);
+    /// Like [`Engine::prefetch`], with their values. Returns a hint for each key.
+    pub fn prefetch_values<'a>(
+        &self,
+        keys: impl Iterator<Item = &'a [u8]>,
+    ) -> [KeyHint; MAX_PREFETCHED_KEYS] {
+        self.memtable.prefetch_values(keys)
     }
 
     /// Passes the next rows of a reader to `take`, with `None` for a tombstone. A row for which it

@@ -63,13 +63,17 @@ impl HistoryFlush {
     pub(crate) fn advance(&mut self, max_bytes: usize, disk: &mut Disk) -> Result<usize, NoSlot> {
         let mut cost = 0;
         while let Some(segment) = self.left.front() {
-            for write in segment.after(self.position) {
+            for (write, encoded) in segment.encoded_after(self.position) {
                 if cost >= max_bytes {
                     return Ok(cost);
                 }
                 let key = if write.is_span { &[] } else { write.key };
-                self.writer.push_item(key, (write.bytes(), |out| write.put(out)), disk)?;
-                cost += write.bytes() + WRITE_BYTES;
+                self.writer.push_item(
+                    key,
+                    (encoded.len(), |out| out.extend_from_slice(encoded)),
+                    disk,
+                )?;
+                cost += encoded.len() + WRITE_BYTES;
                 self.position += 1;
             }
             let SortedWrites { number, period, .. } = **segment;

@@ -161,11 +161,21 @@ impl SortedWrites {
 
     /// Returns all writes but the first `skipped`.
     pub(super) fn after(&self, skipped: usize) -> impl Iterator<Item = WriteRef<'_>> {
+        self.encoded_after(skipped).map(|(write, _)| write)
+    }
+
+    /// Like [`SortedWrites::after`], with the encoding of each write.
+    #[inline]
+    pub(super) fn encoded_after(
+        &self,
+        skipped: usize,
+    ) -> impl Iterator<Item = (WriteRef<'_>, &[u8])> {
         (skipped..self.offsets.len()).map(|at| {
             if let Some(later) = self.offsets.get(at + PREFETCH_WRITES) {
                 prefetch(&self.encoded[*later as usize..]);
             }
-            write_at(&self.encoded, self.offsets[at])
+            let write = write_at(&self.encoded, self.offsets[at]);
+            (write, &self.encoded[self.offsets[at] as usize..][..write.bytes()])
         })
     }
 

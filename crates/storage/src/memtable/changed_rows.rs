@@ -57,7 +57,7 @@ impl Memtable {
         mut take: impl FnMut(&[u8], Option<(Timestamp, &Bytes)>) -> bool,
     ) -> Result<bool, Collected> {
         self.check(at_ts)?;
-        let prefetch = |keys: &[&[u8]]| self.prefetch_values(keys.iter().copied());
+        let prefetch = |keys: &[&[u8]]| _ = self.prefetch_values(keys.iter().copied());
         Ok(changed.read(end, prefetch, |key| {
             let found = self.slot(key).and_then(|slot| {
                 self.version_at(slot, at_ts).expect("changed versions are in memory")

@@ -29,6 +29,7 @@ mod last_deletes;
 mod live;
 mod memory;
 mod ordered_keys;
+mod overwrite;
 mod page;
 mod prefetch;
 mod range_tombstones;
@@ -52,6 +53,7 @@ pub use key::{KeyBounds, MAX_PREFETCHED_KEYS, merged_spans, span_bytes};
 pub use live::LiveData;
 pub use memory::WrittenChanges;
 pub use page::TableRow;
+pub use prefetch::KeyHint;
 pub use read_error::{Collected, ReadError};
 pub(crate) use seen::Seen;
 pub use watch::RecentWrite;
@@ -237,15 +239,25 @@ impl Memtable {
     /// # Panics
     /// Panics if the key has a version above `ts`, unless `ts` lies below the horizon.
     pub fn write_at(&mut self, ts: Timestamp, key: &[u8], value: Option<Bytes>) {
+        self.write_found(ts, key, self.find(self.index.hash(key), key), value);
+    }
+
+    /// Continues [`Memtable::write_at`] with the slot of the key, if it has one.
+    fn write_found(
+        &mut self,
+        ts: Timestamp,
+        key: &[u8],
+        found: Option<SlotId>,
+        value: Option<Bytes>,
+    ) {
         let deletes = value.is_none();
-        let hash = self.index.hash(key);
-        let Some(id) = self.find(hash, key) else {
+        let Some(id) = found else {
             let is_based = self.coverage.holds(key);
             // The delete of a key that does not exist has no effect.
             if !deletes || !is_based {
                 let mut changed_in = 0;
                 self.changes.record(&mut changed_in, key, 0, value.as_ref());
-                let id = self.add(key, hash, (ts, value), changed_in, is_based);
+                let id = self.add(key, self.index.hash(key), (ts, value), changed_in, is_based);
                 self.add_recent(ts, key, id);
                 if deletes {
                     self.deleted.push_back((ts, id));

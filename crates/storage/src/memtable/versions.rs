@@ -11,7 +11,7 @@
 //! A read of a key that is written often would follow thousands of links. So the versions of a key
 //! form runs, and each version also links to the last version of the previous run.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use palisade_base::Sequence;
 use palisade_base::prefetch_before;
 use palisade_clock::Timestamp;
@@ -24,6 +24,11 @@ const RUN: u32 = 32;
 
 /// Distance from a version that is dropped to the one that is prefetched.
 const PREFETCH_VERSIONS: u64 = 8;
+
+/// An undo buffer takes this part of the replaced values, up to a limit in bytes. The unused ends
+/// of the first and the last one do not count as memory.
+const UNDO_PART: u64 = 16;
+const MAX_UNDO_BYTES: u64 = 32 * 1024;
 
 /// The number of no version.
 const NONE: u64 = u64::MAX;
@@ -80,6 +85,8 @@ pub(crate) struct ReplacedVersions {
     /// Bytes of the values of all versions that were added, and of those that were dropped.
     added_bytes: u64,
     dropped_bytes: u64,
+    /// The room that is left in the last buffer for copied values.
+    undo: BytesMut,
 }
 
 impl ReplacedVersions {
@@ -99,6 +106,23 @@ impl ReplacedVersions {
         self.added_bytes += value_bytes(&version);
         let number = self.past.push(Past { version, replaced_ts, previous, run_before });
         LastReplaced::new(number, run_before, in_run)
+    }
+
+    /// Like [`ReplacedVersions::push`], with a copy of a value.
+    #[inline]
+    pub(crate) fn push_copy(
+        &mut self,
+        (ts, value): (Timestamp, &[u8]),
+        replaced_ts: Timestamp,
+        last: LastReplaced,
+    ) -> LastReplaced {
+        if self.undo.capacity() < value.len() {
+            let bytes = (self.value_bytes() / UNDO_PART).min(MAX_UNDO_BYTES) as usize;
+            self.undo = BytesMut::with_capacity(bytes.max(4 * value.len()));
+        }
+        self.undo.extend_from_slice(value);
+        let copy = self.undo.split().freeze();
+        self.push((ts, Some(copy)), replaced_ts, last)
     }
 
     /// Adds the version before all those of a key that are known. It was replaced at `replaced_ts`
@@ -165,6 +189,9 @@ impl ReplacedVersions {
         }
         if let Some(first) = self.past.pop_front() {
             self.dropped_bytes += value_bytes(&first.version);
+            if self.past.is_empty() {
+                self.undo = BytesMut::new();
+            }
         }
     }
 

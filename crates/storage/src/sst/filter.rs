@@ -32,6 +32,7 @@ const SALTS: [u32; 8] = [
 ];
 
 /// Returns the hash of a key. It is part of the format.
+#[inline]
 pub(crate) fn filter_hash(key: &[u8]) -> u64 {
     // The checksum tells keys apart. The rest spreads it over all bits (MurmurHash3's finalizer).
     let mut hash = u64::from(crc(key));
@@ -55,8 +56,9 @@ pub(crate) fn build(hashes: &[u64], filter_bits: usize) -> Vec<u8> {
     let mut filter = vec![0; filter_bytes(filter_bits)];
     for hash in hashes {
         let block = block_of(*hash, filter.len());
-        for (word, bit) in filter[block..block + BLOCK_BYTES].chunks_exact_mut(4).zip(bits(*hash)) {
-            word[bit / 8] |= 1 << (bit % 8);
+        let (words, _) = filter[block..block + BLOCK_BYTES].as_chunks_mut();
+        for (word, bit) in words.iter_mut().zip(bits(*hash)) {
+            *word = (u32::from_le_bytes(*word) | 1 << bit).to_le_bytes();
         }
     }
     filter

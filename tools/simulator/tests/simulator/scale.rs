@@ -42,23 +42,32 @@ fn time_until(world: &mut World, is_so: impl Fn(&mut World) -> bool) -> u64 {
     world.now_us() - since_us
 }
 
-/// Returns the messages, their bytes, the logged bytes and the runs of replicas for 100 puts.
-fn costs_of_puts(nodes: u16, mode: Mode) -> [u64; 4] {
+/// Returns the messages, their bytes, the logged bytes and the runs of replicas for puts that are
+/// spread over two seconds.
+fn costs_of_puts(puts: u64, nodes: u16, mode: Mode) -> [u64; 4] {
     let mut world = idle(nodes, 4 * nodes, Some(mode), u64::MAX);
-    let leader = world.await_sequencer(RANGE);
-    for value in 0..100 {
-        let put = world.put_operation(RANGE, value);
+    let (leader, since_us) = (world.await_sequencer(RANGE), world.now_us());
+    for number in 1..=puts {
+        let put = world.put_operation(RANGE, 7);
         assert!(matches!(world.ask(leader, put, SECOND_US), Some(Outcome::Committed { .. })));
+        world.run_until(since_us + 2 * SECOND_US * number / puts);
     }
     let Costs { messages, sent_bytes, logged_bytes, replica_runs, .. } = world.take_costs();
     holds(world);
     [messages, sent_bytes, logged_bytes, replica_runs]
 }
 
+/// Returns what 200 further puts add. That leaves out the costs of a second with any writes: each
+/// shard records how far the logs of the others have come.
+fn costs_of_more_puts(nodes: u16, mode: Mode) -> [u64; 4] {
+    let [few, many] = [200, 400].map(|puts| costs_of_puts(puts, nodes, mode));
+    std::array::from_fn(|at| many[at] - few[at])
+}
+
 #[test]
 fn costs_of_a_put_do_not_grow_with_the_nodes() {
     for mode in [Mode::Raft, Mode::Chain] {
-        let [few, more @ ..] = [3, 9, 30].map(|nodes| costs_of_puts(nodes, mode));
+        let [few, more @ ..] = [3, 9, 30].map(|nodes| costs_of_more_puts(nodes, mode));
         println!("{mode}: {few:?} among 3 nodes, {more:?} among 9 and 30");
         let is_near = |(few, more): (u64, u64)| few > 0 && few.abs_diff(more) <= few / 5;
         assert!(more.iter().all(|more| few.into_iter().zip(*more).all(is_near)));
