@@ -363,10 +363,17 @@ impl EntryLog {
     }
 
     /// Returns how many entries a replica may lack, and still catch up within a short pause: at
-    /// most `max_entries`, and fewer if the entries here are large, as batches are.
+    /// most `max_entries`, and fewer if the last entries here are large, as batches are.
     pub(crate) fn short_lag_entries(&self, max_entries: u64) -> u64 {
-        let by_bytes = SHORT_LAG_BYTES / self.bytes_of_last(1).max(1);
-        by_bytes.clamp(LEAST_LAG_ENTRIES, max_entries)
+        let (mut count, mut bytes) = (0, 0);
+        for entry in self.entries.iter().rev() {
+            if count == max_entries || bytes >= SHORT_LAG_BYTES {
+                break;
+            }
+            (count, bytes) = (count + 1, bytes + bytes_of(entry) as u64);
+        }
+        let by_bytes = (SHORT_LAG_BYTES * count).checked_div(bytes);
+        by_bytes.unwrap_or(max_entries).clamp(LEAST_LAG_ENTRIES, max_entries)
     }
 
     /// Returns the bytes of payload after an index.
@@ -410,8 +417,12 @@ mod tests {
     #[test]
     fn short_lag_has_fewer_entries_if_they_are_large() {
         let lag_entries = |bytes: usize| {
-            let (mut log, payload) = (log(), vec![0; bytes].into());
-            log.append(Entry { payload, ..entry(1, 1) }, 0, &mut Effects::<()>::default());
+            let (mut log, large) = (log(), Bytes::from(vec![0; bytes]));
+            // The many small entries before them do not matter.
+            for index in 1..=10_200 {
+                let payload = if index > 10_000 { large.clone() } else { Bytes::new() };
+                log.append(Entry { payload, ..entry(index, 1) }, 0, &mut Effects::<()>::default());
+            }
             log.short_lag_entries(1_000)
         };
         assert_eq!([300, 60_000, 1 << 20].map(lag_entries), [1_000, 139, LEAST_LAG_ENTRIES]);

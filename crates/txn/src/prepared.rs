@@ -22,7 +22,7 @@ use std::{
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, Decode, Encode, Evaluation, Reader, TxnId, WireError};
+use palisade_wire::{Commit, Decode, Encode, Evaluation, NewValue, Reader, TxnId, WireError};
 
 use crate::{Chunk, Command, Footprint, Prepare, StageTable, stages};
 
@@ -340,7 +340,7 @@ impl PreparedTable {
                     Some(Installed { commit_ts: Timestamp::from_bits(reader.u64()?), steps });
             }
         }
-        let Command::Prepare(prepare) = Command::from_payload(reader.rest())? else {
+        let Command::Prepare(mut prepare) = Command::from_payload(reader.rest())? else {
             return Err(WireError::Invalid("a command that prepares nothing"));
         };
         let is_there = self.transactions.contains_key(&prepare.txn);
@@ -357,6 +357,12 @@ impl PreparedTable {
             ));
         }
         stages.remove(prepare.txn);
+        // A row may keep its value for long, and would keep the whole piece with it.
+        for write in &mut prepare.writes.writes {
+            if let NewValue::Bytes(value) = &mut write.value {
+                *value = Bytes::copy_from_slice(value);
+            }
+        }
         let index = index & !HAS_PROGRESS;
         self.insert(Prepared { index, floor_ts, prepare, evaluation, footprint, installed });
         Ok(())
@@ -394,6 +400,16 @@ mod tests {
             footprint: None,
             installed: None,
         }
+    }
+
+    #[test]
+    fn restored_value_keeps_no_piece_in_memory() {
+        let (mut table, mut restored) = (PreparedTable::default(), PreparedTable::default());
+        table.insert(prepared(5, 50, Commit::new().put("a", "1").put("b", "2")));
+        let piece = table.to_pieces().next().unwrap();
+        restored.restore(piece, &mut StageTable::default()).unwrap();
+        let writes = &restored.iter().next().unwrap().prepare.writes.writes;
+        assert!(matches!(&writes[0].value, NewValue::Bytes(it) if it == "1" && it.is_unique()));
     }
 
     #[test]

@@ -29,7 +29,9 @@ impl Engine {
             ReadError::NotInMemory => Miss::Rows { wanted: Wanted::key(key), short_page: None },
         })?;
         work.keys(1, value.map_or(0, Bytes::len));
-        Ok(FoundValue { version_ts: ts, value: value.cloned() })
+        // An old value may lie in an undo buffer, which a clone would keep in memory.
+        let value = if at_ts.is_some() { value.map(copy_if_small) } else { value.cloned() };
+        Ok(FoundValue { version_ts: ts, value })
     }
 
     /// Like [`Engine::get`], for one of many threads that read at once. Returns `None` unless the
@@ -37,11 +39,7 @@ impl Engine {
     #[inline]
     pub fn get_shared(&self, key: &[u8], at_ts: Option<Timestamp>) -> Option<FoundValue> {
         let Version { ts, value } = self.version(key, at_ts).ok()?;
-        let value = value.map(|value| match value.len() {
-            0..=MAX_COPIED_BYTES => Bytes::copy_from_slice(value),
-            _ => value.clone(),
-        });
-        Some(FoundValue { version_ts: ts, value })
+        Some(FoundValue { version_ts: ts, value: value.map(copy_if_small) })
     }
 
     /// Returns the read for a key that [`Engine::get_shared`] has just missed, if the SSTables
@@ -122,5 +120,33 @@ impl Engine {
         take: impl FnMut(&[u8], Option<(Timestamp, &Bytes)>) -> bool,
     ) -> Result<bool, Wanted> {
         reader.read(&self.memtable, self.readable.current(), take)
+    }
+}
+
+#[inline]
+fn copy_if_small(value: &Bytes) -> Bytes {
+    if value.len() <= MAX_COPIED_BYTES { Bytes::copy_from_slice(value) } else { value.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::Span;
+
+    use super::*;
+    use crate::{EngineConfig, StoredData, Ticket};
+
+    #[test]
+    fn old_value_that_is_read_keeps_no_undo_buffer_in_memory() {
+        let (config, all) = (EngineConfig::default(), Span { begin: "".into(), end: None });
+        let mut engine = Engine::open(StoredData::empty(&config), all, config, Ticket::first(1, 0));
+        let [first_ts, second_ts] = [1, 2].map(Timestamp::from_physical_us);
+        for (ts, value) in [(first_ts, b"one"), (second_ts, b"two")] {
+            engine.begin(ts);
+            engine.write_copy(ts, b"key", value, KeyHint::default());
+            engine.end_writes();
+        }
+        let found = engine.get(b"key", Some(first_ts), &mut Work::new(u32::MAX));
+        let value = found.unwrap().value.unwrap();
+        assert_eq!((&value[..], value.is_unique()), (&b"one"[..], true));
     }
 }
