@@ -4,10 +4,10 @@
 
 mod settings;
 
-use std::{fs::File, hint::black_box, path::Path, sync::Arc};
+use std::hint::black_box;
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind, WalError};
+use palisade_wal::{BlockingSync, Log, LogOptions, Record, RecordKind, WalError};
 use tempfile::TempDir;
 
 const PAYLOAD: [u8; 256] = [7; 256];
@@ -21,7 +21,6 @@ fn open(dir: &TempDir) -> Log {
         limit_bytes: 16 << 30,
         ahead_bytes: 0,
         waits_for_ahead: true,
-        backend: Backend::Mapped,
     };
     Log::open(dir.path(), options, &|_| {}, |_| {}).expect("a fresh log opens")
 }
@@ -68,7 +67,7 @@ fn commits(criterion: &mut Criterion) {
     for records in [1, 16, 64] {
         let dir = TempDir::new().expect("a directory can be made");
         let mut log = open(&dir);
-        let mut open: Option<(Arc<Path>, File)> = None;
+        let mut sync = BlockingSync::default();
         let mut index = 0;
         group.throughput(Throughput::Elements(records));
         group.bench_function(format!("{records} records of 256 bytes"), |bencher| {
@@ -77,15 +76,7 @@ fn commits(criterion: &mut Criterion) {
                     index += 1;
                     append(&mut log, index);
                 }
-                while let Some(plan) = log.sync_plan() {
-                    if open.as_ref().is_none_or(|(path, _)| *path != plan.path) {
-                        let file = File::open(&plan.path).expect("segments can be opened");
-                        open = Some((plan.path.clone(), file));
-                    }
-                    let (_, file) = open.as_ref().expect("it was just opened");
-                    file.sync_data().expect("the disk syncs");
-                    log.synced(&plan);
-                }
+                log.sync_all(&mut sync).expect("the disk syncs");
             });
         });
     }

@@ -7,7 +7,7 @@ use palisade_client::Mode;
 use palisade_clock::{BoundSource, ClockSource, KernelClock, Timestamp};
 use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_txn::CommitCommand;
-use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind};
+use palisade_wal::{BlockingSync, Log, LogOptions, Record, RecordKind};
 use palisade_wire::{Commit, CommitRequest, SessionId, TxnId};
 
 use crate::support::{LOG, keys, options, run};
@@ -67,7 +67,6 @@ fn write_ahead(cluster: &Cluster, ahead: Duration, key: &[u8]) {
         limit_bytes: LOG.limit_bytes,
         ahead_bytes: 0,
         waits_for_ahead: true,
-        backend: Backend::Mapped,
     };
     let mut last = None;
     let log = cluster.dir().join("node-0/shard-000/log");
@@ -92,6 +91,7 @@ fn write_ahead(cluster: &Cluster, ahead: Duration, key: &[u8]) {
     let (kind, payload) = (RecordKind::Entry, command.to_payload());
     log.append(&Record { kind, group, term, index: index + 1, part: 0, payload: &payload })
         .unwrap();
+    log.sync_all(&mut BlockingSync::default()).unwrap();
 }
 
 #[test]

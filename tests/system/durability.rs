@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::{Client, Mode};
-use palisade_cluster::{Cluster, ClusterOptions, LogBackend, LogConfig};
+use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
 use palisade_load::Workload;
 
 use crate::support::{
@@ -13,18 +13,8 @@ use crate::support::{
 
 #[test]
 fn durability_acknowledged_puts_survive_kill_of_all_nodes() {
-    kill_all_under_load(LogBackend::Mapped);
-}
-
-#[test]
-fn durability_direct_io_puts_survive_kill_of_all_nodes() {
-    kill_all_under_load(LogBackend::Direct);
-}
-
-fn kill_all_under_load(backend: LogBackend) {
     run(async {
-        let log = LogConfig { backend, ..LOG };
-        let mut cluster = Cluster::start(ClusterOptions { log, ..options() }).unwrap();
+        let mut cluster = Cluster::start(options()).unwrap();
         cluster.wait_until_serving().await.unwrap();
         for mode in BOTH_MODES {
             // A slow machine needs longer for enough puts.

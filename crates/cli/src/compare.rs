@@ -76,7 +76,7 @@ pub(crate) struct Arguments {
     /// Where to create a directory for the nodes' data, which is removed at the end
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// How the nodes' logs reach the disk: mapped from the page cache, or written past it
+    /// Deprecated: both values select the same log
     #[arg(long, value_enum, default_value = "mapped")]
     log_backend: BackendArgument,
     /// Give the nodes' clocks this fixed error bound, such as 50us or 2ms, instead of the cluster's

@@ -9,7 +9,7 @@ use std::{
 use palisade_client::{Cause, ClientError, Command};
 use palisade_shard::LoadedRows;
 use palisade_sync::{Alarm, group_commit::Machine};
-use palisade_wal::{Backend, BlockingSync, SyncPlan, WalError};
+use palisade_wal::{BlockingSync, SyncPlan, WalError};
 use palisade_wire::{ClusterVersion, Outcome};
 
 use crate::{
@@ -57,14 +57,14 @@ pub(crate) struct EmbeddedMachine {
 }
 
 impl EmbeddedMachine {
-    pub(crate) fn new(shard: LocalShard, backend: Backend) -> Self {
+    pub(crate) fn new(shard: LocalShard) -> Self {
         Self {
             shard: Some(Box::new(shard)),
             ended: None,
             pending: BTreeSet::new(),
             closing: Vec::new(),
             replies: Vec::new(),
-            sync: Some(BlockingSync::new(backend)),
+            sync: Some(BlockingSync::default()),
             alarm: Alarm::default(),
         }
     }

@@ -108,8 +108,6 @@ pub(crate) fn recover_machines(
             lock.set_format(newest.info().data_format)?;
         }
     }
-    let backend =
-        lock.as_ref().map_or(storage.log_backend, |it| it.safe_backend(storage.log_backend));
     // All shards use the same clock, so a snapshot includes what was acknowledged before, in each.
     runtimes.iter().for_each(|runtime| clock.move_beyond(runtime.shard().logged_ts()));
     let (neighbours, mut machines) = (Neighbours::new(shards), Vec::new());
@@ -126,7 +124,7 @@ pub(crate) fn recover_machines(
         let time = (clock, ceiling.clone());
         let shard =
             LocalShard::new(place, neighbours, router, runtime, time, client, quiet_tick_us);
-        let mut machine = EmbeddedMachine::new(shard, backend);
+        let mut machine = EmbeddedMachine::new(shard);
         machine.start_up().map_err(OpenError::Client)?;
         machines.push(machine);
     }

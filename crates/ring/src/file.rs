@@ -72,15 +72,6 @@ impl File {
         (written, pages)
     }
 
-    /// Makes the data of the file durable, as fdatasync(2) does.
-    ///
-    /// # Errors
-    ///
-    /// As fdatasync(2).
-    pub async fn sync_data(&self) -> io::Result<()> {
-        check(operate(Operation::SyncData { file: self.0.clone() }).await.1).map(drop)
-    }
-
     /// Closes the file. Dropping it may block this thread instead.
     ///
     /// # Errors

@@ -14,7 +14,7 @@ use std::{
 use bytes::BytesMut;
 use io_uring::{
     IoUring, Probe, cqueue, opcode, squeue,
-    types::{CancelBuilder, Fd, FsyncFlags, SubmitArgs, Timespec},
+    types::{CancelBuilder, Fd, SubmitArgs, Timespec},
 };
 use slab::Slab;
 use socket2::SockAddr;
@@ -83,10 +83,6 @@ pub(crate) enum Operation {
         pages: Pages,
         position: u64,
     },
-    /// Makes the data of a file durable, as fdatasync does.
-    SyncData {
-        file: Rc<OwnedFd>,
-    },
     Close {
         file: ManuallyDrop<OwnedFd>,
     },
@@ -154,9 +150,6 @@ impl Operation {
                 let bytes = pages.as_bytes();
                 let len = u32::try_from(bytes.len()).expect("a write is shorter than 4 GiB");
                 opcode::Write::new(fd(file), bytes.as_ptr(), len).offset(*position).build()
-            }
-            Self::SyncData { file } => {
-                opcode::Fsync::new(fd(file)).flags(FsyncFlags::DATASYNC).build()
             }
             Self::Close { file } => opcode::Close::new(fd(file)).build(),
         }

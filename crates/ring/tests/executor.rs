@@ -337,7 +337,6 @@ fn direct_writes_reach_the_file() {
             result.unwrap();
             pages = same;
         }
-        file.sync_data().await.unwrap();
         // The kernel writes to the pages of a dropped read.
         let mut dropped = Pages::default();
         dropped.resize(65_536);

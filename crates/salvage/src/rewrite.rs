@@ -4,9 +4,7 @@ use std::{io::ErrorKind, path::Path, thread, time::Duration};
 
 use palisade_control::RangeMap;
 use palisade_shard::{Compression, Rewriter, TABLE_BYTES, TableFormat, TableWrite, record_of};
-use palisade_wal::{
-    Backend, BlockingSync, Log, LogOptions, Owner, SlotLayout, TableFile, WalError,
-};
+use palisade_wal::{BlockingSync, Log, LogOptions, Owner, SlotLayout, TableFile, WalError};
 use palisade_wire::ShardId;
 
 use crate::{contents::Contents, error::SalvageError};
@@ -34,7 +32,6 @@ pub(crate) fn write_shard(
         segment_bytes,
         limit_bytes: u64::MAX,
         ahead_bytes: 0,
-        backend: Backend::Direct,
         waits_for_ahead: false,
     };
     let log_dir = moved(&source.lock.log_dir(shard));
@@ -56,7 +53,6 @@ pub(crate) fn write_shard(
         }
     }
     tables.sync()?;
-    let mut sync = BlockingSync::new(options.backend);
     for (range, append) in &appends {
         while let Err(error) = log.append(&record_of(*range, append)) {
             let WalError::NotReady = error else { return Err(error.into()) };
@@ -64,12 +60,7 @@ pub(crate) fn write_shard(
             thread::sleep(POLL);
         }
     }
-    while let Some(plan) = log.sync_plan() {
-        sync.copy_pages(&log, &plan);
-        sync.carry_out(&plan).map_err(SalvageError::io("sync", &plan.path))?;
-        log.synced(&plan);
-    }
-    Ok(())
+    Ok(log.sync_all(&mut BlockingSync::default())?)
 }
 
 /// A file of tables whose calls wait for the disk.

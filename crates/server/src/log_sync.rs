@@ -21,7 +21,7 @@ const SLOW_SYNC: Duration = Duration::from_millis(20);
 /// A failed sync ends the process. The page cache may mark pages clean that never reached the disk,
 /// so a retry would hide the loss.
 pub(crate) async fn sync_log(executor: Rc<Executor>, log: LogConfig, fails_after: Option<u64>) {
-    let mut file = LogFile::new(log.backend.into());
+    let mut file = LogFile::default();
     let mut syncs = 0;
     loop {
         if executor.next_sync().is_none() {

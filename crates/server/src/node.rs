@@ -27,7 +27,7 @@ use signal_hook::{consts::SIGHUP, iterator::Signals, low_level::signal_name};
 use thiserror::Error;
 
 use crate::{
-    Config, LogBackend,
+    Config,
     access::{
         audit::{AuditError, AuditLog, AuditThread},
         clients::Clients,
@@ -132,7 +132,7 @@ pub enum StartError {
 /// # Errors
 ///
 /// [`StartError`], if a shard cannot start. Nothing was served.
-pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError> {
+pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
     // Checks that can fail come before the panic hook and the threads.
     let Config { cluster_id, node, shards, .. } = config;
     let owner = Owner { cluster_id, node: node.0, shards };
@@ -156,10 +156,6 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         "node {} of cluster {cluster_id} uses the {age} data directory {path:?}",
         node.0
     );
-    if data_dir.safe_backend(config.log.backend.into()) != config.log.backend.into() {
-        tracing::info!("the file system copies on write, so the log uses the backend \"direct\"");
-        config.log.backend = LogBackend::Direct;
-    }
     let config = Arc::new(config);
     let audit = AuditThread::start(&config)?;
     let network = Network::new(&config, tls)?;

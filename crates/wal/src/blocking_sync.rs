@@ -8,36 +8,28 @@ use std::{
     sync::Arc,
 };
 
-use crate::{log::Log, options::Backend, pages::Pages, sync_plan::SyncPlan};
+use crate::{log::Log, pages::Pages, sync_plan::SyncPlan};
 
 /// Carries out the [`SyncPlan`]s of a log, one at a time.
 ///
-/// With [`Backend::Direct`], the pages of a plan are copied first, because appends may change the
-/// last one during the write. So the log is needed for the copy only, and may be appended to while
+/// The pages of a plan are copied first, because appends may change the last one during the write.
+/// So the log is needed for the copy only, and may be appended to while
 /// [`BlockingSync::carry_out`] blocks.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct BlockingSync {
-    backend: Backend,
     /// The file of the segment that was synced last.
     open: Option<(Arc<Path>, File)>,
     pages: Pages,
 }
 
 impl BlockingSync {
-    /// Creates the driver of a log's syncs. Opens no file yet.
-    pub fn new(backend: Backend) -> Self {
-        Self { backend, open: None, pages: Pages::default() }
-    }
-
     /// Copies what the next plan writes.
     ///
     /// # Panics
     /// Panics if the plan is not the log's next one.
     pub fn copy_pages(&mut self, log: &Log, plan: &SyncPlan) {
-        if self.backend == Backend::Direct {
-            let pages = log.pages(plan);
-            self.pages.take(pages.len()).copy_from_slice(pages);
-        }
+        let pages = log.pages(plan);
+        self.pages.take(pages.len()).copy_from_slice(pages);
     }
 
     /// Carries out the plan whose pages were copied last.
@@ -46,31 +38,22 @@ impl BlockingSync {
     /// An error of the file. Not retryable: the contents of the disk are unknown after it.
     pub fn carry_out(&mut self, plan: &SyncPlan) -> io::Result<()> {
         if self.open.as_ref().is_none_or(|(path, _)| *path != plan.path) {
-            self.open = Some((plan.path.clone(), open(&plan.path, self.backend)?));
+            self.open = Some((plan.path.clone(), open(&plan.path)?));
         }
         let (_, file) = self.open.as_ref().expect("it was just opened");
-        match self.backend {
-            Backend::Mapped => file.sync_data(),
-            Backend::Direct => {
-                let len = usize::try_from(plan.pages.end - plan.pages.start);
-                let len = len.expect("the pages are in memory");
-                file.write_all_at(self.pages.take(len), plan.pages.start)
-            }
-        }
+        let len = usize::try_from(plan.pages.end - plan.pages.start);
+        file.write_all_at(self.pages.take(len.expect("the pages are in memory")), plan.pages.start)
     }
 }
 
 /// Opens a segment. `O_DSYNC` makes a direct write as durable as a sync after it.
-fn open(path: &Path, backend: Backend) -> io::Result<File> {
+fn open(path: &Path) -> io::Result<File> {
     // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs the file's times.
     let open = |flags| File::options().write(true).custom_flags(flags).open(path);
-    match backend {
-        Backend::Mapped => open(0),
-        Backend::Direct => match open(libc::O_DSYNC | libc::O_DIRECT) {
-            // Some file systems have no direct writes.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => open(libc::O_DSYNC),
-            opened => opened,
-        },
+    match open(libc::O_DSYNC | libc::O_DIRECT) {
+        // Some file systems have no direct writes.
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => open(libc::O_DSYNC),
+        opened => opened,
     }
 }
 
@@ -81,7 +64,7 @@ mod tests {
     #[test]
     fn direct_writes_sync_data_and_no_times() {
         let segment = tempfile::NamedTempFile::new().unwrap();
-        let file = open(segment.path(), Backend::Direct).unwrap();
+        let file = open(segment.path()).unwrap();
         let flags = rustix::fs::fcntl_getfl(file).unwrap().bits().cast_signed();
         assert_eq!(flags & libc::O_SYNC, libc::O_DSYNC);
     }

@@ -15,11 +15,9 @@ use std::{
 use palisade_encryption::{Cipher, EncryptionKey};
 
 use crate::{
-    Backend,
     data_dir_error::{DataDirError, failed},
     directory::{create_durably, creating, mode_like, replace_file, unfinished},
     error::REMEDY,
-    file_system::copies_on_write,
     files::{LOCK, shard_name, sync},
     identity::{IDENTITY, Identity, MANIFEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT, Owner},
     lock::Lock,
@@ -276,12 +274,6 @@ impl DataDir {
         let created = monitor.create_manifest(mode_like(&self.path.join(IDENTITY)));
         let recorded = created.and_then(|()| monitor.record_clock(clock));
         recorded.map_err(failed("write", &self.path.join(MANIFEST)))
-    }
-
-    /// Returns the backend that is safe here: `wanted`, or [`Backend::Direct`] on a file system
-    /// that copies on write. There, a store to a mapping ends the process once the disk is full.
-    pub fn safe_backend(&self, wanted: Backend) -> Backend {
-        if copies_on_write(&self.path) { Backend::Direct } else { wanted }
     }
 
     pub(crate) fn monitor(&self, shard: u16) -> ShardMonitor {

@@ -6,23 +6,22 @@
 //! that grows also syncs its metadata.
 //!
 //! So all groups share one log. Segments are written in full before use, so that later syncs write
-//! data only. Appends are stores to memory. Syncs are grouped: the next sync starts when the last
-//! one returns, and covers everything appended meanwhile.
+//! data only. Appends are stores to a mapping. Syncs are grouped: the next sync starts when the
+//! last one returns, and covers everything appended meanwhile.
 //!
 //! Invariants:
 //! - Recovery returns a record only if its checksum, its position and its place in the chain are
 //!   correct.
 //! - After a crash, [`Log::open`] recovers every needed record below a position that was reported
 //!   durable, or it fails.
-//! - A mapped file has no holes: every byte of a segment is allocated before it is mapped.
+//! - A segment has no holes: every byte of it is allocated before the first append.
 //! - [`Log::append`] never blocks: another thread prepares the segments.
 //! - A file is reused or removed only when no later restart can need any record in it.
 //! - After a failed sync, nothing is appended and nothing is reported durable.
 //!
 //! The log does not interpret payloads and does not depend on the executor. Its driver takes a
-//! [`SyncPlan`], carries it out, and reports back with [`Log::synced`]. The two [`Backend`]s differ
-//! in the memory that appends go to: the file's page cache, or the log's own pages, which are
-//! written past the page cache.
+//! [`SyncPlan`], writes its pages with `O_DIRECT` and `O_DSYNC`, and reports back with
+//! [`Log::synced`]. Recovery maps the files.
 //!
 //! [`TableFile`] is the shard's other file: it holds rows that the log only names. Both are
 //! encrypted if their [`DataDir`] has a key. Its manifest records how far both were durable, so
@@ -79,7 +78,7 @@ pub use length::LengthRule;
 pub use log::Log;
 pub use manifest::ClockMark;
 pub use memory_log::{MemoryLog, MemoryLogDamage, Remains};
-pub use options::{Backend, LogOptions, OpenProgress};
+pub use options::{LogOptions, OpenProgress};
 pub use record::{MAX_PAYLOAD_BYTES, RECORD_HEADER_BYTES, Record, RecordKind, record_bytes};
 pub use retention::Retained;
 pub use salvage::{Salvaged, salvage};

@@ -9,7 +9,8 @@ use std::{
 use palisade_encryption::{Cipher, TRAILER_BYTES};
 
 use crate::{
-    DataDir, FileSize, LogOptions, OpenProgress, Position, Record, RecordKind, SyncPlan, WalError,
+    BlockingSync, DataDir, FileSize, LogOptions, OpenProgress, Position, Record, RecordKind,
+    SyncPlan, WalError,
     encrypted_records::{RecordDecryptor, RecordEncryptor},
     manifest::LogMark,
     monitor::ShardMonitor,
@@ -17,7 +18,7 @@ use crate::{
     options::PAGE_BYTES,
     record::{MAX_PAYLOAD_BYTES, Place, RECORD_HEADER_BYTES, encode, record_bytes},
     retention::{Note, Retained, Retention},
-    segment::{Filling, SEGMENT_HEADER_BYTES, Segment, SegmentStart, segment_position},
+    segment::{Filling, SEGMENT_HEADER_BYTES, Segment, SegmentStart, in_memory, segment_position},
     spare::{Order, SpareSegments},
 };
 
@@ -357,7 +358,7 @@ impl Log {
         if self.is_for_header(plan) {
             return segment.header_page();
         }
-        segment.bytes(in_memory(plan.pages.start)..in_memory(plan.pages.end))
+        segment.tail.get(in_memory(plan.pages.start)..in_memory(plan.pages.end))
     }
 
     /// Reports to the log that a plan was carried out.
@@ -374,7 +375,7 @@ impl Log {
             self.claimed = self.shrinking.amendment.take().expect("it was synced");
         }
         self.durable = up_to;
-        self.active.synced(in_memory(up_to.saturating_sub(self.base())));
+        self.active.tail.release(in_memory(up_to.saturating_sub(self.base())));
         while let Some(sealed) = self.sealing.pop_front_if(|sealed| sealed.end <= up_to) {
             self.spares.order(Order::Close(sealed.segment));
         }
@@ -392,6 +393,20 @@ impl Log {
         self.release();
         self.recycle();
         self.continue_shrinking();
+    }
+
+    /// Carries out all plans, and blocks until everything is durable.
+    ///
+    /// # Errors
+    /// [`WalError::Io`] if a write has failed. Not retryable: see [`Log::sync_failed`].
+    pub fn sync_all(&mut self, sync: &mut BlockingSync) -> Result<(), WalError> {
+        while let Some(plan) = self.sync_plan() {
+            sync.copy_pages(self, &plan);
+            let written = sync.carry_out(&plan).inspect_err(|_| self.sync_failed());
+            written.map_err(WalError::io("sync", &plan.path))?;
+            self.synced(&plan);
+        }
+        Ok(())
     }
 
     /// Reports to the log that a sync has failed. Records appended since the last successful sync
@@ -598,7 +613,7 @@ impl Log {
             _ => *record,
         };
         let end = self.offset + record_bytes(stored.payload.len());
-        self.last_crc = encode(&stored, place, self.active.bytes_mut(self.offset..end));
+        self.last_crc = encode(&stored, place, self.active.tail.append(self.offset..end));
         self.offset = end;
     }
 
@@ -769,9 +784,4 @@ impl Log {
         self.spares.order(Order::Create(path.clone(), Filling::Written));
         path
     }
-}
-
-/// Converts an offset in a segment.
-fn in_memory(offset: u64) -> usize {
-    usize::try_from(offset).expect("a segment fits the address space")
 }

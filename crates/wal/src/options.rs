@@ -2,12 +2,10 @@
 
 use crate::{length::LengthRule, record::MAX_PAYLOAD_BYTES};
 
-/// The unit of disk writes, and the step in which a segment is pre-written. The page cache keeps a
-/// file in folios as large as the writes that filled it, and a store through the mapping dirties
-/// the whole folio. With larger steps, a small append would sync up to a megabyte.
+/// The unit of disk writes, in bytes.
 pub(crate) const PAGE_BYTES: u64 = 4096;
 
-/// The owner, the sizes and the backend of a log.
+/// The owner and the sizes of a log.
 #[derive(Clone, Copy, Debug)]
 pub struct LogOptions {
     /// Id of the cluster. Segments of another cluster are refused.
@@ -23,25 +21,10 @@ pub struct LogOptions {
     /// Bytes kept ready beyond the active segment, rounded up to whole segments, at least one. A
     /// full disk is noticed while this much can still be appended.
     pub ahead_bytes: u64,
-    /// How appended bytes get to the files.
-    pub backend: Backend,
     /// True if opening the log waits until `ahead_bytes` are ready, so that a full disk is noticed
     /// then. Otherwise they are prepared with the first call of [`Log::prepare`](crate::Log), and
     /// the first segment of a new log is allocated without being written.
     pub waits_for_ahead: bool,
-}
-
-/// How appended bytes get from memory to a segment's file. The file format is the same, so each
-/// backend opens logs written by the other.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Backend {
-    /// Appends go to the file's page cache. To carry out a [`SyncPlan`](crate::SyncPlan), the
-    /// driver syncs the file's data; the kernel knows which pages to write.
-    #[default]
-    Mapped,
-    /// Appends go to the log's own memory. To carry out a [`SyncPlan`](crate::SyncPlan), the driver
-    /// writes the plan's pages past the page cache (`O_DIRECT`), then syncs the file's data.
-    Direct,
 }
 
 impl LogOptions {

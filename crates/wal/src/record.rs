@@ -159,8 +159,7 @@ fn checksum(sequence: u64, position: Position, after_crc: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// Writes a record to the front of `out` and returns its checksum. The padding is not written: no
-/// checksum covers it.
+/// Writes a record to the front of `out` and returns its checksum. No checksum covers the padding.
 pub(crate) fn encode(record: &Record<'_>, place: Place, out: &mut [u8]) -> u32 {
     let header = RecordHeader {
         crc: U32::ZERO,
@@ -175,6 +174,8 @@ pub(crate) fn encode(record: &Record<'_>, place: Place, out: &mut [u8]) -> u32 {
         durable: U64::new(place.durable),
     };
     let end = RECORD_HEADER_BYTES + record.payload.len();
+    let padded_end = end.next_multiple_of(ALIGNMENT);
+    out[padded_end - ALIGNMENT..padded_end].fill(0);
     out[..RECORD_HEADER_BYTES].copy_from_slice(header.as_bytes());
     out[RECORD_HEADER_BYTES..end].copy_from_slice(record.payload);
     let crc = checksum(place.sequence, place.position, &out[CRC_BYTES..end]);

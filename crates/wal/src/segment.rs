@@ -22,14 +22,13 @@
 
 use std::{
     fs::{File, OpenOptions},
-    io::{self, Read, Seek, SeekFrom},
-    ops::Range,
+    io::{self, Read},
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use memmap2::{Advice, Mmap, MmapMut, MmapOptions};
+use memmap2::{Advice, Mmap, MmapOptions};
 use rustix::fs::{
     Advice as FileAdvice, FallocateFlags, OFlags, fadvise, fallocate, fcntl_getfl, fcntl_setfl,
 };
@@ -39,7 +38,7 @@ use zerocopy::{
 };
 
 use crate::{
-    Backend, LogOptions, Position, WalError, amendment, directory, file_system,
+    LogOptions, Position, WalError, amendment, directory, file_system,
     monitor::ShardMonitor,
     options::PAGE_BYTES,
     tail::{Tail, page_of},
@@ -55,9 +54,6 @@ const FORMAT_VERSION: u32 = 3;
 
 /// Bytes that are pre-written between two syncs.
 const PREWRITE_BURST_BYTES: u64 = 1024 * 1024;
-
-/// Bytes of a spare that are read at a time. The syncs of the log queue behind these reads.
-const LOAD_BURST_BYTES: usize = 1024 * 1024;
 
 /// Bytes that are requested at once when a file is read: the kernel ignores the rest of a longer
 /// request.
@@ -82,18 +78,10 @@ struct SegmentHeader {
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(crate) path: Arc<Path>,
-    memory: Memory,
+    pub(crate) tail: Tail,
     /// The header page, once the segment was started.
     header: Vec<u8>,
     file: Arc<File>,
-}
-
-#[derive(Debug)]
-enum Memory {
-    /// A mapping of the file, for [`Backend::Mapped`].
-    Mapped(MmapMut),
-    /// The pages that the driver writes, for [`Backend::Direct`].
-    Direct(Tail),
 }
 
 /// How a new file gets its blocks.
@@ -105,7 +93,8 @@ pub(crate) enum Filling {
     Allocated,
 }
 
-/// Fills a file with zeros through the page cache.
+/// Fills a file with zeros through the page cache, one page per folio. With larger folios, a small
+/// write would sync more than its pages.
 fn prewrite(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError> {
     for offset in (0..segment_bytes).step_by(BLANK_PAGE.len()) {
         file.write_all_at(&BLANK_PAGE, offset).map_err(WalError::io("pre-write", path))?;
@@ -119,8 +108,7 @@ fn prewrite(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError
 
 /// Fills a file with zeros past the page cache (`O_DIRECT`). If pages were left in the cache, each
 /// later direct write would have to evict them, and the kernel moves such writes to a worker
-/// thread. A mapped log reads the pages back, which takes less CPU than dirtying them one by one.
-/// Falls back to [`prewrite`] on a file system without direct writes.
+/// thread. Falls back to [`prewrite`] on a file system without direct writes.
 fn prewrite_past_cache(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError> {
     let flags = fcntl_getfl(file).and_then(|flags| fcntl_setfl(file, flags | OFlags::DIRECT));
     if flags.is_err() {
@@ -164,8 +152,8 @@ pub(crate) enum Header {
 }
 
 impl Segment {
-    /// Creates a spare. The file has all of its blocks and is synced before it is mapped, so
-    /// that a full disk is an error here and never a fault in the mapping.
+    /// Creates a spare. The file has all of its blocks, so that a full disk is an error here and
+    /// never in a sync.
     pub(crate) fn create(
         path: &Path,
         options: &LogOptions,
@@ -185,15 +173,15 @@ impl Segment {
             prewrite_past_cache(&file, path, bytes)?;
         }
         file.sync_all().map_err(WalError::io("sync", path))?;
-        Self::with_memory(file, path, 0, options)
+        Self::with_tail(file, path, 0, options)
     }
 
     /// Opens a file that [`Segment::create`] made earlier, to append after its first `used` bytes.
     pub(crate) fn open(path: &Path, used: usize, options: &LogOptions) -> Result<Self, WalError> {
-        Self::with_memory(open_file(path, options.segment_bytes)?, path, used, options)
+        Self::with_tail(open_file(path, options.segment_bytes)?, path, used, options)
     }
 
-    fn with_memory(
+    fn with_tail(
         file: File,
         path: &Path,
         used: usize,
@@ -201,60 +189,18 @@ impl Segment {
     ) -> Result<Self, WalError> {
         let mut header = vec![0; used.min(SEGMENT_HEADER_BYTES)];
         file.read_exact_at(&mut header, 0).map_err(WalError::io("read", path))?;
-        let memory = match options.backend {
-            Backend::Mapped => Memory::Mapped(Self::map(&file, path)?),
-            Backend::Direct => {
-                let (mut tail, from) = (Tail::at(used), page_of(used));
-                let read = file.read_exact_at(tail.get_mut(from..used), from as u64);
-                read.map_err(WalError::io("read", path))?;
-                // Recovery has left pages in the cache. If this fails, direct writes evict them.
-                let _ = fadvise(&file, 0, None, FileAdvice::DontNeed);
-                Memory::Direct(tail)
-            }
-        };
-        Ok(Self { path: path.into(), memory, header, file: Arc::new(file) })
+        let tail = Tail::at(used, in_memory(options.segment_bytes));
+        let (mut tail, from) = (tail.map_err(WalError::io("map memory for", path))?, page_of(used));
+        let read = file.read_exact_at(tail.append(from..used), from as u64);
+        read.map_err(WalError::io("read", path))?;
+        // Recovery has left pages in the cache. If this fails, direct writes evict them.
+        let _ = fadvise(&file, 0, None, FileAdvice::DontNeed);
+        Ok(Self { path: path.into(), tail, header, file: Arc::new(file) })
     }
 
     /// Lets a monitor notice if the file is removed, replaced or truncated.
     pub(crate) fn watch(&self, monitor: &ShardMonitor, options: &LogOptions) {
         monitor.watch(&self.path, Arc::downgrade(&self.file), Some(options.segment_bytes));
-    }
-
-    /// Returns bytes of the pages from the durable position to the last record.
-    pub(crate) fn bytes(&self, range: Range<usize>) -> &[u8] {
-        match &self.memory {
-            Memory::Mapped(map) => &map[range],
-            Memory::Direct(tail) => tail.get(range),
-        }
-    }
-
-    /// Returns bytes to be written, beyond the durable ones.
-    pub(crate) fn bytes_mut(&mut self, range: Range<usize>) -> &mut [u8] {
-        match &mut self.memory {
-            Memory::Mapped(map) => &mut map[range],
-            Memory::Direct(tail) => tail.get_mut(range),
-        }
-    }
-
-    /// Releases the memory of pages before the durable offset.
-    pub(crate) fn synced(&mut self, durable: usize) {
-        if let Memory::Direct(tail) = &mut self.memory {
-            tail.release(durable);
-        }
-    }
-
-    #[expect(unsafe_code, reason = "a file mapping is shared memory that the compiler can't see")]
-    fn map(file: &File, path: &Path) -> Result<MmapMut, WalError> {
-        // SAFETY: a mapping is undefined behaviour only if something else changes the file while it
-        // is mapped. This process has locked the data directory, and never truncates a mapped file.
-        // Every byte of the file is allocated, so no access faults because a block is missing.
-        let map = unsafe { MmapOptions::new().map_mut(file) }.map_err(WalError::io("map", path))?;
-        map.advise(Advice::Random).map_err(WalError::io("advise on", path))?;
-        load(path, map.len(), LOAD_BURST_BYTES, |advice, at, len| {
-            map.advise_range(advice, at, len)
-        })
-        .map_err(WalError::io("read", path))?;
-        Ok(map)
     }
 
     /// Writes the header that makes a spare the next segment of the log. The header becomes durable
@@ -275,18 +221,14 @@ impl Segment {
         header.crc = U32::new(crc32fast::hash(header.as_bytes()));
         let mut page = header.as_bytes().to_vec();
         page.resize(SEGMENT_HEADER_BYTES, 0);
-        self.bytes_mut(0..SEGMENT_HEADER_BYTES).copy_from_slice(&page);
+        self.tail.append(0..SEGMENT_HEADER_BYTES).copy_from_slice(&page);
         self.header = page;
     }
 
     /// Names a later beginning of the log in a durable header, which then needs a sync of its own.
     /// Returns false if the page has no room.
     pub(crate) fn amend_header(&mut self, first_needed: u64) -> bool {
-        let is_amended = amendment::append(&mut self.header, first_needed);
-        if is_amended && let Memory::Mapped(map) = &mut self.memory {
-            map[..SEGMENT_HEADER_BYTES].copy_from_slice(&self.header);
-        }
-        is_amended
+        amendment::append(&mut self.header, first_needed)
     }
 
     pub(crate) fn header_page(&self) -> &[u8] {
@@ -300,40 +242,13 @@ impl Segment {
     }
 }
 
-/// Reads a mapped file into the page cache, one page per folio. A store through the mapping dirties
-/// a whole folio, so with larger ones each small append would sync more than its pages. Page faults
-/// must not read ahead ([`Advice::Random`]), because that loads large folios.
-fn load(
-    path: &Path,
-    len: usize,
-    burst_bytes: usize,
-    advise: impl Fn(Advice, usize, usize) -> io::Result<()>,
-) -> io::Result<()> {
-    for begin in (0..len).step_by(burst_bytes) {
-        let burst = begin..begin + burst_bytes.min(len - begin);
-        // The reads of a burst overlap.
-        for at in burst.clone().step_by(READ_AHEAD_BYTES) {
-            advise(Advice::WillNeed, at, READ_AHEAD_BYTES.min(burst.end - at))?;
-        }
-        populate(path, burst, &advise)?;
-    }
-    Ok(())
-}
-
-/// Waits until some pages of a mapped file are read. A fault on a page that can't be read
-/// would end the process.
-fn populate(
-    path: &Path,
-    bytes: Range<usize>,
-    advise: impl Fn(Advice, usize, usize) -> io::Result<()>,
-) -> io::Result<()> {
-    match advise(Advice::PopulateRead, bytes.start, bytes.len()) {
+/// Waits until the first `len` bytes of a mapped file are read. A fault on a page that can't be
+/// read would end the process.
+fn populate(path: &Path, map: &Mmap, len: usize) -> io::Result<()> {
+    match map.advise_range(Advice::PopulateRead, 0, len) {
         // Linux before 5.14 does not know the advice.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-            let mut file = File::open(path)?;
-            file.seek(SeekFrom::Start(bytes.start as u64))?;
-            fadvise(&file, 0, None, FileAdvice::Random)?;
-            io::copy(&mut file.take(bytes.len() as u64), &mut io::sink()).map(drop)
+            io::copy(&mut File::open(path)?.take(len as u64), &mut io::sink()).map(drop)
         }
         populated => populated,
     }
@@ -380,23 +295,25 @@ impl SegmentBytes {
     pub(crate) fn open(path: &Path, segment_bytes: u64) -> Result<Self, WalError> {
         let file = File::open(path).map_err(WalError::io("open", path))?;
         check_length(&file, path, segment_bytes)?;
-        // SAFETY: as in `Segment::map`. An inspection may read while another process writes. A
-        // partly written record does not verify, and no byte of a record is used unchecked.
+        // SAFETY: a mapping is undefined behaviour only if something else changes the file while it
+        // is mapped. A log has locked its data directory, and never truncates a segment. An
+        // inspection may read while another process writes. A partly written record does not
+        // verify, and no byte of a record is used unchecked.
         let bytes = unsafe { MmapOptions::new().map(&file) }.map_err(WalError::io("map", path))?;
         bytes.advise(Advice::Random).map_err(WalError::io("advise on", path))?;
-        populate(path, 0..SEGMENT_HEADER_BYTES, |advice, at, len| {
-            bytes.advise_range(advice, at, len)
-        })
-        .map_err(WalError::io("read", path))?;
+        populate(path, &bytes, SEGMENT_HEADER_BYTES).map_err(WalError::io("read", path))?;
         Ok(Self { path: path.to_owned(), bytes })
     }
 
     /// Reads the whole file into the page cache.
     pub(crate) fn load(&self) -> Result<(), WalError> {
-        load(&self.path, self.bytes.len(), usize::MAX, |advice, at, len| {
-            self.bytes.advise_range(advice, at, len)
-        })
-        .map_err(WalError::io("read", &self.path))
+        let (map, len) = (&self.bytes, self.bytes.len());
+        // These reads overlap.
+        let read_ahead =
+            |at| map.advise_range(Advice::WillNeed, at, READ_AHEAD_BYTES.min(len - at));
+        let started = (0..len).step_by(READ_AHEAD_BYTES).try_for_each(read_ahead);
+        let loaded = started.and_then(|()| populate(&self.path, map, len));
+        loaded.map_err(WalError::io("read", &self.path))
     }
 
     /// Reads and checks the header. Fails with [`WalError::Foreign`] if the segment belongs to
@@ -439,7 +356,6 @@ pub(crate) fn read_owner(page: &[u8]) -> Option<LogOptions> {
         limit_bytes: u64::MAX,
         ahead_bytes: 0,
         waits_for_ahead: true,
-        backend: Backend::default(),
     })
 }
 
@@ -492,4 +408,9 @@ fn check_length(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalE
 /// Returns the position of a segment's first byte.
 pub(crate) fn segment_position(sequence: u64, segment_bytes: u64) -> Position {
     sequence * segment_bytes
+}
+
+/// Converts an offset in a segment.
+pub(crate) fn in_memory(offset: u64) -> usize {
+    usize::try_from(offset).expect("a segment fits the address space")
 }

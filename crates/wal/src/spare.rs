@@ -1,8 +1,7 @@
 //! Prepares new segments, and closes and removes old ones, on a thread of its own.
 //!
 //! The shard's thread can't wait for any of this. Pre-writing takes tens of milliseconds of disk
-//! time, and reading a reused file back into the page cache may take as long. Unmapping a file
-//! walks all of its pages.
+//! time, and opening or removing a file may wait for the disk too.
 
 use std::{
     path::{Path, PathBuf},

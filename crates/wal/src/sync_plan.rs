@@ -11,9 +11,8 @@ use crate::Position;
 pub struct SyncPlan {
     /// The file to sync.
     pub path: Arc<Path>,
-    /// The changed range of the file in bytes, in whole pages of 4 KiB. With
-    /// [`Backend::Direct`](crate::Backend::Direct), these pages must be written before the sync;
-    /// [`Log::pages`](crate::Log::pages) returns them.
+    /// The part of the file to write and sync, in bytes: whole pages of 4 KiB.
+    /// [`Log::pages`](crate::Log::pages) returns their content.
     pub pages: Range<u64>,
     /// True if the segment is sealed: this is the segment's last sync.
     pub seals: bool,

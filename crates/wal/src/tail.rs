@@ -1,55 +1,65 @@
-//! The pages of a segment that direct writes still need: from the durable position to the end.
+//! The mapping that takes the appends to a segment: its pages from the durable position to the end.
 //!
 //! ```text
 //! segment   | durable ........ | ... | not durable ... | zeros |
 //!                              └──────────── tail ─────────────┘
 //! ```
 //!
-//! Appends use the same memory again and again, so it stays in the processor's caches. Its size
-//! follows what is appended during a sync, not the size of a segment.
+//! The mapping is anonymous, and a sync writes its pages with `O_DIRECT`. A mapping of the file
+//! would take a page fault and a write-back for each page, and a worker thread for each sync.
+//!
+//! It has room for a whole segment, so an append never allocates. But the tail keeps returning to
+//! its first pages, which stay in the processor's caches. The others take no memory.
 
-use std::ops::Range;
+use std::{io, ops::Range};
+
+use memmap2::{MmapMut, MmapOptions};
 
 const PAGE_BYTES: usize = crate::options::PAGE_BYTES as usize;
 
 /// Durable bytes that are released together, at least. Each release moves the other bytes.
-const RELEASE_BYTES: usize = 64 * 1024;
+const RELEASE_BYTES: usize = 128 * 1024;
 
 /// The last pages of a segment. All offsets are those in the segment.
 #[derive(Debug)]
 pub(crate) struct Tail {
-    /// Offset of the first page.
-    from: usize,
-    /// Whole pages. Bytes that were not written are zero.
-    pages: Vec<u8>,
+    /// Whole pages. The rest of the last one is zero.
+    pages: Range<usize>,
+    /// Begins with those pages.
+    map: MmapMut,
 }
 
 impl Tail {
     /// Returns an empty tail that begins with the page of an offset.
-    pub(crate) fn at(offset: usize) -> Self {
-        Self { from: page_of(offset), pages: Vec::new() }
+    pub(crate) fn at(offset: usize, segment_bytes: usize) -> io::Result<Self> {
+        let map = MmapOptions::new().len(segment_bytes).no_reserve_swap().map_anon()?;
+        Ok(Self { pages: page_of(offset)..page_of(offset), map })
     }
 
     /// Returns bytes of pages that were written, and not released.
     pub(crate) fn get(&self, range: Range<usize>) -> &[u8] {
-        &self.pages[range.start - self.from..range.end - self.from]
+        let Range { start, end } = self.pages;
+        &self.map[..end - start][range.start - start..range.end - start]
     }
 
-    /// Returns bytes to be written. Adds pages as needed.
-    pub(crate) fn get_mut(&mut self, range: Range<usize>) -> &mut [u8] {
-        let end = range.end - self.from;
-        if self.pages.len() < end {
-            self.pages.resize(end.next_multiple_of(PAGE_BYTES), 0);
+    /// Returns the next bytes, all of which must be written.
+    #[inline]
+    pub(crate) fn append(&mut self, range: Range<usize>) -> &mut [u8] {
+        assert!(range.start <= self.pages.end, "an append leaves a gap");
+        let start = self.pages.start;
+        if self.pages.end < range.end {
+            self.pages.end = range.end.next_multiple_of(PAGE_BYTES);
+            self.map[range.end - start..self.pages.end - start].fill(0);
         }
-        &mut self.pages[range.start - self.from..end]
+        &mut self.map[range.start - start..range.end - start]
     }
 
     /// Releases the durable pages, once they are at least half of the tail.
     pub(crate) fn release(&mut self, durable: usize) {
-        let released = page_of(durable) - self.from;
+        let released = page_of(durable) - self.pages.start;
         if released >= RELEASE_BYTES.max(self.pages.len() - released) {
-            self.pages.drain(..released);
-            self.from += released;
+            self.map.copy_within(released..self.pages.len(), 0);
+            self.pages.start += released;
         }
     }
 }
@@ -65,19 +75,19 @@ mod tests {
 
     #[test]
     fn tail_keeps_pages_that_are_not_durable_in_bounded_memory() {
-        let (mut tail, mut segment) = (Tail::at(0), vec![0; 8 << 20]);
-        let mut ends = vec![0, 0];
+        let mut segment = vec![0; 8 << 20];
+        let (mut tail, mut ends) = (Tail::at(0, segment.len()).unwrap(), vec![0, 0]);
         for record in 0..1_000 {
             // Two records are not durable.
             let (durable, begin) = (ends[record], ends[record + 1]);
             let end = begin + 1 + record * 997 % 8_000;
-            tail.get_mut(begin..end).fill(record as u8 | 1);
+            tail.append(begin..end).fill(record as u8 | 1);
             segment[begin..end].fill(record as u8 | 1);
             ends.push(end);
             tail.release(durable);
             let pages = page_of(durable)..end.next_multiple_of(PAGE_BYTES);
             assert_eq!(tail.get(pages.clone()), &segment[pages]);
-            assert!(tail.pages.len() < 2 * RELEASE_BYTES);
         }
+        assert!(tail.map[2 * RELEASE_BYTES..].iter().all(|byte| *byte == 0));
     }
 }

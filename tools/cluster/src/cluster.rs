@@ -13,7 +13,7 @@ use std::{
 use palisade_client::{
     Client, ClientBuilder, ClientError, ClientOptions, Mode, NodeId, RangeStatus, Role, TlsOptions,
 };
-use palisade_server::{Config, ExecutorConfig, LogBackend, LogConfig, NodeConfig, TlsMode};
+use palisade_server::{Config, ExecutorConfig, LogConfig, NodeConfig, TlsMode};
 use palisade_wire::{AccessRole, ClusterSecret};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -72,7 +72,7 @@ impl Cluster {
     /// As for [`Cluster::start`].
     pub fn prepare(mut options: ClusterOptions) -> Result<Self, ClusterError> {
         if options.faulty_disks {
-            (options.executor, options.log.backend) = (ExecutorConfig::Epoll, LogBackend::Mapped);
+            options.executor = ExecutorConfig::Epoll;
         }
         if options.tls.is_some() && options.secret.is_none() {
             options.secret = Some(ClusterSecret::from_bytes(random_secret()?));

@@ -103,5 +103,7 @@ ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t offset) {
         errno = ENOSPC;
         return -1;
     }
+    // Each write to the log is a sync.
+    if (machine->sync_delay_us > 0 && fcntl(file, F_GETFL) & O_DSYNC) delay_sync();
     return syscall(SYS_pwrite64, file, bytes, count, offset);
 }

@@ -50,8 +50,8 @@ pub struct ClusterOptions {
     pub shaped_links: bool,
     /// True if the clocks of the nodes can fail: see [`crate::Cluster::machine`].
     pub faulty_clocks: bool,
-    /// True if their disks can fail as well. The nodes then use the executor epoll and the mapped
-    /// log, whose syncs pass through the C library.
+    /// True if their disks can fail as well. The nodes then use the executor epoll, whose syncs
+    /// pass through the C library.
     pub faulty_disks: bool,
     /// The round trip between nodes that they are configured to expect, in milliseconds.
     pub peer_round_trip_ms: u16,

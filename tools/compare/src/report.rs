@@ -2,7 +2,6 @@
 
 mod figures;
 
-use palisade_cluster::LogBackend;
 use palisade_report::{
     Page, Table,
     format::{count, decimal, micros},
@@ -143,13 +142,6 @@ fn facts(results: &Results) -> Vec<(&'static str, String)> {
         (
             "Clocks, in the run with the widest bound",
             results.clock().map_or("unknown".to_owned(), |clock| clock.to_string()),
-        ),
-        (
-            "Logs",
-            settings.log_backend.map_or("unknown".to_owned(), |backend| match backend {
-                LogBackend::Mapped => "mapped".to_owned(),
-                LogBackend::Direct => "written past the page cache".to_owned(),
-            }),
         ),
         ("TLS", if results.runs.iter().any(|run| run.tls) { "yes" } else { "no" }.to_owned()),
         ("Executor", results.runs.first().map_or(String::new(), |run| run.executor.clone())),

@@ -13,7 +13,6 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, value_parser};
 use palisade_bench::{KeyLayout, Tpcc, Trial, results::Run};
-use palisade_cluster::LogBackend;
 use palisade_load::{Workload, Ycsb};
 
 use self::{etcd::Etcd, palisade::Palisade, postgres::Postgres, redis::Redis};
@@ -64,13 +63,8 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn compare(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let Arguments { options, program, .. } = arguments;
-    let mut systems = vec![
-        Product::Palisade(program, LogBackend::Mapped),
-        Product::Palisade(program, LogBackend::Direct),
-        Product::Etcd,
-        Product::Redis,
-        Product::Postgres,
-    ];
+    let mut systems =
+        vec![Product::Palisade(program), Product::Etcd, Product::Redis, Product::Postgres];
     check_patterns(&options.database, systems.iter().map(System::name))?;
     systems.retain(|system| is_chosen(&options.database, system.name()));
     let layout = if arguments.fixed_ranges { KeyLayout::Fixed } else { KeyLayout::Automatic };
@@ -99,8 +93,8 @@ fn all_cases(common: &Trial, warehouses: u32) -> [Vec<Trial>; 3] {
 }
 
 enum Product<'a> {
-    /// Its program and its log.
-    Palisade(&'a Path, LogBackend),
+    /// Its program.
+    Palisade(&'a Path),
     Etcd,
     Redis,
     Postgres,
@@ -118,8 +112,7 @@ impl System for Product<'_> {
 
     fn name(&self) -> &'static str {
         match self {
-            Self::Palisade(_, LogBackend::Mapped) => "Palisade, mapped",
-            Self::Palisade(_, LogBackend::Direct) => "Palisade, direct",
+            Self::Palisade(_) => "Palisade",
             Self::Etcd => "etcd",
             Self::Redis => "Redis",
             Self::Postgres => "PostgreSQL",
@@ -138,8 +131,8 @@ impl System for Product<'_> {
 
     async fn start(&self, dir: &Path, trial: &Trial) -> anyhow::Result<Cluster> {
         Ok(match *self {
-            Self::Palisade(program, log) => {
-                Cluster::Palisade(Box::new(Palisade::start(dir, program, log, trial).await?))
+            Self::Palisade(program) => {
+                Cluster::Palisade(Box::new(Palisade::start(dir, program, trial).await?))
             }
             Self::Etcd => Cluster::Etcd(Etcd::start(dir, trial).await?),
             Self::Redis => Cluster::Redis(Redis::start(dir, trial).await?),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use palisade_bench::{KeyLayout, Servers, Testbed, Trial, results::Run};
-use palisade_cluster::{Cluster, ClusterOptions, LogBackend, LogConfig, ModeConfig};
+use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 use palisade_load::Keys;
 
 use crate::contest::Running;
@@ -16,15 +16,9 @@ pub(super) struct Palisade {
 }
 
 impl Palisade {
-    pub(super) async fn start(
-        dir: &Path,
-        program: &Path,
-        backend: LogBackend,
-        trial: &Trial,
-    ) -> anyhow::Result<Self> {
+    pub(super) async fn start(dir: &Path, program: &Path, trial: &Trial) -> anyhow::Result<Self> {
         let options = ClusterOptions {
             mode: ModeConfig::Raft,
-            log: LogConfig { backend, ..LogConfig::default() },
             data_dir: Some(dir.to_owned()),
             ..ClusterOptions::new(program.to_owned())
         };

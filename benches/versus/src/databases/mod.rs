@@ -13,7 +13,6 @@ pub(crate) mod rocksdb;
 
 use std::path::Path;
 
-use ::palisade::Backend;
 use clap::{Args, value_parser};
 use palisade_bench::Trial;
 use palisade_load::{Distribution, Tuning, Workload, Ycsb};
@@ -112,11 +111,8 @@ fn engines(memory_bytes: u64) -> Vec<Engine> {
         open,
         memory_bytes,
     };
-    let direct: Open = |path, bytes| palisade::open(path, bytes, Backend::Direct);
-    let mapped: Open = |path, bytes| palisade::open(path, bytes, Backend::Mapped);
     vec![
-        engine("Palisade, direct", "palisade", palisade::SETTINGS, direct),
-        engine("Palisade, mapped", "palisade", palisade::SETTINGS, mapped),
+        engine("Palisade", "palisade", palisade::SETTINGS, palisade::open),
         engine("redb", "redb", redb::SETTINGS, redb::open),
         engine("fjall", "fjall", fjall::SETTINGS, fjall::open),
         #[cfg(feature = "rocksdb")]

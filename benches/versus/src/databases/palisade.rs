@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_lite::future::block_on;
 use futures_util::future::try_join_all;
 use palisade::{
-    Backend, BlockingClient, BlockingTransaction, ClientError, ClientOptions, Commit, Compression,
+    BlockingClient, BlockingTransaction, ClientError, ClientOptions, Commit, Compression,
     EncryptionKey, StorageOptions,
 };
 
@@ -18,12 +18,8 @@ use super::database::{Change, Database, Pair, key, touch};
 pub(super) const SETTINGS: &str =
     "Syncs each write. Transactions are strictly serializable, and lock the rows that they read.";
 
-pub(crate) fn open(
-    path: &Path,
-    memory_limit_bytes: u64,
-    log_backend: Backend,
-) -> anyhow::Result<Box<dyn Database>> {
-    open_with(path, StorageOptions { memory_limit_bytes, log_backend, ..StorageOptions::default() })
+pub(crate) fn open(path: &Path, memory_limit_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
+    open_with(path, StorageOptions { memory_limit_bytes, ..StorageOptions::default() })
 }
 
 pub(crate) fn open_compressed(

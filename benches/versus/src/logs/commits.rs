@@ -9,7 +9,6 @@ use std::{
 };
 
 use comfy_table::Table;
-use palisade_wal::Backend;
 
 use super::{PAYLOAD, bare::Bare, engine, group_commit::GroupCommit, palisade::Palisade, tasks};
 
@@ -68,23 +67,15 @@ fn subjects(dir: &Path) -> anyhow::Result<Vec<(&'static str, Run)>> {
         let own = dir.join(name);
         fs::create_dir(&own).map(|()| own)
     };
-    let blocking = |name, backend| {
-        let log = GroupCommit::new(Palisade::create(&own(name)?, backend, true)?);
-        let run: Run =
-            Box::new(move |writers, duration| threads(writers, duration, |_| log.commit(&PAYLOAD)));
-        anyhow::Ok(run)
-    };
-    let of_tasks = |name, backend| {
-        let own = own(name)?;
-        let run: Run =
-            Box::new(move |writers, duration| tasks::run(own.clone(), backend, writers, duration));
-        anyhow::Ok(run)
-    };
+    let log = GroupCommit::new(Palisade::create(&own("threads")?, true)?);
+    let of_tasks = own("tasks")?;
     let engine = engine::open(&own("engine")?)?;
     let bare = GroupCommit::new(Bare::create(&own("bare")?)?);
     Ok(vec![
-        ("palisade, mapped", blocking("mapped", Backend::Mapped)?),
-        ("palisade, direct", blocking("direct", Backend::Direct)?),
+        (
+            "palisade",
+            Box::new(move |writers, duration| threads(writers, duration, |_| log.commit(&PAYLOAD))),
+        ),
         (
             ENGINE,
             Box::new(move |writers, duration| {
@@ -97,8 +88,10 @@ fn subjects(dir: &Path) -> anyhow::Result<Vec<(&'static str, Run)>> {
                 threads(writers, duration, |_| bare.commit(&PAYLOAD))
             }),
         ),
-        ("palisade, mapped, tasks", of_tasks("mapped-tasks", Backend::Mapped)?),
-        ("palisade, direct, tasks", of_tasks("direct-tasks", Backend::Direct)?),
+        (
+            "palisade, tasks",
+            Box::new(move |writers, duration| tasks::run(of_tasks.clone(), writers, duration)),
+        ),
     ])
 }
 

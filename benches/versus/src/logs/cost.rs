@@ -3,7 +3,6 @@
 use std::{fs, path::Path, thread, time::Duration};
 
 use comfy_table::Table;
-use palisade_wal::Backend;
 use stats_alloc::Region;
 
 use crate::ALLOCATOR;
@@ -16,49 +15,45 @@ const SYNCS: u64 = 20_000;
 pub(crate) fn measure(dir: &Path) -> anyhow::Result<()> {
     let mut table = Table::new();
     table.set_header([
-        "",
         "records per sync",
         "bytes per sync",
         "of the unavoidable",
         "allocations per append",
     ]);
-    for (backend, name) in [(Backend::Mapped, "mapped"), (Backend::Direct, "direct")] {
-        for records in [1, 16] {
-            let own = dir.join("cost");
-            let mut log = Palisade::create(&own, backend, false)?;
-            // Waits until the spare segment and other dirty pages are written.
-            thread::sleep(Duration::from_secs(2));
-            rustix::fs::sync();
-            thread::sleep(Duration::from_secs(1));
-            let device = Device::of(&own)?;
-            let (before, region) = (device.written_bytes()?, Region::new(ALLOCATOR));
-            let (mut unavoidable, syncs) = (0, SYNCS / records);
-            for _ in 0..syncs {
-                for _ in 0..records {
-                    log.append(&PAYLOAD)?;
-                }
-                let batch = log.begin()?;
-                let pages = batch.plan().pages.clone();
-                unavoidable += pages.end - pages.start;
-                Palisade::sync(&batch)?;
-                log.end(batch);
+    for records in [1, 16] {
+        let own = dir.join("cost");
+        let mut log = Palisade::create(&own, false)?;
+        // Waits until the spare segment and other dirty pages are written.
+        thread::sleep(Duration::from_secs(2));
+        rustix::fs::sync();
+        thread::sleep(Duration::from_secs(1));
+        let device = Device::of(&own)?;
+        let (before, region) = (device.written_bytes()?, Region::new(ALLOCATOR));
+        let (mut unavoidable, syncs) = (0, SYNCS / records);
+        for _ in 0..syncs {
+            for _ in 0..records {
+                log.append(&PAYLOAD)?;
             }
-            let allocations = region.change().allocations;
-            let written = device.written_bytes()? - before;
-            table.add_row([
-                name.to_owned(),
-                records.to_string(),
-                format!("{:.0}", written as f64 / syncs as f64),
-                format!("{:.2}", written as f64 / unavoidable as f64),
-                if cfg!(feature = "allocations") {
-                    format!("{:.4}", allocations as f64 / (syncs * records) as f64)
-                } else {
-                    "needs --features allocations".to_owned()
-                },
-            ]);
-            drop(log);
-            fs::remove_dir_all(&own)?;
+            let batch = log.begin()?;
+            let pages = batch.plan().pages.clone();
+            unavoidable += pages.end - pages.start;
+            Palisade::sync(&batch)?;
+            log.end(batch);
         }
+        let allocations = region.change().allocations;
+        let written = device.written_bytes()? - before;
+        table.add_row([
+            records.to_string(),
+            format!("{:.0}", written as f64 / syncs as f64),
+            format!("{:.2}", written as f64 / unavoidable as f64),
+            if cfg!(feature = "allocations") {
+                format!("{:.4}", allocations as f64 / (syncs * records) as f64)
+            } else {
+                "needs --features allocations".to_owned()
+            },
+        ]);
+        drop(log);
+        fs::remove_dir_all(&own)?;
     }
     println!("{table}\nbytes as /proc/diskstats counts them, for the whole device");
     Ok(())

@@ -2,7 +2,7 @@
 
 use std::{fs::File, path::Path, sync::Arc};
 
-use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind, SyncPlan, WalError};
+use palisade_wal::{Log, LogOptions, Record, RecordKind, SyncPlan, WalError};
 
 use super::{
     direct_file::{self, Pages},
@@ -17,13 +17,12 @@ pub(crate) struct Palisade {
     index: u64,
     /// True if checkpoints truncate the head of the log, so that segments are reused.
     is_cut: bool,
-    backend: Backend,
     /// The file of the segment that was synced last.
     open: Option<(Arc<Path>, Arc<File>)>,
     pages: Option<Pages>,
 }
 
-pub(crate) fn options(backend: Backend) -> LogOptions {
+pub(crate) fn options() -> LogOptions {
     LogOptions {
         cluster_id: 1,
         node: 0,
@@ -32,7 +31,6 @@ pub(crate) fn options(backend: Backend) -> LogOptions {
         limit_bytes: 16 << 30,
         ahead_bytes: 0,
         waits_for_ahead: true,
-        backend,
     }
 }
 
@@ -61,10 +59,10 @@ fn append(log: &mut Log, record: &Record<'_>) -> anyhow::Result<u64> {
 }
 
 impl Palisade {
-    pub(crate) fn create(dir: &Path, backend: Backend, is_cut: bool) -> anyhow::Result<Self> {
-        let log = Log::open(dir, options(backend), &|_| {}, |_| {})?;
+    pub(crate) fn create(dir: &Path, is_cut: bool) -> anyhow::Result<Self> {
+        let log = Log::open(dir, options(), &|_| {}, |_| {})?;
         let pages = Some(Pages::new(MAX_BATCH_BYTES));
-        Ok(Self { log, index: 0, is_cut, backend, open: None, pages })
+        Ok(Self { log, index: 0, is_cut, open: None, pages })
     }
 
     pub(crate) fn into_log(self) -> Log {
@@ -72,11 +70,11 @@ impl Palisade {
     }
 }
 
-/// A sync plan, with a copy of its pages if the backend writes them directly.
+/// A sync plan, with a copy of its pages.
 pub(crate) struct Batch {
     plan: SyncPlan,
     file: Arc<File>,
-    pages: Option<Pages>,
+    pages: Pages,
 }
 
 impl Batch {
@@ -88,21 +86,14 @@ impl Batch {
 impl Palisade {
     fn batch(&mut self, plan: SyncPlan) -> anyhow::Result<Batch> {
         if self.open.as_ref().is_none_or(|(path, _)| *path != plan.path) {
-            let file = match self.backend {
-                Backend::Mapped => File::open(&plan.path)?,
-                Backend::Direct => direct_file::open(&plan.path)?,
-            };
+            let file = direct_file::open(&plan.path)?;
             self.open = Some((plan.path.clone(), Arc::new(file)));
         }
         let (_, file) = self.open.as_ref().expect("it was just opened");
         let file = file.clone();
-        let mut pages = None;
-        if self.backend == Backend::Direct {
-            let mut filled = self.pages.take().expect("one batch is written at a time");
-            filled.clear();
-            filled.push(self.log.pages(&plan));
-            pages = Some(filled);
-        }
+        let mut pages = self.pages.take().expect("one batch is written at a time");
+        pages.clear();
+        pages.push(self.log.pages(&plan));
         Ok(Batch { plan, file, pages })
     }
 }
@@ -136,16 +127,11 @@ impl GroupLog for Palisade {
     }
 
     fn sync(batch: &Batch) -> anyhow::Result<()> {
-        match &batch.pages {
-            Some(pages) => pages.write_to(&batch.file, batch.plan.pages.start),
-            None => Ok(batch.file.sync_data()?),
-        }
+        batch.pages.write_to(&batch.file, batch.plan.pages.start)
     }
 
     fn end(&mut self, batch: Batch) {
-        if batch.pages.is_some() {
-            self.pages = batch.pages;
-        }
+        self.pages = Some(batch.pages);
         self.log.synced(&batch.plan);
     }
 }

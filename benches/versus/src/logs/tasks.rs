@@ -12,7 +12,7 @@ use std::{
 
 use glommio::{LocalExecutorBuilder, Placement};
 use palisade_server::LogFile;
-use palisade_wal::{Backend, Log, Position, Record, WalError};
+use palisade_wal::{Log, Position, Record, WalError};
 
 use super::{PAYLOAD, commits::WARM_UP, palisade};
 
@@ -27,28 +27,18 @@ struct Shared {
 }
 
 /// Returns the durable records per second of so many tasks.
-pub(crate) fn run(
-    dir: PathBuf,
-    backend: Backend,
-    writers: usize,
-    duration: Duration,
-) -> anyhow::Result<f64> {
+pub(crate) fn run(dir: PathBuf, writers: usize, duration: Duration) -> anyhow::Result<f64> {
     let executor = LocalExecutorBuilder::new(Placement::Unbound)
         .preempt_timer(Duration::from_secs(3600))
         .io_memory(4 << 20)
-        .spawn(move || measure(dir, backend, writers, duration));
+        .spawn(move || measure(dir, writers, duration));
     let executor = executor.map_err(|error| anyhow::anyhow!("no executor: {error}"))?;
     executor.join().map_err(|error| anyhow::anyhow!("the executor ended: {error}"))?
 }
 
-async fn measure(
-    dir: PathBuf,
-    backend: Backend,
-    writers: usize,
-    duration: Duration,
-) -> anyhow::Result<f64> {
+async fn measure(dir: PathBuf, writers: usize, duration: Duration) -> anyhow::Result<f64> {
     let mut index = 0;
-    let log = Log::open(&dir, palisade::options(backend), &|_| {}, |found| index = found.index)?;
+    let log = Log::open(&dir, palisade::options(), &|_| {}, |found| index = found.index)?;
     let shared = Rc::new(Shared {
         log: RefCell::new(log),
         waiting: RefCell::default(),
@@ -57,7 +47,7 @@ async fn measure(
         index: Cell::new(index),
         stopped: Cell::new(false),
     });
-    let syncing = glommio::spawn_local(sync(shared.clone(), backend));
+    let syncing = glommio::spawn_local(sync(shared.clone()));
     let tasks: Vec<_> = (0..writers).map(|_| glommio::spawn_local(write(shared.clone()))).collect();
     glommio::timer::sleep(WARM_UP).await;
     let (start, before) = (Instant::now(), shared.commits.get());
@@ -105,8 +95,8 @@ async fn write(shared: Rc<Shared>) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn sync(shared: Rc<Shared>, backend: Backend) -> anyhow::Result<()> {
-    let mut file = LogFile::new(backend);
+async fn sync(shared: Rc<Shared>) -> anyhow::Result<()> {
+    let mut file = LogFile::default();
     loop {
         let plan = poll_fn(|context| {
             let plan = shared.log.borrow().sync_plan();

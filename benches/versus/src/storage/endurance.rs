@@ -38,7 +38,7 @@ pub(crate) struct Arguments {
 pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let Arguments { keys, rows_per_s, minutes, .. } = *arguments;
     let path = dir.join("palisade");
-    let database = palisade::open(&path, arguments.memory_mib << 20, ::palisade::Backend::Direct)?;
+    let database = palisade::open(&path, arguments.memory_mib << 20)?;
     let row = |number| (key(number), value(number));
     database.load(&mut (0..keys).map(row))?;
     println!("{:.0} MiB of data", keys as f64 * ROW_BYTES / f64::from(1 << 20));

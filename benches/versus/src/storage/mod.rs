@@ -66,7 +66,7 @@ pub(crate) struct Arguments {
 
 /// All databases.
 const DATABASES: &[(&str, Open)] = &[
-    ("palisade", |path, bytes| palisade::open(path, bytes, ::palisade::Backend::Direct)),
+    ("palisade", palisade::open),
     ("palisade-lz4", palisade::open_compressed),
     ("palisade-encrypted", palisade::open_encrypted),
     ("palisade-history", palisade::open_with_history),

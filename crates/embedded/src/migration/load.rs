@@ -107,7 +107,7 @@ fn append(
 ) -> Result<(), OpenError> {
     let (mut lock, owner) = DataDir::existing(path, &storage.encryption_keys)?;
     lock.read_manifest()?;
-    let mut sync = BlockingSync::new(lock.safe_backend(storage.log_backend));
+    let mut sync = BlockingSync::default();
     let (shard, mut index, mut term) = (range.members[0].shard.0, 0, 0);
     // A single replica never replaces an entry.
     let find_end = |record: Record<'_>| {

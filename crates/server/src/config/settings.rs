@@ -7,7 +7,7 @@ use palisade_control::{
     Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, ReplicaCount, Shape, Thresholds,
 };
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, history_us_for};
-use palisade_wal::{Backend, LogOptions, data_limit_of_disk};
+use palisade_wal::{LogOptions, data_limit_of_disk};
 use palisade_wire::{
     ClusterVersion, DEFAULT_SNAPSHOT_AGE_S, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId,
 };
@@ -275,7 +275,7 @@ pub struct LogConfig {
     /// many bytes, and at least as many as the last checkpoint took. Older entries then leave
     /// memory. With a larger value, that memory is no longer in the CPU caches when it is reused.
     pub checkpoint_bytes: u64,
-    /// How appended bytes reach the disk. It may change at any start.
+    /// Deprecated: both values select the same log.
     pub backend: LogBackend,
     /// How rows are compressed on the disk, once they have left the log. It may change at any
     /// start.
@@ -300,24 +300,15 @@ impl Default for LogConfig {
     }
 }
 
-/// How appended bytes reach the disk.
+/// The name of the log. Appends go to a mapping, whose pages a sync writes past the page cache.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogBackend {
-    /// The log is mapped from the page cache, which is synced.
+    /// The log.
     #[default]
     Mapped,
-    /// Pages are written past the page cache.
+    /// The same log.
     Direct,
-}
-
-impl From<LogBackend> for Backend {
-    fn from(backend: LogBackend) -> Self {
-        match backend {
-            LogBackend::Mapped => Self::Mapped,
-            LogBackend::Direct => Self::Direct,
-        }
-    }
 }
 
 /// The values of the keys of the shape that a configuration omits.
@@ -511,7 +502,6 @@ impl Config {
             limit_bytes: self.log.limit_bytes,
             ahead_bytes: LOG_AHEAD_BYTES,
             waits_for_ahead: true,
-            backend: self.log.backend.into(),
         }
     }
 

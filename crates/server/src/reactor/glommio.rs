@@ -6,7 +6,6 @@ use glommio::{
     Latency, LocalExecutorBuilder, Shares,
     io::{BufferedFile, DmaFile, OpenOptions},
 };
-use palisade_wal::Backend;
 use rustix::process::{Resource, getrlimit};
 
 /// Preempt timer of glommio. It is set so high that it never fires.
@@ -44,25 +43,21 @@ pub(super) fn run<T: 'static>(main: impl Future<Output = T> + 'static) -> io::Re
 /// A segment of a log.
 #[derive(Debug)]
 pub(super) enum File {
-    Mapped(BufferedFile),
     Direct(DmaFile),
+    /// On a file system without direct writes.
+    Buffered(BufferedFile),
 }
 
 impl File {
-    pub(super) async fn open(path: &Path, backend: Backend) -> io::Result<Self> {
-        Ok(match backend {
-            Backend::Mapped => Self::Mapped(BufferedFile::open(path).await?),
-            Backend::Direct => {
-                let mut options = OpenOptions::new();
-                options.read(true).write(true).custom_flags(libc::O_DSYNC);
-                Self::Direct(options.dma_open(path).await?)
+    pub(super) async fn open(path: &Path) -> io::Result<Self> {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).custom_flags(libc::O_DSYNC);
+        match options.dma_open(path).await.map_err(io::Error::from) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                Ok(Self::Buffered(options.buffered_open(path).await?))
             }
-        })
-    }
-
-    pub(super) async fn sync_data(&self) -> io::Result<()> {
-        let Self::Mapped(file) = self else { unreachable!("direct writes need no sync") };
-        Ok(file.fdatasync().await?)
+            opened => opened.map(Self::Direct),
+        }
     }
 
     /// Writes `len` bytes, which `fill` copies, at a position.
@@ -72,20 +67,25 @@ impl File {
         fill: impl FnOnce(&mut [u8]),
         position: u64,
     ) -> io::Result<()> {
-        let Self::Direct(file) = self else { unreachable!("a mapped log is synced") };
-        let mut bytes = file.alloc_dma_buffer(len);
-        fill(bytes.as_bytes_mut());
-        if file.write_at(bytes, position).await? == len {
-            Ok(())
-        } else {
-            Err(io::ErrorKind::WriteZero.into())
-        }
+        let written = match self {
+            Self::Direct(file) => {
+                let mut bytes = file.alloc_dma_buffer(len);
+                fill(bytes.as_bytes_mut());
+                file.write_at(bytes, position).await?
+            }
+            Self::Buffered(file) => {
+                let mut bytes = vec![0; len];
+                fill(&mut bytes);
+                file.write_at(bytes, position).await?
+            }
+        };
+        if written == len { Ok(()) } else { Err(io::ErrorKind::WriteZero.into()) }
     }
 
     pub(super) async fn close(self) -> io::Result<()> {
         match self {
-            Self::Mapped(file) => Ok(file.close().await?),
             Self::Direct(file) => Ok(file.close().await?),
+            Self::Buffered(file) => Ok(file.close().await?),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::{io, path::Path, sync::Arc};
 
 use palisade_ring::{File, Pages};
-use palisade_wal::{Backend, SyncPlan};
+use palisade_wal::SyncPlan;
 
 use super::{direct_file::open_with_fallback, epoll, kind::ExecutorKind};
 
@@ -11,16 +11,13 @@ use super::{direct_file::open_with_fallback, epoll, kind::ExecutorKind};
 const MAX_WRITE_BYTES: usize = 1024 * 1024;
 
 /// The file that is synced. It stays open until its segment is sealed.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct LogFile {
-    backend: Backend,
     open: Option<(Arc<Path>, Opened)>,
 }
 
-/// With [`Backend::Mapped`], a sync makes the page cache durable, which holds the appended bytes.
-///
-/// With [`Backend::Direct`], pages are written past the page cache. `O_DSYNC` makes each write as
-/// durable as after a sync, so it takes one operation instead of two.
+/// Pages are written past the page cache. `O_DSYNC` makes each write as durable as after a sync, so
+/// it takes one operation instead of two.
 #[derive(Debug)]
 enum Opened {
     /// With the memory for direct writes.
@@ -32,13 +29,8 @@ enum Opened {
 }
 
 impl LogFile {
-    /// Returns a log file that opens segments when plans name them.
-    pub fn new(backend: Backend) -> Self {
-        Self { backend, open: None }
-    }
-
-    /// Carries out a plan. With [`Backend::Direct`], it calls `pages` for one part of the plan's
-    /// pages at a time, with the offset of the part in the pages, in bytes, and the memory to fill.
+    /// Carries out a plan. Calls `pages` for one part of the plan's pages at a time, with the
+    /// offset of the part in the pages, in bytes, and the memory to fill.
     ///
     /// # Errors
     ///
@@ -50,22 +42,17 @@ impl LogFile {
         pages: impl Fn(usize, &mut [u8]),
     ) -> io::Result<()> {
         if self.open.as_ref().is_none_or(|(path, _)| *path != plan.path) {
-            let opened = Opened::open(&plan.path, self.backend).await?;
+            let opened = Opened::open(&plan.path).await?;
             self.open = Some((plan.path.clone(), opened));
         }
         let (_, opened) = self.open.as_mut().expect("it was just opened");
-        match self.backend {
-            Backend::Mapped => opened.sync().await?,
-            Backend::Direct => {
-                let total = usize::try_from(plan.pages.end - plan.pages.start);
-                let total = total.expect("the pages are in memory");
-                for offset in (0..total).step_by(MAX_WRITE_BYTES) {
-                    let len = MAX_WRITE_BYTES.min(total - offset);
-                    // A copy, because appends may change the last page during the write.
-                    let fill = |out: &mut [u8]| pages(offset, out);
-                    opened.write(len, fill, plan.pages.start + offset as u64).await?;
-                }
-            }
+        let total = usize::try_from(plan.pages.end - plan.pages.start);
+        let total = total.expect("the pages are in memory");
+        for offset in (0..total).step_by(MAX_WRITE_BYTES) {
+            let len = MAX_WRITE_BYTES.min(total - offset);
+            // A copy, because appends may change the last page during the write.
+            let fill = |out: &mut [u8]| pages(offset, out);
+            opened.write(len, fill, plan.pages.start + offset as u64).await?;
         }
         if plan.seals
             && let Some((_, opened)) = self.open.take()
@@ -78,34 +65,20 @@ impl LogFile {
 }
 
 impl Opened {
-    async fn open(path: &Path, backend: Backend) -> io::Result<Self> {
-        let (dsync, direct) = match backend {
-            Backend::Mapped => (0, 0),
-            // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs times.
-            Backend::Direct => (libc::O_DSYNC, libc::O_DIRECT),
-        };
+    async fn open(path: &Path) -> io::Result<Self> {
+        // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs times.
+        let flags = libc::O_DSYNC | libc::O_DIRECT;
         match ExecutorKind::current() {
             ExecutorKind::Ring => {
-                let flags = libc::O_RDWR | dsync | direct;
+                let flags = libc::O_RDWR | flags;
                 Ok(Self::Ring(open_with_fallback(File::open, path, flags).await?, Pages::default()))
             }
             ExecutorKind::Epoll => {
-                let file = open_with_fallback(epoll::File::open, path, dsync | direct).await?;
+                let file = open_with_fallback(epoll::File::open, path, flags).await?;
                 Ok(Self::Epoll(file, Pages::default()))
             }
             #[cfg(feature = "glommio")]
-            ExecutorKind::Glommio => {
-                Ok(Self::Glommio(super::glommio::File::open(path, backend).await?))
-            }
-        }
-    }
-
-    async fn sync(&self) -> io::Result<()> {
-        match self {
-            Self::Ring(file, _) => file.sync_data().await,
-            Self::Epoll(file, _) => file.sync_data().await,
-            #[cfg(feature = "glommio")]
-            Self::Glommio(file) => file.sync_data().await,
+            ExecutorKind::Glommio => Ok(Self::Glommio(super::glommio::File::open(path).await?)),
         }
     }
 
@@ -165,7 +138,7 @@ mod tests {
         on_each_executor(|| async {
             let segment = tempfile::NamedTempFile::new().unwrap().into_temp_path();
             let path = segment.canonicalize().unwrap();
-            let mut opened = Opened::open(&path, Backend::Direct).await.unwrap();
+            let mut opened = Opened::open(&path).await.unwrap();
             assert_eq!(flags_of(&path) & libc::O_SYNC, libc::O_DSYNC);
             opened.write(4_096, |page| page.fill(7), 4_096).await.unwrap();
             opened.close().await.unwrap();

@@ -3,7 +3,9 @@
 use std::{fs, path::Path};
 
 use palisade_encryption::{Cipher, EncryptionKey};
-use palisade_wal::{Backend, Log, LogOptions, MAX_PAYLOAD_BYTES, Record, RecordKind, WalError};
+use palisade_wal::{
+    BlockingSync, Log, LogOptions, MAX_PAYLOAD_BYTES, Record, RecordKind, WalError,
+};
 
 const OPTIONS: LogOptions = LogOptions {
     cluster_id: 1,
@@ -12,7 +14,6 @@ const OPTIONS: LogOptions = LogOptions {
     segment_bytes: LogOptions::MIN_SEGMENT_BYTES,
     limit_bytes: 1 << 30,
     ahead_bytes: 1,
-    backend: Backend::Mapped,
     waits_for_ahead: true,
 };
 
@@ -26,6 +27,7 @@ fn open(dir: &Path, key: u8) -> Result<(Log, Vec<Vec<u8>>), WalError> {
 fn append(log: &mut Log, index: u64, payload: &[u8]) {
     let record = Record { kind: RecordKind::Entry, group: 1, term: 1, index, part: 0, payload };
     log.append(&record).unwrap();
+    log.sync_all(&mut BlockingSync::default()).unwrap();
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::{
     thread,
 };
 
-use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind, WalError};
+use palisade_wal::{BlockingSync, Log, LogOptions, Record, RecordKind, WalError};
 
 const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
 
@@ -23,7 +23,6 @@ fn options() -> LogOptions {
         limit_bytes: 4 * SEGMENT_BYTES,
         ahead_bytes: 0,
         waits_for_ahead: true,
-        backend: Backend::Mapped,
     }
 }
 
@@ -82,24 +81,18 @@ fn open(bytes: &[u8]) -> Result<Vec<(RecordKind, u64, Vec<u8>)>, WalError> {
 fn written() -> Vec<u8> {
     let dir = tempfile::tempdir().unwrap();
     let mut log = Log::open(dir.path(), options(), &|_| {}, |_| {}).unwrap();
-    let sync = |log: &mut Log| {
-        let plan = log.sync_plan().unwrap();
-        fs::File::open(&plan.path).unwrap().sync_data().unwrap();
-        log.synced(&plan);
-        plan.path
-    };
-    let mut path = None;
+    let mut sync = BlockingSync::default();
     for (at, record) in RECORDS.iter().enumerate() {
         while let Err(error) = log.append(record) {
             assert!(matches!(error, WalError::NotReady), "{error}");
             thread::yield_now();
         }
         if at + 1 == SYNCED {
-            path = Some(sync(&mut log));
+            log.sync_all(&mut sync).unwrap();
         }
     }
-    sync(&mut log);
-    let mut bytes = fs::read(path.unwrap()).unwrap();
+    log.sync_all(&mut sync).unwrap();
+    let mut bytes = fs::read(dir.path().join("00000000.seg")).unwrap();
     let end = bytes.iter().rposition(|byte| *byte != 0).unwrap();
     bytes.truncate(end + 1);
     bytes

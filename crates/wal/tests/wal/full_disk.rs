@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind, TableFile, WalError};
+use palisade_wal::{BlockingSync, Log, LogOptions, Record, RecordKind, TableFile, WalError};
 
 const INSIDE: &str = "PALISADE_TEST_INSIDE";
 
@@ -21,7 +21,6 @@ fn options() -> LogOptions {
         limit_bytes: 16 * LogOptions::MIN_SEGMENT_BYTES,
         ahead_bytes: 0,
         waits_for_ahead: true,
-        backend: Backend::Mapped,
     }
 }
 
@@ -96,6 +95,7 @@ fn full_disk_returns_error_and_loses_nothing() {
         thread::sleep(Duration::from_millis(10));
     }
     append(&mut log, index + 1).unwrap();
+    log.sync_all(&mut BlockingSync::default()).unwrap();
     drop(log);
     let mut next = 1;
     Log::open(&log_dir, options(), &|_| {}, |record| {
@@ -122,9 +122,7 @@ fn two_files_take_turns_on_a_full_disk() {
         append(&mut log, index).unwrap();
         let kind = RecordKind::SnapshotEnd;
         log.append(&Record { kind, group: 1, term: 1, index, part: 0, payload: &[] }).unwrap();
-        while let Some(plan) = log.sync_plan() {
-            log.synced(&plan);
-        }
+        log.sync_all(&mut BlockingSync::default()).unwrap();
     }
 }
 

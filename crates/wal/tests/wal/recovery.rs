@@ -7,7 +7,7 @@ use std::{
 };
 
 use palisade_wal::{
-    Backend, Log, LogOptions, Record, RecordKind, SegmentRole, WalError, inspect, record_bytes,
+    BlockingSync, Log, LogOptions, Record, RecordKind, SegmentRole, WalError, inspect, record_bytes,
 };
 
 const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
@@ -22,7 +22,6 @@ fn options() -> LogOptions {
         limit_bytes: 4 * SEGMENT_BYTES,
         ahead_bytes: 0,
         waits_for_ahead: true,
-        backend: Backend::Mapped,
     }
 }
 
@@ -62,10 +61,12 @@ fn append_all(log: &mut Log, indexes: std::ops::RangeInclusive<u64>, bytes: usiz
 }
 
 fn sync(log: &mut Log) {
-    while let Some(plan) = log.sync_plan() {
-        fs::File::open(&plan.path).unwrap().sync_data().unwrap();
-        log.synced(&plan);
-    }
+    log.sync_all(&mut BlockingSync::default()).unwrap();
+}
+
+/// Writes the records that were not synced, as a sync does whose end the log never learns.
+fn crash(mut log: Log) {
+    sync(&mut log);
 }
 
 fn expected(indexes: std::ops::RangeInclusive<u64>, bytes: usize) -> Vec<Entry> {
@@ -97,7 +98,7 @@ fn recovery_returns_records_in_order_across_segments() {
     assert_eq!(log.end(), end);
     assert_eq!(log.durable(), end);
     append_all(&mut log, 13..=14, 1024 * 1024);
-    drop(log);
+    crash(log);
     let (_, entries) = open(dir.path()).unwrap();
     assert!(entries == expected(1..=14, 1024 * 1024));
 }
@@ -137,7 +138,7 @@ fn append_at_limit_fails_before_writing() {
     assert!(log.left_bytes() < 1024 * 1024 + 4096);
     // Smaller records still fit, and every record is recovered.
     append(&mut log, written + 1, 10).unwrap();
-    drop(log);
+    crash(log);
     let (_, entries) = open(dir.path()).unwrap();
     assert_eq!(entries.len() as u64, written + 1);
 }
@@ -152,7 +153,7 @@ fn recovery_truncates_torn_tail_permanently() {
         append_all(&mut log, 1..=2, BYTES);
         sync(&mut log);
         append_all(&mut log, 3..=5, BYTES);
-        drop(log);
+        crash(log);
         // Records 3 to 5 were never synced. Record 3 is torn; 4 and 5 are on disk.
         let padding = record - (48 + BYTES as u64);
         if torn_at >= record - padding {
@@ -163,7 +164,7 @@ fn recovery_truncates_torn_tail_permanently() {
         assert_eq!(entries, expected(1..=2, BYTES), "torn at {torn_at}");
         // Appends the same record 3 again. The old records 4 and 5 must not reappear after it.
         append_all(&mut log, 3..=3, BYTES);
-        drop(log);
+        crash(log);
         let (_, entries) = open(dir.path()).unwrap();
         assert_eq!(entries, expected(1..=3, BYTES), "torn at {torn_at}");
     }
@@ -180,7 +181,7 @@ fn recovery_refuses_durable_damage_without_writing() {
         sync(&mut log);
         // Record 3 is the first to show that records 1 and 2 are durable.
         append_all(&mut log, 3..=3, BYTES);
-        drop(log);
+        crash(log);
         let path = first_segment(dir.path());
         damage(&path, FIRST_RECORD + at);
         let before = fs::read(&path).unwrap();
@@ -228,7 +229,7 @@ fn recovery_tolerates_any_subset_of_unsynced_pages() {
         let path = first_segment(dir.path());
         let synced = fs::read(&path).unwrap();
         append_all(&mut log, durable + 1..=durable + 30, 700);
-        drop(log);
+        crash(log);
         // Power loss: any subset of the pages written since the last sync is on disk.
         let written = fs::read(&path).unwrap();
         let mut landed = synced.clone();
@@ -391,7 +392,7 @@ fn inspection_is_read_only_and_reports_damage() {
     sync(&mut log);
     append_all(&mut log, 13..=13, 10);
     let end = log.end();
-    drop(log);
+    crash(log);
     fs::write(dir.path().join("00000009.tmp"), "unfinished").unwrap();
     let before = contents(dir.path());
     let mut indexes = Vec::new();

@@ -9,8 +9,8 @@ use std::{
 };
 
 use palisade_wal::{
-    Backend, BlockingSync, DataDir, Log, LogOptions, NEWEST_FORMAT, Owner, Record, RecordKind,
-    Salvaged, WalError, inspect, salvage,
+    BlockingSync, DataDir, Log, LogOptions, NEWEST_FORMAT, Owner, Record, RecordKind, Salvaged,
+    WalError, inspect, salvage,
 };
 
 const OWNER: Owner = Owner { cluster_id: 7, node: 1, shards: 1 };
@@ -29,7 +29,7 @@ struct Opened {
 }
 
 impl Opened {
-    fn at(path: &Path, backend: Backend) -> Result<Self, WalError> {
+    fn at(path: &Path) -> Result<Self, WalError> {
         let mut dir = DataDir::create(path).unwrap();
         dir.claim(OWNER, &[]).unwrap();
         let options = LogOptions {
@@ -40,22 +40,21 @@ impl Opened {
             limit_bytes: 4 * SEGMENT_BYTES,
             ahead_bytes: 0,
             waits_for_ahead: true,
-            backend,
         };
         let mut found = Vec::new();
         let log = Log::open_in(&dir, options, &|_| {}, |record| found.push(record.index))?;
         dir.begin_monitoring(&[]).unwrap();
-        Ok(Self { log, sync: BlockingSync::new(backend), found, dir })
+        Ok(Self { log, sync: BlockingSync::default(), found, dir })
     }
 
     /// Returns a log with two released segments, an active one and a spare.
-    fn released(path: &Path, backend: Backend) -> Self {
-        let mut opened = Self::at(path, backend).unwrap();
+    fn released(path: &Path) -> Self {
+        let mut opened = Self::at(path).unwrap();
         (1..=ENTRIES).for_each(|index| opened.append(RecordKind::Entry, index, 1 << 20));
         opened.append(RecordKind::SnapshotEnd, ENTRIES, 1);
         opened.sync();
         drop(opened);
-        Self::at(path, backend).unwrap()
+        Self::at(path).unwrap()
     }
 
     fn append(&mut self, kind: RecordKind, index: u64, bytes: usize) {
@@ -67,11 +66,7 @@ impl Opened {
     }
 
     fn sync(&mut self) {
-        while let Some(plan) = self.log.sync_plan() {
-            self.sync.copy_pages(&self.log, &plan);
-            self.sync.carry_out(&plan).unwrap();
-            self.log.synced(&plan);
-        }
+        self.log.sync_all(&mut self.sync).unwrap();
     }
 
     /// Shrinks the log as far as possible, and returns the number of its files.
@@ -94,34 +89,32 @@ impl Opened {
 
 #[test]
 fn log_shrinks_to_its_reserve_and_grows_to_its_limit_again() {
-    for backend in [Backend::Mapped, Backend::Direct] {
-        let dir = tempfile::tempdir().unwrap();
-        let mut opened = Opened::released(dir.path(), backend);
-        assert_eq!(opened.shrink(0), 4, "a program of format 9 may open the directory");
-        opened.dir.set_format(NEWEST_FORMAT).unwrap();
-        assert_eq!(opened.shrink(3 * SEGMENT_BYTES), 3);
-        opened.log.reserve(SEGMENT_BYTES);
-        assert_eq!(opened.shrink(0), 3);
-        opened.log.reserve(0);
-        assert_eq!(opened.shrink(0), 2);
-        drop(opened);
+    let dir = tempfile::tempdir().unwrap();
+    let mut opened = Opened::released(dir.path());
+    assert_eq!(opened.shrink(0), 4, "a program of format 9 may open the directory");
+    opened.dir.set_format(NEWEST_FORMAT).unwrap();
+    assert_eq!(opened.shrink(3 * SEGMENT_BYTES), 3);
+    opened.log.reserve(SEGMENT_BYTES);
+    assert_eq!(opened.shrink(0), 3);
+    opened.log.reserve(0);
+    assert_eq!(opened.shrink(0), 2);
+    drop(opened);
 
-        let mut opened = Opened::at(dir.path(), backend).unwrap();
-        assert_eq!(opened.found, [ENTRIES; 2]);
-        (1..=ENTRIES).for_each(|more| opened.append(RecordKind::Entry, ENTRIES + more, 1 << 20));
-        opened.sync();
-        let first = opened.dir.log_dir(0).join("00000002.seg");
-        drop(opened);
-        assert_eq!(Opened::at(dir.path(), backend).unwrap().found.last(), Some(&(2 * ENTRIES)));
-        fs::remove_file(first).unwrap();
-        assert!(matches!(Opened::at(dir.path(), backend), Err(WalError::Corrupt { .. })));
-    }
+    let mut opened = Opened::at(dir.path()).unwrap();
+    assert_eq!(opened.found, [ENTRIES; 2]);
+    (1..=ENTRIES).for_each(|more| opened.append(RecordKind::Entry, ENTRIES + more, 1 << 20));
+    opened.sync();
+    let first = opened.dir.log_dir(0).join("00000002.seg");
+    drop(opened);
+    assert_eq!(Opened::at(dir.path()).unwrap().found.last(), Some(&(2 * ENTRIES)));
+    fs::remove_file(first).unwrap();
+    assert!(matches!(Opened::at(dir.path()), Err(WalError::Corrupt { .. })));
 }
 
 #[test]
 fn crash_before_the_header_is_durable_loses_no_file() {
     let dir = tempfile::tempdir().unwrap();
-    let mut opened = Opened::released(dir.path(), Backend::Direct);
+    let mut opened = Opened::released(dir.path());
     opened.dir.set_format(NEWEST_FORMAT).unwrap();
     for (written_bytes, records) in [(0, ENTRIES + 1), (521, ENTRIES + 1), (4096, 2)] {
         opened.log.shrink(0);
@@ -130,7 +123,7 @@ fn crash_before_the_header_is_durable_loses_no_file() {
         let file = fs::File::options().write(true).open(&plan.path).unwrap();
         file.write_all_at(&opened.log.pages(&plan)[..written_bytes], plan.pages.start).unwrap();
         drop(opened);
-        opened = Opened::at(dir.path(), Backend::Direct).unwrap();
+        opened = Opened::at(dir.path()).unwrap();
         assert_eq!((opened.files(), opened.found.len() as u64), (4, records));
     }
     assert_eq!(opened.shrink(0), 2);
@@ -139,7 +132,7 @@ fn crash_before_the_header_is_durable_loses_no_file() {
 #[test]
 fn header_is_amended_beside_a_sync_and_a_new_segment() {
     let dir = tempfile::tempdir().unwrap();
-    let mut opened = Opened::released(dir.path(), Backend::Direct);
+    let mut opened = Opened::released(dir.path());
     opened.dir.set_format(NEWEST_FORMAT).unwrap();
     opened.append(RecordKind::Entry, ENTRIES + 1, 1);
     let running = opened.log.sync_plan().unwrap();
@@ -151,14 +144,14 @@ fn header_is_amended_beside_a_sync_and_a_new_segment() {
     assert_eq!(opened.log.sync_plan().unwrap().appends, 1, "the header makes no record durable");
     assert_eq!(opened.shrink(0), 3);
     drop(opened);
-    assert_eq!(Opened::at(dir.path(), Backend::Direct).unwrap().found.len(), 11);
+    assert_eq!(Opened::at(dir.path()).unwrap().found.len(), 11);
 }
 
 /// Leaves a log that has shrunk to its third segment, and zeroes some bytes of that file.
 /// The first segment may stay: as a spare, or because a crash has undone its removal. Returns the
 /// directory of the log.
 fn shrink_and_damage(path: &Path, zeroed: Range<usize>, keeps_first: bool) -> PathBuf {
-    let mut opened = Opened::released(path, Backend::Direct);
+    let mut opened = Opened::released(path);
     opened.dir.set_format(NEWEST_FORMAT).unwrap();
     let log_dir = opened.dir.log_dir(0);
     let [first, active] = [0, 2].map(|slot| log_dir.join(format!("{slot:08}.seg")));

@@ -22,7 +22,6 @@ use std::{
 use anyhow::Context;
 use clap::{Args, value_parser};
 use palisade_bench::{KeyLayout, Trial};
-use palisade_cluster::LogBackend;
 use tokio::task::LocalSet;
 
 use self::{
@@ -102,8 +101,7 @@ impl Case {
         let dirs = [tempfile::tempdir_in(dir)?, tempfile::tempdir_in(dir)?];
         // The cases write their own keys.
         let trial = Trial { keys: 1, layout: KeyLayout::Automatic, ..Trial::default() };
-        let (program, log) = (&arguments.program, LogBackend::default());
-        let palisade = Palisade::start(dirs[0].path(), program, log, &trial).await?;
+        let palisade = Palisade::start(dirs[0].path(), &arguments.program, &trial).await?;
         let palisade = palisade::Nodes::new(palisade)?;
         let etcd = Etcd::start(dirs[1].path(), &trial).await?;
         results.etcd_version = etcd.version().to_owned();

@@ -30,12 +30,6 @@ impl File {
             .await?
     }
 
-    /// Makes the data of the file durable, as fdatasync(2) does.
-    pub(crate) async fn sync_data(&self) -> io::Result<()> {
-        let file = self.0.clone();
-        spawn_blocking(move || file.sync_data()).await?
-    }
-
     /// Closes the file. Dropping it may block this thread instead.
     pub(crate) async fn close(self) -> io::Result<()> {
         Ok(spawn_blocking(move || drop(self)).await?)

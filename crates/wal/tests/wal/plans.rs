@@ -1,14 +1,13 @@
-//! The backend that writes past the page cache: only the pages that a plan names need to be
-//! written, and each backend opens logs written by the other.
+//! Only the pages that a plan names need to be written.
 
 use std::{fs::OpenOptions, os::unix::fs::FileExt, path::Path, thread};
 
-use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind, SyncPlan, WalError};
+use palisade_wal::{Log, LogOptions, Record, RecordKind, SyncPlan, WalError};
 
 const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
 const PAGE: usize = 4096;
 
-fn options(backend: Backend) -> LogOptions {
+fn options() -> LogOptions {
     LogOptions {
         cluster_id: 7,
         node: 1,
@@ -17,13 +16,12 @@ fn options(backend: Backend) -> LogOptions {
         limit_bytes: 5 * SEGMENT_BYTES,
         ahead_bytes: 0,
         waits_for_ahead: true,
-        backend,
     }
 }
 
-fn open(dir: &Path, backend: Backend) -> (Log, Vec<(RecordKind, u64)>) {
+fn open(dir: &Path) -> (Log, Vec<(RecordKind, u64)>) {
     let mut found = Vec::new();
-    let log = Log::open(dir, options(backend), &|_| {}, |record| {
+    let log = Log::open(dir, options(), &|_| {}, |record| {
         assert!(record.payload == payload(record.index, record.payload.len()));
         found.push((record.kind, record.index));
     });
@@ -48,35 +46,33 @@ fn append_part(log: &mut Log, kind: RecordKind, index: u64, part: u32, bytes: us
 }
 
 /// Writes the pages of a plan for which `lands` returns true, and syncs the file.
-fn write(log: &Log, plan: &SyncPlan, backend: Backend, mut lands: impl FnMut() -> bool) {
+fn write(log: &Log, plan: &SyncPlan, mut lands: impl FnMut() -> bool) {
     let file = OpenOptions::new().write(true).open(&plan.path).unwrap();
-    if backend == Backend::Direct {
-        for (at, page) in log.pages(plan).chunks(PAGE).enumerate() {
-            if lands() {
-                file.write_all_at(page, plan.pages.start + (at * PAGE) as u64).unwrap();
-            }
+    for (at, page) in log.pages(plan).chunks(PAGE).enumerate() {
+        if lands() {
+            file.write_all_at(page, plan.pages.start + (at * PAGE) as u64).unwrap();
         }
     }
     file.sync_data().unwrap();
 }
 
-fn sync(log: &mut Log, backend: Backend) {
+fn sync(log: &mut Log) {
     while let Some(plan) = log.sync_plan() {
         assert!(plan.pages.start.is_multiple_of(PAGE as u64) && !plan.pages.is_empty());
-        write(log, &plan, backend, || true);
+        write(log, &plan, || true);
         log.synced(&plan);
     }
 }
 
 /// Random appends and syncs over reused segments. Each round ends with a crash in the middle of a
-/// write, and picks a random backend.
+/// write.
 #[test]
 fn plan_covers_all_unsynced_pages() {
     let seed = 11;
     let mut rng = fastrand::Rng::with_seed(seed);
     let dir = tempfile::tempdir().unwrap();
-    let (mut backend, mut index, mut durable) = (Backend::Direct, 0, 0);
-    let (mut log, _) = open(dir.path(), backend);
+    let (mut index, mut durable) = (0, 0);
+    let (mut log, _) = open(dir.path());
     let mut torn = 0;
     for round in 0..60 {
         for _ in 0..rng.usize(1..8) {
@@ -90,7 +86,7 @@ fn plan_covers_all_unsynced_pages() {
                     append_part(&mut log, RecordKind::SnapshotEnd, index, 1, 0);
                 }
             }
-            sync(&mut log, backend);
+            sync(&mut log);
             durable = index;
         }
         // A crash: any subset of the pages appended since may be on disk.
@@ -99,12 +95,11 @@ fn plan_covers_all_unsynced_pages() {
             append(&mut log, RecordKind::Entry, index, rng.usize(0..20_000));
         }
         if let Some(plan) = log.sync_plan() {
-            write(&log, &plan, backend, || rng.bool());
+            write(&log, &plan, || rng.bool());
         }
         drop(log);
-        backend = if rng.bool() { Backend::Direct } else { Backend::Mapped };
         let found;
-        (log, found) = open(dir.path(), backend);
+        (log, found) = open(dir.path());
         let last = found.iter().map(|(_, index)| *index).max().unwrap();
         assert!((durable..=index).contains(&last), "round {round}: {last} of {durable}..={index}");
         assert_eq!(log.sync_plan(), None, "what was found is durable");
@@ -119,12 +114,12 @@ fn plan_covers_all_unsynced_pages() {
 #[test]
 fn plan_excludes_appends_made_during_write() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut log, _) = open(dir.path(), Backend::Direct);
+    let (mut log, _) = open(dir.path());
     append(&mut log, RecordKind::Entry, 1, 100);
     let first = log.sync_plan().unwrap();
     assert_eq!((first.pages.clone(), first.appends, first.seals), (4096..8192, 1, false));
     append(&mut log, RecordKind::Entry, 2, 5000);
-    write(&log, &first, Backend::Direct, || true);
+    write(&log, &first, || true);
     log.synced(&first);
     assert_eq!(log.durable(), first.up_to);
     let second = log.sync_plan().unwrap();
@@ -135,13 +130,13 @@ fn plan_excludes_appends_made_during_write() {
 #[test]
 fn plan_covers_one_segment_only() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut log, _) = open(dir.path(), Backend::Direct);
+    let (mut log, _) = open(dir.path());
     for index in 1..=9 {
         append(&mut log, RecordKind::Entry, index, 1_000_000);
     }
     let sealed = log.sync_plan().unwrap();
     assert!(sealed.seals && sealed.appends == 8 && sealed.up_to < SEGMENT_BYTES, "{sealed:?}");
-    write(&log, &sealed, Backend::Direct, || true);
+    write(&log, &sealed, || true);
     log.synced(&sealed);
     let active = log.sync_plan().unwrap();
     assert!(!active.seals && active.appends == 9 && active.pages.start == 0, "{active:?}");
