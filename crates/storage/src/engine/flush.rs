@@ -23,10 +23,17 @@ use crate::{
     staged::flush::ChunkFlush,
 };
 
-/// A flush of many rows is due once this part of them has changed, or of the memory for rows.
-const ROWS_PER_CHANGE: u64 = 32;
+/// A flush writes all rows at most. So if the log grows by this many times their size in between,
+/// flushes write at most half as much as the log.
+const LOG_PER_ROWS: u64 = 2;
 
-/// The log of a large range grows by up to this many times `flush_bytes` between flushes.
+/// The changes of a flush may take this part of the memory for rows.
+const MEMORY_PART: u64 = 32;
+
+/// Without changes, a flush of a large range compacts as if this part of its rows had changed.
+const IDLE_PART: u64 = 32;
+
+/// The log grows by up to this many times `flush_bytes` between flushes.
 const MAX_FLUSH_FACTOR: u64 = 8;
 
 /// A flush that is to drop range tombstones compacts this part of all rows.
@@ -75,12 +82,15 @@ pub enum FlushStep {
 }
 
 impl Engine {
-    /// Returns the growth of the log after which a flush is due, in bytes. The more changes
-    /// a flush writes, the fewer SSTables may have a row, and the fewer a read looks at.
+    /// Returns the growth of the log after which a flush is due, in bytes. The later a flush comes,
+    /// the more of the changes have replaced each other, and the fewer SSTables a read looks at.
     pub fn flush_bytes(&self) -> u64 {
+        self.limit_flush_bytes(LOG_PER_ROWS * self.memtable.rows_bytes())
+    }
+
+    fn limit_flush_bytes(&self, bytes: u64) -> u64 {
         let most_bytes = self.config.flush_bytes.saturating_mul(MAX_FLUSH_FACTOR);
-        let rows_bytes = self.memtable.rows_bytes().min(self.memory_share_bytes);
-        (rows_bytes / ROWS_PER_CHANGE).clamp(self.config.flush_bytes, most_bytes)
+        bytes.min(self.memory_share_bytes / MEMORY_PART).clamp(self.config.flush_bytes, most_bytes)
     }
 
     /// Returns true if so many rows have changed that a flush is due. After a restart, these may be
@@ -260,7 +270,8 @@ impl Engine {
             return RowsPlan::Tables { slice_bytes: 0, changed: ChangedRows::Record };
         }
         let (memtable, sizes) = (&self.memtable, self.config.format);
-        let slice_bytes = COMPACTION_FACTOR.saturating_mul(self.flush_bytes());
+        let step_bytes = self.limit_flush_bytes(memtable.rows_bytes() / IDLE_PART);
+        let slice_bytes = COMPACTION_FACTOR.saturating_mul(step_bytes);
         let idle_slice_bytes = match self.flushes.is_compaction_requested {
             true => slice_bytes.max(memtable.rows_bytes() / COMPACTED_PART).max(1),
             false if self.space.compaction.is_compacting() => slice_bytes,
