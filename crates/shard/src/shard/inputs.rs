@@ -17,6 +17,10 @@ const MESSAGE_BYTES: u64 = TURN_INPUT_BYTES / 4 * 3;
 /// Committed commands at which no further messages are taken until some are applied.
 const MAX_BACKLOG: usize = 4 * 1024;
 
+/// Limit on the commits of one turn. Their entry leaves before the shard orders further ones, so
+/// followers, disk and clients work beside it. With fewer, the additional syncs cost what this gains.
+const COMMITS: usize = 128;
+
 /// Limit on the inquiries of one turn.
 const INQUIRIES: usize = 64;
 
@@ -60,8 +64,10 @@ impl Shard {
             }
             self.step(Input::Request { connection, request }, now);
         }
+        let mut commits = 0;
         // While reads are owed, further requests wait in the inbox, where their age is limited.
         while !self.replicas.owes_reads()
+            && commits < COMMITS
             && taken_bytes < TURN_INPUT_BYTES
             && self.work.is_below_eighths(REQUESTS_EIGHTHS)
             && let Some((mut taken, bytes)) = inbox.next_request(now.monotonic_us)
@@ -74,6 +80,7 @@ impl Shard {
                 continue;
             }
             taken_bytes += bytes;
+            commits += usize::from(matches!(taken.request.operation, Operation::Commit { .. }));
             self.work.input(bytes);
             self.client_request(taken.connection, taken.since_us, &mut taken.request, now);
         }
