@@ -10,8 +10,9 @@ use bytes::BytesMut;
 use palisade_cluster::Cluster;
 use palisade_tls::{ClientTls, Pem, Session};
 use palisade_wire::{
-    AccessKey, ClientHello, Encode, Frame, FrameDecoder, FrameKind, Initiator, Offer, Operation,
-    Outcome, Refusal, Request, Response, Token, TokenHello, Welcome, decode_exact, write_frame,
+    AccessKey, ClientHello, Encode, Frame, FrameDecoder, FrameKind, Initiator, Messages, Offer,
+    Operation, Outcome, Refusal, Request, Response, Token, TokenHello, Welcome, decode_exact,
+    write_frame,
 };
 
 /// The credential in the hello.
@@ -26,6 +27,8 @@ pub(crate) struct RawConnection {
     socket: TcpStream,
     session: Session,
     decoder: FrameDecoder,
+    /// The rest of the last frame.
+    responses: Option<Messages>,
 }
 
 impl RawConnection {
@@ -69,7 +72,7 @@ impl RawConnection {
         socket.set_nodelay(true).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         let session = Session::connect(tls.config(), &address.ip().to_string()).unwrap();
-        let mut raw = Self { socket, session, decoder: FrameDecoder::default() };
+        let mut raw = Self { socket, session, decoder: FrameDecoder::default(), responses: None };
         raw.decoder.expect_responses();
         loop {
             let mut records = BytesMut::new();
@@ -94,7 +97,10 @@ impl RawConnection {
 
     /// Returns the next response, or fails with a refusal, or with `None` at the end.
     pub(crate) fn receive(&mut self) -> Result<Response, Option<Refusal>> {
-        Ok(decode_exact(self.receive_frame()?.payload).unwrap())
+        if self.responses.as_ref().is_none_or(Messages::have_ended) {
+            self.responses = Some(Messages::of(self.receive_frame()?));
+        }
+        Ok(self.responses.as_mut().unwrap().take().unwrap())
     }
 
     pub(crate) fn send_frame(&mut self, kind: FrameKind, message: &impl Encode) {

@@ -22,8 +22,12 @@ const MAX_BYTES: usize = 512;
 /// Prefetches the first 512 bytes of a slice.
 #[inline]
 pub fn prefetch(bytes: &[u8]) {
-    let first = &bytes[..bytes.len().min(MAX_BYTES)];
-    first.iter().step_by(LINE_BYTES).chain(first.last()).for_each(|byte| prefetch_line(byte));
+    let bytes = bytes[..bytes.len().min(MAX_BYTES)].as_ptr_range();
+    let mut line = bytes.start.wrapping_sub(bytes.start.addr() % LINE_BYTES);
+    while line < bytes.end {
+        prefetch_line(line);
+        line = line.wrapping_add(LINE_BYTES);
+    }
 }
 
 /// Prefetches the cache line in which a slice begins.

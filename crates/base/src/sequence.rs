@@ -86,7 +86,7 @@ impl<T> Sequence<T> {
     }
 
     /// Adds an item and returns its number.
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, item: T) -> u64 {
         match self.chunks.back_mut() {
             Some(last) if last.len() < CHUNK_ITEMS => last.push_back(item),

@@ -327,9 +327,9 @@ impl Client {
     /// its future is a fraction of theirs.
     async fn write_key(&self, write: wire::Write) -> Result<Committed, ClientError> {
         let started = {
+            write.check().map_err(ClientError::rejected)?;
             let mut commit = wire::Commit::new();
-            commit.writes.push(write);
-            commit.check_transaction().map_err(ClientError::rejected)?;
+            commit.writes = wire::Writes::from_buf([write]);
             if self.needs_deadlines(&commit) {
                 Either::Right(Box::pin(self.commit_internal(commit)))
             } else {

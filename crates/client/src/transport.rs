@@ -116,7 +116,10 @@ impl Transport {
         };
         match target {
             #[cfg(feature = "remote")]
-            Target::Remote(remote) => StartedCall::Remote(remote.start(command)),
+            // `Box::new` would copy the command once more.
+            Target::Remote(remote) => {
+                StartedCall::Remote(remote.start(Box::write(Box::new_uninit(), command)))
+            }
             Target::InProcess(database) if MAY_BLOCK.get() => {
                 let _restored = Blocking::forbid();
                 StartedCall::Done(ready(database.call(command)))

@@ -10,6 +10,7 @@ use std::{
 };
 
 use palisade_access::Policy;
+use palisade_base::Signal;
 use palisade_clock::{read_monotonic_us, read_wall_us};
 use palisade_control::{Decision, Endpoint, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
@@ -41,7 +42,6 @@ use crate::{
     },
     reactor::{kernel_entries, sleep, yield_now},
     shard_command::ShardCommand,
-    signal::Signal,
     tables::NodeTables,
     time::ShardClock,
     versions::SharedVersions,
@@ -432,16 +432,14 @@ impl Executor {
                     peer.close();
                 }
                 message.restrict_to(peer.version());
-                let frame = |out: &mut _| {
-                    write_frame(out, FrameKind::Peer, |out| message.encode(out));
-                };
+                let encode = |out: &mut _| message.encode(out);
                 // A heartbeat may overtake other messages, as in the simulator's network.
                 match message.body {
                     PeerBody::Hello(_) => {
                         is_any_busy |= peer.is_busy();
-                        peer.push_urgent(frame)
+                        peer.push_urgent(|out| write_frame(out, FrameKind::Peer, encode))
                     }
-                    _ => peer.push(frame),
+                    _ => peer.push_message(FrameKind::Peer, encode),
                 };
             }
         }

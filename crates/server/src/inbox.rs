@@ -5,9 +5,8 @@ use std::{
     rc::Rc,
 };
 
+use palisade_base::Signal;
 use palisade_shard::Input;
-
-use crate::signal::Signal;
 
 /// The inputs of the next turn.
 #[derive(Debug, Default)]
@@ -19,6 +18,7 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
+    #[inline(always)]
     pub(crate) fn push(&self, input: Input) {
         self.inputs.borrow_mut().push(input);
         self.arrived.raise();

@@ -31,7 +31,6 @@ mod reactor;
 mod secrets;
 mod shard_command;
 mod shard_config;
-mod signal;
 mod stop_signals;
 mod tables;
 mod time;

@@ -225,7 +225,7 @@ impl Scrape {
         })?;
         self.counter(
             out,
-            ("applied_entries", "Entries applied, each commit of a batch as one"),
+            ("applied_entries", "Applied entries. A batch counts once for each commit"),
             |shard| shard.status.applied_entries,
         )?;
         self.gauge(

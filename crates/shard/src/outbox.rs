@@ -174,6 +174,7 @@ impl Outbox {
 pub(crate) fn reuse<T>(mut used: Vec<T>, next: &mut Vec<T>) {
     if next.capacity() == 0 && used.capacity() <= MAX_IDLE_QUEUE {
         used.clear();
-        mem::swap(next, &mut used);
+        // It has no allocation, but dropping it would take a call.
+        mem::forget(mem::replace(next, used));
     }
 }

@@ -42,8 +42,7 @@ const RETRIED_ELECTIONS: usize = 64;
 pub(crate) struct Replicas {
     /// Boxed, because nodes of the map are often half empty.
     replicas: BTreeMap<RangeId, Box<Replica>>,
-    /// Replicas that were called in this turn.
-    touched: BTreeSet<RangeId>,
+    touched: Touched,
     /// Replicas that need each tick.
     active: BTreeSet<RangeId>,
     /// Replicas of which only the engine needs ticks. Those in neither set cost nothing.
@@ -72,12 +71,27 @@ pub(crate) struct Replicas {
     last_ended: RangeId,
     /// The replica that wrote the last checkpoint part. The next turn starts after it.
     last_checkpoint: RangeId,
+    /// False if that replica has ended its last turn without a checkpoint in progress.
+    may_take_checkpoint: bool,
     /// What rewriting the states of all replicas takes.
     state: StateSize,
     memory: MemoryUse,
     tally: Tally,
     /// How often a replica has ended a turn or was dropped.
     runs: u64,
+}
+
+/// The replicas that were called in this turn, in ascending order. Most turns have few.
+#[derive(Debug, Default)]
+struct Touched(Vec<RangeId>);
+
+impl Touched {
+    #[inline]
+    fn insert(&mut self, range: RangeId) {
+        if let Err(at) = self.0.binary_search(&range) {
+            self.0.insert(at, range);
+        }
+    }
 }
 
 impl Replicas {
@@ -94,7 +108,7 @@ impl Replicas {
         Self {
             state: StateSize::of(replicas.values().map(|replica| replica.counted_bytes)),
             replicas,
-            touched: BTreeSet::new(),
+            touched: Touched::default(),
             active: BTreeSet::new(),
             dozing: BTreeSet::new(),
             last_dozer: RangeId::CONTROL,
@@ -109,6 +123,7 @@ impl Replicas {
             backlog: 0,
             last_ended: RangeId::CONTROL,
             last_checkpoint: RangeId::CONTROL,
+            may_take_checkpoint: false,
             memory: MemoryUse::default(),
             tally,
             runs: 0,
@@ -214,13 +229,13 @@ impl Replicas {
         Some(replica)
     }
 
-    /// Returns the ranges whose replicas were called in this turn.
-    pub(crate) fn touched(&self) -> &BTreeSet<RangeId> {
-        &self.touched
+    /// Returns the ranges whose replicas were called in this turn, in ascending order.
+    pub(crate) fn touched(&self) -> &[RangeId] {
+        &self.touched.0
     }
 
     pub(crate) fn for_each_touched(&mut self, mut call: impl FnMut(&mut Replica)) {
-        for range in &self.touched {
+        for range in &self.touched.0 {
             call(self.replicas.get_mut(range).expect("only replicas are touched"));
         }
     }
@@ -267,7 +282,8 @@ impl Replicas {
                 self.postpone_elections();
             }
         }
-        self.touched.extend(iter::from_fn(|| self.unticked.pop_first()).take(TICKED_REPLICAS));
+        let ticked = iter::from_fn(|| self.unticked.pop_first()).take(TICKED_REPLICAS);
+        ticked.for_each(|range| self.touched.insert(range));
         for range in round_robin(&self.dozing, self.last_dozer).take(TICKED_DOZERS) {
             self.touched.insert(range);
             self.last_dozer = range;
@@ -298,12 +314,11 @@ impl Replicas {
     /// last turn left over. Their order rotates, so that each is the first to use the turn's work
     /// in some turn.
     pub(crate) fn take_due(&mut self) -> SmallVec<[RangeId; 16]> {
-        self.touched.append(&mut self.unfinished);
-        let mut ranges = SmallVec::new();
-        // The set keeps its root, so the next turn needs no allocation.
-        while let Some(range) = self.touched.pop_first() {
-            ranges.push(range);
+        while let Some(range) = self.unfinished.pop_first() {
+            self.touched.insert(range);
         }
+        let mut ranges = SmallVec::from_slice(&self.touched.0);
+        self.touched.0.clear();
         if ranges.len() > 1 {
             let first = ranges.partition_point(|range| *range <= self.last_ended);
             ranges.rotate_left(first);
@@ -336,6 +351,9 @@ impl Replicas {
             self.unfinished.insert(range);
             self.owes_reads |= replica.owes_reads();
             self.backlog += replica.backlog();
+        }
+        if range == self.last_checkpoint {
+            self.may_take_checkpoint = replica.is_taking_checkpoint();
         }
         let state_bytes = replica.state_bytes();
         self.state.replace(replica.counted_bytes, state_bytes);
@@ -392,18 +410,15 @@ impl Replicas {
 
     /// Makes a replica the one that writes checkpoint parts, and returns it.
     pub(crate) fn select_for_checkpoint(&mut self, range: RangeId) -> &mut Replica {
-        self.last_checkpoint = range;
+        (self.last_checkpoint, self.may_take_checkpoint) = (range, true);
         self.get_mut(range).expect("only replicas take checkpoints")
     }
 
-    /// Returns the replica that wrote the last checkpoint part.
-    pub(crate) fn checkpoint_writer(&self) -> Option<&Replica> {
-        self.get(self.last_checkpoint)
-    }
-
-    /// Returns that replica while its checkpoint is in progress.
+    /// Returns the replica that wrote the last checkpoint part, if its checkpoint is in progress.
+    #[inline]
     pub(crate) fn taking_checkpoint(&self) -> Option<&Replica> {
-        self.checkpoint_writer().filter(|replica| replica.is_taking_checkpoint())
+        let replica = self.may_take_checkpoint.then(|| self.get(self.last_checkpoint))?;
+        replica.filter(|replica| replica.is_taking_checkpoint())
     }
 
     /// Returns how much log a rewrite of all states takes.
@@ -508,8 +523,9 @@ impl Replicas {
     pub(crate) fn remove(&mut self, range: RangeId, disk: &mut Disk) -> Option<Departure> {
         let replica = self.replicas.remove(&range)?;
         let departure = replica.group.departure();
-        let Self { touched, active, dozing, unticked, unfinished, .. } = self;
-        for ranges in [touched, active, dozing, unticked, unfinished] {
+        self.touched.0.retain(|other| *other != range);
+        let Self { active, dozing, unticked, unfinished, .. } = self;
+        for ranges in [active, dozing, unticked, unfinished] {
             ranges.remove(&range);
         }
         self.state.replace(replica.counted_bytes, 0);
@@ -545,10 +561,7 @@ impl Index<RangeId> for Replicas {
 }
 
 /// Returns all `ranges`, beginning with the first one after `last`.
-pub(crate) fn round_robin(
-    ranges: &BTreeSet<RangeId>,
-    last: RangeId,
-) -> impl Iterator<Item = RangeId> {
+fn round_robin(ranges: &BTreeSet<RangeId>, last: RangeId) -> impl Iterator<Item = RangeId> {
     let after = (Bound::Excluded(last), Bound::Unbounded);
     ranges.range(after).chain(ranges).take(ranges.len()).copied()
 }

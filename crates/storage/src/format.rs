@@ -61,7 +61,10 @@ pub(crate) const CHUNK_TABLE: u8 = 34;
 pub const MAX_CHUNK_BYTES: usize = MAX_COMMIT_BYTES + (16 << 10);
 
 /// Bytes before the key of a row: a tag and a length.
-const KEY_AT: usize = 5;
+pub(crate) const KEY_AT: usize = 5;
+
+/// Bytes before the key of a write, which has a timestamp there too.
+pub(crate) const WRITE_KEY_AT: usize = KEY_AT + 8;
 
 /// An item of a record or an SSTable.
 #[derive(Debug)]
@@ -310,21 +313,29 @@ impl<'a> WriteRef<'a> {
 
     /// Appends the item.
     #[inline]
-    pub(crate) fn put(self, out: &mut BytesMut) {
-        let mut head = [if self.is_span { SPAN_DELETE } else { KEY_WRITE }; 9];
-        head[1..].copy_from_slice(&self.ts.to_bits().to_le_bytes());
-        out.extend_from_slice(&head);
-        put_bytes(out, self.key);
-        out.extend_from_slice(&[u8::from(self.value.is_some())]);
-        if let Some(value) = self.value {
-            put_bytes(out, value);
-        }
+    pub(crate) fn put(self, out: &mut impl BufMut) {
+        let mut head = [if self.is_span { SPAN_DELETE } else { KEY_WRITE }; WRITE_KEY_AT];
+        head[1..9].copy_from_slice(&self.ts.to_bits().to_le_bytes());
+        head[9..].copy_from_slice(&length_of(self.key));
+        out.put_slice(&head);
+        out.put_slice(self.key);
+        let Some(value) = self.value else { return out.put_slice(&[0]) };
+        let mut head = [1; 5];
+        head[1..].copy_from_slice(&length_of(value));
+        out.put_slice(&head);
+        out.put_slice(value);
     }
 
     /// Returns how many bytes [`WriteRef::put`] appends.
     pub(crate) fn bytes(self) -> usize {
-        KEY_AT + 9 + self.key.len() + self.value.map_or(0, |value| 4 + value.len())
+        WRITE_KEY_AT + 1 + self.key.len() + self.value.map_or(0, |value| 4 + value.len())
     }
+}
+
+/// Encodes the length of a field.
+#[inline]
+fn length_of(field: &[u8]) -> [u8; 4] {
+    u32::try_from(field.len()).expect("fields are far below 4 GiB").to_le_bytes()
 }
 
 impl<'a> From<RecentWrite<'a>> for WriteRef<'a> {

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, shared_copy};
+use palisade_wire::{Commit, CommitRequest, shared_copy};
 
 use crate::{
     BlindCommit, CommitCommand, EncodedCommand,
@@ -24,7 +24,7 @@ const MAX_COMMIT_BYTES: usize = 4 * 1024;
 /// Collects the commands of one entry.
 ///
 /// ```
-/// use palisade_txn::{BatchBuilder, CommitCommand, Commands};
+/// use palisade_txn::{BatchBuilder, Commands};
 /// use palisade_wire::{Commit, CommitRequest, SessionId, TxnId};
 ///
 /// let (mut batch, ts) = (BatchBuilder::default(), palisade_clock::Timestamp::from_bits);
@@ -33,7 +33,7 @@ const MAX_COMMIT_BYTES: usize = 4 * 1024;
 ///     let commit = Commit::new().put("user/42", "Ada");
 ///     let request = CommitRequest { txn, settled_below: 1, expires_ts: ts(100), commit };
 ///     assert!(BatchBuilder::accepts(&request.commit) && batch.has_room(&request.commit));
-///     batch.push_commit(&CommitCommand { proposed_ts: ts(sequence), request });
+///     batch.push_commit(ts(sequence), &request);
 /// }
 /// assert_eq!(Commands::of(&batch.finish()).count(), 3);
 /// assert!(batch.is_empty());
@@ -75,9 +75,9 @@ impl BatchBuilder {
 
     /// Adds a commit for which the batch has room.
     #[inline]
-    pub fn push_commit(&mut self, command: &CommitCommand) {
-        self.writes += command.request.commit.writes.len();
-        self.push(|out| command.encode(out));
+    pub fn push_commit(&mut self, proposed_ts: Timestamp, request: &CommitRequest) {
+        self.writes += request.commit.writes.len();
+        self.push(|out| CommitCommand::encode(proposed_ts, request, out));
     }
 
     #[inline]
@@ -166,10 +166,10 @@ mod tests {
     #[test]
     fn both_decoders_return_the_commits() {
         let (mut batch, commits) = (BatchBuilder::default(), [put(1), put(3), put(2)]);
-        commits.iter().for_each(|commit| batch.push_commit(commit));
+        commits.iter().for_each(|it| batch.push_commit(it.proposed_ts, &it.request));
         let payload = batch.finish();
         assert_eq!(Command::proposed_ts_of(&payload), put(3).proposed_ts);
-        let attempts = BlindCommits::decode(&payload).unwrap().map(|it| it.attempt);
+        let attempts = BlindCommits::decode(&payload, drop).unwrap().map(|it| it.attempt);
         assert!(attempts.eq(commits.iter().map(|it| Attempt::new(&it.request))));
         let expected = Command::Batch(commits.map(Command::Commit).into());
         assert_eq!(expected.to_payload(), payload);
@@ -181,7 +181,7 @@ mod tests {
     fn single_commit_is_no_batch() {
         let mut batch = BatchBuilder::default();
         for sequence in [1, 2] {
-            batch.push_commit(&put(sequence));
+            batch.push_commit(put(sequence).proposed_ts, &put(sequence).request);
             assert_eq!(batch.finish(), put(sequence).to_payload());
         }
     }
@@ -198,7 +198,7 @@ mod tests {
         let writes = Commit::new().put("a", "1");
         let inherited = Command::InheritWrites { commit_ts: Timestamp::from_bits(5), writes };
         let payload = batch_of(&[inherited.to_payload(), inherited.to_payload()]);
-        assert!(BlindCommits::decode(&payload).is_none());
+        assert!(BlindCommits::decode(&payload, drop).is_none());
         assert_eq!(Command::from_payload(payload).unwrap(), Command::Batch(vec![inherited; 2]));
         let others = [
             command(2, Commit::new().expect("a", Expected::Absent)).to_payload(),
@@ -207,7 +207,7 @@ mod tests {
         ];
         for other in others {
             let payload = batch_of(&[put(1).to_payload(), other]);
-            assert!(BlindCommits::decode(&payload).is_none());
+            assert!(BlindCommits::decode(&payload, drop).is_none());
             assert!(Command::from_payload(payload).is_err());
         }
     }
@@ -217,7 +217,7 @@ mod tests {
         let payload = batch_of(&[put(1).to_payload(), put(2).to_payload()]);
         let cut = (0..payload.len()).map(|len| payload.slice(..len));
         for invalid in cut.chain([[&payload[..], &[0]].concat().into()]) {
-            assert!(BlindCommits::decode(&invalid).is_none());
+            assert!(BlindCommits::decode(&invalid, drop).is_none());
             assert!(Command::from_payload(invalid).is_err());
         }
         for (at, byte) in (0..payload.len()).flat_map(|at| (0..=u8::MAX).map(move |it| (at, it))) {
@@ -227,7 +227,7 @@ mod tests {
                 let computed = BlindCommit::read(EncodedCommand { fingerprint: None, ..command });
                 command.fingerprint == Some(computed.attempt.fingerprint)
             };
-            let is_valid = BlindCommits::decode(&damaged).is_some()
+            let is_valid = BlindCommits::decode(&damaged, drop).is_some()
                 && Commands::of(&damaged).all(has_fingerprint);
             assert_eq!(Command::from_payload(damaged.into()).is_ok(), is_valid, "{byte} at {at}");
         }
@@ -239,7 +239,7 @@ mod tests {
             assert!(BatchBuilder::accepts(&commit));
             let mut batch = BatchBuilder::default();
             while batch.has_room(&commit) {
-                batch.push_commit(&command(1, commit.clone()));
+                batch.push_commit(Timestamp::ZERO, &command(1, commit.clone()).request);
             }
             let payload = batch.finish();
             assert!(payload.len() < MAX_ENTRY_BYTES / 8);

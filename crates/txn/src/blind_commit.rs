@@ -44,35 +44,20 @@ impl<'a> BlindCommit<'a> {
 #[derive(Clone, Debug)]
 pub struct BlindCommits<'a> {
     commands: Commands<'a>,
-    writes: usize,
 }
 
 impl<'a> BlindCommits<'a> {
-    /// Returns `None` for any other payload, valid or not.
+    /// Returns `None` for any other payload, valid or not. Passes each written key to `visit`, also
+    /// some of a payload that it then refuses.
     #[inline]
-    pub fn decode(payload: &'a [u8]) -> Option<Self> {
-        let mut writes = 0;
-        let is_blind = |EncodedCommand { payload, .. }| {
+    pub fn decode(payload: &'a [u8], mut visit: impl FnMut(&'a [u8])) -> Option<Self> {
+        let is_blind = |EncodedCommand { payload, .. }: EncodedCommand<'a>| {
             let commit = payload.get(CONDITIONS_OFFSET..).filter(|_| is_commit(payload));
-            commit.and_then(BlindWrites::decode).inspect(|it| writes += it.len()).is_some()
+            commit.and_then(|commit| BlindWrites::decode(commit, &mut visit)).is_some()
         };
         let is_valid =
             Commands::check(payload, is_blind) && proposed_ts_of(payload) <= Timestamp::MAX_COMMIT;
-        is_valid.then(|| Self { commands: Commands::of(payload), writes })
-    }
-
-    /// Returns the number of writes in the entry.
-    #[inline]
-    pub fn writes(&self) -> usize {
-        self.writes
-    }
-
-    /// Returns the keys that the remaining commits write.
-    #[inline]
-    pub fn keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        let writes_of =
-            |it: EncodedCommand<'a>| BlindWrites::of_valid(&it.payload[CONDITIONS_OFFSET..]);
-        self.commands.clone().flat_map(writes_of).map(|(key, _)| key)
+        is_valid.then(|| Self { commands: Commands::of(payload) })
     }
 }
 
@@ -121,7 +106,7 @@ mod tests {
             let writes = writes.map(|it| (&it.key[..], it.value.bytes().map(|value| &value[..])));
             (*proposed_ts, Attempt::new(request), Vec::from_iter(writes))
         });
-        let found = BlindCommits::decode(payload).and_then(|mut commits| commits.next());
+        let found = BlindCommits::decode(payload, drop).and_then(|mut commits| commits.next());
         assert!(found.map(|it| (it.proposed_ts, it.attempt, it.writes.collect())) == expected);
         expected.is_some()
     }

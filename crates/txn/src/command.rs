@@ -65,34 +65,40 @@ impl CommitCommand {
     ///
     /// If the commit has more conditions or writes than a `u16` counts.
     pub fn to_payload(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(self.payload_bytes());
-        self.encode(&mut out);
-        out.freeze()
+        Self::payload_of(self.proposed_ts, &self.request, &mut BytesMut::new())
     }
 
-    /// Returns [`CommitCommand::to_payload`] with one fewer allocation if the payload is short. The
-    /// caller keeps `scratch` for its capacity.
+    /// Returns [`CommitCommand::to_payload`] of the command with these parts. If the caller keeps
+    /// `scratch` for its capacity, a short payload takes one allocation.
     ///
     /// # Panics
     ///
     /// As [`CommitCommand::to_payload`].
-    pub fn to_payload_through(&self, scratch: &mut BytesMut) -> Bytes {
-        if self.payload_bytes() > MAX_SHORT_COPY_BYTES {
-            return self.to_payload();
+    pub fn payload_of(
+        proposed_ts: Timestamp,
+        request: &CommitRequest,
+        scratch: &mut BytesMut,
+    ) -> Bytes {
+        let bytes = Self::payload_bytes(&request.commit);
+        if bytes > MAX_SHORT_COPY_BYTES {
+            let mut out = BytesMut::with_capacity(bytes);
+            Self::encode(proposed_ts, request, &mut out);
+            return out.freeze();
         }
         scratch.clear();
-        self.encode(scratch);
+        Self::encode(proposed_ts, request, scratch);
         shared_copy(scratch)
     }
 
-    /// Returns about how many bytes the payload takes.
-    pub fn payload_bytes(&self) -> usize {
-        KEY_OFFSET + encoded_bytes(&self.request.commit)
+    /// Returns about how many bytes the payload of a commit takes.
+    #[inline]
+    pub fn payload_bytes(commit: &Commit) -> usize {
+        KEY_OFFSET + encoded_bytes(commit)
     }
 
-    pub(crate) fn encode(&self, out: &mut BytesMut) {
-        out.put_u64_le(self.proposed_ts.to_bits());
-        self.request.encode(out);
+    pub(crate) fn encode(proposed_ts: Timestamp, request: &CommitRequest, out: &mut BytesMut) {
+        out.put_u64_le(proposed_ts.to_bits());
+        request.encode(out);
     }
 
     /// Returns the first key that the payload of an entry checks or writes, without decoding it.

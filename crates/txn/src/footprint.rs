@@ -14,7 +14,7 @@
 use std::{cmp::Ordering, sync::Arc};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use palisade_wire::{Commit, Decode, Encode, Reader, Span, WireError};
+use palisade_wire::{Commit, Decode, Encode, Reader, Span, WireError, crc};
 
 /// Bytes of a stored row beside its key and its value, about.
 const ROW_OVERHEAD_BYTES: u64 = 20;
@@ -42,7 +42,7 @@ impl Chunk {
     /// Describes the writes of a [checked](palisade_wire::StageRequest::check) request.
     pub(crate) fn new(index: u64, commit: &Commit, later_bytes: u32) -> Self {
         let writes = &commit.writes;
-        let mut hashes: Vec<_> = writes.iter().map(|write| crc32fast::hash(&write.key)).collect();
+        let mut hashes: Vec<_> = writes.iter().map(|write| crc(&write.key)).collect();
         hashes.sort_unstable();
         Self {
             index,
@@ -125,9 +125,7 @@ impl Footprint {
     /// Returns true if the transaction may write a key.
     pub(crate) fn holds(&self, key: &[u8]) -> bool {
         let chunk = self.first_reaching(key).filter(|chunk| chunk.first_key <= key);
-        chunk.is_some_and(|it| {
-            it.hashes().binary_search(&crc32fast::hash(key).to_be_bytes()).is_ok()
-        })
+        chunk.is_some_and(|it| it.hashes().binary_search(&crc(key).to_be_bytes()).is_ok())
     }
 
     /// Returns true if the transaction may write a key from `begin` on and below `end`.

@@ -81,6 +81,12 @@ struct Remembered {
     settled: Settled,
 }
 
+impl Remembered {
+    fn new(attempt: &Attempt, settled: Settled) -> Self {
+        Self { sequence: attempt.txn.sequence, fingerprint: attempt.fingerprint, settled }
+    }
+}
+
 /// One try of a commit, as the table of outcomes sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt {
@@ -248,26 +254,45 @@ impl OutcomeTable {
         self.entries = self.entries + 1 - session.record(attempt, settled);
     }
 
-    /// Looks up a commit that can't fail, and records it at `commit_ts` if it is new.
+    /// Takes commits that can't fail, each with its timestamp. For each in turn, it calls
+    /// [`OutcomeTable::forget_expired`], looks the commit up, records it if it is new, and passes
+    /// the verdict to `apply`.
     #[inline]
-    pub fn record_if_new(&mut self, attempt: &Attempt, commit_ts: Timestamp) -> Verdict {
-        let (sequence, settled) = (attempt.txn.sequence, Settled::Committed(commit_ts));
-        // The usual case takes one search: the commit is the latest of a known session.
-        if self.has_room(1)
-            && commit_ts <= attempt.expires_ts
-            && let Some(session) = self.sessions.get_mut(attempt.txn.session)
-            && session.outcomes.back().is_some_and(|last| last.sequence < sequence)
-            && session.settled_below <= sequence
-            && session.outcomes.len() < MAX_OUTCOMES
-        {
-            self.entries = self.entries + 1 - session.record(attempt, settled);
-            return Verdict::New;
+    pub fn record_each<T>(
+        &mut self,
+        mut commits: impl Iterator<Item = (Attempt, Timestamp, T)>,
+        mut apply: impl FnMut(Verdict, Timestamp, T),
+    ) {
+        let mut next = commits.next();
+        while let Some((Attempt { txn, .. }, first_ts, _)) = next {
+            self.forget_expired(first_ts);
+            let forgets_ts = self.queue.first().map_or(Timestamp::MAX, |(queued_ts, _)| *queued_ts);
+            // One search serves a run of commits that each are the latest of the same session.
+            let (mut session, mut is_first) = (self.sessions.get_mut(txn.session), true);
+            while let Some(session) = &mut session
+                && let Some((attempt, commit_ts, commit)) = next.take_if(|(attempt, ts, _)| {
+                    attempt.txn.session == txn.session
+                        && *ts <= forgets_ts.min(attempt.expires_ts)
+                        && self.entries < MAX_ENTRIES
+                        && session.can_append(attempt.txn.sequence)
+                })
+            {
+                self.entries = self.entries + 1 - session.follow(&attempt);
+                session
+                    .outcomes
+                    .push_back(Remembered::new(&attempt, Settled::Committed(commit_ts)));
+                apply(Verdict::New, commit_ts, commit);
+                (next, is_first) = (commits.next(), false);
+            }
+            if let Some((attempt, commit_ts, commit)) = next.take_if(|_| is_first) {
+                let verdict = self.look_up(&attempt, commit_ts);
+                if verdict == Verdict::New {
+                    self.record(&attempt, Settled::Committed(commit_ts));
+                }
+                apply(verdict, commit_ts, commit);
+                next = commits.next();
+            }
         }
-        let verdict = self.look_up(attempt, commit_ts);
-        if verdict == Verdict::New {
-            self.record(attempt, settled);
-        }
-        verdict
     }
 
     /// Checks a limited number of sessions, and forgets those whose requests have all expired
@@ -424,23 +449,37 @@ impl SessionOutcomes {
         Ok((id, Self { settled_below, outcomes, expires_ts, queued_ts }))
     }
 
+    /// Returns true if a sequence is above all that are known or settled, and there is room.
+    #[inline]
+    fn can_append(&self, sequence: u64) -> bool {
+        self.outcomes.back().is_none_or(|last| last.sequence < sequence)
+            && self.settled_below <= sequence
+            && self.outcomes.len() < MAX_OUTCOMES
+    }
+
     /// Adds an outcome. Returns how many the session has settled, which are forgotten.
     #[inline]
     fn record(&mut self, attempt: &Attempt, settled: Settled) -> usize {
-        let Attempt { txn, fingerprint, settled_below, expires_ts } = *attempt;
-        self.expires_ts = self.expires_ts.max(expires_ts);
-        self.settled_below = self.settled_below.max(settled_below);
-        let mut forgotten = 0;
-        while self.outcomes.pop_front_if(|first| first.sequence < settled_below).is_some() {
-            forgotten += 1;
-        }
-        let remembered = Remembered { sequence: txn.sequence, fingerprint, settled };
-        match self.find(txn.sequence) {
-            Ok(_) => unreachable!("{txn:?} has ended twice"),
-            Err(at) if at == self.outcomes.len() => self.outcomes.push_back(remembered),
-            Err(at) => self.outcomes.insert(at, remembered),
+        let forgotten = self.follow(attempt);
+        let Err(at) = self.find(attempt.txn.sequence) else {
+            unreachable!("{:?} has ended twice", attempt.txn);
+        };
+        match at == self.outcomes.len() {
+            true => self.outcomes.push_back(Remembered::new(attempt, settled)),
+            false => self.outcomes.insert(at, Remembered::new(attempt, settled)),
         }
         forgotten
+    }
+
+    /// Takes in the expiry of a new commit, and forgets the outcomes that it settles. Returns their
+    /// number.
+    #[inline]
+    fn follow(&mut self, &Attempt { settled_below, expires_ts, .. }: &Attempt) -> usize {
+        self.expires_ts = self.expires_ts.max(expires_ts);
+        self.settled_below = self.settled_below.max(settled_below);
+        let before = self.outcomes.len();
+        while self.outcomes.pop_front_if(|first| first.sequence < settled_below).is_some() {}
+        before - self.outcomes.len()
     }
 
     fn unite(&mut self, other: &Self) {
@@ -531,6 +570,35 @@ mod tests {
 
     fn look_up(table: &OutcomeTable, of: TxnId, us: u64) -> Verdict {
         table.look_up(&attempt(of, 0, EXPIRES_US), ts(us))
+    }
+
+    #[test]
+    fn runs_of_commits_are_recorded_like_single_ones() {
+        let mut random = fastrand::Rng::with_seed(3);
+        let (mut together, mut singly) = (OutcomeTable::new(), OutcomeTable::new());
+        let (mut us, mut session, mut seen) = (0, 0, Vec::new());
+        for _ in 0..400 {
+            let next = |_| {
+                // After a pause, more sessions have expired than one commit forgets.
+                us += if random.u8(..) == 0 { 2_000 } else { 1 };
+                session = if random.bool() { session } else { random.u64(..80) };
+                let of = txn(session, us + random.u64(..4));
+                let (settled_below, expires_us) = (us + random.u64(..3), us + random.u64(..300));
+                let fingerprint = random.u32(..2);
+                (Attempt { fingerprint, ..attempt(of, settled_below, expires_us - 1) }, us)
+            };
+            let commits: Vec<_> = (0..40).map(next).collect();
+            let with_ts = commits.iter().map(|&(attempt, us)| (attempt, ts(us), (attempt, us)));
+            together.record_each(with_ts, |verdict, _, (attempt, us)| {
+                assert_eq!(verdict, apply(&mut singly, attempt, us));
+                seen.push(std::mem::discriminant(&verdict));
+            });
+            assert!(together.to_pieces().eq(singly.to_pieces()));
+            assert_eq!(together.entries, singly.entries);
+        }
+        for verdict in [Verdict::New, Verdict::Expired, Verdict::Reused, committed(0)] {
+            assert!(seen.contains(&std::mem::discriminant(&verdict)), "no {verdict:?}");
+        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ use std::{
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, Decode, Encode, Evaluation, NewValue, Reader, TxnId, WireError};
+use palisade_wire::{Commit, Decode, Encode, Evaluation, Reader, TxnId, WireError};
 
 use crate::{Chunk, Command, Footprint, Prepare, StageTable, stages};
 
@@ -358,11 +358,7 @@ impl PreparedTable {
         }
         stages.remove(prepare.txn);
         // A row may keep its value for long, and would keep the whole piece with it.
-        for write in &mut prepare.writes.writes {
-            if let NewValue::Bytes(value) = &mut write.value {
-                *value = Bytes::copy_from_slice(value);
-            }
-        }
+        prepare.writes.detach_values(|_| true);
         let index = index & !HAS_PROGRESS;
         self.insert(Prepared { index, floor_ts, prepare, evaluation, footprint, installed });
         Ok(())
@@ -409,7 +405,7 @@ mod tests {
         let piece = table.to_pieces().next().unwrap();
         restored.restore(piece, &mut StageTable::default()).unwrap();
         let writes = &restored.iter().next().unwrap().prepare.writes.writes;
-        assert!(matches!(&writes[0].value, NewValue::Bytes(it) if it == "1" && it.is_unique()));
+        assert!(writes[0].value.bytes().is_some_and(|it| it == "1" && it.is_unique()));
     }
 
     #[test]

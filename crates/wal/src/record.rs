@@ -26,6 +26,7 @@
 //! [`palisade_encryption`]. The checksum covers the ciphertext, so it is verified without the key.
 
 use palisade_encryption::TRAILER_BYTES;
+use palisade_wire::crc_hasher;
 use zerocopy::{
     FromBytes, Immutable, IntoBytes, KnownLayout,
     little_endian::{U32, U64},
@@ -150,7 +151,7 @@ pub(crate) struct Place {
 }
 
 fn checksum(sequence: u64, position: Position, after_crc: &[u8]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
+    let mut hasher = crc_hasher();
     let mut place = [0; 16];
     place[..8].copy_from_slice(&sequence.to_le_bytes());
     place[8..].copy_from_slice(&position.to_le_bytes());

@@ -16,7 +16,7 @@ use crate::{
 ///
 /// let mut encoded = bytes::BytesMut::new();
 /// Commit::new().put("user/42", "Ada").delete("user/7").encode(&mut encoded);
-/// let writes: Vec<_> = BlindWrites::decode(&encoded).unwrap().collect();
+/// let writes: Vec<_> = BlindWrites::decode(&encoded, drop).unwrap().collect();
 /// assert_eq!(writes, [(&b"user/42"[..], Some(&b"Ada"[..])), (b"user/7", None)]);
 /// ```
 #[derive(Clone, Debug)]
@@ -28,9 +28,10 @@ pub struct BlindWrites<'a> {
 
 impl<'a> BlindWrites<'a> {
     /// Returns `None` unless the bytes are exactly one commit that has only puts and deletes of
-    /// keys, wants no results, and passes [`Commit::check`](crate::Commit::check).
+    /// keys, wants no results, and passes [`Commit::check`](crate::Commit::check). Passes each key
+    /// to `visit` when it checks it.
     #[inline]
-    pub fn decode(mut encoded: &'a [u8]) -> Option<Self> {
+    pub fn decode(mut encoded: &'a [u8], mut visit: impl FnMut(&'a [u8])) -> Option<Self> {
         let conditions_and_flags = encoded.try_get_u16_le().ok()?;
         let count = usize::from(encoded.try_get_u16_le().ok()?);
         let has_only_writes = conditions_and_flags & !(MAKES_ROOM | KNOWS_DEADLINES) == 0;
@@ -45,6 +46,7 @@ impl<'a> BlindWrites<'a> {
                 return None;
             }
             bytes += key.len() + value_bytes;
+            visit(key);
         }
         (rest.is_empty() && bytes <= MAX_COMMIT_BYTES).then_some(Self { count, encoded })
     }

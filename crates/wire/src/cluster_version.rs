@@ -106,6 +106,9 @@ impl ClusterVersion {
     /// An entry may hold several commands.
     pub const BATCHES: Self = Self(21);
 
+    /// A frame between two programs of this version may hold several messages.
+    pub const SHARED_FRAMES: Self = Self(21);
+
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;
 

@@ -9,9 +9,9 @@ use smallvec::SmallVec;
 
 use crate::{
     Arithmetic, BytesLike, Deadline, DeadlineChange, Decode, Encode, KeySpan, MAX_CHUNKS,
-    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, Rejection, Span,
-    TxnId, WireError, check_bounds, check_key, check_transaction_size, codec::put_bytes,
-    without_system_keys,
+    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, Rejection,
+    SessionId, Span, TxnId, WireError, check_bounds, check_key, check_transaction_size,
+    codec::put_bytes, without_system_keys,
 };
 
 /// A commit and the fields that make its retries idempotent.
@@ -34,7 +34,7 @@ pub struct CommitRequest {
 const MAX_EXEMPT_BYTES: usize = 64 * 1024;
 
 /// Writes that take effect together or not at all, and their conditions.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Commit {
     /// The conditions. If one does not hold, no key is changed.
     pub conditions: Vec<Condition>,
@@ -69,6 +69,18 @@ pub struct Write {
 }
 
 impl Write {
+    /// Checks a transaction that consists of this write, as [`Commit::check_transaction`] does.
+    ///
+    /// # Errors
+    ///
+    /// [`Rejection::KeySize`] or [`Rejection::ValueSize`]. Not retryable.
+    #[inline]
+    pub fn check(&self) -> Result<(), Rejection> {
+        check_key(&self.key)?;
+        let too_long = self.value.bytes().filter(|value| value.len() > MAX_VALUE_BYTES);
+        too_long.map_or(Ok(()), |value| Err(Rejection::value_size(value.len())))
+    }
+
     /// Returns the size of its key and its value, in bytes.
     pub fn bytes(&self) -> usize {
         self.key.len() + self.value.bytes().map_or(0, Bytes::len)
@@ -179,6 +191,18 @@ impl Expected {
                 integer.is_none_or(|integer| i64::from_be_bytes(integer) >= *least)
             }
         }
+    }
+}
+
+impl Clone for Commit {
+    fn clone(&self) -> Self {
+        // A `SmallVec` takes twice as long for its one write.
+        let writes = match &self.writes[..] {
+            [only] => Writes::from_buf([only.clone()]),
+            _ => self.writes.clone(),
+        };
+        let (conditions, deleted_spans) = (self.conditions.clone(), self.deleted_spans.clone());
+        Self { conditions, deleted_spans, writes, ..*self }
     }
 }
 
@@ -381,7 +405,15 @@ impl Commit {
     }
 
     /// Returns the total size of all keys, spans and values, in bytes.
+    #[inline]
     pub fn bytes(&self) -> usize {
+        match &self.writes[..] {
+            [only] if self.parts() == 1 => only.bytes(),
+            _ => self.bytes_of_each_part(),
+        }
+    }
+
+    fn bytes_of_each_part(&self) -> usize {
         let conditions = self.conditions.iter().map(|it| match &it.expected {
             Expected::Value(value) => it.key.len() + value.len(),
             Expected::Absent | Expected::Version(_) | Expected::StaysAtLeast(_) => it.key.len(),
@@ -415,6 +447,18 @@ impl Commit {
             deleted_spans: self.deleted_spans.iter().map(Span::detached).collect(),
             writes: writes.collect(),
             ..*self
+        }
+    }
+
+    /// Copies the values of the puts for which `is_copied` returns true, so that they keep no
+    /// larger buffer in memory.
+    pub fn detach_values(&mut self, is_copied: impl Fn(&[u8]) -> bool) {
+        for write in &mut self.writes {
+            if let NewValue::Bytes(value) = &mut write.value
+                && is_copied(value)
+            {
+                *value = Bytes::copy_from_slice(value);
+            }
         }
     }
 
@@ -502,20 +546,29 @@ const AT_LEAST: u8 = 6;
 const EXPIRING: u8 = 7;
 const UNCHANGED: u8 = 8;
 
+impl CommitRequest {
+    /// Returns the request, and leaves an empty commit in its place.
+    #[inline]
+    #[must_use]
+    pub fn take(&mut self) -> Self {
+        Self { commit: std::mem::take(&mut self.commit), ..*self }
+    }
+}
+
 impl Encode for CommitRequest {
     fn encode(&self, out: &mut BytesMut) {
-        self.txn.encode(out);
-        out.put_u64_le(self.settled_below);
-        out.put_u64_le(self.expires_ts.to_bits());
+        let TxnId { session, sequence } = self.txn;
+        let head = [session.0, sequence, self.settled_below, self.expires_ts.to_bits()];
+        out.extend_from_slice(head.map(u64::to_le_bytes).as_flattened());
         self.commit.encode(out);
     }
 }
 
 impl Decode for CommitRequest {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let txn = TxnId::decode(reader)?;
-        let settled_below = reader.u64()?;
-        let expires_ts = Timestamp::from_bits(reader.u64()?);
+        let [session, sequence, settled_below, expires_ts] = reader.u64s()?;
+        let txn = TxnId { session: SessionId(session), sequence };
+        let expires_ts = Timestamp::from_bits(expires_ts);
         Ok(Self { txn, settled_below, expires_ts, commit: Commit::decode(reader)? })
     }
 }
@@ -525,15 +578,14 @@ impl Encode for Commit {
         let count = |n: usize| u16::try_from(n).expect("checked before it is sent");
         let Self { conditions, deleted_spans, writes, staged_chunks, .. } = self;
         let bit = |is_set, bit| if is_set { bit } else { 0 };
-        out.put_u16_le(
-            count(conditions.len())
-                | bit(!deleted_spans.is_empty(), HAS_DELETED_SPANS)
-                | bit(self.is_staged(), IS_STAGED)
-                | bit(self.wants_results, WANTS_RESULTS)
-                | bit(self.makes_room, MAKES_ROOM)
-                | bit(self.knows_deadlines, KNOWS_DEADLINES),
-        );
-        out.put_u16_le(count(writes.len()));
+        let conditions_and_flags = count(conditions.len())
+            | bit(!deleted_spans.is_empty(), HAS_DELETED_SPANS)
+            | bit(self.is_staged(), IS_STAGED)
+            | bit(self.wants_results, WANTS_RESULTS)
+            | bit(self.makes_room, MAKES_ROOM)
+            | bit(self.knows_deadlines, KNOWS_DEADLINES);
+        let head = [conditions_and_flags, count(writes.len())];
+        out.extend_from_slice(head.map(u16::to_le_bytes).as_flattened());
         if self.is_staged() {
             out.put_u16_le(*staged_chunks);
         }

@@ -109,9 +109,21 @@ pub struct Frame {
 ///
 /// If the payload is longer than [`MAX_FRAME_BYTES`]. A response may have one large value more.
 pub fn write_frame(out: &mut BytesMut, kind: FrameKind, payload: impl FnOnce(&mut BytesMut)) {
-    let start = out.len();
-    out.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
+    let start = begin_frame(out);
     payload(out);
+    end_frame(out, start, kind);
+}
+
+/// Leaves room for a header, and returns where it begins.
+#[inline]
+pub(crate) fn begin_frame(out: &mut BytesMut) -> usize {
+    out.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
+    out.len() - FRAME_HEADER_BYTES
+}
+
+/// Fills in the header of the last frame, which begins at `start`.
+#[inline]
+pub(crate) fn end_frame(out: &mut [u8], start: usize, kind: FrameKind) {
     let length = out.len() - start - FRAME_HEADER_BYTES;
     let max_bytes = if kind == FrameKind::Response { MAX_RESPONSE_BYTES } else { MAX_FRAME_BYTES };
     assert!(length <= max_bytes, "a frame of {length} bytes was about to be sent");

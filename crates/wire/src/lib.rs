@@ -43,6 +43,7 @@ mod request;
 mod restore_mark;
 mod scan;
 mod shared_copy;
+mod shared_frame;
 mod span;
 mod stage;
 mod status;
@@ -102,6 +103,7 @@ pub use request::{Operation, Request};
 pub use restore_mark::RestoreMark;
 pub use scan::{MAX_PAGE_BYTES, MAX_PAGE_ROWS, Page, Row, ScanRequest};
 pub use shared_copy::{MAX_SHORT_COPY_BYTES, shared_copy};
+pub use shared_frame::{Messages, OpenFrame};
 pub use span::Span;
 pub use stage::StageRequest;
 pub use status::{

@@ -56,7 +56,7 @@ pub struct ShardStatus {
     pub rejections: BTreeMap<String, u64>,
     /// How long requests have spent in each stage.
     pub stages: BTreeMap<Stage, Durations>,
-    /// Entries applied, each commit of a batch as one.
+    /// Applied entries. A batch counts once for each commit.
     pub applied_entries: u64,
     /// Committed entries that are not applied.
     pub unapplied_entries: u64,

@@ -27,7 +27,7 @@ pub fn check(data: &[u8]) -> bool {
 
 /// Checks that each commit that is read in place also decodes.
 fn blind_commits(data: &[u8]) {
-    let Some(commits) = BlindCommits::decode(data) else { return };
+    let Some(commits) = BlindCommits::decode(data, drop) else { return };
     for (blind, encoded) in commits.zip(Commands::of(data)) {
         let decoded = Command::from_payload(Bytes::copy_from_slice(encoded.payload));
         let Ok(Command::Commit(command)) = decoded else { panic!("{decoded:?}") };

@@ -11,13 +11,12 @@ use bytes::{Buf, BytesMut};
 use palisade_clock::{Interval, Now};
 use palisade_server::Config;
 use palisade_shard::{
-    ConnectionId, Inbox, Input, PeerMessage, Replayed, Runtime, ShardEffects, TABLE_BYTES, TICK_US,
-    TableReadId,
+    ConnectionId, Inbox, Input, Replayed, Runtime, ShardEffects, TABLE_BYTES, TICK_US, TableReadId,
 };
 use palisade_wal::{DataDir, Log, Owner, SlotLayout, SyncPlan, TableFile};
 use palisade_wire::{
-    Encode, FrameDecoder, FrameKind, NONCE_BYTES, NodeId, Offer, PeerAddress, ShardId, Welcome,
-    decode_exact, write_frame,
+    Encode, FrameDecoder, FrameKind, Messages, NONCE_BYTES, NodeId, Offer, OpenFrame, PeerAddress,
+    ShardId, Welcome, write_frame,
 };
 
 use crate::{clock, failure::Failure};
@@ -42,7 +41,7 @@ pub(crate) struct Node {
     clients: Vec<ClientConnection>,
     scratch: Vec<u8>,
     /// By the number of the peer.
-    to_peers: Vec<BytesMut>,
+    to_peers: Vec<(BytesMut, OpenFrame)>,
     from_peers: Vec<FrameDecoder>,
 }
 
@@ -50,6 +49,7 @@ struct ClientConnection {
     socket: TcpStream,
     requests: FrameDecoder,
     replies: BytesMut,
+    frame: OpenFrame,
 }
 
 /// The files of a node. Opening them needs the real clock.
@@ -102,7 +102,7 @@ impl Node {
             listener,
             clients: Vec::new(),
             scratch: vec![0; READ_BYTES],
-            to_peers: config.nodes.iter().map(|_| BytesMut::new()).collect(),
+            to_peers: config.nodes.iter().map(|_| Default::default()).collect(),
             from_peers: config.nodes.iter().map(|_| FrameDecoder::default()).collect(),
         })
     }
@@ -111,8 +111,8 @@ impl Node {
         while let Some((socket, _)) = unless_blocked(self.listener.accept())? {
             socket.set_nonblocking(true)?;
             socket.set_nodelay(true)?;
-            let (requests, replies) = Default::default();
-            self.clients.push(ClientConnection { socket, requests, replies });
+            let (requests, replies, frame) = Default::default();
+            self.clients.push(ClientConnection { socket, requests, replies, frame });
         }
         Ok(())
     }
@@ -130,9 +130,12 @@ impl Node {
                     write_frame(&mut client.replies, FrameKind::Welcome, welcome);
                     continue;
                 }
-                let (connection, request) = (ConnectionId(id), decode_exact(frame.payload)?);
-                self.inbox.push(Input::Request { connection, request });
-                count += 1;
+                let mut messages = Messages::of(frame);
+                while !messages.have_ended() {
+                    let (connection, request) = (ConnectionId(id), messages.take()?);
+                    self.inbox.push(Input::Request { connection, request });
+                    count += 1;
+                }
             }
         }
         Ok(count)
@@ -145,6 +148,7 @@ impl Node {
     /// Sends the replies for which the sockets have room.
     pub(crate) fn send_replies(&mut self) -> io::Result<()> {
         for client in self.clients.iter_mut().filter(|client| !client.replies.is_empty()) {
+            client.frame.close(&mut client.replies);
             match unless_blocked(client.socket.write(&client.replies))? {
                 Some(bytes) if bytes == client.replies.len() => client.replies.clear(),
                 bytes => client.replies.advance(bytes.unwrap_or(0)),
@@ -156,14 +160,17 @@ impl Node {
     /// Takes in the messages that a peer has sent to this node.
     pub(crate) fn receive_from(&mut self, peer: &mut Self) -> Result<(), Failure> {
         let from = peer.welcome.at;
-        let sent = &mut peer.to_peers[usize::from(self.welcome.at.node.0)];
+        let (sent, frame) = &mut peer.to_peers[usize::from(self.welcome.at.node.0)];
         let decoder = &mut self.from_peers[usize::from(from.node.0)];
         if !sent.is_empty() {
+            frame.close(sent);
             decoder.buffer().extend_from_slice(sent);
             sent.clear();
             while let Some(frame) = decoder.next_frame()? {
-                let message = decode_exact::<PeerMessage>(frame.payload)?;
-                self.inbox.push(Input::Peer { from, message });
+                let mut messages = Messages::of(frame);
+                while !messages.have_ended() {
+                    self.inbox.push(Input::Peer { from, message: messages.take()? });
+                }
             }
         }
         Ok(())
@@ -200,12 +207,12 @@ impl Node {
         let ShardEffects { appends, sends, replies, installs, relays, .. } = effects;
         self.runtime.write(appends)?;
         for (to, message) in &sends {
-            let out = &mut self.to_peers[usize::from(to.node.0)];
-            write_frame(out, FrameKind::Peer, |out| message.encode(out));
+            let (out, frame) = &mut self.to_peers[usize::from(to.node.0)];
+            frame.push(out, FrameKind::Peer, |out| message.encode(out));
         }
         for (ConnectionId(id), response) in &replies {
-            let out = &mut self.clients[*id as usize].replies;
-            write_frame(out, FrameKind::Response, |out| response.encode(out));
+            let ClientConnection { replies, frame, .. } = &mut self.clients[*id as usize];
+            frame.push(replies, FrameKind::Response, |out| response.encode(out));
         }
         self.runtime.shard_mut().reuse_lists(sends, replies);
         relays.into_iter().for_each(|it| self.inbox.push(Input::Relayed(Box::new(it))));

@@ -12,18 +12,19 @@ use std::{
     cell::{Cell, RefCell},
     convert::Infallible,
     mem,
+    vec::Drain,
 };
 
 use bytes::BytesMut;
 use palisade_access::{PolicyError, PolicyReply};
+use palisade_base::Signal;
 use palisade_control::Endpoint;
 use palisade_wire::{
-    ChangeFeedRefusal, ClusterVersion, Encode, FrameDecoder, FrameKind, NodeVersions, Operation,
-    Outcome, PeerAddress, Request, Response, decode_exact, write_frame,
+    ChangeFeedRefusal, ClusterVersion, Encode, FrameDecoder, FrameKind, Messages, NodeVersions,
+    OpenFrame, Operation, Outcome, PeerAddress, Request, Response,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt, split},
-    sync::Notify,
     time::{Instant, sleep},
 };
 
@@ -37,14 +38,14 @@ use crate::ClientError;
 
 /// An event of a connection.
 #[derive(Debug)]
-pub(crate) enum ConnectionEvent {
+pub(crate) enum ConnectionEvent<'a> {
     Opened {
         /// How long the answer to the handshake took, in microseconds.
         round_trip_us: u64,
         is_tunnel: bool,
     },
     /// All answers of one read. Not empty.
-    Answers(Vec<Response>),
+    Answers(Drain<'a, Response>),
     /// A part of an answer came, or a part of the requests was written.
     Progressed,
     Closed,
@@ -59,12 +60,13 @@ pub(crate) enum ConnectionEvent {
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
     buffer: RefCell<BytesMut>,
-    filled: Notify,
+    frame: RefCell<OpenFrame>,
+    filled: Signal,
     is_open: Cell<bool>,
     /// The version of the node's program, once it has answered. A program closes a connection at a
     /// request that it does not know.
     node_version: Cell<Option<ClusterVersion>>,
-    closed: Notify,
+    closed: Signal,
 }
 
 impl Connection {
@@ -105,8 +107,11 @@ impl Connection {
             _ => request,
         };
         if self.is_open.get() {
-            let mut buffer = self.buffer.borrow_mut();
-            write_frame(&mut buffer, FrameKind::Request, |out| request.encode(out));
+            let (mut buffer, mut frame) = (self.buffer.borrow_mut(), self.frame.borrow_mut());
+            frame.push(&mut buffer, FrameKind::Request, |out| request.encode(out));
+            if version < ClusterVersion::SHARED_FRAMES {
+                frame.close(&mut buffer);
+            }
         }
         self.is_open.get()
     }
@@ -114,14 +119,14 @@ impl Connection {
     /// Starts writing the buffered requests.
     pub(crate) fn flush(&self) {
         if !self.buffer.borrow().is_empty() {
-            self.filled.notify_one();
+            self.filled.raise();
         }
     }
 
     /// Closes the connection without a [`ConnectionEvent::Closed`], and opens another soon.
     pub(crate) fn close(&self) {
         self.is_open.set(false);
-        self.closed.notify_one();
+        self.closed.raise();
     }
 
     /// Keeps a connection to the shard `at` open, and reports its events. Each try dials the
@@ -132,7 +137,7 @@ impl Connection {
         address: impl Fn() -> Option<Endpoint>,
         dialer: &Dialer,
         gateways: &GatewayTurns,
-        report: impl Fn(ConnectionEvent),
+        report: impl Fn(ConnectionEvent<'_>),
     ) {
         let (mut logged, mut has_failed, backoff) = (None, false, Backoff::default());
         // No turn is needed at first, after a tunnel, or after a refusal, which has its own pause.
@@ -182,12 +187,13 @@ impl Connection {
         at: PeerAddress,
         opened: Opened,
         direct: impl Future<Output = Opened>,
-        report: impl Fn(ConnectionEvent),
+        report: impl Fn(ConnectionEvent<'_>),
     ) -> Option<Opened> {
         self.node_version.set(Some(opened.node_version()));
         let Opened { stream, mut decoder, round_trip_us, is_tunnel, .. } = opened;
         let (mut reader, writer) = split(stream);
         self.buffer.borrow_mut().clear();
+        self.frame.take();
         self.is_open.set(true);
         report(ConnectionEvent::Opened { round_trip_us, is_tunnel });
         let next = tokio::select! {
@@ -212,18 +218,19 @@ impl Connection {
 
     async fn wait_until_closed(&self) {
         while self.is_open.get() {
-            self.closed.notified().await;
+            self.closed.wait().await;
         }
     }
 
     async fn write_out(
         &self,
         mut stream: impl AsyncWrite + Unpin,
-        report: impl Fn(ConnectionEvent),
+        report: impl Fn(ConnectionEvent<'_>),
     ) {
         let mut sending = BytesMut::new();
         loop {
-            self.filled.notified().await;
+            self.filled.wait().await;
+            self.frame.borrow_mut().close(&mut self.buffer.borrow_mut());
             mem::swap(&mut sending, &mut self.buffer.borrow_mut());
             while !sending.is_empty() {
                 if stream.write_buf(&mut sending).await.is_err() {
@@ -245,16 +252,14 @@ impl Connection {
 async fn read_answers(
     stream: &mut (impl AsyncRead + Unpin),
     decoder: &mut FrameDecoder,
-    report: impl Fn(ConnectionEvent),
+    report: impl Fn(ConnectionEvent<'_>),
 ) -> Result<Infallible, ConnectError> {
-    let mut last_count = 0;
+    let mut answers = Vec::new();
     loop {
-        let mut answers = Vec::with_capacity(last_count);
         // Answers that precede a refusal count.
         let decoded = decode_answers(decoder, &mut answers);
-        last_count = answers.len();
         if !answers.is_empty() {
-            report(ConnectionEvent::Answers(answers));
+            report(ConnectionEvent::Answers(answers.drain(..)));
         } else if !decoder.buffer().is_empty() {
             report(ConnectionEvent::Progressed);
         }
@@ -268,7 +273,10 @@ fn decode_answers(
     answers: &mut Vec<Response>,
 ) -> Result<(), ConnectError> {
     while let Some(frame) = next_frame(decoder)? {
-        answers.push(decode_exact(frame.payload)?);
+        let mut messages = Messages::of(frame);
+        while !messages.have_ended() {
+            answers.push(messages.take()?);
+        }
     }
     Ok(())
 }
@@ -277,13 +285,29 @@ fn decode_answers(
 mod tests {
     use futures_lite::future::{block_on, poll_once};
     use palisade_clock::Timestamp;
-    use palisade_wire::{LoginRefusal, MapQuery, Protection, Refusal};
+    use palisade_wire::{Frame, LoginRefusal, MapQuery, Protection, Refusal, write_frame};
     use tokio::io::BufWriter;
 
     use super::*;
 
     fn version(is_old: bool) -> Cell<Option<ClusterVersion>> {
         Some(if is_old { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST }).into()
+    }
+
+    fn frames_in(bytes: &[u8]) -> Vec<Frame> {
+        let mut decoder = FrameDecoder::default();
+        decoder.buffer().extend_from_slice(bytes);
+        std::iter::from_fn(|| decoder.next_frame().unwrap()).collect()
+    }
+
+    /// Returns the frames that a node receives for some requests.
+    fn sent(node_version: Cell<Option<ClusterVersion>>, operations: &[Operation]) -> Vec<Frame> {
+        let connection = Connection { is_open: true.into(), node_version, ..Default::default() };
+        assert!(operations.iter().all(|it| connection.push(&Request::new(1, it.clone()))));
+        connection.flush();
+        let mut stream = Vec::new();
+        block_on(poll_once(connection.write_out(&mut stream, |_| {})));
+        frames_in(&stream)
     }
 
     #[test]
@@ -303,10 +327,13 @@ mod tests {
         let refusal = Refusal::Login(LoginRefusal::UnknownToken);
         write_frame(&mut sent, FrameKind::Response, |out| answer.encode(out));
         write_frame(&mut sent, FrameKind::Refusal, |out| refusal.encode(out));
-        let (event, decoder) = (Cell::new(None), &mut FrameDecoder::default());
-        let end = block_on(read_answers(&mut &sent[..], decoder, |it| event.set(Some(it))));
+        let (answers, decoder) = (RefCell::new(Vec::new()), &mut FrameDecoder::default());
+        let end = block_on(read_answers(&mut &sent[..], decoder, |event| {
+            let ConnectionEvent::Answers(read) = event else { panic!("{event:?}") };
+            answers.borrow_mut().extend(read);
+        }));
         assert!(matches!(end, Err(ConnectError::Refused(it)) if it == refusal));
-        assert!(matches!(event.take(), Some(ConnectionEvent::Answers(it)) if it == [answer]));
+        assert_eq!(answers.take(), [answer]);
     }
 
     #[test]
@@ -314,20 +341,22 @@ mod tests {
         let connection = Connection { is_open: true.into(), ..Default::default() };
         assert!(connection.push(&Request::new(1, Operation::Status)));
         connection.flush();
-        let (pushed, mut stream) =
-            (connection.buffer.borrow().to_vec(), BufWriter::new(Vec::new()));
-        block_on(poll_once(connection.write_out(&mut stream, drop)));
-        assert_eq!(stream.into_inner(), pushed);
+        let mut stream = BufWriter::new(Vec::new());
+        block_on(poll_once(connection.write_out(&mut stream, |_| {})));
+        assert_eq!(frames_in(&stream.into_inner()).len(), 1);
+    }
+
+    #[test]
+    fn only_a_node_that_knows_shared_frames_receives_them() {
+        let old = ClusterVersion::RECORDED_VERSIONS;
+        for (version, frames) in [(old, 3), (ClusterVersion::SHARED_FRAMES, 1)] {
+            assert_eq!(sent(Some(version).into(), &[const { Operation::Status }; 3]).len(), frames);
+        }
     }
 
     #[test]
     fn old_node_is_asked_for_its_whole_map() {
-        let sent = |is_old: bool, operation| {
-            let (is_open, node_version) = (true.into(), version(is_old));
-            let connection = Connection { is_open, node_version, ..Default::default() };
-            assert!(connection.push(&Request::new(1, operation)));
-            connection.buffer.take()
-        };
+        let sent = |is_old, operation| sent(version(is_old), &[operation]);
         let part = || Operation::MapPart(MapQuery::Since(1));
         assert_eq!(sent(true, part()), sent(true, Operation::RangeMap));
         assert_ne!(sent(false, part()), sent(false, Operation::RangeMap));

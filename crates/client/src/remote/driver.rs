@@ -1,9 +1,9 @@
 //! Drives a client: feeds its [`Router`] with calls, answers and time, and carries out the effects.
 //! Runs on its own thread or in the caller's.
 //!
-//! The tasks of a driver share one thread: the loop of [`run`], and one task for each connection.
-//! Each of them steps the router directly, without a queue between them. The requests of a batch of
-//! calls or answers leave in one write for each connection.
+//! The tasks of a driver share one thread: the loop of [`run`], the renewals, and one task for each
+//! connection. Each of them steps the router directly, without a queue between them. The requests
+//! of a batch of calls or answers leave in one write for each connection.
 //!
 //! Invariants:
 //! - No borrow of the router is held across an await.
@@ -21,6 +21,7 @@ use std::{
 };
 
 use futures_util::StreamExt;
+use palisade_base::Signal;
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
 use palisade_wire::{NodeId, Outcome, PeerAddress, Request, Response, SessionId};
@@ -62,7 +63,8 @@ type Reply = oneshot::Sender<Result<Outcome, ClientError>>;
 /// A call, with the sender for its result.
 #[derive(Debug)]
 pub(crate) struct Queued {
-    pub(crate) command: Command,
+    /// Boxed, because the queue moves it several times.
+    pub(crate) command: Box<Command>,
     pub(crate) reply: Reply,
 }
 
@@ -98,10 +100,11 @@ impl Driver {
         let dialer = Arc::new(dialer);
         let _ = ready.send(Ok(dialer.clone()));
         let shared = Shared::new(dialer, topology, session, state);
-        // The search ends together with the client.
-        let mut search = JoinSet::new();
-        search.spawn_local(shared.clone().search());
-        run(shared, queued, &self.snapshot_opened, self.dialing).await;
+        // These end together with the client.
+        let mut tasks = JoinSet::new();
+        tasks.spawn_local(shared.clone().search());
+        tasks.spawn_local(shared.clone().renew(self.snapshot_opened));
+        run(shared, queued, self.dialing).await;
     }
 
     /// Starts a thread that runs [`Driver::drive`].
@@ -118,18 +121,11 @@ impl Driver {
 }
 
 /// Starts calls and ticks the router, until all clones of the client are dropped.
-async fn run(
-    shared: Rc<Shared>,
-    mut queued: mpsc::Receiver<Queued>,
-    snapshot_opened: &Notify,
-    dialing: watch::Sender<()>,
-) {
+async fn run(shared: Rc<Shared>, mut queued: mpsc::Receiver<Queued>, dialing: watch::Sender<()>) {
     // The connections end together with the client.
     let mut connections = JoinSet::new();
     shared.connect(&mut connections, Some(&dialing));
     drop(dialing);
-    let mut renewals = interval(KEEP);
-    renewals.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut batch = Vec::with_capacity(BATCH);
     let mut tick = pin!(sleep(Duration::ZERO));
     loop {
@@ -144,9 +140,7 @@ async fn run(
                 shared.process(batch.drain(..).map(|queued| shared.start(queued)));
             }
             () = &mut tick => shared.tick(),
-            () = shared.earlier.notified() => shared.connect(&mut connections, None),
-            () = snapshot_opened.notified() => shared.process(shared.state.versions()),
-            _ = renewals.tick() => shared.process(shared.state.renewals()),
+            () = shared.earlier.wait() => shared.connect(&mut connections, None),
         }
         shared.flush();
     }
@@ -166,8 +160,8 @@ struct Shared {
     epoch: Instant,
     /// The time at which the loop wakes for a tick. `None` if its timer has fired.
     wakes_us: Cell<Option<u64>>,
-    /// Notified when a tick has become due before `wakes_us`, or a shard was added.
-    earlier: Notify,
+    /// Raised when a tick has become due before `wakes_us`, or a shard was added.
+    earlier: Signal,
 }
 
 struct Core {
@@ -206,7 +200,7 @@ impl Shared {
             state,
             epoch: Instant::now(),
             wakes_us: Cell::default(),
-            earlier: Notify::new(),
+            earlier: Signal::default(),
         })
     }
 
@@ -225,7 +219,7 @@ impl Shared {
             let (shared, dialing) = (self.clone(), Cell::new(dialing.cloned()));
             connections.spawn_local(async move {
                 let address = || shared.core.borrow().router.topology().client_address(at);
-                let report = |event| {
+                let report = |event: ConnectionEvent<'_>| {
                     shared.handle(at, event);
                     dialing.set(None);
                 };
@@ -252,19 +246,32 @@ impl Shared {
         }
     }
 
+    /// Renews the versions of open snapshots, and the locks of open transactions.
+    async fn renew(self: Rc<Self>, snapshot_opened: Arc<Notify>) {
+        let mut renewals = interval(KEEP);
+        renewals.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                () = snapshot_opened.notified() => self.process(self.state.versions()),
+                _ = renewals.tick() => self.process(self.state.renewals()),
+            }
+            self.end_batch();
+        }
+    }
+
     fn now_us(&self) -> u64 {
         micros(self.epoch.elapsed())
     }
 
     /// Stores the sender of a call, and returns the call as an input.
     fn start(&self, Queued { command, reply }: Queued) -> RouterInput {
-        let Command { call, deadline, timeout_us, is_restore } = command;
         let id = self.core.borrow_mut().replies.add(reply);
-        let deadline_us = micros(deadline.saturating_duration_since(self.epoch));
+        let deadline_us = micros(command.deadline.saturating_duration_since(self.epoch));
+        let Command { call, timeout_us, is_restore, .. } = *command;
         RouterInput::Start { id, call, deadline_us, timeout_us, is_restore }
     }
 
-    fn handle(&self, at: PeerAddress, event: ConnectionEvent) {
+    fn handle(&self, at: PeerAddress, event: ConnectionEvent<'_>) {
         match event {
             ConnectionEvent::Opened { round_trip_us, is_tunnel } => {
                 self.update_lockout(|lockout| lockout.opened(at));
@@ -273,11 +280,10 @@ impl Shared {
                     self.step(RouterInput::Tunneled(at));
                 }
             }
-            ConnectionEvent::Answers(mut answers) => {
-                answers.iter_mut().for_each(|answer| self.state.take_denial(&mut answer.outcome));
-                let answers = answers.into_iter();
-                self.process(answers.map(|response| RouterInput::Answer { from: at, response }));
-            }
+            ConnectionEvent::Answers(answers) => self.process(answers.map(|mut response| {
+                self.state.take_denial(&mut response.outcome);
+                RouterInput::Answer { from: at, response }
+            })),
             ConnectionEvent::Progressed => self.step(RouterInput::Progressed(at)),
             ConnectionEvent::NotOpened { cause, error } => {
                 self.step(RouterInput::NotConnected { at, cause });
@@ -323,7 +329,7 @@ impl Shared {
                     RouterEffect::Connect(at) => {
                         self.connections.borrow_mut().insert(at, Rc::default());
                         self.unconnected.borrow_mut().push(at);
-                        self.earlier.notify_one();
+                        self.earlier.raise();
                     }
                     RouterEffect::Reconnect(at) => failed.extend(self.close(at)),
                     RouterEffect::Complete { id, ref mut result } => {
@@ -363,11 +369,11 @@ impl Shared {
         self.state.count_retries(self.core.borrow_mut().router.take_retries());
     }
 
-    /// Ends a batch of answers, which may have made a tick due before the loop wakes.
+    /// Ends a batch of inputs, which may have made a tick due before the loop wakes.
     fn end_batch(&self) {
         self.flush();
         if !self.is_armed(self.due_us()) {
-            self.earlier.notify_one();
+            self.earlier.raise();
         }
     }
 

@@ -31,7 +31,7 @@ type CallResult = Result<Outcome, ClientError>;
 /// A call to a cluster. Dropping it cancels the call only while it waits for room in the queue.
 pub(crate) enum RemoteCall {
     Queued(oneshot::Receiver<CallResult>),
-    /// The queue was full. Boxed, because this is rare and holds the command.
+    /// The queue was full. Boxed, because this is rare.
     Delayed(Pin<Box<dyn Future<Output = CallResult> + Send + Sync>>),
 }
 
@@ -52,7 +52,7 @@ impl Future for RemoteCall {
 
 impl Remote {
     /// Queues a call: at once, or when the queue has room.
-    pub(crate) fn start(&self, command: Command) -> RemoteCall {
+    pub(crate) fn start(&self, command: Box<Command>) -> RemoteCall {
         let (reply, answer) = oneshot::channel();
         if let Ok(place) = self.calls.try_reserve() {
             place.send(Queued { command, reply });
@@ -68,7 +68,8 @@ impl Remote {
     /// Starts a call and ignores its answer. Drops the call if the queue is full.
     pub(crate) fn send(&self, command: Command) {
         // A rollback that is dropped is harmless: idle locks expire.
-        let _ = self.calls.try_send(Queued { command, reply: oneshot::channel().0 });
+        let _ =
+            self.calls.try_send(Queued { command: Box::new(command), reply: oneshot::channel().0 });
     }
 
     pub(crate) fn snapshot_opened(&self) {
@@ -94,12 +95,12 @@ mod tests {
             Remote { calls, snapshot_opened: Arc::default(), dialer: Arc::default(), dialed };
         let start = || {
             let deadline = Instant::now();
-            let mut call = remote.start(Command {
+            let mut call = remote.start(Box::new(Command {
                 call: Call::Topology,
                 deadline,
                 timeout_us: 0,
                 is_restore: false,
-            });
+            }));
             assert_eq!(block_on(poll_once(&mut call)), None);
             call
         };

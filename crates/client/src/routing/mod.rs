@@ -51,7 +51,7 @@ mod windows;
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    mem,
+    iter, mem,
     time::Duration,
 };
 
@@ -434,9 +434,10 @@ impl Router {
     fn begin(&mut self, call: Call, commit: Option<PendingCommit>, new: NewCall) -> u64 {
         let NewCall { id, deadline_us, timeout_us, is_restore } = new;
         let request_id = self.next_request_id();
-        let pending = Box::new(Pending {
+        let bytes = call.bytes();
+        let pending = self.requests.allocate(|| Pending {
             id,
-            bytes: call.bytes(),
+            bytes,
             window: None,
             call,
             commit,
@@ -512,7 +513,14 @@ impl Router {
             window.enter(pending.bytes);
         }
         let sends_parts = pending.tries == 0 && pending.call.is_exclusive();
-        let mut request = pending.request(request_id, range, &self.sessions, self.now_us);
+        let request = || pending.request(request_id, range, &self.sessions, self.now_us);
+        if matches!(pending.call, Call::Commit { .. }) && !sends_parts {
+            // The request is built in its place, because it is costly to move.
+            self.routes.links.sent(at, self.now_us);
+            let send = || RouterEffect::Send { to: at, request: request() };
+            return self.effects.extend(iter::once_with(send));
+        }
+        let mut request = request();
         if matches!(request.operation, Operation::RangeMap) {
             request.operation = self.map_request();
         }
@@ -627,8 +635,20 @@ impl Router {
     /// already.
     fn finish(&mut self, request_id: u64, result: Result<Outcome, ClientError>) {
         let Some(pending) = self.remove(request_id) else { return };
+        self.pass_on(request_id, &pending, result);
+        self.requests.reuse(pending);
+    }
+
+    /// Passes the result of a request to the call that it belongs to.
+    #[inline]
+    fn pass_on(
+        &mut self,
+        request_id: u64,
+        pending: &Pending,
+        result: Result<Outcome, ClientError>,
+    ) {
         if result.as_ref().is_err_and(ClientError::is_outcome_unknown) {
-            self.abandon_commit(&pending);
+            self.abandon_commit(pending);
         }
         if pending.call.is_held() {
             return self.end_wait(request_id, result);
@@ -661,7 +681,9 @@ impl Router {
     }
 
     fn complete(&mut self, id: Option<CallId>, result: Result<Outcome, ClientError>) {
-        self.effects.extend(id.map(|id| RouterEffect::Complete { id, result }));
+        if let Some(id) = id {
+            self.effects.extend(iter::once_with(|| RouterEffect::Complete { id, result }));
+        }
     }
 
     fn send(&mut self, to: PeerAddress, request: Request) {

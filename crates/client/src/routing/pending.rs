@@ -38,6 +38,9 @@ const BARRIER: Change = Change::SetMode { range: RangeId::CONTROL, version: 0, m
 /// Requests from which on deadlines are not checked at once.
 const MANY: usize = 1024;
 
+/// Requests that have ended and whose memory is kept, at most.
+const MAX_SPARE: usize = 256;
+
 /// A try that is refused after this long has waited for locks in vain, in microseconds.
 const BLOCKED_US: u64 = 2_000_000;
 
@@ -233,6 +236,9 @@ pub(super) struct Requests {
     locking: BTreeSet<(TxnId, u64)>,
     /// When the deadlines are checked next. `u64::MAX` if there is none.
     next_check_us: u64,
+    /// The memory of requests that have ended, for the next ones. Their calls are empty.
+    #[expect(clippy::vec_box, reason = "the allocations are what is kept")]
+    spare: Vec<Box<Pending>>,
     /// The bytes of all requests.
     bytes: usize,
 }
@@ -240,7 +246,7 @@ pub(super) struct Requests {
 impl Default for Requests {
     fn default() -> Self {
         let (pending, retries, locking) = (HashMap::new(), BTreeSet::new(), BTreeSet::new());
-        Self { pending, retries, locking, next_check_us: u64::MAX, bytes: 0 }
+        Self { pending, retries, locking, next_check_us: u64::MAX, spare: Vec::new(), bytes: 0 }
     }
 }
 
@@ -248,6 +254,23 @@ impl Requests {
     /// Returns true if no further call may be added.
     pub(super) fn is_full(&self) -> bool {
         self.pending.len() >= MAX_PENDING || self.bytes >= MAX_PENDING_BYTES
+    }
+
+    /// Returns a request in the memory of one that has ended, if there is one.
+    #[inline]
+    pub(super) fn allocate(&mut self, pending: impl FnOnce() -> Pending) -> Box<Pending> {
+        let Some(mut spare) = self.spare.pop() else { return Box::new(pending()) };
+        *spare = pending();
+        spare
+    }
+
+    /// Keeps the memory of a request that has ended, without its keys and values.
+    #[inline]
+    pub(super) fn reuse(&mut self, mut ended: Box<Pending>) {
+        if self.spare.len() < MAX_SPARE {
+            (ended.call, ended.commit) = (Call::Topology, None);
+            self.spare.push(ended);
+        }
     }
 
     pub(super) fn insert(&mut self, request_id: u64, pending: Box<Pending>) {

@@ -52,9 +52,10 @@ impl Default for Chunking {
 impl Chunking {
     /// Returns true if the writes of a commit must be staged.
     pub fn is_large(self, commit: &Commit) -> bool {
+        let bytes = commit.bytes();
         commit.parts() > self.unstaged_parts
-            || commit.bytes() > MAX_COMMIT_BYTES
-            || commit.large_value_bytes().is_some()
+            || bytes > MAX_COMMIT_BYTES
+            || bytes > MAX_PIECE_BYTES && commit.large_value_bytes().is_some()
     }
 
     /// Returns the first chunk of some writes.

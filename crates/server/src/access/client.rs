@@ -9,11 +9,10 @@ use std::{
 
 use futures_lite::FutureExt;
 use palisade_access::{Identity, Policy};
+use palisade_base::Signal;
 use palisade_clock::Timestamp;
 use palisade_control::{RangeMap, UserView, ViewCopies};
-use palisade_wire::{
-    FrameKind, Operation, Outcome, Protection, Rejection, Request, Response, write_frame,
-};
+use palisade_wire::{FrameKind, Operation, Outcome, Protection, Rejection, Request, Response};
 
 use super::{
     audit::{Action, AuditLog, Event, Origin},
@@ -21,7 +20,7 @@ use super::{
     pending::{PendingRequest, PendingRequests},
     quota::{Charge, MIN_REQUEST_BYTES, Quota},
 };
-use crate::{net::outbound::Outbound, signal::Signal};
+use crate::net::outbound::Outbound;
 
 /// The number of concurrent backups of a client whose renewals are recognized.
 const REMEMBERED_BACKUPS: usize = 16;
@@ -149,9 +148,8 @@ impl Client {
     /// Queues an answer. Closes the connection if the client does not read its answers.
     pub(super) fn push(&self, response: &Response) {
         let version = self.outbound.version();
-        let is_queued = self.outbound.push(|out| {
-            write_frame(out, FrameKind::Response, |out| response.encode_for(version, out));
-        });
+        let encode = |out: &mut _| response.encode_for(version, out);
+        let is_queued = self.outbound.push_message(FrameKind::Response, encode);
         if !is_queued {
             self.outbound.close();
         }

@@ -13,10 +13,10 @@ use std::{
     rc::Rc,
 };
 
+use palisade_base::Signal;
 use palisade_wire::{LoginRefusal, Refusal};
 
 use super::{audit::Actor, source::Source};
-use crate::signal::Signal;
 
 /// Limit on the handshakes at a port.
 const MAX_HANDSHAKES: usize = 256;

@@ -10,8 +10,8 @@ use futures_lite::{FutureExt, future::yield_now};
 use palisade_clock::read_wall_us;
 use palisade_shard::{ConnectionId, Input};
 use palisade_wire::{
-    FrameDecoder, FrameKind, Operation, Outcome, PeerAddress, Rejection, Request, Response,
-    decode_exact,
+    FrameDecoder, FrameKind, Messages, Operation, Outcome, PeerAddress, Rejection, Request,
+    Response, decode_exact,
 };
 
 use super::refusals::ConnectionError;
@@ -51,42 +51,56 @@ impl<'a> RequestReader<'a> {
         reader: &mut Reader,
         decoder: &mut FrameDecoder,
     ) -> Result<PeerAddress, ConnectionError> {
-        let (Client { quota, outbound, .. }, mut is_first) = (self.client, true);
+        let mut is_first = true;
         loop {
-            let partial = &self.executor.partial_of_clients;
-            let (frame, charge) = partial.read_frame_within(quota, reader, decoder).await?;
+            let (partial, quota) = (&self.executor.partial_of_clients, &self.client.quota);
+            let (frame, mut charge) = partial.read_frame_within(quota, reader, decoder).await?;
             if mem::take(&mut is_first) && frame.kind == FrameKind::Tunnel {
                 return Ok(decode_exact(frame.payload)?);
             }
             if frame.kind != FrameKind::Request {
                 return Err(ConnectionError::UNEXPECTED);
             }
-            let frame_bytes = frame.payload.len();
-            let mut request = decode_exact::<Request>(frame.payload)?;
-            let usage = Usage::of(&request.operation);
-            if !quota.has_room(usage) && may_pause(&request.operation) {
-                self.pause(usage).await;
+            let mut messages = Messages::of(frame);
+            while !messages.have_ended() {
+                self.pass_on(&mut messages, charge.take()).await?;
             }
-            drop(charge);
-            match self.admit(&request, frame_bytes) {
-                Ok(charge) => {
-                    self.client.begin(&mut request, charge);
-                    let connection = self.connection;
-                    self.executor.inbox.push(Input::Request { connection, request });
-                }
-                Err(outcome) => {
-                    let response = Response { request_id: request.request_id, outcome };
-                    self.executor.answer(self.client, &response);
-                    drop(request);
-                    // Nothing else here may wait. Turns and other connections must go on.
-                    yield_now().await;
-                }
-            }
-            // This wait needs no limit: the client ends it by reading.
-            let has_unread = || outbound.queued_bytes() > MIN_REQUEST_BYTES;
-            quota.wait_for_room(Usage::Answer, has_unread).await;
-            self.executor.inbox.wait_for_requests().await;
         }
+    }
+
+    /// Passes the next request of a frame to the shard, or answers it. Waits until there is room
+    /// for another. `frame_charge` counts a long frame, which has one request.
+    async fn pass_on(
+        &mut self,
+        messages: &mut Messages,
+        frame_charge: Option<Charge>,
+    ) -> Result<(), ConnectionError> {
+        let (Client { quota, outbound, .. }, before_bytes) = (self.client, messages.remaining());
+        let mut request = messages.take::<Request>()?;
+        let usage = Usage::of(&request.operation);
+        if !quota.has_room(usage) && may_pause(&request.operation) {
+            self.pause(usage).await;
+        }
+        drop(frame_charge);
+        match self.admit(&request, before_bytes - messages.remaining()) {
+            Ok(charge) => {
+                self.client.begin(&mut request, charge);
+                let connection = self.connection;
+                self.executor.inbox.push(Input::Request { connection, request });
+            }
+            Err(outcome) => {
+                let response = Response { request_id: request.request_id, outcome };
+                self.executor.answer(self.client, &response);
+                drop(request);
+                // Nothing else here may wait. Turns and other connections must go on.
+                yield_now().await;
+            }
+        }
+        // This wait needs no limit: the client ends it by reading.
+        let has_unread = || outbound.queued_bytes() > MIN_REQUEST_BYTES;
+        quota.wait_for_room(Usage::Answer, has_unread).await;
+        self.executor.inbox.wait_for_requests().await;
+        Ok(())
     }
 
     /// Waits for room, unless the latest pause has just ended.
@@ -102,7 +116,7 @@ impl<'a> RequestReader<'a> {
     }
 
     /// Counts a request for the shard, or returns the answer to one that the shard must not see.
-    fn admit(&self, request: &Request, frame_bytes: usize) -> Result<Charge, Outcome> {
+    fn admit(&self, request: &Request, request_bytes: usize) -> Result<Charge, Outcome> {
         self.client.check(request)?;
         if matches!(request.operation, Operation::Identity) {
             let identity = self.client.identity(self.executor.policy().as_deref(), read_wall_us());
@@ -111,7 +125,7 @@ impl<'a> RequestReader<'a> {
                 None => Outcome::Rejected(Rejection::NotServing { hint: None }),
             });
         }
-        self.client.quota.admit(&request.operation, frame_bytes).ok_or_else(|| {
+        self.client.quota.admit(&request.operation, request_bytes).ok_or_else(|| {
             self.executor.clients.borrow_mut().count_limited_request();
             Outcome::Rejected(Rejection::Overloaded)
         })

@@ -13,9 +13,10 @@ use std::{
 };
 
 use bytes::BytesMut;
-use palisade_wire::ClusterVersion;
+use palisade_base::Signal;
+use palisade_wire::{ClusterVersion, FrameKind, OpenFrame};
 
-use crate::{access::quota::Charge, reactor::Writer, signal::Signal};
+use crate::{access::quota::Charge, reactor::Writer};
 
 /// Limit on the queued bytes of a slow receiver. Further frames are refused.
 const MAX_QUEUED_BYTES: usize = 64 * 1024 * 1024;
@@ -43,6 +44,8 @@ pub(crate) struct Outbound {
     urgent: RefCell<BytesMut>,
     /// Whole frames, in buffers of about [`WRITE_BYTES`].
     frames: RefCell<VecDeque<BytesMut>>,
+    /// At the end of the last buffer of `frames`.
+    open: RefCell<OpenFrame>,
     /// An empty buffer, kept for its capacity.
     spare: RefCell<BytesMut>,
     queued_bytes: Cell<usize>,
@@ -77,6 +80,29 @@ impl Outbound {
 
     /// Adds frames, which are sent after [`Outbound::send`]. Returns false if they were refused.
     pub(crate) fn push(&self, write: impl FnOnce(&mut BytesMut)) -> bool {
+        self.close_frame();
+        self.append(write)
+    }
+
+    /// Like [`Outbound::push`], for a message that may share its frame with the next ones.
+    pub(crate) fn push_message(&self, kind: FrameKind, encode: impl Fn(&mut BytesMut)) -> bool {
+        self.append(|out| {
+            let mut open = self.open.borrow_mut();
+            open.push(out, kind, encode);
+            // The next message begins another buffer after a full one.
+            if self.version() < ClusterVersion::SHARED_FRAMES || out.len() >= WRITE_BYTES {
+                open.close(out);
+            }
+        })
+    }
+
+    fn close_frame(&self) {
+        if let Some(last) = self.frames.borrow_mut().back_mut() {
+            self.open.borrow_mut().close(last);
+        }
+    }
+
+    fn append(&self, write: impl FnOnce(&mut BytesMut)) -> bool {
         if self.refuses() {
             return false;
         }
@@ -210,6 +236,7 @@ impl Outbound {
 
     /// Takes the frames that are written next.
     fn take(&self) -> Option<BytesMut> {
+        self.close_frame();
         let urgent = self.urgent.take();
         let next = if urgent.is_empty() { self.frames.borrow_mut().pop_front()? } else { urgent };
         self.sending_bytes.set(next.len());
@@ -243,6 +270,7 @@ impl Outbound {
     fn drop_queued(&self) {
         self.urgent.borrow_mut().clear();
         self.frames.borrow_mut().clear();
+        self.open.take();
         self.count(0);
     }
 
@@ -264,6 +292,7 @@ impl Drop for Outbound {
 #[cfg(test)]
 mod tests {
     use bytes::BufMut;
+    use palisade_wire::{FrameDecoder, write_frame};
 
     use super::*;
     use crate::access::quota::{Quota, Usage};
@@ -272,7 +301,7 @@ mod tests {
         Outbound::new(shared, Quota::default().charge(Usage::Answer, 0))
     }
 
-    fn write(byte: u8, bytes: usize) -> impl FnOnce(&mut BytesMut) {
+    fn write(byte: u8, bytes: usize) -> impl Fn(&mut BytesMut) {
         move |out| out.put_bytes(byte, bytes)
     }
 
@@ -289,6 +318,29 @@ mod tests {
         assert!(outbound.push_urgent(write(3, 9)));
         assert_eq!(take_all(&outbound), [(3, 9), (1, WRITE_BYTES + 8), (2, 9)]);
         assert_eq!(outbound.queued_bytes(), 0);
+    }
+
+    #[test]
+    fn messages_share_frames_that_are_whole_in_each_piece() {
+        let old = ClusterVersion::RECORDED_VERSIONS;
+        for (version, expected_frames) in [(old, 301), (ClusterVersion::SHARED_FRAMES, 20)] {
+            let outbound = queue(QueuedBytes::default());
+            assert!(outbound.push_message(FrameKind::Response, write(1, 9)));
+            outbound.reopen(version, |_| {});
+            (0..300)
+                .for_each(|_| assert!(outbound.push_message(FrameKind::Response, write(1, 1000))));
+            assert!(outbound.push(|out| write_frame(out, FrameKind::Refusal, write(2, 9))));
+            let mut sizes = Vec::new();
+            while let Some(piece) = outbound.take() {
+                let mut decoder = FrameDecoder::default();
+                *decoder.buffer() = piece;
+                sizes.extend(std::iter::from_fn(|| {
+                    Some(decoder.next_frame().unwrap()?.payload.len())
+                }));
+                assert!(decoder.buffer().is_empty());
+            }
+            assert_eq!((sizes.len(), sizes.iter().sum()), (expected_frames, 300_009));
+        }
     }
 
     #[test]

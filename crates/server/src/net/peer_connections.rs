@@ -9,11 +9,11 @@ use std::{
 use bytes::BytesMut;
 use futures_lite::FutureExt;
 use palisade_control::Endpoint;
-use palisade_shard::{Input, PeerMessage};
+use palisade_shard::Input;
 use palisade_tls::Verified;
 use palisade_wire::{
-    ClusterVersion, Encode, FrameDecoder, FrameKind, LoginRefusal, NodeId, Offer, PeerAddress,
-    PeerHello, Refusal, decode_exact, write_frame,
+    ClusterVersion, Encode, FrameDecoder, FrameKind, LoginRefusal, Messages, NodeId, Offer,
+    PeerAddress, PeerHello, Refusal, decode_exact, write_frame,
 };
 use tokio::sync::oneshot;
 
@@ -276,8 +276,10 @@ async fn receive_messages(
         if version < executor.versions.oldest_peer() {
             return Ok(());
         }
-        let message = decode_exact::<PeerMessage>(frame.payload)?;
-        executor.inbox.push(Input::Peer { from, message });
+        let mut messages = Messages::of(frame);
+        while !messages.have_ended() {
+            executor.inbox.push(Input::Peer { from, message: messages.take()? });
+        }
         executor.inbox.wait_for_messages().await;
     }
 }

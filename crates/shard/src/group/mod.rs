@@ -1,6 +1,7 @@
 //! One replica of a group in either replication mode: Raft or chain.
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
 use palisade_control::{Finding, Placement, RangeDescriptor, RangeReport};
 use palisade_replication::{
     Context, Departure, Effects, Entry, Members, Membership, Peers, Protocol, RecoveredGroup,
@@ -8,9 +9,9 @@ use palisade_replication::{
     chain::{self, Chain},
     raft::{self, Raft},
 };
-use palisade_txn::CommitCommand;
 use palisade_wire::{
-    Generation, Mode, NodeProblem, PeerAddress, RangeId, RangeStatus, Role, WireError,
+    CommitRequest, Generation, Mode, NodeProblem, PeerAddress, RangeId, RangeStatus, Role,
+    WireError,
 };
 
 use crate::{TestFault, config::ReplicaConfig, protocol::messages::PeerBody};
@@ -164,11 +165,12 @@ impl Group {
     /// share its entry with the commits before and after it.
     pub(crate) fn propose_in_batch(
         &mut self,
-        command: &CommitCommand,
+        proposed_ts: Timestamp,
+        request: &CommitRequest,
         bytes: usize,
         cx: Context<'_>,
     ) -> Result<(u64, u64), Refusal> {
-        either!(self, running => running.propose_in_batch(command, bytes, cx))
+        either!(self, running => running.propose_in_batch(proposed_ts, request, bytes, cx))
     }
 
     /// Proposes the open batch, so that [`Group::entry`] has all commits that were ordered.

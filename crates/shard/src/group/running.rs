@@ -10,8 +10,10 @@
 
 use std::mem;
 
+use palisade_clock::Timestamp;
 use palisade_replication::{Context, Effects, Protocol, Refusal};
-use palisade_txn::{BatchBuilder, CommitCommand};
+use palisade_txn::BatchBuilder;
+use palisade_wire::CommitRequest;
 
 use crate::protocol::messages::PeerBody;
 
@@ -45,17 +47,18 @@ impl<P: Protocol> Running<P> {
 
     pub(super) fn propose_in_batch(
         &mut self,
-        command: &CommitCommand,
+        proposed_ts: Timestamp,
+        request: &CommitRequest,
         bytes: usize,
         cx: Context<'_>,
     ) -> Result<(u64, u64), Refusal> {
-        if !self.batch.has_room(&command.request.commit) {
+        if !self.batch.has_room(&request.commit) {
             self.close_batch(cx);
         }
         let at = self.protocol.check_proposal(self.batch.bytes() + bytes)?;
         assert!(self.batch.is_empty() || at == self.batch_at, "an entry has overtaken a batch");
         self.batch_at = at;
-        self.batch.push_commit(command);
+        self.batch.push_commit(proposed_ts, request);
         Ok(at)
     }
 

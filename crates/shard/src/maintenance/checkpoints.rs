@@ -5,7 +5,7 @@ use palisade_wire::RangeId;
 
 use crate::{
     replica::{Replica, Urgency},
-    replicas::{Replicas, round_robin},
+    replicas::Replicas,
     throttle::{Throttle, log_room::Growth, thresholds::MemoryLimits},
     turn::Turn,
 };
@@ -50,7 +50,9 @@ pub(crate) fn advance_checkpoints(
     } else if throttle.holds_writes() {
         replicas.for_each_touched(|replica| replica.request_for_kept_changes(turn));
     }
-    let in_turn = round_robin(replicas.touched(), replicas.last_checkpoint());
+    let (touched, last) = (replicas.touched(), replicas.last_checkpoint());
+    let (earlier, later) = touched.split_at(touched.partition_point(|range| *range <= last));
+    let in_turn = later.iter().chain(earlier).copied();
     let mut due: Vec<_> =
         in_turn.filter_map(|range| Some((urgency(range, replicas, turn)?, range))).collect();
     due.sort_by_key(|(urgency, _)| *urgency);

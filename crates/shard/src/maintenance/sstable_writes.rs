@@ -78,7 +78,7 @@ impl SsTableWrites {
         // Reads wait meanwhile, so this is no more than necessary.
         let by_time =
             throttle.reserve().checkpoint_turn_bytes() * elapsed_us.min(TICK_US) / TICK_US;
-        let replica = replicas.checkpoint_writer();
+        let replica = replicas.taking_checkpoint();
         let is_flushing = replica.is_some_and(|replica| replica.engine().is_flushing());
         // What the disk can't take is not made up for.
         if is_flushing && turn.disk.keeps_up(MAX_PENDING_TABLES) {
@@ -102,7 +102,7 @@ impl SsTableWrites {
     /// Returns the microseconds after which the next rows can be written to SSTables, or `None` if
     /// none can.
     pub(super) fn next_us(&self, replicas: &Replicas, is_write_stall: bool) -> Option<u64> {
-        let flush = replicas.checkpoint_writer().filter(|it| it.engine().can_flush());
+        let flush = replicas.taking_checkpoint().filter(|it| it.engine().can_flush());
         let merge = self.merging.front().and_then(|range| replicas.get(*range));
         let due = [
             flush.map(|_| self.flush),
@@ -159,7 +159,7 @@ fn count_work(bytes: usize, turn: &mut Turn<'_>) {
 /// Begins the merges that have waited for the file. A checkpoint in progress counts on the free
 /// slots, so they wait for its end too.
 pub(super) fn begin_waiting_merges(replicas: &mut Replicas, disk: &mut Disk) {
-    if replicas.checkpoint_writer().is_some_and(|it| it.engine().is_flushing()) {
+    if replicas.taking_checkpoint().is_some_and(|it| it.engine().is_flushing()) {
         return;
     }
     replicas.for_each_touched(|replica| {

@@ -28,20 +28,22 @@ use crate::{
 };
 
 impl Replica {
-    /// Orders a commit once the rows that it reads are known to be readable.
+    /// Orders a commit once the rows that it reads are known to be readable. May take the commit
+    /// out of `request`.
     pub(crate) fn commit(
         &mut self,
         origin: RequestOrigin,
-        request: CommitRequest,
+        request: &mut CommitRequest,
         claim: Option<LockClaim>,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        let missing = unchecked_rows(&request, &self.parts().member)?;
+        let missing = unchecked_rows(request, &self.parts().member)?;
         if missing.is_empty() {
             return self.commit_readable(origin, request, claim, turn);
         }
         self.reads.check_room(&self.loads)?;
         let (ticket, rows_left) = (self.applied.engine.new_ticket(), missing.len());
+        let request = request.take();
         self.checked_commits.insert(ticket, CheckedCommit { origin, request, claim, rows_left });
         missing.into_iter().for_each(|wanted| self.load(wanted, Waiter::Commit(ticket), turn));
         Ok(Served::Pending)
@@ -51,7 +53,7 @@ impl Replica {
     pub(super) fn commit_readable(
         &mut self,
         origin: RequestOrigin,
-        request: CommitRequest,
+        request: &mut CommitRequest,
         claim: Option<LockClaim>,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {

@@ -330,8 +330,8 @@ impl Replica {
     /// Counts a row that was read for a commit, and orders the commit after the last one.
     fn row_was_checked(&mut self, ticket: Ticket, turn: &mut Turn<'_>) {
         let Some(commit) = self.checked_commits.count_row(ticket) else { return };
-        let CheckedCommit { origin, request, claim, .. } = commit;
-        let served = self.commit_readable(origin, request, claim, turn);
+        let CheckedCommit { origin, mut request, claim, .. } = commit;
+        let served = self.commit_readable(origin, &mut request, claim, turn);
         turn.answer(origin, served);
     }
 }

@@ -1,5 +1,7 @@
 //! Passes clients' requests to the replicas that they are for.
 
+use std::mem;
+
 use palisade_control::RangeMap;
 use palisade_wire::{Commit, CommitProtocol, Mode, Operation, Participant, RangeId, Rejection};
 
@@ -23,7 +25,7 @@ pub(crate) fn check_sequencer(operation: &Operation, replicas: &Replicas) -> Res
     Ok(())
 }
 
-/// Starts an operation on one range.
+/// Starts an operation on one range. May leave a placeholder in `operation`.
 ///
 /// # Panics
 ///
@@ -31,19 +33,24 @@ pub(crate) fn check_sequencer(operation: &Operation, replicas: &Replicas) -> Res
 #[inline]
 pub(crate) fn dispatch(
     origin: RequestOrigin,
-    operation: Operation,
+    operation: &mut Operation,
     ranges: &RangeMap,
     replicas: &mut Replicas,
     turn: &mut Turn<'_>,
 ) -> Result<Served, Rejection> {
+    // In place, because a commit is costly to move.
+    if let Operation::Commit { range, ref mut request, claim } = *operation
+        && range != RangeId::CONTROL
+    {
+        return serving(replicas, range)?.commit(origin, request, claim, turn);
+    }
+    let operation = mem::replace(operation, Operation::Status);
     let is_read = matches!(operation, Operation::Get { .. } | Operation::Scan { .. });
     let served = match operation {
         Operation::Transfer { range, to } => serving(replicas, range)?.transfer(to, turn),
         // Range 0 could not decode an entry of a transaction, and would stop.
         _ if operation.range() == Some(RangeId::CONTROL) => Err(Rejection::WrongRange),
-        Operation::Commit { range, request, claim } => {
-            serving(replicas, range)?.commit(origin, request, claim, turn)
-        }
+        Operation::Commit { .. } => unreachable!("it was started above"),
         Operation::CommitDistributed { range, request, claim, participants, protocol } => {
             // An unknown range would never vote. With a retired one, the commit may have an
             // outcome.

@@ -10,7 +10,7 @@
 //! a transaction with locks are served however late: others wait for its locks. So are those about
 //! users, because a revocation may end the overload.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, mem};
 
 use palisade_wire::{Locking, Operation, PeerAddress, ReadKind, Request};
 
@@ -35,7 +35,9 @@ const MAX_BYTES: u64 = 16 * 1024 * 1024;
 #[derive(Debug, Default)]
 pub struct Inbox {
     ticked: bool,
-    /// Finished syncs, installs, the policy and the drain.
+    /// The last [`Input::Durable`], which covers those before it.
+    durable_appends: Option<u64>,
+    /// Installs, the policy and the drain.
     urgent: VecDeque<Input>,
     heartbeats: VecDeque<(PeerAddress, PeerMessage)>,
     messages: Queue<(PeerAddress, PeerMessage)>,
@@ -59,9 +61,11 @@ struct Queue<T> {
 
 /// A request that is taken from an [`Inbox`].
 #[derive(Debug)]
-pub(crate) struct Taken {
+pub(crate) struct Taken<'a> {
     pub(crate) connection: ConnectionId,
-    pub(crate) request: Request,
+    pub(crate) request: &'a mut Request,
+    /// About how many bytes it adds to the log.
+    pub(crate) bytes: u64,
     /// When a turn first found the request, on the monotonic clock.
     pub(crate) since_us: u64,
     /// The request has waited for too long.
@@ -69,7 +73,8 @@ pub(crate) struct Taken {
 }
 
 impl Inbox {
-    /// Adds an input.
+    /// Adds an input. Inlined, so that its caller builds no [`Input`], which is costly to move.
+    #[inline(always)]
     pub fn push(&mut self, input: Input) {
         match input {
             // One tick is as good as many.
@@ -96,15 +101,15 @@ impl Inbox {
                 let bytes = envelope.log_bytes();
                 self.relayed.push(envelope, bytes);
             }
-            Input::Durable { .. } | Input::Install(_) | Input::Drain => {
-                self.urgent.push_back(input);
-            }
+            Input::Durable { appends } => self.durable_appends = Some(appends),
+            Input::Install(_) | Input::Drain => self.urgent.push_back(input),
         }
     }
 
     /// Returns true if no input waits.
     pub fn is_empty(&self) -> bool {
         !self.ticked
+            && self.durable_appends.is_none()
             && self.urgent.is_empty()
             && self.heartbeats.is_empty()
             && self.messages.waiting.is_empty()
@@ -132,28 +137,34 @@ impl Inbox {
         while self.seen.pop_front_if(|(_, last)| *last <= self.requests.taken).is_some() {}
     }
 
-    /// Takes an input that is neither a message nor a request.
+    /// Takes the tick, if one is due.
+    pub(crate) fn take_tick(&mut self) -> bool {
+        mem::take(&mut self.ticked)
+    }
+
+    /// Takes the number of durable writes, if a sync has ended.
+    pub(crate) fn take_durable(&mut self) -> Option<u64> {
+        self.durable_appends.take()
+    }
+
+    /// Takes an install, the drain, or a message about the policy.
     pub(crate) fn next_urgent(&mut self) -> Option<Input> {
-        if std::mem::take(&mut self.ticked) {
-            return Some(Input::Tick);
-        }
         self.urgent.pop_front()
     }
 
     /// Takes a heartbeat.
-    pub(crate) fn next_heartbeat(&mut self) -> Option<Input> {
-        let (from, message) = self.heartbeats.pop_front()?;
-        Some(Input::Peer { from, message })
+    pub(crate) fn next_heartbeat(&mut self) -> Option<(PeerAddress, PeerMessage)> {
+        self.heartbeats.pop_front()
     }
 
-    /// Takes a message, with about how many bytes it adds to the log. Those between ranges come
-    /// first: others wait for the locks that they release.
-    pub(crate) fn next_message(&mut self) -> Option<(Input, u64)> {
-        if let Some((envelope, bytes)) = self.relayed.pop() {
-            return Some((Input::Relayed(envelope), bytes));
-        }
-        let ((from, message), bytes) = self.messages.pop()?;
-        Some((Input::Peer { from, message }, bytes))
+    /// Takes a message between ranges, with about how many bytes it adds to the log.
+    pub(crate) fn next_relayed(&mut self) -> Option<(Box<RangeEnvelope>, u64)> {
+        self.relayed.pop()
+    }
+
+    /// Takes a message of a peer, with about how many bytes it adds to the log.
+    pub(crate) fn next_message(&mut self) -> Option<((PeerAddress, PeerMessage), u64)> {
+        self.messages.pop()
     }
 
     /// Takes a request that is an inquiry.
@@ -161,25 +172,40 @@ impl Inbox {
         self.inquiries.pop_front()
     }
 
-    /// Takes a request, with about how many bytes it adds to the log.
-    pub(crate) fn next_request(&mut self, now_us: u64) -> Option<(Taken, u64)> {
-        let ((connection, request), bytes) = self.requests.pop()?;
-        while self.seen.pop_front_if(|(_, last)| *last < self.requests.taken).is_some() {}
-        let since_us = self.seen.front().map_or(now_us, |(seen_us, _)| *seen_us);
-        let is_late = now_us.saturating_sub(since_us) >= MAX_WAIT_US.min(request.limit_us.into());
-        let is_late = is_late
-            && !continues_transaction(&request.operation)
-            && !matches!(request.operation, Operation::Policy(_));
-        Some((Taken { connection, request, since_us, is_late }, bytes))
+    /// Passes requests to `serve` until it returns false, and then drops them. They are served in
+    /// place, because they are costly to move.
+    pub(crate) fn take_requests(&mut self, now_us: u64, mut serve: impl FnMut(Taken<'_>) -> bool) {
+        let Queue { waiting, bytes: all_bytes, taken } = &mut self.requests;
+        let first = *taken;
+        for &mut ((connection, ref mut request), bytes) in &mut *waiting {
+            (*all_bytes, *taken) = (*all_bytes - bytes, *taken + 1);
+            while self.seen.pop_front_if(|(_, last)| *last < *taken).is_some() {}
+            let since_us = self.seen.front().map_or(now_us, |(seen_us, _)| *seen_us);
+            let is_late = now_us.saturating_sub(since_us)
+                >= MAX_WAIT_US.min(request.limit_us.into())
+                && !continues_transaction(&request.operation)
+                && !matches!(request.operation, Operation::Policy(_));
+            if !serve(Taken { connection, request, bytes, since_us, is_late }) {
+                break;
+            }
+        }
+        waiting.drain(..(*taken - first) as usize);
+    }
+
+    /// Returns true if requests wait that are no inquiries.
+    pub(crate) fn has_requests(&self) -> bool {
+        !self.requests.waiting.is_empty()
     }
 }
 
 impl<T> Queue<T> {
+    #[inline(always)]
     fn push(&mut self, item: T, bytes: u64) {
         self.waiting.push_back((item, bytes));
         self.bytes += bytes;
     }
 
+    #[inline(always)]
     fn pop(&mut self) -> Option<(T, u64)> {
         let (item, bytes) = self.waiting.pop_front()?;
         self.bytes -= bytes;
@@ -254,10 +280,12 @@ mod tests {
     /// Takes all requests, and returns the ids of those in time and of the late ones.
     fn take(inbox: &mut Inbox, now_us: u64) -> (Vec<u64>, Vec<u64>) {
         inbox.begin_turn(now_us);
-        let all = std::iter::from_fn(|| inbox.next_request(now_us)).map(|(taken, _)| taken);
-        let (late, fresh): (Vec<_>, Vec<_>) = all.partition(|taken| taken.is_late);
-        let ids = |taken: Vec<Taken>| taken.iter().map(|t| t.request.request_id).collect();
-        (ids(fresh), ids(late))
+        let (mut fresh, mut late) = (Vec::new(), Vec::new());
+        inbox.take_requests(now_us, |taken| {
+            (if taken.is_late { &mut late } else { &mut fresh }).push(taken.request.request_id);
+            true
+        });
+        (fresh, late)
     }
 
     #[test]
@@ -313,15 +341,15 @@ mod tests {
     }
 
     #[test]
-    fn ticks_are_merged_and_urgent() {
+    fn ticks_and_syncs_are_merged() {
         let mut inbox = Inbox::default();
-        inbox.push(Input::Durable { appends: 1 });
-        for _ in 0..9 {
+        for appends in 1..=9 {
+            inbox.push(Input::Durable { appends });
             inbox.push(Input::Tick);
         }
-        assert!(matches!(inbox.next_urgent(), Some(Input::Tick)));
-        assert!(matches!(inbox.next_urgent(), Some(Input::Durable { appends: 1 })));
-        assert!(inbox.next_urgent().is_none() && inbox.is_empty());
+        assert!(inbox.take_tick() && !inbox.is_empty());
+        assert_eq!(inbox.take_durable(), Some(9));
+        assert!(inbox.is_empty());
     }
 
     #[test]
@@ -343,6 +371,8 @@ mod tests {
         }
         assert!(!inbox.has_room_for_requests() && inbox.has_room_for_messages());
         inbox.begin_turn(0);
-        assert!(inbox.next_request(0).is_some() && inbox.has_room_for_requests());
+        inbox.take_requests(0, |_| false);
+        assert!(inbox.has_room_for_requests());
+        assert_eq!(take(&mut inbox, 0).0, Vec::from_iter(1..MAX_INPUTS as u64));
     }
 }

@@ -18,7 +18,7 @@ const MESSAGE_BYTES: u64 = TURN_INPUT_BYTES / 4 * 3;
 const MAX_BACKLOG: usize = 4 * 1024;
 
 /// Limit on the commits of one turn. Their entry leaves before the shard orders further ones, so
-/// followers, disk and clients work beside it. With fewer, the additional syncs cost what this gains.
+/// followers, disk and clients work beside it. With fewer, the further syncs would cost as much.
 const COMMITS: usize = 128;
 
 /// Limit on the inquiries of one turn.
@@ -33,23 +33,51 @@ impl Shard {
     pub(crate) fn take_inputs(&mut self, inbox: &mut Inbox, now: Now) {
         inbox.begin_turn(now.monotonic_us);
         // Before the tick, which suspects peers without a recent heartbeat.
-        while let Some(heartbeat) = inbox.next_heartbeat() {
+        while let Some((from, heartbeat)) = inbox.next_heartbeat() {
             self.work.input(0);
-            self.step(heartbeat, now);
+            self.receive(from, heartbeat, now);
+        }
+        if inbox.take_tick() {
+            self.tick(now);
+        }
+        if let Some(appends) = inbox.take_durable() {
+            self.durable(appends, now);
         }
         while let Some(input) = inbox.next_urgent() {
             self.step(input, now);
         }
+        let taken_bytes = self.take_messages(inbox, now);
+        self.take_inquiries(inbox, now);
+        if inbox.has_requests() && self.takes_requests(taken_bytes) {
+            self.take_requests(inbox, taken_bytes, now);
+        }
+        self.inputs_wait = !inbox.is_empty();
+    }
+
+    /// Returns about how many bytes the messages have added to the log.
+    fn take_messages(&mut self, inbox: &mut Inbox, now: Now) -> u64 {
         let mut taken_bytes = 0;
         while taken_bytes < MESSAGE_BYTES
             && self.replicas.backlog() < MAX_BACKLOG
             && self.work.is_below_eighths(MESSAGES_EIGHTHS)
-            && let Some((message, bytes)) = inbox.next_message()
         {
-            taken_bytes += bytes;
-            self.work.input(bytes);
-            self.step(message, now);
+            // Those between ranges come first: others wait for the locks that they release.
+            if let Some((envelope, bytes)) = inbox.next_relayed() {
+                taken_bytes += bytes;
+                self.work.input(bytes);
+                self.step(Input::Relayed(envelope), now);
+            } else if let Some(((from, message), bytes)) = inbox.next_message() {
+                taken_bytes += bytes;
+                self.work.input(bytes);
+                self.receive(from, message, now);
+            } else {
+                break;
+            }
         }
+        taken_bytes
+    }
+
+    fn take_inquiries(&mut self, inbox: &mut Inbox, now: Now) {
         let mut inquiries = 0;
         while (inquiries == 0 || self.work.is_below_eighths(INQUIRIES_EIGHTHS))
             && inquiries < INQUIRIES
@@ -64,31 +92,35 @@ impl Shard {
             }
             self.step(Input::Request { connection, request }, now);
         }
-        let mut commits = 0;
-        // While reads are owed, further requests wait in the inbox, where their age is limited.
-        while !self.replicas.owes_reads()
-            && commits < COMMITS
+    }
+
+    /// While reads are owed, further requests wait in the inbox, where their age is limited.
+    fn takes_requests(&self, taken_bytes: u64) -> bool {
+        !self.replicas.owes_reads()
             && taken_bytes < TURN_INPUT_BYTES
             && self.work.is_below_eighths(REQUESTS_EIGHTHS)
-            && let Some((mut taken, bytes)) = inbox.next_request(now.monotonic_us)
-        {
+    }
+
+    fn take_requests(&mut self, inbox: &mut Inbox, mut taken_bytes: u64, now: Now) {
+        let mut commits = 0;
+        inbox.take_requests(now.monotonic_us, |taken| {
             self.metrics.requests += 1;
             self.metrics.queue.record(now.monotonic_us.saturating_sub(taken.since_us));
             if taken.is_late {
                 self.work.input(0);
                 self.reject_late(&taken);
-                continue;
+            } else {
+                taken_bytes += taken.bytes;
+                commits += usize::from(matches!(taken.request.operation, Operation::Commit { .. }));
+                self.work.input(taken.bytes);
+                self.client_request(taken.connection, taken.since_us, taken.request, now);
             }
-            taken_bytes += bytes;
-            commits += usize::from(matches!(taken.request.operation, Operation::Commit { .. }));
-            self.work.input(bytes);
-            self.client_request(taken.connection, taken.since_us, &mut taken.request, now);
-        }
-        self.inputs_wait = !inbox.is_empty();
+            commits < COMMITS && self.takes_requests(taken_bytes)
+        });
     }
 
     /// Rejects a request that has waited for too long: the shard is overloaded.
-    fn reject_late(&mut self, taken: &Taken) {
+    fn reject_late(&mut self, taken: &Taken<'_>) {
         let outcome = Outcome::Rejected(Rejection::Overloaded);
         let response = Response { request_id: taken.request.request_id, outcome };
         self.effects.replies.push((taken.connection, response));

@@ -131,8 +131,11 @@ impl Shard {
         self.answer(origin, served, now);
     }
 
+    #[inline]
     fn answer(&mut self, origin: RequestOrigin, served: Result<Served, Rejection>, now: Now) {
-        self.lend(now).0.answer(origin, served);
+        if !matches!(served, Ok(Served::Pending)) {
+            self.lend(now).0.answer(origin, served);
+        }
     }
 
     /// Starts a request. May leave a placeholder in `operation`, which is costly to move.
@@ -197,7 +200,6 @@ impl Shard {
             Operation::Control(change) => self.propose_change(origin, change, now),
             _ => {
                 let request = self.meter.begin_request(operation, &self.work);
-                let operation = mem::replace(operation, Operation::Status);
                 let (mut turn, Parts { cluster, replicas, .. }) = self.lend(now);
                 let served = dispatch(origin, operation, cluster.ranges(), replicas, &mut turn)?;
                 self.meter.count_request(request, &self.work);

@@ -11,7 +11,7 @@ use palisade_storage::{
     Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, StoredData, Ticket, Wanted,
 };
 use palisade_txn::{Attempt, Command, Commands, CommitCommand, Settled, Verdict};
-use palisade_wire::{Outcome, Page, RangeId, ScanRequest, Span, TxnId};
+use palisade_wire::{Outcome, Page, RangeId, ScanRequest, Span, TxnId, crc_hasher};
 
 use super::{
     control::ControlState,
@@ -322,9 +322,10 @@ fn apply_each(
 }
 
 fn digest(before: u32, index: u64, term: u64, payload: &[u8]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new_with_initial(before);
-    // Together, because CRC-32 takes a slower path for less than 16 bytes.
-    hasher.update([index, term].map(u64::to_le_bytes).as_flattened());
+    let mut hasher = crc_hasher();
+    // Continuing a CRC is the same as adding it to the next four bytes. One update takes both
+    // numbers, because CRC-32 takes a slower path for less than 16 bytes.
+    hasher.update([index ^ u64::from(before), term].map(u64::to_le_bytes).as_flattened());
     hasher.update(payload);
     hasher.finalize()
 }
@@ -351,6 +352,18 @@ mod tests {
     use palisade_wire::{Commit, CommitRequest, Rejection, RowHeader, SessionId};
 
     use super::*;
+
+    /// Replicas of all releases compare it.
+    #[test]
+    fn digest_continues_one_crc() {
+        let entries = [(1, 1, &b"first"[..]), (u64::MAX, 7, b""), (3, 1 << 40, b"third")];
+        let (mut all, mut sum) = (Vec::new(), 0);
+        for (index, term, payload) in entries {
+            all.extend([&index.to_le_bytes()[..], &u64::to_le_bytes(term), payload].concat());
+            sum = digest(sum, index, term, payload);
+            assert_eq!(sum, crc32fast::hash(&all));
+        }
+    }
 
     /// Returns a commit that may be a retry, reuse an id, or have expired.
     fn blind_commit(random: &mut fastrand::Rng, now_us: u64) -> CommitCommand {

@@ -17,7 +17,7 @@ use super::{
     effect::{Effect, NotApplied},
     large_values,
     writes::{
-        Hints, WRITE_KEYS, collected_versions, evaluate, keep, prefetch, write, write_blind,
+        PerKey, WRITE_KEYS, collected_versions, evaluate, keep, prefetch, write, write_blind,
         write_inherited,
     },
 };
@@ -151,23 +151,31 @@ impl DataState {
         planted: Planted<TestFault>,
         mut answer: impl FnMut(Outcome),
     ) -> Option<usize> {
-        let commits = BlindCommits::decode(payload)?;
-        if self.distributed.prepared.writes_any(commits.keys()) {
+        let mut keys = PerKey::new();
+        let commits = BlindCommits::decode(payload, |key| keys.push(key))?;
+        if self.distributed.prepared.writes_any(keys.iter().copied()) {
             return None;
         }
-        let (mut hints, mut written) = (Hints::new(), 0);
-        prefetch(engine, &commits, &mut hints);
-        for BlindCommit { proposed_ts, mut attempt, writes } in commits {
-            let hints = hints.get(written..).unwrap_or_default();
-            written += writes.len();
-            let commit_ts =
-                begin_commit(engine, &mut self.outcomes, proposed_ts, &mut attempt, planted);
-            let earlier = settled(self.outcomes.record_if_new(&attempt, commit_ts));
-            if earlier.is_none() {
-                write_blind(engine, commit_ts, (writes, hints), payload);
-            }
-            answer(earlier.unwrap_or(Outcome::Committed { commit_ts, waited_us: 0 }));
-        }
+        let (mut hints, mut written) = (PerKey::new(), 0);
+        prefetch(engine, &keys, &mut hints);
+        let mut last_ts = engine.last_ts();
+        let commits = commits.map(|BlindCommit { proposed_ts, mut attempt, writes }| {
+            last_ts = commit_ts_after(last_ts, proposed_ts, &mut attempt, planted);
+            (attempt, last_ts, writes)
+        });
+        self.outcomes.record_each(
+            commits,
+            #[inline(always)]
+            |verdict, commit_ts, writes| {
+                let hints = hints.get(written..).unwrap_or_default();
+                written += writes.len();
+                engine.begin(commit_ts);
+                if verdict == Verdict::New {
+                    write_blind(engine, commit_ts, (writes, hints), payload);
+                }
+                answer(settled(verdict).unwrap_or(Outcome::Committed { commit_ts, waited_us: 0 }));
+            },
+        );
         engine.collect(oldest_ts, collected_versions(written));
         Some(WRITE_KEYS * written)
     }
@@ -191,7 +199,7 @@ impl DataState {
     }
 
     pub(super) fn missing_keys(&self, engine: &Engine, payload: &Bytes) -> Vec<Bytes> {
-        if engine.is_in_memory() || BlindCommits::decode(payload).is_some() {
+        if engine.is_in_memory() || BlindCommits::decode(payload, drop).is_some() {
             return Vec::new();
         }
         let unread = |commit: &Commit| {
@@ -273,11 +281,11 @@ pub(crate) fn settled(verdict: Verdict) -> Option<Outcome> {
     }
 }
 
-/// Gives a commit its timestamp, and returns that.
+/// Returns the timestamp of the commit after the one at `last_ts`. The range advances to it even if
+/// the commit is refused: outcomes forgotten up to there must stay expired.
 #[inline]
-fn begin_commit(
-    engine: &mut Engine,
-    outcomes: &mut OutcomeTable,
+fn commit_ts_after(
+    last_ts: Timestamp,
     proposed_ts: Timestamp,
     attempt: &mut Attempt,
     planted: Planted<TestFault>,
@@ -286,11 +294,7 @@ fn begin_commit(
         attempt.expires_ts = attempt.expires_ts.max(proposed_ts);
     }
     // The proposer may not have applied the range's last commit when it chose its timestamp.
-    let commit_ts = proposed_ts.max(engine.last_ts().next());
-    // Advance even if the commit is refused: outcomes forgotten up to here must stay expired.
-    engine.begin(commit_ts);
-    outcomes.forget_expired(commit_ts);
-    commit_ts
+    proposed_ts.max(last_ts.next())
 }
 
 fn apply_commit(
@@ -302,7 +306,9 @@ fn apply_commit(
 ) -> Outcome {
     let CommitCommand { proposed_ts, request } = command;
     let (as_of_ts, mut attempt) = (engine.last_ts(), Attempt::new(&request));
-    let commit_ts = begin_commit(engine, outcomes, proposed_ts, &mut attempt, planted);
+    let commit_ts = commit_ts_after(as_of_ts, proposed_ts, &mut attempt, planted);
+    engine.begin(commit_ts);
+    outcomes.forget_expired(commit_ts);
     let commit = request.commit;
     if let Some(outcome) = settled(outcomes.look_up(&attempt, commit_ts)) {
         return outcome;

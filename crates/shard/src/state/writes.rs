@@ -4,7 +4,7 @@ use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::{Engine, KeyHint, MAX_PREFETCHED_KEYS, Version};
-use palisade_txn::{BlindCommits, MAX_BATCH_WRITES};
+use palisade_txn::MAX_BATCH_WRITES;
 use palisade_wire::{
     BlindWrites, Commit, DeadlineChange, Evaluation, NewValue, RowHeader, Span, Write,
 };
@@ -12,8 +12,8 @@ use smallvec::SmallVec;
 
 use super::deadlines::RowsAt;
 
-/// The hints for the keys of an entry.
-pub(super) type Hints = SmallVec<[KeyHint; MAX_BATCH_WRITES]>;
+/// A list with an item for each key of an entry.
+pub(super) type PerKey<T> = SmallVec<[T; MAX_BATCH_WRITES]>;
 
 /// Writing a key takes about as long as reading this many.
 pub(super) const WRITE_KEYS: usize = 4;
@@ -66,13 +66,11 @@ pub(super) fn write_blind(
     engine.end_writes();
 }
 
-/// Prefetches the keys of some commits, and appends a hint for each. A single key gets none: that
-/// would save no time.
+/// Prefetches keys, and appends a hint for each. A single key gets none: that would save no time.
 #[inline]
-pub(super) fn prefetch(engine: &Engine, commits: &BlindCommits<'_>, hints: &mut Hints) {
-    let mut keys = commits.keys();
-    while hints.len() < commits.writes() && commits.writes() > 1 {
-        hints.extend_from_slice(&engine.prefetch_values(keys.by_ref()));
+pub(super) fn prefetch(engine: &Engine, keys: &[&[u8]], hints: &mut PerKey<KeyHint>) {
+    for some in keys.chunks(MAX_PREFETCHED_KEYS).filter(|_| keys.len() > 1) {
+        hints.extend_from_slice(&engine.prefetch_values(some.iter().copied()));
     }
 }
 
@@ -160,13 +158,7 @@ pub(super) fn collected_versions(parts: usize) -> usize {
 pub(super) fn keep(commit: &mut Commit, payload_bytes: usize, work: &mut Work) {
     let written = commit.writes.len() + SPAN_WRITES * commit.deleted_spans().len();
     work.keys(commit.conditions.len() + WRITE_KEYS * written, 0);
-    for Write { value, .. } in &mut commit.writes {
-        if let NewValue::Bytes(value) = value
-            && !shares_payload(value, payload_bytes)
-        {
-            *value = Bytes::copy_from_slice(value);
-        }
-    }
+    commit.detach_values(|value| !shares_payload(value, payload_bytes));
 }
 
 /// Returns true if the engine, which may keep a value for long, shares the memory of the payload in

@@ -84,7 +84,7 @@ impl Throttle {
     /// the schedule of their range.
     pub(super) fn release_changes(&self, replicas: &mut Replicas, disk: &Disk) {
         let Some(range) = self.range_to_flush(replicas, disk) else { return };
-        let last = replicas.checkpoint_writer();
+        let last = replicas.taking_checkpoint();
         let is_busy = last.is_some_and(|it| it.checkpoint_urgency() == Some(Urgency::InProgress));
         if !is_busy && !self.must_rewrite_before(range, replicas) {
             let replica = replicas.activate(range).expect("it was just found");

@@ -500,7 +500,8 @@ impl Disk {
     /// These must remove their records.
     pub fn free_closed_after(&mut self, appends: u64) {
         if !self.closed.is_empty() {
-            self.obsolete.push_back((appends, std::mem::take(&mut self.closed)));
+            let slots = std::mem::take(&mut self.closed);
+            self.free_after(appends, slots);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, iter, mem, sync::Arc};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use super::{
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     disk::Disk,
-    format::WriteRef,
+    format::{WRITE_KEY_AT, WriteRef},
     sst::{NoSlot, SsTableWriter, TableFormat},
 };
 
@@ -68,11 +68,8 @@ impl HistoryFlush {
                     return Ok(cost);
                 }
                 let key = if write.is_span { &[] } else { write.key };
-                self.writer.push_item(
-                    key,
-                    (encoded.len(), |out| out.extend_from_slice(encoded)),
-                    disk,
-                )?;
+                let put = |out: &mut BytesMut| out.extend_from_slice(encoded);
+                self.writer.push_item((key, WRITE_KEY_AT), (encoded.len(), put), disk)?;
                 cost += encoded.len() + WRITE_BYTES;
                 self.position += 1;
             }

@@ -65,6 +65,9 @@ impl LargeTransactions {
     fn count(&mut self, segment: &Writes) {
         self.segment_bytes = self.segment_bytes.max(segment.bytes());
         self.sizes.retain(|_, size| segment.number - size.last_segment <= IDLE_SEGMENTS);
+        if segment.longest_run_bytes < segment.bytes() / COUNTED_PART {
+            return;
+        }
         let mut writes = segment.iter().map(|(_, write)| write).peekable();
         while let Some(first) = writes.next() {
             let mut bytes = first.bytes();

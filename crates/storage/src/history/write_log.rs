@@ -56,7 +56,7 @@ impl WriteLog {
 
     fn divide_transaction(&mut self, max_bytes: usize, table_bytes: usize) {
         // Sorting leaves one write of each key. In two segments, nothing would show the later one.
-        for write in self.open.split_off(self.ended_bytes).sort().after(0) {
+        for write in self.open.split_off(self.ended_bytes).after(0) {
             if self.open.bytes() > 0 && self.open.bytes() + write.bytes() > max_bytes {
                 // With room for the transaction that overflows the next segment.
                 self.seal(max_bytes + max_bytes / 4);

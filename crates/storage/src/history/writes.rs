@@ -11,7 +11,7 @@ use palisade_wire::Span;
 
 use super::span_index::SpanIndex;
 use crate::{
-    format::{WriteRef, open_segment_item},
+    format::{WRITE_KEY_AT, WriteRef, open_segment_item},
     sst::common_prefix,
 };
 
@@ -50,7 +50,11 @@ pub(super) struct Writes {
     pub(super) number: u64,
     /// May include writes that were split off.
     pub(super) period: Period,
-    encoded: BytesMut,
+    encoded: Vec<u8>,
+    /// The timestamp of the last write, and where the writes with that timestamp begin.
+    last_run: (Timestamp, usize),
+    /// Size of the longest such run. It may include writes that were split off.
+    pub(super) longest_run_bytes: usize,
 }
 
 /// The writes of a segment in the order of an SSTable: range tombstones, then keys. The newest
@@ -59,7 +63,7 @@ pub(super) struct Writes {
 pub(super) struct SortedWrites {
     pub(super) number: u64,
     pub(super) period: Period,
-    encoded: BytesMut,
+    encoded: Vec<u8>,
     /// Where each write begins.
     offsets: Vec<u32>,
     pub(super) spans: Arc<SpanIndex>,
@@ -67,7 +71,7 @@ pub(super) struct SortedWrites {
 
 impl Writes {
     pub(super) fn new(number: u64, capacity_bytes: usize) -> Self {
-        Self { number, period: Period::default(), encoded: BytesMut::with_capacity(capacity_bytes) }
+        Self { number, encoded: Vec::with_capacity(capacity_bytes), ..Self::default() }
     }
 
     /// Returns the size of the encoded writes.
@@ -79,14 +83,19 @@ impl Writes {
     #[inline]
     pub(super) fn add(&mut self, write: WriteRef<'_>) {
         self.period.include(write.ts);
+        if write.ts != self.last_run.0 {
+            self.last_run = (write.ts, self.bytes());
+        }
         write.put(&mut self.encoded);
+        self.longest_run_bytes = self.longest_run_bytes.max(self.bytes() - self.last_run.1);
     }
 
-    /// Removes the writes after the first `bytes` bytes, and returns them.
-    pub(super) fn split_off(&mut self, bytes: usize) -> Self {
+    /// Removes the writes after the first `bytes` bytes, and returns them sorted.
+    pub(super) fn split_off(&mut self, bytes: usize) -> SortedWrites {
         let later = Self { encoded: self.encoded[bytes..].into(), ..*self };
         self.encoded.truncate(bytes);
-        later
+        self.last_run.1 = self.last_run.1.min(bytes);
+        later.sort()
     }
 
     /// Returns each write with its offset.
@@ -114,15 +123,19 @@ impl Writes {
             if is_span {
                 offsets.push(offset);
             } else {
-                prefix = Some(prefix.map_or(key, |prefix| common_prefix(prefix, key)));
-                keys.push((0, offset));
+                if prefix.is_none_or(|prefix| !key.starts_with(prefix)) {
+                    prefix = Some(common_prefix(prefix.unwrap_or(key), key));
+                }
+                keys.push((key.len() as u64, offset));
             }
         }
         let at = |offset: u32| write_at(&self.encoded, offset);
         let spans = Arc::new(SpanIndex::new(offsets.iter().map(|offset| at(*offset))));
-        // Most keys differ in the eight bytes after their common prefix.
+        // Most keys differ in the eight bytes after their common prefix. These replace the length.
+        let prefix_bytes = prefix.map_or(0, <[u8]>::len);
         for (head, offset) in &mut keys {
-            *head = head_of(&at(*offset).key[prefix.map_or(0, <[u8]>::len)..]);
+            let rest = &self.encoded[*offset as usize + WRITE_KEY_AT + prefix_bytes..];
+            *head = head_of(rest, *head as usize - prefix_bytes);
         }
         keys.sort_unstable_by_key(|(head, _)| *head);
         let version = |offset: u32| (at(offset).key, Reverse(at(offset).ts));
@@ -171,11 +184,16 @@ impl SortedWrites {
         skipped: usize,
     ) -> impl Iterator<Item = (WriteRef<'_>, &[u8])> {
         (skipped..self.offsets.len()).map(|at| {
-            if let Some(later) = self.offsets.get(at + PREFETCH_WRITES) {
-                prefetch(&self.encoded[*later as usize..]);
+            let from = |offset: u32| &self.encoded[offset as usize..];
+            let mut rest = from(self.offsets[at]);
+            let (all, write) =
+                (rest, WriteRef::take(&mut rest).expect("a write was encoded there"));
+            let encoded = &all[..all.len() - rest.len()];
+            if let Some(later) = self.offsets.get(at + PREFETCH_WRITES).copied().map(from) {
+                // Neighbours often have similar sizes.
+                prefetch(later.get(..encoded.len()).unwrap_or(later));
             }
-            let write = write_at(&self.encoded, self.offsets[at]);
-            (write, &self.encoded[self.offsets[at] as usize..][..write.bytes()])
+            (write, encoded)
         })
     }
 
@@ -196,9 +214,13 @@ fn write_at(encoded: &[u8], offset: u32) -> WriteRef<'_> {
     WriteRef::take(&mut &encoded[offset as usize..]).expect("a write was encoded there")
 }
 
-/// Returns the first eight bytes, padded with zeros.
-fn head_of(bytes: &[u8]) -> u64 {
-    let (mut head, len) = ([0; 8], bytes.len().min(8));
-    head[..len].copy_from_slice(&bytes[..len]);
-    u64::from_be_bytes(head)
+/// Returns the first eight of `len` bytes, padded with zeros.
+#[inline]
+fn head_of(bytes: &[u8], len: usize) -> u64 {
+    let head = bytes
+        .first_chunk()
+        .copied()
+        .unwrap_or_else(|| std::array::from_fn(|at| bytes.get(at).copied().unwrap_or_default()));
+    let padding = u64::MAX.unbounded_shr(8 * len.min(8) as u32);
+    u64::from_be_bytes(head) & !padding
 }

@@ -79,6 +79,7 @@ impl Changes {
 
     /// Records a write that replaces a value of `before_bytes` bytes. `slot` is the generation in
     /// which the key was added last.
+    #[inline]
     pub(crate) fn record(
         &mut self,
         slot: &mut Generation,
@@ -93,14 +94,19 @@ impl Changes {
             return;
         }
         *slot = self.generation;
-        size.keys += 1;
-        size.bytes += key.len() as u64 + value_bytes;
-        self.changed.unsorted.push(Key::from_slice(key));
-        self.changed.lower_to(key);
+        self.changed.add(key, value_bytes);
     }
 }
 
 impl ChangedKeys {
+    #[inline(never)]
+    fn add(&mut self, key: &[u8], value_bytes: u64) {
+        self.size.keys += 1;
+        self.size.bytes += key.len() as u64 + value_bytes;
+        self.unsorted.push(Key::from_slice(key));
+        self.lower_to(key);
+    }
+
     fn lower_to(&mut self, key: &[u8]) {
         if self.lowest().is_none_or(|lowest| key < lowest) {
             self.lowest = Some(Key::from_slice(key));

@@ -292,6 +292,7 @@ impl Memtable {
     }
 
     /// Lists a write for watches, which read only above the horizon.
+    #[inline]
     fn add_recent(&mut self, ts: Timestamp, key: &[u8], id: SlotId) {
         if ts > self.horizon_ts {
             self.recent.push(ts, key, id);

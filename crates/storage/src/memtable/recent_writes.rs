@@ -2,7 +2,7 @@
 //!
 //! Without this list, a watch would look at all keys of its span to find the few that have changed.
 
-use std::{collections::BTreeMap, iter};
+use std::{cmp::Ordering, collections::BTreeMap, iter};
 
 use palisade_base::Sequence;
 use palisade_clock::Timestamp;
@@ -30,14 +30,20 @@ pub(crate) struct RecentWrites {
 }
 
 impl RecentWrites {
+    #[inline]
     pub(crate) fn push(&mut self, ts: Timestamp, key: &[u8], id: SlotId) {
-        self.last = self.last.max((ts, 0));
-        if self.last < (ts, MAX_UNSORTED) {
-            self.last.1 += 1;
-            self.in_order.push((ts, id));
-        } else {
-            self.sorted.insert((ts, Key::from_slice(key)), id);
-        }
+        let (last_ts, count) = self.last;
+        self.last = match ts.cmp(&last_ts) {
+            Ordering::Greater => (ts, 1),
+            Ordering::Equal if count < MAX_UNSORTED => (ts, count + 1),
+            Ordering::Equal | Ordering::Less => return self.insert_sorted(ts, key, id),
+        };
+        self.in_order.push((ts, id));
+    }
+
+    #[inline(never)]
+    fn insert_sorted(&mut self, ts: Timestamp, key: &[u8], id: SlotId) {
+        self.sorted.insert((ts, Key::from_slice(key)), id);
     }
 
     pub(crate) fn push_span(&mut self, ts: Timestamp, bounds: KeyBounds) {
@@ -57,6 +63,9 @@ impl RecentWrites {
     pub(crate) fn collect(&mut self, horizon_ts: Timestamp) -> bool {
         let is_due = self.in_order.front().is_some_and(|(ts, _)| *ts <= horizon_ts);
         let in_order = is_due && self.in_order.pop_front().is_some();
+        if self.sorted.is_empty() && self.spans.is_empty() {
+            return in_order;
+        }
         let sorted = self.sorted.first_entry().filter(|first| first.key().0 <= horizon_ts);
         let sorted = sorted.map(|first| first.remove()).is_some();
         let span = self.spans.first_entry().filter(|first| first.key().0 <= horizon_ts);

@@ -91,6 +91,7 @@ pub(crate) struct ReplacedVersions {
 
 impl ReplacedVersions {
     /// Adds a version that was replaced at `replaced_ts`. `last` is the key's version before it.
+    #[inline(always)]
     pub(crate) fn push(
         &mut self,
         version: Dated,

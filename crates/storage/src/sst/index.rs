@@ -12,6 +12,7 @@
 use std::{cmp::Ordering, ops::Range};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use palisade_wire::crc;
 
 use super::filter::{self, KeyBits, filter_hash};
 
@@ -61,6 +62,7 @@ pub(crate) struct IndexBuilder {
 
 impl IndexBuilder {
     /// Adds a key.
+    #[inline]
     pub(crate) fn add_key(&mut self, key: &[u8], bits: KeyBits) {
         self.hashes.push(filter_hash(key));
         self.filter_bits += bits as usize;
@@ -76,7 +78,7 @@ impl IndexBuilder {
         for number in [begin, block.len()] {
             self.entries.put_u32_le(u32::try_from(number).expect("a table is far below 4 GiB"));
         }
-        self.entries.put_u32_le(crc32fast::hash(block));
+        self.entries.put_u32_le(crc(block));
         self.entries.put_u32_le(self.separators.len() as u32);
     }
 
@@ -214,7 +216,7 @@ impl SsTableIndex {
     /// its checksum is wrong. `read` begins with the block `first`.
     pub(crate) fn verified(&self, block: usize, first: usize, read: &Bytes) -> Option<Bytes> {
         let content = self.content(block, first, read)?;
-        (crc32fast::hash(&content) == self.blocks[block].checksum).then_some(content)
+        (crc(&content) == self.blocks[block].checksum).then_some(content)
     }
 
     /// Returns the content of a block without a look at its checksum. `None` if too little was

@@ -1,6 +1,6 @@
 //! Collects rows into blocks, and blocks into SSTables.
 
-use std::{mem, sync::Arc};
+use std::{mem, ops::Range, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
 use palisade_clock::Timestamp;
@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     disk::{Disk, Slot},
-    format::{put_row, row_bytes},
+    format::{KEY_AT, put_row, row_bytes},
 };
 
 /// A block begins at a multiple of the block size if that leaves no more than this part of a block
@@ -38,7 +38,8 @@ pub(crate) struct SsTableWriter {
     /// What the next keys take in the filter.
     pub(crate) key_bits: KeyBits,
     first_key: Bytes,
-    last_key: Vec<u8>,
+    /// Where the last key lies in `data`, until its block is compressed.
+    last_key: Range<usize>,
     written: Vec<Written>,
     /// Slots that are used before any other, the last one first.
     reserved: Vec<Slot>,
@@ -62,7 +63,7 @@ impl SsTableWriter {
             index: IndexBuilder::default(),
             key_bits: KeyBits::Compacted,
             first_key: Bytes::new(),
-            last_key: Vec::new(),
+            last_key: 0..0,
             written: Vec::new(),
             reserved: Vec::new(),
         }
@@ -92,15 +93,15 @@ impl SsTableWriter {
         disk: &mut Disk,
     ) -> Result<usize, NoSlot> {
         let bytes = row_bytes(key, row);
-        self.push_item(key, (bytes, |out| put_row(out, key, row)), disk)?;
+        self.push_item((key, KEY_AT), (bytes, |out| put_row(out, key, row)), disk)?;
         Ok(bytes)
     }
 
-    /// Appends an item of `bytes` bytes, like [`SsTableWriter::push`]. The items of a key are in
-    /// one block, unless the SSTable ends between them.
+    /// Appends an item of `bytes` bytes with its key at `key_at`, like [`SsTableWriter::push`]. The
+    /// items of a key are in one block, unless the SSTable ends between them.
     pub(crate) fn push_item(
         &mut self,
-        key: &[u8],
+        (key, key_at): (&[u8], usize),
         (bytes, put): (usize, impl FnOnce(&mut BytesMut)),
         disk: &mut Disk,
     ) -> Result<(), NoSlot> {
@@ -123,29 +124,32 @@ impl SsTableWriter {
             self.first_key = Bytes::copy_from_slice(key);
             self.index.begin_block(&[]);
         } else if self.data.len() - self.block_at + bytes > compression.rows_bytes(block_bytes)
-            && key != self.last_key
+            && key != self.last_key()
         {
+            let separator = separator(self.last_key(), key);
             self.end_block(compression);
             let unused = self.data.len().next_multiple_of(block_bytes) - self.data.len();
             if unused <= Self::max_padding_bytes(self.format) {
                 self.data.resize(self.data.len() + unused, 0);
             }
             self.block_at = self.data.len();
-            self.index.begin_block(separator(&self.last_key, key));
+            self.index.begin_block(separator);
         }
         if large_slots.is_some() {
             self.data.reserve(end - self.data.len());
         }
+        self.last_key = self.data.len() + key_at..self.data.len() + key_at + key.len();
         put(&mut self.data);
         self.index.add_key(key, self.key_bits);
-        self.last_key.clear();
-        self.last_key.extend_from_slice(key);
         if let Some(slots) = large_slots {
             // Compressing a large row would hold up the shard.
-            self.end_block(Compression::None);
-            self.write_table(slots, disk);
+            self.write_table(slots, Compression::None, disk);
         }
         Ok(())
+    }
+
+    fn last_key(&self) -> &[u8] {
+        &self.data[self.last_key.clone()]
     }
 
     fn take_slots(&mut self, count: usize, disk: &mut Disk) -> Result<Vec<Slot>, NoSlot> {
@@ -168,13 +172,14 @@ impl SsTableWriter {
             return Ok(());
         }
         let slots = self.take_slots(1, disk)?;
-        self.end_block(self.format.compression);
-        self.write_table(slots, disk);
+        self.write_table(slots, self.format.compression, disk);
         Ok(())
     }
 
-    /// Writes the complete blocks and their index to as many of the slots as they need.
-    fn write_table(&mut self, mut slots: Vec<Slot>, disk: &mut Disk) {
+    /// Ends the last block. Writes the blocks and their index to as many slots as they need.
+    fn write_table(&mut self, mut slots: Vec<Slot>, compression: Compression, disk: &mut Disk) {
+        let keys = (mem::take(&mut self.first_key), Bytes::copy_from_slice(self.last_key()));
+        self.end_block(compression);
         let (data_bytes, index) = (self.data.len() as u32, self.index.finish());
         let extent = SsTableExtent {
             data_bytes,
@@ -188,7 +193,6 @@ impl SsTableWriter {
         self.block_at = 0;
         let index = SsTableIndex::decode(&index, data_bytes).expect("it was built just now");
         let index = Arc::new(index);
-        let keys = (mem::take(&mut self.first_key), Bytes::copy_from_slice(&self.last_key));
         self.written.push(Written { slot, extent, index, keys });
     }
 

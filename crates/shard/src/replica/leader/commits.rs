@@ -2,7 +2,7 @@
 //! writes. `transactions` explains the rules.
 
 use palisade_clock::Timestamp;
-use palisade_txn::{Attempt, Command, CommitCommand, Priority};
+use palisade_txn::{Attempt, Command, CommitCommand, Priority, Verdict};
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, MAX_LIFETIME_US, Outcome, Participant, Rejection,
     StageRequest, TxnId,
@@ -21,40 +21,41 @@ use crate::{
 };
 
 impl Leading<'_> {
-    /// Orders a commit, now or once it has its locks.
+    /// Orders a commit, now or once it has its locks. May take the commit out of `request`.
     pub(crate) fn commit_alone(
         &mut self,
         origin: RequestOrigin,
-        request: CommitRequest,
+        request: &mut CommitRequest,
         claim: Option<LockClaim>,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let fresh_ts = turn.hlc.tick(turn.now.wall);
-        let CommitRequest { txn, settled_below, expires_ts, .. } = request;
-        // The fingerprint reads all values, and is compared only with a known outcome.
-        let is_known = self.sequencer.applied.state.outcome_of(txn).is_some();
-        let fingerprint = if is_known { CommitCommand::fingerprint(&request.commit) } else { 0 };
-        let mut attempt = Attempt { txn, fingerprint, settled_below, expires_ts };
+        let CommitRequest { txn, settled_below, expires_ts, .. } = *request;
+        let mut attempt = Attempt { txn, fingerprint: 0, settled_below, expires_ts };
         if self.sequencer.config.planted.is(TestFault::RunExpired) {
             attempt.expires_ts = Timestamp::MAX;
         } else if turn.now.wall.beyond_us(attempt.expires_ts) > MAX_LIFETIME_US {
             return Err(Rejection::LifetimeTooLong);
         }
-        if let Some(outcome) = settled(self.sequencer.applied.look_up(&attempt, fresh_ts)) {
+        let mut verdict = self.sequencer.applied.look_up(&attempt, fresh_ts);
+        // The fingerprint reads all values, and is compared only with a known outcome.
+        if matches!(verdict, Verdict::Settled(_) | Verdict::Reused) {
+            attempt.fingerprint = CommitCommand::fingerprint(&request.commit);
+            verdict = self.sequencer.applied.look_up(&attempt, fresh_ts);
+        }
+        if let Some(outcome) = settled(verdict) {
             return Ok(Served::Done(outcome));
         }
         self.sequencer.check_commit_restored(origin, turn)?;
         let now_us = turn.now.monotonic_us;
-        let (owner, role) = (claim.map(|claim| claim.owner), CommitRole::Alone);
-        let commit = PendingCommit { origin: Some(origin), request, owner, role };
         let priority = match claim {
             None if !self.sequencer.transactions.has_locks() => {
-                return self.sequencer.order(commit, turn);
+                return self.sequencer.order(Some(origin), request, None, turn);
             }
             None => Priority { start_ts: fresh_ts, txn },
             Some(claim) => match self.sequencer.transactions.claim(claim, txn, now_us) {
                 Claimed::Held { start_ts } => {
-                    if commit.request.commit.is_empty()
+                    if request.commit.is_empty()
                         && let Some(served) = self.commit_reads(claim.owner, turn)
                     {
                         self.continue_locked(turn);
@@ -66,17 +67,19 @@ impl Leading<'_> {
                 // must not run. A retry returns the outcome of the first copy.
                 Claimed::Ordered => return Err(Rejection::Unknown),
                 Claimed::Lost if self.sequencer.config.planted.is(TestFault::TrustLostLocks) => {
-                    return self.sequencer.order(PendingCommit { owner: None, ..commit }, turn);
+                    return self.sequencer.order(Some(origin), request, None, turn);
                 }
                 Claimed::Lost => {
-                    attempt.fingerprint = CommitCommand::fingerprint(&commit.request.commit);
+                    attempt.fingerprint = CommitCommand::fingerprint(&request.commit);
                     return self.sequencer.confirm_abort(origin, attempt);
                 }
             },
         };
+        let (owner, role) = (claim.map(|claim| claim.owner), CommitRole::Alone);
+        let commit = PendingCommit { origin: Some(origin), request: request.take(), owner, role };
         let result =
             match self.sequencer.transactions.lock_commit(commit, None, priority, now_us)? {
-                Some(commit) => self.sequencer.order(commit, turn),
+                Some(it) => self.sequencer.order(it.origin, &it.request, it.owner, turn),
                 None => Ok(Served::Pending),
             };
         self.continue_locked(turn);
@@ -232,7 +235,7 @@ impl Leading<'_> {
             self.sequencer.transactions.end(commit.owner.filter(|_| owns_locks));
         })?;
         if is_alone {
-            self.sequencer.order(commit, turn).map(drop)
+            self.sequencer.order(commit.origin, &commit.request, commit.owner, turn).map(drop)
         } else {
             self.coordinator.begin_voting(commit, self.participation, &mut self.sequencer, turn)
         }

@@ -13,10 +13,8 @@ use palisade_txn::{
 use palisade_wire::{ClusterVersion, Commit, CommitRequest, RangeId, Rejection, Span, TxnId};
 
 use super::{
-    commit_timestamps::CommitTimestamps,
-    expiry_pacing::ExpiryPacing,
-    repeat::Repeat,
-    transactions::{PendingCommit, Transactions},
+    commit_timestamps::CommitTimestamps, expiry_pacing::ExpiryPacing, repeat::Repeat,
+    transactions::Transactions,
 };
 use crate::{
     TestFault,
@@ -67,10 +65,11 @@ impl Sequencer<'_> {
     /// Appends a commit to the log, and releases its owner's locks: the log now defines the order.
     pub(super) fn order(
         &mut self,
-        commit: PendingCommit,
+        origin: Option<RequestOrigin>,
+        request: &CommitRequest,
+        owner: Option<TxnId>,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        let PendingCommit { origin, request, owner, .. } = commit;
         self.proposals.check_room()?;
         let can_grow = self.check_room(&request.commit, turn);
         if can_grow == Err(Rejection::StateTooLarge) {
@@ -84,20 +83,21 @@ impl Sequencer<'_> {
             self.transactions.end(owner);
             return Err(Rejection::Aborted);
         }
-        let command = CommitCommand { proposed_ts, request };
         // The outcomes of a batch go to its proposals in their order, so each commit needs one.
-        let at = if origin.is_some() && self.may_batch(&command.request.commit, turn) {
-            let bytes = command.payload_bytes();
+        let at = if origin.is_some() && self.may_batch(&request.commit, turn) {
+            let bytes = CommitCommand::payload_bytes(&request.commit);
             self.check_new_entry(bytes)?;
-            self.group.propose_in_batch(&command, bytes, turn.context()).map_err(refused)?
+            self.group
+                .propose_in_batch(proposed_ts, request, bytes, turn.context())
+                .map_err(refused)?
         } else {
-            self.propose_new(command.to_payload_through(turn.scratch), turn)?
+            self.propose_new(CommitCommand::payload_of(proposed_ts, request, turn.scratch), turn)?
         };
         if let Some(origin) = origin {
             self.proposals.push(at, origin, turn);
         }
         self.commit_timestamps.raise(proposed_ts);
-        self.transactions.ordered(at.0, &command.request, owner);
+        self.transactions.ordered(at.0, request, owner);
         Ok(Served::Pending)
     }
 

@@ -7,14 +7,22 @@ use std::{
 };
 
 /// A flag. Raising it again before it is seen has no effect.
+///
+/// ```
+/// let signal = palisade_base::Signal::default();
+/// signal.raise();
+/// assert!(signal.is_raised());
+/// ```
 #[derive(Debug, Default)]
-pub(crate) struct Signal {
+pub struct Signal {
     raised: Cell<bool>,
     waiter: RefCell<Option<Waker>>,
 }
 
 impl Signal {
-    pub(crate) fn raise(&self) {
+    /// Raises the flag, and wakes the task that waits.
+    #[inline]
+    pub fn raise(&self) {
         if !self.raised.replace(true)
             && let Some(waiter) = self.waiter.borrow_mut().take()
         {
@@ -22,17 +30,22 @@ impl Signal {
         }
     }
 
-    pub(crate) fn is_raised(&self) -> bool {
+    /// Returns true if the flag was raised since the last wait ended.
+    #[inline]
+    pub fn is_raised(&self) -> bool {
         self.raised.get()
     }
 
     /// Waits until the flag is raised, and lowers it. Only one task may wait at a time.
-    pub(crate) async fn wait(&self) {
+    pub async fn wait(&self) {
         poll_fn(|context| {
             if self.raised.replace(false) {
                 return Poll::Ready(());
             }
-            *self.waiter.borrow_mut() = Some(context.waker().clone());
+            match &mut *self.waiter.borrow_mut() {
+                Some(waiter) => waiter.clone_from(context.waker()),
+                none => *none = Some(context.waker().clone()),
+            }
             Poll::Pending
         })
         .await;
