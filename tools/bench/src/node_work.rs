@@ -37,7 +37,9 @@ impl<'a> NodeWork<'a> {
         run.log_bytes = total(|shard| shard.log_bytes);
         run.messages = total(|shard| shard.messages_sent);
         run.kernel_entries = total(|shard| shard.executor.kernel_entries);
-        run.entries_per_sync = run.log_entries as f64 / run.log_syncs.max(1) as f64;
+        // Unlike `log_entries`, this counts each commit of a batch.
+        let entries: u64 = total(|shard| shard.applied_entries);
+        run.entries_per_sync = entries as f64 / run.log_syncs.max(1) as f64;
         run.clock = ClockSeen::between(in_both(before, after));
         let shard = after.first().and_then(|node| node.shards.first());
         run.executor = shard.map_or(String::new(), |shard| shard.executor.to_string());

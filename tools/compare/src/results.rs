@@ -33,7 +33,7 @@ pub struct Summary {
     pub busiest_node_sent_bytes_per_op: f64,
     /// Log syncs of all servers per second.
     pub syncs_per_s: f64,
-    /// Log entries made durable by one sync.
+    /// Log entries made durable by one sync. A batch counts once for each commit.
     pub entries_per_sync: f64,
     /// Every check that did not pass, with its run, property and violation.
     pub violations: Vec<String>,

@@ -140,7 +140,7 @@ pub struct Run {
     /// Entries written to the logs by all servers together in the measured part, a count.
     #[serde(default)]
     pub log_entries: u64,
-    /// Entries written for each sync, on average.
+    /// Entries written for each sync, on average. A batch counts once for each commit.
     #[serde(default)]
     pub entries_per_sync: f64,
     /// Messages between the servers in the measured part, without heartbeats, a count.
