@@ -383,7 +383,7 @@ impl Parameters {
                 .expect("there are some"),
             first_version: match stream(seed, "version").u8(0..3) {
                 0 => ClusterVersion::OLDEST,
-                _ if stream(seed, "release").u8(0..4) == 0 => ClusterVersion::RECORDED_VERSIONS,
+                _ if stream(seed, "release").bool() => ClusterVersion::RECORDED_VERSIONS,
                 _ => ClusterVersion::NEWEST,
             },
             // Most of the cost of a run is idle time, so most runs are short and dense. Some are
