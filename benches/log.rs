@@ -76,7 +76,7 @@ fn commits(criterion: &mut Criterion) {
                     index += 1;
                     append(&mut log, index);
                 }
-                log.sync_all(&mut sync).expect("the disk syncs");
+                sync.sync_all(&mut log).expect("the disk syncs");
             });
         });
     }

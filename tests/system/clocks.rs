@@ -91,7 +91,7 @@ fn write_ahead(cluster: &Cluster, ahead: Duration, key: &[u8]) {
     let (kind, payload) = (RecordKind::Entry, command.to_payload());
     log.append(&Record { kind, group, term, index: index + 1, part: 0, payload: &payload })
         .unwrap();
-    log.sync_all(&mut BlockingSync::default()).unwrap();
+    BlockingSync::default().sync_all(&mut log).unwrap();
 }
 
 #[test]

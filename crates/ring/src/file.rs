@@ -4,7 +4,10 @@ use std::{
     ffi::CString,
     io,
     mem::ManuallyDrop,
-    os::{fd::OwnedFd, unix::ffi::OsStrExt},
+    os::{
+        fd::{AsFd, BorrowedFd, OwnedFd},
+        unix::ffi::OsStrExt,
+    },
     path::Path,
     rc::Rc,
 };
@@ -18,6 +21,12 @@ use crate::{
 /// A file that is read and written at given positions.
 #[derive(Debug)]
 pub struct File(Rc<OwnedFd>);
+
+impl AsFd for File {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
 
 impl File {
     /// Opens an existing file with flags of open(2), among them one for the access mode.

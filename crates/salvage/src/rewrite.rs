@@ -60,7 +60,7 @@ pub(crate) fn write_shard(
             thread::sleep(POLL);
         }
     }
-    Ok(log.sync_all(&mut BlockingSync::default())?)
+    Ok(BlockingSync::default().sync_all(&mut log)?)
 }
 
 /// A file of tables whose calls wait for the disk.

@@ -18,8 +18,8 @@ const SLOW_SYNC: Duration = Duration::from_millis(20);
 
 /// Syncs the log whenever it is not durable to its end, for as long as the shard lives.
 ///
-/// A failed sync ends the process. The page cache may mark pages clean that never reached the disk,
-/// so a retry would hide the loss.
+/// A failed sync ends the process. The disk or the page cache may have dropped earlier pages, so a
+/// retry could hide the loss.
 pub(crate) async fn sync_log(executor: Rc<Executor>, log: LogConfig, fails_after: Option<u64>) {
     let mut file = LogFile::default();
     let mut syncs = 0;

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use crate::{log::Log, pages::Pages, sync_plan::SyncPlan};
+use crate::{WalError, log::Log, pages::Pages, sync_plan::SyncPlan};
 
 /// Carries out the [`SyncPlan`]s of a log, one at a time.
 ///
@@ -23,6 +23,20 @@ pub struct BlockingSync {
 }
 
 impl BlockingSync {
+    /// Carries out all plans of a log, so that everything is durable.
+    ///
+    /// # Errors
+    /// [`WalError::Io`] if a write has failed. Not retryable: see [`Log::sync_failed`].
+    pub fn sync_all(&mut self, log: &mut Log) -> Result<(), WalError> {
+        while let Some(plan) = log.sync_plan() {
+            self.copy_pages(log, &plan);
+            let written = self.carry_out(&plan).inspect_err(|_| log.sync_failed());
+            written.map_err(WalError::io("sync", &plan.path))?;
+            log.synced(&plan);
+        }
+        Ok(())
+    }
+
     /// Copies what the next plan writes.
     ///
     /// # Panics

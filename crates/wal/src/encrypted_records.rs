@@ -9,8 +9,7 @@ use crate::{Position, Record, WalError};
 pub(crate) struct RecordEncryptor {
     encryptor: Encryptor,
     shard: u16,
-    /// The last payload. It is not encrypted in the segment, because the kernel may write a mapped
-    /// page at any time.
+    /// The last payload, with its trailer. Kept for its capacity.
     payload: Vec<u8>,
 }
 

@@ -1,4 +1,4 @@
-//! The properties of a file system: its size, and whether it copies on write.
+//! The properties of a file system: its size, and how it overwrites blocks.
 //!
 //! The log allocates its files ahead, and expects that an overwrite needs no further space. Where
 //! that is false, a full disk fails a write.

@@ -82,6 +82,7 @@ pub use options::{LogOptions, OpenProgress};
 pub use record::{MAX_PAYLOAD_BYTES, RECORD_HEADER_BYTES, Record, RecordKind, record_bytes};
 pub use retention::Retained;
 pub use salvage::{Salvaged, salvage};
+pub use segment::lock_for_writes;
 pub use slot_layout::SlotLayout;
 pub use sync_plan::SyncPlan;
 pub use table_file::{TableFile, TableReader};

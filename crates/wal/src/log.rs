@@ -9,8 +9,7 @@ use std::{
 use palisade_encryption::{Cipher, TRAILER_BYTES};
 
 use crate::{
-    BlockingSync, DataDir, FileSize, LogOptions, OpenProgress, Position, Record, RecordKind,
-    SyncPlan, WalError,
+    DataDir, FileSize, LogOptions, OpenProgress, Position, Record, RecordKind, SyncPlan, WalError,
     encrypted_records::{RecordDecryptor, RecordEncryptor},
     manifest::LogMark,
     monitor::ShardMonitor,
@@ -393,20 +392,6 @@ impl Log {
         self.release();
         self.recycle();
         self.continue_shrinking();
-    }
-
-    /// Carries out all plans, and blocks until everything is durable.
-    ///
-    /// # Errors
-    /// [`WalError::Io`] if a write has failed. Not retryable: see [`Log::sync_failed`].
-    pub fn sync_all(&mut self, sync: &mut BlockingSync) -> Result<(), WalError> {
-        while let Some(plan) = self.sync_plan() {
-            sync.copy_pages(self, &plan);
-            let written = sync.carry_out(&plan).inspect_err(|_| self.sync_failed());
-            written.map_err(WalError::io("sync", &plan.path))?;
-            self.synced(&plan);
-        }
-        Ok(())
     }
 
     /// Reports to the log that a sync has failed. Records appended since the last successful sync

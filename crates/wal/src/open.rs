@@ -28,8 +28,8 @@ use crate::{
     recovery::{Records, Scan, was_durable_beyond},
     retention::{Note, Retention},
     segment::{
-        Header, SEGMENT_HEADER_BYTES, Segment, SegmentBytes, SegmentStart, open_file,
-        segment_position, zero_from,
+        Header, SEGMENT_HEADER_BYTES, Segment, SegmentBytes, SegmentStart, await_earlier_writes,
+        open_file, segment_position, zero_from,
     },
 };
 
@@ -93,6 +93,7 @@ pub(crate) fn open_directory(
 ) -> Result<Opened, WalError> {
     let Listed { slots: listed, unfinished } = list_if_present(dir)?;
     let paths: Vec<_> = listed.into_iter().map(|(_, path)| path).collect();
+    paths.iter().for_each(|path| await_earlier_writes(path));
     let files = verify_all(&paths, options, progress)?;
     let chain = Chain::find(&files, options)?;
     chain.refuse_if_damaged(&files, options)?;

@@ -23,14 +23,18 @@
 use std::{
     fs::{File, OpenOptions},
     io::{self, Read},
-    os::unix::fs::FileExt,
+    os::{fd::AsFd, unix::fs::FileExt},
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use memmap2::{Advice, Mmap, MmapOptions};
-use rustix::fs::{
-    Advice as FileAdvice, FallocateFlags, OFlags, fadvise, fallocate, fcntl_getfl, fcntl_setfl,
+use rustix::{
+    fs::{
+        Advice as FileAdvice, FallocateFlags, FlockOperation, OFlags, fadvise, fallocate,
+        fcntl_getfl, fcntl_setfl, flock,
+    },
+    io::retry_on_intr,
 };
 use zerocopy::{
     FromBytes, Immutable, IntoBytes, KnownLayout,
@@ -260,6 +264,27 @@ pub(crate) fn open_file(path: &Path, segment_bytes: u64) -> Result<File, WalErro
         OpenOptions::new().read(true).write(true).open(path).map_err(WalError::io("open", path))?;
     check_length(&file, path, segment_bytes)?;
     Ok(file)
+}
+
+/// Marks the descriptor through which a driver submits asynchronous writes to a segment.
+///
+/// Such a write may still be pending after its process was killed, and would overwrite the records
+/// of the next one. It keeps the descriptor's lock until it has ended, and [`Log::open`] waits for
+/// that. On a file system without locks, this does nothing.
+///
+/// [`Log::open`]: crate::Log::open
+pub fn lock_for_writes(segment: impl AsFd) {
+    let _ = flock(segment, FlockOperation::NonBlockingLockShared);
+}
+
+/// Waits for the writes of an earlier process: see [`lock_for_writes`].
+pub(crate) fn await_earlier_writes(path: &Path) {
+    // A file that can't be opened is reported when it is read.
+    if let Ok(file) = File::options().read(true).write(true).open(path) {
+        let _ = retry_on_intr(|| flock(&file, FlockOperation::LockExclusive));
+        // A forked child would keep the lock with its copy of the descriptor.
+        let _ = flock(&file, FlockOperation::Unlock);
+    }
 }
 
 /// Zeroes a file from `offset` on, and syncs it. Does not write pages that are already zero.

@@ -6,6 +6,7 @@ use glommio::{
     Latency, LocalExecutorBuilder, Shares,
     io::{BufferedFile, DmaFile, OpenOptions},
 };
+use palisade_wal::lock_for_writes;
 use rustix::process::{Resource, getrlimit};
 
 /// Preempt timer of glommio. It is set so high that it never fires.
@@ -56,7 +57,7 @@ impl File {
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
                 Ok(Self::Buffered(options.buffered_open(path).await?))
             }
-            opened => opened.map(Self::Direct),
+            opened => opened.inspect(|file| lock_for_writes(file)).map(Self::Direct),
         }
     }
 

@@ -3,12 +3,13 @@
 use std::{io, path::Path, sync::Arc};
 
 use palisade_ring::{File, Pages};
-use palisade_wal::SyncPlan;
+use palisade_wal::{SyncPlan, lock_for_writes};
 
 use super::{direct_file::open_with_fallback, epoll, kind::ExecutorKind};
 
-/// Limit of one direct write, in bytes.
-const MAX_WRITE_BYTES: usize = 1024 * 1024;
+/// Limit of one write, in bytes. Its pages are copied in one step, but each write of a plan waits
+/// for the disk to flush its cache.
+const MAX_WRITE_BYTES: usize = 8 << 20;
 
 /// The file that is synced. It stays open until its segment is sealed.
 #[derive(Debug, Default)]
@@ -71,7 +72,9 @@ impl Opened {
         match ExecutorKind::current() {
             ExecutorKind::Ring => {
                 let flags = libc::O_RDWR | flags;
-                Ok(Self::Ring(open_with_fallback(File::open, path, flags).await?, Pages::default()))
+                let file = open_with_fallback(File::open, path, flags).await?;
+                lock_for_writes(&file);
+                Ok(Self::Ring(file, Pages::default()))
             }
             ExecutorKind::Epoll => {
                 let file = open_with_fallback(epoll::File::open, path, flags).await?;
@@ -118,7 +121,7 @@ impl Opened {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
+    use std::{cell::Cell, fs};
 
     use super::*;
     use crate::reactor::tests::on_each_executor;
@@ -134,12 +137,32 @@ mod tests {
     }
 
     #[test]
+    fn plan_with_the_largest_value_takes_few_writes() {
+        on_each_executor(|| async {
+            let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+            let (pages, writes) = (4_096..(17 << 20) + 4_096, Cell::new(0));
+            let plan = SyncPlan { path: (*path).into(), pages, seals: true, up_to: 0, appends: 0 };
+            let content = [0_u8, 1, 2, 3].map(|byte| vec![byte; 5 << 20]).concat();
+            let fill = |at: usize, out: &mut [u8]| {
+                writes.set(writes.get() + 1);
+                out.copy_from_slice(&content[at..at + out.len()]);
+            };
+            LogFile::default().carry_out(&plan, fill).await.unwrap();
+            assert!(fs::read(&path).unwrap()[4_096..] == content[..17 << 20]);
+            assert_eq!(writes.get(), 3);
+        });
+    }
+
+    #[test]
     fn direct_writes_sync_data_and_no_times() {
         on_each_executor(|| async {
             let segment = tempfile::NamedTempFile::new().unwrap().into_temp_path();
             let path = segment.canonicalize().unwrap();
             let mut opened = Opened::open(&path).await.unwrap();
             assert_eq!(flags_of(&path) & libc::O_SYNC, libc::O_DSYNC);
+            // A blocking write ends before its process does.
+            let is_locked = fs::File::open(&path).unwrap().try_lock().is_err();
+            assert_eq!(is_locked, !matches!(opened, Opened::Epoll(..)));
             opened.write(4_096, |page| page.fill(7), 4_096).await.unwrap();
             opened.close().await.unwrap();
             assert!(fs::read(&path).unwrap() == [[0; 4_096], [7; 4_096]].concat());

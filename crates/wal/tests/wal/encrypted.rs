@@ -27,7 +27,7 @@ fn open(dir: &Path, key: u8) -> Result<(Log, Vec<Vec<u8>>), WalError> {
 fn append(log: &mut Log, index: u64, payload: &[u8]) {
     let record = Record { kind: RecordKind::Entry, group: 1, term: 1, index, part: 0, payload };
     log.append(&record).unwrap();
-    log.sync_all(&mut BlockingSync::default()).unwrap();
+    BlockingSync::default().sync_all(log).unwrap();
 }
 
 #[test]

@@ -88,10 +88,10 @@ fn written() -> Vec<u8> {
             thread::yield_now();
         }
         if at + 1 == SYNCED {
-            log.sync_all(&mut sync).unwrap();
+            sync.sync_all(&mut log).unwrap();
         }
     }
-    log.sync_all(&mut sync).unwrap();
+    sync.sync_all(&mut log).unwrap();
     let mut bytes = fs::read(dir.path().join("00000000.seg")).unwrap();
     let end = bytes.iter().rposition(|byte| *byte != 0).unwrap();
     bytes.truncate(end + 1);

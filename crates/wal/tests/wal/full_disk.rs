@@ -95,7 +95,7 @@ fn full_disk_returns_error_and_loses_nothing() {
         thread::sleep(Duration::from_millis(10));
     }
     append(&mut log, index + 1).unwrap();
-    log.sync_all(&mut BlockingSync::default()).unwrap();
+    BlockingSync::default().sync_all(&mut log).unwrap();
     drop(log);
     let mut next = 1;
     Log::open(&log_dir, options(), &|_| {}, |record| {
@@ -122,7 +122,7 @@ fn two_files_take_turns_on_a_full_disk() {
         append(&mut log, index).unwrap();
         let kind = RecordKind::SnapshotEnd;
         log.append(&Record { kind, group: 1, term: 1, index, part: 0, payload: &[] }).unwrap();
-        log.sync_all(&mut BlockingSync::default()).unwrap();
+        BlockingSync::default().sync_all(&mut log).unwrap();
     }
 }
 

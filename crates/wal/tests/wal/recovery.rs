@@ -61,7 +61,7 @@ fn append_all(log: &mut Log, indexes: std::ops::RangeInclusive<u64>, bytes: usiz
 }
 
 fn sync(log: &mut Log) {
-    log.sync_all(&mut BlockingSync::default()).unwrap();
+    BlockingSync::default().sync_all(log).unwrap();
 }
 
 /// Writes the records that were not synced, as a sync does whose end the log never learns.
@@ -372,6 +372,26 @@ fn recovery_tolerates_unsynced_pages_in_recycled_segments() {
 fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     paths.map(|path| (path.clone(), fs::read(&path).unwrap())).collect()
+}
+
+#[test]
+fn recovery_waits_for_a_write_that_outlives_its_process() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, _) = open(dir.path()).unwrap();
+    append_all(&mut log, 1..=2, 40);
+    let plan = log.sync_plan().unwrap();
+    let pages = log.pages(&plan).to_vec();
+    let file = fs::File::options().write(true).open(&plan.path).unwrap();
+    palisade_wal::lock_for_writes(&file);
+    drop(log);
+    std::thread::scope(|scope| {
+        let next = scope.spawn(|| open(dir.path()).unwrap().1);
+        // A recovery that does not wait has time to read the file.
+        std::thread::sleep(std::time::Duration::from_millis(200));
+        file.write_all_at(&pages, plan.pages.start).unwrap();
+        drop(file);
+        assert_eq!(next.join().unwrap(), expected(1..=2, 40));
+    });
 }
 
 #[test]

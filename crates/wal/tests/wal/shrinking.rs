@@ -66,7 +66,7 @@ impl Opened {
     }
 
     fn sync(&mut self) {
-        self.log.sync_all(&mut self.sync).unwrap();
+        self.sync.sync_all(&mut self.log).unwrap();
     }
 
     /// Shrinks the log as far as possible, and returns the number of its files.
