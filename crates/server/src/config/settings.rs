@@ -273,7 +273,7 @@ pub struct LogConfig {
     pub history_limit_bytes: Option<u64>,
     /// A range writes a checkpoint to the log once its entries since the last checkpoint take this
     /// many bytes, and at least as many as the last checkpoint took. Older entries then leave
-    /// memory. With a larger value, that memory is no longer in the CPU caches when it is reused.
+    /// memory. A range with more rows waits for up to eight times as much, if it has the memory.
     pub checkpoint_bytes: u64,
     /// Deprecated: both values select the same log.
     pub backend: LogBackend,

@@ -76,6 +76,43 @@ fn almost_full_file_keeps_the_latest_versions() {
     assert_eq!(round_at(&mut alone, rounds[150]), Ok(150));
 }
 
+/// Overwrites some of 4 MB of rows, whose flushes would wait for 8 MB. Returns the least and the
+/// most MiB that the SSTables take once the history has been shortened.
+fn sizes_of_a_limited_history_mib(slots: u32, history_limit_bytes: u64) -> (u64, u64) {
+    let config = ShardConfig { history_us: DAY_US, history_limit_bytes, ..scaled(1) };
+    let mut alone = Alone::create(config, Some(MemoryTables::new(slots)), 1 << 30);
+    (KEYS..1_000).step_by(8).for_each(|first| retry(|| alone.put(first, 8)));
+    overwrite(&mut alone, 80);
+    (0..60).fold((u64::MAX, 0), |(least, most), _| {
+        overwrite(&mut alone, 1);
+        let mib = alone.storage().table_bytes >> 20;
+        (least.min(mib), most.max(mib))
+    })
+}
+
+#[test]
+fn long_interval_of_flushes_fits_the_limits_of_the_history() {
+    let (least_mib, _) = sizes_of_a_limited_history_mib(750, u64::MAX);
+    assert!(least_mib >= 24, "{least_mib} of the file's 48 MiB");
+    // The rows take 4 to 8 MiB beside the history.
+    let (least_mib, most_mib) = sizes_of_a_limited_history_mib(10_000, 12 << 20);
+    assert!(least_mib >= 12 && most_mib <= 20, "{least_mib} to {most_mib} MiB");
+}
+
+#[test]
+fn overwrites_write_half_of_their_size_to_sstables() {
+    let mut alone = Alone::with_large_log(1, u64::MAX);
+    let put_all = |alone: &mut Alone| {
+        (0..125).for_each(|at| retry(|| alone.put(at * 37 % 125 * 8, 8)));
+    };
+    (0..3).for_each(|_| put_all(&mut alone));
+    let before = alone.tables().writes;
+    (0..20).for_each(|_| put_all(&mut alone));
+    let written_bytes = (alone.tables().writes - before) as usize * TABLE_BYTES;
+    let put_bytes = 20 * 1_000 * VALUE_BYTES;
+    assert!((put_bytes / 3..put_bytes * 2 / 3).contains(&written_bytes), "{written_bytes}");
+}
+
 #[test]
 fn only_replica_drops_its_history_up_to_a_damaged_segment() {
     let mut alone = Alone::with_history(MemoryTables::new(10_000), 1, DAY_US);

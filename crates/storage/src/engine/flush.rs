@@ -30,8 +30,13 @@ const LOG_PER_ROWS: u64 = 2;
 /// The changes of a flush may take this part of the memory for rows.
 const MEMORY_PART: u64 = 32;
 
-/// Without changes, a flush of a large range compacts as if this part of its rows had changed.
-const IDLE_PART: u64 = 32;
+/// They may take this part of the file. A flush needs about five times their size, and the history
+/// leaves an eighth of the file free.
+const FILE_PART: u64 = 48;
+
+/// A flush of a large range waits for this part of its rows in any case. Without changes, it
+/// compacts as if that part had changed.
+const ROWS_PART: u64 = 32;
 
 /// The log grows by up to this many times `flush_bytes` between flushes.
 const MAX_FLUSH_FACTOR: u64 = 8;
@@ -85,11 +90,18 @@ impl Engine {
     /// Returns the growth of the log after which a flush is due, in bytes. The later a flush comes,
     /// the more of the changes have replaced each other, and the fewer SSTables a read looks at.
     pub fn flush_bytes(&self) -> u64 {
-        self.limit_flush_bytes(LOG_PER_ROWS * self.memtable.rows_bytes())
+        let table_bytes = self.config.format.table_bytes as u64;
+        // A range that grows from nothing begins with short intervals.
+        let flushed_bytes = self.rows_bytes().min(self.manifest.slots() as u64 * table_bytes);
+        let history_bytes = self.history.max_base_segments().saturating_mul(table_bytes);
+        let room_bytes = history_bytes.min(u64::from(self.max_slots) * table_bytes / FILE_PART);
+        self.limit_flush_bytes((LOG_PER_ROWS * flushed_bytes).min(room_bytes))
     }
 
+    /// Raises an interval to a part of the rows, and then applies the configuration and the memory.
     fn limit_flush_bytes(&self, bytes: u64) -> u64 {
         let most_bytes = self.config.flush_bytes.saturating_mul(MAX_FLUSH_FACTOR);
+        let bytes = bytes.max(self.rows_bytes() / ROWS_PART);
         bytes.min(self.memory_share_bytes / MEMORY_PART).clamp(self.config.flush_bytes, most_bytes)
     }
 
@@ -270,8 +282,7 @@ impl Engine {
             return RowsPlan::Tables { slice_bytes: 0, changed: ChangedRows::Record };
         }
         let (memtable, sizes) = (&self.memtable, self.config.format);
-        let step_bytes = self.limit_flush_bytes(memtable.rows_bytes() / IDLE_PART);
-        let slice_bytes = COMPACTION_FACTOR.saturating_mul(step_bytes);
+        let slice_bytes = COMPACTION_FACTOR.saturating_mul(self.limit_flush_bytes(0));
         let idle_slice_bytes = match self.flushes.is_compaction_requested {
             true => slice_bytes.max(memtable.rows_bytes() / COMPACTED_PART).max(1),
             false if self.space.compaction.is_compacting() => slice_bytes,

@@ -3,6 +3,7 @@
 use super::Engine;
 use crate::{
     compaction::{Flush, FlushBacklog, RowsPlan},
+    disk::Disk,
     memtable::Evicted,
 };
 
@@ -29,9 +30,10 @@ pub struct EngineMemory {
 }
 
 impl Engine {
-    /// Sets this engine's share of the memory for rows, which limits the size of its flushes.
-    pub fn set_memory_share(&mut self, share_bytes: u64) {
-        self.memory_share_bytes = share_bytes;
+    /// Takes in what limits the size of flushes: this engine's share of the memory for rows, and
+    /// the size that the file can have.
+    pub fn set_room(&mut self, memory_share_bytes: u64, disk: &Disk) {
+        (self.memory_share_bytes, self.max_slots) = (memory_share_bytes, disk.max_slots());
     }
 
     /// Returns the memory in use. The log has grown by `logged_bytes` since the last flush began.

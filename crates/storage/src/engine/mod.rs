@@ -109,6 +109,8 @@ pub struct Engine {
     health: Health,
     /// An equal share of the shard's memory for rows, in bytes.
     memory_share_bytes: u64,
+    /// The slots that the file can have.
+    max_slots: u32,
     /// Number of the SSTable whose index is looked at next to free memory. `None` until all rows
     /// were looked at.
     evicting_table: Option<usize>,
@@ -275,6 +277,7 @@ impl Engine {
             chunk_loads: BTreeMap::new(),
             health: Health::Sound,
             memory_share_bytes: 0,
+            max_slots: 0,
             evicting_table: None,
             replaced: Discarded::default(),
             feed: Feed::default(),

@@ -241,9 +241,14 @@ impl History {
     /// Returns true if there is no base, or if many segments follow the last one.
     pub(crate) fn needs_base(&self, config: &EngineConfig) -> bool {
         let base_bytes = config.flush_bytes.saturating_mul(FLUSHES_PER_BASE);
-        let most_segments = self.max_own_tables.map_or(u64::MAX, |max| (max / BASE_PART) as u64);
-        let segments = (base_bytes / config.format.table_bytes as u64).min(most_segments).max(1);
+        let segments = base_bytes / config.format.table_bytes as u64;
+        let segments = segments.min(self.max_base_segments()).max(1);
         self.bases.back().is_none_or(|last| self.log.open().number - last.first_segment >= segments)
+    }
+
+    /// Returns how many segments the limit on the SSTables allows between two bases.
+    pub(crate) fn max_base_segments(&self) -> u64 {
+        self.max_own_tables.map_or(u64::MAX, |max| (max / BASE_PART) as u64)
     }
 
     /// Returns true if only another base lets the writes after the last one expire. Only writes

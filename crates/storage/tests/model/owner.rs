@@ -194,7 +194,7 @@ impl Owner {
 
     pub(crate) fn tick(&mut self, bytes: usize) {
         let (readers_ts, now) = (self.readers_ts(), self.now());
-        self.engine.set_memory_share(16 * self.engine.config().flush_bytes);
+        self.engine.set_room(16 * self.engine.config().flush_bytes, &self.drive.borrow().disk);
         let for_spill = &mut Work::new(bytes as u32 / 128);
         self.engine.serve_readers(
             (readers_ts, self.recent_ts()),
