@@ -360,7 +360,7 @@ impl Replicas {
         replica.counted_bytes = state_bytes;
         replica.count_in(&mut self.tally);
         replica.count_memory(&mut self.memory);
-        replica.engine_mut().set_memory_share(memory_share_bytes);
+        replica.engine_mut().set_room(memory_share_bytes, turn.disk);
         if let Some(read_ts) = read_ts {
             // The client may read more at this timestamp.
             protections.protect(read_ts, turn.now);

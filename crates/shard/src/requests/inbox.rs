@@ -192,9 +192,9 @@ impl Inbox {
         waiting.drain(..(*taken - first) as usize);
     }
 
-    /// Returns true if requests wait that are no inquiries.
-    pub(crate) fn has_requests(&self) -> bool {
-        !self.requests.waiting.is_empty()
+    /// Returns the number of requests that wait and are no inquiries.
+    pub(crate) fn requests(&self) -> usize {
+        self.requests.waiting.len()
     }
 }
 

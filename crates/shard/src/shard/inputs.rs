@@ -21,6 +21,9 @@ const MAX_BACKLOG: usize = 4 * 1024;
 /// followers, disk and clients work beside it. With fewer, the further syncs would cost as much.
 const COMMITS: usize = 128;
 
+/// A shard that leaves so many for later turns is not busy: the work of one turn would suffice.
+const FEW_COMMITS: usize = 4 * COMMITS;
+
 /// Limit on the inquiries of one turn.
 const INQUIRIES: usize = 64;
 
@@ -48,10 +51,10 @@ impl Shard {
         }
         let taken_bytes = self.take_messages(inbox, now);
         self.take_inquiries(inbox, now);
-        if inbox.has_requests() && self.takes_requests(taken_bytes) {
-            self.take_requests(inbox, taken_bytes, now);
-        }
+        let takes_requests = inbox.requests() > 0 && self.takes_requests(taken_bytes);
+        let commits = if takes_requests { self.take_requests(inbox, taken_bytes, now) } else { 0 };
         self.inputs_wait = !inbox.is_empty();
+        self.is_busy = self.inputs_wait && (commits < COMMITS || inbox.requests() > FEW_COMMITS);
     }
 
     /// Returns about how many bytes the messages have added to the log.
@@ -101,7 +104,8 @@ impl Shard {
             && self.work.is_below_eighths(REQUESTS_EIGHTHS)
     }
 
-    fn take_requests(&mut self, inbox: &mut Inbox, mut taken_bytes: u64, now: Now) {
+    /// Returns the number of commits among the requests that it has served.
+    fn take_requests(&mut self, inbox: &mut Inbox, mut taken_bytes: u64, now: Now) -> usize {
         let mut commits = 0;
         inbox.take_requests(now.monotonic_us, |taken| {
             self.metrics.requests += 1;
@@ -117,6 +121,7 @@ impl Shard {
             }
             commits < COMMITS && self.takes_requests(taken_bytes)
         });
+        commits
     }
 
     /// Rejects a request that has waited for too long: the shard is overloaded.

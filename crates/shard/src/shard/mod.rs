@@ -77,6 +77,8 @@ pub struct Shard {
     ticked: bool,
     /// The last turn has left inputs in the inbox, or reads whose timestamps have passed.
     inputs_wait: bool,
+    /// It has left them for lack of time.
+    is_busy: bool,
     /// See [`Turn::scratch`]; kept for its capacity.
     scratch: BytesMut,
 }
@@ -144,6 +146,7 @@ impl Shard {
             warm_up: WarmUp::default(),
             ticked: false,
             inputs_wait: false,
+            is_busy: false,
             scratch: BytesMut::new(),
             config,
         })
@@ -238,7 +241,7 @@ impl Shard {
         self.throttle.watch_sstable_file(&self.replicas, &self.disk, now);
         let disk_waits_since_us = self.throttle.disk_waits_since_us(&self.outbox);
         let has_changed =
-            self.cluster.tick(self.inputs_wait, disk_waits_since_us, &mut self.effects, now);
+            self.cluster.tick(self.is_busy, disk_waits_since_us, &mut self.effects, now);
         let (mut turn, parts) = self.lend(now);
         let Parts { replicas, outbox, maintenance, throttle, requests, random, .. } = parts;
         requests.tick(outbox, &mut turn);
@@ -302,6 +305,7 @@ impl Shard {
         ];
         effects.wake_after_us = waits_us.into_iter().flatten().min();
         self.inputs_wait |= next_read_us == Some(0);
+        self.is_busy |= next_read_us == Some(0);
         self.work.renew();
         let is_idle = || !self.inputs_wait && !throttle.holds_writes() && replicas.is_idle();
         requests.finish_drain(is_idle, self.outbox.appends(), now);

@@ -1,13 +1,18 @@
 //! Commits of one turn that share an entry.
 
 use palisade_clock::Timestamp;
-use palisade_txn::MAX_BATCH_WRITES;
+use palisade_replication::Append;
+use palisade_shard::{ConnectionId, Inbox, Input};
+use palisade_txn::{Commands, MAX_BATCH_WRITES};
 use palisade_wire::{
-    Commit, CommitRequest, Expected, Operation, Outcome, RangeId, ReadKind, Rejection, SessionId,
-    TxnId,
+    Commit, CommitRequest, Expected, Operation, Outcome, RangeId, ReadKind, Rejection, Request,
+    SessionId, TxnId,
 };
 
-use crate::support::alone::{Alone, is_committed};
+use crate::support::{
+    alone::{Alone, is_committed, now},
+    memory_tables::MemoryTables,
+};
 
 const RANGE: RangeId = RangeId(1);
 
@@ -42,6 +47,22 @@ fn each_commit_has_its_own_version() {
 }
 
 #[test]
+fn entry_of_a_burst_is_written_before_the_rest_is_ordered() {
+    let (mut alone, mut inbox) = (Alone::new(), Inbox::default());
+    for id in 1..=300 {
+        let request = Request::new(id, put(id, id, "a"));
+        inbox.push(Input::Request { connection: ConnectionId(1), request });
+    }
+    let commits_of_turn = |_| {
+        let appends = alone.runtime.turn(&mut inbox, now(alone.now_us)).appends;
+        let [(RANGE, Append::Entry(entry))] = &appends[..] else { panic!("{appends:?}") };
+        Commands::of(&entry.payload).count()
+    };
+    assert_eq!([(); 3].map(commits_of_turn), [128, 128, 44]);
+    assert!(inbox.is_empty());
+}
+
+#[test]
 fn copies_of_a_commit_in_one_batch_run_once() {
     let mut alone = Alone::new();
     let all = || vec![put(1, 1, "a"), put(2, 1, "b"), put(1, 1, "a"), put(2, 1, "other")];
@@ -73,11 +94,25 @@ fn condition_sees_the_batch_before_it_and_a_read_ends_no_batch() {
 #[test]
 fn full_batch_is_followed_by_another() {
     let mut alone = Alone::new();
-    let count = 2 * MAX_BATCH_WRITES as u64 + 1;
-    let (outcomes, entries) =
-        alone.request_together((1..=count).map(|it| put(it, it, "a")).collect());
+    let count = 2 * MAX_BATCH_WRITES as u64 + 8;
+    let eight =
+        |last| commit(last, (last - 7..=last).fold(Commit::new(), |it, at| it.put(key(at), "a")));
+    let (outcomes, entries) = alone.request_together((8..=count).step_by(8).map(eight).collect());
     assert!(outcomes.iter().all(is_committed));
     assert!(outcomes.is_sorted_by(|one, next| one.visible_ts() < next.visible_ts()));
     assert_eq!(entries, 3);
     assert!((1..=count).step_by(32).all(|number| alone.get(number).is_some()));
+}
+
+#[test]
+fn full_database_refuses_the_puts_of_a_turn_and_batches_its_deletes() {
+    let mut alone = Alone::with_tables(MemoryTables::new(100), u64::MAX);
+    let (keys, refusal) = alone.fill_until_refused();
+    let delete = |sequence, number| commit(sequence, Commit::new().delete(key(number)));
+    let (outcomes, entries) =
+        alone.request_together(vec![delete(1, 0), put(2, keys, "a"), delete(3, 1)]);
+    assert!(is_committed(&outcomes[0]) && is_committed(&outcomes[2]), "{outcomes:?}");
+    assert_eq!((&outcomes[1], entries), (&refusal, 1));
+    let mut alone = alone.restart();
+    assert_eq!([0, 1, 2, keys].map(|it| alone.get(it).is_some()), [false, false, true, false]);
 }

@@ -5,8 +5,8 @@ use palisade_clock::Timestamp;
 use palisade_shard::ConnectionId;
 use palisade_simulator::{Parameters, Trace, Victims, World, simulate};
 use palisade_wire::{
-    Commit, CommitRequest, Mode, Operation, Outcome, PeerAddress, RangeId, ReadKind, SessionId,
-    TxnId,
+    ClusterVersion, Commit, CommitRequest, Mode, Operation, Outcome, PeerAddress, RangeId,
+    ReadKind, SessionId, TxnId,
 };
 
 use crate::support::{
@@ -173,6 +173,9 @@ fn member_of_a_chain_knows_each_dirty_key_of_a_batch() {
 
 #[test]
 fn random_callers_make_batches() {
-    let counts = (0..8).map(|seed| simulate(&Parameters::draw_splits(seed), Trace::Off).unwrap());
+    let first_version = ClusterVersion::NEWEST;
+    let parameters =
+        (0..8).map(|seed| Parameters { first_version, ..Parameters::draw_splits(seed) });
+    let counts = parameters.map(|parameters| simulate(&parameters, Trace::Off).unwrap());
     assert!(counts.filter(|run| run.commits.batches > 0).count() >= 4);
 }
