@@ -13,6 +13,7 @@ use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
     mem,
+    panic::resume_unwind,
     pin::pin,
     rc::Rc,
     sync::Arc,
@@ -100,11 +101,16 @@ impl Driver {
         let dialer = Arc::new(dialer);
         let _ = ready.send(Ok(dialer.clone()));
         let shared = Shared::new(dialer, topology, session, state);
-        // These end together with the client.
+        // The tasks end together, also if one panics.
         let mut tasks = JoinSet::new();
         tasks.spawn_local(shared.clone().search());
         tasks.spawn_local(shared.clone().renew(self.snapshot_opened));
-        run(shared, queued, self.dialing).await;
+        tasks.spawn_local(run(shared, queued, self.dialing));
+        if let Some(Err(error)) = tasks.join_next().await
+            && let Ok(panic) = error.try_into_panic()
+        {
+            resume_unwind(panic);
+        }
     }
 
     /// Starts a thread that runs [`Driver::drive`].
