@@ -2,9 +2,9 @@
 
 use palisade_shard::PeerMessage;
 
-use crate::round_trip::message;
+use crate::round_trip::shared_message;
 
 /// Checks `data` as a message. Returns true if it decodes.
 pub fn check(data: &[u8]) -> bool {
-    message::<PeerMessage>(data)
+    shared_message::<PeerMessage>(data)
 }

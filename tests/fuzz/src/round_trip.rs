@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use bytes::{Bytes, BytesMut};
-use palisade_wire::{Decode, Encode, WireError, decode_exact};
+use palisade_wire::{Decode, Encode, Reader, WireError, decode_exact};
 
 /// Checks `data` as a message with the fixed encoding: see [`exact`].
 pub(crate) fn message<T: Decode + Encode + PartialEq + Debug>(data: &[u8]) -> bool {
@@ -12,6 +12,16 @@ pub(crate) fn message<T: Decode + Encode + PartialEq + Debug>(data: &[u8]) -> bo
         value.encode(&mut out);
         out.freeze()
     })
+}
+
+/// Checks `data` as a [`message`] that may share its frame: what follows it does not change it.
+pub(crate) fn shared_message<T: Decode + Encode + PartialEq + Debug>(data: &[u8]) -> bool {
+    let Ok(value) = decode_exact::<T>(Bytes::copy_from_slice(data)) else { return false };
+    let mut twice = Reader::new(data.repeat(2).into());
+    for _ in 0..2 {
+        assert_eq!(T::decode(&mut twice).as_ref(), Ok(&value), "it depends on the bytes after it");
+    }
+    message::<T>(data)
 }
 
 /// Checks that `data`, if it decodes, is the encoding of its value. Returns true if it decodes.
