@@ -1,4 +1,4 @@
-//! The frame around every message on every connection.
+//! The frame around the messages on every connection. Some [share one](crate::OpenFrame).
 //!
 //! ```text
 //! offset  bytes  field
@@ -99,7 +99,7 @@ impl FrameKind {
 pub struct Frame {
     /// The kind of message in the payload.
     pub kind: FrameKind,
-    /// The encoded message. It shares the buffer in which the frame was received.
+    /// The encoded messages. It shares the buffer in which the frame was received.
     pub payload: Bytes,
 }
 

@@ -31,7 +31,7 @@ use crate::{
     usage,
 };
 
-/// The first version of Linux that can populate a mapping for writing.
+/// The oldest version of Linux that is supported.
 const LEAST_LINUX: (u32, u32) = (5, 14);
 
 /// Free space that a data directory should have, in bytes.
@@ -167,7 +167,7 @@ fn kernel() -> Finding {
     Finding::new("kernel", format!("Linux {release}")).unless(
         holds,
         Verdict::Unsafe,
-        "the log needs Linux 5.14 or later",
+        "Palisade needs Linux 5.14 or later",
     )
 }
 

@@ -198,11 +198,11 @@ impl Quota {
     }
 
     /// Counts a request, or returns `None` if it has no room.
-    pub(crate) fn admit(&self, operation: &Operation, frame_bytes: usize) -> Option<Charge> {
+    pub(crate) fn admit(&self, operation: &Operation, request_bytes: usize) -> Option<Charge> {
         let usage = Usage::of(operation);
         let bytes = match usage {
-            Usage::Watch => frame_bytes + WATCH_BYTES,
-            _ => (frame_bytes + parts_of(operation) * PART_BYTES).max(MIN_REQUEST_BYTES),
+            Usage::Watch => request_bytes + WATCH_BYTES,
+            _ => (request_bytes + parts_of(operation) * PART_BYTES).max(MIN_REQUEST_BYTES),
         };
         if self.has_room(usage) {
             return Some(self.charge(usage, bytes));
