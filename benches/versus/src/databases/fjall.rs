@@ -5,20 +5,45 @@ use fjall::{
     KeyspaceCreateOptions, OptimisticTxDatabase, OptimisticTxKeyspace, PersistMode, Readable,
 };
 
-use super::database::{Change, Database, Pair, touch};
+use super::{
+    committer::Committer,
+    database::{Change, Database, Pair, touch},
+};
 
 pub(super) const SETTINGS: &str =
     "PersistMode::SyncData for each write. Transactions are optimistic and serializable.";
 
+pub(super) const BATCHED_SETTINGS: &str =
+    "One thread writes all waiting puts as a batch, with PersistMode::SyncData.";
+
 struct Fjall {
+    /// Without it, each put syncs by itself.
+    committer: Option<Committer>,
     database: OptimisticTxDatabase,
     keys: OptimisticTxKeyspace,
 }
 
+impl Fjall {
+    fn open(path: &Path, cache_bytes: u64) -> fjall::Result<Self> {
+        let database = OptimisticTxDatabase::builder(path).cache_size(cache_bytes).open()?;
+        let keys = database.keyspace("keys", KeyspaceCreateOptions::default)?;
+        Ok(Self { committer: None, database, keys })
+    }
+}
+
 pub(crate) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
-    let database = OptimisticTxDatabase::builder(path).cache_size(cache_bytes).open()?;
-    let keys = database.keyspace("keys", KeyspaceCreateOptions::default)?;
-    Ok(Box::new(Fjall { database, keys }))
+    Ok(Box::new(Fjall::open(path, cache_bytes)?))
+}
+
+pub(super) fn open_batched(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
+    let fjall = Fjall::open(path, cache_bytes)?;
+    let (database, keys) = (fjall.database.inner().clone(), fjall.keys.inner().clone());
+    let committer = Committer::start(move |rows| {
+        let mut batch = database.batch().durability(Some(PersistMode::SyncData));
+        rows.into_iter().for_each(|(key, value)| batch.insert(&keys, key, value));
+        Ok(batch.commit()?)
+    });
+    Ok(Box::new(Fjall { committer: Some(committer), ..fjall }))
 }
 
 impl Database for Fjall {
@@ -34,6 +59,9 @@ impl Database for Fjall {
     }
 
     fn put(&self, key: &[u8], value: &[u8]) -> anyhow::Result<()> {
+        if let Some(committer) = &self.committer {
+            return committer.put((key.into(), value.into()));
+        }
         self.keys.insert(key, value)?;
         Ok(self.database.persist(PersistMode::SyncData)?)
     }

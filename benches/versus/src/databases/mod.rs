@@ -2,6 +2,7 @@
 //! every transaction is serializable.
 
 mod bare_sync;
+mod committer;
 mod database;
 mod engine;
 pub(crate) mod fjall;
@@ -115,6 +116,7 @@ fn engines(memory_bytes: u64) -> Vec<Engine> {
         engine("Palisade", "palisade", palisade::SETTINGS, palisade::open),
         engine("redb", "redb", redb::SETTINGS, redb::open),
         engine("fjall", "fjall", fjall::SETTINGS, fjall::open),
+        engine("fjall, batched", "fjall", fjall::BATCHED_SETTINGS, fjall::open_batched),
         #[cfg(feature = "rocksdb")]
         engine("RocksDB", "librocksdb-sys", rocksdb::SETTINGS, rocksdb::open),
     ]
