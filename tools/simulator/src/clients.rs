@@ -682,7 +682,7 @@ impl Clients {
 }
 
 /// Returns the number that makes a value unique.
-fn unique(value: &Bytes) -> u64 {
+pub(crate) fn unique(value: &Bytes) -> u64 {
     let (number, padding) = value.split_first_chunk().expect("values have eight bytes");
     // No client writes the highest number, so the checks report a value with damaged padding.
     if padding.iter().all(|byte| *byte == 0) { u64::from_le_bytes(*number) } else { u64::MAX }

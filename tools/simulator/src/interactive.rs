@@ -13,6 +13,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::{Basis, Commit, LockGrant, Outcome, RangeId, TxnId};
 
 use crate::{
+    clients::unique,
     invariants::Seen,
     pages::covers,
     replay::{CallResult, next_call},
@@ -218,8 +219,8 @@ impl Interactive {
         for read in &self.reads {
             returned.extend(read.run(&mut tx, &self.cells)?);
         }
-        let sent = self.seen.iter().filter_map(|seen| seen.value).map(value);
-        assert!(sent.eq(returned.iter().cloned()), "{returned:?} are not {:?}", self.seen);
+        let sent = self.seen.iter().filter_map(|seen| seen.value);
+        assert!(sent.eq(returned.iter().map(unique)), "{returned:?} are not {:?}", self.seen);
         if self.rolls_back {
             tx.rollback();
             return Ok(());
