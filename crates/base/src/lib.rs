@@ -8,7 +8,7 @@ mod signal;
 mod work;
 
 pub use planted::Planted;
-pub use prefetch::{prefetch, prefetch_before, prefetch_start};
+pub use prefetch::{prefetch, prefetch_after, prefetch_before, prefetch_start};
 pub use sequence::Sequence;
 pub use signal::Signal;
 pub use work::Work;

@@ -44,6 +44,14 @@ pub fn prefetch_before(bytes: &[u8]) {
     prefetch_line(bytes.as_ptr().wrapping_sub(2 * LINE_BYTES));
 }
 
+/// Prefetches five cache lines at a short distance after a slice, which later appends will write.
+#[inline]
+pub fn prefetch_after(bytes: &[u8]) {
+    for line in 5..10 {
+        prefetch_line(bytes.as_ptr_range().end.wrapping_add(line * LINE_BYTES));
+    }
+}
+
 #[inline]
 fn prefetch_line(address: *const u8) {
     const FIRST_LEVEL: i32 = 0;

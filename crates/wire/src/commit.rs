@@ -77,8 +77,7 @@ impl Write {
     #[inline]
     pub fn check(&self) -> Result<(), Rejection> {
         check_key(&self.key)?;
-        let too_long = self.value.bytes().filter(|value| value.len() > MAX_VALUE_BYTES);
-        too_long.map_or(Ok(()), |value| Err(Rejection::value_size(value.len())))
+        self.value.bytes().map_or(Ok(()), |value| check_value(value, MAX_VALUE_BYTES))
     }
 
     /// Returns the size of its key and its value, in bytes.
@@ -519,9 +518,13 @@ impl Commit {
         if self.deleted_spans.iter().any(is_zero) {
             return Err(Rejection::KeySize { bytes: 0 });
         }
-        let too_long = self.values().find(|value| value.len() > max_value_bytes);
-        too_long.map_or(Ok(()), |value| Err(Rejection::value_size(value.len())))
+        self.values().try_for_each(|value| check_value(value, max_value_bytes))
     }
+}
+
+#[inline]
+fn check_value(value: &[u8], max_bytes: usize) -> Result<(), Rejection> {
+    if value.len() > max_bytes { Err(Rejection::value_size(value.len())) } else { Ok(()) }
 }
 
 /// A bit of the number of conditions, which is set if there are deleted spans. So other commits

@@ -53,6 +53,7 @@ impl Windows {
     }
 
     /// Returns a window.
+    #[inline(always)]
     pub(super) fn get(&mut self, key: WindowKey) -> &mut Window {
         self.windows.entry(key).or_insert_with(|| Window::new(self.first))
     }

@@ -140,7 +140,7 @@ impl Checkpoints {
         if engine.is_flush_requested() || group.has_removed_entries() {
             Some(Urgency::Requested)
         } else {
-            let is_due = self.schedule.has_grown(engine.flush_bytes()) || engine.has_many_changes();
+            let is_due = self.schedule.has_grown(engine) || engine.has_many_changes();
             (is_due && has_new).then_some(Urgency::HasGrown)
         }
     }

@@ -1,6 +1,7 @@
 //! Decides when a replica's state is written to its log as a checkpoint.
 
 use palisade_replication::Append;
+use palisade_storage::Engine;
 
 /// Why a part of a checkpoint is to be written, most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,9 +53,9 @@ impl CheckpointSchedule {
         }
     }
 
-    /// Returns true if the log has grown by `every_bytes`, and by the size of the last checkpoint.
-    pub(super) fn has_grown(&self, every_bytes: u64) -> bool {
-        self.log_bytes >= every_bytes.max(self.checkpoint_bytes)
+    /// Returns true if the log has grown enough for a flush, and by the last checkpoint's size.
+    pub(super) fn has_grown(&self, engine: &Engine) -> bool {
+        engine.reaches_flush_bytes(self.log_bytes) && self.log_bytes >= self.checkpoint_bytes
     }
 
     /// Returns by how many bytes the log has grown since the last checkpoint began.

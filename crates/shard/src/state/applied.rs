@@ -247,9 +247,12 @@ impl Applied {
         if !is_next_command || self.doubts.lacks_rows || !self.doubts.is_empty() {
             return None;
         }
-        let read_keys =
-            data.apply_blind(&mut self.engine, &entry.payload, oldest_ts, planted, answer)?;
-        self.end_entry(entry);
+        let Entry { index, term, ref payload, .. } = *entry;
+        let next_digest = || digest(self.digest, index, term, payload);
+        // The CRC loads a batch into the caches faster than the walk from command to command.
+        let early = Commands::of(payload).is_batch().then(next_digest);
+        let read_keys = data.apply_blind(&mut self.engine, payload, oldest_ts, planted, answer)?;
+        (self.index, self.digest) = (index, early.unwrap_or_else(next_digest));
         Some(read_keys)
     }
 

@@ -98,6 +98,12 @@ impl Engine {
         self.limit_flush_bytes((LOG_PER_ROWS * flushed_bytes).min(room_bytes))
     }
 
+    /// Returns true if `bytes` are at least [`Engine::flush_bytes`], mostly without computing that.
+    #[inline]
+    pub fn reaches_flush_bytes(&self, bytes: u64) -> bool {
+        bytes >= self.config.flush_bytes && bytes >= self.flush_bytes()
+    }
+
     /// Raises an interval to a part of the rows, and then applies the configuration and the memory.
     fn limit_flush_bytes(&self, bytes: u64) -> u64 {
         let most_bytes = self.config.flush_bytes.saturating_mul(MAX_FLUSH_FACTOR);
@@ -113,8 +119,10 @@ impl Engine {
             false if self.has_staged() => self.rows_bytes(),
             false => 0,
         };
-        let due_bytes = || self.flush_bytes().max(self.config.format.inline_bytes);
-        !self.has_kept_changes() && rows_bytes + self.flushable_chunk_bytes() > due_bytes()
+        let bytes = rows_bytes + self.flushable_chunk_bytes();
+        bytes > self.config.format.inline_bytes
+            && self.reaches_flush_bytes(bytes)
+            && !self.has_kept_changes()
     }
 
     /// Requests a flush, even if none is due.

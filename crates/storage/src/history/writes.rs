@@ -5,7 +5,7 @@
 use std::{cmp::Reverse, iter, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
-use palisade_base::prefetch;
+use palisade_base::{prefetch, prefetch_after, prefetch_start};
 use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
@@ -20,6 +20,9 @@ const PIECE_BYTES: usize = 32 * 1024;
 
 /// Distance from a write that is read to the one that is prefetched.
 const PREFETCH_WRITES: usize = 4;
+
+/// The same if only the keys are read.
+const PREFETCH_HEADS: usize = 16;
 
 /// So few writes are sorted faster without a list of their keys.
 const FEW_WRITES: usize = 3;
@@ -87,6 +90,7 @@ impl Writes {
             self.last_run = (write.ts, self.bytes());
         }
         write.put(&mut self.encoded);
+        prefetch_after(&self.encoded);
         self.longest_run_bytes = self.longest_run_bytes.max(self.bytes() - self.last_run.1);
     }
 
@@ -116,9 +120,13 @@ impl Writes {
     }
 
     pub(super) fn sort(self) -> SortedWrites {
-        let mut period = Period::default();
+        let (mut period, mut last_offset) = (Period::default(), 0);
         let (mut offsets, mut keys, mut prefix) = (Vec::new(), Vec::new(), None);
         for (offset, WriteRef { ts, is_span, key, .. }) in self.iter() {
+            // Neighbours often have similar sizes.
+            let later = offset as usize + PREFETCH_HEADS * (offset - last_offset) as usize;
+            self.encoded.get(later..).into_iter().for_each(prefetch_start);
+            last_offset = offset;
             period.include(ts);
             if is_span {
                 offsets.push(offset);

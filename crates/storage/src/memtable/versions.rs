@@ -12,8 +12,7 @@
 //! form runs, and each version also links to the last version of the previous run.
 
 use bytes::{Bytes, BytesMut};
-use palisade_base::Sequence;
-use palisade_base::prefetch_before;
+use palisade_base::{Sequence, prefetch_after, prefetch_before};
 use palisade_clock::Timestamp;
 
 /// A version: its timestamp and its value, or `None` for a delete.
@@ -122,6 +121,7 @@ impl ReplacedVersions {
             self.undo = BytesMut::with_capacity(bytes.max(4 * value.len()));
         }
         self.undo.extend_from_slice(value);
+        prefetch_after(&self.undo);
         let copy = self.undo.split().freeze();
         self.push((ts, Some(copy)), replaced_ts, last)
     }
