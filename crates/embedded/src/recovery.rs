@@ -171,6 +171,7 @@ fn config(
         scrub_us: u64::MAX,
         idle_us: IDLE_US,
         turn_work: TURN_WORK,
+        overlaps_syncs: false,
         planted: Planted::default(),
     }
 }

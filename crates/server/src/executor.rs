@@ -173,6 +173,10 @@ impl Executor {
             if wake_after_us == Some(0) || self.inbox.is_due() {
                 // Let the readers run, so that the next turn processes more inputs at once.
                 yield_now().await;
+                if !self.inbox.is_due() {
+                    // No input waits for the next turn, so a due sync is submitted before it.
+                    yield_now().await;
+                }
             }
         }
     }

@@ -43,6 +43,7 @@ impl Config {
             scrub_us: self.scrub_us(),
             idle_us: IDLE_US,
             turn_work: TURN_WORK,
+            overlaps_syncs: true,
             planted: self.planted(),
         }
     }

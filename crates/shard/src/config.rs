@@ -87,6 +87,8 @@ pub struct ShardConfig {
     pub idle_us: u64,
     /// Work that a turn may do, in units. Production uses [`TURN_WORK`](crate::TURN_WORK).
     pub turn_work: u32,
+    /// True if the driver begins a due sync before a turn that has no input.
+    pub overlaps_syncs: bool,
     /// A rule to break, in tests.
     pub planted: Planted<TestFault>,
 }

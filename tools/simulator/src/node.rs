@@ -301,6 +301,7 @@ fn shard_config(
         scrub_us: parameters.scrub_us,
         idle_us: parameters.idle_us,
         turn_work: parameters.turn_work,
+        overlaps_syncs: true,
         planted: parameters.planted,
     }
 }

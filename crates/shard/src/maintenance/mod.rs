@@ -51,7 +51,7 @@ impl Maintenance {
         now: Now,
     ) -> Self {
         Self {
-            writes: SsTableWrites::new(config.planted),
+            writes: SsTableWrites::new(config),
             eviction: Eviction::new(memory),
             scrub: Scrub::new(config.scrub_us, ranges, random, now),
             growth: FileGrowth::default(),
@@ -82,9 +82,10 @@ impl Maintenance {
         &mut self,
         replicas: &mut Replicas,
         throttle: &Throttle,
+        has_inputs: bool,
         turn: &mut Turn<'_>,
     ) {
-        self.writes.advance(replicas, throttle, turn);
+        self.writes.advance(replicas, throttle, has_inputs, turn);
     }
 
     /// Queues the merge of a range, unless it is queued already.
@@ -98,8 +99,10 @@ impl Maintenance {
         replicas: &Replicas,
         disk: &Disk,
         throttle: &Throttle,
+        begins_sync: bool,
     ) -> Option<u64> {
-        let writes_us = self.writes.next_us(replicas, throttle.stalls_writes(replicas, disk));
+        let is_write_stall = || throttle.stalls_writes(replicas, disk);
+        let writes_us = self.writes.next_us(replicas, begins_sync, is_write_stall);
         writes_us.or(self.space.is_working().then_some(TICK_US))
     }
 

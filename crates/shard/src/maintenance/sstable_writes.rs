@@ -1,6 +1,9 @@
 //! Spreads the work of writing SSTables over turns, so that it keeps up and no turn takes long.
 //!
 //! Work is counted in bytes that are copied. It becomes due as the log grows, and as time passes.
+//!
+//! The work would delay the effects of its turn. So while the log grows, a flush prefers turns
+//! without inputs. One follows a turn that appends, and runs while the disk syncs.
 
 use std::{collections::VecDeque, mem};
 
@@ -8,7 +11,9 @@ use palisade_base::Planted;
 use palisade_storage::{Disk, MAX_PENDING_TABLES};
 use palisade_wire::RangeId;
 
-use crate::{TestFault, replicas::Replicas, throttle::Throttle, turn::Turn, work::TICK_US};
+use crate::{
+    ShardConfig, TestFault, replicas::Replicas, throttle::Throttle, turn::Turn, work::TICK_US,
+};
 
 /// A turn does this much work. If more is due, it does a part, up to half a millisecond of it.
 const FEW_BYTES: u64 = 64 * 1024;
@@ -45,17 +50,23 @@ pub(super) struct SsTableWrites {
     merge: DueWork,
     /// The replicas with a merge in progress, the oldest first.
     merging: VecDeque<RangeId>,
+    /// See [`ShardConfig::overlaps_syncs`].
+    overlaps_syncs: bool,
+    /// Until when a further sync is expected, on the monotonic clock.
+    expects_sync_until_us: u64,
     planted: Planted<TestFault>,
 }
 
 impl SsTableWrites {
-    pub(super) fn new(planted: Planted<TestFault>) -> Self {
+    pub(super) fn new(config: &ShardConfig) -> Self {
         Self {
             turn: (0, 0),
             flush: DueWork(0),
             merge: DueWork(0),
             merging: VecDeque::new(),
-            planted,
+            overlaps_syncs: config.overlaps_syncs,
+            expects_sync_until_us: 0,
+            planted: config.planted,
         }
     }
 
@@ -70,14 +81,15 @@ impl SsTableWrites {
         &mut self,
         replicas: &mut Replicas,
         throttle: &Throttle,
+        has_inputs: bool,
         turn: &mut Turn<'_>,
     ) {
         // The entry that installs a chunk stands for all of its rows.
         let log_bytes = throttle.log().bytes + turn.metrics.installed_bytes;
         let (elapsed_us, grown_bytes) = self.next_turn(turn.now.monotonic_us, log_bytes);
         // Reads wait meanwhile, so this is no more than necessary.
-        let by_time =
-            throttle.reserve().checkpoint_turn_bytes() * elapsed_us.min(TICK_US) / TICK_US;
+        let tick_bytes = throttle.reserve().checkpoint_turn_bytes();
+        let by_time = tick_bytes * elapsed_us.min(TICK_US) / TICK_US;
         let replica = replicas.taking_checkpoint();
         let is_flushing = replica.is_some_and(|replica| replica.engine().is_flushing());
         // What the disk can't take is not made up for.
@@ -86,7 +98,13 @@ impl SsTableWrites {
                 throttle.lacks_log(replicas) || throttle.stalls_writes(replicas, turn.disk);
             let speed = if is_urgent { URGENT_SPEED } else { 1 };
             self.flush.0 += speed * by_time + FLUSH_FACTOR * grown_bytes;
-            self.advance_flush(replicas, throttle, turn);
+            if self.overlaps_syncs && grown_bytes > 0 {
+                self.expects_sync_until_us = turn.now.monotonic_us + TICK_US;
+            }
+            let prefers_later = has_inputs && turn.now.monotonic_us < self.expects_sync_until_us;
+            if is_urgent || !prefers_later || self.flush.0 >= tick_bytes {
+                self.advance_flush(replicas, throttle, turn);
+            }
         } else {
             self.flush = DueWork(0);
         }
@@ -101,15 +119,23 @@ impl SsTableWrites {
 
     /// Returns the microseconds after which the next rows can be written to SSTables, or `None` if
     /// none can.
-    pub(super) fn next_us(&self, replicas: &Replicas, is_write_stall: bool) -> Option<u64> {
+    pub(super) fn next_us(
+        &self,
+        replicas: &Replicas,
+        begins_sync: bool,
+        is_write_stall: impl Fn() -> bool,
+    ) -> Option<u64> {
         let flush = replicas.taking_checkpoint().filter(|it| it.engine().can_flush());
+        if flush.is_some() && self.flush.is_much() && begins_sync && self.overlaps_syncs {
+            return Some(0);
+        }
         let merge = self.merging.front().and_then(|range| replicas.get(*range));
         let due = [
             flush.map(|_| self.flush),
             merge.filter(|it| it.engine().can_merge()).map(|_| self.merge),
         ];
-        let much_us = if is_write_stall { 0 } else { MUCH_WRITE_US };
-        let due_us = |due: DueWork| if due.is_much() { much_us } else { WRITE_US };
+        let much_us = || if is_write_stall() { 0 } else { MUCH_WRITE_US };
+        let due_us = |due: DueWork| if due.is_much() { much_us() } else { WRITE_US };
         due.into_iter().flatten().map(due_us).min()
     }
 

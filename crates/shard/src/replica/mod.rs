@@ -75,6 +75,9 @@ use transfers::Transfers;
 pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
 pub(crate) use survey::last_proposed_ts;
 
+/// Applying so many commands takes longer than a further turn.
+const MANY_COMMANDS: usize = 16;
+
 /// A replica of a range.
 #[derive(Debug)]
 pub(crate) struct Replica {
@@ -486,12 +489,15 @@ impl Replica {
         // Do this before applying entries of a later leader, which ignored the locks held here.
         self.check_leadership(turn);
         turn.effects.installs.append(&mut self.map_updates);
+        let had_backlog = !self.backlog.committed().is_empty();
         if !committed.is_empty() {
             self.backlog.extend(committed.drain(..));
         }
-        let used = turn.work.used();
-        self.apply_committed(oldest_ts, turn);
-        turn.metrics.applied_work += turn.work.used() - used;
+        if had_backlog || !self.applies_in_next_turn() {
+            let used = turn.work.used();
+            self.apply_committed(oldest_ts, turn);
+            turn.metrics.applied_work += turn.work.used() - used;
+        }
         self.answer_reads(reads.drain(..).as_slice(), refused_reads.drain(..).as_slice(), turn);
         if self.reads.may_need_entries() {
             self.group.send_deferred();
@@ -508,6 +514,12 @@ impl Replica {
         self.checkpoints.wrote(appends, written, &mut self.applied.engine, turn.disk);
         self.backlog.count_unapplied(appends, self.applied.index, &self.group);
         self.reads.end_turn()
+    }
+
+    /// Returns true if applying the committed entries would delay the writes and messages of this
+    /// turn, and no request waits for them. They are then applied while the disk syncs.
+    fn applies_in_next_turn(&self) -> bool {
+        self.backlog.commands() >= MANY_COMMANDS && !self.group.holds_proposals() && self.is_idle()
     }
 
     /// Applies committed entries, and drops replaced states, as far as the turn's work allows.

@@ -35,6 +35,7 @@ impl Shard {
     /// Processes the inputs of a turn. Those that a turn has no time for stay in the inbox.
     pub(crate) fn take_inputs(&mut self, inbox: &mut Inbox, now: Now) {
         inbox.begin_turn(now.monotonic_us);
+        self.has_inputs = !inbox.is_empty();
         // Before the tick, which suspects peers without a recent heartbeat.
         while let Some((from, heartbeat)) = inbox.next_heartbeat() {
             self.work.input(0);

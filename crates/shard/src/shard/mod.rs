@@ -75,6 +75,8 @@ pub struct Shard {
     warm_up: WarmUp,
     /// True if this turn had a tick. Only such turns write checkpoint parts.
     ticked: bool,
+    /// True if this turn has found inputs in the inbox.
+    has_inputs: bool,
     /// The last turn has left inputs in the inbox, or reads whose timestamps have passed.
     inputs_wait: bool,
     /// It has left them for lack of time.
@@ -145,6 +147,7 @@ impl Shard {
             installs: Allowance::default(),
             warm_up: WarmUp::default(),
             ticked: false,
+            has_inputs: false,
             inputs_wait: false,
             is_busy: false,
             scratch: BytesMut::new(),
@@ -301,7 +304,7 @@ impl Shard {
             next_read_us,
             throttle.next_us(now),
             replicas.is_unfinished().then_some(0),
-            self.maintenance.next_us(replicas, &self.disk, throttle),
+            self.maintenance.next_us(replicas, &self.disk, throttle, !effects.appends.is_empty()),
         ];
         effects.wake_after_us = waits_us.into_iter().flatten().min();
         self.inputs_wait |= next_read_us == Some(0);
@@ -314,10 +317,10 @@ impl Shard {
 
     /// Writes this turn's share of SSTables, and after a tick that of copies or checkpoints.
     fn write_storage(&mut self, ticked: bool, now: Now) {
-        let planted = self.config.planted;
+        let (planted, has_inputs) = (self.config.planted, mem::take(&mut self.has_inputs));
         let (mut turn, Parts { maintenance, replicas, throttle, cluster, requests, outbox, .. }) =
             self.lend(now);
-        maintenance.write_sstables(replicas, throttle, &mut turn);
+        maintenance.write_sstables(replicas, throttle, has_inputs, &mut turn);
         if ticked && cluster.is_admitted() {
             release_memory(replicas, throttle.memory_limits(), &turn);
             if maintenance.copies_mut().advance(replicas, planted, outbox, &mut turn) {

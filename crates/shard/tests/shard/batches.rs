@@ -2,7 +2,7 @@
 
 use palisade_clock::Timestamp;
 use palisade_replication::Append;
-use palisade_shard::{ConnectionId, Inbox, Input};
+use palisade_shard::{ConnectionId, Inbox, Input, ShardConfig, TICK_US};
 use palisade_txn::{Commands, MAX_BATCH_WRITES};
 use palisade_wire::{
     Commit, CommitRequest, Expected, Operation, Outcome, RangeId, ReadKind, Rejection, Request,
@@ -10,7 +10,7 @@ use palisade_wire::{
 };
 
 use crate::support::{
-    alone::{Alone, is_committed, now},
+    alone::{Alone, full_size, is_committed, now},
     memory_tables::MemoryTables,
 };
 
@@ -60,6 +60,34 @@ fn entry_of_a_burst_is_written_before_the_rest_is_ordered() {
     };
     assert_eq!([(); 3].map(commits_of_turn), [128, 128, 44]);
     assert!(inbox.is_empty());
+}
+
+#[test]
+fn flush_prefers_turns_without_inputs_and_does_not_starve() {
+    let config = ShardConfig { checkpoint_bytes: 4 << 20, ..full_size(1) };
+    let mut alone = Alone::create(config, Some(MemoryTables::new(1_000)), 1 << 30);
+    let turn = |alone: &mut Alone, after_us, commit: Option<Commit>| {
+        let mut inbox = Inbox::default();
+        if let Some(commit) = commit {
+            let request = Request::new(0, alone.operation(SessionId(2), RANGE, commit));
+            inbox.push(Input::Request { connection: ConnectionId(1), request });
+        }
+        alone.now_us += after_us;
+        let effects = alone.runtime.turn(&mut inbox, now(alone.now_us));
+        alone.runtime.write(effects.appends).unwrap();
+        (effects.has_storage_work, effects.wake_after_us)
+    };
+    let begins_flush =
+        |number: u64| is_committed(&alone.put(8 * number, 8)) && turn(&mut alone, 1, None).0;
+    assert!((0..1_000).any(begins_flush));
+    while turn(&mut alone, 0, None).0 {}
+
+    let put = || Some(Commit::new().put(key(0), "a"));
+    turn(&mut alone, 0, put());
+    assert_eq!(turn(&mut alone, TICK_US / 2, put()), (false, Some(0)));
+    assert!(turn(&mut alone, 0, None).0);
+    turn(&mut alone, 0, put());
+    assert!(turn(&mut alone, TICK_US, put()).0, "the work of a whole tick is due");
 }
 
 #[test]

@@ -172,6 +172,51 @@ fn member_of_a_chain_knows_each_dirty_key_of_a_batch() {
 }
 
 #[test]
+fn follower_applies_a_large_batch_in_a_later_turn_and_serves_no_older_row() {
+    for (mode, crashes) in MODES.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        let mut world = filled(parameters(mode));
+        let range = world.range_of(&key(1));
+        let leader = world.await_sequencer(range);
+        let members = world.latest_ranges().get(range).unwrap().members.clone();
+        let follower = members.into_iter().rfind(|it| *it != leader).unwrap();
+        let puts = puts(&world, [1; 20]);
+        let sent = send_together(&mut world, &puts);
+        // Among so many, one may take longer to arrive.
+        world.hang_shard(leader.node.0.into(), leader.shard.0.into(), 10 * GATHER_US);
+        let lags = |world: &World, at| {
+            world.view(at, range).is_some_and(|it| it.applied_index() < it.commit_index())
+        };
+        let has_deferred = |_| {
+            world.run_for(1);
+            assert!(!lags(&world, leader), "{mode}: requests wait for the leader");
+            lags(&world, follower)
+        };
+        assert!((0..SECOND_US).any(has_deferred), "{mode}");
+        // The read arrives before the next turn.
+        world.hang_shard(follower.node.0.into(), follower.shard.0.into(), GATHER_US);
+        world.run_for(GATHER_US / 2);
+        assert!(lags(&world, follower));
+        if crashes {
+            world.crash(follower.node.0.into());
+            world.start(follower.node.0.into());
+        } else {
+            let kind = if mode == Mode::Chain { ReadKind::LatestOfKey } else { ReadKind::Snapshot };
+            let [read, again] = [follower, leader].map(|at| {
+                match world.ask(at, Operation::Get { range, key: key(1), kind }, SECOND_US) {
+                    Some(Outcome::Value { version_ts, .. }) => version_ts,
+                    other => panic!("{mode}: {other:?}"),
+                }
+            });
+            assert_eq!(read, again, "{mode}");
+        }
+        let committed = acknowledged(&mut world, &sent).into_iter().map(Option::unwrap);
+        assert_latest(&mut world, committed.zip(&puts).collect());
+        assert!(!lags(&world, follower));
+        holds(world);
+    }
+}
+
+#[test]
 fn random_callers_make_batches() {
     let first_version = ClusterVersion::NEWEST;
     let parameters =

@@ -45,6 +45,7 @@ pub(crate) fn config(bootstrap: &Bootstrap) -> ShardConfig {
         scrub_us: u64::MAX,
         idle_us: IDLE_US,
         turn_work: TURN_WORK,
+        overlaps_syncs: true,
         planted: Planted::default(),
     }
 }
