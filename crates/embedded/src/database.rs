@@ -306,10 +306,15 @@ mod tests {
         BlockingClient, Cause, Client, ClientOptions,
         routing::{Call, ReadMode},
     };
-    use palisade_wire::{Commit, CommitProtocol};
+    use palisade_wire::{Commit, CommitProtocol, ReadKind};
 
     use super::*;
-    use crate::{recovery::recover_machines, shards::Served};
+    use crate::{
+        local_shard::Replies,
+        machine::{EmbeddedMachine, Flush},
+        recovery::recover_machines,
+        shards::Served,
+    };
 
     fn request(call: Call) -> Request {
         let deadline = Instant::now() + Duration::from_secs(10);
@@ -317,34 +322,113 @@ mod tests {
     }
 
     fn put() -> Request {
-        let (commit, protocol) = (Commit::new().put("key", "value"), CommitProtocol::default());
+        put_of("key")
+    }
+
+    fn put_of(key: &'static str) -> Request {
+        let (commit, protocol) = (Commit::new().put(key, "value"), CommitProtocol::default());
         request(Call::Commit { commit, locks: None, protocol })
+    }
+
+    fn recover(dir: &Path) -> Result<EmbeddedMachine, OpenError> {
+        let recovered = recover_machines(
+            Some(dir),
+            &StorageOptions::default(),
+            RetentionOptions::default(),
+            ShardOptions::default(),
+            &Arc::default(),
+            &Served::default(),
+        );
+        recovered.map(|mut recovered| recovered.machines.remove(0))
+    }
+
+    /// Starts puts 1 to 3, the last two during the sync of the first. Ends that sync, and returns
+    /// the delay before the next one.
+    fn begin_delay(machine: &mut EmbeddedMachine, replies: &mut Replies) -> Flush {
+        machine.start(1, put());
+        machine.run(replies);
+        let mut sync = machine.begin_flush().unwrap();
+        for id in [2, 3] {
+            machine.start(id, put());
+            machine.run(replies);
+        }
+        EmbeddedMachine::flush(&mut sync);
+        machine.end_flush(sync);
+        while replies.is_empty() {
+            machine.run(replies);
+        }
+        assert!(matches!(replies[..], [(1, Ok(_))]));
+        let delay = machine.begin_flush().unwrap();
+        assert!(matches!(delay, Flush::Delay(_)));
+        delay
+    }
+
+    #[test]
+    fn put_during_a_delay_shares_the_next_sync() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut machine, mut replies) = (recover(dir.path()).unwrap(), Vec::new());
+        let delay = begin_delay(&mut machine, &mut replies);
+        machine.start(4, put());
+        machine.run(&mut replies);
+        machine.end_flush(delay);
+        machine.run(&mut replies);
+        assert_eq!(replies.len(), 1, "a delay makes nothing durable");
+        let mut sync = machine.begin_flush().unwrap();
+        EmbeddedMachine::flush(&mut sync);
+        machine.end_flush(sync);
+        // A put that has missed this sync ends by its time limit.
+        while replies.len() < 4 {
+            machine.run(&mut replies);
+        }
+        assert!(replies.iter().all(|(_, reply)| reply.is_ok()), "{replies:?}");
+    }
+
+    #[test]
+    fn put_during_a_sync_takes_no_turn_and_no_read_overtakes_it() {
+        // A tick takes the put along, but can't fall into each try.
+        let is_deferred = |_| {
+            let dir = tempfile::tempdir().unwrap();
+            let (mut machine, mut replies) = (recover(dir.path()).unwrap(), Vec::new());
+            let appends = |it: &EmbeddedMachine| it.shard().unwrap().sync_plan().unwrap().appends;
+            machine.start(1, put_of("other"));
+            machine.run(&mut replies);
+            let (_sync, before) = (machine.begin_flush().unwrap(), appends(&machine));
+            machine.start(2, put());
+            machine.run(&mut replies);
+            let is_immediate = |key, kind| machine.shard().unwrap().get(key, kind).is_some();
+            assert!(is_immediate(b"any", ReadKind::Latest));
+            assert!(!is_immediate(b"key", ReadKind::Latest));
+            assert!(!is_immediate(b"key", ReadKind::Snapshot));
+            appends(&machine) == before
+        };
+        assert!((0..1_000).any(is_deferred));
+    }
+
+    #[test]
+    fn close_during_a_delay_ends_all_calls_and_frees_the_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut machine, mut replies) = (recover(dir.path()).unwrap(), Vec::new());
+        let delay = begin_delay(&mut machine, &mut replies);
+        machine.start(4, Request::Close);
+        machine.run(&mut replies);
+        assert!(matches!(replies[1..], [(2, Err(_)), (3, Err(_)), (4, Ok(_))]), "{replies:?}");
+        machine.end_flush(delay);
+        assert!(machine.begin_flush().is_none());
+        recover(dir.path()).expect("the directory is free");
     }
 
     #[test]
     fn failed_sync_stops_database_and_names_its_cause() {
         let dir = tempfile::tempdir().unwrap();
-        let recover = || {
-            let (options, client) = (StorageOptions::default(), Arc::default());
-            let recovered = recover_machines(
-                Some(dir.path()),
-                &options,
-                RetentionOptions::default(),
-                ShardOptions::default(),
-                &client,
-                &Served::default(),
-            );
-            recovered.map(|mut recovered| recovered.machines.remove(0))
-        };
-        let mut machine = recover().unwrap();
+        let mut machine = recover(dir.path()).unwrap();
         let mut replies = Vec::new();
         machine.start(1, put());
         machine.run(&mut replies);
         assert!(replies.is_empty() && machine.needs_flush());
 
-        let mut flush = machine.begin_flush().unwrap();
-        flush.result = Err(io::Error::from_raw_os_error(5));
-        machine.end_flush(flush);
+        let Some(Flush::Sync(mut sync)) = machine.begin_flush() else { panic!("no sync is due") };
+        sync.result = Err(io::Error::from_raw_os_error(5));
+        machine.end_flush(Flush::Sync(sync));
         let get = Call::Get { key: "key".into(), mode: ReadMode::Latest };
         machine.start(2, request(get));
         machine.run(&mut replies);
@@ -358,7 +442,7 @@ mod tests {
             assert_eq!(source.downcast_ref::<io::Error>().unwrap().raw_os_error(), Some(5));
         }
         assert!(!machine.needs_flush() && machine.begin_flush().is_none());
-        recover().expect("the directory is free");
+        recover(dir.path()).expect("the directory is free");
     }
 
     #[test]

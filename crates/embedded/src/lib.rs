@@ -38,6 +38,7 @@
 mod ceiling;
 mod clock;
 mod clock_offset;
+mod commit_delay;
 mod database;
 mod drawn_reads;
 mod error;

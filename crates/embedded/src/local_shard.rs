@@ -13,6 +13,7 @@ use palisade_shard::{
     ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Runtime, ShardEffects,
     ShardLog, ShardTables, StopError, TICK_US, TableReadId,
 };
+use palisade_txn::BatchBuilder;
 use palisade_wal::{BlockingSync, Position, SyncPlan, TableFile, TableReader, WalError};
 use palisade_wire::{
     ClusterVersion, Operation, Outcome, PeerAddress, RangeId, ReadKind, ScanRequest, ShardId,
@@ -38,6 +39,9 @@ const START_TICK_US: u64 = 100;
 /// Turns of one run, at most. The timer continues what is left.
 const MAX_TURNS: u32 = 4;
 
+/// So many commits are worth a turn during a sync.
+const MAX_DEFERRED_COMMITS: usize = 32;
+
 /// Shorter waits spin, in microseconds: a thread that sleeps would wake too late.
 const SPIN_US: u64 = 5;
 
@@ -60,6 +64,9 @@ pub(crate) struct LocalShard {
     effects: Vec<RouterEffect>,
     runtime: LocalRuntime,
     inbox: Inbox,
+    /// The commits in the inbox that need no turn before the sync in progress has ended. `None`
+    /// without such a sync.
+    deferred_commits: Option<usize>,
     clock: Clock,
     /// The suspensions of which the shard knows, in total.
     suspended_us: u64,
@@ -112,6 +119,7 @@ impl LocalShard {
             effects,
             runtime,
             inbox: Inbox::default(),
+            deferred_commits: None,
             clock,
             suspended_us: 0,
             ceiling,
@@ -205,7 +213,12 @@ impl LocalShard {
     pub(crate) fn get(&self, key: &[u8], kind: ReadKind) -> Option<ReadNow<ColdRow>> {
         let now = self.clock.now_for_read();
         let at_ts = match kind {
-            ReadKind::Latest | ReadKind::LatestOfKey => None,
+            ReadKind::Latest | ReadKind::LatestOfKey => {
+                if self.has_deferred_commits() && self.inbox.has_write_of(key) {
+                    return None;
+                }
+                None
+            }
             _ => Some(self.timestamp_of(kind, now)?),
         };
         let range = self.range_of(FirstKey::At(key));
@@ -285,7 +298,7 @@ impl LocalShard {
     fn timestamp_of(&self, kind: ReadKind, now: Now) -> Option<Timestamp> {
         match kind {
             ReadKind::AsOf(at_ts) => Some(at_ts),
-            ReadKind::Snapshot => {
+            ReadKind::Snapshot if !self.has_deferred_commits() => {
                 // No acknowledged commit is later, because there is no other clock.
                 let at_ts = now.wall.last_passed();
                 self.want_ceiling(at_ts);
@@ -324,7 +337,7 @@ impl LocalShard {
             let now_us = self.clock.now_us();
             self.pass_time(now_us, replies);
             let is_due = now_us >= self.turn_due_us.min(self.tick_due_us);
-            if self.inbox.is_empty() && !is_due && !self.has_read() {
+            if !is_due && !self.has_input() {
                 break;
             }
             self.turn(replies)?;
@@ -373,13 +386,21 @@ impl LocalShard {
         }
         self.unready.retain(|range| !self.runtime.shard_mut().prepare_reads_now(*range, now));
         let effects = self.runtime.turn(&mut self.inbox, now);
+        self.deferred_commits = self.deferred_commits.and(Some(0));
         self.want_ceiling(self.runtime.shard().wanted_ts());
         if effects.has_storage_work {
             let duration_us = self.clock.now_us() - now.monotonic_us;
             self.runtime.shard_mut().record_storage_turn(duration_us);
         }
-        let ShardEffects { appends, replies: answers, installs, relays, wake_after_us, .. } =
-            effects;
+        let ShardEffects {
+            appends,
+            sends,
+            replies: mut answers,
+            installs,
+            relays,
+            wake_after_us,
+            ..
+        } = effects;
         self.runtime.write(appends)?;
         if !installs.is_empty() && self.only_range.is_none() {
             self.publish(&installs.into(), replies);
@@ -392,7 +413,7 @@ impl LocalShard {
                 self.neighbours.send(to, Message::Relayed(envelope));
             }
         }
-        for (connection, response) in answers {
+        for (connection, response) in answers.drain(..) {
             let from = self.at;
             if connection == connection_of(from.shard) {
                 self.step(RouterInput::Answer { from, response }, now.monotonic_us, replies);
@@ -401,6 +422,7 @@ impl LocalShard {
                 self.neighbours.send(to, Message::Response { from, response });
             }
         }
+        self.runtime.shard_mut().reuse_lists(sends, answers);
         if let Some(sync @ PendingSync::Memory { .. }) = self.runtime.sync_plan() {
             self.inbox.push(self.runtime.synced(&sync));
         }
@@ -419,9 +441,27 @@ impl LocalShard {
         Ok(())
     }
 
-    /// Returns true if a part of a table was read that no turn has taken.
-    fn has_read(&self) -> bool {
-        self.runtime.tables().as_ref().is_some_and(TableFile::has_read)
+    /// Returns true if an input needs a turn, or a part of a table that was read.
+    fn has_input(&self) -> bool {
+        let deferred = self.deferred_commits.unwrap_or(0).min(MAX_DEFERRED_COMMITS);
+        !self.inbox.has_only_requests(deferred)
+            || self.runtime.tables().as_ref().is_some_and(TableFile::has_read)
+    }
+
+    /// No immediate read overtakes a deferred commit: a task may read before it awaits its put.
+    fn has_deferred_commits(&self) -> bool {
+        self.deferred_commits.is_some_and(|commits| commits > 0)
+    }
+
+    /// Returns true if the database has no other shard.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.only_range.is_some()
+    }
+
+    /// Sets whether a sync is in progress, or is being delayed. No new commit could end before it,
+    /// so small blind ones wait for each other meanwhile, and share a turn and an entry.
+    pub(crate) fn set_syncing(&mut self, is_syncing: bool) {
+        self.deferred_commits = is_syncing.then_some(0);
     }
 
     fn spin_until_due(&self) {
@@ -439,6 +479,12 @@ impl LocalShard {
         for effect in effects.drain(..) {
             match effect {
                 RouterEffect::Send { to, request } if to == self.at => {
+                    if let Some(deferred) = &mut self.deferred_commits
+                        && let Operation::Commit { request, claim: None, .. } = &request.operation
+                        && BatchBuilder::accepts(&request.commit)
+                    {
+                        *deferred += 1;
+                    }
                     let connection = connection_of(to.shard);
                     self.inbox.push(Input::Request { connection, request });
                 }
@@ -459,7 +505,7 @@ impl LocalShard {
 
     /// Returns when something is due next.
     pub(crate) fn due_us(&self) -> u64 {
-        if !self.inbox.is_empty() || self.has_read() {
+        if self.has_input() {
             return 0;
         }
         let due_us = self.tick_due_us.min(self.turn_due_us).min(self.renewal_due_us);

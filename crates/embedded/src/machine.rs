@@ -13,6 +13,7 @@ use palisade_wal::{BlockingSync, SyncPlan, WalError};
 use palisade_wire::{ClusterVersion, Outcome};
 
 use crate::{
+    commit_delay::{CommitDelay, Delay},
     local_shard::{LocalShard, Replies},
     messages::Message,
     routes::FirstKey,
@@ -30,7 +31,13 @@ pub(crate) enum Request {
     Close,
 }
 
-/// A sync of the log, which one thread carries out for all callers.
+/// A slow step, which one thread carries out for all callers.
+pub(crate) enum Flush {
+    Delay(Delay),
+    Sync(LogSync),
+}
+
+/// A sync of the log.
 pub(crate) struct LogSync {
     plan: SyncPlan,
     sync: BlockingSync,
@@ -52,6 +59,7 @@ pub(crate) struct EmbeddedMachine {
     replies: Replies,
     /// `None` while a sync is in progress.
     sync: Option<BlockingSync>,
+    delay: CommitDelay,
     /// When the timer wakes, on the shard's clock.
     alarm: Alarm,
 }
@@ -65,6 +73,7 @@ impl EmbeddedMachine {
             closing: Vec::new(),
             replies: Vec::new(),
             sync: Some(BlockingSync::default()),
+            delay: CommitDelay::default(),
             alarm: Alarm::default(),
         }
     }
@@ -180,7 +189,7 @@ fn stopped(cause: Cause) -> ClientError {
 impl Machine for EmbeddedMachine {
     type Request = Request;
     type Reply = Result<Outcome, ClientError>;
-    type Flush = LogSync;
+    type Flush = Flush;
 
     fn start(&mut self, id: u64, request: Request) {
         match (request, &self.ended, &mut self.shard) {
@@ -224,6 +233,7 @@ impl Machine for EmbeddedMachine {
         for (id, _) in &replies[first..] {
             self.pending.remove(id);
         }
+        self.delay.set_calls(self.pending.len());
         self.finish(replies);
         self.advance_timer();
     }
@@ -232,24 +242,41 @@ impl Machine for EmbeddedMachine {
         self.shard().is_some_and(|shard| shard.sync_plan().is_some())
     }
 
-    fn begin_flush(&mut self) -> Option<LogSync> {
+    fn begin_flush(&mut self) -> Option<Flush> {
         let plan = self.shard()?.sync_plan()?;
+        let shard = self.shard.as_mut()?;
+        shard.set_syncing(true);
+        if let Some(delay) = self.delay.begin() {
+            return Some(Flush::Delay(delay));
+        }
         let mut sync = self.sync.take()?;
-        self.shard()?.copy_pages(&plan, &mut sync);
-        Some(LogSync { plan, sync, result: Ok(()), took: Duration::ZERO })
+        shard.copy_pages(&plan, &mut sync);
+        Some(Flush::Sync(LogSync { plan, sync, result: Ok(()), took: Duration::ZERO }))
     }
 
-    fn flush(flush: &mut LogSync) {
+    fn flush(flush: &mut Flush) {
+        let flush = match flush {
+            Flush::Delay(delay) => return delay.wait(),
+            Flush::Sync(sync) => sync,
+        };
         let began = Instant::now();
         flush.result = flush.sync.carry_out(&flush.plan);
         flush.took = began.elapsed();
     }
 
-    fn end_flush(&mut self, flush: LogSync) {
-        let LogSync { plan, sync, result, took } = flush;
+    fn end_flush(&mut self, flush: Flush) {
+        self.shard.iter_mut().for_each(|shard| shard.set_syncing(false));
+        let LogSync { plan, sync, result, took } = match flush {
+            Flush::Delay(delay) => return self.delay.end(&delay),
+            Flush::Sync(sync) => sync,
+        };
         self.sync = Some(sync);
         match (result, &mut self.shard) {
             (Ok(()), Some(shard)) => {
+                // With several shards, most callers would return to another one.
+                if shard.is_alone() {
+                    self.delay.synced(took);
+                }
                 shard.synced(plan, u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
             }
             (Err(source), _) => {

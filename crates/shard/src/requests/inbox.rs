@@ -108,6 +108,12 @@ impl Inbox {
 
     /// Returns true if no input waits.
     pub fn is_empty(&self) -> bool {
+        self.has_only_requests(0)
+    }
+
+    /// Returns true if `count` requests wait, and no inquiry or other input.
+    #[inline]
+    pub fn has_only_requests(&self, count: usize) -> bool {
         !self.ticked
             && self.durable_appends.is_none()
             && self.urgent.is_empty()
@@ -115,7 +121,15 @@ impl Inbox {
             && self.messages.waiting.is_empty()
             && self.relayed.waiting.is_empty()
             && self.inquiries.is_empty()
-            && self.requests.waiting.is_empty()
+            && self.requests.waiting.len() == count
+    }
+
+    /// Returns true if a waiting commit in one range puts or deletes a key. Looks at all requests.
+    pub fn has_write_of(&self, key: &[u8]) -> bool {
+        self.requests.waiting.iter().any(|((_, Request { operation, .. }), _)| {
+            let Operation::Commit { request, .. } = operation else { return false };
+            request.commit.writes.iter().any(|write| write.key == key)
+        })
     }
 
     /// Returns true if more requests of clients may be read.
