@@ -81,7 +81,11 @@ fn count_and_compare(arguments: &Arguments) -> Result<bool, Failure> {
         return Err("the budgets are for another toolchain, so record all workloads".into());
     }
     let is_chosen = |case: &Case| workloads.is_empty() || workloads.contains(&case.workload);
-    let cases: Vec<_> = Case::all().filter(is_chosen).collect();
+    let mut cases: Vec<_> = Case::all().filter(is_chosen).collect();
+    cases.retain(|case| !baseline || budgets.cases.contains_key(&case.to_string()));
+    if cases.is_empty() {
+        return Err(format!("{name} has none of these workloads").into());
+    }
     let counted = valgrind::count_all(&cases, profiles.as_deref())?;
     report::print_table(&counted, &budgets);
     if *record {

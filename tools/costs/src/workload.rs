@@ -34,6 +34,8 @@ const SCORE: Index<u64, u64, Player> = Index::new("score", |_, (score, _)| *scor
 pub(crate) enum Workload {
     /// Replaces a value of 256 bytes
     Put,
+    /// The same in twelve ranges
+    PutOverTwelve,
     /// Reads such a value
     Get,
     /// Reads 100 rows
@@ -58,7 +60,7 @@ impl Workload {
     pub(crate) fn ranges(self) -> usize {
         match self {
             Self::TransferOverTwo => 2,
-            Self::Tpcb => 12,
+            Self::PutOverTwelve | Self::Tpcb => 12,
             _ => 1,
         }
     }
@@ -69,7 +71,7 @@ impl Workload {
     pub(crate) fn fixed_operations(self) -> Option<usize> {
         match self {
             Self::Get | Self::Scan | Self::TransferOverTwo => Some(4_096),
-            Self::Tpcb => Some(24_576),
+            Self::PutOverTwelve | Self::Tpcb => Some(24_576),
             Self::Put | Self::Transfer | Self::TypedPut | Self::EmbeddedPut => None,
         }
     }
@@ -164,7 +166,7 @@ impl Load {
         let (db, rows) = (&self.db, self.workload.rows());
         let row = self.choose(caller, rows);
         match self.workload {
-            Workload::Put | Workload::EmbeddedPut => {
+            Workload::Put | Workload::PutOverTwelve | Workload::EmbeddedPut => {
                 db.put(self.users[row].clone(), VALUE).await?;
             }
             Workload::Get => {
