@@ -37,7 +37,7 @@ use palisade_wire::{
 
 use crate::{
     CommitCounts, CommitMix, Violation,
-    interactive::{Cells, Interactive, cell_key, value_of},
+    interactive::{Cells, Interactive, cell_key, unique, value_of},
     invariants::{Counter, ExternalConsistency, Pairs, Transactions, Watches, named},
     parameters::{FaultKind, Parameters, stream},
     snapshot_reads::SnapshotReads,
@@ -679,13 +679,6 @@ impl Clients {
     pub(crate) fn operations(&self) -> u64 {
         self.operations
     }
-}
-
-/// Returns the number that makes a value unique.
-pub(crate) fn unique(value: &Bytes) -> u64 {
-    let (number, padding) = value.split_first_chunk().expect("values have eight bytes");
-    // No client writes the highest number, so the checks report a value with damaged padding.
-    if padding.iter().all(|byte| *byte == 0) { u64::from_le_bytes(*number) } else { u64::MAX }
 }
 
 impl Caller {

@@ -13,7 +13,6 @@ use palisade_clock::Timestamp;
 use palisade_wire::{Basis, Commit, LockGrant, Outcome, RangeId, TxnId};
 
 use crate::{
-    clients::unique,
     invariants::Seen,
     pages::covers,
     replay::{CallResult, next_call},
@@ -87,6 +86,13 @@ pub(crate) fn value_of(unique: u64, value_bytes: usize) -> Bytes {
     let mut bytes = vec![0; value_bytes.max(8)];
     bytes[..8].copy_from_slice(&unique.to_le_bytes());
     bytes.into()
+}
+
+/// Returns the number that makes a value unique.
+pub(crate) fn unique(value: &Bytes) -> u64 {
+    let (number, padding) = value.split_first_chunk().expect("values have eight bytes");
+    // No client writes the highest number, so the checks report a value with damaged padding.
+    if padding.iter().all(|byte| *byte == 0) { u64::from_le_bytes(*number) } else { u64::MAX }
 }
 
 /// Returns the key of a cell, or the one after the last cell of a range. `starts` are the first
