@@ -519,6 +519,8 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
             let retained = self.retained();
             self.shard.copy_entries(self.log.space(), &retained, now_us);
             self.shard.compact(&retained);
+        } else {
+            self.shard.keep_log_head();
         }
         self.reclaim_space(now_us);
         Some(prepared)

@@ -58,7 +58,7 @@ pub(crate) fn advance_checkpoints(
     due.sort_by_key(|(urgency, _)| *urgency);
     let limit_bytes = turn.log_reserve.checkpoint_turn_bytes();
     let mut written_bytes = 0;
-    for (_, range) in due {
+    for (urgency, range) in due {
         let replica = &replicas[range];
         if replica.engine().is_flushing() {
             replicas.select_for_checkpoint(range);
@@ -66,7 +66,9 @@ pub(crate) fn advance_checkpoints(
         }
         // A checkpoint frees more log than it takes, but only later. It must not fill the log.
         let room = turn.log_room.without(written_bytes);
-        if !room.accepts_checkpoint(replica.checkpoint_left_bytes(), turn.log_reserve) {
+        if !room.accepts_checkpoint(replica.checkpoint_left_bytes(), turn.log_reserve)
+            || urgency == Urgency::Requested && throttle.endangers_release(range, replicas)
+        {
             continue;
         }
         let replica = replicas.select_for_checkpoint(range);

@@ -54,6 +54,11 @@ impl Shard {
         }
     }
 
+    /// Records that no further [`Shard::compact`] is due.
+    pub(crate) fn keep_log_head(&mut self) {
+        self.throttle.keep_head();
+    }
+
     /// Requests copies of the unapplied entries that pin the beginning of the log.
     pub(crate) fn copy_entries(&mut self, space: LogSpace, retained: &[Retained], now_us: u64) {
         let first = retained.iter().map(|retained| retained.from).min();

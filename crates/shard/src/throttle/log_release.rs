@@ -9,7 +9,11 @@ use super::{
     log_room::{LogRoom, LogSpace, Rewrite},
     log_shares,
 };
-use crate::{replay::SHARD_RECORD, replica::Urgency, replicas::Replicas};
+use crate::{
+    replay::SHARD_RECORD,
+    replica::{Replica, Urgency},
+    replicas::Replicas,
+};
 
 impl Throttle {
     /// Returns what can still be appended to a log that is kept for the groups in `retained`.
@@ -51,16 +55,33 @@ impl Throttle {
         let pinning = retained.iter().filter(|retained| Some(retained.from) == first);
         let stuck = pinning.clone().filter(|retained| retained.unapplied == first);
         self.stuck = stuck.map(|retained| RangeId(retained.group)).collect();
+        let mut ranges = pinning.map(|retained| RangeId(retained.group));
+        self.pinning.clear();
+        if ranges.clone().filter_map(|range| replicas.get(range)).all(Replica::can_take_checkpoint)
+        {
+            self.pinning.extend(ranges.clone());
+        }
         if !self.stuck.is_empty() {
             return false;
         }
-        let mut ranges = pinning.map(|retained| RangeId(retained.group));
         for range in ranges.clone() {
             if let Some(replica) = replicas.activate(range) {
                 replica.compact(durable_appends);
             }
         }
         ranges.any(|range| range == SHARD_RECORD)
+    }
+
+    /// Records that the head of the log need not be released.
+    pub(crate) fn keep_head(&mut self) {
+        self.pinning.clear();
+    }
+
+    /// Returns true if a checkpoint would take the log that others need to release its head.
+    pub(crate) fn endangers_release(&self, range: RangeId, replicas: &Replicas) -> bool {
+        !self.pinning.is_empty()
+            && !self.pinning.contains(&range)
+            && self.must_rewrite_before(range, replicas)
     }
 
     /// Returns true if the groups that pin the beginning of a log with little room should take

@@ -48,6 +48,9 @@ pub(crate) struct Throttle {
     memory: MemoryLimits,
     /// Groups with entries at the beginning of the log that are not applied.
     stuck: BTreeSet<RangeId>,
+    /// The groups that pin the beginning of the log while that is to be released, if all of them
+    /// can take checkpoints.
+    pinning: BTreeSet<RangeId>,
     /// Whether commits may write values.
     growth: Growth,
     full_shards: FullShards,
@@ -72,6 +75,7 @@ impl Throttle {
             reserve: LogReserve(config.log_reserve_bytes),
             memory: MemoryLimits::new(config.memory_bytes, config.checkpoint_bytes),
             stuck: BTreeSet::new(),
+            pinning: BTreeSet::new(),
             growth: Growth::Accepted,
             full_shards: FullShards::new(config.at),
             install_room: InstallRoom::new(config.tables.table_bytes as u64),

@@ -1,6 +1,6 @@
 //! A range without a majority does not stop the ranges that share its log.
 
-use palisade_simulator::{Parameters, Trace, World};
+use palisade_simulator::{Parameters, Trace, World, simulate};
 use palisade_wire::{ClusterVersion, Commit, Mode, Operation, Outcome, RangeId};
 
 use crate::support::{RANGE, SECOND_US, at, holds, move_range, value};
@@ -94,6 +94,14 @@ fn idle_shard_does_not_fill_a_pinned_log_with_checkpoints() {
     world.run_for(5 * SECOND_US);
     let logged_bytes = world.take_costs().logged_bytes;
     assert!(logged_bytes < VALUE_BYTES as u64, "{logged_bytes} bytes");
+}
+
+/// In this run, two ranges with large records take one checkpoint after the other, while range 0
+/// pins the log with entries that are not copied yet.
+#[test]
+fn requested_checkpoints_leave_room_to_release_the_head() {
+    let run = simulate(&Parameters::draw(3_000_667), Trace::Off);
+    assert_eq!(run.err().map(|failure| failure.violation.to_string()), None);
 }
 
 #[test]
