@@ -79,8 +79,10 @@ impl Throttle {
 
     /// Returns true if a checkpoint would take the log that others need to release its head.
     pub(crate) fn endangers_release(&self, range: RangeId, replicas: &Replicas) -> bool {
+        let releases = self.stuck.is_empty() && self.pinning.contains(&range);
         !self.pinning.is_empty()
-            && !self.pinning.contains(&range)
+            && !releases
+            && self.log.room.accepts_rewrites(self.reserve)
             && self.must_rewrite_before(range, replicas)
     }
 

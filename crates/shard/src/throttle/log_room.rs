@@ -251,6 +251,11 @@ impl LogRoom {
         self.gained_bytes > 0 && self.left_bytes < bytes.saturating_add(state.needed_bytes())
     }
 
+    /// Returns true if the rewrites on which the room counts may begin.
+    pub(crate) fn accepts_rewrites(self, reserve: LogReserve) -> bool {
+        self.rewrite_bytes <= self.max_checkpoint_bytes(reserve)
+    }
+
     /// Returns true if values are refused, and rewriting the whole state makes much room.
     pub(crate) fn gains_by_emptying(
         self,
@@ -476,6 +481,18 @@ mod tests {
         let size = state(state_bytes);
         let room = LogRoom::after_rewrites(space, size, rewrites.to_vec(), RESERVE);
         (room.room_bytes, room.rewrite_bytes)
+    }
+
+    #[test]
+    fn rewrite_that_gains_room_may_be_too_large_to_begin() {
+        let reserve = LogReserve(16_000);
+        let size = StateSize { total_bytes: 4_000, largest_bytes: 3_000 };
+        for (left_bytes, fits) in [(13_500, false), (15_500, true)] {
+            let rewrites = vec![rewrite(0, 3_000), rewrite(20_000, 1_000)];
+            let room = LogRoom::after_rewrites(space(30_000, left_bytes), size, rewrites, reserve);
+            assert!(room.must_rewrite_first(2_000, size));
+            assert_eq!(room.accepts_rewrites(reserve), fits);
+        }
     }
 
     #[test]
