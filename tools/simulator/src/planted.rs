@@ -228,9 +228,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
     fault("break-promises", "", 2, |p| protocol(p, ProtocolFault::BreakPromises)),
-    fault("early-reads", "", 26, |p| protocol(p, ProtocolFault::EarlyReads)),
+    fault("early-reads", "", 33, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 2, |p| {
+    fault("no-joint-consensus", "", 29, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
@@ -242,8 +242,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
     fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 163, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 2, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("hasty-tail", "", 19, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
     fault("stand-unlooked", LEASES, 1, |p| {
@@ -278,7 +278,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::HalfCommitWait);
         p.snapshot_percent = 0;
     }),
-    fault("ignore-conditions", "commits of several keys", 7, |p| {
+    fault("ignore-conditions", "commits of several keys", 5, |p| {
         plant(p, TestFault::IgnoreConditions);
     }),
     fault("ignore-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::IgnoreLocks)),
@@ -291,16 +291,16 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-prepared", TRANSACTIONS, 5, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
-    fault("abort-prepared", TRANSACTIONS, 12, |p| {
+    fault("abort-prepared", TRANSACTIONS, 8, |p| {
         focused(p, TestFault::AbortPrepared, Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 2, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 10, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
-    fault("forget-decisions", "", 40, |p| plant(p, TestFault::ForgetDecisions)),
+    fault("forget-decisions", "", 74, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
-    fault("forget-read-locks", "", 0, |p| {
+    fault("forget-read-locks", "", 13, |p| {
         let faults = [FaultKind::OneWay, FaultKind::CutClients];
         focused(p, TestFault::ForgetReadLocks, Some(Mode::Chain), &faults);
         (p.nodes, p.ranges_per_mode, p.delay_us) = (5, 3, 10_000);
@@ -357,7 +357,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 3, |p| {
+    fault("sealed-reads", "", 20, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
@@ -387,7 +387,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
-    fault("settle-inherited", "", 0, |p| retries(p, RouterFault::SettleInherited)),
+    fault("settle-inherited", "", 2, |p| retries(p, RouterFault::SettleInherited)),
     fault("drop-retired-tokens", TRANSACTIONS, 19, |p| {
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
@@ -434,7 +434,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.history_us, p.tables.inline_bytes, p.snapshot_percent) = (200_000_000, 1_000, 50);
     }),
     fault("whole-watches", "watches return", 5, |p| plant(p, TestFault::WholeWatches)),
-    fault("watch-no-late-writes", "watches return", 41, |p| {
+    fault("watch-no-late-writes", "watches return", 5, |p| {
         plant(p, TestFault::Storage(StorageFault::WatchNoLateWrites));
     }),
     fault("other-state", "replicas hold the same data", 1, |p| {
@@ -449,7 +449,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
-    fault("early-batches", "commits have the forms", 1, |p| {
+    fault("early-batches", "commits have the forms", 2, |p| {
         plant(p, TestFault::EarlyBatches);
         p.first_version = ClusterVersion::RECORDED_VERSIONS;
     }),
@@ -458,7 +458,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),
     fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),
     fault("lease-key-by-key", "deleted together", 0, |p| reaper(p, ReaperFault::KeyByKey)),
-    fault("no-migration", "sees each expiry", 0, |p| reaper(p, ReaperFault::NoMigration)),
+    fault("no-migration", "sees each expiry", 2, |p| reaper(p, ReaperFault::NoMigration)),
     fault("read-expired-rows", "", 0, |p| deadlines(p, TestFault::ReadExpiredRows)),
     fault("commit-after-deadline", "reads expire", 0, |p| {
         deadlines(p, TestFault::CommitAfterDeadline);
@@ -467,9 +467,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         deadlines(p, TestFault::IgnoreVotedDeadlines);
     }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 127, |p| plant(p, TestFault::ForgetForwarded)),
+    fault("forget-forwarded", "", 25, |p| plant(p, TestFault::ForgetForwarded)),
     // Stale responses reach a restarted shard while the commits that it has passed on wait long.
-    fault("reuse-forward-ids", "", 3, |p| {
+    fault("reuse-forward-ids", "", 0, |p| {
         focused(p, TestFault::ReuseForwardIds, Some(Mode::Raft), &[FaultKind::Crash]);
         p.faults.extend([FaultKind::CutClients; 3]);
         (p.fault_us, p.fault_interval_us, p.fault_length_us) = (60_000_000, 1_000_000, 1_500_000);
