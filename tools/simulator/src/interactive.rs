@@ -225,8 +225,11 @@ impl Interactive {
         for read in &self.reads {
             returned.extend(read.run(&mut tx, &self.cells)?);
         }
-        let sent = self.seen.iter().filter_map(|seen| seen.value);
-        assert!(sent.eq(returned.iter().map(unique)), "{returned:?} are not {:?}", self.seen);
+        let sent = self.seen.iter().filter_map(|seen| seen.value).map(value);
+        // `seen` does not keep the bytes of a damaged value.
+        let as_seen =
+            |it: &Bytes| if unique(it) == u64::MAX { value(u64::MAX) } else { it.clone() };
+        assert!(sent.eq(returned.iter().map(as_seen)), "{returned:?} are not {:?}", self.seen);
         if self.rolls_back {
             tx.rollback();
             return Ok(());
