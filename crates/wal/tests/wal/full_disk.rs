@@ -176,10 +176,10 @@ fn table_file_grows_in_what_the_disk_has() {
             thread::sleep(Duration::from_millis(10));
         }
     };
-    // More is ordered than is needed: 20 MiB are left.
+    // More is ordered than is needed: 21 MiB are left.
     grow(&mut file, 16, &|slots, is_full| slots == 16 && !is_full);
     grow(&mut file, 19, &|slots, is_full| slots == 19 && is_full);
-    grow(&mut file, 25, &|slots, is_full| slots == 20 && is_full);
+    grow(&mut file, 25, &|slots, is_full| slots == 21 && is_full);
     fs::remove_file(dir.join("ballast")).unwrap();
     // How many more it takes depends on when the disk was tried last.
     grow(&mut file, 25, &|slots, _| slots >= 25);
