@@ -35,6 +35,8 @@ pub(crate) struct SimulatedLog {
     log: MemoryLog,
     segment_bytes: u64,
     limit_bytes: u64,
+    /// Bytes that the log may have beyond its limit too, as after a restart with a lower one.
+    allowed_bytes: u64,
     /// Bytes for which there are files, the log's own included. They outlive a crash.
     file_bytes: u64,
     /// Bytes beyond the end of the log for which the shard has requested files.
@@ -105,6 +107,7 @@ impl SimulatedLog {
             log,
             segment_bytes,
             limit_bytes,
+            allowed_bytes: 0,
             file_bytes,
             reserved_bytes: ahead_bytes,
             is_full,
@@ -177,12 +180,16 @@ impl SimulatedLog {
 
     fn make_files(&mut self) {
         let wanted_bytes = self.log.end() - self.log.first() + self.reserved_bytes;
-        self.file_bytes = self.file_bytes.max(wanted_bytes.min(self.limit_bytes));
+        self.file_bytes = self.file_bytes.max(wanted_bytes.min(self.max_bytes()));
     }
 
     /// Returns how many bytes the log can have: by its limit, or on a full disk.
     fn capacity_bytes(&self) -> u64 {
-        if self.is_full { self.file_bytes } else { self.limit_bytes }
+        if self.is_full { self.file_bytes } else { self.max_bytes() }
+    }
+
+    fn max_bytes(&self) -> u64 {
+        self.limit_bytes.max(self.allowed_bytes)
     }
 }
 
@@ -256,6 +263,14 @@ impl ShardLog for SimulatedLog {
 
     fn size(&self) -> FileSize {
         FileSize { bytes: self.file_bytes, is_shrinking: false }
+    }
+
+    fn raise_limit(&mut self, bytes: u64) {
+        self.limit_bytes = self.limit_bytes.max(bytes);
+    }
+
+    fn allow_appends(&mut self, bytes: u64) {
+        self.allowed_bytes = self.log.end() - self.log.first() + bytes;
     }
 
     fn is_long(&self, state_bytes: u64) -> bool {
