@@ -6,17 +6,18 @@ use palisade_wire::RangeId;
 use crate::{
     replica::{Replica, Urgency},
     replicas::Replicas,
-    throttle::{Throttle, log_room::Growth, thresholds::MemoryLimits},
+    throttle::{Throttle, log_room::Growth},
     turn::Turn,
 };
 
 /// Requests the checkpoint that frees most memory, if changed rows or entries take too much.
 /// Many ranges may do that together, although no checkpoint of theirs is due.
-pub(crate) fn release_memory(replicas: &mut Replicas, limits: MemoryLimits, turn: &Turn<'_>) {
-    let total = replicas.memory();
+pub(crate) fn release_memory(replicas: &mut Replicas, throttle: &Throttle, turn: &Turn<'_>) {
+    let (total, limits) = (replicas.memory(), throttle.memory_limits());
     let has_many_changes = total.unflushed_bytes > limits.flush_bytes();
     let is_due = has_many_changes || total.entries_bytes / 2 > limits.pinned_bytes();
-    if !is_due || replicas.touched().iter().any(|range| urgency(*range, replicas, turn).is_some()) {
+    let writes = |range: &RangeId| urgency(*range, replicas, throttle, turn).is_some();
+    if !is_due || replicas.touched().iter().any(writes) {
         return;
     }
     let released_bytes = |replica: &Replica| match has_many_changes {
@@ -53,12 +54,13 @@ pub(crate) fn advance_checkpoints(
     let (touched, last) = (replicas.touched(), replicas.last_checkpoint());
     let (earlier, later) = touched.split_at(touched.partition_point(|range| *range <= last));
     let in_turn = later.iter().chain(earlier).copied();
-    let mut due: Vec<_> =
-        in_turn.filter_map(|range| Some((urgency(range, replicas, turn)?, range))).collect();
+    let mut due: Vec<_> = in_turn
+        .filter_map(|range| Some((urgency(range, replicas, throttle, turn)?, range)))
+        .collect();
     due.sort_by_key(|(urgency, _)| *urgency);
     let limit_bytes = turn.log_reserve.checkpoint_turn_bytes();
     let mut written_bytes = 0;
-    for (urgency, range) in due {
+    for (_, range) in due {
         let replica = &replicas[range];
         if replica.engine().is_flushing() {
             replicas.select_for_checkpoint(range);
@@ -66,9 +68,7 @@ pub(crate) fn advance_checkpoints(
         }
         // A checkpoint frees more log than it takes, but only later. It must not fill the log.
         let room = turn.log_room.without(written_bytes);
-        if !room.accepts_checkpoint(replica.checkpoint_left_bytes(), turn.log_reserve)
-            || urgency == Urgency::Requested && throttle.endangers_release(range, replicas)
-        {
+        if !room.accepts_checkpoint(replica.checkpoint_left_bytes(), turn.log_reserve) {
             continue;
         }
         let replica = replicas.select_for_checkpoint(range);
@@ -89,11 +89,20 @@ pub(crate) fn advance_checkpoints(
 
 /// Returns why a replica writes a part of a checkpoint, or `None` if it must not. While the log
 /// has little room, a checkpoint that was not requested waits, unless its rows go to SSTables.
-fn urgency(range: RangeId, replicas: &Replicas, turn: &Turn<'_>) -> Option<Urgency> {
+fn urgency(
+    range: RangeId,
+    replicas: &Replicas,
+    throttle: &Throttle,
+    turn: &Turn<'_>,
+) -> Option<Urgency> {
     let (replica, room) = (&replicas[range], turn.log_room);
     let must_wait = || {
         room.is_slow(turn.log_reserve) && replica.log_share(turn.disk).releasable_bytes == 0
             || room.must_rewrite_first(replica.checkpoint_left_bytes(), replicas.state_size())
     };
-    replica.checkpoint_urgency().filter(|urgency| *urgency < Urgency::HasGrown || !must_wait())
+    replica.checkpoint_urgency().filter(|urgency| match urgency {
+        Urgency::InProgress => true,
+        Urgency::HasGrown if must_wait() => false,
+        _ => !throttle.endangers_release(range, replicas, turn.disk),
+    })
 }

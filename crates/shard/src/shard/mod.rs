@@ -322,7 +322,7 @@ impl Shard {
             self.lend(now);
         maintenance.write_sstables(replicas, throttle, has_inputs, &mut turn);
         if ticked && cluster.is_admitted() {
-            release_memory(replicas, throttle.memory_limits(), &turn);
+            release_memory(replicas, throttle, &turn);
             if maintenance.copies_mut().advance(replicas, planted, outbox, &mut turn) {
                 return;
             }

@@ -56,11 +56,7 @@ impl Throttle {
         let stuck = pinning.clone().filter(|retained| retained.unapplied == first);
         self.stuck = stuck.map(|retained| RangeId(retained.group)).collect();
         let mut ranges = pinning.map(|retained| RangeId(retained.group));
-        self.pinning.clear();
-        if ranges.clone().filter_map(|range| replicas.get(range)).all(Replica::can_take_checkpoint)
-        {
-            self.pinning.extend(ranges.clone());
-        }
+        self.pinning = ranges.clone().collect();
         if !self.stuck.is_empty() {
             return false;
         }
@@ -78,12 +74,34 @@ impl Throttle {
     }
 
     /// Returns true if a checkpoint would take the log that others need to release its head.
-    pub(crate) fn endangers_release(&self, range: RangeId, replicas: &Replicas) -> bool {
-        let releases = self.stuck.is_empty() && self.pinning.contains(&range);
-        !self.pinning.is_empty()
-            && !releases
-            && self.log.room.accepts_rewrites(self.reserve)
-            && self.must_rewrite_before(range, replicas)
+    pub(crate) fn endangers_release(
+        &self,
+        range: RangeId,
+        replicas: &Replicas,
+        disk: &Disk,
+    ) -> bool {
+        if self.pinning.is_empty() {
+            return false;
+        }
+        let (replica, room) = (&replicas[range], self.log.room);
+        let mut pinning = self.pinning.iter().filter_map(|range| replicas.get(*range));
+        let can_rewrite = pinning.all(Replica::can_take_checkpoint);
+        let can_release = can_rewrite && self.stuck.is_empty();
+        if can_release && self.pinning.contains(&range) {
+            return false;
+        }
+        let delays_rewrite =
+            room.accepts_rewrites(self.reserve) && self.must_rewrite_before(range, replicas);
+        // A stalled group needs entries, deletes or a snapshot. In a full file, the snapshot may
+        // need the slots that this checkpoint frees.
+        let kept_bytes =
+            if disk.can_grow() { self.reserve.peer_bytes() } else { self.reserve.failover_bytes() };
+        // Moving rows to SSTables may make room, and ends with the writes.
+        let only_takes_room = replica.log_share(disk).releasable_bytes == 0;
+        can_rewrite && delays_rewrite
+            || !can_release
+                && only_takes_room
+                && room.lacks(replica.checkpoint_left_bytes() + kept_bytes)
     }
 
     /// Returns true if the groups that pin the beginning of a log with little room should take

@@ -256,6 +256,11 @@ impl LogRoom {
         self.rewrite_bytes <= self.max_checkpoint_bytes(reserve)
     }
 
+    /// Returns true if the room is below `bytes`, and releasing the head would raise it.
+    pub(crate) fn lacks(self, bytes: u64) -> bool {
+        self.room_bytes < bytes && !self.is_stuck
+    }
+
     /// Returns true if values are refused, and rewriting the whole state makes much room.
     pub(crate) fn gains_by_emptying(
         self,

@@ -48,8 +48,7 @@ pub(crate) struct Throttle {
     memory: MemoryLimits,
     /// Groups with entries at the beginning of the log that are not applied.
     stuck: BTreeSet<RangeId>,
-    /// The groups that pin the beginning of the log while that is to be released, if all of them
-    /// can take checkpoints.
+    /// The groups that pin the beginning of the log while that is to be released.
     pinning: BTreeSet<RangeId>,
     /// Whether commits may write values.
     growth: Growth,

@@ -1,6 +1,6 @@
 //! A range without a majority does not stop the ranges that share its log.
 
-use palisade_simulator::{Parameters, Trace, World, simulate};
+use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{ClusterVersion, Commit, Mode, Operation, Outcome, RangeId};
 
 use crate::support::{RANGE, SECOND_US, at, holds, move_range, value};
@@ -27,9 +27,8 @@ fn large_put(world: &mut World, range: RangeId, value: u8) -> Operation {
     put
 }
 
-/// Returns a cluster in which node 0 alone has the puts of 1 to 9 in [`RANGE`], whose other nodes
-/// are down. [`OTHER`] needs node 0 for its majority.
-fn pinned(parameters: Parameters) -> World {
+/// Returns a cluster in which node 0 leads [`RANGE`].
+fn placed(parameters: Parameters) -> World {
     let mut world = World::new(parameters, Trace::Off);
     world.run_for(2 * SECOND_US);
     move_range(&mut world, RangeId::CONTROL, &[0, 1, 2], &[]);
@@ -37,22 +36,40 @@ fn pinned(parameters: Parameters) -> World {
     move_range(&mut world, RANGE, &[0], &[]);
     move_range(&mut world, RANGE, &[0, 3, 4], &[]);
     assert_eq!(world.await_leader(RANGE), at(0));
+    world
+}
+
+/// Leaves node 0 alone with the puts of 1 to 9 in [`RANGE`], whose other nodes are down.
+/// [`OTHER`] needs node 0 for its majority then.
+fn pin(world: &mut World) {
     (3..5).for_each(|node| world.crash(node));
     for value in 1..=9 {
-        let put = large_put(&mut world, RANGE, value);
+        let put = large_put(world, RANGE, value);
         assert_eq!(world.ask(at(0), put, 2_000), None);
     }
     world.run_for(2 * SECOND_US);
+}
+
+fn pinned(parameters: Parameters) -> World {
+    let mut world = placed(parameters);
+    pin(&mut world);
     world
+}
+
+/// Returns true if [`OTHER`] takes a commit.
+fn commits(world: &mut World, commit: Commit) -> bool {
+    world.run_for(50_000);
+    let (to, mut put) = (world.await_leader(OTHER), world.put_operation(OTHER, 0));
+    if let Operation::Commit { request, .. } = &mut put {
+        request.commit = commit;
+    }
+    matches!(world.ask(to, put, SECOND_US), Some(Outcome::Committed { .. }))
 }
 
 /// Returns true if [`OTHER`] commits twice as many bytes as the log holds.
 fn wraps_log(world: &mut World) -> bool {
-    (0..2 * LOG_BYTES / VALUE_BYTES as u64).all(|_| {
-        world.run_for(50_000);
-        let (to, put) = (world.await_leader(OTHER), large_put(world, OTHER, 0));
-        matches!(world.ask(to, put, SECOND_US), Some(Outcome::Committed { .. }))
-    })
+    let put = Commit::new().put(world.script_key(OTHER), vec![0; VALUE_BYTES]);
+    (0..2 * LOG_BYTES / VALUE_BYTES as u64).all(|_| commits(world, put.clone()))
 }
 
 fn restart(world: &mut World) {
@@ -96,12 +113,30 @@ fn idle_shard_does_not_fill_a_pinned_log_with_checkpoints() {
     assert!(logged_bytes < VALUE_BYTES as u64, "{logged_bytes} bytes");
 }
 
-/// In this run, two ranges with large records take one checkpoint after the other, while range 0
-/// pins the log with entries that are not copied yet.
+/// A full compaction takes a checkpoint for each slice, and each record lists all SSTables.
 #[test]
 fn requested_checkpoints_leave_room_to_release_the_head() {
-    let run = simulate(&Parameters::draw(3_000_667), Trace::Off);
-    assert_eq!(run.err().map(|failure| failure.violation.to_string()), None);
+    const ROWS: usize = 500;
+    let mut old = Parameters { first_version: ClusterVersion::OLDEST, ..parameters() };
+    (old.tables.table_bytes, old.tables.block_bytes, old.tables.inline_bytes) = (1_000, 500, 0);
+    let mut world = placed(Parameters { checkpoint_bytes: 4_000, ..old });
+    let prefix = world.script_key(OTHER);
+    let put =
+        |row: usize| Commit::new().put([&prefix, &row.to_be_bytes()[..]].concat(), vec![0; 400]);
+    assert!((0..ROWS).all(|row| commits(&mut world, put(row))));
+    pin(&mut world);
+    assert!(!(0..10 * ROWS).all(|row| commits(&mut world, put(row * 7 % ROWS))));
+    let progress = world.ask(at(0), Operation::Compact { ticket: 0 }, 2 * SECOND_US);
+    assert!(matches!(progress, Some(Outcome::Compaction(_))), "{progress:?}");
+    world.run_for(30 * SECOND_US);
+
+    (3..5).for_each(|node| world.start(node));
+    world.run_for(10 * SECOND_US);
+    // From now on, the range needs node 0 again.
+    world.crash(4);
+    world.run_for(2 * SECOND_US);
+    assert!(commits(&mut world, put(0)));
+    holds(world);
 }
 
 #[test]
