@@ -115,7 +115,7 @@ pub struct Parameters {
     pub first_version: ClusterVersion,
     /// How long faults are injected.
     pub fault_us: u64,
-    /// How long the cluster may take after the faults to work again.
+    /// How long the cluster may take after the faults to work again, plus 500 round trips.
     pub heal_us: u64,
 
     /// Average interval between two faults.
@@ -313,8 +313,6 @@ impl Parameters {
             ranges_per_mode: 1,
             first_version: ClusterVersion::NEWEST,
             fault_us: random.u64(3_000..7_000) * 1_000,
-            // The planner makes dozens of moves in turn, and each takes about 15 round trips.
-            heal_us: small.heal_us + 500 * small.round_trip_us,
             fault_interval_us: random.u64(200..1_500) * 1_000,
             fault_length_us: random.u64(20..600) * 1_000,
             splits: true,

@@ -237,7 +237,9 @@ pub(crate) fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violati
             world.start(node);
         }
     }
-    let deadline_us = world.now_us + world.parameters.heal_us;
+    // The planner may make dozens of moves in turn, and each takes about 15 round trips.
+    let moves_us = 500 * world.parameters.round_trip_us;
+    let deadline_us = world.now_us + world.parameters.heal_us + moves_us;
     let stop_us = world.now_us + AFTERGLOW_US;
     let mut probes = Probes::new(world);
     let mut stopped = false;
