@@ -36,7 +36,9 @@ impl Config {
                 FaultConfig::ForgetOnRestart(entries) => {
                     Planted::new(TestFault::ForgetOnRestart { entries })
                 }
-                FaultConfig::IgnoreLocks => Planted::new(TestFault::IgnoreLocks),
+                FaultConfig::IgnoreLocks => {
+                    Planted::new(TestFault::Txn(palisade_shard::TxnFault::IgnoreLocks))
+                }
                 FaultConfig::IgnorePendingWrites => Planted::new(TestFault::IgnorePendingWrites),
                 FaultConfig::FailSyncAfter(_) => Planted::default(),
             };

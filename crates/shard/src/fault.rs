@@ -3,6 +3,7 @@
 use palisade_control::{PlannerFault, ResizeFault};
 use palisade_replication::ProtocolFault;
 use palisade_storage::StorageFault;
+use palisade_txn::TxnFault;
 
 /// A guarantee that the shard breaks on purpose. Planted only in builds with the feature
 /// `planted-faults` of `palisade-base`.
@@ -23,35 +24,12 @@ pub enum TestFault {
     ForgetPrepared,
     /// Reads do not wait for the decision about transactions that write what they read.
     IgnorePrepared,
-    /// A participant votes for a transaction before its `Prepare` is committed.
-    EagerVotes,
-    /// A new leader aborts the transactions whose parts an earlier one has prepared, without asking
-    /// the participants.
-    AbortPrepared,
-    /// A coordinator's range that does not know a transaction calls it aborted, without an entry.
-    GuessAborts,
-    /// A new leader asks all participants but one about a transaction that an earlier one has left.
-    SkipParticipant,
-    /// A coordinator forgets a decision that some participants may not have applied.
-    ForgetDecisions,
-    /// `Prepare` entries leave out the spans that the transaction has read.
-    ForgetReadLocks,
-    /// Spans are deleted without locks on them.
-    UnlockedSpans,
-    /// A participant gives the locks of a prepared transaction to an older one.
-    ReleasePrepared,
     /// The promises of ranges that a transaction has only read never end.
     EndlessPromises,
     /// The commits of a new leader do not begin above the promises of earlier ones.
     ForgetPromises,
-    /// A range that releases the locks of a promise does not raise the timestamps of later commits.
-    LowReleases,
-    /// The floors of prepared transactions do not follow the clock.
-    FloorsWithoutClock,
     /// A decision does not raise the timestamps of later commits.
     LowDecisions,
-    /// Clients get the floor of the coordinator's part as the commit timestamp, and wait for it.
-    AnswerFloor,
     /// A shard whose log was lost takes part at once, as if it had never voted or acknowledged.
     TrustEmptyLog,
     /// A shard whose log is an older copy claims to have all writes that its peers have seen.
@@ -62,8 +40,6 @@ pub enum TestFault {
     HalfCommitWait,
     /// Commits take effect even if their conditions do not hold.
     IgnoreConditions,
-    /// Every lock request is granted at once, even if it conflicts.
-    IgnoreLocks,
     /// A transaction that has lost its locks commits anyway.
     TrustLostLocks,
     /// A locked read does not wait for the writes ordered before it.
@@ -134,28 +110,10 @@ pub enum TestFault {
     ReviveRetired,
     /// A sealed shadow founds its group before range 0 has decided the plan.
     EarlyFounder,
-    /// A coordinator commits although the conditions of a participant are false.
-    IgnoreFailedParts,
-    /// The same, only if its own part comes last.
-    DecideAlone,
-    /// A coordinator's part that comes last takes no locks.
-    UnlockedLastPart,
     /// A coordinator's part that comes last commits although its conditions are false.
     UncheckedLastPart,
-    /// A new leader does not lock the keys that prepared transactions only check.
-    ForgetConditionLocks,
-    /// A leader does not lock the staged keys of a transaction.
-    UnlockedStages,
-    /// A new leader does not lock the staged keys of prepared transactions.
-    ForgetStagedLocks,
-    /// The locks of a large transaction end with its decision, before its chunks are written.
-    ReleaseBeforeInstall,
     /// Reads do not wait for a large transaction once its first step is installed.
     ReadHalfInstalled,
-    /// A new leader does not continue to install large transactions.
-    AbandonInstalls,
-    /// Chunks outlive their expiry.
-    KeepExpiredStages,
     /// The copy of an entry in the log replaces the entries after it.
     CopiesTruncate,
     /// An update is applied to a later policy than its base.
@@ -180,10 +138,6 @@ pub enum TestFault {
     ReceiveWithoutHold,
     /// Reads ignore the deadlines of rows.
     ReadExpiredRows,
-    /// A transaction commits after the deadline of a row that it has read with a lock.
-    CommitAfterDeadline,
-    /// A coordinator ignores the deadlines in the votes.
-    IgnoreVotedDeadlines,
     /// A leader orders batches before the cluster has their version.
     EarlyBatches,
     /// A shadow receives the writes of a batch with one timestamp.
@@ -196,6 +150,8 @@ pub enum TestFault {
     Resize(ResizeFault),
     /// The storage engine breaks one of its rules.
     Storage(StorageFault),
+    /// The locks or two-phase commit break one of their rules.
+    Txn(TxnFault),
 }
 
 impl TestFault {
@@ -219,6 +175,14 @@ impl TestFault {
     pub(crate) fn of_storage(self) -> Option<StorageFault> {
         match self {
             Self::Storage(fault) => Some(fault),
+            _ => None,
+        }
+    }
+
+    /// Returns the rule of transactions that is broken.
+    pub(crate) fn of_txn(self) -> Option<TxnFault> {
+        match self {
+            Self::Txn(fault) => Some(fault),
             _ => None,
         }
     }

@@ -60,6 +60,7 @@ pub use palisade_storage::{
     StorageFault, StoredTable, TABLE_BYTES, TableFormat, TableProgress, TableRead, TableReadId,
     TableWrite,
 };
+pub use palisade_txn::TxnFault;
 pub use protocol::{
     feed_messages::{FeedItem, FeedMessage},
     messages::{
@@ -67,7 +68,7 @@ pub use protocol::{
         SumOf,
     },
     policy_messages::{NodePolicy, PolicyClaim},
-    range_messages::{Ballot, PrepareRequest, Promise, RangeEnvelope, RangeMessage, Vote},
+    range_messages::{RangeEnvelope, RangeMessage},
 };
 pub use replay::{Recovered, ReplayError, Replayed, record_of};
 pub use requests::inbox::Inbox;

@@ -434,7 +434,7 @@ impl Command {
 /// # Errors
 ///
 /// [`WireError`] if it is cut off, or [`Timestamp::MAX`]. Not retryable.
-pub fn decode_deadline_ts(reader: &mut Reader) -> Result<Timestamp, WireError> {
+pub(crate) fn decode_deadline_ts(reader: &mut Reader) -> Result<Timestamp, WireError> {
     let deadline_ts = Some(Timestamp::from_bits(reader.u64()?)).filter(|ts| *ts < Timestamp::MAX);
     deadline_ts.ok_or(WireError::Invalid("reads without a deadline state one"))
 }

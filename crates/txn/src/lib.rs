@@ -1,5 +1,5 @@
 //! Transactions: the lock table of a range's leader, the replicated commands, the table of outcomes
-//! that makes every commit take effect once, and that of prepared transactions over several ranges.
+//! that makes every commit take effect once, and [two-phase commit](TwoPhaseCommit).
 //!
 //! Invariants:
 //! - A transaction keeps its locks until it ends or loses all of them at once.
@@ -17,31 +17,51 @@ mod batch_builder;
 mod blind_commit;
 mod change_feed_command;
 mod command;
+mod commit_path;
+mod coordinator;
 mod distributed_command;
 mod escalation;
+mod fault;
 mod fingerprint;
 mod footprint;
+mod host;
 mod inherited_piece;
+mod lock_manager;
 mod lock_request;
 mod lock_spans;
 mod lock_table;
+mod messages;
 mod outcome;
+mod participant;
+mod pending_commit;
 mod prepared;
+mod resend_timer;
+mod settling;
 mod shared_sessions;
 mod stages;
+mod two_phase;
 
 pub use batch::{Commands, EncodedCommand};
 pub use batch_builder::{BatchBuilder, MAX_BATCH_WRITES};
 pub use blind_commit::{BlindCommit, BlindCommits};
 pub use change_feed_command::ChangeFeedCommand;
 pub use command::CommitCommand;
-pub use distributed_command::{Command, Decide, Prepare, decode_deadline_ts};
+pub use commit_path::{CommitPath, DistributedCommit};
+pub use coordinator::Admitted;
+pub use distributed_command::{Command, Decide, Prepare};
+pub use fault::TxnFault;
 pub use fingerprint::Fingerprint;
 pub use footprint::{Chunk, Footprint};
+pub use host::{Admission, Effect, EntryId, Host, MAX_DEFERRAL_US, View};
 pub use inherited_piece::InheritedPiece;
+pub use lock_manager::{Claimed, LockManager, Waiter, Woken};
 pub use lock_request::{LockError, LockEvent, LockRequest, Priority};
 pub use lock_spans::Strength;
 pub use lock_table::{IDLE_US, LockTable};
+pub use messages::{Ballot, PrepareRequest, ReadOnlyVote, TxnMessage, Vote};
 pub use outcome::{Attempt, OutcomePieces, OutcomeTable, Settled, Verdict};
+pub use pending_commit::{CommitRole, Coordination, PendingCommit};
 pub use prepared::{Installed, Prepared, PreparedTable, Until};
+pub use settling::{Decided, Settling};
 pub use stages::StageTable;
+pub use two_phase::TwoPhaseCommit;

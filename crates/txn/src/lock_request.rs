@@ -1,7 +1,7 @@
 //! Requests to the lock table, and their results.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Span, TxnId};
+use palisade_wire::{Rejection, Span, TxnId};
 use thiserror::Error;
 
 use crate::{
@@ -99,4 +99,13 @@ pub enum LockError {
     /// There are too many transactions, locks or waiting requests. Retryable.
     #[error("the lock table is full")]
     Full,
+}
+
+impl From<LockError> for Rejection {
+    fn from(error: LockError) -> Self {
+        match error {
+            LockError::Lost => Self::Aborted,
+            LockError::Full => Self::Locked,
+        }
+    }
 }

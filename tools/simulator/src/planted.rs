@@ -13,7 +13,7 @@ use std::{
 use palisade_client::routing::{ReaperFault, RouterFault};
 use palisade_control::PlannerFault;
 use palisade_replication::{Planted, ProtocolFault};
-use palisade_shard::{Compression, StorageFault, TableFormat, TestFault};
+use palisade_shard::{Compression, StorageFault, TableFormat, TestFault, TxnFault};
 use palisade_wire::{ClusterVersion, Mode};
 
 use crate::{
@@ -281,28 +281,28 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-conditions", "commits of several keys", 5, |p| {
         plant(p, TestFault::IgnoreConditions);
     }),
-    fault("ignore-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::IgnoreLocks)),
-    fault("unlocked-spans", TRANSACTIONS, 4, |p| plant(p, TestFault::UnlockedSpans)),
+    fault("ignore-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::Txn(TxnFault::IgnoreLocks))),
+    fault("unlocked-spans", TRANSACTIONS, 4, |p| plant(p, TestFault::Txn(TxnFault::UnlockedSpans))),
     fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
     fault("eager-safe-time", TRANSACTIONS, 5, |p| plant(p, TestFault::EagerSafeTime)),
     fault("forget-prepared", "", 2, |p| plant(p, TestFault::ForgetPrepared)),
     fault("ignore-prepared", TRANSACTIONS, 5, |p| plant(p, TestFault::IgnorePrepared)),
-    fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
+    fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::Txn(TxnFault::GuessAborts))),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
     fault("abort-prepared", TRANSACTIONS, 8, |p| {
-        focused(p, TestFault::AbortPrepared, Some(Mode::Raft), &[FaultKind::Crash]);
+        focused(p, TestFault::Txn(TxnFault::AbortPrepared), Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 10, |p| plant(p, TestFault::EagerVotes)),
-    fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
-    fault("forget-decisions", "", 74, |p| plant(p, TestFault::ForgetDecisions)),
+    fault("eager-votes", TRANSACTIONS, 10, |p| plant(p, TestFault::Txn(TxnFault::EagerVotes))),
+    fault("skip-participant", "", 2, |p| plant(p, TestFault::Txn(TxnFault::SkipParticipant))),
+    fault("forget-decisions", "", 74, |p| plant(p, TestFault::Txn(TxnFault::ForgetDecisions))),
     // A chain with a prepared part changes its epoch while another part is delayed.
     fault("forget-read-locks", "", 13, |p| {
         let faults = [FaultKind::OneWay, FaultKind::CutClients];
-        focused(p, TestFault::ForgetReadLocks, Some(Mode::Chain), &faults);
+        focused(p, TestFault::Txn(TxnFault::ForgetReadLocks), Some(Mode::Chain), &faults);
         (p.nodes, p.ranges_per_mode, p.delay_us) = (5, 3, 10_000);
         (p.fault_us, p.fault_length_us) = (40_000_000, 700_000);
         (p.clients, p.callers, p.think_us, p.timeout_us) = (8, 24, 2_000, 8_000_000);
@@ -310,26 +310,36 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     // Clocks differ by more than a message takes, and by less than a promise reaches.
     fault("low-releases", TRANSACTIONS, 0, |p| {
-        focused(p, TestFault::LowReleases, Some(Mode::Raft), &[]);
+        focused(p, TestFault::Txn(TxnFault::LowReleases), Some(Mode::Raft), &[]);
         (p.fault_us, p.clock_bound_us) = (5_000_000, 4_000);
         (p.transaction_percent, p.callers, p.think_us, p.cells) = (80, 8, 2_000, 2);
     }),
-    fault("ignore-failed-parts", "", 0, |p| commits(p, TestFault::IgnoreFailedParts, 0)),
-    fault("decide-alone", "", 0, |p| commits(p, TestFault::DecideAlone, 0)),
-    fault("unlocked-last-part", "", 0, |p| commits(p, TestFault::UnlockedLastPart, 0)),
+    fault("ignore-failed-parts", "", 0, |p| {
+        commits(p, TestFault::Txn(TxnFault::IgnoreFailedParts), 0)
+    }),
+    fault("decide-alone", "", 0, |p| commits(p, TestFault::Txn(TxnFault::DecideAlone), 0)),
+    fault("unlocked-last-part", "", 0, |p| {
+        commits(p, TestFault::Txn(TxnFault::UnlockedLastPart), 0)
+    }),
     fault("unchecked-last-part", "", 0, |p| commits(p, TestFault::UncheckedLastPart, 0)),
     fault("forget-condition-locks", TRANSACTIONS, 34, |p| {
-        commits(p, TestFault::ForgetConditionLocks, 0);
+        commits(p, TestFault::Txn(TxnFault::ForgetConditionLocks), 0);
     }),
-    fault("unlocked-stages", "", 0, |p| commits(p, TestFault::UnlockedStages, 70)),
-    fault("forget-staged-locks", "", 1, |p| commits(p, TestFault::ForgetStagedLocks, 70)),
-    fault("release-before-install", "", 0, |p| commits(p, TestFault::ReleaseBeforeInstall, 70)),
+    fault("unlocked-stages", "", 0, |p| commits(p, TestFault::Txn(TxnFault::UnlockedStages), 70)),
+    fault("forget-staged-locks", "", 1, |p| {
+        commits(p, TestFault::Txn(TxnFault::ForgetStagedLocks), 70)
+    }),
+    fault("release-before-install", "", 0, |p| {
+        commits(p, TestFault::Txn(TxnFault::ReleaseBeforeInstall), 70)
+    }),
     fault("read-half-installed", TRANSACTIONS, 0, |p| commits(p, TestFault::ReadHalfInstalled, 70)),
-    fault("abandon-installs", "", 3, |p| commits(p, TestFault::AbandonInstalls, 70)),
-    fault("release-prepared", "", 5, |p| plant(p, TestFault::ReleasePrepared)),
-    fault("floors-without-clock", "", 2, |p| plant(p, TestFault::FloorsWithoutClock)),
+    fault("abandon-installs", "", 3, |p| commits(p, TestFault::Txn(TxnFault::AbandonInstalls), 70)),
+    fault("release-prepared", "", 5, |p| plant(p, TestFault::Txn(TxnFault::ReleasePrepared))),
+    fault("floors-without-clock", "", 2, |p| {
+        plant(p, TestFault::Txn(TxnFault::FloorsWithoutClock))
+    }),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
-    fault("answer-floor", "", 0, |p| plant(p, TestFault::AnswerFloor)),
+    fault("answer-floor", "", 0, |p| plant(p, TestFault::Txn(TxnFault::AnswerFloor))),
     fault("ignore-pending-writes-raft", "", 2, |p| {
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Raft);
@@ -461,10 +471,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("no-migration", "sees each expiry", 2, |p| reaper(p, ReaperFault::NoMigration)),
     fault("read-expired-rows", "", 0, |p| deadlines(p, TestFault::ReadExpiredRows)),
     fault("commit-after-deadline", "reads expire", 0, |p| {
-        deadlines(p, TestFault::CommitAfterDeadline);
+        deadlines(p, TestFault::Txn(TxnFault::CommitAfterDeadline));
     }),
     fault("ignore-voted-deadlines", "reads expire", 3, |p| {
-        deadlines(p, TestFault::IgnoreVotedDeadlines);
+        deadlines(p, TestFault::Txn(TxnFault::IgnoreVotedDeadlines));
     }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
     fault("forget-forwarded", "", 25, |p| plant(p, TestFault::ForgetForwarded)),

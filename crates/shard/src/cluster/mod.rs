@@ -22,6 +22,7 @@ use palisade_base::Planted;
 use palisade_clock::{Hlc, Now};
 use palisade_control::{MapJournal, RangeMap, RecoveryResponder};
 use palisade_replication::Peers;
+use palisade_txn::TxnMessage;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
 use crate::{
@@ -352,7 +353,7 @@ impl Cluster {
         {
             (next, envelope.redirects) = (via, envelope.redirects + 1);
         }
-        if let RangeMessage::Done { .. } = envelope.message {
+        if let RangeMessage::Txn(TxnMessage::Done { .. }) = envelope.message {
             outbox.defer(next, PeerBody::Envelope(Box::new(envelope)));
         } else {
             outbox.send(next, PeerBody::Envelope(Box::new(envelope)));

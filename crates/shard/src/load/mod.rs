@@ -14,9 +14,10 @@ use palisade_base::Work;
 use palisade_control::{
     KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, RequestSample, Thresholds,
 };
+use palisade_txn::TxnMessage;
 use palisade_wire::{LoadStatus, Operation, RangeId};
 
-use crate::{protocol::range_messages::RangeMessage, replica::Replica, replicas::Replicas};
+use crate::{replica::Replica, replicas::Replicas};
 use census::Census;
 use partners::Partners;
 use sampler::Sampler;
@@ -119,16 +120,16 @@ impl LoadMeter {
     pub(crate) fn count_message(
         &mut self,
         (from, range): (RangeId, RangeId),
-        message: &RangeMessage,
+        message: &TxnMessage,
     ) {
         let counts = self.counts.entry(range).or_default();
         counts.work += Work::of_input(match message {
-            RangeMessage::Prepare(request) => request.part.commit.bytes() as u64,
+            TxnMessage::Prepare(request) => request.part.commit.bytes() as u64,
             _ => 0,
         });
         let is_commit = match message {
-            RangeMessage::Vote(vote) => !vote.is_repeated,
-            RangeMessage::Decision { .. } | RangeMessage::Release { .. } => true,
+            TxnMessage::Vote(vote) => !vote.is_repeated,
+            TxnMessage::Decision { .. } | TxnMessage::Release { .. } => true,
             _ => false,
         };
         if is_commit {

@@ -44,7 +44,7 @@ use palisade_clock::Timestamp;
 use palisade_control::{MapUpdate, Plan, RangeDescriptor, ReplicaSurvey};
 use palisade_replication::{Effects, Entry, InvalidMessage, Outgoing};
 use palisade_storage::{Discarded, Disk, Engine};
-use palisade_txn::{Commands, Prepared};
+use palisade_txn::{Commands, Prepared, Settling};
 use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, ShardId, WireError};
 
 use crate::{
@@ -54,7 +54,7 @@ use crate::{
     protections::recent_ts,
     protocol::messages::PeerBody,
     recorded_bounds::{bounds_prefix, prefix_states},
-    state::{Applied, ControlState, Distributed, Effect, NotApplied, RangeState, Settling},
+    state::{Applied, ControlState, Distributed, Effect, NotApplied, RangeState},
     throttle::usage::{MemoryUse, Tally},
     turn::Turn,
 };
@@ -702,7 +702,7 @@ impl Replica {
             self.stop_leading(turn);
             let succession = self.succession;
             let (leader, cx) = self.parts().for_leader();
-            *leader = Some(Leader::begin(succession, cx, turn.now.monotonic_us));
+            *leader = Some(Leader::begin(succession, cx, turn));
         }
         Ok(self.leading().expect("its term has begun"))
     }

@@ -4,11 +4,10 @@
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_storage::{LoadedRows, Miss};
-use palisade_txn::{Command, Verdict};
+use palisade_txn::{Ballot, Command, DistributedCommit, PrepareRequest, TxnMessage, Verdict};
 use palisade_wire::{
-    CommitProtocol, CommitRequest, LockClaim, Locking, MAX_LIFETIME_US, MAX_PAGE_ROWS, Outcome,
-    Participant, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, Role, ScanRequest,
-    StageRequest, TxnId,
+    CommitRequest, LockClaim, Locking, MAX_LIFETIME_US, MAX_PAGE_ROWS, Outcome, Participant,
+    PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, Role, ScanRequest, StageRequest, TxnId,
 };
 
 use super::{
@@ -19,10 +18,7 @@ use super::{
     row_checks::{CheckedCommit, unchecked_rows},
 };
 use crate::{
-    protocol::{
-        messages::SafeTimeMessage,
-        range_messages::{Ballot, PrepareRequest, RangeMessage},
-    },
+    protocol::messages::SafeTimeMessage,
     state::settled,
     turn::{RequestOrigin, Served, Turn},
 };
@@ -68,16 +64,14 @@ impl Replica {
     pub(crate) fn commit_distributed(
         &mut self,
         origin: RequestOrigin,
-        request: CommitRequest,
-        claim: LockClaim,
-        others: (Vec<Participant>, CommitProtocol),
+        commit: DistributedCommit,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        let is_here = self.descriptor.holds_all_of(&request.commit);
+        let is_here = self.descriptor.holds_all_of(&commit.request.commit);
         if !is_here || self.applied.state.distributed().is_none() {
             return Err(Rejection::WrongRange);
         }
-        self.lead(turn)?.coordinate(origin, request, claim, others, turn)
+        self.lead(turn)?.coordinate(origin, commit, turn)
     }
 
     /// Handles a part that the client sends itself. The vote goes to the coordinator.
@@ -91,8 +85,8 @@ impl Replica {
         self.lead(turn)?;
         check_expiry(expires_ts, turn)?;
         let ballot = Ballot::default();
-        let request = PrepareRequest { txn, expires_ts, part, ballot, may_promise: false };
-        self.receive_txn(coordinator, RangeMessage::Prepare(Box::new(request)), turn);
+        let request = PrepareRequest { txn, expires_ts, part, ballot, accepts_read_only: false };
+        self.receive_txn(coordinator, TxnMessage::Prepare(Box::new(request)), turn);
         Ok(Served::Done(Outcome::Kept))
     }
 
@@ -127,12 +121,7 @@ impl Replica {
     }
 
     /// Handles a message of another range.
-    pub(crate) fn receive_txn(
-        &mut self,
-        from: RangeId,
-        message: RangeMessage,
-        turn: &mut Turn<'_>,
-    ) {
+    pub(crate) fn receive_txn(&mut self, from: RangeId, message: TxnMessage, turn: &mut Turn<'_>) {
         let is_control = self.distributed().is_none() || from == RangeId::CONTROL;
         if !is_control && let Ok(mut leading) = self.lead(turn) {
             leading.receive(from, message, turn);

@@ -3,7 +3,8 @@
 use std::mem;
 
 use palisade_control::RangeMap;
-use palisade_wire::{Commit, CommitProtocol, Mode, Operation, Participant, RangeId, Rejection};
+use palisade_txn::DistributedCommit;
+use palisade_wire::{Mode, Operation, RangeId, Rejection};
 
 use crate::{
     replica::Replica,
@@ -58,9 +59,17 @@ pub(crate) fn dispatch(
             if !participants.iter().all(|participant| exists(participant.range)) {
                 return Err(Rejection::WrongRange);
             }
-            let protocol = protocol_for(&request.commit, &participants, ranges).unwrap_or(protocol);
-            let replica = serving(replicas, range)?;
-            replica.commit_distributed(origin, request, claim, (participants, protocol), turn)
+            let is_raft = |range| ranges.get(range).is_some_and(|known| known.mode == Mode::Raft);
+            let expects_read_only_votes =
+                participants.iter().all(|part| part.commit.is_empty() && is_raft(part.range));
+            let commit = DistributedCommit {
+                request,
+                claim,
+                participants,
+                protocol,
+                expects_read_only_votes,
+            };
+            serving(replicas, range)?.commit_distributed(origin, commit, turn)
         }
         Operation::Prepare { coordinator, txn, expires_ts, part } => {
             // A range that does not exist would never decide.
@@ -114,22 +123,4 @@ pub(crate) fn dispatch(
 fn serving(replicas: &mut Replicas, range: RangeId) -> Result<&mut Replica, Rejection> {
     let replica = replicas.touch(range).ok_or(Rejection::NotHere)?;
     if replica.is_shadow() { Err(Rejection::NotServing { hint: None }) } else { Ok(replica) }
-}
-
-/// Returns the protocol of a commit if only one is sensible. Where a transaction has only read,
-/// a leader votes without an entry in the classic protocol, so there is nothing to replicate in
-/// parallel. The head of a chain needs one.
-fn protocol_for(
-    own: &Commit,
-    participants: &[Participant],
-    ranges: &RangeMap,
-) -> Option<CommitProtocol> {
-    // The coordinator chooses, because that depends on its locks.
-    if !own.is_plain() || participants.iter().any(|part| !part.commit.is_plain()) {
-        return None;
-    }
-    let is_raft = |range| ranges.get(range).is_some_and(|known| known.mode == Mode::Raft);
-    let mut parts = participants.iter();
-    let have_read = parts.all(|part| part.commit.is_empty() && is_raft(part.range));
-    have_read.then_some(CommitProtocol::Classic)
 }

@@ -2,6 +2,7 @@
 
 use palisade_clock::{Interval, Now};
 use palisade_control::MapUpdate;
+use palisade_txn::TxnMessage;
 use palisade_wire::{NodeVersions, PeerAddress, RangeId};
 
 use super::{Parts, Shard};
@@ -167,20 +168,25 @@ impl Shard {
                 // The planner tries again if the load stays uneven.
                 self.with_replica(to_range, now, |replica, turn| drop(replica.transfer(to, turn)));
             }
-            RangeMessage::Prepare(request) if !replicas[to_range].has_part(&request) => {
+            RangeMessage::Txn(TxnMessage::Prepare(request))
+                if !replicas[to_range].has_part(&request) =>
+            {
                 if let Some(verdict) = self.throttle.pass_part((from_range, to_range), request, now)
                 {
                     self.carry_out(verdict, now);
                 }
             }
-            message => self.deliver((from_range, to_range), message, now),
+            RangeMessage::Txn(message) => self.deliver((from_range, to_range), message, now),
+            RangeMessage::Greeting(_) | RangeMessage::Policy(_) | RangeMessage::Feed(_) => {
+                unreachable!("it was handled above")
+            }
         }
     }
 
     pub(super) fn deliver(
         &mut self,
         (from, range): (RangeId, RangeId),
-        message: RangeMessage,
+        message: TxnMessage,
         now: Now,
     ) {
         self.meter.count_message((from, range), &message);

@@ -7,12 +7,13 @@ use palisade_clock::Now;
 use palisade_control::{
     ControlCommand, Decision, RangeDescriptor, Reason, RecoveryRequest, RecoveryStep,
 };
+use palisade_txn::{PrepareRequest, TxnMessage, Vote};
 use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
 
 use super::{Parts, Shard};
 use crate::{
     cluster::controller::check_change,
-    protocol::range_messages::{PrepareRequest, RangeMessage, Vote},
+    protocol::range_messages::RangeMessage,
     requests::{
         dispatch::{check_sequencer, dispatch},
         forwarding::Arrival,
@@ -80,7 +81,7 @@ impl Shard {
             self.carry_out(verdict, now);
             let Some((range, votes)) = held else { continue };
             for (from, vote) in votes {
-                self.deliver((from, range), RangeMessage::Vote(vote), now);
+                self.deliver((from, range), TxnMessage::Vote(vote), now);
             }
         }
     }
@@ -106,7 +107,7 @@ impl Shard {
                 self.answer(origin, served, now);
             }
             Verdict::Admitted(Paced::Part { coordinator, range, request }) => {
-                self.deliver((coordinator, range), RangeMessage::Prepare(request), now);
+                self.deliver((coordinator, range), TxnMessage::Prepare(request), now);
             }
             Verdict::Refused(write) => self.refuse(write, now),
         }
@@ -117,7 +118,11 @@ impl Shard {
             Paced::Request(origin, _) => self.answer(origin, Err(Rejection::LogFull), now),
             Paced::Part { coordinator, range, request } => {
                 let PrepareRequest { txn, expires_ts, .. } = *request;
-                let vote = RangeMessage::Vote(Vote::new(txn, expires_ts, Err(Rejection::LogFull)));
+                let vote = RangeMessage::Txn(TxnMessage::Vote(Vote::new(
+                    txn,
+                    expires_ts,
+                    Err(Rejection::LogFull),
+                )));
                 self.with_replica(range, now, |_, turn| {
                     turn.send_to_range(range, coordinator, 0, vote);
                 });

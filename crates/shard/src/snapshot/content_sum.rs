@@ -12,11 +12,13 @@ use palisade_control::{
     Successor,
 };
 use palisade_storage::{Engine, LoadedRows, RowReader, Wanted, row_bytes};
-use palisade_txn::{CommitCommand, Fingerprint, Installed, OutcomePieces, Prepare, Prepared};
+use palisade_txn::{
+    CommitCommand, Decided, Fingerprint, Installed, OutcomePieces, Prepare, Prepared,
+};
 use palisade_wire::{Evaluation, Mode, Origin, PeerAddress, RangeId, RestoreMark, Span, TxnId};
 
 use super::items::change_feeds_item;
-use crate::state::{Applied, ControlState, DataState, Decided, RangeState};
+use crate::state::{Applied, ControlState, DataState, RangeState};
 
 // The tags of the fields. Those below 16 belong to the outcomes.
 const HEAD: u8 = 16;

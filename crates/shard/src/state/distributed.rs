@@ -14,8 +14,8 @@ use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_storage::Engine;
 use palisade_txn::{
-    Attempt, Chunk, CommitCommand, Decide, OutcomeTable, Prepare, Prepared, PreparedTable, Settled,
-    StageTable, Verdict,
+    Attempt, Chunk, CommitCommand, Decide, Decided, OutcomeTable, Prepare, Prepared, PreparedTable,
+    Settled, Settling, StageTable, Verdict,
 };
 use palisade_wire::{
     Commit, Decode, Encode, Evaluation, Outcome, ParticipantCount, RangeId, Reader, Rejection,
@@ -24,7 +24,7 @@ use palisade_wire::{
 
 use super::{
     deadlines::RowsAt,
-    effect::{Effect, NotApplied, Settling},
+    effect::{Effect, NotApplied},
     key_spans::written_by,
     writes::{evaluate, write},
 };
@@ -41,14 +41,6 @@ pub(crate) struct Distributed {
     pub(crate) stages: StageTable,
 }
 
-/// A decision to commit.
-#[derive(Clone, Debug)]
-pub(crate) struct Decided {
-    pub(crate) commit_ts: Timestamp,
-    pub(crate) expires_ts: Timestamp,
-    pub(crate) participants: Vec<RangeId>,
-}
-
 /// The parts of a range's state that the commands change.
 pub(super) struct Parts<'a> {
     pub(super) engine: &'a mut Engine,
@@ -60,11 +52,6 @@ pub(super) struct Parts<'a> {
 }
 
 impl Distributed {
-    /// Returns a transaction that this range decides, and of which it has prepared its own part.
-    pub(crate) fn coordinated(&self, txn: TxnId) -> Option<&Prepared> {
-        self.prepared.get(txn).filter(|prepared| prepared.prepare.is_coordinators())
-    }
-
     /// Returns true if no transaction needs this range any more, so that it may retire. The client
     /// of one that is not prepared stages its chunks again.
     pub(crate) fn is_drained(&self, planted: Planted<TestFault>) -> bool {
@@ -250,7 +237,7 @@ impl Parts<'_> {
         }
         distributed.discard(txn, engine);
         if let Some(Settled::Committed(_)) = outcomes.outcome_of(txn) {
-            return Effect::done();
+            return Effect::of(Settling::Skipped(txn));
         }
         let fingerprint = CommitCommand::fingerprint(&Commit::new());
         let attempt = Attempt { txn, fingerprint, settled_below: 0, expires_ts };
@@ -273,7 +260,7 @@ impl Parts<'_> {
         }
         let Some(prepared) = distributed.prepared.remove(txn) else {
             // The client of a refused part asks again.
-            return Ok(Effect { outcome: Outcome::Rejected(Rejection::Unknown), ..Effect::done() });
+            return Ok(Effect::unknown(Settling::Skipped(txn)));
         };
         if prepared.installed.is_none() {
             prepared.chunks().iter().for_each(|chunk| engine.unstage(chunk.index));

@@ -140,7 +140,7 @@ impl Doubts {
                     }
                     return Ok(Effect {
                         outcome: Outcome::Rejected(Rejection::Unknown),
-                        ..Effect::done()
+                        ..Effect::of_skipped(payload).unwrap_or_else(Effect::done)
                     });
                 }
                 request.commit

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::{Decision, MapUpdate};
-use palisade_txn::{Command, Prepare};
-use palisade_wire::{Evaluation, Outcome, RangeId, Span, TxnId, WireError};
+use palisade_txn::{Command, Settling};
+use palisade_wire::{Outcome, Rejection, Span, WireError};
 
 /// What follows from an entry that was applied.
 #[derive(Debug)]
@@ -33,40 +33,19 @@ impl Effect {
     }
 
     /// Returns the effect of an entry that [contradicts](NotApplied::Contradiction) the state. The
-    /// leader must release the locks of a `Prepare`, which no decision would end.
+    /// leader of a transaction over several ranges must not wait for it.
     pub(crate) fn of_skipped(payload: &Bytes) -> Option<Self> {
-        let Command::Prepare(prepare) = Command::of_distributed(payload)? else { return None };
-        let Prepare { txn, owner, coordinator, .. } = *prepare;
-        Some(Self::of(Settling::Refused { txn, owner, coordinator }))
+        Settling::without_effect(&Command::of_distributed(payload)?).map(Self::unknown)
+    }
+
+    /// Returns the effect of an entry whose client must ask again.
+    pub(super) fn unknown(settling: Settling) -> Self {
+        Self { outcome: Outcome::Rejected(Rejection::Unknown), ..Self::of(settling) }
     }
 
     pub(super) fn of(settling: Settling) -> Self {
         Self { settling: Some(settling), ..Self::done() }
     }
-}
-
-/// What the replica that sequences the writes must do after an entry.
-#[derive(Debug)]
-pub(crate) enum Settling {
-    /// The transaction is prepared: vote for it.
-    Prepared(TxnId),
-    /// The transaction was not prepared, because it has expired or is decided.
-    Refused { txn: TxnId, owner: TxnId, coordinator: RangeId },
-    /// The range has decided: tell the participants.
-    Decided {
-        txn: TxnId,
-        expires_ts: Timestamp,
-        commit_ts: Option<Timestamp>,
-        participants: Vec<RangeId>,
-        /// The result of the range's own part, if this entry has evaluated it.
-        evaluation: Option<Evaluation>,
-    },
-    /// The transaction is not prepared and never will be: tell the coordinator.
-    Prevented { txn: TxnId, expires_ts: Timestamp, coordinator: RangeId },
-    /// A step of a large transaction is applied: order the next. Step 0 records the decision.
-    Installed { txn: TxnId, commit_ts: Timestamp, step: u16, written_bytes: u32 },
-    /// The decision is applied: tell the coordinator.
-    Resolved { txn: TxnId, coordinator: RangeId },
 }
 
 /// Why a command has changed nothing.

@@ -7,12 +7,12 @@
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
-use palisade_txn::{Attempt, Installed, Settled, Verdict};
+use palisade_txn::{Attempt, Installed, Settled, Settling, Verdict};
 use palisade_wire::{Outcome, Rejection, StageRequest, TxnId};
 
 use super::{
     distributed::{Parts, attempt},
-    effect::{Effect, NotApplied, Settling},
+    effect::{Effect, NotApplied},
     large_values::writes_of,
     writes::write,
 };

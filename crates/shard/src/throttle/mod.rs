@@ -17,14 +17,12 @@ use std::collections::BTreeSet;
 use palisade_clock::Now;
 use palisade_replication::Peers;
 use palisade_storage::{AwaitedProgress, Disk};
+use palisade_txn::{PrepareRequest, TxnMessage};
 use palisade_wire::{Commit, Operation, RangeId, Rejection};
 
 use crate::{
     config::{LogCounters, ShardConfig},
-    protocol::{
-        messages::PeerBody,
-        range_messages::{PrepareRequest, RangeMessage},
-    },
+    protocol::{messages::PeerBody, range_messages::RangeMessage},
     replicas::Replicas,
     turn::RequestOrigin,
 };
@@ -252,8 +250,10 @@ impl Throttle {
         message: &RangeMessage,
     ) -> bool {
         match message {
-            RangeMessage::Prepare(request) => self.pacing.holds_part(range, request.txn),
-            RangeMessage::Vote(vote) => self.pacing.hold_vote(range, from, vote),
+            RangeMessage::Txn(TxnMessage::Prepare(request)) => {
+                self.pacing.holds_part(range, request.txn)
+            }
+            RangeMessage::Txn(TxnMessage::Vote(vote)) => self.pacing.hold_vote(range, from, vote),
             _ => false,
         }
     }

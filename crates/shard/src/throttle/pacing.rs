@@ -12,13 +12,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use palisade_clock::Now;
+use palisade_txn::{PrepareRequest, Vote};
 use palisade_wire::{Commit, Operation, RangeId, TxnId};
 
 use super::allowance::Allowance;
-use crate::{
-    protocol::range_messages::{PrepareRequest, Vote},
-    turn::RequestOrigin,
-};
+use crate::turn::RequestOrigin;
 
 /// Time between two allowances, in microseconds.
 const INTERVAL_US: u64 = 10_000;

@@ -7,7 +7,7 @@ use std::fmt::Debug;
 
 use palisade_replication::{Append, EntryKind};
 use palisade_shard::{PeerBody, RangeMessage, Shard, ShardEffects};
-use palisade_txn::{Command, Commands};
+use palisade_txn::{Command, Commands, TxnMessage};
 use palisade_wire::{ClusterVersion, Evaluation, Operation, Outcome, RangeId};
 
 #[derive(Debug)]
@@ -92,8 +92,8 @@ fn is_new_entry(append: &Append) -> bool {
 
 fn is_new_message(message: &RangeMessage) -> bool {
     match message {
-        RangeMessage::Prepare(request) => !request.part.commit.is_plain(),
-        RangeMessage::Vote(vote) => vote.evaluation != Evaluation::PLAIN,
+        RangeMessage::Txn(TxnMessage::Prepare(request)) => !request.part.commit.is_plain(),
+        RangeMessage::Txn(TxnMessage::Vote(vote)) => vote.evaluation != Evaluation::PLAIN,
         _ => false,
     }
 }

@@ -1,8 +1,9 @@
 //! A commit over several ranges takes effect in all of them or in none, also if nodes
 //! end during the commit. `tests/FAULTS.md` lists the scenarios.
 
-use palisade_shard::{PeerBody, RangeEnvelope, RangeMessage, Vote};
+use palisade_shard::{PeerBody, RangeEnvelope, RangeMessage};
 use palisade_simulator::World;
+use palisade_txn::{TxnMessage, Vote};
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, Mode, NodeId, Operation, Outcome, PeerAddress,
     Rejection, SessionId, TxnId,
@@ -197,7 +198,7 @@ fn late_refusal_does_not_abort_acknowledged_transaction() {
     for _ in 0..SECOND_US / 50 {
         world.run_for(50);
         let vote = Err(Rejection::Overloaded);
-        let message = RangeMessage::Vote(Vote::new(txn, expires_ts, vote));
+        let message = RangeMessage::Txn(TxnMessage::Vote(Vote::new(txn, expires_ts, vote)));
         let (from_range, to_range) = (FIRST, COORDINATOR);
         let refusal =
             RangeEnvelope { from: first, from_range, to, to_range, redirects: 0, message };

@@ -335,7 +335,9 @@ fn vanished_client_leaves_no_chunk() {
 
 #[test]
 fn chunks_that_outlive_their_expiry_are_detected() {
-    let planted = palisade_replication::Planted::new(palisade_shard::TestFault::KeepExpiredStages);
+    let planted = palisade_replication::Planted::new(palisade_shard::TestFault::Txn(
+        palisade_shard::TxnFault::KeepExpiredStages,
+    ));
     let mut world = abandoned(Parameters { planted, ..plans::parameters(Mode::Raft) });
     assert!(!ends_transactions(&mut world));
     holds(world);

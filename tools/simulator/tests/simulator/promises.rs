@@ -3,8 +3,9 @@
 
 use palisade_clock::{MAX_COMMIT_LEAD_US, Timestamp};
 use palisade_replication::Planted;
-use palisade_shard::{Ballot, ConnectionId, PeerBody, RangeEnvelope, RangeMessage, TestFault};
+use palisade_shard::{ConnectionId, PeerBody, RangeEnvelope, RangeMessage, TestFault};
 use palisade_simulator::{Parameters, Trace, World};
+use palisade_txn::{Ballot, TxnMessage};
 use palisade_wire::{
     Commit, CommitProtocol, CommitRequest, LockClaim, LockGrant, Mode, Operation, Outcome,
     Participant, PeerAddress, RangeId, Rejection, SessionId, TxnId,
@@ -149,7 +150,7 @@ fn release_of_another_ballot_does_not_end_promise() {
         world.run_for(SECOND_US / 10);
         let txn = TxnId { session: SessionId(5), sequence: 1 };
         let (ballot, commit_ts) = (Ballot::default(), Timestamp::ZERO);
-        let message = RangeMessage::Release { txn, ballot, commit_ts };
+        let message = RangeMessage::Txn(TxnMessage::Release { txn, ballot, commit_ts });
         let (from_range, to_range) = (COORDINATOR, FIRST);
         let release = RangeEnvelope {
             from: coordinator,

@@ -4,25 +4,40 @@
 //! - A commit's timestamp is not below the latest that true time may be when the commit is ordered.
 //! - The timestamps that one leader chooses rise in the order of the log, and are above those of
 //!   all entries of earlier terms.
-//! - They are also above every promise of earlier leaders: see `promises`.
+//! - They are also above every read-only vote of earlier leaders. Only a leader with a lease casts
+//!   one, so each later leader is elected after it. The commits of a new leader begin
+//!   [`MAX_COMMIT_LEAD_US`] after its election, and no vote reaches further. This holds also if a
+//!   leader gives up its lease early.
 
-use palisade_clock::Timestamp;
-use palisade_wire::Rejection;
+use palisade_clock::{MAX_COMMIT_LEAD_US, MAX_READING_US, Timestamp};
+use palisade_wire::{Generation, Rejection};
 
-use crate::turn::Turn;
+use crate::{TestFault, config::ReplicaConfig, group::Group, turn::Turn};
+
+/// How far a read-only vote reaches, in microseconds.
+pub(super) const VOTE_US: u64 = MAX_COMMIT_LEAD_US - 2_000;
+
+// The clocks of two leaders may run at slightly different speeds, and are not read at one instant.
+const _: () = assert!(VOTE_US + VOTE_US / 64 + MAX_READING_US <= MAX_COMMIT_LEAD_US);
 
 /// The timestamps that this replica has given to commits.
 #[derive(Debug)]
 pub(super) struct CommitTimestamps {
     last_ts: Timestamp,
-    /// Until when promises of earlier leaders may hold, on the monotonic clock.
-    promises_end_us: u64,
+    /// Until when read-only votes of earlier leaders may hold, on the monotonic clock.
+    votes_end_us: u64,
 }
 
 impl CommitTimestamps {
-    /// Begins a term above `last_ts`. Promises of earlier leaders may hold until `promises_end_us`.
-    pub(super) fn new(last_ts: Timestamp, promises_end_us: u64) -> Self {
-        Self { last_ts, promises_end_us }
+    /// Begins the group's present term above `last_ts`.
+    pub(super) fn new(last_ts: Timestamp, group: &Group, config: &ReplicaConfig) -> Self {
+        // The seal is above the votes of an earlier generation.
+        let is_first = Generation::number_of(group.term()) == 1
+            || config.planted.is(TestFault::ForgetPromises);
+        // The head of a chain casts none.
+        let elected_us = group.elected_us().filter(|_| !is_first);
+        let votes_end_us = elected_us.map_or(0, |elected_us| elected_us + MAX_COMMIT_LEAD_US);
+        Self { last_ts, votes_end_us }
     }
 
     /// Returns the timestamp for a commit that is ordered now. `applied_ts` is the timestamp of the
@@ -30,13 +45,13 @@ impl CommitTimestamps {
     pub(super) fn next(
         &self,
         applied_ts: Timestamp,
-        turn: &mut Turn<'_>,
+        turn: &Turn<'_>,
     ) -> Result<Timestamp, Rejection> {
-        let promised_ts = match self.promises_end_us.saturating_sub(turn.now.monotonic_us) {
+        let voted_ts = match self.votes_end_us.saturating_sub(turn.now.monotonic_us) {
             0 => Timestamp::ZERO,
             left_us => Timestamp::from_physical_us(turn.now.wall.latest_us + left_us),
         };
-        let last_ts = self.last_ts.max(applied_ts).max(promised_ts);
+        let last_ts = self.last_ts.max(applied_ts).max(voted_ts);
         turn.hlc.commit_ts(turn.now.wall, last_ts).map_err(|_| Rejection::ClockUncertain)
     }
 

@@ -4,14 +4,15 @@
 //! key can do neither: if others have locked the key, it is refused.
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
 use palisade_storage::span_of;
-use palisade_txn::{Priority, Strength};
+use palisade_txn::{Prepared, Priority, Strength, Until};
 use palisade_wire::{LockClaim, Locking, Rejection, ScanRequest, Span};
 
 use super::Leading;
 use crate::{
     TestFault,
-    replica::reads::pending::{Confirmation, Level, Locked, PendingRead, Read},
+    replica::reads::pending::{Confirmation, DecidedVersion, Level, Locked, PendingRead, Read},
     turn::{RequestOrigin, Served, Turn},
 };
 
@@ -29,8 +30,7 @@ impl Leading<'_> {
         if !locking.waits {
             let LockClaim { owner, start_ts, .. } = locking.claim;
             let start_ts = start_ts.unwrap_or_else(|| turn.hlc.tick(turn.now.wall));
-            if !self.sequencer.transactions.is_free(lock.clone(), Priority { start_ts, txn: owner })
-            {
+            if !self.sequencer.locks.is_free(lock.clone(), Priority { start_ts, txn: owner }) {
                 return Err(Rejection::LockHeld);
             }
         }
@@ -86,7 +86,7 @@ impl Leading<'_> {
     ) -> Result<(Locked, Priority), Rejection> {
         self.sequencer.check_read_room()?;
         let (owner, fresh_ts) = (claim.owner, turn.hlc.tick(turn.now.wall));
-        let grant = self.sequencer.transactions.enter(claim, fresh_ts, turn.now.monotonic_us)?;
+        let grant = self.sequencer.locks.table.enter(claim, fresh_ts, turn.now.monotonic_us)?;
         let locked = Locked { owner, grant, resume: None, decided: None };
         Ok((locked, Priority { start_ts: grant.start_ts, txn: owner }))
     }
@@ -100,9 +100,7 @@ impl Leading<'_> {
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let now_us = turn.now.monotonic_us;
-        if let Some(read) =
-            self.sequencer.transactions.lock_read(read, lock, waits, priority, now_us)?
-        {
+        if let Some(read) = self.sequencer.locks.lock_read(read, lock, waits, priority, now_us)? {
             self.read_locked(read, turn);
         }
         self.continue_locked(turn);
@@ -113,9 +111,9 @@ impl Leading<'_> {
     /// confirmed. What it reads must be true even if the transaction never commits: its caller may
     /// act on it.
     pub(super) fn read_locked(&mut self, mut read: PendingRead, turn: &mut Turn<'_>) {
-        let mut after = self.sequencer.transactions.ordered_before(&read.read);
+        let mut after = self.sequencer.unapplied.before(&read.read);
         if let (Level::Locked(locked), Read::Key(key)) = (&mut read.level, &read.read)
-            && let Some(decided) = self.participation.decided_version(key, &self.sequencer)
+            && let Some(decided) = self.decided_version(key)
         {
             locked.decided = Some(decided);
             after = 0;
@@ -131,6 +129,23 @@ impl Leading<'_> {
         if let Err(rejection) = self.sequencer.confirm(Confirmation::Read { after, read }) {
             turn.reject(origin, rejection);
         }
+    }
+
+    /// Returns the version of a key that a decided transaction is certain to write, if the entry of
+    /// the decision is the last one that writes the key, and is not applied.
+    fn decided_version(&self, key: &[u8]) -> Option<DecidedVersion> {
+        let prepared = &self.sequencer.applied.state.distributed()?.prepared;
+        let txn = prepared.writer_of(key, Until { index: u64::MAX, ts: Timestamp::MAX })?;
+        let (index, commit_ts) = self.two_phase.pending_resolve(txn)?;
+        let Prepared { floor_ts, prepare, evaluation, .. } = prepared.get(txn)?;
+        // Below its prepare timestamp, the part is a late copy, and writes nothing.
+        if commit_ts < *floor_ts
+            || self.sequencer.unapplied.last_write_of(key) != index
+            || prepare.writes.is_staged()
+        {
+            return None;
+        }
+        Some(DecidedVersion { commit_ts, value: evaluation.written(&prepare.writes, key)? })
     }
 }
 

@@ -1,30 +1,28 @@
 //! The state of a replica while it sequences the writes, as Raft's leader or as a chain's head.
 //!
 //! ```text
-//! Leading ──▶ Coordinator ──▶ Participation ──▶ Sequencer ──▶ locks, timestamps, log
+//! Leading ──▶ TwoPhaseCommit ──▶ LeaderHost ──▶ Sequencer ──▶ locks, timestamps, log
 //! ```
 //!
 //! Each of these calls only those to its right.
 //!
 //! Invariants:
-//! - A [`Leader`] lives for one term, so no lock, vote or promise outlives its term.
+//! - A [`Leader`] lives for one term, so no lock or vote in its memory outlives that.
 //! - Lock tokens and commit timestamps keep rising from term to term: see [`Succession`].
 
 mod commit_timestamps;
 mod commits;
-mod coordinator;
 mod expiry_pacing;
-mod installs;
+mod host;
 mod locked_reads;
-mod participant;
-mod promises;
-mod repeat;
 mod sequencer;
-mod transactions;
+mod unapplied;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_txn::{Command, LockTable, Prepare};
+use palisade_txn::{
+    Command, LockTable, PrepareRequest, Settling, TwoPhaseCommit, TxnMessage, Waiter,
+};
 use palisade_wire::{Outcome, RangeId, Rejection, TxnId};
 
 use super::{
@@ -44,17 +42,13 @@ use super::{
 use crate::{
     TestFault,
     group::Group,
-    protocol::range_messages::{PrepareRequest, RangeMessage, Vote},
-    state::{Applied, Settling},
+    state::Applied,
     turn::{RequestOrigin, Served, Turn},
 };
 use commit_timestamps::CommitTimestamps;
-use coordinator::Coordinator;
 use expiry_pacing::ExpiryPacing;
-use participant::Participation;
-use promises::earlier_promises_end_us;
-use sequencer::Sequencer;
-use transactions::Transactions;
+use sequencer::{Locks, Sequencer};
+use unapplied::Unapplied;
 
 /// How long a range that is to retire waits for transactions over several ranges, in microseconds.
 /// Six network round trips are added.
@@ -65,10 +59,10 @@ const DRAIN_US: u64 = 200_000;
 pub(super) struct Leader {
     /// The Raft term, or the chain's epoch.
     term: u64,
-    transactions: Transactions,
+    locks: Locks,
+    unapplied: Unapplied,
     commit_timestamps: CommitTimestamps,
-    coordinator: Coordinator,
-    participation: Participation,
+    two_phase: TwoPhaseCommit<RequestOrigin>,
     expiry_pacing: ExpiryPacing,
     /// Index of the last mark of a restore that was unapplied during this term, or 0.
     restore_index: u64,
@@ -97,8 +91,7 @@ pub(super) struct LeaderContext<'a> {
 
 /// A [`Leader`] that has borrowed its context, and can serve requests.
 pub(super) struct Leading<'a> {
-    coordinator: &'a mut Coordinator,
-    participation: &'a mut Participation,
+    two_phase: &'a mut TwoPhaseCommit<RequestOrigin>,
     sequencer: Sequencer<'a>,
 }
 
@@ -111,34 +104,42 @@ impl Succession {
 
 impl Leader {
     /// Begins the group's present term, and takes over the prepared transactions and their locks.
-    pub(super) fn begin(succession: Succession, cx: LeaderContext<'_>, now_us: u64) -> Box<Self> {
+    pub(super) fn begin(
+        succession: Succession,
+        cx: LeaderContext<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Box<Self> {
         let Member { descriptor, config, group, applied, .. } = &cx.member;
         let mut locks = LockTable::new(descriptor.range, succession.next_token);
         locks.begin_term(group.term());
         let last_ts = succession.last_ts.max(last_ordered_ts(applied, group));
-        let promises_end_us = earlier_promises_end_us(group, config);
         let mut leader = Box::new(Self {
             term: group.term(),
-            transactions: Transactions::new(locks, group.last_index(), config.planted),
-            commit_timestamps: CommitTimestamps::new(last_ts, promises_end_us),
-            coordinator: Coordinator::default(),
-            participation: Participation::default(),
+            locks: Locks::new(locks, config.planted.and_then(TestFault::of_txn)),
+            unapplied: Unapplied::new(group.last_index()),
+            commit_timestamps: CommitTimestamps::new(last_ts, group, config),
+            two_phase: TwoPhaseCommit::default(),
             expiry_pacing: ExpiryPacing::default(),
             restore_index: find_unapplied_mark(applied, group),
             drains_since_us: None,
         });
-        let Leading { coordinator, participation, mut sequencer } = leader.with(cx);
-        if let Some(state) = sequencer.applied.state.distributed() {
-            coordinator.begin_term(state, sequencer.repeat(now_us));
+        if applied.state.distributed().is_some() {
+            let commands = unapplied_commands(applied, group).collect();
+            let Leading { two_phase, mut sequencer } = leader.with(cx);
+            two_phase.begin_term(commands, &mut sequencer.host(turn));
         }
-        participation.restore_prepared(now_us, &mut sequencer);
         leader
     }
 
     /// Ends the term: drops all locks, and rejects the requests that wait for locks or votes.
     pub(super) fn end(self, turn: &mut Turn<'_>) -> Succession {
-        let next_token = self.transactions.end_term(turn);
-        self.coordinator.end_term(turn);
+        let (next_token, waiters) = self.locks.end_term();
+        let clients = waiters.filter_map(|waiter| match waiter {
+            Waiter::Read(read) => Some(read.origin),
+            Waiter::Commit(commit) => commit.client(),
+        });
+        clients.for_each(|client| turn.reject(client, Rejection::NotServing { hint: None }));
+        self.two_phase.end_term().for_each(|(client, rejection)| turn.reject(client, rejection));
         Succession { next_token, last_ts: self.commit_timestamps.last_ts() }
     }
 
@@ -147,7 +148,8 @@ impl Leader {
         let LeaderContext { member, proposals, reads, loads, repair, checkpoints, plan_role } = cx;
         let Member { descriptor, config, group, applied, .. } = member;
         let sequencer = Sequencer {
-            transactions: &mut self.transactions,
+            locks: &mut self.locks,
+            unapplied: &mut self.unapplied,
             commit_timestamps: &mut self.commit_timestamps,
             expiry_pacing: &mut self.expiry_pacing,
             restore_index: self.restore_index,
@@ -163,11 +165,7 @@ impl Leader {
             checkpoints,
             plan_role,
         };
-        Leading {
-            coordinator: &mut self.coordinator,
-            participation: &mut self.participation,
-            sequencer,
-        }
+        Leading { two_phase: &mut self.two_phase, sequencer }
     }
 
     pub(super) fn term(&self) -> u64 {
@@ -176,51 +174,48 @@ impl Leader {
 
     /// Returns true if locks may expire, or messages may have to be repeated.
     pub(super) fn wants_ticks(&self) -> bool {
-        self.transactions.wants_ticks()
-            || self.coordinator.wants_ticks()
-            || self.participation.wants_ticks()
+        !self.locks.table.is_empty() || self.two_phase.wants_ticks()
     }
 
     /// Returns true if no request waits for locks or votes.
     pub(super) fn is_idle(&self) -> bool {
-        self.transactions.is_idle() && self.coordinator.is_idle()
+        self.locks.is_idle() && self.two_phase.is_idle()
     }
 
     /// Returns true if [`Leading::decide_ready`] has work.
     pub(super) fn can_decide(&self) -> bool {
-        self.coordinator.has_ready() || self.participation.can_install()
+        self.two_phase.can_advance()
     }
 
     /// Returns the bytes of the commits that were admitted, and are not in the log yet.
     pub(super) fn held_bytes(&self) -> usize {
-        self.transactions.waiting_bytes() + self.coordinator.locked_bytes()
+        self.locks.waiting_bytes() + self.two_phase.unlogged_bytes()
     }
 
-    /// Returns true if an earlier copy of a request waits for its locks or for its entry.
+    /// Returns true if an earlier copy of a request waits for its locks, or has an entry.
     pub(super) fn is_preparing(&self, request: &PrepareRequest) -> bool {
-        self.participation.is_preparing(request.txn)
-            || self.transactions.is_waiting(request.part.claim.owner)
+        self.two_phase.has_part(request.txn)
+            || self.locks.table.is_waiting(request.part.claim.owner)
     }
 
-    /// Returns the locks for the reads, and a function that returns true if an entry after
-    /// `applied_index` may prepare a transaction.
+    /// Returns the locks for the reads, and a function that returns true if the log may have a
+    /// prepared part of a transaction.
     pub(super) fn lend_locks(
         &mut self,
         applied_index: u64,
     ) -> (&mut LockTable, impl Fn(TxnId) -> bool) {
-        let (participation, begun_at) = (&self.participation, self.transactions.begun_at());
-        let may_prepare = move |txn| participation.may_prepare(txn, begun_at, applied_index);
-        (self.transactions.locks_mut(), may_prepare)
+        let (two_phase, is_behind) = (&self.two_phase, applied_index < self.unapplied.begun_at());
+        (&mut self.locks.table, move |txn| is_behind || two_phase.has_part(txn))
     }
 
     /// Returns the index of the last entry that a current read of a key must see.
     pub(super) fn ordered_before_key(&self, key: &[u8]) -> u64 {
-        self.transactions.ordered_before_key(key)
+        self.unapplied.before_key(key)
     }
 
     /// Returns the index of the last entry that a current scan must see.
     pub(super) fn ordered_before_span(&self) -> u64 {
-        self.transactions.ordered_before_span()
+        self.unapplied.before_span()
     }
 
     /// Records that the entry at `index` is the mark of a restore.
@@ -230,7 +225,8 @@ impl Leader {
 
     /// Records that the entries up to `applied_index` are applied.
     pub(super) fn applied(&mut self, applied_index: u64) {
-        self.transactions.applied(applied_index);
+        self.locks.applied(applied_index);
+        self.unapplied.applied(applied_index);
     }
 }
 
@@ -242,7 +238,7 @@ impl Leading<'_> {
         read: Read,
     ) -> Result<Served, Rejection> {
         self.sequencer.check_read_room()?;
-        let mut after = self.sequencer.transactions.ordered_before(&read);
+        let mut after = self.sequencer.unapplied.before(&read);
         if self.sequencer.config.planted.is(TestFault::IgnorePendingWrites) {
             after = 0;
         }
@@ -251,45 +247,8 @@ impl Leading<'_> {
     }
 
     /// Handles a message of another range.
-    pub(super) fn receive(&mut self, from: RangeId, message: RangeMessage, turn: &mut Turn<'_>) {
-        let Self { coordinator, participation, sequencer } = self;
-        match message {
-            RangeMessage::Prepare(request) => {
-                let (txn, expires_ts) = (request.txn, request.expires_ts);
-                // No correct client names two coordinators.
-                let prepared = if coordinator.is_voting(txn) {
-                    Err(Rejection::Aborted)
-                } else {
-                    participation.prepare(from, *request, sequencer, turn)
-                };
-                if let Err(rejection) = prepared {
-                    sequencer.vote(from, txn, expires_ts, Err(rejection), turn);
-                }
-            }
-            RangeMessage::Vote(vote) => {
-                coordinator.receive_vote(from, vote, participation, sequencer, turn);
-            }
-            RangeMessage::Decision { txn, expires_ts, commit_ts } => {
-                participation.receive_decision(from, (txn, expires_ts), commit_ts, sequencer, turn);
-            }
-            RangeMessage::Release { txn, ballot, commit_ts } => {
-                participation.promises().receive_release(txn, ballot, commit_ts, sequencer);
-            }
-            RangeMessage::Done { txn } => coordinator.receive_done(from, txn),
-            RangeMessage::Prevent { txn, expires_ts } => {
-                participation.receive_prevent(from, (txn, expires_ts), sequencer, turn);
-            }
-            RangeMessage::Prevented { txn, expires_ts } => {
-                coordinator.receive_prevented((txn, expires_ts), participation, sequencer, turn);
-            }
-            // The shard takes these.
-            RangeMessage::Reports(_)
-            | RangeMessage::Feed(_)
-            | RangeMessage::Load(_)
-            | RangeMessage::Greeting(_)
-            | RangeMessage::Policy(_)
-            | RangeMessage::Transfer { .. } => {}
-        }
+    pub(super) fn receive(&mut self, from: RangeId, message: TxnMessage, turn: &mut Turn<'_>) {
+        self.two_phase.receive(from, message, &mut self.sequencer.host(turn));
         self.continue_locked(turn);
     }
 
@@ -297,79 +256,31 @@ impl Leading<'_> {
     /// turn has ended: locks are released with the next tick. Returns the answer to the client, if
     /// this replica knows more than the entry.
     pub(super) fn settle(&mut self, settling: &Settling, turn: &mut Turn<'_>) -> Option<Outcome> {
-        self.participation.entry_applied(settling, &self.sequencer, turn);
-        match *settling {
-            Settling::Prepared(txn) => {
-                let prepared = self.sequencer.prepared_part(txn)?;
-                if prepared.prepare.is_coordinators() {
-                    self.coordinator.own_part_prepared(txn, prepared.floor_ts);
-                }
+        match settling {
+            Settling::Decided { commit_ts: Some(_), .. } => {
+                turn.metrics.transactions_committed += 1
             }
-            Settling::Refused { txn, coordinator, .. }
-                if coordinator == self.sequencer.descriptor.range =>
-            {
-                self.coordinator.own_part_refused(txn, turn);
-            }
-            Settling::Decided { txn, expires_ts, commit_ts, ref participants, ref evaluation } => {
-                return self.coordinator.decided_applied(
-                    (txn, expires_ts),
-                    (commit_ts, evaluation.as_ref()),
-                    participants,
-                    &self.sequencer,
-                    turn,
-                );
-            }
-            Settling::Refused { .. }
-            | Settling::Prevented { .. }
-            | Settling::Resolved { .. }
-            | Settling::Installed { .. } => {}
+            Settling::Decided { commit_ts: None, .. } => turn.metrics.transactions_aborted += 1,
+            _ => {}
         }
-        None
+        self.two_phase.applied(settling, &mut self.sequencer.host(turn))
     }
 
     /// Decides the transactions whose last part was prepared since the last turn, and continues to
     /// install large ones.
     pub(super) fn decide_ready(&mut self, turn: &mut Turn<'_>) {
-        for txn in self.coordinator.take_ready() {
-            self.coordinator.decide(txn, self.participation, &mut self.sequencer, turn);
-        }
-        self.participation.install(&mut self.sequencer, turn);
+        self.two_phase.advance(&mut self.sequencer.host(turn));
         self.continue_locked(turn);
     }
 
     /// Runs the periodic work for transactions over several ranges.
     pub(super) fn tick_distributed(&mut self, turn: &mut Turn<'_>) {
-        self.tick_participant(turn);
-        self.participation.promises().tick(&mut self.sequencer, turn);
-        self.coordinator.tick(self.participation, &mut self.sequencer, turn);
-        self.participation.discard_expired(&mut self.sequencer, turn);
-        self.participation.install(&mut self.sequencer, turn);
-    }
-
-    /// Releases the locks of transactions that were not prepared after all, and repeats the votes
-    /// that have no answer.
-    fn tick_participant(&mut self, turn: &mut Turn<'_>) {
-        for owner in self.participation.take_refused() {
-            self.sequencer.transactions.resolve(owner);
+        while self.two_phase.release_refused(&mut self.sequencer.host(turn)) {
             self.continue_locked(turn);
         }
-        for (txn, tries) in self.participation.due_votes(turn.now.monotonic_us) {
-            self.repeat_vote(txn, tries, turn);
+        if self.sequencer.applied.state.distributed().is_some() {
+            self.two_phase.tick(&mut self.sequencer.host(turn));
         }
-    }
-
-    /// Repeats the vote for a prepared part.
-    fn repeat_vote(&mut self, txn: TxnId, tries: u32, turn: &mut Turn<'_>) {
-        let Some(prepared) = self.sequencer.prepared_part(txn) else { return };
-        let Prepare { coordinator, owner, .. } = *prepared.prepare;
-        let first = Vote::of(prepared);
-        let blocks_older = self.sequencer.transactions.blocks_older(owner);
-        if blocks_older && self.sequencer.config.planted.is(TestFault::ReleasePrepared) {
-            self.sequencer.transactions.resolve(owner);
-            self.continue_locked(turn);
-        }
-        let vote = Vote { blocks_older, is_repeated: true, ..first };
-        self.sequencer.send_to_range(coordinator, tries, RangeMessage::Vote(vote), turn);
     }
 
     /// Refuses further transactions over several ranges. Returns true once none is left, or once
@@ -378,24 +289,30 @@ impl Leading<'_> {
         let Sequencer { applied, group, config, drains_since_us, .. } = &mut self.sequencer;
         let now_us = turn.now.monotonic_us;
         let until_us = *drains_since_us.get_or_insert(now_us) + DRAIN_US + 6 * config.round_trip_us;
-        let unapplied = (applied.index + 1..=group.last_index()).filter_map(|at| group.entry(at));
-        let mut commands = unapplied.filter_map(|entry| Command::of_distributed(&entry.payload));
+        let mut commands = unapplied_commands(applied, group).map(|(_, command)| command);
         until_us <= now_us
-            || self.coordinator.is_idle()
+            || self.two_phase.is_idle()
                 && applied.state.distributed().is_none_or(|state| state.is_drained(config.planted))
                 && !commands.any(|it| matches!(it, Command::Prepare(_) | Command::Decide(_)))
     }
 
     /// Seals the log. Returns true if it has: the term must end then.
     ///
-    /// The seal has a timestamp above all that was read or promised here, so the next leader needs
+    /// The seal has a timestamp above all that was read or voted here, so the next leader needs
     /// to know nothing of that. Prepared transactions and outcomes are part of the state.
     pub(super) fn seal(&mut self, turn: &mut Turn<'_>) -> bool {
-        self.participation.promises().end_all(&mut self.sequencer);
+        self.two_phase.end_read_only_votes(&mut self.sequencer.host(turn));
         let Ok(seal_ts) = self.sequencer.next_commit_ts(turn) else { return false };
         let payload = Bytes::copy_from_slice(&seal_ts.to_bits().to_le_bytes());
         self.sequencer.group.seal(payload, turn.context()).is_ok()
     }
+}
+
+/// Returns the commands after the applied state with their indexes, except commits in one range.
+fn unapplied_commands(applied: &Applied, group: &Group) -> impl Iterator<Item = (u64, Command)> {
+    let indexes = applied.index + 1..=group.last_index();
+    indexes
+        .filter_map(|index| Some((index, Command::of_distributed(&group.entry(index)?.payload)?)))
 }
 
 /// Returns a timestamp that is not below that of any commit in the log.

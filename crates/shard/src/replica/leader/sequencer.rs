@@ -1,44 +1,46 @@
-//! The operations that all roles of a leader share: they lock keys, choose timestamps, append
-//! entries and send messages to other ranges.
-
-use std::collections::BTreeMap;
+//! The operations that all commits of a leader share: they check the room, choose timestamps and
+//! append entries.
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::RangeDescriptor;
 use palisade_replication::MAX_UNCOMMITTED_BYTES;
-use palisade_txn::{
-    Attempt, BatchBuilder, Command, CommitCommand, Decide, Footprint, MAX_BATCH_WRITES, Prepared,
-};
-use palisade_wire::{ClusterVersion, Commit, CommitRequest, RangeId, Rejection, Span, TxnId};
+use palisade_txn::{Attempt, BatchBuilder, CommitCommand, LockManager, MAX_BATCH_WRITES};
+use palisade_wire::{ClusterVersion, Commit, CommitRequest, Rejection, TxnId};
 
 use super::{
-    commit_timestamps::CommitTimestamps, expiry_pacing::ExpiryPacing, repeat::Repeat,
-    transactions::Transactions,
+    commit_timestamps::{CommitTimestamps, VOTE_US},
+    expiry_pacing::ExpiryPacing,
+    unapplied::Unapplied,
 };
 use crate::{
     TestFault,
     config::ReplicaConfig,
     group::Group,
-    protocol::range_messages::{RangeMessage, Vote},
     replica::{
         checkpoint::Checkpoints,
         damage::Repair,
         loading::Loads,
         proposals::{Proposals, refused},
-        reads::{Reads, pending::Confirmation},
+        reads::{
+            Reads,
+            pending::{Confirmation, PendingRead},
+        },
         restoring::check_restored,
         succession::PlanRole,
     },
-    state::{Applied, Decided},
+    state::Applied,
     throttle::log_room::{Growth, Removal},
     turn::{RequestOrigin, Served, Turn},
 };
 
+pub(super) type Locks = LockManager<RequestOrigin, PendingRead>;
+
 /// The locks and timestamps of a term, and the parts of the replica that ordering an entry needs.
 /// It is borrowed for one call.
 pub(super) struct Sequencer<'a> {
-    pub(super) transactions: &'a mut Transactions,
+    pub(super) locks: &'a mut Locks,
+    pub(super) unapplied: &'a mut Unapplied,
     pub(super) commit_timestamps: &'a mut CommitTimestamps,
     pub(super) expiry_pacing: &'a mut ExpiryPacing,
     /// Index of the last mark of a restore.
@@ -58,33 +60,43 @@ pub(super) struct Sequencer<'a> {
 
 impl Sequencer<'_> {
     /// Returns the timestamp for a commit that is ordered now.
-    pub(super) fn next_commit_ts(&self, turn: &mut Turn<'_>) -> Result<Timestamp, Rejection> {
+    pub(super) fn next_commit_ts(&self, turn: &Turn<'_>) -> Result<Timestamp, Rejection> {
         self.commit_timestamps.next(self.applied.engine.last_ts(), turn)
+    }
+
+    /// Returns a timestamp up to which no later leader commits. `None` without a lease, and at the
+    /// head of a chain, whose next epoch may begin at once.
+    pub(super) fn lease_ts(&self, turn: &Turn<'_>) -> Option<Timestamp> {
+        self.group.elected_us()?;
+        let is_endless = self.config.planted.is(TestFault::EndlessPromises);
+        let until_us = turn.now.wall.earliest_us + if is_endless { 1_000_000_000 } else { VOTE_US };
+        self.group.is_leased(turn.context()).then(|| Timestamp::from_physical_us(until_us))
     }
 
     /// Appends a commit to the log, and releases its owner's locks: the log now defines the order.
     pub(super) fn order(
         &mut self,
-        origin: Option<RequestOrigin>,
+        origin: RequestOrigin,
         request: &CommitRequest,
         owner: Option<TxnId>,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         self.proposals.check_room()?;
         let can_grow = self.check_room(&request.commit, turn);
-        if can_grow == Err(Rejection::StateTooLarge) {
+        if let (Err(Rejection::StateTooLarge), Some(owner)) = (can_grow, owner) {
             // The refusal is final, so the transaction needs its locks no more.
-            self.transactions.end(owner);
+            self.locks.table.release(owner);
         }
         can_grow?;
         turn.check_log_room(&request.commit)?;
         let proposed_ts = self.next_commit_ts(turn)?;
-        if owner.is_some_and(|owner| self.transactions.deadline_ts(owner) <= proposed_ts) {
-            self.transactions.end(owner);
+        if let Some(owner) = owner
+            && self.locks.deadline_ts(owner) <= proposed_ts
+        {
+            self.locks.table.release(owner);
             return Err(Rejection::Aborted);
         }
-        // The outcomes of a batch go to its proposals in their order, so each commit needs one.
-        let at = if origin.is_some() && self.may_batch(&request.commit, turn) {
+        let at = if self.may_batch(&request.commit, turn) {
             let bytes = CommitCommand::payload_bytes(&request.commit);
             self.check_new_entry(bytes)?;
             self.group
@@ -93,32 +105,18 @@ impl Sequencer<'_> {
         } else {
             self.propose_new(CommitCommand::payload_of(proposed_ts, request, turn.scratch), turn)?
         };
-        if let Some(origin) = origin {
-            self.proposals.push(at, origin, turn);
-        }
+        self.proposals.push(at, origin, turn);
         self.commit_timestamps.raise(proposed_ts);
-        self.transactions.ordered(at.0, request, owner);
+        self.unapplied.push(at.0, &request.commit);
+        if let Some(owner) = owner {
+            self.locks.proposed(at.0, request.txn, owner);
+        }
         Ok(Served::Pending)
     }
 
     fn may_batch(&self, commit: &Commit, turn: &Turn<'_>) -> bool {
         let is_early = self.config.planted.is(TestFault::EarlyBatches);
         (turn.version >= ClusterVersion::BATCHES || is_early) && BatchBuilder::accepts(commit)
-    }
-
-    pub(super) fn order_decision(
-        &mut self,
-        commits: bool,
-        participants: Vec<RangeId>,
-        request: CommitRequest,
-        proposed_ts: Timestamp,
-        turn: &mut Turn<'_>,
-    ) -> Result<(u64, u64), Rejection> {
-        let decide = Decide { proposed_ts, commits, participants, request };
-        let payload = Command::Decide(Box::new(decide)).to_payload();
-        let at = self.group.propose(payload, turn.context()).map_err(refused)?;
-        self.commit_timestamps.raise(proposed_ts);
-        Ok(at)
     }
 
     /// Appends an entry that begins something, such as a commit.
@@ -140,13 +138,6 @@ impl Sequencer<'_> {
             return Err(Rejection::Overloaded);
         }
         Ok(())
-    }
-
-    /// Lets the entry that was just ordered wait for the next one, unless the range is to retire.
-    pub(super) fn defer_last_entry(&mut self) {
-        if self.drains_since_us.is_none() {
-            self.group.defer_last_entry();
-        }
     }
 
     /// Returns an error if a quorum of the group has no room for a commit, or the state may not
@@ -182,26 +173,25 @@ impl Sequencer<'_> {
         check_restored(origin, None, self.applied, self.group, self.config.me, turn)
     }
 
-    /// Refuses a transaction over several ranges while the range waits for the last ones.
-    pub(super) fn check_not_draining(&self) -> Result<(), Rejection> {
-        self.drains_since_us.map_or(Ok(()), |_| Err(Rejection::NotServing { hint: None }))
-    }
-
     /// Refuses a large transaction shortly before the range retires. It would delay that.
     pub(super) fn check_not_retiring(&self) -> Result<(), Rejection> {
         if self.plan_role.is_seeded() { Err(Rejection::NotServing { hint: None }) } else { Ok(()) }
     }
 
-    /// Returns the staged keys of a part, or `Aborted` if the applied state lacks a chunk.
-    pub(super) fn footprint(
-        &self,
-        txn: TxnId,
-        part: &Commit,
-    ) -> Result<Option<Footprint>, Rejection> {
-        let state = self.applied.state.distributed().filter(|_| part.is_staged());
-        state
-            .map(|it| it.stages.footprint(txn, part.staged_chunks).ok_or(Rejection::Aborted))
-            .transpose()
+    /// Takes the allowance for a chunk of a large transaction, or requests a checkpoint for it.
+    pub(super) fn admit_install(
+        &mut self,
+        bytes: u32,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Rejection> {
+        // With keys in doubt, no checkpoint makes room, and their delete waits for these locks.
+        if !self.applied.doubts.is_empty()
+            || turn.log_room.accepts_values(turn.log_reserve) && turn.installs.take(bytes.into())
+        {
+            return Ok(());
+        }
+        self.checkpoints.request_for_kept_changes(&mut self.applied.engine, turn.disk);
+        Err(Rejection::LogFull)
     }
 
     /// Returns `TooManyOutcomes` if no room is left for the decision about a transaction, beside
@@ -216,7 +206,7 @@ impl Sequencer<'_> {
         let unapplied = self.group.last_index().saturating_sub(self.applied.index) as usize;
         let pending = unapplied + data.distributed.prepared.len() + voting;
         // Each commit in a batch of this term has a proposal.
-        let inherited = self.transactions.begun_at().saturating_sub(self.applied.index) as usize;
+        let inherited = self.unapplied.begun_at().saturating_sub(self.applied.index) as usize;
         let counts = (pending, self.proposals.len() + inherited * MAX_BATCH_WRITES);
         let has_room = data.outcomes.has_room_for_decision(txn.session, counts, turn.hlc.last());
         if has_room { Ok(()) } else { Err(Rejection::TooManyOutcomes) }
@@ -243,7 +233,7 @@ impl Sequencer<'_> {
         origin: RequestOrigin,
         lost: Attempt,
     ) -> Result<Served, Rejection> {
-        if self.applied.index < self.transactions.begun_at() {
+        if self.applied.index < self.unapplied.begun_at() {
             return Err(Rejection::NotServing { hint: None });
         }
         if self.config.planted.is(TestFault::UnconfirmedAborts) {
@@ -251,66 +241,5 @@ impl Sequencer<'_> {
         }
         self.check_read_room()?;
         self.confirm(Confirmation::Abort { origin, lost })
-    }
-
-    /// Returns the spans that a transaction has locked, without those that its part names.
-    pub(super) fn read_spans(&self, owner: TxnId, writes: &Commit) -> Vec<Span> {
-        if self.config.planted.is(TestFault::ForgetReadLocks) {
-            return Vec::new();
-        }
-        let mut keys: Vec<_> = writes.keys().collect();
-        keys.sort_unstable();
-        let is_named = |span: &Span| {
-            let is_key = span.is_key() && keys.binary_search(&&span.begin).is_ok();
-            is_key || writes.deleted_spans().contains(span)
-        };
-        self.transactions.spans_of(owner).filter(|span| !is_named(span)).cloned().collect()
-    }
-
-    /// Returns the part of a transaction that is prepared here.
-    pub(super) fn prepared_part(&self, txn: TxnId) -> Option<&Prepared> {
-        self.applied.state.distributed()?.prepared.get(txn)
-    }
-
-    /// Returns true if a part of a transaction is prepared here about which another range decides.
-    pub(super) fn is_part_of_other(&self, txn: TxnId) -> bool {
-        self.prepared_part(txn).is_some_and(|prepared| !prepared.prepare.is_coordinators())
-    }
-
-    pub(super) fn decided(&self) -> Option<&BTreeMap<TxnId, Decided>> {
-        Some(&self.applied.state.distributed()?.decided)
-    }
-
-    pub(super) fn vote(
-        &self,
-        coordinator: RangeId,
-        txn: TxnId,
-        expires_ts: Timestamp,
-        vote: Result<Timestamp, Rejection>,
-        turn: &mut Turn<'_>,
-    ) {
-        let vote = Vote::new(txn, expires_ts, vote);
-        self.send_to_range(coordinator, 0, RangeMessage::Vote(vote), turn);
-    }
-
-    /// Votes for a part that is prepared.
-    pub(super) fn vote_for(&self, coordinator: RangeId, part: &Prepared, turn: &mut Turn<'_>) {
-        self.send_to_range(coordinator, 0, RangeMessage::Vote(Vote::of(part)), turn);
-    }
-
-    /// Returns the resend timer of a message that is sent to another range now.
-    pub(super) fn repeat(&self, now_us: u64) -> Repeat {
-        Repeat::new(now_us, self.config.round_trip_us)
-    }
-
-    /// Sends a message to another range.
-    pub(super) fn send_to_range(
-        &self,
-        to_range: RangeId,
-        tries: u32,
-        message: RangeMessage,
-        turn: &mut Turn<'_>,
-    ) {
-        turn.send_to_range(self.descriptor.range, to_range, tries, message);
     }
 }

@@ -3,7 +3,7 @@
 use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
 use palisade_storage::{Answer, Damaged, FoundValue, LoadedRows, Miss, Wanted, span_of};
-use palisade_txn::{Attempt, LockTable, Until, Verdict};
+use palisade_txn::{Attempt, LockTable, TxnMessage, Until, Verdict};
 use palisade_wire::{
     Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, TxnId,
 };
@@ -267,7 +267,7 @@ impl ReadContext<'_> {
         let state = self.member.applied.state.distributed();
         if state.is_some_and(|state| state.prepared.get(txn).is_none()) {
             let range = self.member.descriptor.range;
-            turn.send_to_range(range, coordinator, 0, RangeMessage::Done { txn });
+            turn.send_to_range(range, coordinator, 0, RangeMessage::Txn(TxnMessage::Done { txn }));
         }
     }
 }

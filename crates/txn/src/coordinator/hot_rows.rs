@@ -19,10 +19,9 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use bytes::Bytes;
-use palisade_txn::{Priority, Strength};
-use palisade_wire::{Commit, CommitProtocol, Participant, Span, Write};
+use palisade_wire::{Commit, CommitProtocol, Span, Write};
 
-use crate::replica::leader::sequencer::Sequencer;
+use crate::{DistributedCommit, Host, Priority, Strength};
 
 /// The rows of the parts with arithmetic that come last.
 #[derive(Debug, Default)]
@@ -32,27 +31,23 @@ pub(super) struct HotRows {
 }
 
 impl HotRows {
-    /// Returns true if the coordinator's part is to come last.
-    pub(super) fn comes_last(
+    /// Returns true if the coordinator's part has a hot row.
+    pub(super) fn is_hot(
         &self,
-        (own, participants): (&Commit, &[Participant]),
-        protocol: CommitProtocol,
+        commit: &DistributedCommit,
         priority: Priority,
-        sequencer: &Sequencer<'_>,
+        host: &mut impl Host,
     ) -> bool {
-        let mut computed = own.writes.iter().filter(|write| write.is_computed());
-        let is_free =
-            |key| sequencer.transactions.is_free((Span::key(key), Strength::Exclusive), priority);
-        let is_hot = own.keys().any(|key| self.uses.contains_key(key))
-            || protocol == CommitProtocol::Classic && computed.any(|write| !is_free(&write.key));
-        // Such a commit keeps its locks for no round, because the votes are promises.
-        let is_promised = own.is_plain() && participants.iter().all(|part| part.commit.is_empty());
         // An only replica that lost the row could not repeat the decision after a restart.
-        sequencer.descriptor.members.len() > 1
-            && is_hot
-            && !is_promised
-            && !own.is_staged()
-            && !participants.iter().any(|part| part.commit.is_staged())
+        if host.view().replicas <= 1 {
+            return false;
+        }
+        let (own, locks) = (&commit.request.commit, host.locks());
+        let mut computed = own.writes.iter().filter(|write| write.is_computed());
+        let is_locked =
+            |it: &Write| !locks.is_free((Span::key(&it.key), Strength::Exclusive), priority);
+        own.keys().any(|key| self.uses.contains_key(key))
+            || commit.protocol == CommitProtocol::Classic && computed.any(is_locked)
     }
 
     pub(super) fn add(&mut self, part: &Commit) {

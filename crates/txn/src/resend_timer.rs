@@ -4,30 +4,30 @@
 /// as long each time. An interval is at most 64 times the first, and at most 1.28 s longer than
 /// it: each try may go to another node of the receiving range.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Repeat {
+pub(crate) struct ResendTimer {
     first_us: u64,
     due_us: u64,
     tries: u32,
 }
 
-impl Repeat {
+impl ResendTimer {
     const FIRST_US: u64 = 20_000;
     const MAX_LONGER_US: u64 = 1_280_000;
 
     /// Begins with a message that is sent now, to a node that is up to `round_trip_us` away.
-    pub(super) fn new(now_us: u64, round_trip_us: u64) -> Self {
+    pub(crate) fn new(now_us: u64, round_trip_us: u64) -> Self {
         // A participant syncs a prepare before it votes.
         let first_us = Self::FIRST_US + 3 * round_trip_us;
         Self { first_us, due_us: now_us + first_us, tries: 0 }
     }
 
     /// Makes the first resend due immediately.
-    pub(super) fn at_once(self) -> Self {
+    pub(crate) fn at_once(self) -> Self {
         Self { due_us: 0, ..self }
     }
 
     /// Returns the number of earlier tries if the message is to be sent again now.
-    pub(super) fn next(&mut self, now_us: u64) -> Option<u32> {
+    pub(crate) fn next(&mut self, now_us: u64) -> Option<u32> {
         (self.due_us <= now_us).then(|| {
             self.tries += 1;
             let longer_us = self.first_us << self.tries.min(6);
@@ -41,17 +41,16 @@ impl Repeat {
 mod tests {
     use super::*;
 
-    /// Covers seed 7200853 of the simulator: between distant nodes, the interval rose to 37 s, and
-    /// a vote did not find the coordinator for a minute.
+    /// With longer intervals, a vote could take a minute to find the coordinator.
     #[test]
     fn resend_interval_is_limited_between_distant_nodes() {
         let (mut now_us, round_trip_us) = (0, 186_000);
-        let mut repeat = Repeat::new(now_us, round_trip_us);
+        let mut timer = ResendTimer::new(now_us, round_trip_us);
         for _ in 0..20 {
-            let due_us = repeat.due_us;
+            let due_us = timer.due_us;
             assert!(due_us - now_us <= 2_000_000, "{} us", due_us - now_us);
-            assert_eq!(repeat.next(due_us - 1), None);
-            assert!(repeat.next(due_us).is_some());
+            assert_eq!(timer.next(due_us - 1), None);
+            assert!(timer.next(due_us).is_some());
             now_us = due_us;
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, btree_map::Entry};
 
 use palisade_wire::{RangeId, TxnId};
 
-use crate::protocol::range_messages::Vote;
+use crate::Vote;
 
 /// How long a vote may come before the request of the client, in microseconds, and how many may.
 const EARLY_US: u64 = 100_000;

@@ -1,0 +1,62 @@
+//! Finds the unapplied entries that a current read at the leader must wait for: the writes of its
+//! keys, the aborts that a later leader could reverse, and all entries of earlier terms.
+
+use palisade_wire::Commit;
+
+use crate::replica::{pending_writes::PendingWrites, reads::pending::Read};
+
+#[derive(Debug)]
+pub(super) struct Unapplied {
+    /// Entries up to this index may be of earlier terms.
+    begun_at: u64,
+    /// All reads wait for the entries up to this index. Never below `begun_at`.
+    barrier_index: u64,
+    writes: PendingWrites,
+}
+
+impl Unapplied {
+    /// Begins a term after the entries up to `begun_at`.
+    pub(super) fn new(begun_at: u64) -> Self {
+        Self { begun_at, barrier_index: begun_at, writes: PendingWrites::default() }
+    }
+
+    pub(super) fn begun_at(&self) -> u64 {
+        self.begun_at
+    }
+
+    /// Adds the writes of the entry at `index`.
+    pub(super) fn push(&mut self, index: u64, writes: &Commit) {
+        self.writes.push_all_of(index, writes);
+    }
+
+    /// Makes all reads wait for the entry of this term at `index`.
+    pub(super) fn hold_reads(&mut self, index: u64) {
+        self.barrier_index = index;
+    }
+
+    /// Returns the index of the last entry that a current read must see.
+    pub(super) fn before(&self, read: &Read) -> u64 {
+        match read {
+            Read::Key(key) => self.before_key(key),
+            Read::Span(_) => self.before_span(),
+        }
+    }
+
+    pub(super) fn before_key(&self, key: &[u8]) -> u64 {
+        self.last_write_of(key).max(self.barrier_index)
+    }
+
+    pub(super) fn before_span(&self) -> u64 {
+        self.writes.last().max(self.barrier_index)
+    }
+
+    /// Returns the index of the last unapplied entry that writes a key, or 0.
+    pub(super) fn last_write_of(&self, key: &[u8]) -> u64 {
+        self.writes.last_of_key(key)
+    }
+
+    /// Removes the entries up to `applied_index`.
+    pub(super) fn applied(&mut self, applied_index: u64) {
+        self.writes.applied(applied_index);
+    }
+}

@@ -1,0 +1,313 @@
+//! The locks of one term, and the reads and commits that wait for them.
+//!
+//! A transaction's reads must still be true at its commit's position in the log. If its locks were
+//! held until the commit is replicated, every conflicting transaction would wait for a disk. So the
+//! log defines the order.
+//!
+//! Invariants:
+//! - An entry that writes a key is proposed only while no other transaction has a lock on that key.
+//! - A transaction's locks end as soon as its commit or its decision is proposed. So a locked read
+//!   must wait until the pending writes of its key are applied.
+//! - Locks end with their term, except those of prepared parts. A transaction that shows the token
+//!   of another term is aborted, unless its commit is among the applied entries.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use palisade_base::Planted;
+use palisade_clock::Timestamp;
+use palisade_wire::{Commit, LockClaim, LockToken, Rejection, Span, TxnId};
+
+use crate::{
+    CommitRole, Footprint, LockError, LockEvent, LockRequest, LockTable, PendingCommit, Prepare,
+    Priority, Strength, TxnFault,
+};
+
+/// How long a request may wait for locks, in microseconds.
+const MAX_LOCK_WAIT_US: u64 = 4_000_000;
+
+/// Bytes of commits that may wait for locks at one replica.
+const MAX_WAITING_BYTES: usize = 64 * 1024 * 1024;
+
+/// A lock table with its waiting requests. `C` is the address of a reply, and `R` a read.
+#[derive(Debug)]
+pub struct LockManager<C, R> {
+    /// The locks. Request them through the manager, which keeps the requests that wait.
+    pub table: LockTable,
+    next_ticket: u64,
+    /// Requests that wait for locks, by ticket, and since when on the monotonic clock.
+    waiting: BTreeMap<u64, (Waiter<C, R>, u64)>,
+    waiting_bytes: usize,
+    /// Among them the parts that other ranges decide about, with the owners of their locks.
+    waiting_parts: BTreeMap<(TxnId, Timestamp), TxnId>,
+    /// Commits that have released their locks and are not applied, by entry index.
+    proposed: VecDeque<(u64, TxnId)>,
+    planted: Planted<TxnFault>,
+}
+
+/// A request that waits for locks.
+#[derive(Debug)]
+pub enum Waiter<C, R> {
+    /// A locked read.
+    Read(R),
+    /// A commit, or a part of one.
+    Commit(PendingCommit<C>),
+}
+
+/// A request whose wait has ended.
+#[derive(Debug)]
+pub struct Woken<C, R> {
+    /// The request.
+    pub waiter: Waiter<C, R>,
+    /// `Ok` if it has its locks.
+    pub result: Result<(), Rejection>,
+    /// When it began to wait, on the monotonic clock.
+    pub since_us: u64,
+}
+
+/// State of the locks that a commit relies on.
+#[derive(Debug)]
+pub enum Claimed {
+    /// The locks are held.
+    Held(Priority),
+    /// A copy of the commit is proposed already, and has released the locks.
+    Proposed,
+    /// The locks are not held.
+    Lost,
+}
+
+impl<C: Copy, R> LockManager<C, R> {
+    /// Begins a term with an empty table.
+    pub fn new(table: LockTable, planted: Planted<TxnFault>) -> Self {
+        let (next_ticket, waiting, waiting_bytes, waiting_parts, proposed) = Default::default();
+        Self { table, next_ticket, waiting, waiting_bytes, waiting_parts, proposed, planted }
+    }
+
+    /// Returns true if no request waits for locks.
+    pub fn is_idle(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Returns the bytes of the commits that wait for locks.
+    pub fn waiting_bytes(&self) -> usize {
+        self.waiting_bytes
+    }
+
+    /// Returns the timestamp below which a transaction must commit: the first deadline of the rows
+    /// that it has read here.
+    pub fn deadline_ts(&self, owner: TxnId) -> Timestamp {
+        let is_ignored = self.planted.is(TxnFault::CommitAfterDeadline);
+        if is_ignored { Timestamp::MAX } else { self.table.deadline_ts(owner) }
+    }
+
+    /// Drops all locks. Returns the number of the next lock token, and the requests that wait.
+    pub fn end_term(mut self) -> (u64, impl Iterator<Item = Waiter<C, R>>) {
+        (self.table.end_term(), self.waiting.into_values().map(|(waiter, _)| waiter))
+    }
+
+    /// Restarts the idle time of a transaction, if it holds locks under this claim.
+    pub fn renew(&mut self, claim: LockClaim, now_us: u64) {
+        if claim.token.is_some() {
+            let _ = self.table.enter(claim, Timestamp::ZERO, now_us);
+        }
+    }
+
+    /// Returns the state of the locks that the commit `txn` relies on.
+    pub fn claim(&mut self, claim: LockClaim, txn: TxnId, now_us: u64) -> Claimed {
+        match claim.token.and_then(|_| self.table.enter(claim, Timestamp::ZERO, now_us).ok()) {
+            Some(grant) => Claimed::Held(Priority { start_ts: grant.start_ts, txn: claim.owner }),
+            None if self.is_proposed(txn) => Claimed::Proposed,
+            None => Claimed::Lost,
+        }
+    }
+
+    /// Returns true if an owner has these locks, and no prepared part relies on them. Only a faulty
+    /// client uses one owner for two commits.
+    pub(crate) fn may_commit(&self, owner: TxnId, token: LockToken) -> bool {
+        self.table.is_held(owner, token) && !self.table.is_prepared(owner)
+    }
+
+    /// Requests exclusive locks on the keys that a commit writes, and shared locks on those that it
+    /// only checks: a prepared transaction may write them. Returns the commit if it has them now,
+    /// or `None` if it waits for them.
+    ///
+    /// # Errors
+    ///
+    /// [`Rejection::Overloaded`] if 64 MiB of commits wait, or [`Rejection::Locked`] if the table
+    /// is full. Both are retryable.
+    pub fn lock_commit(
+        &mut self,
+        mut commit: PendingCommit<C>,
+        footprint: Option<Footprint>,
+        now_us: u64,
+    ) -> Result<Option<PendingCommit<C>>, Rejection> {
+        let bytes = commit.bytes();
+        if self.waiting_bytes + bytes > MAX_WAITING_BYTES {
+            return Err(Rejection::Overloaded);
+        }
+        if matches!(commit.role, CommitRole::LastPart)
+            && self.planted.is(TxnFault::UnlockedLastPart)
+        {
+            return Ok(Some(commit));
+        }
+        let writes = &commit.request.commit;
+        let conditions = writes.conditions.iter().map(|condition| &condition.key);
+        let keys = if writes.conditions.is_empty() { Vec::new() } else { writes.written_keys() };
+        let checked = conditions.filter(|key| keys.binary_search(key).is_err());
+        let checked = checked.map(|key| (Span::key(key), Strength::Shared));
+        let unlocked = self.planted.is(TxnFault::UnlockedSpans);
+        let written = written_spans(writes).filter(|span| span.is_key() || !unlocked);
+        let wants = written.map(|span| (span, Strength::Exclusive)).chain(checked).collect();
+        let footprint = footprint.filter(|_| !self.planted.is(TxnFault::UnlockedStages));
+        let (ticket, keeps) = (self.ticket(), commit.owner().is_some());
+        let request = LockRequest::new(ticket, commit.priority, wants, now_us + MAX_LOCK_WAIT_US);
+        if self.lock(LockRequest { keeps, footprint, ..request })? {
+            return Ok(Some(commit));
+        }
+        commit.detach();
+        self.waiting_bytes += bytes;
+        self.waiting_parts.extend(commit.part_of_other().zip(commit.owner()));
+        self.waiting.insert(ticket, (Waiter::Commit(commit), now_us));
+        Ok(None)
+    }
+
+    /// Returns true if a transaction can lock a span without waiting, and without taking locks from
+    /// others.
+    pub fn is_free(&self, lock: (Span, Strength), priority: Priority) -> bool {
+        let request = LockRequest::new(u64::MAX, priority, vec![lock], u64::MAX);
+        self.planted.is(TxnFault::IgnoreLocks) || self.table.is_free(&request)
+    }
+
+    /// Requests a lock on the span of a read, if it is not empty. Returns the read if it has the
+    /// lock now, or `None` if it waits for it.
+    ///
+    /// # Errors
+    ///
+    /// [`Rejection::Locked`] if the table is full. Retryable.
+    pub fn lock_read(
+        &mut self,
+        read: R,
+        lock: Option<(Span, Strength)>,
+        may_escalate: bool,
+        priority: Priority,
+        now_us: u64,
+    ) -> Result<Option<R>, Rejection> {
+        let (ticket, wants) = (self.ticket(), lock.into_iter().collect());
+        let request = LockRequest::new(ticket, priority, wants, now_us + MAX_LOCK_WAIT_US);
+        if self.lock(LockRequest { may_escalate, ..request })? {
+            return Ok(Some(read));
+        }
+        self.waiting.insert(ticket, (Waiter::Read(read), now_us));
+        Ok(None)
+    }
+
+    /// Releases the locks of a transaction that commits nothing.
+    pub fn roll_back(&mut self, claim: LockClaim) {
+        // A client without a token may own locks: the reply with the token may not have arrived.
+        if claim.token.is_none_or(|token| self.table.is_held(claim.owner, token)) {
+            self.table.release(claim.owner);
+        }
+    }
+
+    /// Releases the locks of a part that waits for others, because its transaction is aborted. The
+    /// part is named by the transaction and the expiry of the request.
+    pub(crate) fn cancel_part(&mut self, part: (TxnId, Timestamp)) {
+        if let Some(owner) = self.waiting_parts.get(&part) {
+            self.table.release(*owner);
+        }
+    }
+
+    /// Takes the next request whose wait has ended. Take all of them after each input.
+    pub fn next_woken(&mut self) -> Option<Woken<C, R>> {
+        let (ticket, event) = self.table.next_event()?;
+        let (waiter, since_us) =
+            self.waiting.remove(&ticket).expect("the manager made the request");
+        let mut result = match event {
+            LockEvent::Granted => Ok(()),
+            LockEvent::Wounded => Err(Rejection::Aborted),
+            LockEvent::TimedOut => Err(Rejection::Locked),
+        };
+        if let Waiter::Commit(commit) = &waiter {
+            self.waiting_bytes -= commit.bytes();
+            if let Some(part) = commit.part_of_other() {
+                self.waiting_parts.remove(&part);
+            }
+            result = self.special_rejection(commit, event).map_or(result, Err);
+        }
+        Some(Woken { waiter, result, since_us })
+    }
+
+    /// Returns the rejection of a commit, if that is not the usual result of the event.
+    fn special_rejection(&self, commit: &PendingCommit<C>, event: LockEvent) -> Option<Rejection> {
+        match (event, &commit.role) {
+            // A faulty client may have used the owner for another commit meanwhile.
+            (LockEvent::Granted, role) if !matches!(role, CommitRole::LastPart) => {
+                self.table.is_prepared(commit.owner()?).then_some(Rejection::Unknown)
+            }
+            // The locks were released when the first copy was proposed.
+            (LockEvent::Wounded, _) if self.is_proposed(commit.request.txn) => {
+                Some(Rejection::Unknown)
+            }
+            (LockEvent::Wounded, CommitRole::Coordinator(plan)) => {
+                Some(plan.rejection_without_locks())
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the spans that an owner has locked, without those that its part names.
+    pub(crate) fn read_spans(&self, owner: TxnId, writes: &Commit) -> Vec<Span> {
+        if self.planted.is(TxnFault::ForgetReadLocks) {
+            return Vec::new();
+        }
+        let mut keys: Vec<_> = writes.keys().collect();
+        keys.sort_unstable();
+        let is_named = |span: &Span| {
+            let is_key = span.is_key() && keys.binary_search(&&span.begin).is_ok();
+            is_key || writes.deleted_spans().contains(span)
+        };
+        self.table.spans_of(owner).filter(|span| !is_named(span)).cloned().collect()
+    }
+
+    /// Takes the locks of a transaction that was prepared in an earlier term.
+    pub(crate) fn restore(&mut self, prepare: Prepare, footprint: Option<Footprint>) {
+        let Prepare { start_ts, owner, reads, writes, .. } = prepare;
+        let checked = writes.conditions.iter().map(|condition| Span::key(&condition.key));
+        let checked = checked.filter(|_| !self.planted.is(TxnFault::ForgetConditionLocks));
+        let shared = reads.into_iter().chain(checked).map(|span| (span, Strength::Shared));
+        let exclusive = written_spans(&writes).map(|span| (span, Strength::Exclusive));
+        let locks: Vec<_> = shared.chain(exclusive).collect();
+        let footprint = footprint.filter(|_| !self.planted.is(TxnFault::ForgetStagedLocks));
+        self.table.restore(Priority { start_ts, txn: owner }, &locks, footprint);
+    }
+
+    /// Records that the entry at `index` commits a transaction, and releases its owner's locks.
+    pub fn proposed(&mut self, index: u64, txn: TxnId, owner: TxnId) {
+        self.proposed.push_back((index, txn));
+        self.table.release(owner);
+    }
+
+    /// Records that the entries up to `applied_index` are applied.
+    pub fn applied(&mut self, applied_index: u64) {
+        while self.proposed.pop_front_if(|(index, _)| *index <= applied_index).is_some() {}
+    }
+
+    /// Returns true if a commit with locks is proposed and not applied.
+    pub(crate) fn is_proposed(&self, txn: TxnId) -> bool {
+        self.proposed.iter().any(|(_, proposed)| *proposed == txn)
+    }
+
+    fn ticket(&mut self) -> u64 {
+        self.next_ticket += 1;
+        self.next_ticket
+    }
+
+    fn lock(&mut self, request: LockRequest) -> Result<bool, LockError> {
+        if self.planted.is(TxnFault::IgnoreLocks) { Ok(true) } else { self.table.request(request) }
+    }
+}
+
+/// Returns the spans that a commit writes or deletes. Each key that it writes is one.
+fn written_spans(writes: &Commit) -> impl Iterator<Item = Span> {
+    let keys = writes.written_keys().into_iter().map(|key| Span::key(key));
+    keys.chain(writes.deleted_spans().iter().map(Span::detached))
+}
