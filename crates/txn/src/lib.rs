@@ -26,6 +26,7 @@ mod fingerprint;
 mod footprint;
 mod host;
 mod inherited_piece;
+mod key_map;
 mod lock_manager;
 mod lock_request;
 mod lock_spans;

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_wire::{Commit, LockClaim, LockToken, Rejection, Span, TxnId};
+use smallvec::SmallVec;
 
 use crate::{
     CommitRole, Footprint, LockError, LockEvent, LockRequest, LockTable, PendingCommit, Prepare,
@@ -46,6 +47,7 @@ pub struct LockManager<C, R> {
 
 /// A request that waits for locks.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost each commit an allocation")]
 pub enum Waiter<C, R> {
     /// A locked read.
     Read(R),
@@ -134,7 +136,26 @@ impl<C: Copy, R> LockManager<C, R> {
     ///
     /// [`Rejection::Overloaded`] if 64 MiB of commits wait, or [`Rejection::Locked`] if the table
     /// is full. Both are retryable.
+    #[inline]
     pub fn lock_commit(
+        &mut self,
+        commit: PendingCommit<C>,
+        footprint: Option<Footprint>,
+        now_us: u64,
+    ) -> Result<Option<PendingCommit<C>>, Rejection> {
+        // Most transactions have read their keys for update.
+        let part = &commit.request.commit;
+        let has_locked = |owner| self.table.has_locked(owner, part.keys().map(|key| &key[..]));
+        if footprint.is_none()
+            && part.deleted_spans().is_empty()
+            && commit.owner().is_some_and(has_locked)
+        {
+            return Ok(Some(commit));
+        }
+        self.request_for_commit(commit, footprint, now_us)
+    }
+
+    fn request_for_commit(
         &mut self,
         mut commit: PendingCommit<C>,
         footprint: Option<Footprint>,
@@ -156,7 +177,7 @@ impl<C: Copy, R> LockManager<C, R> {
         let checked = checked.map(|key| (Span::key(key), Strength::Shared));
         let unlocked = self.planted.is(TxnFault::UnlockedSpans);
         let written = written_spans(writes).filter(|span| span.is_key() || !unlocked);
-        let wants = written.map(|span| (span, Strength::Exclusive)).chain(checked).collect();
+        let wants = written.map(|span| (span, Strength::Exclusive)).chain(checked);
         let footprint = footprint.filter(|_| !self.planted.is(TxnFault::UnlockedStages));
         let (ticket, keeps) = (self.ticket(), commit.owner().is_some());
         let request = LockRequest::new(ticket, commit.priority, wants, now_us + MAX_LOCK_WAIT_US);
@@ -173,7 +194,7 @@ impl<C: Copy, R> LockManager<C, R> {
     /// Returns true if a transaction can lock a span without waiting, and without taking locks from
     /// others.
     pub fn is_free(&self, lock: (Span, Strength), priority: Priority) -> bool {
-        let request = LockRequest::new(u64::MAX, priority, vec![lock], u64::MAX);
+        let request = LockRequest::new(u64::MAX, priority, [lock], u64::MAX);
         self.planted.is(TxnFault::IgnoreLocks) || self.table.is_free(&request)
     }
 
@@ -191,8 +212,8 @@ impl<C: Copy, R> LockManager<C, R> {
         priority: Priority,
         now_us: u64,
     ) -> Result<Option<R>, Rejection> {
-        let (ticket, wants) = (self.ticket(), lock.into_iter().collect());
-        let request = LockRequest::new(ticket, priority, wants, now_us + MAX_LOCK_WAIT_US);
+        let ticket = self.ticket();
+        let request = LockRequest::new(ticket, priority, lock, now_us + MAX_LOCK_WAIT_US);
         if self.lock(LockRequest { may_escalate, ..request })? {
             return Ok(Some(read));
         }
@@ -217,6 +238,7 @@ impl<C: Copy, R> LockManager<C, R> {
     }
 
     /// Takes the next request whose wait has ended. Take all of them after each input.
+    #[inline]
     pub fn next_woken(&mut self) -> Option<Woken<C, R>> {
         let (ticket, event) = self.table.next_event()?;
         let (waiter, since_us) =
@@ -259,7 +281,7 @@ impl<C: Copy, R> LockManager<C, R> {
         if self.planted.is(TxnFault::ForgetReadLocks) {
             return Vec::new();
         }
-        let mut keys: Vec<_> = writes.keys().collect();
+        let mut keys: SmallVec<[_; 4]> = writes.keys().collect();
         keys.sort_unstable();
         let is_named = |span: &Span| {
             let is_key = span.is_key() && keys.binary_search(&&span.begin).is_ok();

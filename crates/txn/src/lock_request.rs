@@ -2,6 +2,7 @@
 
 use palisade_clock::Timestamp;
 use palisade_wire::{Rejection, Span, TxnId};
+use smallvec::SmallVec;
 use thiserror::Error;
 
 use crate::{
@@ -31,7 +32,7 @@ pub struct LockRequest {
     pub keeps: bool,
     /// The spans to lock, none of them empty. [`LockTable::request`](crate::LockTable::request)
     /// sorts them.
-    pub wants: Vec<(Span, Strength)>,
+    pub wants: SmallVec<[(Span, Strength); 1]>,
     /// False for a request that must neither wait nor wound, so that it can't ask for wider spans.
     pub may_escalate: bool,
     /// The staged keys to lock too, exclusively.
@@ -45,14 +46,14 @@ impl LockRequest {
     pub fn new(
         ticket: u64,
         priority: Priority,
-        wants: Vec<(Span, Strength)>,
+        wants: impl IntoIterator<Item = (Span, Strength)>,
         deadline_us: u64,
     ) -> Self {
         Self {
             ticket,
             priority,
             keeps: true,
-            wants,
+            wants: wants.into_iter().collect(),
             may_escalate: true,
             footprint: None,
             deadline_us,

@@ -9,6 +9,8 @@ use bytes::Bytes;
 use palisade_wire::{Span, TxnId};
 use smallvec::SmallVec;
 
+use crate::key_map::KeyMap;
+
 /// The holders of a key or a piece. Most have one, which takes no allocation.
 type Holds = SmallVec<[Hold; 1]>;
 
@@ -25,7 +27,7 @@ pub enum Strength {
 #[derive(Debug, Default)]
 pub(crate) struct LockSpans {
     /// The holds on single keys, each list sorted by owner and not empty.
-    keys: BTreeMap<Bytes, Holds>,
+    keys: KeyMap<Holds>,
     /// The holds on longer spans.
     pieces: Pieces,
 }
@@ -120,21 +122,24 @@ fn add(holds: &mut Holds, hold: Hold) {
 
 impl LockSpans {
     /// Returns the holds on any part of a span. A hold may be returned several times.
-    pub(crate) fn holders(&self, span: &Span) -> impl Iterator<Item = Hold> + '_ {
-        let (key, keys) = if span.is_key() {
-            (self.keys.get(&span.begin), None)
-        } else {
-            let inside = (!span.is_empty()).then(|| self.keys.range::<[u8], _>(span.bounds()));
-            (None, inside)
-        };
-        let inside = keys.into_iter().flatten().map(|(_, holds)| holds);
-        self.pieces.holders(span).chain(key.into_iter().chain(inside).flatten().copied())
+    pub(crate) fn holders<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = Hold> {
+        let keys = (!span.is_empty()).then(|| self.keys.within(&span.begin, span.end.as_deref()));
+        self.pieces.holders(span).chain(keys.into_iter().flatten().flatten().copied())
+    }
+
+    /// Returns true if no owner holds any part of a span. For a key, this is faster than
+    /// [`LockSpans::holders`].
+    pub(crate) fn is_free(&self, span: &Span) -> bool {
+        if span.is_key() && self.pieces.pieces.is_empty() {
+            return self.keys.get(&span.begin).is_none();
+        }
+        self.holders(span).next().is_none()
     }
 
     /// Adds a lock. Where its owner has one already, the stronger of the two counts.
     pub(crate) fn hold(&mut self, span: &Span, hold: Hold) {
         if span.is_key() {
-            add(self.keys.entry(span.begin.clone()).or_default(), hold);
+            add(self.keys.entry(&span.begin).or_default(), hold);
         } else {
             self.pieces.hold(span, hold);
         }
@@ -144,7 +149,7 @@ impl LockSpans {
     pub(crate) fn release(&mut self, span: &Span, owner: TxnId) {
         if !span.is_key() {
             self.pieces.release(span, owner);
-        } else if let Entry::Occupied(mut holds) = self.keys.entry(span.begin.clone()) {
+        } else if let Entry::Occupied(mut holds) = self.keys.entry(&span.begin) {
             holds.get_mut().retain(|hold| hold.owner != owner);
             if holds.get().is_empty() {
                 holds.remove();

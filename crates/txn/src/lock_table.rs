@@ -29,11 +29,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use hashbrown::HashMap;
 use palisade_clock::Timestamp;
 use palisade_wire::{
     LockClaim, LockGrant, LockToken, MAX_COMMIT_BYTES, MAX_IDLE_US, MAX_LOCKS, MAX_PREPARE_BYTES,
     RangeId, Span, TxnId,
 };
+use smallvec::SmallVec;
 
 use crate::{
     Footprint,
@@ -45,6 +47,9 @@ use crate::{
 /// Limit on registered transactions.
 const MAX_OWNERS: usize = 16 * 1024;
 
+/// The table keeps its memory for this many transactions.
+const KEPT_OWNERS: usize = 256;
+
 /// Limit on waiting requests.
 const MAX_WAITING: usize = 16 * 1024;
 
@@ -54,6 +59,9 @@ const MAX_LOCKS_OF_ALL: usize = 256 * 1024;
 /// The locks of a transaction are escalated at this size, so that they fit its `Prepare` entry.
 const MAX_LOCKS_BYTES: usize = MAX_PREPARE_BYTES - MAX_COMMIT_BYTES - 32 * 1024;
 
+/// The locks of one owner are searched one by one, up to this number.
+const FEW_LOCKS: usize = 16;
+
 /// A transaction without a request for this long, in microseconds, loses its locks. Its client may
 /// be dead.
 pub const IDLE_US: u64 = MAX_IDLE_US;
@@ -62,7 +70,8 @@ pub const IDLE_US: u64 = MAX_IDLE_US;
 #[derive(Debug)]
 pub struct LockTable {
     range: RangeId,
-    owners: BTreeMap<TxnId, Owner>,
+    /// No result may depend on their order.
+    owners: HashMap<TxnId, Owner>,
     spans: LockSpans,
     /// The staged keys that owners have locked.
     footprints: Vec<(TxnId, Footprint)>,
@@ -86,7 +95,7 @@ type Place = (Priority, u64);
 struct Owner {
     token: LockToken,
     priority: Priority,
-    locks: Vec<(Span, Strength)>,
+    locks: SmallVec<[(Span, Strength); 2]>,
     /// The size of their spans.
     locks_bytes: usize,
     /// The ticket of its last request for spans that cover them.
@@ -147,7 +156,7 @@ impl LockTable {
     pub fn new(range: RangeId, first_number: u64) -> Self {
         Self {
             range,
-            owners: BTreeMap::new(),
+            owners: HashMap::default(),
             spans: LockSpans::default(),
             footprints: Vec::new(),
             waiting: BTreeMap::new(),
@@ -260,7 +269,7 @@ impl LockTable {
         let owner = Owner::new(token, Priority { start_ts: Timestamp::ZERO, txn }, 0);
         // A client may have used the name for several transactions.
         self.owners.entry(txn).or_insert(Owner { prepared: Some(born), ..owner });
-        self.lock(txn, locks);
+        self.lock(txn, locks.iter().cloned());
         self.footprints.extend(footprint.map(|footprint| (txn, footprint)));
     }
 
@@ -324,10 +333,14 @@ impl LockTable {
             return Err(LockError::Full);
         }
         request.wants.sort_unstable_by(|(one, _), (other, _)| one.begin.cmp(&other.begin));
+        if self.is_uncontended(&request) {
+            self.keep(request);
+            return Ok(true);
+        }
         match self.older_obstacle(&request) {
             None => {
                 let mut gone = VecDeque::new();
-                self.grant(&request, &mut gone);
+                self.grant(request, &mut gone);
                 self.wake(gone);
                 Ok(true)
             }
@@ -337,6 +350,32 @@ impl LockTable {
                 Ok(false)
             }
         }
+    }
+
+    /// Returns true if a request for exclusive locks on some keys would change nothing, because
+    /// their transaction has them. May return false although it has.
+    pub(crate) fn has_locked<'a>(
+        &self,
+        txn: TxnId,
+        mut keys: impl Iterator<Item = &'a [u8]>,
+    ) -> bool {
+        let Some(Owner { locks, priority, .. }) = self.owners.get(&txn) else { return false };
+        let is_locked = |key: &[u8]| {
+            locks.iter().any(|(span, it)| *it == Strength::Exclusive && span.begin == key)
+        };
+        locks.len() <= FEW_LOCKS && !self.has_older_waiter(*priority) && keys.all(is_locked)
+    }
+
+    fn has_older_waiter(&self, priority: Priority) -> bool {
+        self.waiting.first_key_value().is_some_and(|((oldest, _), _)| *oldest <= priority)
+    }
+
+    /// Returns true if a request meets no lock and no older request, as most do.
+    fn is_uncontended(&self, request: &LockRequest) -> bool {
+        self.footprints.is_empty()
+            && request.footprint.is_none()
+            && !self.has_older_waiter(request.priority)
+            && request.wants.iter().all(|(span, _)| self.spans.is_free(span))
     }
 
     /// Returns true if a request would be granted at once, and would take no locks from others.
@@ -397,10 +436,12 @@ impl LockTable {
             is_late && owner.waiting.is_empty() && owner.prepared.is_none()
         };
         let idle = self.owners.iter().filter(|(_, owner)| is_idle(owner));
-        for txn in idle.map(|(txn, _)| *txn).collect::<Vec<_>>() {
+        for txn in sorted(idle) {
             self.remove(txn, &mut gone);
         }
         self.wake(gone);
+        // A burst of transactions must not keep its memory, which each call here would scan.
+        self.owners.shrink_to(KEPT_OWNERS.max(4 * self.owners.len()));
     }
 
     /// Returns an older request or an older owner that a request must wait for, if there is one.
@@ -423,7 +464,7 @@ impl LockTable {
 
     /// Returns the owners of locks that conflict with a request. An owner may be returned several
     /// times.
-    fn conflicting(&self, request: &LockRequest) -> impl Iterator<Item = TxnId> {
+    fn conflicting<'a>(&'a self, request: &'a LockRequest) -> impl Iterator<Item = TxnId> {
         let is_other = |txn: &TxnId| !request.keeps || *txn != request.priority.txn;
         let of_spans = request.wants.iter().flat_map(|(span, strength)| {
             self.spans.holders(span).filter(|hold| hold.strength.conflicts(*strength))
@@ -433,16 +474,23 @@ impl LockTable {
         let owners = request.footprint.iter().flat_map(|_| &self.owners);
         let of_staged =
             owners.filter(move |(txn, it)| is_other(txn) && request.stages_any(&it.locks));
+        let of_staged = std::iter::once(of_staged).flat_map(sorted);
         let of_spans = of_spans.map(|hold| hold.owner).filter(is_other);
-        of_spans.chain(staged.map(|(txn, _)| *txn)).chain(of_staged.map(|(txn, _)| *txn))
+        of_spans.chain(staged.map(|(txn, _)| *txn)).chain(of_staged)
     }
 
     /// Grants a request that has no older obstacle. Wounds the younger owners that conflict with
     /// it.
-    fn grant(&mut self, request: &LockRequest, gone: &mut VecDeque<Obstacle>) {
-        for txn in self.conflicting(request).collect::<Vec<_>>() {
+    fn grant(&mut self, request: LockRequest, gone: &mut VecDeque<Obstacle>) {
+        for txn in self.conflicting(&request).collect::<Vec<_>>() {
             self.remove(txn, gone);
         }
+        self.keep(request);
+    }
+
+    /// Adds the locks of a granted request, if it keeps them.
+    #[inline]
+    fn keep(&mut self, mut request: LockRequest) {
         if !request.keeps {
             return;
         }
@@ -455,23 +503,23 @@ impl LockTable {
             // Others were granted while this request waited.
             let (keys, spans): (Vec<_>, _) = request.wants.iter().partition(|it| it.0.is_key());
             locks.retain(|lock| !spans.iter().chain(&keys).any(|wanted| covers(wanted, lock)));
-            self.lock(txn, &locks);
+            self.lock(txn, locks.into_iter());
         }
-        self.lock(txn, &request.wants);
-        if let Some(footprint) = &request.footprint {
+        self.lock(txn, request.wants.drain(..));
+        if let Some(footprint) = request.footprint {
             self.footprints.retain(|(other, _)| *other != txn);
-            self.footprints.push((txn, footprint.clone()));
+            self.footprints.push((txn, footprint));
         }
     }
 
-    fn lock(&mut self, txn: TxnId, locks: &[(Span, Strength)]) {
+    fn lock(&mut self, txn: TxnId, locks: impl Iterator<Item = (Span, Strength)>) {
         let owner = self.owners.get_mut(&txn).expect("it keeps locks");
         for (span, strength) in locks {
-            self.spans.hold(span, Hold { owner: txn, strength: *strength });
+            self.spans.hold(&span, Hold { owner: txn, strength });
             owner.locks_bytes += span.bytes();
+            owner.locks.push((span, strength));
+            self.locks += 1;
         }
-        owner.locks.extend_from_slice(locks);
-        self.locks += locks.len();
     }
 
     /// Releases all locks of a transaction, which were taken out of its owner.
@@ -519,7 +567,9 @@ impl LockTable {
             self.leave((owner.priority, ticket), gone);
             self.events.push_back((ticket, LockEvent::Wounded));
         }
-        gone.push_back(Obstacle::Owner(txn));
+        if !self.behind.is_empty() {
+            gone.push_back(Obstacle::Owner(txn));
+        }
     }
 
     /// Reconsiders the requests that waited behind the obstacles in `gone`, the oldest first.
@@ -540,7 +590,7 @@ impl LockTable {
                         // Granted before the requests behind the owners that it wounds are
                         // reconsidered.
                         self.locks -= waiting.request.wants.len();
-                        self.grant(&waiting.request, &mut gone);
+                        self.grant(waiting.request, &mut gone);
                         if let Some(owner) = self.owners.get_mut(&place.0.txn) {
                             owner.waiting.retain(|other| *other != place.1);
                             owner.idle_since_us = self.now_us;
@@ -552,6 +602,12 @@ impl LockTable {
             }
         }
     }
+}
+
+fn sorted<'a>(owners: impl Iterator<Item = (&'a TxnId, &'a Owner)>) -> Vec<TxnId> {
+    let mut txns: Vec<_> = owners.map(|(txn, _)| *txn).collect();
+    txns.sort_unstable();
+    txns
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{Commit, Decode, Encode, Evaluation, Reader, TxnId, WireError};
 
-use crate::{Chunk, Command, Footprint, Prepare, StageTable, stages};
+use crate::{Chunk, Command, Footprint, Prepare, StageTable, key_map::KeyMap, stages};
 
 /// In a piece, this bit of the index marks a part that is not [plain](Commit::is_plain).
 const HAS_PROGRESS: u64 = 1 << 63;
@@ -122,7 +122,7 @@ fn rows_bytes(chunks: &[Chunk]) -> u64 {
 pub struct PreparedTable {
     transactions: BTreeMap<TxnId, Prepared>,
     /// The keys that they write.
-    keys: BTreeMap<Bytes, TxnId>,
+    keys: KeyMap<TxnId>,
     /// The spans that they delete, by their first key: the end, and the transaction.
     spans: BTreeMap<Bytes, (Option<Bytes>, TxnId)>,
     /// The keys that they have staged.
@@ -155,13 +155,15 @@ impl PreparedTable {
     /// If another prepared transaction writes one of its keys.
     pub fn insert(&mut self, prepared: Prepared) {
         let (txn, writes) = (prepared.prepare.txn, &prepared.prepare.writes);
-        let other = self.writer_among(writes);
-        assert!(other.is_none(), "{txn:?} and {other:?} are prepared to write one key");
+        debug_assert_eq!(self.writer_among(writes), None, "{txn:?} uses a locked key");
         self.bytes += prepared.bytes();
         self.chunks_bytes += prepared.chunks().iter().map(Chunk::bytes).sum::<u64>();
         self.stored_rows_bytes += rows_bytes(prepared.stored_chunks());
         self.footprints.extend(prepared.footprint.clone().map(|footprint| (txn, footprint)));
-        self.keys.extend(writes.writes.iter().map(|write| (write.key.clone(), txn)));
+        for write in &writes.writes {
+            let writer = *self.keys.entry(&write.key).or_insert(txn);
+            assert!(writer == txn, "{txn:?} and {writer:?} are prepared to write one key");
+        }
         let spans = writes.deleted_spans().iter();
         self.spans.extend(spans.map(|span| (span.begin.clone(), (span.end.clone(), txn))));
         self.transactions.insert(txn, prepared);
@@ -214,7 +216,7 @@ impl PreparedTable {
 
     /// Returns true if a transaction may write one of the keys that another has staged.
     pub fn intersects(&self, footprint: &Footprint) -> bool {
-        self.keys.keys().any(|key| footprint.holds(key))
+        self.iter().flat_map(|it| &it.prepare.writes.writes).any(|it| footprint.holds(&it.key))
             || self.spans.iter().any(|(begin, (end, _))| footprint.meets(begin, end.as_deref()))
             || self.footprints.values().any(|other| other.intersects(footprint))
     }
@@ -251,7 +253,7 @@ impl PreparedTable {
             return None;
         }
         let inside = (Included(begin), end.map_or(Unbounded, Excluded));
-        let keys = self.keys.range::<[u8], _>(inside).map(|(_, txn)| txn);
+        let keys = self.keys.within(begin, end);
         let spans = self.spans.range::<[u8], _>(inside).map(|(_, (_, txn))| txn);
         let staged = self.footprints.iter().filter(|(_, it)| it.meets(begin, end));
         let all = keys.chain(spans).chain(self.deleter_of(begin)).chain(staged.map(|(txn, _)| txn));
@@ -275,6 +277,9 @@ impl PreparedTable {
 
     /// Returns the transaction that writes a key, if it must be waited for.
     pub fn writer_of(&self, key: &[u8], until: Until) -> Option<TxnId> {
+        if self.spans.is_empty() && self.footprints.is_empty() {
+            return self.keys.get(key).copied().filter(|txn| self.is_due(txn, until));
+        }
         let writer = self.keys.get(key).or_else(|| self.deleter_of(key));
         let staged = self.footprints.iter().filter(|(_, it)| it.holds(key)).map(|(txn, _)| txn);
         writer.into_iter().chain(staged).copied().find(|txn| self.is_due(txn, until))

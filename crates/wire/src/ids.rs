@@ -63,12 +63,12 @@ impl fmt::Display for PeerAddress {
 }
 
 /// A client's session: a random 64-bit number, so that no two sessions share an id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
 
 /// Identifies a transaction. Chosen before the first try; for a commit it is the idempotency key,
 /// and the same on every try.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TxnId {
     /// The session that chose the id.
     pub session: SessionId,

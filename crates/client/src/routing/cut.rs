@@ -1,6 +1,9 @@
 //! Cuts a commit into its parts for each range.
 
-use std::{collections::BTreeMap, mem};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 use palisade_control::RangeMap;
 use palisade_wire::{ClusterVersion, Commit, Outcome, RangeId, check_parts};
@@ -53,31 +56,34 @@ impl Cut {
             return Err(ClientError::Aborted);
         }
         let places: Vec<_> = commit.keys().map(|key| routes.range_of(key)).collect();
-        let mut parts: BTreeMap<_, _> =
-            locked.iter().map(|range| (*range, Commit::new())).collect();
-        for (range, span) in commit.deleted_spans().iter().flat_map(|span| routes.parts_of(span)) {
-            parts.entry(range).or_default().add_deleted_span(span);
-        }
-        let ranges = parts.keys().chain(&places).copied().collect();
+        let spans: Vec<_> =
+            commit.deleted_spans().iter().flat_map(|span| routes.parts_of(span)).collect();
+        let mut ranges = BTreeSet::new();
+        ranges.extend(locked.iter().chain(&places).chain(spans.iter().map(|(range, _)| range)));
         let (checked, written) = places.split_at(commit.conditions.len());
         let popular = routes.popularity.record(&commit.writes, written);
         let range = routes.coordinator(commit, &ranges, &locked, popular);
         let Commit { conditions, writes, wants_results, makes_room, knows_deadlines, .. } =
             mem::take(commit);
+        ranges.insert(range);
+        let mut parts: Vec<_> = ranges.iter().map(|range| (*range, Commit::new())).collect();
+        for (range, span) in spans {
+            part_in(&mut parts, range).add_deleted_span(span);
+        }
         for (condition, range) in conditions.into_iter().zip(checked) {
-            parts.entry(*range).or_default().conditions.push(condition);
+            part_in(&mut parts, *range).conditions.push(condition);
         }
         for (write, range) in writes.into_iter().zip(written) {
-            parts.entry(*range).or_default().writes.push(write);
+            part_in(&mut parts, *range).writes.push(write);
         }
-        parts.entry(range).or_default().wants_results = wants_results;
-        for part in parts.values_mut() {
+        for (_, part) in &mut parts {
             (part.makes_room, part.knows_deadlines) = (makes_room, knows_deadlines);
         }
-        *commit = parts.remove(&range).unwrap_or_default();
+        (_, *commit) = parts.remove(parts.partition_point(|(other, _)| *other < range));
+        commit.wants_results = wants_results;
         Ok(Self {
             range,
-            participants: parts.into_iter().collect(),
+            participants: parts,
             places,
             is_popular: popular.is_some(),
             is_misplaced: false,
@@ -139,4 +145,9 @@ impl Cut {
             conditions.iter().filter_map(place).min().ok_or_else(|| unexpected(&outcome))?;
         Ok(Outcome::ConditionFailed { condition, as_of_ts })
     }
+}
+
+/// Returns the part of a range among sorted parts, which have one.
+fn part_in(parts: &mut [(RangeId, Commit)], range: RangeId) -> &mut Commit {
+    &mut parts[parts.partition_point(|(other, _)| *other < range)].1
 }

@@ -182,19 +182,23 @@ impl Replica {
         kind: ReadKind,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        let read = self.read_of_key(key)?;
+        if !self.descriptor.holds(key) {
+            return Err(Rejection::WrongRange);
+        }
+        // The original would keep the receive buffer alive.
+        let read = || Read::Key(Bytes::copy_from_slice(key));
         match kind {
-            ReadKind::Latest => self.lead(turn)?.read_latest(origin, read),
+            ReadKind::Latest => self.lead(turn)?.read_latest(origin, read()),
             ReadKind::LatestOfKey => {
                 let (reads, mut cx) = self.reading();
-                reads.read_latest_of_key(origin, key, read, &mut cx, turn)
+                reads.read_latest_of_key(origin, key, read(), &mut cx, turn)
             }
-            ReadKind::Locking(locking) => self.lead(turn)?.locked_get(origin, read, locking, turn),
+            ReadKind::Locking(locking) => self.lead(turn)?.locked_get(origin, key, locking, turn),
             // Only a scan has changes.
             ReadKind::NextChange { .. } => Ok(Served::Done(Outcome::Kept)),
             _ => {
                 let (reads, mut cx) = self.reading();
-                reads.read_at_timestamp(origin, read, kind, &mut cx, turn)
+                reads.read_at_timestamp(origin, read(), kind, &mut cx, turn)
             }
         }
     }
@@ -252,15 +256,6 @@ impl Replica {
             }
         };
         self.lead(turn)?.lock_page(origin, scan, page.resume, locking, turn)
-    }
-
-    /// Checks that a key lies in this range, and copies it: the original keeps the receive buffer
-    /// alive.
-    fn read_of_key(&self, key: &[u8]) -> Result<Read, Rejection> {
-        if !self.descriptor.holds(key) {
-            return Err(Rejection::WrongRange);
-        }
-        Ok(Read::Key(Bytes::copy_from_slice(key)))
     }
 
     /// Returns true if the first key of a scan belongs to this range, or the last one of a backward

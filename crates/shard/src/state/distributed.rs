@@ -93,7 +93,9 @@ impl Distributed {
 
     /// Drops the chunks of a transaction that will never be prepared.
     fn discard(&mut self, txn: TxnId, engine: &mut Engine) {
-        self.stages.remove(txn).into_iter().for_each(|index| engine.unstage(index));
+        if !self.stages.is_empty() {
+            self.stages.remove(txn).into_iter().for_each(|index| engine.unstage(index));
+        }
     }
 
     /// Encodes the decisions for a snapshot, one piece for each.
@@ -132,7 +134,7 @@ impl Parts<'_> {
         mut prepare: Box<Prepare>,
     ) -> Result<Effect, NotApplied> {
         let Self { engine, outcomes, distributed, .. } = self;
-        let (txn, owner, coordinator) = (prepare.txn, prepare.owner, prepare.coordinator);
+        let Prepare { txn, owner, coordinator, settled_below, expires_ts, .. } = *prepare;
         let is_prepared = distributed.prepared.get(txn).is_some();
         if !is_prepared {
             distributed.check_free(&prepare.writes)?;
@@ -144,7 +146,9 @@ impl Parts<'_> {
         let floor_ts = prepare.proposed_ts.max(engine.last_ts().next());
         engine.begin(floor_ts);
         outcomes.forget_expired(floor_ts);
-        let verdict = outcomes.look_up(&attempt(&prepare), floor_ts);
+        // Any known outcome refuses it, so the fingerprint does not matter.
+        let attempt = Attempt { txn, fingerprint: 0, settled_below, expires_ts };
+        let verdict = outcomes.look_up(&attempt, floor_ts);
         let settling = if is_prepared {
             Settling::Prepared(txn)
         } else if verdict == Verdict::New && footprint.is_some() == prepare.writes.is_staged() {

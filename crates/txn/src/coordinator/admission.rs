@@ -9,18 +9,18 @@ use super::{
     voting::{OwnPart, Voter, Voting},
 };
 use crate::{
-    Admission, Ballot, Claimed, CommitPath, CommitRole, Coordination, DistributedCommit, Host,
-    PendingCommit, Priority, participant::Participant,
+    Admission, Attempt, Ballot, Claimed, CommitPath, CommitRole, Coordination, DistributedCommit,
+    Host, PendingCommit, Priority, participant::Participant,
 };
 
 /// The state of a commit that a coordinator has not rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Admitted {
     /// It waits for locks or for votes.
     Pending,
     /// It has lost its locks. The host reports the abort once it has confirmed its leadership,
     /// because a later leader may have committed it.
-    LostLocks,
+    LostLocks(Attempt),
 }
 
 impl<C: Copy> Coordinator<C> {
@@ -55,7 +55,7 @@ impl<C: Copy> Coordinator<C> {
             if !sent.is_empty() {
                 self.propose_abort(&commit.request, sent, host);
             }
-            return Ok(Admitted::LostLocks);
+            return Ok(Admitted::LostLocks(Attempt::new(&commit.request)));
         };
         let path = commit.path(self.records.hot_rows().is_hot(&commit, priority, host));
         let DistributedCommit { request, mut participants, .. } = commit;

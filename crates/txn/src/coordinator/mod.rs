@@ -146,7 +146,7 @@ impl<C: Copy> Coordinator<C> {
             Ok(_) if !is_this => voting.refusal = Some(Rejection::Aborted),
             // It may wait for a lock of the older one in another range.
             Ok(_) if vote.blocks_older && !is_inherited => {
-                voting.refusal = Some(Rejection::Aborted)
+                voting.refusal = Some(Rejection::Aborted);
             }
             Ok(prepare_ts) => voting.count(from, prepare_ts, vote, host.view().planted),
         }

@@ -407,3 +407,17 @@ fn request_of_the_same_age_does_not_wound_an_owner_that_is_being_prepared() {
     table.prepare(own.txn);
     assert!(table.is_prepared(own.txn));
 }
+
+#[test]
+fn request_is_needless_only_for_exclusive_locks_that_no_older_one_awaits() {
+    let mut desk = Desk::new();
+    let has_locked = |desk: &Desk, keys: &[u8]| desk.table.has_locked(txn(3), keys.chunks(1));
+    assert!(!has_locked(&desk, b"a"));
+    desk.lock(1, b"c", Exclusive);
+    desk.lock(3, b"a", Exclusive);
+    desk.lock(3, b"b", Shared);
+    desk.lock(4, b"a", Shared);
+    assert_eq!([b"aa", b"ab", b"ac"].map(|keys| has_locked(&desk, keys)), [true, false, false]);
+    desk.ask(2, true, vec![(Span::key(b"a"), Shared), (Span::key(b"c"), Shared)]);
+    assert!(!has_locked(&desk, b"a"));
+}

@@ -204,7 +204,7 @@ impl Participant {
                 }
             }
             Settling::Installed { txn, commit_ts, step, .. } => {
-                self.installed(txn, commit_ts, step, host)
+                self.installed(txn, commit_ts, step, host);
             }
             Settling::Prevented { txn, expires_ts, coordinator } => {
                 self.end(txn, index);

@@ -182,7 +182,7 @@ impl Leader {
         };
         match self.protocol.commit(txn.sequence, commit, Timestamp::ZERO, &mut self.range) {
             Ok(Admitted::Pending) => {}
-            Ok(Admitted::LostLocks) => self.range.outputs.push("lost locks".into()),
+            Ok(Admitted::LostLocks(_)) => self.range.outputs.push("lost locks".into()),
             Err(rejection) => self.range.reply(txn.sequence, Outcome::Rejected(rejection)),
         }
     }

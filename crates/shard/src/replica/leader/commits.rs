@@ -27,24 +27,11 @@ impl Leading<'_> {
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let fresh_ts = turn.hlc.tick(turn.now.wall);
-        let CommitRequest { txn, settled_below, expires_ts, .. } = *request;
-        let mut attempt = Attempt { txn, fingerprint: 0, settled_below, expires_ts };
-        if self.sequencer.config.planted.is(TestFault::RunExpired) {
-            attempt.expires_ts = Timestamp::MAX;
-        } else if turn.now.wall.beyond_us(attempt.expires_ts) > MAX_LIFETIME_US {
-            return Err(Rejection::LifetimeTooLong);
-        }
-        let mut verdict = self.sequencer.applied.look_up(&attempt, fresh_ts);
-        // The fingerprint reads all values, and is compared only with a known outcome.
-        if matches!(verdict, Verdict::Settled(_) | Verdict::Reused) {
-            attempt.fingerprint = CommitCommand::fingerprint(&request.commit);
-            verdict = self.sequencer.applied.look_up(&attempt, fresh_ts);
-        }
-        if let Some(outcome) = settled(verdict) {
+        if let Some(outcome) = self.known_outcome(request, fresh_ts, turn)? {
             return Ok(Served::Done(outcome));
         }
         self.sequencer.check_commit_restored(origin, turn)?;
-        let now_us = turn.now.monotonic_us;
+        let (txn, now_us) = (request.txn, turn.now.monotonic_us);
         let priority = match claim {
             None if self.sequencer.locks.table.is_empty() => {
                 return self.sequencer.order(origin, request, None, turn);
@@ -67,8 +54,7 @@ impl Leading<'_> {
                     return self.sequencer.order(origin, request, None, turn);
                 }
                 Claimed::Lost => {
-                    attempt.fingerprint = CommitCommand::fingerprint(&request.commit);
-                    return self.sequencer.confirm_abort(origin, attempt);
+                    return self.sequencer.confirm_abort(origin, Attempt::new(request));
                 }
             },
         };
@@ -80,6 +66,30 @@ impl Leading<'_> {
         };
         self.continue_locked(turn);
         result
+    }
+
+    /// Checks the lifetime of a commit. Returns its answer if it must not run.
+    #[inline(always)]
+    fn known_outcome(
+        &self,
+        request: &CommitRequest,
+        fresh_ts: Timestamp,
+        turn: &Turn<'_>,
+    ) -> Result<Option<Outcome>, Rejection> {
+        let CommitRequest { txn, settled_below, expires_ts, .. } = *request;
+        let mut attempt = Attempt { txn, fingerprint: 0, settled_below, expires_ts };
+        if self.sequencer.config.planted.is(TestFault::RunExpired) {
+            attempt.expires_ts = Timestamp::MAX;
+        } else if turn.now.wall.beyond_us(attempt.expires_ts) > MAX_LIFETIME_US {
+            return Err(Rejection::LifetimeTooLong);
+        }
+        let mut verdict = self.sequencer.applied.look_up(&attempt, fresh_ts);
+        // The fingerprint reads all values, and is compared only with a known outcome.
+        if matches!(verdict, Verdict::Settled(_) | Verdict::Reused) {
+            attempt.fingerprint = CommitCommand::fingerprint(&request.commit);
+            verdict = self.sequencer.applied.look_up(&attempt, fresh_ts);
+        }
+        Ok(settled(verdict))
     }
 
     /// Commits a transaction that has only read, in this range alone, without an entry. Returns
@@ -105,11 +115,8 @@ impl Leading<'_> {
         commit: DistributedCommit,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        let (fresh_ts, attempt) = (turn.hlc.tick(turn.now.wall), Attempt::new(&commit.request));
-        if turn.now.wall.beyond_us(attempt.expires_ts) > MAX_LIFETIME_US {
-            return Err(Rejection::LifetimeTooLong);
-        }
-        if let Some(outcome) = settled(self.sequencer.applied.look_up(&attempt, fresh_ts)) {
+        let fresh_ts = turn.hlc.tick(turn.now.wall);
+        if let Some(outcome) = self.known_outcome(&commit.request, fresh_ts, turn)? {
             return Ok(Served::Done(outcome));
         }
         self.sequencer.check_commit_restored(origin, turn)?;
@@ -118,7 +125,7 @@ impl Leading<'_> {
         self.continue_locked(turn);
         match admitted? {
             Admitted::Pending => Ok(Served::Pending),
-            Admitted::LostLocks => self.sequencer.confirm_abort(origin, attempt),
+            Admitted::LostLocks(attempt) => self.sequencer.confirm_abort(origin, attempt),
         }
     }
 

@@ -21,12 +21,12 @@ impl Leading<'_> {
     pub(crate) fn locked_get(
         &mut self,
         origin: RequestOrigin,
-        read: Read,
+        key: &[u8],
         locking: Locking,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        let Read::Key(key) = &read else { unreachable!("it reads a key") };
         let lock = (Span::key(key), strength(locking));
+        let read = Read::Key(lock.0.begin.clone());
         if !locking.waits {
             let LockClaim { owner, start_ts, .. } = locking.claim;
             let start_ts = start_ts.unwrap_or_else(|| turn.hlc.tick(turn.now.wall));
