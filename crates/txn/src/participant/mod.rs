@@ -237,14 +237,14 @@ impl Participant {
         }
     }
 
-    /// Removes a record. Returns false if it stays, because the log has a later entry for it.
+    /// Removes a record, unless the log has a later entry for it. Returns true if it was removed.
     fn end(&mut self, txn: TxnId, applied_index: u64) -> bool {
-        match self.records.entry(txn) {
-            Entry::Occupied(record) if record.get().outlasts(applied_index) => return false,
-            Entry::Occupied(record) => _ = record.remove(),
-            Entry::Vacant(_) => {}
+        let Entry::Occupied(record) = self.records.entry(txn) else { return false };
+        let has_ended = !record.get().outlasts(applied_index);
+        if has_ended {
+            record.remove();
         }
-        true
+        has_ended
     }
 
     pub(crate) fn release_refused(&mut self, host: &mut impl Host) -> bool {

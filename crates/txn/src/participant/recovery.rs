@@ -17,10 +17,18 @@ impl Participant {
             let installing = installed.filter(|_| resumes).map(Record::Installing);
             self.records.insert(prepare.txn, installing.unwrap_or(Record::Prepared { timer }));
         }
+        let mut last_of_owner = BTreeMap::new();
         for (index, command) in unapplied {
             match command {
                 Command::Stage(request) => drop(stages.add(index, &request)),
                 Command::Prepare(prepare) => {
+                    // The owner was free again, so its earlier part is resolved or refused.
+                    if let Some(txn) = last_of_owner.insert(prepare.owner, prepare.txn)
+                        && locked.get(&txn).is_some_and(|(it, _)| it.owner == prepare.owner)
+                    {
+                        locked.remove(&txn);
+                        self.records.remove(&txn);
+                    }
                     self.records.insert(prepare.txn, Record::Preparing { index });
                     let footprint = stages.footprint(prepare.txn, prepare.writes.staged_chunks);
                     // An earlier `Prepare` of this id was resolved or refused.

@@ -5,6 +5,8 @@
 //! | `commit 7 a 2:b 3:- [classic] [sent]` | puts `a` here and `b` in range 2, and has read in 3 |
 //! | parts `+a`, `*3` | adds to `a`; has staged three chunks |
 //! | `from 2 MESSAGE 7 …` | a message, as the outputs describe it |
+//! | after it: `owner 5`, `term 2`, `expires 9`, `deadline 9` | other values of its fields |
+//! | after a vote: `again`, `blocks`, `fails` | it is resent, blocks an older one, or is false |
 //! | `read 7 a`, `rollback 7` | takes and releases a lock |
 //! | `apply`, `skip` | the next entry takes effect, or is refused |
 //! | `tick 20` | so many milliseconds pass |
@@ -195,7 +197,9 @@ impl Leader {
         let ballot = Ballot { term: after("term").unwrap_or(1), begun_ts: Timestamp::ZERO };
         match name {
             "Prepare" => {
-                let (part, accepts_read_only) = (self.part(txn, RANGE, words[0]), has("read-only"));
+                let (mut part, accepts_read_only) =
+                    (self.part(txn, RANGE, words[0]), has("read-only"));
+                part.claim.owner.sequence = after("owner").unwrap_or(txn.sequence);
                 TxnMessage::Prepare(Box::new(PrepareRequest {
                     txn,
                     expires_ts,

@@ -102,6 +102,21 @@ fn refusal_of_an_earlier_try_leaves_the_locks_of_a_later_one() {
 }
 
 #[test]
+fn refusal_leaves_the_locks_of_a_try_under_another_id() {
+    let script = "
+        from 2 Prepare 7 a         => log Prepare 7
+        skip                       => to 2 Vote 7 abort
+        tick 0
+        from 2 Prepare 8 b owner 7 => log Prepare 8
+        failover behind
+        skip                       => to 2 Vote 7 abort
+        tick 0
+        locked b
+        free a";
+    run(&[script]);
+}
+
+#[test]
 fn part_without_room_or_without_its_locks_votes_against() {
     let script = "
         read 7 r
