@@ -315,11 +315,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.callers, p.think_us, p.cells) = (80, 8, 2_000, 2);
     }),
     fault("ignore-failed-parts", "", 0, |p| {
-        commits(p, TestFault::Txn(TxnFault::IgnoreFailedParts), 0)
+        commits(p, TestFault::Txn(TxnFault::IgnoreFailedParts), 0);
     }),
     fault("decide-alone", "", 0, |p| commits(p, TestFault::Txn(TxnFault::DecideAlone), 0)),
     fault("unlocked-last-part", "", 0, |p| {
-        commits(p, TestFault::Txn(TxnFault::UnlockedLastPart), 0)
+        commits(p, TestFault::Txn(TxnFault::UnlockedLastPart), 0);
     }),
     fault("unchecked-last-part", "", 0, |p| commits(p, TestFault::UncheckedLastPart, 0)),
     fault("forget-condition-locks", TRANSACTIONS, 34, |p| {
@@ -327,16 +327,16 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("unlocked-stages", "", 0, |p| commits(p, TestFault::Txn(TxnFault::UnlockedStages), 70)),
     fault("forget-staged-locks", "", 1, |p| {
-        commits(p, TestFault::Txn(TxnFault::ForgetStagedLocks), 70)
+        commits(p, TestFault::Txn(TxnFault::ForgetStagedLocks), 70);
     }),
     fault("release-before-install", "", 0, |p| {
-        commits(p, TestFault::Txn(TxnFault::ReleaseBeforeInstall), 70)
+        commits(p, TestFault::Txn(TxnFault::ReleaseBeforeInstall), 70);
     }),
     fault("read-half-installed", TRANSACTIONS, 0, |p| commits(p, TestFault::ReadHalfInstalled, 70)),
     fault("abandon-installs", "", 3, |p| commits(p, TestFault::Txn(TxnFault::AbandonInstalls), 70)),
     fault("release-prepared", "", 5, |p| plant(p, TestFault::Txn(TxnFault::ReleasePrepared))),
     fault("floors-without-clock", "", 2, |p| {
-        plant(p, TestFault::Txn(TxnFault::FloorsWithoutClock))
+        plant(p, TestFault::Txn(TxnFault::FloorsWithoutClock));
     }),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
     fault("answer-floor", "", 0, |p| plant(p, TestFault::Txn(TxnFault::AnswerFloor))),

@@ -153,8 +153,7 @@ impl Decode for RangeEnvelope {
 mod tests {
     use palisade_txn::{Ballot, PrepareRequest, ReadOnlyVote, Vote};
     use palisade_wire::{
-        Commit, Evaluation, LockClaim, NodeId, Participant, Rejection, SessionId, ShardId, TxnId,
-        decode_exact,
+        Commit, LockClaim, NodeId, Participant, Rejection, SessionId, ShardId, TxnId, decode_exact,
     };
 
     use super::*;

@@ -398,7 +398,7 @@ fn request_of_the_same_age_does_not_wound_an_owner_that_is_being_prepared() {
     });
     let request = |ticket, priority, keys: &[u8]| {
         let wants = keys.iter().map(|key| (Span::key(&[*key]), Exclusive));
-        LockRequest::new(ticket, priority, wants.collect(), u64::MAX)
+        LockRequest::new(ticket, priority, wants, u64::MAX)
     };
     assert_eq!(table.request(request(1, older, b"a")), Ok(true));
     assert_eq!(table.request(request(2, own, b"b")), Ok(true));

@@ -133,7 +133,7 @@ impl Host for LeaderHost<'_, '_, '_> {
         let range = sequencer.descriptor.range;
         match effect {
             Effect::Send { to, tries, message } => {
-                turn.send_to_range(range, to, tries, RangeMessage::Txn(message))
+                turn.send_to_range(range, to, tries, RangeMessage::Txn(message));
             }
             Effect::Reply(client, outcome) => turn.reply(client, outcome),
             Effect::ReplyCommitted { client, outcome, since_us } => {
@@ -145,7 +145,7 @@ impl Host for LeaderHost<'_, '_, '_> {
                 turn.reply(client, outcome);
             }
             Effect::ReplyWhenApplied(client, entry) => {
-                sequencer.proposals.push(entry, client, turn)
+                sequencer.proposals.push(entry, client, turn);
             }
             // After an error, the decision is sent again.
             Effect::ConfirmDone(coordinator, txn) => {

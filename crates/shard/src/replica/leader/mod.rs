@@ -258,7 +258,7 @@ impl Leading<'_> {
     pub(super) fn settle(&mut self, settling: &Settling, turn: &mut Turn<'_>) -> Option<Outcome> {
         match settling {
             Settling::Decided { commit_ts: Some(_), .. } => {
-                turn.metrics.transactions_committed += 1
+                turn.metrics.transactions_committed += 1;
             }
             Settling::Decided { commit_ts: None, .. } => turn.metrics.transactions_aborted += 1,
             _ => {}
