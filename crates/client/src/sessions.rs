@@ -85,6 +85,7 @@ impl Sessions {
         self.first_unsettled(txn.session, range).unwrap_or(txn.sequence)
     }
 
+    #[inline(always)]
     fn first_unsettled(&self, session: SessionId, range: RangeId) -> Option<u64> {
         let own = self.unsettled.get(&(session, range)).and_then(VecDeque::front).copied();
         if self.inherited.is_empty() {

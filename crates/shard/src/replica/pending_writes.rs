@@ -1,21 +1,22 @@
 //! Tracks the writes that a replica has ordered but not applied yet, by key.
 //!
-//! A key is represented by a 32-bit hash. If two keys collide, a read may wait for a write that it
+//! A key is represented by a 64-bit hash. If two keys collide, a read may wait for a write that it
 //! does not need. That costs time but never gives a wrong answer.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, hash::BuildHasher};
 
 use bytes::Bytes;
+use foldhash::fast::FixedState;
 use hashbrown::{HashTable, hash_table::Entry};
-use palisade_wire::{Commit, Span, crc};
+use palisade_wire::{Commit, Span};
 
 /// Writes that are ordered but not applied yet.
 #[derive(Debug, Default)]
 pub(super) struct PendingWrites {
     /// Entry index and key hash of each pending write, in log order.
-    queue: VecDeque<(u64, u32)>,
+    queue: VecDeque<(u64, u64)>,
     /// Key hash, and index of the last pending entry that writes the key.
-    last: HashTable<(u32, u64)>,
+    last: HashTable<(u64, u64)>,
     /// The pending deletes of whole spans, in log order. There are few.
     spans: VecDeque<(u64, Span)>,
 }
@@ -33,8 +34,8 @@ impl PendingWrites {
     }
 
     fn push(&mut self, index: u64, key: &[u8]) {
-        let hash = crc(key);
-        let entry = self.last.entry(spread(hash), |(other, _)| *other == hash, |(h, _)| spread(*h));
+        let hash = hash_of(key);
+        let entry = self.last.entry(hash, |(other, _)| *other == hash, |(hash, _)| *hash);
         match entry {
             Entry::Occupied(mut known) => known.get_mut().1 = index,
             Entry::Vacant(place) => drop(place.insert((hash, index))),
@@ -47,8 +48,8 @@ impl PendingWrites {
         while let Some((index, hash)) =
             self.queue.pop_front_if(|(index, _)| *index <= applied_index)
         {
-            let is_last = |(other, last): &(u32, u64)| *other == hash && *last == index;
-            if let Ok(known) = self.last.find_entry(spread(hash), is_last) {
+            let is_last = |(other, last): &(u64, u64)| *other == hash && *last == index;
+            if let Ok(known) = self.last.find_entry(hash, is_last) {
                 known.remove();
             }
         }
@@ -62,8 +63,8 @@ impl PendingWrites {
         if self.queue.is_empty() {
             return deleted_at;
         }
-        let hash = crc(key);
-        let write = self.last.find(spread(hash), |(other, _)| *other == hash);
+        let hash = hash_of(key);
+        let write = self.last.find(hash, |(other, _)| *other == hash);
         write.map_or(0, |(_, index)| *index).max(deleted_at)
     }
 
@@ -74,9 +75,10 @@ impl PendingWrites {
     }
 }
 
-/// Spreads the hash over 64 bits: the table's buckets use the low bits, its tags the high bits.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash).wrapping_mul(0x9E37_79B9_7F4A_7C15)
+/// Has a fixed seed, because a collision changes when a read is answered.
+#[inline]
+fn hash_of(key: &[u8]) -> u64 {
+    FixedState::default().hash_one(key)
 }
 
 #[cfg(test)]

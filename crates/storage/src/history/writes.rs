@@ -131,8 +131,15 @@ impl Writes {
             if is_span {
                 offsets.push(offset);
             } else {
-                if prefix.is_none_or(|prefix| !key.starts_with(prefix)) {
-                    prefix = Some(common_prefix(prefix.unwrap_or(key), key));
+                let head = |len| head_of(&self.encoded[offset as usize + WRITE_KEY_AT..], len);
+                // A short prefix is compared without a call.
+                let has_prefix = |(prefix, prefix_head): (&[u8], u64)| match prefix.len() {
+                    len @ ..=8 => len <= key.len() && head(len) == prefix_head,
+                    _ => key.starts_with(prefix),
+                };
+                if !prefix.is_some_and(has_prefix) {
+                    let common = prefix.map_or(key, |(prefix, _)| common_prefix(prefix, key));
+                    prefix = Some((common, head(common.len())));
                 }
                 keys.push((key.len() as u64, offset));
             }
@@ -140,23 +147,27 @@ impl Writes {
         let at = |offset: u32| write_at(&self.encoded, offset);
         let spans = Arc::new(SpanIndex::new(offsets.iter().map(|offset| at(*offset))));
         // Most keys differ in the eight bytes after their common prefix. These replace the length.
-        let prefix_bytes = prefix.map_or(0, <[u8]>::len);
+        let prefix_bytes = prefix.map_or(0, |(prefix, _)| prefix.len());
         for (head, offset) in &mut keys {
             let rest = &self.encoded[*offset as usize + WRITE_KEY_AT + prefix_bytes..];
             *head = head_of(rest, *head as usize - prefix_bytes);
         }
         keys.sort_unstable_by_key(|(head, _)| *head);
         let version = |offset: u32| (at(offset).key, Reverse(at(offset).ts));
+        offsets.reserve_exact(keys.len());
         for same in keys.chunk_by_mut(|(head, _), (next, _)| head == next) {
             let order = |(_, offset): &(u64, u32)| (version(*offset), Reverse(*offset));
             match same.len() {
-                1 => {}
+                1 => {
+                    offsets.push(same[0].1);
+                    continue;
+                }
                 2..=FEW_WRITES => same.sort_unstable_by_key(order),
                 _ => same.sort_by_cached_key(order),
             }
+            let versions = same.chunk_by(|(_, one), (_, other)| version(*one) == version(*other));
+            offsets.extend(versions.map(|writes| writes[0].1));
         }
-        keys.dedup_by(|earlier, last| earlier.0 == last.0 && version(earlier.1) == version(last.1));
-        offsets.extend(keys.into_iter().map(|(_, offset)| offset));
         SortedWrites { number: self.number, period, encoded: self.encoded, offsets, spans }
     }
 
@@ -231,4 +242,28 @@ fn head_of(bytes: &[u8], len: usize) -> u64 {
         .unwrap_or_else(|| std::array::from_fn(|at| bytes.get(at).copied().unwrap_or_default()));
     let padding = u64::MAX.unbounded_shr(8 * len.min(8) as u32);
     u64::from_be_bytes(head) & !padding
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn sort_keeps_the_last_write_of_each_version_with_any_common_prefix() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for prefix_bytes in (0..12).cycle().take(1_200) {
+            let (mut writes, mut expected) = (Writes::default(), BTreeMap::new());
+            for value in 0..random.u8(..20) {
+                let mut key = vec![7; prefix_bytes];
+                key.extend((0..random.u8(1..4)).map(|_| random.u8(..2)));
+                let ts = Timestamp::from_bits(random.u64(1..3));
+                writes.add(WriteRef { ts, is_span: false, key: &key, value: Some(&[value]) });
+                expected.insert((key, Reverse(ts)), value);
+            }
+            let values: Vec<_> = writes.sort().after(0).map(|it| it.value.unwrap()[0]).collect();
+            assert_eq!(values, Vec::from_iter(expected.into_values()));
+        }
+    }
 }
