@@ -143,6 +143,8 @@ impl Applied {
 
     /// Replaces the state by a received one, which is in the log.
     pub(crate) fn replace(&mut self, built: Built, disk: &mut Disk) {
+        // The engine reports it if the data lacks the history that change feeds hold.
+        self.engine.hold_versions(built.state.held_ts());
         self.engine.replace(built.data, disk);
         self.engine.resume_hold(built.state.held_ts());
         (self.state, self.index, self.digest) = (built.state, built.index, built.digest);
@@ -365,6 +367,20 @@ mod tests {
             all.extend([&index.to_le_bytes()[..], &u64::to_le_bytes(term), payload].concat());
             sum = digest(sum, index, term, payload);
             assert_eq!(sum, crc32fast::hash(&all));
+        }
+    }
+
+    #[test]
+    fn snapshot_without_the_held_history_is_reported() {
+        let empty = || Applied::in_memory(RangeState::Data(Box::default()), Default::default(), 0);
+        for is_held in [false, true] {
+            let (mut sender, mut disk) = (empty(), Disk::default());
+            if is_held {
+                sender.inherit_hold();
+            }
+            let (data, index, digest, last_ts) = Default::default();
+            empty().replace(Built { data, state: sender.state, index, digest, last_ts }, &mut disk);
+            assert_eq!(disk.counters().shortened_histories, u64::from(is_held));
         }
     }
 

@@ -300,7 +300,8 @@ impl Engine {
         if self.has_tables() {
             disk.count().flushed_bytes += self.rows_bytes();
         }
-        let lacks_history = self.keeps_history() && self.history_ts().is_none();
+        let lacks_history =
+            (self.keeps_history() || self.is_held()) && self.history.first_ts().is_none();
         disk.count().shortened_histories += u64::from(lacks_history);
     }
 
