@@ -25,7 +25,7 @@ use palisade_clock::Timestamp;
 use palisade_control::{RangeDescriptor, range_map_of_one_node};
 use palisade_legacy::Contents;
 use palisade_replication::{Append, Entry, EntryKind};
-use palisade_shard::{ShardLog, record_of};
+use palisade_shard::{LogSpace, ShardLog, record_of};
 use palisade_txn::{Command, CommitCommand};
 use palisade_wal::{BlockingSync, DataDir, Record, WalError};
 use palisade_wire::{Commit, CommitRequest, NodeId, RestoreMark, SessionId, TxnId};
@@ -119,6 +119,11 @@ fn append(
         EmbeddedLog::in_directory(Arc::new(lock), owner, shard, storage, || {}, find_end)?;
     let until = log.space().end + ROUND_BYTES;
     while let Some(payload) = payloads.next_if(|_| log.space().end < until) {
+        // Each start may add files beyond the limit, which are for the rewrite of the state.
+        let LogSpace { first, end, limit_bytes, .. } = log.space();
+        if end - first > limit_bytes {
+            return Err(WalError::Full { limit_bytes }.into());
+        }
         index += 1;
         let entry = Append::Entry(Entry { index, term, kind: EntryKind::Command, payload });
         while let Err(error) = log.append(&record_of(range.range, &entry)) {
