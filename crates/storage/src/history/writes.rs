@@ -24,8 +24,12 @@ const PREFETCH_WRITES: usize = 4;
 /// The same if only the keys are read.
 const PREFETCH_HEADS: usize = 16;
 
-/// So few writes are sorted faster without a list of their keys.
+/// Keys are sorted by integers of so many bytes.
+const HEAD_BYTES: usize = size_of::<u64>();
+
+/// So few writes, and those that differ only after so many bytes, are sorted by their whole keys.
 const FEW_WRITES: usize = 3;
+const MAX_DEPTH_BYTES: usize = 128;
 
 /// The lowest and the highest timestamp of some writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,23 +156,41 @@ impl Writes {
             let rest = &self.encoded[*offset as usize + WRITE_KEY_AT + prefix_bytes..];
             *head = head_of(rest, *head as usize - prefix_bytes);
         }
-        keys.sort_unstable_by_key(|(head, _)| *head);
-        let version = |offset: u32| (at(offset).key, Reverse(at(offset).ts));
         offsets.reserve_exact(keys.len());
-        for same in keys.chunk_by_mut(|(head, _), (next, _)| head == next) {
-            let order = |(_, offset): &(u64, u32)| (version(*offset), Reverse(*offset));
-            match same.len() {
-                1 => {
-                    offsets.push(same[0].1);
-                    continue;
-                }
-                2..=FEW_WRITES => same.sort_unstable_by_key(order),
-                _ => same.sort_by_cached_key(order),
-            }
-            let versions = same.chunk_by(|(_, one), (_, other)| version(*one) == version(*other));
-            offsets.extend(versions.map(|writes| writes[0].1));
-        }
+        self.sort_by_heads(&mut keys, prefix_bytes + HEAD_BYTES, &mut offsets);
         SortedWrites { number: self.number, period, encoded: self.encoded, offsets, spans }
+    }
+
+    /// Sorts writes, and appends their offsets to `sorted`. Each comes with the bytes of its key
+    /// before `depth`, of which only the last [`HEAD_BYTES`] may differ. This is a radix sort.
+    fn sort_by_heads(&self, writes: &mut [(u64, u32)], depth: usize, sorted: &mut Vec<u32>) {
+        let at = |offset: u32| write_at(&self.encoded, offset);
+        let version = |offset: u32| (at(offset).key, Reverse(at(offset).ts));
+        writes.sort_unstable_by_key(|(head, _)| *head);
+        for same in writes.chunk_by_mut(|(head, _), (next, _)| head == next) {
+            if let [(_, only)] = same {
+                sorted.push(*only);
+                continue;
+            }
+            let len = at(same[0].1).key.len();
+            if len <= depth && same[1..].iter().all(|(_, offset)| at(*offset).key.len() == len) {
+                // These are the versions of one key.
+                same.iter_mut().for_each(|(head, offset)| *head = at(*offset).ts.to_bits());
+                same.sort_unstable();
+                let versions = same.chunk_by(|(ts, _), (next, _)| ts == next).rev();
+                sorted.extend(versions.map(|writes| writes[writes.len() - 1].1));
+            } else if same.len() > FEW_WRITES && depth < MAX_DEPTH_BYTES {
+                for (head, offset) in &mut *same {
+                    let rest = at(*offset).key.get(depth..).unwrap_or_default();
+                    *head = head_of(rest, rest.len());
+                }
+                self.sort_by_heads(same, depth + HEAD_BYTES, sorted);
+            } else {
+                same.sort_unstable_by_key(|(_, offset)| (version(*offset), Reverse(*offset)));
+                let versions = same.chunk_by(|(_, one), (_, next)| version(*one) == version(*next));
+                sorted.extend(versions.map(|writes| writes[0].1));
+            }
+        }
     }
 
     /// Returns the items that hold the segment in a record, several in each piece.
@@ -255,8 +277,11 @@ mod tests {
         let mut random = fastrand::Rng::with_seed(1);
         for prefix_bytes in (0..12).cycle().take(1_200) {
             let (mut writes, mut expected) = (Writes::default(), BTreeMap::new());
-            for value in 0..random.u8(..20) {
+            let long_bytes =
+                [0, 0, HEAD_BYTES, 3 * HEAD_BYTES - 1, MAX_DEPTH_BYTES][random.usize(..5)];
+            for value in 0..random.u8(..60) {
                 let mut key = vec![7; prefix_bytes];
+                key.extend(vec![random.u8(..2); long_bytes]);
                 key.extend((0..random.u8(1..4)).map(|_| random.u8(..2)));
                 let ts = Timestamp::from_bits(random.u64(1..3));
                 writes.add(WriteRef { ts, is_span: false, key: &key, value: Some(&[value]) });
