@@ -16,8 +16,9 @@ pub(crate) fn release_memory(replicas: &mut Replicas, throttle: &Throttle, turn:
     let (total, limits) = (replicas.memory(), throttle.memory_limits());
     let has_many_changes = total.unflushed_bytes > limits.flush_bytes();
     let is_due = has_many_changes || total.entries_bytes / 2 > limits.pinned_bytes();
-    let writes = |range: &RangeId| urgency(*range, replicas, throttle, turn).is_some();
-    if !is_due || replicas.touched().iter().any(writes) {
+    if !is_due
+        || due_checkpoints(replicas.touched().iter(), replicas, throttle, turn).next().is_some()
+    {
         return;
     }
     let released_bytes = |replica: &Replica| match has_many_changes {
@@ -53,10 +54,8 @@ pub(crate) fn advance_checkpoints(
     }
     let (touched, last) = (replicas.touched(), replicas.last_checkpoint());
     let (earlier, later) = touched.split_at(touched.partition_point(|range| *range <= last));
-    let in_turn = later.iter().chain(earlier).copied();
-    let mut due: Vec<_> = in_turn
-        .filter_map(|range| Some((urgency(range, replicas, throttle, turn)?, range)))
-        .collect();
+    let mut due: Vec<_> =
+        due_checkpoints(later.iter().chain(earlier), replicas, throttle, turn).collect();
     due.sort_by_key(|(urgency, _)| *urgency);
     let limit_bytes = turn.log_reserve.checkpoint_turn_bytes();
     let mut written_bytes = 0;
@@ -87,22 +86,26 @@ pub(crate) fn advance_checkpoints(
     }
 }
 
-/// Returns why a replica writes a part of a checkpoint, or `None` if it must not. While the log
+/// Returns those of some ranges whose replicas write a part of a checkpoint, and why. While the log
 /// has little room, a checkpoint that was not requested waits, unless its rows go to SSTables.
-fn urgency(
-    range: RangeId,
+fn due_checkpoints<'a>(
+    ranges: impl Iterator<Item = &'a RangeId>,
     replicas: &Replicas,
     throttle: &Throttle,
     turn: &Turn<'_>,
-) -> Option<Urgency> {
-    let (replica, room) = (&replicas[range], turn.log_room);
-    let must_wait = || {
-        room.is_slow(turn.log_reserve) && replica.log_share(turn.disk).releasable_bytes == 0
-            || room.must_rewrite_first(replica.checkpoint_left_bytes(), replicas.state_size())
-    };
-    replica.checkpoint_urgency().filter(|urgency| match urgency {
-        Urgency::InProgress => true,
-        Urgency::HasGrown if must_wait() => false,
-        _ => !throttle.endangers_release(range, replicas, turn.disk),
+) -> impl Iterator<Item = (Urgency, RangeId)> {
+    let (room, can_rewrite) = (turn.log_room, throttle.can_rewrite_head(replicas));
+    ranges.filter_map(move |&range| {
+        let replica = &replicas[range];
+        let must_wait = || {
+            room.is_slow(turn.log_reserve) && replica.log_share(turn.disk).releasable_bytes == 0
+                || room.must_rewrite_first(replica.checkpoint_left_bytes(), replicas.state_size())
+        };
+        let urgency = replica.checkpoint_urgency().filter(|urgency| match urgency {
+            Urgency::InProgress => true,
+            Urgency::HasGrown if must_wait() => false,
+            _ => !throttle.endangers_release((range, can_rewrite), replicas, turn.disk),
+        });
+        Some((urgency?, range))
     })
 }

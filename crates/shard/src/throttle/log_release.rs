@@ -73,10 +73,19 @@ impl Throttle {
         self.pinning.clear();
     }
 
+    /// Returns true if all groups that pin the head of the log can take a checkpoint.
+    pub(crate) fn can_rewrite_head(&self, replicas: &Replicas) -> bool {
+        self.pinning
+            .iter()
+            .filter_map(|range| replicas.get(*range))
+            .all(Replica::can_take_checkpoint)
+    }
+
     /// Returns true if a checkpoint would take the log that others need to release its head.
+    /// `can_rewrite` is the result of [`Throttle::can_rewrite_head`].
     pub(crate) fn endangers_release(
         &self,
-        range: RangeId,
+        (range, can_rewrite): (RangeId, bool),
         replicas: &Replicas,
         disk: &Disk,
     ) -> bool {
@@ -84,8 +93,6 @@ impl Throttle {
             return false;
         }
         let (replica, room) = (&replicas[range], self.log.room);
-        let mut pinning = self.pinning.iter().filter_map(|range| replicas.get(*range));
-        let can_rewrite = pinning.all(Replica::can_take_checkpoint);
         let can_release = can_rewrite && self.stuck.is_empty();
         if can_release && self.pinning.contains(&range) {
             return false;
