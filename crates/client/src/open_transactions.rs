@@ -4,11 +4,13 @@
 //! its client may be dead. So the driver renews the locks of each open transaction until its
 //! deadline. The first round of renewals skips a transaction: a short one costs no request.
 
-use std::{collections::BTreeMap, mem, time::Instant};
+use std::{mem, time::Instant};
 
+use hashbrown::HashMap;
 use palisade_clock::Timestamp;
 use palisade_wire::{LockClaim, LockGrant, LockToken, TxnId};
 use parking_lot::Mutex;
+use smallvec::SmallVec;
 
 /// The transactions of a client and its clones that hold locks.
 #[derive(Debug, Default)]
@@ -18,14 +20,14 @@ pub(crate) struct OpenTransactions {
 
 #[derive(Debug, Default)]
 struct State {
-    open: BTreeMap<TxnId, Open>,
+    open: HashMap<TxnId, Open>,
     /// The start of the youngest transaction so far.
     youngest_ts: Timestamp,
 }
 
 #[derive(Debug)]
 struct Open {
-    tokens: Vec<LockToken>,
+    tokens: SmallVec<[LockToken; 4]>,
     deadline: Instant,
     /// True until a round of renewals has skipped it.
     is_new: bool,
@@ -36,7 +38,7 @@ impl OpenTransactions {
     pub(crate) fn add(&self, owner: TxnId, grant: LockGrant, deadline: Instant) {
         let mut state = self.state.lock();
         state.youngest_ts = state.youngest_ts.max(grant.start_ts);
-        let new = Open { tokens: Vec::new(), deadline, is_new: true };
+        let new = Open { tokens: SmallVec::new(), deadline, is_new: true };
         state.open.entry(owner).or_insert(new).tokens.push(grant.token);
     }
 
@@ -62,6 +64,7 @@ impl OpenTransactions {
                 claims.extend(open.tokens.iter().map(claim));
             }
         }
+        claims.sort_by_key(|claim| claim.owner);
         claims
     }
 }

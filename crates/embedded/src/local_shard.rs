@@ -13,7 +13,7 @@ use palisade_shard::{
     ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Runtime, ShardEffects,
     ShardLog, ShardTables, StopError, TICK_US, TableReadId,
 };
-use palisade_txn::BatchBuilder;
+use palisade_txn::Batchable;
 use palisade_wal::{BlockingSync, Position, SyncPlan, TableFile, TableReader, WalError};
 use palisade_wire::{
     ClusterVersion, Operation, Outcome, PeerAddress, RangeId, ReadKind, ScanRequest, ShardId,
@@ -481,7 +481,7 @@ impl LocalShard {
                 RouterEffect::Send { to, request } if to == self.at => {
                     if let Some(deferred) = &mut self.deferred_commits
                         && let Operation::Commit { request, claim: None, .. } = &request.operation
-                        && BatchBuilder::accepts(&request.commit)
+                        && Batchable::commit(&request.commit).is_some()
                     {
                         *deferred += 1;
                     }

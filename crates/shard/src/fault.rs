@@ -140,6 +140,10 @@ pub enum TestFault {
     ReadExpiredRows,
     /// A leader orders batches before the cluster has their version.
     EarlyBatches,
+    /// A new leader takes over only the first transaction of each unapplied batch.
+    InheritOneOfBatch,
+    /// Messages between ranges are bundled before the cluster has that version.
+    EarlyBundles,
     /// A shadow receives the writes of a batch with one timestamp.
     MergeFedBatches,
     /// A replication protocol breaks one of its rules.

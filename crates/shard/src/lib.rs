@@ -11,6 +11,7 @@
 //! - A reply that reveals a commit leaves only after the commit's timestamp has passed.
 //! - The number of pending requests is bounded. Each is answered or rejected exactly once.
 
+mod bundles;
 mod clock_health;
 mod cluster;
 mod cold_read;

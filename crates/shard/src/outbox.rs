@@ -2,22 +2,20 @@
 //!
 //! Invariant: a message that depends on a write leaves only after that write is durable.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    mem,
-};
+use std::{collections::VecDeque, mem};
 
 use palisade_clock::Now;
 use palisade_replication::{After, Append, Effects, Revocation};
 use palisade_wire::{PeerAddress, RangeId};
 
 use crate::{
-    protocol::messages::PeerBody,
+    bundles::Bundles,
+    protocol::{messages::PeerBody, range_messages::RangeEnvelope},
     turn::{ShardEffects, Turn},
 };
 
 /// Elements that an empty queue keeps room for. A queue with more capacity is freed.
-const MAX_IDLE_QUEUE: usize = 1024;
+pub(crate) const MAX_IDLE_QUEUE: usize = 1024;
 
 /// Numbers a shard's writes, and holds its messages until they may leave.
 #[derive(Debug, Default)]
@@ -39,8 +37,7 @@ pub(crate) struct Outbox {
     sends: Vec<(PeerAddress, PeerBody)>,
     /// Messages of the shard itself in this turn. They leave after those of the replicas.
     own_sends: Vec<(PeerAddress, PeerBody)>,
-    /// Messages that wait for another one to their peer, or for a tick.
-    deferred: BTreeMap<PeerAddress, Vec<PeerBody>>,
+    bundles: Bundles,
 }
 
 impl Outbox {
@@ -64,16 +61,19 @@ impl Outbox {
         self.own_sends.push((to, body));
     }
 
-    /// Sends a message together with the next one to its peer, so that it wakes no thread.
-    pub(crate) fn defer(&mut self, to: PeerAddress, body: PeerBody) {
-        self.deferred.entry(to).or_default().push(body);
+    /// Sends a message between ranges. It may share a [bundle](Bundles), and may be deferred.
+    #[inline]
+    pub(crate) fn send_envelope(&mut self, to: PeerAddress, envelope: RangeEnvelope) {
+        if envelope.message.is_small() {
+            self.bundles.push(to, envelope);
+        } else {
+            self.send(to, PeerBody::Envelopes(vec![envelope]));
+        }
     }
 
     /// Sends all deferred messages in this turn.
     pub(crate) fn send_deferred(&mut self) {
-        for (to, bodies) in mem::take(&mut self.deferred) {
-            self.own_sends.extend(bodies.into_iter().map(|body| (to, body)));
-        }
+        self.bundles.end_deferral();
     }
 
     /// Requests a write that no replica has made.
@@ -135,6 +135,7 @@ impl Outbox {
     /// are lost.
     pub(crate) fn end_turn(
         &mut self,
+        may_bundle: bool,
         now: Now,
         post: impl FnOnce(&mut Vec<(PeerAddress, PeerBody)>),
     ) {
@@ -148,14 +149,7 @@ impl Outbox {
             let (_, to, body) = self.held.pop_front().expect("it was looked at just now");
             self.sends.push((to, body));
         }
-        if !self.deferred.is_empty() {
-            self.deferred.retain(|&peer, bodies| {
-                if self.sends.iter().any(|(to, _)| *to == peer) {
-                    self.sends.extend(bodies.drain(..).map(|body| (peer, body)));
-                }
-                !bodies.is_empty()
-            });
-        }
+        self.bundles.release(may_bundle, &mut self.sends);
         // At the start all groups elect at once. The queues never need as much room again.
         if self.held.is_empty() && self.held.capacity() > MAX_IDLE_QUEUE {
             self.held = VecDeque::new();

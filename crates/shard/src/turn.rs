@@ -1,6 +1,7 @@
 //! A turn of a shard: its inputs, what the shard lends to its replicas, and its effects.
 
-use bytes::BytesMut;
+use std::collections::VecDeque;
+
 use palisade_base::Work;
 use palisade_clock::{Hlc, Now, Timestamp};
 use palisade_control::{Decision, MapUpdate};
@@ -19,6 +20,7 @@ use crate::{
         messages::PeerMessage,
         range_messages::{RangeEnvelope, RangeMessage},
     },
+    state::Scratch,
     throttle::{
         allowance::Allowance,
         full_shards::FullShards,
@@ -82,7 +84,7 @@ pub struct ShardEffects {
     /// [next shard](RangeEnvelope::next_shard), as [`Input::Relayed`]. It may drop them.
     pub relays: Vec<RangeEnvelope>,
     /// Messages for ranges whose shards are not known yet.
-    pub(crate) addressed: Vec<Addressed>,
+    pub(crate) addressed: VecDeque<Addressed>,
     /// Reads that the shard starts again at a timestamp, in the same turn: those of watches that
     /// have waited long enough, and those that have found an expired row.
     pub(crate) restarted_reads: Vec<(RequestOrigin, Operation)>,
@@ -201,8 +203,7 @@ pub(crate) struct Turn<'a> {
     /// True if the rows take much more memory than they should.
     pub(crate) exceeds_memory: bool,
     pub(crate) metrics: &'a mut Metrics,
-    /// Memory in which short entries are encoded.
-    pub(crate) scratch: &'a mut BytesMut,
+    pub(crate) scratch: &'a mut Scratch,
 }
 
 impl<'a> Turn<'a> {
@@ -225,7 +226,7 @@ impl<'a> Turn<'a> {
         tries: u32,
         message: RangeMessage,
     ) {
-        self.effects.addressed.push(Addressed { from_range, to_range, tries, message });
+        self.effects.addressed.push_back(Addressed { from_range, to_range, tries, message });
     }
 
     /// Sends a message of a feed to the replica of a range on a shard of this node.

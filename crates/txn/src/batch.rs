@@ -1,7 +1,7 @@
 //! Several commands in one entry, from cluster version 21 on.
 //!
 //! An entry has a fixed cost in the log, in messages and in the protocol, which exceeds that of a
-//! small put. So a leader orders the [blind](crate::BlindCommit) commits of a turn as one entry. A
+//! small put. So a leader proposes consecutive commands of one [kind](BatchKind) as one entry. A
 //! shadow inherits their writes as one entry too.
 //!
 //! ```text
@@ -13,12 +13,19 @@
 //! - A batch has the effect of its commands as consecutive entries. Each commit keeps its own
 //!   timestamp and its own outcome.
 //! - It has at least two commands. A single one is an entry of its own.
-//! - The fingerprint is that of a commit, so that only the leader computes it. Otherwise it is 0.
+//! - All have one kind. So each step of a transaction has an index of its own, and a command never
+//!   depends on a part that its own entry prepares.
+//! - The fingerprint is that of a commit or a `Prepare`, so that only the leader computes it.
+//!   Otherwise it is 0.
 
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 use palisade_clock::Timestamp;
+use palisade_wire::WireError;
 
-use crate::command::{TAG_OFFSET, is_commit, proposed_ts_of};
+use crate::{
+    Command, CommitCommand, SpareParts,
+    command::{TAG_OFFSET, is_commit, proposed_ts_of},
+};
 
 /// The tag of a batch among the commands.
 pub(crate) const BATCH: u8 = 25;
@@ -26,6 +33,35 @@ pub(crate) const BATCH: u8 = 25;
 /// Bytes before the first command, and before the payload of each.
 pub(crate) const HEAD_BYTES: usize = TAG_OFFSET + 1 + 2;
 pub(crate) const COMMAND_HEAD_BYTES: usize = 4 + 4;
+
+const INVALID: WireError = WireError::Invalid("no replica proposes such a batch");
+
+/// The commands that may share an entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum BatchKind {
+    /// [Blind](crate::BlindCommit) commits in one range.
+    #[default]
+    Commit,
+    Prepare,
+    /// Only those that commit. So a client waits for each `Decide`, and for no `Resolve`.
+    Decide,
+    Resolve,
+    InheritWrites,
+}
+
+impl BatchKind {
+    #[inline]
+    fn of(command: &Command) -> Option<Self> {
+        match command {
+            Command::Commit(command) if command.request.commit.is_blind() => Some(Self::Commit),
+            Command::Prepare(_) => Some(Self::Prepare),
+            Command::Decide(decide) if decide.commits => Some(Self::Decide),
+            Command::Resolve { commit_ts: Some(_), .. } => Some(Self::Resolve),
+            Command::InheritWrites { .. } => Some(Self::InheritWrites),
+            _ => None,
+        }
+    }
+}
 
 /// The commands in the payload of an entry: those of a batch, or the payload itself. Ends early if
 /// a batch is cut short.
@@ -49,8 +85,8 @@ pub struct Commands<'a> {
 pub struct EncodedCommand<'a> {
     /// The payload that the command would have as an entry.
     pub payload: &'a [u8],
-    /// `None` outside of a batch.
-    pub(crate) fingerprint: Option<u32>,
+    /// That of its writes, for a commit or a `Prepare`. `None` outside of a batch.
+    pub fingerprint: Option<u32>,
 }
 
 impl<'a> Commands<'a> {
@@ -75,6 +111,33 @@ impl<'a> Commands<'a> {
     #[inline]
     pub fn is_batch(&self) -> bool {
         self.is_batch
+    }
+
+    /// Decodes the commands of a payload into an empty list. Their keys and values share its
+    /// memory. Fingerprints are not checked.
+    ///
+    /// # Errors
+    ///
+    /// As [`Command::from_payload`]. The list is empty then.
+    pub fn decode(
+        payload: &Bytes,
+        spare: &mut SpareParts,
+        decoded: &mut Vec<Command>,
+    ) -> Result<(), WireError> {
+        if !Commands::of(payload).is_batch() {
+            decoded.push(Command::decode(payload.clone(), spare)?);
+            return Ok(());
+        }
+        let is_valid = Commands::check(payload, |encoded| {
+            let command = Command::decode(payload.slice_ref(encoded.payload), spare);
+            command.map(|command| decoded.push(command)).is_ok()
+        });
+        let kind = decoded.first().and_then(BatchKind::of);
+        if is_valid && kind.is_some() && decoded.iter().all(|it| BatchKind::of(it) == kind) {
+            return Ok(());
+        }
+        decoded.clear();
+        Err(INVALID)
     }
 
     /// Returns true if `payload` has as many commands as it states and nothing after them, if it
@@ -110,4 +173,22 @@ impl<'a> Iterator for Commands<'a> {
         self.count = count;
         Some(EncodedCommand { payload, fingerprint })
     }
+}
+
+/// Returns the fingerprint that a batch has for a command.
+pub(crate) fn fingerprint_of(command: &Command) -> u32 {
+    match command {
+        Command::Commit(command) => CommitCommand::fingerprint(&command.request.commit),
+        Command::Prepare(prepare) => CommitCommand::fingerprint(&prepare.writes),
+        _ => 0,
+    }
+}
+
+/// Decodes the commands of a batch, and checks their fingerprints.
+pub(crate) fn decode_batch(payload: &Bytes) -> Result<Vec<Command>, WireError> {
+    let mut decoded = Vec::new();
+    Commands::decode(payload, &mut SpareParts::default(), &mut decoded)?;
+    let stated = Commands::of(payload).map(|encoded| encoded.fingerprint);
+    let is_valid = stated.eq(decoded.iter().map(|command| Some(fingerprint_of(command))));
+    is_valid.then_some(decoded).ok_or(INVALID)
 }

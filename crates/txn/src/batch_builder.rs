@@ -1,30 +1,100 @@
-//! Encodes a [batch](crate::Commands), and decides which commits it takes.
+//! Encodes a [batch](crate::Commands), and decides which commands it takes.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, CommitRequest, shared_copy};
+use palisade_wire::{Commit, RangeId, Write, shared_copy};
 
 use crate::{
-    BlindCommit, CommitCommand, EncodedCommand,
-    batch::{BATCH, COMMAND_HEAD_BYTES, HEAD_BYTES},
+    BlindCommit, Command, CommitCommand, Decide, EncodedCommand, Prepare,
+    batch::{BATCH, BatchKind, COMMAND_HEAD_BYTES, HEAD_BYTES, fingerprint_of},
     command::{is_commit, proposed_ts_of},
+    distributed_command::part_payload_bytes,
 };
 
-/// Limit on the writes that a leader puts into a batch, and thus on its commits. A turn applies
+/// Limit on the writes that a leader puts into a batch, and on its commands. A turn applies
 /// whole entries.
 pub const MAX_BATCH_WRITES: usize = 256;
 
-/// A leader adds no commit to a batch of this size, in bytes.
+/// A leader adds no command to a batch that has or writes so many bytes.
 const FULL_BYTES: usize = 60 * 1024;
 
 /// Limit on the keys and values of a commit in a batch, in bytes. A larger one gains little, and
 /// the memtable could not share the memory of its entry.
 const MAX_COMMIT_BYTES: usize = 4 * 1024;
 
+/// A command that may share its entry, by its kind and its size.
+#[derive(Clone, Copy, Debug)]
+pub struct Batchable<'a> {
+    kind: BatchKind,
+    writes: &'a Commit,
+    payload_bytes: usize,
+}
+
+impl<'a> Batchable<'a> {
+    /// Describes a commit in one range. Like the others, it returns `None` for a command that needs
+    /// an entry of its own.
+    #[inline]
+    pub fn commit(writes: &'a Commit) -> Option<Self> {
+        let is_small = writes.writes.len() < MAX_BATCH_WRITES && writes.bytes() <= MAX_COMMIT_BYTES;
+        let payload_bytes = CommitCommand::payload_bytes(writes);
+        (writes.is_blind() && is_small).then_some(Self {
+            kind: BatchKind::Commit,
+            writes,
+            payload_bytes,
+        })
+    }
+
+    /// Describes a `Prepare`.
+    #[inline]
+    pub fn prepare(prepare: &'a Prepare) -> Option<Self> {
+        Self::part(BatchKind::Prepare, prepare.bytes(), &prepare.writes, &prepare.participants)
+    }
+
+    /// Describes a `Decide`.
+    pub fn decide(Decide { commits, participants, request, .. }: &'a Decide) -> Option<Self> {
+        let writes = &request.commit;
+        Self::part(BatchKind::Decide, writes.bytes(), writes, participants).filter(|_| *commits)
+    }
+
+    /// Describes the `Resolve` that commits a part with these writes. They count as its own, because
+    /// it applies them, and passes them to the shadows of a split.
+    #[inline]
+    pub fn resolve(writes: &'a Commit) -> Option<Self> {
+        Self::part(BatchKind::Resolve, writes.bytes(), writes, &[])
+    }
+
+    #[inline]
+    fn part(kind: BatchKind, bytes: usize, writes: &'a Commit, ranges: &[RangeId]) -> Option<Self> {
+        // The effect of the others is larger than their size.
+        let is_small = bytes <= MAX_COMMIT_BYTES
+            && writes.parts() < MAX_BATCH_WRITES
+            && !writes.is_staged()
+            && writes.deleted_spans().is_empty()
+            && !writes.writes.iter().any(Write::keeps_value);
+        is_small.then(|| Self {
+            kind,
+            writes,
+            payload_bytes: part_payload_bytes(bytes, writes, ranges),
+        })
+    }
+
+    /// Returns at most how many bytes it adds to a batch that has begun.
+    #[inline]
+    pub fn payload_bytes(self) -> usize {
+        self.payload_bytes
+    }
+
+    /// Returns its share of [`MAX_BATCH_WRITES`].
+    #[inline]
+    fn parts(self) -> usize {
+        self.writes.parts().max(1)
+    }
+}
+
 /// Collects the commands of one entry.
 ///
 /// ```
-/// use palisade_txn::{BatchBuilder, Commands};
+/// use palisade_txn::{BatchBuilder, Batchable, CommitCommand, Commands};
 /// use palisade_wire::{Commit, CommitRequest, SessionId, TxnId};
 ///
 /// let (mut batch, ts) = (BatchBuilder::default(), palisade_clock::Timestamp::from_bits);
@@ -32,27 +102,37 @@ const MAX_COMMIT_BYTES: usize = 4 * 1024;
 ///     let txn = TxnId { session: SessionId(7), sequence };
 ///     let commit = Commit::new().put("user/42", "Ada");
 ///     let request = CommitRequest { txn, settled_below: 1, expires_ts: ts(100), commit };
-///     assert!(BatchBuilder::accepts(&request.commit) && batch.has_room(&request.commit));
-///     batch.push_commit(ts(sequence), &request);
+///     let command = Batchable::commit(&request.commit).unwrap();
+///     assert!(batch.accepts(command));
+///     batch.push(command, |out| CommitCommand::encode(ts(sequence), &request, out));
 /// }
 /// assert_eq!(Commands::of(&batch.finish()).count(), 3);
 /// assert!(batch.is_empty());
 /// ```
 #[derive(Debug, Default)]
 pub struct BatchBuilder {
-    /// The batch without its head and its fingerprints, which are zeros. Kept for its capacity.
+    /// The batch without its head and the fingerprints of commits, which are zeros. Kept for its
+    /// capacity.
     encoded: BytesMut,
+    kind: BatchKind,
     count: u16,
-    writes: usize,
+    parts: usize,
+    /// The bytes that its `Resolve`s write.
+    resolved_bytes: usize,
 }
 
 impl BatchBuilder {
-    /// Returns true if a commit may be in a batch.
+    /// Returns the payload of [`Command::Batch`].
+    pub(crate) fn payload_of(commands: &[Command]) -> Bytes {
+        let mut batch = Self::default();
+        commands.iter().for_each(|it| batch.append(fingerprint_of(it), |out| it.encode(out)));
+        batch.finish()
+    }
+
+    /// Returns the number of commands.
     #[inline]
-    pub fn accepts(commit: &Commit) -> bool {
-        commit.is_blind()
-            && commit.writes.len() < MAX_BATCH_WRITES
-            && commit.bytes() <= MAX_COMMIT_BYTES
+    pub fn len(&self) -> usize {
+        self.count.into()
     }
 
     /// Returns true if there is no command.
@@ -67,26 +147,34 @@ impl BatchBuilder {
         self.encoded.len()
     }
 
-    /// Returns true if this batch has room for a commit that it [accepts](BatchBuilder::accepts).
+    /// Returns true if a command can join this batch. It can join an empty one.
     #[inline]
-    pub fn has_room(&self, commit: &Commit) -> bool {
-        self.encoded.len() < FULL_BYTES && self.writes + commit.writes.len() <= MAX_BATCH_WRITES
+    pub fn accepts(&self, command: Batchable<'_>) -> bool {
+        (self.kind == command.kind || self.is_empty())
+            && self.encoded.len() + self.resolved_bytes < FULL_BYTES
+            && self.parts + command.parts() <= MAX_BATCH_WRITES
     }
 
-    /// Adds a commit for which the batch has room.
+    /// Adds a command that the batch accepts. `encode` appends its payload.
     #[inline]
-    pub fn push_commit(&mut self, proposed_ts: Timestamp, request: &CommitRequest) {
-        self.writes += request.commit.writes.len();
-        self.push(|out| CommitCommand::encode(proposed_ts, request, out));
+    pub fn push(&mut self, command: Batchable<'_>, encode: impl FnOnce(&mut BytesMut)) {
+        let mut fingerprint = 0;
+        match command.kind {
+            BatchKind::Prepare => fingerprint = CommitCommand::fingerprint(command.writes),
+            BatchKind::Resolve => self.resolved_bytes += command.payload_bytes,
+            _ => {}
+        }
+        (self.kind, self.parts) = (command.kind, self.parts + command.parts());
+        self.append(fingerprint, encode);
     }
 
     #[inline]
-    pub(crate) fn push(&mut self, encode: impl FnOnce(&mut BytesMut)) {
+    fn append(&mut self, fingerprint: u32, encode: impl FnOnce(&mut BytesMut)) {
         if self.is_empty() {
             self.encoded.extend_from_slice(&[0; HEAD_BYTES]);
         }
         let at = self.encoded.len();
-        self.encoded.extend_from_slice(&[0; COMMAND_HEAD_BYTES]);
+        self.encoded.extend_from_slice([[0; 4], fingerprint.to_le_bytes()].as_flattened());
         encode(&mut self.encoded);
         let len = self.encoded.len() - at - COMMAND_HEAD_BYTES;
         (&mut self.encoded[at..]).put_u32_le(u32::try_from(len).expect("it fits an entry"));
@@ -108,11 +196,11 @@ impl BatchBuilder {
             }
         };
         self.encoded.clear();
-        (self.count, self.writes) = (0, 0);
+        (self.count, self.parts, self.resolved_bytes) = (0, 0, 0);
         payload
     }
 
-    /// Writes the fingerprints and the head.
+    /// Writes the head, and the fingerprints of commits: a single one needs none.
     fn fill_in(&mut self) {
         let (mut head, mut rest) = self.encoded.split_at_mut(HEAD_BYTES);
         let mut highest_ts = Timestamp::ZERO;
@@ -141,10 +229,13 @@ impl BatchBuilder {
 
 #[cfg(test)]
 mod tests {
-    use palisade_wire::{CommitRequest, Expected, MAX_ENTRY_BYTES, SessionId, TxnId};
+    use palisade_wire::{
+        CommitRequest, Deadline, DeadlineChange, Encode, Expected, MAX_ENTRY_BYTES, NewValue,
+        SessionId, Span, TxnId,
+    };
 
     use super::*;
-    use crate::{Attempt, BlindCommits, Command, Commands, command::TAG_OFFSET};
+    use crate::{Attempt, BlindCommits, Commands, command::TAG_OFFSET};
 
     fn command(sequence: u64, commit: Commit) -> CommitCommand {
         let txn = TxnId { session: SessionId(7), sequence };
@@ -159,14 +250,92 @@ mod tests {
 
     fn batch_of(payloads: &[Bytes]) -> Bytes {
         let mut batch = BatchBuilder::default();
-        payloads.iter().for_each(|payload| batch.push(|out| out.put_slice(payload)));
+        payloads.iter().for_each(|payload| batch.append(0, |out| out.put_slice(payload)));
         batch.finish()
+    }
+
+    fn push(batch: &mut BatchBuilder, CommitCommand { proposed_ts, request }: &CommitCommand) {
+        let command = Batchable::commit(&request.commit).unwrap();
+        batch.push(command, |out| CommitCommand::encode(*proposed_ts, request, out));
+    }
+
+    fn part(sequence: u64, writes: Commit) -> Prepare {
+        let CommitCommand { proposed_ts, request } = command(sequence, writes);
+        Prepare {
+            proposed_ts,
+            txn: request.txn,
+            owner: request.txn,
+            start_ts: proposed_ts,
+            coordinator: RangeId(1),
+            participants: (2..300).map(RangeId).collect(),
+            settled_below: 0,
+            expires_ts: request.expires_ts,
+            reads: vec![Span::key(b"read")],
+            writes: request.commit,
+            is_alone: false,
+            deadline_ts: proposed_ts,
+        }
+    }
+
+    fn resolve(sequence: u64, commit_ts: Option<Timestamp>) -> Command {
+        Command::Resolve { txn: put(sequence).request.txn, commit_ts }
+    }
+
+    #[test]
+    fn parts_share_an_entry_within_their_stated_size() {
+        let mut expiring = Commit::new().expect("a", Expected::Version(Timestamp::ZERO));
+        let value = NewValue::Expiring(Box::new(("Ada".into(), Deadline::At(Timestamp::ZERO))));
+        expiring.writes.extend(vec![Write { key: "b".into(), value }; 100]);
+        expiring.knows_deadlines = true;
+        let (mut batch, parts) =
+            (BatchBuilder::default(), [part(1, Commit::new()), part(2, expiring)]);
+        for part in &parts {
+            let command = Batchable::prepare(part).unwrap();
+            assert!(batch.accepts(command));
+            assert!(part.to_payload().len() + COMMAND_HEAD_BYTES <= command.payload_bytes());
+            batch.push(command, |out| part.encode(out));
+        }
+        assert!(!batch.accepts(Batchable::resolve(&parts[0].writes).unwrap()));
+        let (payload, parts) = (batch.finish(), parts.map(|it| Command::Prepare(Box::new(it))));
+        assert!(Command::all_distributed(&payload).eq(parts.clone()));
+        assert_eq!(Command::from_payload(payload).unwrap(), Command::Batch(parts.into()));
+    }
+
+    #[test]
+    fn commands_of_a_batch_have_one_kind_and_abort_nothing() {
+        let is_valid = |commands: [Command; 2]| {
+            Command::from_payload(Command::Batch(commands.into()).to_payload()).is_ok()
+        };
+        let commit = |sequence| resolve(sequence, Some(Timestamp::from_bits(5)));
+        assert!(is_valid([commit(1), commit(2)]));
+        assert!(!is_valid([commit(1), resolve(2, None)]));
+        assert!(!is_valid([commit(1), Command::Commit(put(2))]));
+        assert!(!is_valid([Command::Prepare(Box::new(part(1, Commit::new()))), commit(1)]));
+    }
+
+    #[test]
+    fn resolves_count_the_writes_of_their_parts() {
+        let writes = Commit::new().put("a", vec![0; MAX_COMMIT_BYTES - 1]);
+        let (mut batch, command) = (BatchBuilder::default(), Batchable::resolve(&writes).unwrap());
+        while batch.accepts(command) {
+            batch.push(command, |out| resolve(1, Some(Timestamp::ZERO)).encode(out));
+        }
+        assert_eq!(batch.len(), 15);
+        let change =
+            DeadlineChange { as_of_ts: Timestamp::ZERO, deadline: Deadline::At(Timestamp::ZERO) };
+        let mut staged = Commit::new();
+        staged.staged_chunks = 1;
+        let spans = Commit::new().delete_span("a".."b");
+        for large in [writes.delete("b"), staged, spans, Commit::new().change_deadline("a", change)]
+        {
+            assert!(Batchable::resolve(&large).is_none(), "{large:?}");
+        }
     }
 
     #[test]
     fn both_decoders_return_the_commits() {
         let (mut batch, commits) = (BatchBuilder::default(), [put(1), put(3), put(2)]);
-        commits.iter().for_each(|it| batch.push_commit(it.proposed_ts, &it.request));
+        commits.iter().for_each(|it| push(&mut batch, it));
         let payload = batch.finish();
         assert_eq!(Command::proposed_ts_of(&payload), put(3).proposed_ts);
         let attempts = BlindCommits::decode(&payload, drop).unwrap().map(|it| it.attempt);
@@ -181,7 +350,7 @@ mod tests {
     fn single_commit_is_no_batch() {
         let mut batch = BatchBuilder::default();
         for sequence in [1, 2] {
-            batch.push_commit(put(sequence).proposed_ts, &put(sequence).request);
+            push(&mut batch, &put(sequence));
             assert_eq!(batch.finish(), put(sequence).to_payload());
         }
     }
@@ -194,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn only_blind_commits_and_inherited_writes_are_in_a_batch() {
+    fn batch_refuses_conditions_and_nested_batches() {
         let writes = Commit::new().put("a", "1");
         let inherited = Command::InheritWrites { commit_ts: Timestamp::from_bits(5), writes };
         let payload = batch_of(&[inherited.to_payload(), inherited.to_payload()]);
@@ -236,10 +405,9 @@ mod tests {
     #[test]
     fn batch_ends_at_its_limits() {
         let count = |commit: Commit| {
-            assert!(BatchBuilder::accepts(&commit));
             let mut batch = BatchBuilder::default();
-            while batch.has_room(&commit) {
-                batch.push_commit(Timestamp::ZERO, &command(1, commit.clone()).request);
+            while batch.accepts(Batchable::commit(&commit).unwrap()) {
+                push(&mut batch, &command(1, commit.clone()));
             }
             let payload = batch.finish();
             assert!(payload.len() < MAX_ENTRY_BYTES / 8);
@@ -250,7 +418,7 @@ mod tests {
         assert_eq!(count(deletes(1)), MAX_BATCH_WRITES);
         assert_eq!(count(deletes(MAX_BATCH_WRITES - 1)), 1);
         assert_eq!(count(put(MAX_COMMIT_BYTES)), 15);
-        assert!(!BatchBuilder::accepts(&deletes(MAX_BATCH_WRITES)));
-        assert!(!BatchBuilder::accepts(&put(MAX_COMMIT_BYTES + 1)));
+        assert!(Batchable::commit(&deletes(MAX_BATCH_WRITES)).is_none());
+        assert!(Batchable::commit(&put(MAX_COMMIT_BYTES + 1)).is_none());
     }
 }

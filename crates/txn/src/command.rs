@@ -96,7 +96,9 @@ impl CommitCommand {
         KEY_OFFSET + encoded_bytes(commit)
     }
 
-    pub(crate) fn encode(proposed_ts: Timestamp, request: &CommitRequest, out: &mut BytesMut) {
+    /// Appends the payload of the command with these parts, and panics like
+    /// [`CommitCommand::to_payload`].
+    pub fn encode(proposed_ts: Timestamp, request: &CommitRequest, out: &mut BytesMut) {
         out.put_u64_le(proposed_ts.to_bits());
         request.encode(out);
     }

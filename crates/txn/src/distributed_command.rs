@@ -24,12 +24,13 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ChangeFeedRecord, Commit, CommitRequest, Decode, Encode, ParticipantCount, RangeId, Reader,
-    RestoreMark, Span, StageRequest, TxnId, WireError,
+    ChangeFeedRecord, Commit, CommitRequest, Decode, Encode, ParticipantCount, RangeId, RangeIds,
+    Reader, RestoreMark, SessionId, Span, StageRequest, TxnId, WireError,
 };
 
 use crate::{
-    BatchBuilder, ChangeFeedCommand, Commands, CommitCommand, InheritedPiece,
+    BatchBuilder, ChangeFeedCommand, Commands, CommitCommand, InheritedPiece, SpareParts,
+    batch::decode_batch,
     command::{TAG_OFFSET, encoded_bytes, is_commit, proposed_ts_of},
 };
 
@@ -38,7 +39,7 @@ use crate::{
 pub enum Command {
     /// Commits a transaction of one range.
     Commit(CommitCommand),
-    /// At least two blind commits or `InheritWrites`: see [`Commands`]. From cluster version 21 on.
+    /// At least two commands of one kind: see [`Commands`]. From cluster version 21 on.
     Batch(Vec<Command>),
     /// Prepares the part of a transaction in this range.
     Prepare(Box<Prepare>),
@@ -112,7 +113,7 @@ pub struct Prepare {
     /// The range that decides.
     pub coordinator: RangeId,
     /// The other ranges, if this one decides. Empty for the part of a participant.
-    pub participants: Vec<RangeId>,
+    pub participants: RangeIds,
     /// The session waits for no outcome of this range below this sequence.
     pub settled_below: u64,
     /// The transaction is not prepared after this timestamp.
@@ -143,7 +144,7 @@ pub struct Decide {
     /// True to commit, false to abort. The first decision in the log counts.
     pub commits: bool,
     /// The ranges of the participants.
-    pub participants: Vec<RangeId>,
+    pub participants: RangeIds,
     /// The writes in this range, and what makes retries idempotent. Without writes for an abort.
     /// From cluster version 20 on, they may have arithmetic and conditions. A false one aborts.
     pub request: CommitRequest,
@@ -170,9 +171,27 @@ fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
     ranges.iter().for_each(|range| out.put_u32_le(range.0));
 }
 
-fn ranges(reader: &mut Reader) -> Result<Vec<RangeId>, WireError> {
-    let ParticipantCount(count) = ParticipantCount::decode(reader)?;
-    (0..count).map(|_| reader.u32().map(RangeId)).collect()
+#[inline]
+fn ranges(reader: &mut Reader) -> Result<RangeIds, WireError> {
+    let (ParticipantCount(count), mut ranges) =
+        (ParticipantCount::decode(reader)?, RangeIds::new());
+    for _ in 0..count {
+        ranges.push(RangeId(reader.u32()?));
+    }
+    Ok(ranges)
+}
+
+/// Begins the payload of a command other than a commit in one range.
+#[inline]
+fn begin(out: &mut BytesMut, tag: u8, ts: Timestamp) {
+    let mut head = [u8::MAX; TAG_OFFSET + 1];
+    head[size_of::<u64>()..TAG_OFFSET].copy_from_slice(&ts.to_bits().to_le_bytes());
+    head[TAG_OFFSET] = tag;
+    out.extend_from_slice(&head);
+}
+
+fn count(items: usize) -> u16 {
+    u16::try_from(items).expect("checked before it is proposed")
 }
 
 impl Prepare {
@@ -180,6 +199,78 @@ impl Prepare {
     pub fn is_coordinators(&self) -> bool {
         self.is_alone || !self.participants.is_empty()
     }
+
+    /// Returns the payload of [`Command::Prepare`], and panics like [`Command::to_payload`].
+    pub fn to_payload(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(self.payload_bytes());
+        self.encode(&mut out);
+        out.freeze()
+    }
+
+    /// Returns at most how many bytes its payload takes.
+    #[inline]
+    pub fn payload_bytes(&self) -> usize {
+        part_payload_bytes(self.bytes(), &self.writes, &self.participants)
+    }
+
+    #[inline]
+    fn decode(
+        (tag, proposed_ts): (u8, Timestamp),
+        reader: &mut Reader,
+        spare: &mut SpareParts,
+    ) -> Result<Box<Self>, WireError> {
+        let id = |session, sequence| TxnId { session: SessionId(session), sequence };
+        let [session, sequence, owner_session, owner_sequence, start_ts] = reader.u64s()?;
+        let (coordinator, participants) = (RangeId(reader.u32()?), ranges(reader)?);
+        let ([settled_below, expires_ts], mut reads) = (reader.u64s()?, Vec::new());
+        for _ in 0..reader.u16()? {
+            reads.push(Span::decode(reader)?);
+        }
+        let prepare = spare.boxed(Self {
+            proposed_ts,
+            txn: id(session, sequence),
+            owner: id(owner_session, owner_sequence),
+            start_ts: Timestamp::from_bits(start_ts),
+            coordinator,
+            participants,
+            settled_below,
+            expires_ts: Timestamp::from_bits(expires_ts),
+            reads,
+            writes: Commit::decode(reader)?,
+            is_alone: tag == PREPARE_ALONE,
+            deadline_ts: match reader.remaining() {
+                0 => Timestamp::MAX,
+                _ => decode_deadline_ts(reader)?,
+            },
+        });
+        check(&prepare.writes).map(|()| prepare)
+    }
+}
+
+impl Encode for Prepare {
+    fn encode(&self, out: &mut BytesMut) {
+        let Self { txn, owner, start_ts, settled_below, expires_ts, .. } = *self;
+        begin(out, if self.is_alone { PREPARE_ALONE } else { PREPARE }, self.proposed_ts);
+        let ids =
+            [txn.session.0, txn.sequence, owner.session.0, owner.sequence, start_ts.to_bits()];
+        out.extend_from_slice(ids.map(u64::to_le_bytes).as_flattened());
+        out.put_u32_le(self.coordinator.0);
+        put_ranges(out, &self.participants);
+        let session = [settled_below, expires_ts.to_bits()];
+        out.extend_from_slice(session.map(u64::to_le_bytes).as_flattened());
+        out.put_u16_le(count(self.reads.len()));
+        self.reads.iter().for_each(|span| span.encode(out));
+        self.writes.encode(out);
+        if self.deadline_ts < Timestamp::MAX {
+            out.put_u64_le(self.deadline_ts.to_bits());
+        }
+    }
+}
+
+/// Returns at most how many bytes a `Prepare` or a `Decide` takes, with `bytes` of keys and values.
+#[inline]
+pub(crate) fn part_payload_bytes(bytes: usize, writes: &Commit, participants: &[RangeId]) -> usize {
+    128 + bytes + 32 * writes.parts() + size_of_val(participants)
 }
 
 impl Command {
@@ -190,10 +281,9 @@ impl Command {
     /// If a count exceeds its limit: 65,535 writes, reads, transactions or participants.
     pub fn to_payload(&self) -> Bytes {
         let bytes = match self {
-            Self::Prepare(prepare) => {
-                let reads = prepare.reads.iter().map(Span::bytes).sum::<usize>();
-                64 + 4 * prepare.participants.len() + reads + encoded_bytes(&prepare.writes)
-            }
+            Self::Commit(command) => return command.to_payload(),
+            Self::Prepare(prepare) => return prepare.to_payload(),
+            Self::Batch(commands) => return BatchBuilder::payload_of(commands),
             Self::Decide(decide) => encoded_bytes(&decide.request.commit),
             Self::InheritWrites { writes, .. } | Self::Stage(StageRequest { writes, .. }) => {
                 encoded_bytes(writes)
@@ -201,94 +291,82 @@ impl Command {
             _ => 0,
         };
         let mut out = BytesMut::with_capacity(64 + bytes);
-        let begin = |out: &mut BytesMut, tag, ts: Timestamp| {
-            out.put_u64_le(Timestamp::MAX.to_bits());
-            out.put_u64_le(ts.to_bits());
-            out.put_u8(tag);
-        };
-        let count = |n: usize| u16::try_from(n).expect("checked before it is proposed");
+        self.encode(&mut out);
+        out.freeze()
+    }
+
+    /// Appends its payload, and panics like [`Command::to_payload`].
+    pub fn encode(&self, out: &mut BytesMut) {
         match self {
-            Self::Commit(command) => return command.to_payload(),
-            Self::Batch(commands) => {
-                let mut batch = BatchBuilder::default();
-                commands.iter().for_each(|it| batch.push(|out| out.put_slice(&it.to_payload())));
-                return batch.finish();
-            }
-            Self::Prepare(prepare) => {
-                let tag = if prepare.is_alone { PREPARE_ALONE } else { PREPARE };
-                begin(&mut out, tag, prepare.proposed_ts);
-                prepare.txn.encode(&mut out);
-                prepare.owner.encode(&mut out);
-                out.put_u64_le(prepare.start_ts.to_bits());
-                out.put_u32_le(prepare.coordinator.0);
-                put_ranges(&mut out, &prepare.participants);
-                out.put_u64_le(prepare.settled_below);
-                out.put_u64_le(prepare.expires_ts.to_bits());
-                out.put_u16_le(count(prepare.reads.len()));
-                prepare.reads.iter().for_each(|span| span.encode(&mut out));
-                prepare.writes.encode(&mut out);
-                if prepare.deadline_ts < Timestamp::MAX {
-                    out.put_u64_le(prepare.deadline_ts.to_bits());
-                }
-            }
+            Self::Commit(_) | Self::Batch(_) => out.extend_from_slice(&self.to_payload()),
+            Self::Prepare(prepare) => prepare.encode(out),
             Self::Decide(decide) => {
-                begin(&mut out, DECIDE, decide.proposed_ts);
+                begin(out, DECIDE, decide.proposed_ts);
                 out.put_u8(u8::from(decide.commits));
-                put_ranges(&mut out, &decide.participants);
-                decide.request.encode(&mut out);
+                put_ranges(out, &decide.participants);
+                decide.request.encode(out);
             }
             Self::Resolve { txn, commit_ts } => {
-                begin(&mut out, RESOLVE, commit_ts.unwrap_or_default());
-                txn.encode(&mut out);
+                begin(out, RESOLVE, commit_ts.unwrap_or_default());
+                txn.encode(out);
                 out.put_u8(u8::from(commit_ts.is_some()));
             }
             Self::Prevent { proposed_ts, txn, expires_ts, coordinator } => {
-                begin(&mut out, PREVENT, *proposed_ts);
-                txn.encode(&mut out);
+                begin(out, PREVENT, *proposed_ts);
+                txn.encode(out);
                 out.put_u64_le(expires_ts.to_bits());
                 out.put_u32_le(coordinator.0);
             }
             Self::Stage(request) => {
-                begin(&mut out, STAGE, Timestamp::ZERO);
-                request.encode(&mut out);
+                begin(out, STAGE, Timestamp::ZERO);
+                request.encode(out);
             }
             Self::Install { txn, commit_ts, step } => {
-                begin(&mut out, INSTALL, *commit_ts);
-                txn.encode(&mut out);
+                begin(out, INSTALL, *commit_ts);
+                txn.encode(out);
                 out.put_u16_le(*step);
             }
             Self::Forget(txns) => {
-                begin(&mut out, FORGET, Timestamp::ZERO);
+                begin(out, FORGET, Timestamp::ZERO);
                 out.put_u16_le(count(txns.len()));
-                txns.iter().for_each(|txn| txn.encode(&mut out));
+                txns.iter().for_each(|txn| txn.encode(out));
             }
             Self::InheritWrites { commit_ts, writes } => {
-                begin(&mut out, INHERIT_WRITES, *commit_ts);
-                writes.encode(&mut out);
+                begin(out, INHERIT_WRITES, *commit_ts);
+                writes.encode(out);
             }
             Self::InheritPiece(commit_ts, piece) => {
-                begin(&mut out, INHERIT_PIECE, *commit_ts);
-                piece.encode(&mut out);
+                begin(out, INHERIT_PIECE, *commit_ts);
+                piece.encode(out);
             }
             Self::InheritOutcomes(pieces) => {
-                begin(&mut out, INHERIT_OUTCOMES, Timestamp::ZERO);
+                begin(out, INHERIT_OUTCOMES, Timestamp::ZERO);
                 out.put_u16_le(count(pieces.len()));
-                pieces.iter().for_each(|piece| piece.encode(&mut out));
+                pieces.iter().for_each(|piece| piece.encode(out));
             }
             Self::ChangeFeed(command) => {
-                begin(&mut out, CHANGE_FEED, Timestamp::ZERO);
-                command.encode(&mut out);
+                begin(out, CHANGE_FEED, Timestamp::ZERO);
+                command.encode(out);
             }
             Self::InheritChangeFeeds(records) => {
-                begin(&mut out, INHERIT_CHANGE_FEEDS, Timestamp::ZERO);
-                records.encode(&mut out);
+                begin(out, INHERIT_CHANGE_FEEDS, Timestamp::ZERO);
+                records.encode(out);
             }
             Self::MarkRestore(mark) => {
-                begin(&mut out, MARK_RESTORE, Timestamp::ZERO);
-                mark.encode(&mut out);
+                begin(out, MARK_RESTORE, Timestamp::ZERO);
+                mark.encode(out);
             }
         }
-        out.freeze()
+    }
+
+    /// Returns [`Command::proposed_ts_of`] its payload.
+    #[inline]
+    pub fn proposed_ts(&self) -> Timestamp {
+        match self {
+            Self::Resolve { commit_ts, .. } => commit_ts.unwrap_or_default(),
+            Self::Decide(decide) => decide.proposed_ts,
+            _ => proposed_ts_of(&self.to_payload()),
+        }
     }
 
     /// Returns the timestamp that a payload proposes, or [`Timestamp::ZERO`] if it has none. That
@@ -312,6 +390,12 @@ impl Command {
         if is_other { None } else { Self::from_payload(payload.clone()).ok() }
     }
 
+    /// Like [`Command::of_distributed`], and also returns those in a batch.
+    pub fn all_distributed(payload: &Bytes) -> impl Iterator<Item = Self> {
+        let others = Commands::of(payload).filter(|command| !is_commit(command.payload));
+        others.filter_map(|command| Self::of_distributed(&payload.slice_ref(command.payload)))
+    }
+
     /// Decodes a payload. Keys and values share its memory.
     ///
     /// # Errors
@@ -319,40 +403,27 @@ impl Command {
     /// [`WireError`] if the payload is not exactly one command, or one that no replica proposes,
     /// because it exceeds a limit. Not retryable.
     pub fn from_payload(payload: Bytes) -> Result<Self, WireError> {
-        if is_commit(&payload) {
-            return CommitCommand::from_payload(payload).map(Self::Commit);
-        }
         if Commands::of(&payload).is_batch() {
             return decode_batch(&payload).map(Self::Batch);
         }
+        Self::decode(payload, &mut SpareParts::default())
+    }
+
+    /// Like [`Command::from_payload`], but refuses a batch.
+    pub(crate) fn decode(payload: Bytes, spare: &mut SpareParts) -> Result<Self, WireError> {
+        if is_commit(&payload) {
+            return CommitCommand::from_payload(payload).map(Self::Commit);
+        }
         let mut reader = Reader::new(payload);
-        reader.u64()?;
-        let ts = Timestamp::from_bits(reader.u64()?);
+        let [_, ts] = reader.u64s()?.map(Timestamp::from_bits);
         if ts > Timestamp::MAX_COMMIT {
             return Err(WireError::Invalid("a timestamp exceeds the limit"));
         }
         let mut has_no_ts = false;
         let command = match reader.u8()? {
-            tag @ (PREPARE | PREPARE_ALONE) => Self::Prepare(Box::new(Prepare {
-                proposed_ts: ts,
-                txn: TxnId::decode(&mut reader)?,
-                owner: TxnId::decode(&mut reader)?,
-                start_ts: Timestamp::from_bits(reader.u64()?),
-                coordinator: RangeId(reader.u32()?),
-                participants: ranges(&mut reader)?,
-                settled_below: reader.u64()?,
-                expires_ts: Timestamp::from_bits(reader.u64()?),
-                reads: {
-                    let count = reader.u16()?;
-                    (0..count).map(|_| Span::decode(&mut reader)).collect::<Result<_, _>>()?
-                },
-                writes: writes(&mut reader)?,
-                is_alone: tag == PREPARE_ALONE,
-                deadline_ts: match reader.remaining() {
-                    0 => Timestamp::MAX,
-                    _ => decode_deadline_ts(&mut reader)?,
-                },
-            })),
+            tag @ (PREPARE | PREPARE_ALONE) => {
+                Self::Prepare(Prepare::decode((tag, ts), &mut reader, spare)?)
+            }
             DECIDE => {
                 let commits = reader.bool()?;
                 let participants = ranges(&mut reader)?;
@@ -437,32 +508,6 @@ impl Command {
 pub(crate) fn decode_deadline_ts(reader: &mut Reader) -> Result<Timestamp, WireError> {
     let deadline_ts = Some(Timestamp::from_bits(reader.u64()?)).filter(|ts| *ts < Timestamp::MAX);
     deadline_ts.ok_or(WireError::Invalid("reads without a deadline state one"))
-}
-
-/// Decodes the commands of a batch.
-fn decode_batch(payload: &Bytes) -> Result<Vec<Command>, WireError> {
-    let mut decoded = Vec::new();
-    let is_valid = Commands::check(payload, |encoded| {
-        // Nested batches could exhaust the stack.
-        let command = Some(encoded.payload).filter(|it| !Commands::of(it).is_batch());
-        let command = command.and_then(|it| Command::from_payload(payload.slice_ref(it)).ok());
-        let fingerprint = match &command {
-            Some(Command::Commit(CommitCommand { request, .. })) if request.commit.is_blind() => {
-                CommitCommand::fingerprint(&request.commit)
-            }
-            Some(Command::InheritWrites { .. }) => 0,
-            _ => return false,
-        };
-        decoded.extend(command);
-        encoded.fingerprint == Some(fingerprint)
-    });
-    is_valid.then_some(decoded).ok_or(WireError::Invalid("no replica proposes such a batch"))
-}
-
-fn writes(reader: &mut Reader) -> Result<Commit, WireError> {
-    let commit = Commit::decode(reader)?;
-    check(&commit)?;
-    Ok(commit)
 }
 
 /// Checks the part of a transaction in one range, which may be empty.

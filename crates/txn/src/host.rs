@@ -3,15 +3,13 @@
 //! The protocol reads a [`View`], and emits [`Effect`]s. A proposal is a call instead, because the
 //! next step depends on whether the log has accepted it.
 
-use std::collections::BTreeMap;
-
 use palisade_base::Planted;
 use palisade_clock::{Now, Timestamp};
 use palisade_wire::{Commit, Outcome, RangeId, Rejection, TxnId};
 
 use crate::{
-    Command, Decided, Footprint, LockManager, OutcomeTable, Prepared, PreparedTable, StageTable,
-    TxnFault, TxnMessage, resend_timer::ResendTimer,
+    Command, Decided, Footprint, LockManager, OutcomeTable, Prepare, Prepared, PreparedTable,
+    StageTable, TxnFault, TxnMap, TxnMessage, resend_timer::ResendTimer,
 };
 
 /// The index and the term of an entry.
@@ -53,12 +51,20 @@ pub trait Host {
     /// The cause of the refusal, as the client is to receive it.
     fn admit(&mut self, admission: Admission<'_>) -> Result<(), Rejection>;
 
-    /// Appends an entry. Later commits get higher timestamps, and reads wait for its writes.
+    /// Appends a command to the log. Later commits get higher timestamps, and reads wait for its
+    /// writes. It may share its entry with [others of its kind](crate::Commands).
     ///
     /// # Errors
     ///
     /// The log has refused it. Retryable.
     fn propose(&mut self, command: &Command) -> Result<EntryId, Rejection>;
+
+    /// Like [`Host::propose`], for a `Prepare`.
+    ///
+    /// # Errors
+    ///
+    /// The log has refused it, or keeps its room for decisions. Retryable.
+    fn propose_prepare(&mut self, prepare: &Prepare) -> Result<EntryId, Rejection>;
 
     /// Carries out an effect, before it returns.
     fn emit(&mut self, effect: Effect<Self::Client>);
@@ -92,7 +98,7 @@ pub struct View<'a> {
     /// The parts whose `Prepare` is applied, and whose `Resolve` is not.
     pub prepared: &'a PreparedTable,
     /// The decisions to commit that are not forgotten.
-    pub decided: &'a BTreeMap<TxnId, Decided>,
+    pub decided: &'a TxnMap<Decided>,
     /// The chunks of large transactions that are not prepared.
     pub stages: &'a StageTable,
     /// The outcomes that the range remembers.
@@ -190,7 +196,7 @@ pub enum Effect<C> {
     RaiseTimestamps(Timestamp),
     /// Makes all current reads wait for the entry at this index.
     HoldReads(u64),
-    /// Lets the last entry wait for the next one, for at most [`MAX_DEFERRAL_US`].
+    /// Lets the last command wait for the next one, for at most [`MAX_DEFERRAL_US`].
     DeferLastEntry,
 }
 

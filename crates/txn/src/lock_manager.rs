@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 
 use crate::{
     CommitRole, Footprint, LockError, LockEvent, LockRequest, LockTable, PendingCommit, Prepare,
-    Priority, Strength, TxnFault,
+    Priority, Strength, TxnFault, key_spans::KeySpans,
 };
 
 /// How long a request may wait for locks, in microseconds.
@@ -42,6 +42,7 @@ pub struct LockManager<C, R> {
     waiting_parts: BTreeMap<(TxnId, Timestamp), TxnId>,
     /// Commits that have released their locks and are not applied, by entry index.
     proposed: VecDeque<(u64, TxnId)>,
+    key_spans: KeySpans,
     planted: Planted<TxnFault>,
 }
 
@@ -80,8 +81,24 @@ pub enum Claimed {
 impl<C: Copy, R> LockManager<C, R> {
     /// Begins a term with an empty table.
     pub fn new(table: LockTable, planted: Planted<TxnFault>) -> Self {
-        let (next_ticket, waiting, waiting_bytes, waiting_parts, proposed) = Default::default();
-        Self { table, next_ticket, waiting, waiting_bytes, waiting_parts, proposed, planted }
+        let (next_ticket, waiting, waiting_bytes, waiting_parts, proposed, key_spans) =
+            Default::default();
+        Self {
+            table,
+            next_ticket,
+            waiting,
+            waiting_bytes,
+            waiting_parts,
+            proposed,
+            key_spans,
+            planted,
+        }
+    }
+
+    /// Returns the span of a key, for a lock. Unlike [`Span::key`], it seldom allocates.
+    #[inline]
+    pub fn key_span(&mut self, key: &[u8]) -> Span {
+        self.key_spans.of(key)
     }
 
     /// Returns true if no request waits for locks.
@@ -170,17 +187,20 @@ impl<C: Copy, R> LockManager<C, R> {
         {
             return Ok(Some(commit));
         }
-        let writes = &commit.request.commit;
+        let (ticket, keeps, writes) =
+            (self.ticket(), commit.owner().is_some(), &commit.request.commit);
+        let written = writes.written_keys();
         let conditions = writes.conditions.iter().map(|condition| &condition.key);
-        let keys = if writes.conditions.is_empty() { Vec::new() } else { writes.written_keys() };
-        let checked = conditions.filter(|key| keys.binary_search(key).is_err());
-        let checked = checked.map(|key| (Span::key(key), Strength::Shared));
+        let checked = conditions.filter(|key| written.binary_search(key).is_err());
+        let keys = written.iter().map(|key| (*key, Strength::Exclusive));
+        let keys = keys.chain(checked.map(|key| (key, Strength::Shared)));
         let unlocked = self.planted.is(TxnFault::UnlockedSpans);
-        let written = written_spans(writes).filter(|span| span.is_key() || !unlocked);
-        let wants = written.map(|span| (span, Strength::Exclusive)).chain(checked);
+        let spans = writes.deleted_spans().iter().filter(|span| span.is_key() || !unlocked);
+        let spans = spans.map(|span| (span.detached(), Strength::Exclusive));
+        let wants = keys.map(|(key, strength)| (self.key_spans.of(key), strength)).chain(spans);
         let footprint = footprint.filter(|_| !self.planted.is(TxnFault::UnlockedStages));
-        let (ticket, keeps) = (self.ticket(), commit.owner().is_some());
         let request = LockRequest::new(ticket, commit.priority, wants, now_us + MAX_LOCK_WAIT_US);
+        drop(written);
         if self.lock(LockRequest { keeps, footprint, ..request })? {
             return Ok(Some(commit));
         }
@@ -296,7 +316,9 @@ impl<C: Copy, R> LockManager<C, R> {
         let checked = writes.conditions.iter().map(|condition| Span::key(&condition.key));
         let checked = checked.filter(|_| !self.planted.is(TxnFault::ForgetConditionLocks));
         let shared = reads.into_iter().chain(checked).map(|span| (span, Strength::Shared));
-        let exclusive = written_spans(&writes).map(|span| (span, Strength::Exclusive));
+        let written = writes.written_keys().into_iter().map(|key| Span::key(key));
+        let written = written.chain(writes.deleted_spans().iter().map(Span::detached));
+        let exclusive = written.map(|span| (span, Strength::Exclusive));
         let locks: Vec<_> = shared.chain(exclusive).collect();
         let footprint = footprint.filter(|_| !self.planted.is(TxnFault::ForgetStagedLocks));
         self.table.restore(Priority { start_ts, txn: owner }, &locks, footprint);
@@ -326,10 +348,4 @@ impl<C: Copy, R> LockManager<C, R> {
     fn lock(&mut self, request: LockRequest) -> Result<bool, LockError> {
         if self.planted.is(TxnFault::IgnoreLocks) { Ok(true) } else { self.table.request(request) }
     }
-}
-
-/// Returns the spans that a commit writes or deletes. Each key that it writes is one.
-fn written_spans(writes: &Commit) -> impl Iterator<Item = Span> {
-    let keys = writes.written_keys().into_iter().map(|key| Span::key(key));
-    keys.chain(writes.deleted_spans().iter().map(Span::detached))
 }

@@ -1,9 +1,6 @@
 //! Which transactions hold which spans of the key space.
 
-use std::{
-    collections::{BTreeMap, btree_map::Entry},
-    ops::Bound,
-};
+use std::{collections::BTreeMap, ops::Bound};
 
 use bytes::Bytes;
 use palisade_wire::{Span, TxnId};
@@ -123,8 +120,12 @@ fn add(holds: &mut Holds, hold: Hold) {
 impl LockSpans {
     /// Returns the holds on any part of a span. A hold may be returned several times.
     pub(crate) fn holders<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = Hold> {
-        let keys = (!span.is_empty()).then(|| self.keys.within(&span.begin, span.end.as_deref()));
-        self.pieces.holders(span).chain(keys.into_iter().flatten().flatten().copied())
+        let (begin, is_key) = (&span.begin, span.is_key());
+        let key = is_key.then(|| self.keys.get(begin)).flatten();
+        let keys =
+            (!is_key && !span.is_empty()).then(|| self.keys.within(begin, span.end.as_deref()));
+        let holds = key.into_iter().chain(keys.into_iter().flatten());
+        self.pieces.holders(span).chain(holds.flatten().copied())
     }
 
     /// Returns true if no owner holds any part of a span. For a key, this is faster than
@@ -139,7 +140,7 @@ impl LockSpans {
     /// Adds a lock. Where its owner has one already, the stronger of the two counts.
     pub(crate) fn hold(&mut self, span: &Span, hold: Hold) {
         if span.is_key() {
-            add(self.keys.entry(&span.begin).or_default(), hold);
+            add(self.keys.get_or_insert_with(&span.begin, Holds::new), hold);
         } else {
             self.pieces.hold(span, hold);
         }
@@ -148,13 +149,12 @@ impl LockSpans {
     /// Removes a lock of an owner.
     pub(crate) fn release(&mut self, span: &Span, owner: TxnId) {
         if !span.is_key() {
-            self.pieces.release(span, owner);
-        } else if let Entry::Occupied(mut holds) = self.keys.entry(&span.begin) {
-            holds.get_mut().retain(|hold| hold.owner != owner);
-            if holds.get().is_empty() {
-                holds.remove();
-            }
+            return self.pieces.release(span, owner);
         }
+        self.keys.remove_if(&span.begin, |holds| {
+            holds.retain(|hold| hold.owner != owner);
+            holds.is_empty()
+        });
     }
 
     #[cfg(test)]

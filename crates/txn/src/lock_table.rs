@@ -561,6 +561,10 @@ impl LockTable {
 
     fn remove(&mut self, txn: TxnId, gone: &mut VecDeque<Obstacle>) {
         let Some(owner) = self.owners.remove(&txn) else { return };
+        // A table without owners gets no ticks.
+        if self.owners.is_empty() && self.owners.capacity() > 2 * KEPT_OWNERS {
+            self.owners.shrink_to(KEPT_OWNERS);
+        }
         self.unlock(txn, &owner.locks);
         self.footprints.retain(|(other, _)| *other != txn);
         for ticket in owner.waiting {

@@ -191,14 +191,15 @@ impl OutcomeTable {
     /// Records the outcome of a transaction over several ranges, unless it is known, or its session
     /// has settled it. A full table records it as well: the outcome is decided.
     pub fn record_decided(&mut self, attempt: &Attempt, settled: Settled) {
+        let Some(session) = self.sessions.get_mut(attempt.txn.session) else {
+            return self.record(attempt, settled);
+        };
         let sequence = attempt.txn.sequence;
-        let is_known = self.sessions.get(attempt.txn.session).is_some_and(|session| {
-            session.find(sequence).is_ok() || sequence < session.settled_below
-        });
-        if is_known {
-            self.refuse_late_copies(attempt);
-        } else {
-            self.record(attempt, settled);
+        match session.find(sequence) {
+            Err(at) if sequence >= session.settled_below => {
+                self.entries = self.entries + 1 - session.insert(at, attempt, settled);
+            }
+            _ => session.expires_ts = session.expires_ts.max(attempt.expires_ts),
         }
     }
 
@@ -251,7 +252,8 @@ impl OutcomeTable {
             self.insert(txn.session, session);
             return self.record(attempt, settled);
         };
-        self.entries = self.entries + 1 - session.record(attempt, settled);
+        let Err(at) = session.find(txn.sequence) else { unreachable!("{txn:?} has ended twice") };
+        self.entries = self.entries + 1 - session.insert(at, attempt, settled);
     }
 
     /// Takes commits that can't fail, each with its timestamp. For each in turn, it calls
@@ -457,13 +459,12 @@ impl SessionOutcomes {
             && self.outcomes.len() < MAX_OUTCOMES
     }
 
-    /// Adds an outcome. Returns how many the session has settled, which are forgotten.
+    /// Adds an outcome at the index from [`SessionOutcomes::find`]. Returns how many the session
+    /// has settled, which are forgotten.
     #[inline]
-    fn record(&mut self, attempt: &Attempt, settled: Settled) -> usize {
+    fn insert(&mut self, at: usize, attempt: &Attempt, settled: Settled) -> usize {
         let forgotten = self.follow(attempt);
-        let Err(at) = self.find(attempt.txn.sequence) else {
-            unreachable!("{:?} has ended twice", attempt.txn);
-        };
+        let at = at.saturating_sub(forgotten);
         match at == self.outcomes.len() {
             true => self.outcomes.push_back(Remembered::new(attempt, settled)),
             false => self.outcomes.insert(at, Remembered::new(attempt, settled)),

@@ -24,7 +24,10 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{Commit, Decode, Encode, Evaluation, Reader, TxnId, WireError};
 
-use crate::{Chunk, Command, Footprint, Prepare, StageTable, key_map::KeyMap, stages};
+use crate::{
+    Attempt, Chunk, Command, CommitCommand, Footprint, Prepare, StageTable, TxnMap,
+    key_map::KeyMap, stages,
+};
 
 /// In a piece, this bit of the index marks a part that is not [plain](Commit::is_plain).
 const HAS_PROGRESS: u64 = 1 << 63;
@@ -38,6 +41,8 @@ pub struct Prepared {
     pub floor_ts: Timestamp,
     /// Its part in this range.
     pub prepare: Box<Prepare>,
+    /// The [fingerprint](CommitCommand::fingerprint) of its conditions and writes.
+    pub fingerprint: u32,
     /// The result of its conditions and arithmetic. Its locks keep that true.
     pub evaluation: Evaluation,
     /// The keys of its chunks, if it is staged.
@@ -56,6 +61,13 @@ pub struct Installed {
 }
 
 impl Prepared {
+    /// Returns the try of the transaction that it belongs to.
+    #[inline]
+    pub fn attempt(&self) -> Attempt {
+        let Prepare { txn, settled_below, expires_ts, .. } = *self.prepare;
+        Attempt { txn, fingerprint: self.fingerprint, settled_below, expires_ts }
+    }
+
     /// Returns its staged chunks.
     pub fn chunks(&self) -> &[Chunk] {
         self.footprint.as_ref().map_or(&[], Footprint::chunks)
@@ -120,7 +132,8 @@ fn rows_bytes(chunks: &[Chunk]) -> u64 {
 /// The prepared transactions of a range.
 #[derive(Debug, Default)]
 pub struct PreparedTable {
-    transactions: BTreeMap<TxnId, Prepared>,
+    /// Each with its [`Prepared::bytes`].
+    transactions: TxnMap<(Prepared, u64)>,
     /// The keys that they write.
     keys: KeyMap<TxnId>,
     /// The spans that they delete, by their first key: the end, and the transaction.
@@ -152,32 +165,41 @@ impl PreparedTable {
     ///
     /// # Panics
     ///
-    /// If another prepared transaction writes one of its keys.
+    /// If another prepared transaction writes one of its keys. Check
+    /// [`PreparedTable::writer_among`] first, which also covers spans and conditions.
+    #[inline]
     pub fn insert(&mut self, prepared: Prepared) {
-        let (txn, writes) = (prepared.prepare.txn, &prepared.prepare.writes);
+        let (txn, writes, bytes) =
+            (prepared.prepare.txn, &prepared.prepare.writes, prepared.bytes());
         debug_assert_eq!(self.writer_among(writes), None, "{txn:?} uses a locked key");
-        self.bytes += prepared.bytes();
-        self.chunks_bytes += prepared.chunks().iter().map(Chunk::bytes).sum::<u64>();
-        self.stored_rows_bytes += rows_bytes(prepared.stored_chunks());
-        self.footprints.extend(prepared.footprint.clone().map(|footprint| (txn, footprint)));
+        self.bytes += bytes;
+        if let Some(footprint) = &prepared.footprint {
+            self.chunks_bytes += footprint.chunks().iter().map(Chunk::bytes).sum::<u64>();
+            self.stored_rows_bytes += rows_bytes(prepared.stored_chunks());
+            self.footprints.insert(txn, footprint.clone());
+        }
         for write in &writes.writes {
-            let writer = *self.keys.entry(&write.key).or_insert(txn);
+            let writer = *self.keys.get_or_insert_with(&write.key, || txn);
             assert!(writer == txn, "{txn:?} and {writer:?} are prepared to write one key");
         }
-        let spans = writes.deleted_spans().iter();
-        self.spans.extend(spans.map(|span| (span.begin.clone(), (span.end.clone(), txn))));
-        self.transactions.insert(txn, prepared);
+        for span in writes.deleted_spans() {
+            self.spans.insert(span.begin.clone(), (span.end.clone(), txn));
+        }
+        self.transactions.insert(txn, (prepared, bytes));
     }
 
     /// Removes a transaction that is decided.
+    #[inline]
     pub fn remove(&mut self, txn: TxnId) -> Option<Prepared> {
-        let prepared = self.transactions.remove(&txn)?;
-        self.bytes -= prepared.bytes();
-        self.chunks_bytes -= prepared.chunks().iter().map(Chunk::bytes).sum::<u64>();
-        self.stored_rows_bytes -= rows_bytes(prepared.stored_chunks());
-        self.footprints.remove(&txn);
+        let (prepared, bytes) = self.transactions.remove(txn)?;
+        self.bytes -= bytes;
+        if let Some(footprint) = &prepared.footprint {
+            self.chunks_bytes -= footprint.chunks().iter().map(Chunk::bytes).sum::<u64>();
+            self.stored_rows_bytes -= rows_bytes(prepared.stored_chunks());
+            self.footprints.remove(&txn);
+        }
         for write in &prepared.prepare.writes.writes {
-            self.keys.remove(&write.key);
+            self.keys.remove_if(&write.key, |_| true);
         }
         for span in prepared.prepare.writes.deleted_spans() {
             self.spans.remove(&span.begin);
@@ -187,7 +209,7 @@ impl PreparedTable {
 
     /// Records how much of a prepared transaction is applied. The steps never decrease.
     pub fn set_installed(&mut self, txn: TxnId, installed: Installed) {
-        let Some(prepared) = self.transactions.get_mut(&txn) else { return };
+        let Some((prepared, _)) = self.transactions.get_mut(txn) else { return };
         let written = |it: &Prepared| it.chunks().len() - it.stored_chunks().len();
         let before = written(prepared);
         prepared.installed = Some(installed);
@@ -201,7 +223,7 @@ impl PreparedTable {
 
     /// Records that a prepared transaction was evaluated with rows that may be wrong.
     pub fn doubt(&mut self, txn: TxnId) {
-        self.transactions.entry(txn).and_modify(|it| it.evaluation = Evaluation::Unknown);
+        self.transactions.entry(txn).and_modify(|(it, _)| it.evaluation = Evaluation::Unknown);
     }
 
     /// Returns true if a large transaction is prepared.
@@ -222,13 +244,19 @@ impl PreparedTable {
     }
 
     /// Returns a transaction, if it is prepared.
+    #[inline]
     pub fn get(&self, txn: TxnId) -> Option<&Prepared> {
-        self.transactions.get(&txn)
+        self.transactions.get(txn).map(|(prepared, _)| prepared)
     }
 
-    /// Returns all prepared transactions.
+    /// Returns all prepared transactions, sorted by their ids.
     pub fn iter(&self) -> impl Iterator<Item = &Prepared> + Clone {
-        self.transactions.values()
+        self.transactions.sorted().map(|(_, (prepared, _))| prepared)
+    }
+
+    /// Returns the lowest floor, or `None` if no transaction is prepared.
+    pub fn lowest_floor_ts(&self) -> Option<Timestamp> {
+        self.transactions.unordered().map(|(prepared, _)| prepared.floor_ts).min()
     }
 
     /// Returns the number of prepared transactions.
@@ -293,7 +321,7 @@ impl PreparedTable {
     }
 
     fn is_due(&self, txn: &TxnId, until: Until) -> bool {
-        let writer = &self.transactions[txn];
+        let writer = self.get(*txn).expect("a writer is prepared");
         match writer.installed {
             // An earlier read would see a part of it.
             Some(Installed { commit_ts, .. }) => commit_ts <= until.ts,
@@ -304,7 +332,7 @@ impl PreparedTable {
     /// Encodes the table for a range's snapshot, one piece for each transaction.
     pub fn to_pieces(&self) -> impl Iterator<Item = Bytes> + '_ {
         self.iter().map(|Prepared { index, floor_ts, prepare, evaluation, installed, .. }| {
-            let payload = Command::Prepare(prepare.clone()).to_payload();
+            let payload = prepare.to_payload();
             let mut out = BytesMut::with_capacity(payload.len() + 16);
             let is_plain = prepare.writes.is_plain();
             out.put_u64_le(if is_plain { *index } else { index | HAS_PROGRESS });
@@ -348,7 +376,7 @@ impl PreparedTable {
         let Command::Prepare(mut prepare) = Command::from_payload(reader.rest())? else {
             return Err(WireError::Invalid("a command that prepares nothing"));
         };
-        let is_there = self.transactions.contains_key(&prepare.txn);
+        let is_there = self.get(prepare.txn).is_some();
         if is_there || self.writer_among(&prepare.writes).is_some() {
             return Err(WireError::Invalid("a transaction or a key is prepared twice"));
         }
@@ -364,15 +392,24 @@ impl PreparedTable {
         stages.remove(prepare.txn);
         // A row may keep its value for long, and would keep the whole piece with it.
         prepare.writes.detach_values(|_| true);
-        let index = index & !HAS_PROGRESS;
-        self.insert(Prepared { index, floor_ts, prepare, evaluation, footprint, installed });
+        let (index, fingerprint) =
+            (index & !HAS_PROGRESS, CommitCommand::fingerprint(&prepare.writes));
+        self.insert(Prepared {
+            index,
+            floor_ts,
+            prepare,
+            fingerprint,
+            evaluation,
+            footprint,
+            installed,
+        });
         Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use palisade_wire::{Commit, RangeId, SessionId};
+    use palisade_wire::{Commit, RangeId, RangeIds, SessionId};
 
     use super::*;
 
@@ -385,7 +422,7 @@ mod tests {
             owner: txn,
             start_ts: ts,
             coordinator: RangeId(1),
-            participants: Vec::new(),
+            participants: RangeIds::new(),
             is_alone: false,
             deadline_ts: Timestamp::MAX,
             settled_below: 0,
@@ -397,6 +434,7 @@ mod tests {
             index,
             floor_ts: ts,
             prepare: Box::new(prepare),
+            fingerprint: 0,
             evaluation: Evaluation::PLAIN,
             footprint: None,
             installed: None,

@@ -1,7 +1,7 @@
 //! The results of applying the commands of two-phase commit.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Evaluation, RangeId, TxnId};
+use palisade_wire::{Evaluation, RangeId, RangeIds, TxnId};
 
 use crate::{Command, Prepare};
 
@@ -13,10 +13,10 @@ pub struct Decided {
     /// The expiry of the attempt that has committed.
     pub expires_ts: Timestamp,
     /// The other ranges that have prepared a part.
-    pub participants: Vec<RangeId>,
+    pub participants: RangeIds,
 }
 
-/// The step that an applied entry has taken for a transaction.
+/// The step that an applied command has taken for a transaction.
 #[derive(Debug)]
 #[expect(missing_docs, reason = "the fields are those of the commands")]
 pub enum Settling {
@@ -29,9 +29,9 @@ pub enum Settling {
         txn: TxnId,
         expires_ts: Timestamp,
         commit_ts: Option<Timestamp>,
-        participants: Vec<RangeId>,
-        /// The result of the range's own part, if this entry has evaluated it.
-        evaluation: Option<Evaluation>,
+        participants: RangeIds,
+        /// The result of the range's own part and its timestamp, if this command has evaluated it.
+        evaluation: Option<(Evaluation, Timestamp)>,
     },
     /// The part is not prepared, and never will be.
     Prevented { txn: TxnId, expires_ts: Timestamp, coordinator: RangeId },

@@ -78,7 +78,7 @@ impl<C: Copy> TwoPhaseCommit<C> {
         let PendingCommit { ref request, priority, .. } = commit;
         match commit.role {
             CommitRole::Alone { .. } => unreachable!("the host proposes it"),
-            CommitRole::Coordinator(_) => coordinator.begin_voting(commit, participant, host),
+            CommitRole::Coordinator(_) => coordinator.begin_voting(commit, true, participant, host),
             CommitRole::LastPart => {
                 coordinator.last_part_locked(request.txn, priority.txn, participant, host);
                 Ok(())

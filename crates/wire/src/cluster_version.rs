@@ -76,6 +76,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "the renewals of a lease wait for no commit",
             "a key is absent from its deadline on, and a write can keep its expiry",
             "puts and deletes that arrive together share an entry of the log",
+            "transactions over several ranges share entries and messages",
         ],
     },
 ];
@@ -105,6 +106,9 @@ impl ClusterVersion {
 
     /// An entry may hold several commands.
     pub const BATCHES: Self = Self(21);
+
+    /// A message between two shards may hold several messages between ranges.
+    pub const BUNDLES: Self = Self(21);
 
     /// A frame between two programs of this version may hold several messages.
     pub const SHARED_FRAMES: Self = Self(21);

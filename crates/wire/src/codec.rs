@@ -132,9 +132,9 @@ impl Reader {
         Ok(self.bytes.get_u64_le())
     }
 
-    /// Reads several numbers with one check of the length.
+    /// Reads several little-endian `u64` with one check of the length.
     #[inline]
-    pub(crate) fn u64s<const N: usize>(&mut self) -> Result<[u64; N], WireError> {
+    pub fn u64s<const N: usize>(&mut self) -> Result<[u64; N], WireError> {
         self.need(8 * N)?;
         let (numbers, _) = self.bytes[..8 * N].as_chunks();
         let numbers = std::array::from_fn(|at| u64::from_le_bytes(numbers[at]));

@@ -303,8 +303,8 @@ impl Commit {
     }
 
     /// Returns the keys that are written one by one, in order and each once.
-    pub fn written_keys(&self) -> Vec<&Bytes> {
-        let mut keys: Vec<_> = self.writes.iter().map(|write| &write.key).collect();
+    pub fn written_keys(&self) -> SmallVec<[&Bytes; 4]> {
+        let mut keys: SmallVec<_> = self.writes.iter().map(|write| &write.key).collect();
         keys.sort_unstable();
         keys.dedup();
         keys

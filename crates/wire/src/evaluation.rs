@@ -91,9 +91,10 @@ impl Evaluation {
         after.is_none_or(|after| expected.matches(None, after.as_deref()))
     }
 
-    /// Returns the evaluated commit with the integers in place of its arithmetic, or `None` if it
-    /// can't take effect.
-    pub fn fill_in(&self, mut commit: Commit) -> Option<Commit> {
+    /// Replaces the arithmetic of the evaluated commit by the integers. Returns `None` if the
+    /// commit can't take effect.
+    #[inline]
+    pub fn fill_in<'a>(&self, commit: &'a mut Commit) -> Option<&'a mut Commit> {
         let Self::Holds(integers) = self else { return None };
         let mut integers = integers.iter();
         for write in commit.writes.iter_mut().filter(|write| write.is_computed()) {

@@ -4,6 +4,7 @@ use std::fmt;
 
 use bytes::{BufMut, BytesMut};
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 use crate::{Decode, Encode, Reader, WireError};
 
@@ -32,6 +33,9 @@ impl RangeId {
     /// The control plane's range, which holds the range map.
     pub const CONTROL: Self = Self(0);
 }
+
+/// Some ranges of a transaction. Most have few, which take no allocation.
+pub type RangeIds = SmallVec<[RangeId; 4]>;
 
 /// The address of a replica: a node and one of its shards.
 #[derive(
@@ -119,14 +123,16 @@ impl Decode for PeerAddress {
 }
 
 impl Encode for TxnId {
+    #[inline]
     fn encode(&self, out: &mut BytesMut) {
-        out.put_u64_le(self.session.0);
-        out.put_u64_le(self.sequence);
+        out.extend_from_slice([self.session.0, self.sequence].map(u64::to_le_bytes).as_flattened());
     }
 }
 
 impl Decode for TxnId {
+    #[inline]
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        Ok(Self { session: SessionId(reader.u64()?), sequence: reader.u64()? })
+        let [session, sequence] = reader.u64s()?;
+        Ok(Self { session: SessionId(session), sequence })
     }
 }

@@ -82,7 +82,7 @@ pub use handshake::{
     Initiator, KeyError, KeyId, Keyring, LoginRefusal, NONCE_BYTES, Nonce, Offer, PROOF_BYTES,
     PeerHello, Proof, Refusal, Token, TokenHash, TokenHello, Welcome,
 };
-pub use ids::{Mode, NodeId, PeerAddress, RangeId, SessionId, ShardId, TxnId};
+pub use ids::{Mode, NodeId, PeerAddress, RangeId, RangeIds, SessionId, ShardId, TxnId};
 pub use key_span::{KeySpan, Prefix};
 pub use lapse::{Duty, Lapse};
 pub use limits::{

@@ -6,8 +6,8 @@ use palisade_clock::Timestamp;
 use crate::{
     ChangeFeedRequest, ClusterVersion, Commit, CommitProtocol, CommitRequest, Decode, Encode,
     ExpiryRecord, LockClaim, MAX_KEY_BYTES, MapQuery, Participant, ParticipantCount, PeerAddress,
-    Protection, RangeId, ReadKind, Reader, Rejection, RestoreMark, ScanRequest, StageRequest,
-    TxnId, WireError, check_key, check_parts, codec::put_bytes,
+    Protection, RangeId, RangeIds, ReadKind, Reader, Rejection, RestoreMark, ScanRequest,
+    StageRequest, TxnId, WireError, check_key, check_parts, codec::put_bytes,
 };
 
 /// A client's request.
@@ -366,7 +366,7 @@ fn check_distributed(
     let commits = participants.iter().map(|participant| &participant.commit).chain([own]);
     let written = commits.clone().filter(|commit| !commit.is_empty());
     written.clone().try_for_each(Commit::check)?;
-    let mut ranges: Vec<_> = participants.iter().map(|participant| participant.range).collect();
+    let mut ranges: RangeIds = participants.iter().map(|participant| participant.range).collect();
     ranges.push(range);
     ranges.sort_unstable();
     ranges.dedup();

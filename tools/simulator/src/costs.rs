@@ -29,7 +29,9 @@ impl Costs {
         self.most_runs_in_a_turn = self.most_runs_in_a_turn.max(replica_runs);
         let mut sent = BytesMut::new();
         for (_, message) in &effects.sends {
-            self.range_messages += u64::from(matches!(message.body, PeerBody::Envelope(_)));
+            if let PeerBody::Envelopes(envelopes) = &message.body {
+                self.range_messages += envelopes.len() as u64;
+            }
             if !matches!(message.body, PeerBody::Hello(_)) {
                 self.messages += 1;
                 message.encode(&mut sent);

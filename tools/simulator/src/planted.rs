@@ -463,6 +463,16 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::EarlyBatches);
         p.first_version = ClusterVersion::RECORDED_VERSIONS;
     }),
+    fault("early-bundles", "commits have the forms", 0, |p| {
+        focused(p, TestFault::EarlyBundles, None, &[]);
+        (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
+        p.first_version = ClusterVersion::RECORDED_VERSIONS;
+    }),
+    fault("inherit-one-of-batch", "", 0, |p| {
+        focused(p, TestFault::InheritOneOfBatch, Some(Mode::Raft), &[FaultKind::Crash]);
+        (p.ranges_per_mode, p.sync_us, p.turn_us) = (2, 5_000, 2_000);
+        (p.transaction_percent, p.callers, p.think_us) = (90, 16, 2_000);
+    }),
     fault("leases-without-grace", "renewed survives", 10, |p| reaper(p, ReaperFault::NoGrace)),
     fault("expire-any-version", "a later write", 0, |p| reaper(p, ReaperFault::NoVersionCondition)),
     fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),

@@ -1,12 +1,9 @@
 //! Cuts a commit into its parts for each range.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    mem,
-};
+use std::{collections::BTreeMap, mem};
 
 use palisade_control::RangeMap;
-use palisade_wire::{ClusterVersion, Commit, Outcome, RangeId, check_parts};
+use palisade_wire::{ClusterVersion, Commit, Outcome, RangeId, RangeIds, check_parts};
 
 use super::{fault::RouterFault, routes::Routes};
 use crate::{ClientError, calls::Locks, error::unexpected};
@@ -19,7 +16,7 @@ pub(super) struct Cut {
     /// The parts in other ranges.
     pub(super) participants: Vec<(RangeId, Commit)>,
     /// If there are participants, the range of each condition and then of each write.
-    places: Vec<RangeId>,
+    places: RangeIds,
     /// True if the own part has a row that is far more popular than the others.
     pub(super) is_popular: bool,
     /// True if a later view has shown that a part lies outside its range.
@@ -44,28 +41,29 @@ impl Cut {
             return Ok(Self {
                 range,
                 participants: Vec::new(),
-                places: Vec::new(),
+                places: RangeIds::new(),
                 is_popular: false,
                 is_misplaced: false,
             });
         }
-        let mut locked: Vec<_> = tokens.iter().map(|token| token.range).collect();
+        let mut locked: RangeIds = tokens.iter().map(|token| token.range).collect();
         if routes.planted.is(RouterFault::DropRetiredTokens) {
             locked.retain(|range| routes.is_live(*range));
         } else if !routes.are_live(tokens) {
             return Err(ClientError::Aborted);
         }
-        let places: Vec<_> = commit.keys().map(|key| routes.range_of(key)).collect();
+        let places: RangeIds = commit.keys().map(|key| routes.range_of(key)).collect();
         let spans: Vec<_> =
             commit.deleted_spans().iter().flat_map(|span| routes.parts_of(span)).collect();
-        let mut ranges = BTreeSet::new();
-        ranges.extend(locked.iter().chain(&places).chain(spans.iter().map(|(range, _)| range)));
+        let mut ranges = RangeIds::from_slice(&places);
+        ranges.extend(locked.iter().copied().chain(spans.iter().map(|(range, _)| *range)));
+        ranges.sort_unstable();
+        ranges.dedup();
         let (checked, written) = places.split_at(commit.conditions.len());
         let popular = routes.popularity.record(&commit.writes, written);
-        let range = routes.coordinator(commit, &ranges, &locked, popular);
+        let range = routes.coordinator((commit, written), &ranges, &locked, popular);
         let Commit { conditions, writes, wants_results, makes_room, knows_deadlines, .. } =
             mem::take(commit);
-        ranges.insert(range);
         let mut parts: Vec<_> = ranges.iter().map(|range| (*range, Commit::new())).collect();
         for (range, span) in spans {
             part_in(&mut parts, range).add_deleted_span(span);

@@ -12,8 +12,9 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_control::{NodeAddress, RangeDescriptor, Topology};
 use palisade_wire::{
-    Commit, LockToken, Mode, PeerAddress, RangeId, ShardId, Span, Write, is_system_key,
+    Commit, LockToken, Mode, PeerAddress, RangeId, RangeIds, ShardId, Span, Write, is_system_key,
 };
+use smallvec::SmallVec;
 
 use super::{fault::RouterFault, links::Links, popularity::Popularity};
 use crate::calls::{Call, ScanSpan};
@@ -195,7 +196,8 @@ impl Routes {
     /// in the order of their first locks. The coordinator releases its locks a round of replication
     /// before the others, and transactions usually lock popular keys last.
     ///
-    /// The range of a `popular` row goes before all of these.
+    /// The range of a `popular` row goes before all of these. `places` has the range of each write,
+    /// and `ranges` are sorted.
     ///
     /// Without locks, a hash of the ranges chooses. That spreads the work, and commits over the
     /// same ranges still queue at one coordinator instead of aborting each other. Arithmetic is
@@ -207,19 +209,21 @@ impl Routes {
     /// If there are no ranges.
     pub(super) fn coordinator(
         &self,
-        commit: &Commit,
-        ranges: &BTreeSet<RangeId>,
+        (commit, places): (&Commit, &[RangeId]),
+        ranges: &[RangeId],
         locked: &[RangeId],
         popular: Option<RangeId>,
     ) -> RangeId {
-        let spans = commit.deleted_spans().iter().flat_map(|span| self.parts_of(span));
-        let writes = commit.writes.iter().map(|write| self.range_of(&write.key));
-        let written: BTreeSet<_> = writes.chain(spans.map(|(range, _)| range)).collect();
+        let mut written = RangeIds::from_slice(places);
+        for span in commit.deleted_spans() {
+            written.extend(self.parts_of(span).map(|(range, _)| range));
+        }
+        written.sort_unstable();
         // The records of expiries must not be prepared while a key of the commit waits for a lock,
         // because that would hold up the reaper's watch.
         let has_keys = |range: &RangeId| {
-            let mut keys = commit.writes.iter().map(|write| &write.key);
-            keys.any(|key| !is_system_key(key) && self.range_of(key) == *range)
+            let mut writes = commit.writes.iter().zip(places);
+            writes.any(|(write, place)| place == range && !is_system_key(&write.key))
         };
         let has_records = commit.writes.iter().any(|write| is_system_key(&write.key));
         let of = |range: &RangeId| {
@@ -227,23 +231,24 @@ impl Routes {
             let locked_at = locked.iter().position(|locked| locked == range);
             (
                 popular != Some(*range),
-                !written.contains(range),
+                written.binary_search(range).is_err(),
                 has_records && !has_keys(range),
                 !is_raft,
                 Reverse(locked_at),
             )
         };
-        let best =
-            ranges.iter().map(of).min().expect("a commit without parts and locks was refused");
-        let equal: Vec<_> = ranges.iter().filter(|range| of(range) == best).collect();
+        let ranks: SmallVec<[_; 4]> = ranges.iter().map(of).collect();
+        let best = ranks.iter().min().expect("a commit without parts and locks was refused");
+        let equal = ranges.iter().zip(&ranks).filter(|(_, rank)| *rank == best);
+        let equal: RangeIds = equal.map(|(range, _)| *range).collect();
         if commit.writes.iter().any(Write::is_computed) {
-            return **equal
+            return *equal
                 .iter()
                 .min_by_key(|range| u64::from(range.0).wrapping_mul(FIBONACCI_HASH))
                 .expect("one is the best");
         }
         let sum: u64 = equal.iter().map(|range| u64::from(range.0)).sum();
-        *equal[(sum.wrapping_mul(FIBONACCI_HASH) >> 32) as usize % equal.len()]
+        equal[(sum.wrapping_mul(FIBONACCI_HASH) >> 32) as usize % equal.len()]
     }
 
     /// Returns the shard to which a call goes next. `range` is that of the call. `None` for

@@ -22,7 +22,6 @@ use palisade_base::Planted;
 use palisade_clock::{Hlc, Now};
 use palisade_control::{MapJournal, RangeMap, RecoveryResponder};
 use palisade_replication::Peers;
-use palisade_txn::TxnMessage;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
 use crate::{
@@ -306,35 +305,22 @@ impl Cluster {
         self.admission.lineage_mut().group_write_durable(written);
     }
 
-    /// Sends the messages that replicas have addressed to ranges, and answers for retired ranges.
-    pub(crate) fn address_messages(
+    /// Finds the shard for a message that a replica has addressed to a range. For a retired range,
+    /// it returns the answer instead.
+    #[inline]
+    pub(crate) fn address(
         &mut self,
+        Addressed { from_range, to_range, tries, message }: Addressed,
         config: &ShardConfig,
         replicas: &Replicas,
-        outbox: &mut Outbox,
-        effects: &mut ShardEffects,
-    ) {
-        if effects.addressed.is_empty() {
-            return;
-        }
-        for addressed in mem::take(&mut effects.addressed) {
-            let Addressed { from_range, to_range, tries, message } = addressed;
-            let Some(range) = self.ranges.get(to_range) else {
-                if self.ranges.is_retired(to_range)
-                    && let Some(message) = message.answer_of_retired()
-                {
-                    let answer =
-                        RangeEnvelope::new((self.me, to_range), (self.me, from_range), message);
-                    effects.relays.push(answer);
-                }
-                continue;
-            };
-            if let Some(to) = self.courier.sequencer_of(range, tries, config, &self.peers, replicas)
-            {
-                let envelope = RangeEnvelope::new((self.me, from_range), (to, to_range), message);
-                self.post(envelope, outbox, effects);
-            }
-        }
+    ) -> Option<RangeEnvelope> {
+        let Some(range) = self.ranges.get(to_range) else {
+            let answer =
+                message.answer_of_retired().filter(|_| self.ranges.is_retired(to_range))?;
+            return Some(RangeEnvelope::new((self.me, to_range), (self.me, from_range), answer));
+        };
+        let to = self.courier.sequencer_of(range, tries, config, &self.peers, replicas)?;
+        Some(RangeEnvelope::new((self.me, from_range), (to, to_range), message))
     }
 
     /// Sends a message towards its shard.
@@ -353,11 +339,7 @@ impl Cluster {
         {
             (next, envelope.redirects) = (via, envelope.redirects + 1);
         }
-        if let RangeMessage::Txn(TxnMessage::Done { .. }) = envelope.message {
-            outbox.defer(next, PeerBody::Envelope(Box::new(envelope)));
-        } else {
-            outbox.send(next, PeerBody::Envelope(Box::new(envelope)));
-        }
+        outbox.send_envelope(next, envelope);
     }
 
     /// Returns a message of another range if the replica here sequences the writes of its receiver.

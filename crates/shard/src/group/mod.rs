@@ -1,7 +1,6 @@
 //! One replica of a group in either replication mode: Raft or chain.
 
-use bytes::Bytes;
-use palisade_clock::Timestamp;
+use bytes::{Bytes, BytesMut};
 use palisade_control::{Finding, Placement, RangeDescriptor, RangeReport};
 use palisade_replication::{
     Context, Departure, Effects, Entry, Members, Membership, Peers, Protocol, RecoveredGroup,
@@ -9,9 +8,9 @@ use palisade_replication::{
     chain::{self, Chain},
     raft::{self, Raft},
 };
+use palisade_txn::Batchable;
 use palisade_wire::{
-    CommitRequest, Generation, Mode, NodeProblem, PeerAddress, RangeId, RangeStatus, Role,
-    WireError,
+    Generation, Mode, NodeProblem, PeerAddress, RangeId, RangeStatus, Role, WireError,
 };
 
 use crate::{TestFault, config::ReplicaConfig, protocol::messages::PeerBody};
@@ -161,19 +160,19 @@ impl Group {
         either!(self, running => running.call(cx, |it, effects| it.propose(payload, cx, effects)))
     }
 
-    /// Like [`Group::propose`], for a commit of up to `bytes` bytes that a batch accepts. It may
-    /// share its entry with the commits before and after it.
+    /// Like [`Group::propose`], for a command that may share its entry with those before and after
+    /// it. `encode` appends its payload.
+    #[inline]
     pub(crate) fn propose_in_batch(
         &mut self,
-        proposed_ts: Timestamp,
-        request: &CommitRequest,
-        bytes: usize,
+        command: Batchable<'_>,
+        encode: impl FnOnce(&mut BytesMut),
         cx: Context<'_>,
     ) -> Result<(u64, u64), Refusal> {
-        either!(self, running => running.propose_in_batch(proposed_ts, request, bytes, cx))
+        either!(self, running => running.propose_in_batch(command, encode, cx))
     }
 
-    /// Proposes the open batch, so that [`Group::entry`] has all commits that were ordered.
+    /// Proposes the open batch, so that [`Group::entry`] has all commands that were proposed.
     pub(crate) fn close_batch(&mut self, cx: Context<'_>) {
         either!(self, running => running.close_batch(cx));
     }

@@ -4,16 +4,16 @@
 //! written and sent with the group's next write or message, or after the next tick. So under load
 //! it causes no message and no sync of its own. To the protocol, this is a turn that takes longer.
 //!
-//! The commits of a batch learn their index at once, but their entry is proposed when the batch is
+//! The commands of a batch learn their index at once, but their entry is proposed when the batch is
 //! closed. Invariant: that happens before any call that could append an entry or end the
-//! leadership. Those calls take a [`Context`], and reach the protocol through [`Running::call`].
+//! leadership. Those calls take a [`Context`], and reach the protocol through [`Running::call`]. A
+//! batch is deferred if all of its commands are.
 
 use std::mem;
 
-use palisade_clock::Timestamp;
+use bytes::BytesMut;
 use palisade_replication::{Context, Effects, Protocol, Refusal};
-use palisade_txn::BatchBuilder;
-use palisade_wire::CommitRequest;
+use palisade_txn::{BatchBuilder, Batchable};
 
 use crate::protocol::messages::PeerBody;
 
@@ -27,11 +27,14 @@ pub(crate) struct Running<P: Protocol> {
     batch: BatchBuilder,
     /// The index and the term of `batch`, unless that is empty.
     batch_at: (u64, u64),
+    /// The number of its commands that may wait for a later turn.
+    deferred_commands: usize,
 }
 
 impl<P: Protocol> Running<P> {
     pub(super) fn new(protocol: P, effects: Effects<P::Message>) -> Self {
-        Self { protocol, effects, deferred: 0, batch: BatchBuilder::default(), batch_at: (0, 0) }
+        let (deferred, batch, batch_at, deferred_commands) = Default::default();
+        Self { protocol, effects, deferred, batch, batch_at, deferred_commands }
     }
 
     /// Closes the batch, and calls the protocol.
@@ -45,20 +48,20 @@ impl<P: Protocol> Running<P> {
         call(&mut self.protocol, &mut self.effects)
     }
 
+    #[inline]
     pub(super) fn propose_in_batch(
         &mut self,
-        proposed_ts: Timestamp,
-        request: &CommitRequest,
-        bytes: usize,
+        command: Batchable<'_>,
+        encode: impl FnOnce(&mut BytesMut),
         cx: Context<'_>,
     ) -> Result<(u64, u64), Refusal> {
-        if !self.batch.has_room(&request.commit) {
+        if !self.batch.accepts(command) {
             self.close_batch(cx);
         }
-        let at = self.protocol.check_proposal(self.batch.bytes() + bytes)?;
+        let at = self.protocol.check_proposal(self.batch.bytes() + command.payload_bytes())?;
         assert!(self.batch.is_empty() || at == self.batch_at, "an entry has overtaken a batch");
         self.batch_at = at;
-        self.batch.push_commit(proposed_ts, request);
+        self.batch.push(command, encode);
         Ok(at)
     }
 
@@ -70,6 +73,7 @@ impl<P: Protocol> Running<P> {
     }
 
     fn propose_batch(&mut self, cx: Context<'_>) {
+        self.deferred += usize::from(mem::take(&mut self.deferred_commands) == self.batch.len());
         let at = self.protocol.propose(self.batch.finish(), cx, &mut self.effects);
         assert_eq!(at, Ok(self.batch_at), "an entry has overtaken a batch");
     }
@@ -86,15 +90,15 @@ impl<P: Protocol> Running<P> {
 
     pub(super) fn defer_last_entry(&mut self) {
         assert!(self.has_due_writes(), "no entry was proposed");
-        self.deferred += 1;
+        if self.batch.is_empty() { self.deferred += 1 } else { self.deferred_commands += 1 }
     }
 
     pub(super) fn send_deferred(&mut self) {
-        self.deferred = 0;
+        (self.deferred, self.deferred_commands) = (0, 0);
     }
 
     pub(super) fn has_due_writes(&self) -> bool {
-        self.effects.appends.len() > self.deferred || !self.batch.is_empty()
+        self.effects.appends.len() > self.deferred || self.batch.len() > self.deferred_commands
     }
 
     pub(super) fn tick(&mut self, cx: Context<'_>) {
@@ -103,7 +107,7 @@ impl<P: Protocol> Running<P> {
     }
 
     pub(super) fn wants_ticks(&self, cx: Context<'_>) -> bool {
-        self.deferred > 0 || self.protocol.wants_ticks(cx)
+        self.deferred + self.deferred_commands > 0 || self.protocol.wants_ticks(cx)
     }
 
     pub(super) fn end_turn(

@@ -97,8 +97,9 @@ pub enum PeerBody {
         /// The number of bytes that have arrived.
         offset: u32,
     },
-    /// A message from one range to another, for any shard of the receiver's node.
-    Envelope(Box<RangeEnvelope>),
+    /// Messages between ranges, each for any shard of the receiver's node: one, or from version 21
+    /// on a *bundle* of up to 64.
+    Envelopes(Vec<RangeEnvelope>),
 }
 
 impl PeerMessage {
@@ -141,16 +142,12 @@ impl PeerBody {
             | Self::ResponsePiece(_)
             | Self::NextPiece { .. }
             | Self::Response(_)
-            | Self::Envelope(_) => None,
+            | Self::Envelopes(_) => None,
         }
     }
 
-    /// Returns the highest timestamp that the content proposes for a commit, or
-    /// [`Timestamp::ZERO`].
+    /// Returns the highest timestamp that its entries propose for a commit, or [`Timestamp::ZERO`].
     pub(crate) fn proposed_ts(&self) -> Timestamp {
-        if let Self::Envelope(envelope) = self {
-            return envelope.message.proposed_ts();
-        }
         let entries = match self {
             // The entries of the control plane's range are no commits.
             _ if self.range() == Some(RangeId::CONTROL) => &[],
@@ -199,7 +196,11 @@ impl PeerBody {
                 part.payload.len() as u64
             }
             Self::Request { request, .. } => request.operation.bytes() as u64,
-            Self::Envelope(envelope) => envelope.log_bytes(),
+            // Each further step counts too, so that the bound of the inbox limits their number.
+            Self::Envelopes(envelopes) => {
+                let steps_bytes = size_of_val(envelopes.get(1..).unwrap_or_default()) as u64;
+                steps_bytes + envelopes.iter().map(RangeEnvelope::log_bytes).sum::<u64>()
+            }
             Self::Hello(_)
             | Self::Ranges(_)
             | Self::MapQuery(_)
@@ -234,7 +235,7 @@ impl PeerBody {
             | Self::ResponsePiece(_)
             | Self::NextPiece { .. }
             | Self::Response(_)
-            | Self::Envelope(_) => false,
+            | Self::Envelopes(_) => false,
         }
     }
 }
@@ -347,6 +348,9 @@ const MARKED_HELLO: u8 = 13;
 /// The tag of an [`Intake`] other than [`Intake::ALL`]. It precedes the tag of its [`Hello`].
 const INTAKE: u8 = 20;
 
+/// The tag of several [`PeerBody::Envelopes`].
+const BUNDLE: u8 = 21;
+
 /// Decodes the fields of an [`Intake`], and the tag after them.
 fn decode_intake(reader: &mut Reader) -> Result<(Intake, u8), WireError> {
     let growth = [Growth::Accepted, Growth::Later, Growth::Refused].get(usize::from(reader.u8()?));
@@ -437,9 +441,12 @@ impl Encode for PeerMessage {
                 out.put_u64_le(*request_id);
                 out.put_u32_le(*offset);
             }
-            PeerBody::Envelope(envelope) => {
-                out.put_u8(9);
-                envelope.encode(out);
+            PeerBody::Envelopes(envelopes) => {
+                match u8::try_from(envelopes.len()).expect("a bundle is short") {
+                    1 => out.put_u8(9),
+                    count => out.put_slice(&[BUNDLE, count]),
+                }
+                envelopes.iter().for_each(|envelope| envelope.encode(out));
             }
             PeerBody::StateSum { range, sum } => {
                 out.put_u8(match sum.of {
@@ -538,7 +545,8 @@ impl Decode for PeerMessage {
                     crc: reader.u32()?,
                 },
             },
-            9 => PeerBody::Envelope(Box::new(RangeEnvelope::decode(reader)?)),
+            9 => PeerBody::Envelopes(vec![RangeEnvelope::decode(reader)?]),
+            BUNDLE => PeerBody::Envelopes(RangeEnvelope::decode_bundle(reader)?),
             tag => return Err(WireError::UnknownTag { what: "peer message", tag }),
         };
         Ok(Self { session, sent_ts, versions, body })

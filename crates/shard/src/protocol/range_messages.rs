@@ -6,10 +6,19 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_txn::TxnMessage;
-use palisade_wire::{Decode, Encode, NodeId, PeerAddress, RangeId, Reader, ShardId, WireError};
+use palisade_txn::{TxnMessage, Vote};
+use palisade_wire::{
+    Decode, Encode, Evaluation, NodeId, PeerAddress, RangeId, Reader, ShardId, WireError,
+};
 
 use super::{feed_messages::FeedMessage, policy_messages::NodePolicy};
+
+/// Limit on the envelopes in one message between shards.
+pub(crate) const MAX_BUNDLED: usize = 64;
+
+/// Limits on the part or the results in a message that is bundled with others.
+const MAX_SMALL_BYTES: usize = 1024;
+const MAX_SMALL_PARTS: usize = 16;
 
 /// A message from one range to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,6 +76,27 @@ pub struct Greeting {
 }
 
 impl RangeMessage {
+    /// Returns true for a step of two-phase commit that may be bundled with others.
+    #[inline]
+    pub(crate) fn is_small(&self) -> bool {
+        match self {
+            Self::Txn(TxnMessage::Prepare(request)) => {
+                let part = &request.part.commit;
+                part.parts() <= MAX_SMALL_PARTS && part.bytes() <= MAX_SMALL_BYTES
+            }
+            Self::Txn(TxnMessage::Vote(Vote {
+                evaluation: Evaluation::Holds(integers), ..
+            })) => integers.len() <= MAX_SMALL_PARTS,
+            other => matches!(other, Self::Txn(_)),
+        }
+    }
+
+    /// Returns true if no request waits for it.
+    #[inline]
+    pub(crate) fn is_deferred(&self) -> bool {
+        matches!(self, Self::Txn(TxnMessage::Done { .. }))
+    }
+
     /// See [`TxnMessage::answer_of_retired`].
     pub(crate) fn answer_of_retired(&self) -> Option<Self> {
         let Self::Txn(message) = self else { return None };
@@ -87,6 +117,18 @@ impl RangeEnvelope {
         message: RangeMessage,
     ) -> Self {
         Self { from, from_range, to, to_range, redirects: 0, message }
+    }
+
+    /// Decodes a number of envelopes, and then these.
+    pub(crate) fn decode_bundle(reader: &mut Reader) -> Result<Vec<Self>, WireError> {
+        let count @ 2..=MAX_BUNDLED = usize::from(reader.u8()?) else {
+            return Err(WireError::Invalid("a bundle has too few or too many messages"));
+        };
+        let mut envelopes = Vec::with_capacity(count);
+        for _ in 0..count {
+            envelopes.push(Self::decode(reader)?);
+        }
+        Ok(envelopes)
     }
 
     /// Returns the shard of `node` that takes this message from another shard of that node. Shard 0

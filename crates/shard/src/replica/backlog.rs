@@ -3,7 +3,7 @@
 //! An entry must wait for the rows that its conditions test. Later entries wait with it, and their
 //! rows are read meanwhile.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, mem};
 
 use palisade_replication::{Append, Entry};
 use palisade_storage::{Damaged, LoadedRows};
@@ -31,6 +31,8 @@ pub(super) struct Backlog {
     /// The rows that were loaded for the next entry. They may leave the memory before the last one
     /// is there.
     next_rows: LoadedRows,
+    /// How many of the last loads for it have failed.
+    failed_loads: usize,
     /// Index of the last entry whose rows were requested.
     requested_index: u64,
     /// True if the next entry installs a chunk, and waits for a checkpoint.
@@ -135,7 +137,9 @@ impl Backlog {
             member.applied.engine.keep(&self.next_rows);
             let Some(entry) = self.committed.front() else { return true };
             let missing = member.applied.missing(&entry.payload);
-            if missing.is_empty() || member.applied.doubts.lacks_rows {
+            // A damaged row must not keep the other commands of a batch from theirs.
+            let failed = mem::take(&mut self.failed_loads);
+            if missing.is_empty() || member.applied.doubts.lacks_rows && missing.len() <= failed {
                 self.next_rows.clear();
                 return true;
             }
@@ -188,7 +192,10 @@ impl Backlog {
     ) {
         match rows {
             Ok(rows) => self.next_rows.append(rows),
-            Err(damaged) => repair.entry_lacks_row(self.next_index(), damaged, member, turn),
+            Err(damaged) => {
+                self.failed_loads += 1;
+                repair.entry_lacks_row(self.next_index(), damaged, member, turn);
+            }
         }
     }
 }

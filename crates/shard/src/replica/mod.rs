@@ -619,16 +619,14 @@ impl Replica {
         };
         match self.applied.apply_blind(&entry, oldest_ts, self.config.planted, answer) {
             Some(read_keys) => turn.work.keys(read_keys, 0),
-            None => match self.apply_any(&entry, oldest_ts, turn) {
-                Ok(None) => {}
-                Ok(Some(outcome)) => self.proposals.answer(range, at, outcome, turn),
-                Err(cause) => {
+            None => {
+                if let Err(cause) = self.apply_any(&entry, oldest_ts, turn) {
                     let unreadable = UnreadableEntry { range, index: entry.index, cause };
                     let Parts { mut member, repair, backlog, .. } = self.parts();
                     repair.stop_before(unreadable, &mut member, turn);
                     return backlog.put_back(entry);
                 }
-            },
+            }
         }
         self.proposals.applied(range, entry.index, turn);
         self.backlog.applied(&entry);
@@ -638,48 +636,69 @@ impl Replica {
         comparison.compare_if_due(turn.version, &member);
     }
 
-    /// Applies an entry of any kind, and carries out what follows from it. Returns the outcome for
-    /// the proposer of its last command, or why the entry can't be read.
+    /// Applies an entry of any kind, and carries out what follows from it. Returns an error if the
+    /// entry can't be read.
     #[inline(never)]
     fn apply_any(
         &mut self,
         entry: &Entry,
         oldest_ts: Timestamp,
         turn: &mut Turn<'_>,
-    ) -> Result<Option<Outcome>, WireError> {
-        let range = self.descriptor.range;
-        let applied = self.applied.apply(range, entry, oldest_ts, self.config.planted, turn.work);
-        let effect = match applied {
-            Ok(effect) => effect,
+    ) -> Result<(), WireError> {
+        match self.applied.apply(entry, oldest_ts, self.config.planted, turn.work, turn.scratch) {
+            Ok(()) => {}
             Err(NotApplied::Contradiction(reason)) => {
-                turn.invalid(range, InvalidMessage { from: None, reason });
-                Effect::of_skipped(&entry.payload)
+                turn.invalid(self.descriptor.range, InvalidMessage { from: None, reason });
             }
-            Err(NotApplied::Unreadable(cause)) => return Err(cause),
-        };
-        let Some(Effect { earlier, outcome, changed, settling, .. }) = effect else {
-            return Ok(None);
-        };
-        for outcome in earlier {
-            self.proposals.answer(range, (entry.index, entry.term), outcome, turn);
+            Err(NotApplied::Unreadable(cause)) => {
+                turn.scratch.effects.clear();
+                return Err(cause);
+            }
         }
-        if let Some((update, decision)) = changed.map(|changed| *changed) {
+        let mut effects = mem::take(&mut turn.scratch.effects);
+        for effect in &mut effects {
+            self.carry_out(effect, (entry.index, entry.term), turn);
+        }
+        effects.clear();
+        turn.scratch.effects = effects;
+        Ok(())
+    }
+
+    /// Carries out the effect of a command in the entry `at`, and answers its proposer.
+    #[inline]
+    fn carry_out(&mut self, effect: &mut Effect, at: (u64, u64), turn: &mut Turn<'_>) {
+        if let Some((update, decision)) = effect.changed.take().map(|changed| *changed) {
             turn.effects.installs.push(update);
             turn.effects.notices().decisions.push(decision);
         }
-        let Some(settling) = settling else { return Ok(Some(outcome)) };
-        let answer = self.leading().and_then(|mut leading| leading.settle(&settling, turn));
-        if let Settling::Decided { txn, .. } | Settling::Resolved { txn, .. } = settling {
-            let (reads, mut cx) = self.reading();
-            reads.answer_reads_behind(txn, &mut cx, turn);
+        let answer = effect.settling.as_ref().and_then(|settling| self.settle(settling, turn));
+        if self.proposals.wait_for(at.0) {
+            let outcome = mem::replace(&mut effect.outcome, Outcome::ControlDone);
+            // An earlier try may have committed, and the range may have forgotten that.
+            let answer = answer.filter(|_| outcome != Outcome::Rejected(Rejection::Expired));
+            self.proposals.answer(self.descriptor.range, at, answer.unwrap_or(outcome), turn);
         }
-        if let Settling::Installed { txn, step, written_bytes, .. } = settling {
-            self.checkpoints.add_late_rows(self.late_rows_bytes(txn, step));
-            turn.metrics.installed_bytes += u64::from(written_bytes);
+    }
+
+    /// Continues after a step of two-phase commit. Returns the answer to its client, if the leader
+    /// knows more than the entry.
+    #[inline]
+    fn settle(&mut self, settling: &Settling, turn: &mut Turn<'_>) -> Option<Outcome> {
+        let answer = self.leading().and_then(|mut leading| leading.settle(settling, turn));
+        match *settling {
+            Settling::Decided { txn, .. } | Settling::Resolved { txn, .. }
+                if !self.reads.is_empty() =>
+            {
+                let (reads, mut cx) = self.reading();
+                reads.answer_reads_behind(txn, &mut cx, turn);
+            }
+            Settling::Installed { txn, step, written_bytes, .. } => {
+                self.checkpoints.add_late_rows(self.late_rows_bytes(txn, step));
+                turn.metrics.installed_bytes += u64::from(written_bytes);
+            }
+            _ => {}
         }
-        // An earlier try may have committed, and the range may have forgotten that.
-        let has_expired = outcome == Outcome::Rejected(Rejection::Expired);
-        Ok(answer.filter(|_| !has_expired).or(Some(outcome)))
+        answer
     }
 
     /// Returns the lowest timestamp whose versions stay in memory. `oldest_ts` is the shard's.

@@ -16,7 +16,7 @@ pub(super) const MAX_WAITING: usize = 64 * 1024;
 /// Requests whose entries are ordered but not applied.
 #[derive(Debug, Default)]
 pub(super) struct Proposals {
-    /// In the order of the log. A batch has one for each of its commits, or none.
+    /// In the order of the log. A batch has one for each of its commands, or none.
     pending: VecDeque<Proposal>,
 }
 
@@ -41,6 +41,12 @@ impl Proposals {
 
     pub(super) fn is_empty(&self) -> bool {
         self.pending.is_empty()
+    }
+
+    /// Returns true if a request waits for an entry up to `index`.
+    #[inline]
+    pub(super) fn wait_for(&self, index: u64) -> bool {
+        self.pending.front().is_some_and(|proposal| proposal.index <= index)
     }
 
     /// Returns when the oldest request was ordered, on the monotonic clock.

@@ -70,24 +70,21 @@ fn survey_transactions(applied: &Applied, group: &Group, survey: &mut ReplicaSur
     let parts =
         undecided.iter().map(|it| (it.prepare.txn, part(&it.prepare, it.footprint.as_ref())));
     let mut prepared: BTreeMap<_, _> = parts.collect();
-    survey.decided = state
-        .decided
-        .keys()
-        .copied()
-        .chain(decided.iter().map(|it| it.prepare.txn))
-        .map(numbers)
-        .collect();
-    for entry in unapplied_commands(applied, group) {
-        match Command::of_distributed(&entry.payload) {
-            Some(Command::Prepare(prepare)) => {
+    let installing = decided.iter().map(|it| it.prepare.txn);
+    survey.decided =
+        state.decided.sorted().map(|(txn, _)| txn).chain(installing).map(numbers).collect();
+    let entries = unapplied_commands(applied, group);
+    for command in entries.flat_map(|entry| Command::all_distributed(&entry.payload)) {
+        match command {
+            Command::Prepare(prepare) => {
                 let footprint = state.stages.footprint(prepare.txn, prepare.writes.staged_chunks);
                 prepared.insert(prepare.txn, part(&prepare, footprint.as_ref()));
             }
-            Some(Command::Resolve { txn, .. } | Command::Install { txn, step: 0, .. }) => {
+            Command::Resolve { txn, .. } | Command::Install { txn, step: 0, .. } => {
                 prepared.remove(&txn);
                 survey.decided.push(numbers(txn));
             }
-            Some(Command::Decide(decide)) => survey.decided.push(numbers(decide.request.txn)),
+            Command::Decide(decide) => survey.decided.push(numbers(decide.request.txn)),
             _ => {}
         }
     }
@@ -131,7 +128,7 @@ fn part(prepare: &Prepare, footprint: Option<&Footprint>) -> PreparedPart {
     PreparedPart {
         txn: numbers(prepare.txn),
         coordinator: prepare.coordinator,
-        participants: prepare.participants.clone(),
+        participants: prepare.participants.to_vec(),
         key,
     }
 }

@@ -17,15 +17,15 @@ mod topology;
 
 use std::mem;
 
-use bytes::BytesMut;
 use palisade_base::Work;
 use palisade_clock::{Hlc, Now};
 use palisade_control::{MapUpdate, RangeDescriptor, RangeMap};
+use palisade_replication::Context;
 use palisade_storage::Disk;
-use palisade_wire::RangeId;
+use palisade_wire::{ClusterVersion, RangeId};
 
 use crate::{
-    Recovered,
+    Recovered, TestFault,
     clock_health::ClockHealth,
     cluster::{Cluster, controller::Controller},
     config::{ShardConfig, ShardError},
@@ -35,12 +35,13 @@ use crate::{
         checkpoints::{advance_checkpoints, release_memory},
     },
     metrics::Metrics,
-    outbox::Outbox,
+    outbox::{MAX_IDLE_QUEUE, Outbox},
     protocol::policy_messages::NodePolicy,
     replay::SHARD_RECORD,
     replica::Replica,
     replicas::Replicas,
     requests::{Requests, forwarding::is_peer},
+    state::Scratch,
     throttle::{Throttle, allowance::Allowance, warm_up::WarmUp},
     turn::{Input, ShardEffects, Turn},
 };
@@ -82,7 +83,7 @@ pub struct Shard {
     /// It has left them for lack of time.
     is_busy: bool,
     /// See [`Turn::scratch`]; kept for its capacity.
-    scratch: BytesMut,
+    scratch: Scratch,
 }
 
 /// The parts of a shard that stay usable while the others are lent as a [`Turn`].
@@ -150,7 +151,7 @@ impl Shard {
             has_inputs: false,
             inputs_wait: false,
             is_busy: false,
-            scratch: BytesMut::new(),
+            scratch: Scratch::default(),
             config,
         })
     }
@@ -286,6 +287,7 @@ impl Shard {
         self.cluster.write_record(&mut self.outbox, &mut self.effects);
         self.replicas.write_removals(&mut self.outbox, &mut self.disk, &mut self.effects);
         self.cluster.forget_retired();
+        self.send_addressed(now);
         self.end_replica_turns(now);
         if ticked {
             self.share_policy(now);
@@ -298,21 +300,27 @@ impl Shard {
         self.release_effects(now);
 
         let Self { replicas, requests, throttle, effects, .. } = self;
-        let next_read_us = requests.next_read_us(now);
+        let (next_read_us, is_touched) =
+            (requests.next_read_us(now), !replicas.touched().is_empty());
         let waits_us = [
             effects.wake_after_us,
             next_read_us,
             throttle.next_us(now),
-            replicas.is_unfinished().then_some(0),
+            (replicas.is_unfinished() || is_touched).then_some(0),
             self.maintenance.next_us(replicas, &self.disk, throttle, !effects.appends.is_empty()),
         ];
         effects.wake_after_us = waits_us.into_iter().flatten().min();
         self.inputs_wait |= next_read_us == Some(0);
         self.is_busy |= next_read_us == Some(0);
         self.work.renew();
-        let is_idle = || !self.inputs_wait && !throttle.holds_writes() && replicas.is_idle();
+        let is_idle =
+            || !self.inputs_wait && !is_touched && !throttle.holds_writes() && replicas.is_idle();
         requests.finish_drain(is_idle, self.outbox.appends(), now);
-        mem::take(effects)
+        let mut ended = mem::take(effects);
+        if ended.addressed.capacity() <= MAX_IDLE_QUEUE {
+            mem::swap(&mut ended.addressed, &mut effects.addressed);
+        }
+        ended
     }
 
     /// Writes this turn's share of SSTables, and after a tick that of copies or checkpoints.
@@ -367,8 +375,12 @@ impl Shard {
         if ticked {
             cluster.drop_replicas(replicas, &mut self.disk, &mut self.work);
         }
-        cluster.address_messages(&self.config, replicas, outbox, effects);
+        self.send_addressed(now);
+        // The entries of the replicas that this has touched are written in the next turn.
+        let cx = Context { now_us: now.monotonic_us, peers: self.cluster.peers() };
+        self.replicas.for_each_touched(|replica| replica.group.close_batch(cx));
         if ticked {
+            let Self { cluster, replicas, outbox, .. } = self;
             outbox.send_deferred();
             cluster.send_heartbeats(replicas, &mut self.throttle, outbox, now);
         }
@@ -381,7 +393,9 @@ impl Shard {
             out.notices().slow = slow;
         }
         let responses = self.requests.release_replies(out, &mut self.metrics, now);
-        self.outbox.end_turn(now, |sends| {
+        let may_bundle = self.cluster.versions().cluster >= ClusterVersion::BUNDLES
+            || self.config.planted.is(TestFault::EarlyBundles);
+        self.outbox.end_turn(may_bundle, now, |sends| {
             if !self.clock.is_broken() {
                 if !responses.is_empty() {
                     sends.extend(responses);

@@ -6,9 +6,12 @@ use palisade_txn::TxnMessage;
 use palisade_wire::{NodeVersions, PeerAddress, RangeId};
 
 use super::{Parts, Shard};
-use crate::protocol::{
-    messages::{PeerBody, PeerMessage},
-    range_messages::{RangeEnvelope, RangeMessage},
+use crate::{
+    protocol::{
+        messages::{PeerBody, PeerMessage},
+        range_messages::{RangeEnvelope, RangeMessage},
+    },
+    work::WAITING_EIGHTHS,
 };
 
 impl Shard {
@@ -78,11 +81,8 @@ impl Shard {
             PeerBody::NextPiece { request_id, offset } => {
                 self.outbox.send(from, self.requests.next_piece((from, request_id), offset, now));
             }
-            PeerBody::Envelope(envelope) if envelope.to != self.config.at => {
-                self.cluster.post(*envelope, &mut self.outbox, &mut self.effects);
-            }
+            PeerBody::Envelopes(envelopes) => self.receive_envelopes(envelopes, now),
             _ if !self.cluster.is_admitted() => {}
-            PeerBody::Envelope(envelope) => self.receive_envelope(*envelope, now),
             PeerBody::Raft { range, mut message } if !fits && self.is_new_leader(range, from) => {
                 // The replica must know its leader, even if it can't hold the entries.
                 message.body.keep_entries(None);
@@ -127,6 +127,45 @@ impl Shard {
     fn is_new_leader(&self, range: RangeId, leader: PeerAddress) -> bool {
         let replica = self.replicas.get(range);
         replica.is_some_and(|replica| replica.group.leader() != Some(leader))
+    }
+
+    fn receive_envelopes(&mut self, envelopes: Vec<RangeEnvelope>, now: Now) {
+        // The first one was counted as an input.
+        (1..envelopes.len()).for_each(|_| self.work.input(0));
+        for envelope in envelopes {
+            if !self.hlc.is_possible(envelope.message.proposed_ts(), now.wall) {
+                self.clock.rejections += 1;
+            } else if envelope.to != self.config.at {
+                self.cluster.post(envelope, &mut self.outbox, &mut self.effects);
+            } else if self.cluster.is_admitted() {
+                self.receive_envelope(envelope, now);
+            }
+        }
+    }
+
+    /// Sends the messages that replicas have addressed to ranges. Steps of two-phase commit for the
+    /// ranges of this shard are delivered at once, so that their entries share the turn's sync.
+    #[inline]
+    pub(super) fn send_addressed(&mut self, now: Now) {
+        // A delivery may cause further messages.
+        while let Some(addressed) = self.effects.addressed.pop_front() {
+            // The room in the log for a first try was counted with its commit.
+            let is_first_step =
+                addressed.tries == 0 && matches!(addressed.message, RangeMessage::Txn(_));
+            let Some(envelope) = self.cluster.address(addressed, &self.config, &self.replicas)
+            else {
+                continue;
+            };
+            if is_first_step
+                && envelope.to == self.config.at
+                && self.work.is_below_eighths(WAITING_EIGHTHS)
+            {
+                self.work.input(envelope.log_bytes());
+                self.receive_envelope(envelope, now);
+            } else {
+                self.cluster.post(envelope, &mut self.outbox, &mut self.effects);
+            }
+        }
     }
 
     /// Passes a message for this shard to the replica that it is for.

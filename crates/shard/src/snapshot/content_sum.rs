@@ -72,9 +72,11 @@ impl ContentSum {
                     sum.add_numbers(STAGED, [expires_ts.to_bits()]);
                     add_txn(&mut sum, txn);
                 }
-                for (txn, Decided { commit_ts, expires_ts, participants }) in &distributed.decided {
+                for (txn, Decided { commit_ts, expires_ts, participants }) in
+                    distributed.decided.sorted()
+                {
                     sum.add_numbers(DECIDED, [commit_ts.to_bits(), expires_ts.to_bits()]);
-                    add_txn(&mut sum, *txn);
+                    add_txn(&mut sum, txn);
                     add_ranges(&mut sum, participants);
                 }
                 outcomes.to_pieces()
@@ -142,7 +144,8 @@ impl ContentSum {
 }
 
 fn add_prepared(sum: &mut Fingerprint, prepared: &Prepared) {
-    let Prepared { index, floor_ts, prepare, evaluation, footprint: _, installed } = prepared;
+    let Prepared { index, floor_ts, prepare, fingerprint: _, evaluation, footprint: _, installed } =
+        prepared;
     let Prepare {
         proposed_ts,
         txn,

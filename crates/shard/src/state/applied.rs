@@ -15,10 +15,11 @@ use palisade_wire::{Outcome, Page, RangeId, ScanRequest, Span, TxnId, crc_hasher
 
 use super::{
     control::ControlState,
-    data::DataState,
+    data::{DataState, EntryContext},
     distributed::Distributed,
     doubts::Doubts,
     effect::{Effect, NotApplied},
+    scratch::Scratch,
 };
 use crate::fault::TestFault;
 
@@ -170,8 +171,8 @@ impl Applied {
         count
     }
 
-    /// Applies the next entry. Returns what follows from it, or `None` for an entry that only marks
-    /// the start of a term. Versions that a read at `oldest_ts` or later sees are kept.
+    /// Applies the next entry. Adds the effect of each command to [`Scratch::effects`], and none
+    /// for the start of a term. Versions that a read at `oldest_ts` or later sees are kept.
     ///
     /// # Errors
     ///
@@ -182,28 +183,26 @@ impl Applied {
     /// If the entry does not follow the last one.
     pub(crate) fn apply(
         &mut self,
-        range: RangeId,
         entry: &Entry,
         oldest_ts: Timestamp,
         planted: Planted<TestFault>,
         work: &mut Work,
-    ) -> Result<Option<Effect>, NotApplied> {
+        scratch: &mut Scratch,
+    ) -> Result<(), NotApplied> {
         let Entry { index, kind, ref payload, .. } = *entry;
-        assert_eq!(index, self.index + 1, "{range}: applies out of order");
-        let applied = match (kind, &mut self.state) {
-            (EntryKind::Command, _) if payload.is_empty() => Ok(None),
+        assert_eq!(index, self.index + 1, "entries are applied out of order");
+        let Scratch { commands, effects, parts: spare, .. } = scratch;
+        let mut applied = Ok(());
+        match (kind, &mut self.state) {
+            (EntryKind::Command, _) if payload.is_empty() => {}
             (EntryKind::Command, RangeState::Data(data)) => {
-                let lacking = self.doubts.begin_entry((data, &self.engine), payload);
-                let applied = apply_each(payload, |command| {
-                    let apply = |data: &mut DataState, engine: &mut Engine| {
-                        data.apply(engine, (index, command.clone()), oldest_ts, planted, work)
-                    };
-                    let command = (command, lacking.as_deref());
-                    let applied = self.doubts.apply((data, &mut self.engine), command, apply);
-                    self.engine.end_writes();
-                    applied
-                });
-                applied.map(Some)
+                Commands::decode(payload, spare, commands)?;
+                let mut cx = EntryContext { index, payload, planted, work, spare, garbage: 0 };
+                let state = (&mut **data, &mut self.engine, &mut self.doubts);
+                applied = apply_each(state, commands, &mut cx, effects);
+                if cx.garbage > 0 {
+                    self.engine.collect(oldest_ts, cx.garbage);
+                }
             }
             (EntryKind::Command, RangeState::Control(control)) => {
                 let mut command = ControlCommand::from_bytes(payload)?;
@@ -213,9 +212,9 @@ impl Applied {
                         update.base = control.policy.number();
                     }
                 }
-                Ok(Some(control.apply(command)))
+                effects.push(control.apply(command));
             }
-            (EntryKind::Members, _) => Ok(Some(Effect::done())),
+            (EntryKind::Members, _) => effects.push(Effect::done()),
             (EntryKind::Seal, RangeState::Data(data)) => {
                 if mem::take(&mut data.is_shadow) {
                     // The entries so far differ from node to node.
@@ -223,10 +222,9 @@ impl Applied {
                     data.change_feeds.end_inheritance(&mut self.engine);
                 }
                 self.engine.raise(Command::proposed_ts_of(payload));
-                Ok(None)
             }
-            (EntryKind::Seal, RangeState::Control(_)) => Ok(None),
-        };
+            (EntryKind::Seal, RangeState::Control(_)) => {}
+        }
         if !matches!(applied, Err(NotApplied::Unreadable(_))) {
             self.end_entry(entry);
         }
@@ -282,9 +280,9 @@ impl Applied {
     /// Returns the highest timestamp at which nothing can change any more: below the floors of all
     /// prepared transactions. `None` if the rows of that time were collected.
     pub(crate) fn settled_ts(&self) -> Option<Timestamp> {
-        let prepared = self.state.distributed().into_iter().flat_map(|it| it.prepared.iter());
-        let floors = prepared.map(|prepared| prepared.floor_ts.previous());
-        let settled_ts = floors.fold(self.engine.last_ts(), Timestamp::min);
+        let floor_ts = self.state.distributed().and_then(|it| it.prepared.lowest_floor_ts());
+        let last_ts = self.engine.last_ts();
+        let settled_ts = floor_ts.map_or(last_ts, |floor_ts| floor_ts.previous().min(last_ts));
         (settled_ts >= self.engine.horizon_ts()).then_some(settled_ts)
     }
 
@@ -308,22 +306,33 @@ impl Applied {
     }
 }
 
-/// Calls `apply` with each command of a payload, unless one is unreadable.
+/// Takes the decoded commands of an entry, applies them, and adds an effect for each. Returns the
+/// error of the last one that was not applied.
+#[inline]
 fn apply_each(
-    payload: &Bytes,
-    mut apply: impl FnMut(&Bytes) -> Result<Effect, NotApplied>,
-) -> Result<Effect, NotApplied> {
-    let commands = Commands::of(payload);
-    if !commands.is_batch() {
-        return apply(payload);
+    (data, engine, doubts): (&mut DataState, &mut Engine, &mut Doubts),
+    commands: &mut Vec<Command>,
+    cx: &mut EntryContext<'_>,
+    effects: &mut Vec<Effect>,
+) -> Result<(), NotApplied> {
+    let (has_doubts, entry, mut result) = (doubts.begin_entry(), cx.payload, Ok(()));
+    for (encoded, command) in Commands::of(entry).zip(commands.drain(..)) {
+        let (payload, command) =
+            (|| entry.slice_ref(encoded.payload), (command, encoded.fingerprint));
+        // An earlier command may have raised the first doubt.
+        let applied = if has_doubts || !doubts.is_empty() {
+            doubts.apply((data, engine), &payload(), |data, engine| data.apply(engine, command, cx))
+        } else {
+            data.apply(engine, command, cx)
+        };
+        engine.end_writes();
+        let effect = effects.push_mut(applied.unwrap_or_else(|error| {
+            result = Err(error);
+            Effect::of_skipped(&payload())
+        }));
+        doubts.add_lost(effect);
     }
-    Command::from_payload(payload.clone())?;
-    // Copies, because a stored value would otherwise keep the whole batch in memory.
-    let all: Vec<_> = commands.map(|it| apply(&Bytes::copy_from_slice(it.payload))).collect();
-    let outcomes = all.into_iter().map(|applied| applied.map(|effect| effect.outcome));
-    let mut earlier = outcomes.collect::<Result<Vec<_>, _>>()?;
-    let outcome = earlier.pop().expect("a batch has commands");
-    Ok(Effect { earlier, outcome, ..Effect::done() })
+    result
 }
 
 fn digest(before: u32, index: u64, term: u64, payload: &[u8]) -> u32 {
@@ -347,8 +356,8 @@ impl Applied {
     /// Applies a command as the next entry.
     pub(crate) fn apply_command(&mut self, payload: Bytes, oldest_ts: Timestamp) {
         let entry = Entry { index: self.index + 1, term: 1, kind: EntryKind::Command, payload };
-        self.apply(RangeId(1), &entry, oldest_ts, Planted::default(), &mut Work::new(u32::MAX))
-            .unwrap();
+        let (work, scratch) = (&mut Work::new(u32::MAX), &mut Scratch::default());
+        self.apply(&entry, oldest_ts, Planted::default(), work, scratch).unwrap();
     }
 }
 
@@ -412,10 +421,9 @@ mod tests {
         let apply = |state: &mut Applied, payload| {
             let entry =
                 Entry { index: state.index + 1, term: 1, kind: EntryKind::Command, payload };
-            let mut work = Work::new(u32::MAX);
-            let effect = state.apply(RangeId(1), &entry, oldest_ts, planted, &mut work);
-            let Effect { earlier, outcome, .. } = effect.unwrap().unwrap();
-            ([earlier, vec![outcome]].concat(), work.used())
+            let (mut work, mut scratch) = (Work::new(u32::MAX), Scratch::default());
+            state.apply(&entry, oldest_ts, planted, &mut work, &mut scratch).unwrap();
+            (Vec::from_iter(scratch.effects.into_iter().map(|it| it.outcome)), work.used())
         };
         for index in 1..500 {
             let commit = |_| Command::Commit(blind_commit(&mut random, 10 + index / 2));

@@ -6,7 +6,7 @@ use palisade_clock::Timestamp;
 use palisade_storage::{Engine, Wanted};
 use palisade_txn::{
     Attempt, BlindCommit, BlindCommits, Command, Commands, CommitCommand, OutcomeTable, Settled,
-    Verdict,
+    SpareParts, Verdict,
 };
 use palisade_wire::{Commit, Evaluation, Outcome, Rejection, RestoreMark, Write};
 
@@ -46,30 +46,41 @@ impl Default for DataState {
     }
 }
 
+/// What the commands of one entry share while they are applied.
+pub(super) struct EntryContext<'a> {
+    pub(super) index: u64,
+    pub(super) payload: &'a Bytes,
+    pub(super) planted: Planted<TestFault>,
+    pub(super) work: &'a mut Work,
+    pub(super) spare: &'a mut SpareParts,
+    /// How much garbage to collect after the last command. An earlier collection could drop a row
+    /// that was loaded for a later command.
+    pub(super) garbage: usize,
+}
+
 impl DataState {
-    /// Applies a command of the entry at `index`. Versions that a read at `oldest_ts` or later
-    /// sees are kept.
+    /// Applies a command. Only a batch states its `fingerprint`.
     ///
     /// # Errors
     ///
     /// [`NotApplied`]. The state is unchanged then.
-    pub(crate) fn apply(
+    pub(super) fn apply(
         &mut self,
         engine: &mut Engine,
-        (index, payload): (u64, Bytes),
-        oldest_ts: Timestamp,
-        planted: Planted<TestFault>,
-        work: &mut Work,
+        (command, fingerprint): (Command, Option<u32>),
+        cx: &mut EntryContext<'_>,
     ) -> Result<Effect, NotApplied> {
         let Self { outcomes, distributed, restore, change_feeds, is_shadow } = self;
+        let EntryContext { index, payload, planted, ref mut work, ref mut spare, ref mut garbage } =
+            *cx;
         let payload_bytes = payload.len();
-        let parts = Parts { engine, outcomes, distributed, oldest_ts, planted };
-        let mut command = match Command::from_payload(payload.clone())? {
+        let parts = Parts { engine, outcomes, distributed, garbage, planted };
+        let mut command = match command {
             Command::Commit(command) => command,
             Command::Batch(_) => unreachable!("its commands are applied one by one"),
             Command::Prepare(mut prepare) => {
                 keep(&mut prepare.writes, payload_bytes, work);
-                return parts.prepare(index, prepare);
+                return parts.prepare((index, fingerprint), prepare);
             }
             Command::Decide(mut decide) => {
                 keep(&mut decide.request.commit, payload_bytes, work);
@@ -78,8 +89,10 @@ impl DataState {
             Command::Prevent { proposed_ts, txn, expires_ts, coordinator } => {
                 return Ok(parts.prevent(proposed_ts, (txn, expires_ts), coordinator));
             }
-            Command::Resolve { txn, commit_ts } => return parts.resolve(txn, commit_ts),
-            Command::Stage(request) => return Ok(parts.stage((index, payload), &request, work)),
+            Command::Resolve { txn, commit_ts } => return parts.resolve(txn, commit_ts, spare),
+            Command::Stage(request) => {
+                return Ok(parts.stage((index, payload.clone()), &request, work));
+            }
             Command::Install { txn, commit_ts, step } => {
                 return parts.install(txn, commit_ts, step, work);
             }
@@ -110,11 +123,11 @@ impl DataState {
             }
             Command::InheritWrites { commit_ts, mut writes } => {
                 keep(&mut writes, payload_bytes, work);
-                write_inherited(engine, commit_ts, writes, oldest_ts);
+                write_inherited(engine, commit_ts, &mut writes, garbage);
                 return Ok(Effect::done());
             }
             Command::InheritPiece(commit_ts, piece) => {
-                return Ok(large_values::inherit(engine, commit_ts, piece, oldest_ts, work));
+                return Ok(large_values::inherit(engine, commit_ts, piece, garbage, work));
             }
             Command::InheritChangeFeeds(records) => {
                 change_feeds.inherit(records, engine);
@@ -126,7 +139,7 @@ impl DataState {
                 return Ok(Effect::done());
             }
             Command::Forget(txns) => {
-                txns.iter().for_each(|txn| drop(parts.distributed.decided.remove(txn)));
+                txns.into_iter().for_each(|txn| drop(parts.distributed.decided.remove(txn)));
                 return Ok(Effect::done());
             }
         };
@@ -135,7 +148,7 @@ impl DataState {
             command.request.commit.conditions.clear();
         }
         keep(&mut command.request.commit, payload_bytes, work);
-        let outcome = apply_commit(engine, outcomes, command, oldest_ts, planted);
+        let outcome = apply_commit(engine, outcomes, command, garbage, planted);
         Ok(Effect { outcome, ..Effect::done() })
     }
 
@@ -202,15 +215,16 @@ impl DataState {
         if engine.is_in_memory() || BlindCommits::decode(payload, drop).is_some() {
             return Vec::new();
         }
+        if Commands::of(payload).is_batch() {
+            let commands = Commands::of(payload).map(|it| payload.slice_ref(it.payload));
+            let single = commands.filter(|command| !Commands::of(command).is_batch());
+            return single.flat_map(|command| self.missing_keys(engine, &command)).collect();
+        }
         let unread = |commit: &Commit| {
             commit.keys_read().filter(|key| engine.newest(key).is_none()).cloned().collect()
         };
         match Command::from_payload(payload.clone()) {
             Ok(Command::Commit(CommitCommand { request, .. })) => unread(&request.commit),
-            Ok(Command::Batch(_)) => {
-                let commands = Commands::of(payload).map(|it| payload.slice_ref(it.payload));
-                commands.flat_map(|command| self.missing_keys(engine, &command)).collect()
-            }
             Ok(Command::Prepare(prepare)) => unread(&prepare.writes),
             Ok(Command::Decide(decide)) => unread(&decide.request.commit),
             Ok(Command::Resolve { txn, commit_ts: Some(commit_ts) }) => {
@@ -301,7 +315,7 @@ fn apply_commit(
     engine: &mut Engine,
     outcomes: &mut OutcomeTable,
     command: CommitCommand,
-    oldest_ts: Timestamp,
+    garbage: &mut usize,
     planted: Planted<TestFault>,
 ) -> Outcome {
     let CommitCommand { proposed_ts, request } = command;
@@ -309,7 +323,7 @@ fn apply_commit(
     let commit_ts = commit_ts_after(as_of_ts, proposed_ts, &mut attempt, planted);
     engine.begin(commit_ts);
     outcomes.forget_expired(commit_ts);
-    let commit = request.commit;
+    let mut commit = request.commit;
     if let Some(outcome) = settled(outcomes.look_up(&attempt, commit_ts)) {
         return outcome;
     }
@@ -327,7 +341,12 @@ fn apply_commit(
     } else {
         Outcome::Committed { commit_ts, waited_us: 0 }
     };
-    write(engine, commit_ts, evaluation.fill_in(commit).expect("its rows were loaded"), oldest_ts);
+    write(
+        engine,
+        commit_ts,
+        evaluation.fill_in(&mut commit).expect("its rows were loaded"),
+        garbage,
+    );
     outcome
 }
 

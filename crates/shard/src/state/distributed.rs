@@ -7,7 +7,7 @@
 //!   before it. The writes of a prepared transaction get a timestamp at or above its floor, which
 //!   may lie below those of later entries.
 
-use std::collections::BTreeMap;
+use std::mem;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_base::Planted;
@@ -15,11 +15,11 @@ use palisade_clock::Timestamp;
 use palisade_storage::Engine;
 use palisade_txn::{
     Attempt, Chunk, CommitCommand, Decide, Decided, OutcomeTable, Prepare, Prepared, PreparedTable,
-    Settled, Settling, StageTable, Verdict,
+    Settled, Settling, SpareParts, StageTable, TxnMap, Verdict,
 };
 use palisade_wire::{
     Commit, Decode, Encode, Evaluation, Outcome, ParticipantCount, RangeId, Reader, Rejection,
-    TxnId, WireError,
+    Span, TxnId, WireError,
 };
 
 use super::{
@@ -30,13 +30,17 @@ use super::{
 };
 use crate::TestFault;
 
+/// So many prepared parts share the memory of their entries. Further ones are copied, because each
+/// may keep a whole batch in memory.
+const MAX_SHARING_PARTS: usize = 256;
+
 /// The state of a range's distributed transactions.
 #[derive(Debug, Default)]
 pub(crate) struct Distributed {
     /// Those of which the range holds a part, and whose decision it does not know.
     pub(crate) prepared: PreparedTable,
     /// Those that it has decided to commit, and that a participant may not have applied.
-    pub(crate) decided: BTreeMap<TxnId, Decided>,
+    pub(crate) decided: TxnMap<Decided>,
     /// The chunks of large transactions that are not prepared.
     pub(crate) stages: StageTable,
 }
@@ -46,8 +50,8 @@ pub(super) struct Parts<'a> {
     pub(super) engine: &'a mut Engine,
     pub(super) outcomes: &'a mut OutcomeTable,
     pub(super) distributed: &'a mut Distributed,
-    /// Versions that a read at this timestamp or later sees are kept.
-    pub(super) oldest_ts: Timestamp,
+    /// See [`write`].
+    pub(super) garbage: &'a mut usize,
     pub(super) planted: Planted<TestFault>,
 }
 
@@ -63,7 +67,7 @@ impl Distributed {
     /// range.
     pub(crate) fn has_older_than(&self, ts: Timestamp) -> bool {
         self.prepared.iter().any(|prepared| prepared.floor_ts < ts && prepared.installed.is_none())
-            || self.decided.values().any(|decided| decided.commit_ts < ts)
+            || self.decided.unordered().any(|decided| decided.commit_ts < ts)
     }
 
     /// Returns an error if a prepared transaction writes a key that a commit checks or writes. Its
@@ -100,7 +104,7 @@ impl Distributed {
 
     /// Encodes the decisions for a snapshot, one piece for each.
     pub(crate) fn decided_to_pieces(&self) -> impl Iterator<Item = Bytes> + '_ {
-        self.decided.iter().map(|(txn, Decided { commit_ts, expires_ts, participants })| {
+        self.decided.sorted().map(|(txn, Decided { commit_ts, expires_ts, participants })| {
             let mut out = BytesMut::new();
             txn.encode(&mut out);
             out.put_u64_le(commit_ts.to_bits());
@@ -128,9 +132,10 @@ impl Distributed {
 impl Parts<'_> {
     /// Prepares a transaction, unless it has expired, is decided or lacks chunks. A false condition
     /// is a part of its vote.
+    #[inline]
     pub(super) fn prepare(
         self,
-        index: u64,
+        (index, fingerprint): (u64, Option<u32>),
         mut prepare: Box<Prepare>,
     ) -> Result<Effect, NotApplied> {
         let Self { engine, outcomes, distributed, .. } = self;
@@ -146,8 +151,9 @@ impl Parts<'_> {
         let floor_ts = prepare.proposed_ts.max(engine.last_ts().next());
         engine.begin(floor_ts);
         outcomes.forget_expired(floor_ts);
-        // Any known outcome refuses it, so the fingerprint does not matter.
-        let attempt = Attempt { txn, fingerprint: 0, settled_below, expires_ts };
+        let fingerprint =
+            fingerprint.unwrap_or_else(|| CommitCommand::fingerprint(&prepare.writes));
+        let attempt = Attempt { txn, fingerprint, settled_below, expires_ts };
         let verdict = outcomes.look_up(&attempt, floor_ts);
         let settling = if is_prepared {
             Settling::Prepared(txn)
@@ -158,7 +164,19 @@ impl Parts<'_> {
             let rows = RowsAt::new(floor_ts);
             let (evaluation, installed) = (evaluate(engine, &prepare.writes, &rows), None);
             prepare.deadline_ts = prepare.deadline_ts.min(rows.next_ts());
-            let prepared = Prepared { index, floor_ts, prepare, evaluation, footprint, installed };
+            if distributed.prepared.len() >= MAX_SHARING_PARTS {
+                prepare.reads = prepare.reads.iter().map(Span::detached).collect();
+                prepare.writes = prepare.writes.detached();
+            }
+            let prepared = Prepared {
+                index,
+                floor_ts,
+                prepare,
+                fingerprint,
+                evaluation,
+                footprint,
+                installed,
+            };
             distributed.prepared.insert(prepared);
             Settling::Prepared(txn)
         } else {
@@ -170,7 +188,7 @@ impl Parts<'_> {
 
     /// Decides a transaction, unless it is decided already. A false condition aborts it.
     pub(super) fn decide(self, decide: Decide) -> Result<Effect, NotApplied> {
-        let Self { engine, outcomes, distributed, oldest_ts, planted } = self;
+        let Self { engine, outcomes, distributed, garbage, planted } = self;
         let Decide { proposed_ts, commits, participants, request } = decide;
         if distributed.prepared.get(request.txn).is_some() {
             return Err(NotApplied::Contradiction("another entry decides a prepared transaction"));
@@ -183,7 +201,7 @@ impl Parts<'_> {
         let (txn, expires_ts) = (attempt.txn, attempt.expires_ts);
         distributed.discard(txn, engine);
         // The session may have settled a commit that some participants do not know.
-        let decided = distributed.decided.get(&txn).map(|decided| decided.commit_ts);
+        let decided = distributed.decided.get(txn).map(|decided| decided.commit_ts);
         let known = decided.map(Settled::Committed).or_else(|| outcomes.outcome_of(txn));
         let mut refusal = Rejection::Aborted;
         let verdict = outcomes.look_up(&attempt, now_ts);
@@ -193,7 +211,7 @@ impl Parts<'_> {
         }
         let runs = commits && known.is_none() && verdict == Verdict::New;
         let evaluation = runs.then(|| evaluate(engine, &part, &RowsAt::new(now_ts)));
-        let commit_ts = match (known, evaluation.as_ref().and_then(|it| it.fill_in(part))) {
+        let commit_ts = match (known, evaluation.as_ref().and_then(|it| it.fill_in(&mut part))) {
             (Some(Settled::Committed(commit_ts)), _) => Some(commit_ts),
             (Some(_), _) => None,
             (None, Some(writes)) => {
@@ -203,7 +221,7 @@ impl Parts<'_> {
                     let decided = Decided { commit_ts: now_ts, expires_ts, participants };
                     distributed.decided.insert(txn, decided);
                 }
-                write(engine, now_ts, writes, oldest_ts);
+                write(engine, now_ts, writes, garbage);
                 Some(now_ts)
             }
             // This try never commits. An earlier one may have, if all participants know that.
@@ -221,6 +239,7 @@ impl Parts<'_> {
             Some(commit_ts) => Outcome::Committed { commit_ts, waited_us: 0 },
             None => Outcome::Rejected(refusal),
         };
+        let evaluation = evaluation.map(|evaluation| (evaluation, now_ts));
         let settling = Settling::Decided { txn, expires_ts, commit_ts, participants, evaluation };
         Ok(Effect { outcome, ..Effect::of(settling) })
     }
@@ -253,13 +272,18 @@ impl Parts<'_> {
     ///
     /// A late copy of a request can prepare a transaction once more whose decision was applied and
     /// forgotten. Its new floor is above the decision, and nothing is written again.
+    #[inline]
     pub(super) fn resolve(
         self,
         txn: TxnId,
         commit_ts: Option<Timestamp>,
+        spare: &mut SpareParts,
     ) -> Result<Effect, NotApplied> {
-        let Self { engine, outcomes, distributed, oldest_ts, planted } = self;
-        if distributed.prepared.get(txn).is_some_and(|it| !it.can_resolve(commit_ts)) {
+        let Self { engine, outcomes, distributed, garbage, planted } = self;
+        let is_unfinished = |part: &Prepared| !part.can_resolve(commit_ts);
+        if distributed.prepared.has_staged()
+            && distributed.prepared.get(txn).is_some_and(is_unfinished)
+        {
             return Err(NotApplied::Contradiction("a transaction ends before it is installed"));
         }
         let Some(prepared) = distributed.prepared.remove(txn) else {
@@ -269,22 +293,26 @@ impl Parts<'_> {
         if prepared.installed.is_none() {
             prepared.chunks().iter().for_each(|chunk| engine.unstage(chunk.index));
         }
-        let Prepared { prepare, floor_ts, evaluation, installed, .. } = prepared;
         let settled = commit_ts.map_or(Settled::Aborted, Settled::Committed);
-        outcomes.record_decided(&attempt(&prepare), settled);
-        let decides = prepare.is_coordinators();
-        let Prepare { coordinator, expires_ts, participants, writes, .. } = *prepare;
+        outcomes.record_decided(&prepared.attempt(), settled);
+        let Prepared { mut prepare, floor_ts, evaluation, installed, .. } = prepared;
         let mut lost = None;
         if let Some(commit_ts) = commit_ts.filter(|ts| *ts >= floor_ts && installed.is_none()) {
             // Later commits get higher timestamps than this one.
             if !planted.is(TestFault::LowDecisions) {
                 engine.raise(commit_ts);
             }
-            if evaluation == Evaluation::Unknown {
-                lost = Some((commit_ts, written_by(&writes).collect()));
+            if matches!(evaluation, Evaluation::Unknown) {
+                lost = Some((commit_ts, written_by(&prepare.writes).collect()));
             }
-            write(engine, commit_ts, evaluation.fill_in(writes).unwrap_or_default(), oldest_ts);
+            if let Some(writes) = evaluation.fill_in(&mut prepare.writes) {
+                write(engine, commit_ts, writes, garbage);
+            }
         }
+        let Prepare { coordinator, expires_ts, .. } = *prepare;
+        let (decides, participants) =
+            (prepare.is_coordinators(), mem::take(&mut prepare.participants));
+        spare.reuse(prepare);
         if !decides {
             return Ok(Effect { lost, ..Effect::of(Settling::Resolved { txn, coordinator }) });
         }
@@ -300,14 +328,5 @@ impl Parts<'_> {
         let settling =
             Settling::Decided { txn, expires_ts, commit_ts, participants, evaluation: None };
         Ok(Effect { outcome, lost, ..Effect::of(settling) })
-    }
-}
-
-pub(super) fn attempt(prepare: &Prepare) -> Attempt {
-    Attempt {
-        txn: prepare.txn,
-        fingerprint: CommitCommand::fingerprint(&prepare.writes),
-        settled_below: prepare.settled_below,
-        expires_ts: prepare.expires_ts,
     }
 }

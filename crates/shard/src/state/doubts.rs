@@ -17,7 +17,7 @@ use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::Engine;
 use palisade_txn::{Attempt, Command, CommitCommand, Decide, Verdict};
-use palisade_wire::{Commit, Outcome, Rejection, Span, TxnId};
+use palisade_wire::{Commit, Outcome, Span, TxnId};
 
 use super::{
     data::DataState,
@@ -74,48 +74,32 @@ impl Doubts {
         self.keys.iter().map(|span| (span, self.first_ts.unwrap_or_default().previous()))
     }
 
-    /// Begins the next entry. Returns the keys whose rows it needs and lacks, or `None` if no doubt
-    /// can concern it.
-    pub(crate) fn begin_entry(
-        &mut self,
-        (state, engine): (&DataState, &Engine),
-        payload: &Bytes,
-    ) -> Option<Vec<Bytes>> {
-        let has_doubts = mem::take(&mut self.lacks_rows) || !self.is_empty();
-        has_doubts.then(|| state.missing_keys(engine, payload))
+    /// Begins the next entry. Returns false if no doubt can concern it.
+    pub(crate) fn begin_entry(&mut self) -> bool {
+        mem::take(&mut self.lacks_rows) || !self.is_empty()
     }
 
-    /// Applies a command of that entry with `apply`, unless its outcome is in doubt. `lacking` is
-    /// the result of [`Doubts::begin_entry`].
+    /// Puts the writes in doubt that an applied command has lost.
+    #[inline]
+    pub(crate) fn add_lost(&mut self, effect: &mut Effect) {
+        if let Some((commit_ts, spans)) = effect.lost.take() {
+            self.add(spans.into_iter(), commit_ts);
+        }
+    }
+
+    /// Applies a command of that entry with `apply`, unless its outcome is in doubt.
     ///
     /// # Errors
     ///
     /// [`NotApplied`]. The state is unchanged then.
+    #[cold]
     pub(crate) fn apply(
         &mut self,
         (state, engine): (&mut DataState, &mut Engine),
-        (payload, lacking): (&Bytes, Option<&[Bytes]>),
+        payload: &Bytes,
         apply: impl FnOnce(&mut DataState, &mut Engine) -> Result<Effect, NotApplied>,
     ) -> Result<Effect, NotApplied> {
-        let mut effect = match lacking {
-            None => apply(state, engine)?,
-            Some(lacking) => self.apply_in_doubt((state, engine), (payload, lacking), apply)?,
-        };
-        if let Some((commit_ts, spans)) = effect.lost.take() {
-            self.add(spans.into_iter(), commit_ts);
-        }
-        Ok(effect)
-    }
-
-    fn apply_in_doubt(
-        &mut self,
-        (state, engine): (&mut DataState, &mut Engine),
-        (payload, lacking): (&Bytes, &[Bytes]),
-        apply: impl FnOnce(&mut DataState, &mut Engine) -> Result<Effect, NotApplied>,
-    ) -> Result<Effect, NotApplied> {
-        let mut missing = state.missing_keys(engine, payload);
-        // An earlier command of a batch may have collected the knowledge that a key is absent.
-        missing.retain(|key| lacking.contains(key));
+        let missing = state.missing_keys(engine, payload);
         let DataState { outcomes, distributed, .. } = state;
         self.commits.retain(|_, expires_ts| *expires_ts >= engine.last_ts());
         let mut resolved_ts = None;
@@ -138,10 +122,7 @@ impl Doubts {
                         self.commits.insert(request.txn, request.expires_ts);
                         self.add(written_by(&request.commit), commit_ts);
                     }
-                    return Ok(Effect {
-                        outcome: Outcome::Rejected(Rejection::Unknown),
-                        ..Effect::of_skipped(payload).unwrap_or_else(Effect::done)
-                    });
+                    return Ok(Effect::of_skipped(payload));
                 }
                 request.commit
             }

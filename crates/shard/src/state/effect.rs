@@ -1,4 +1,4 @@
-//! What follows from an entry that was applied.
+//! What follows from a command that was applied.
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
@@ -6,11 +6,9 @@ use palisade_control::{Decision, MapUpdate};
 use palisade_txn::{Command, Settling};
 use palisade_wire::{Outcome, Rejection, Span, WireError};
 
-/// What follows from an entry that was applied.
+/// What follows from a command that was applied.
 #[derive(Debug)]
 pub(crate) struct Effect {
-    /// The outcomes of the commands before the last one, if the entry is a batch.
-    pub(crate) earlier: Vec<Outcome>,
     /// The outcome for the proposer.
     pub(crate) outcome: Outcome,
     /// What has changed in the range map, and why.
@@ -22,27 +20,25 @@ pub(crate) struct Effect {
 }
 
 impl Effect {
+    #[inline]
     pub(crate) fn done() -> Self {
-        Self {
-            earlier: Vec::new(),
-            outcome: Outcome::ControlDone,
-            changed: None,
-            settling: None,
-            lost: None,
-        }
+        Self { outcome: Outcome::ControlDone, changed: None, settling: None, lost: None }
     }
 
-    /// Returns the effect of an entry that [contradicts](NotApplied::Contradiction) the state. The
-    /// leader of a transaction over several ranges must not wait for it.
-    pub(crate) fn of_skipped(payload: &Bytes) -> Option<Self> {
-        Settling::without_effect(&Command::of_distributed(payload)?).map(Self::unknown)
+    /// Returns the effect of a command that is skipped, because it
+    /// [contradicts](NotApplied::Contradiction) the state or is in doubt. The leader of a
+    /// transaction over several ranges must not wait for it.
+    pub(super) fn of_skipped(payload: &Bytes) -> Self {
+        let settling = Command::of_distributed(payload).as_ref().and_then(Settling::without_effect);
+        Self { outcome: Outcome::Rejected(Rejection::Unknown), settling, ..Self::done() }
     }
 
-    /// Returns the effect of an entry whose client must ask again.
+    /// Returns the effect of a command whose client must ask again.
     pub(super) fn unknown(settling: Settling) -> Self {
         Self { outcome: Outcome::Rejected(Rejection::Unknown), ..Self::of(settling) }
     }
 
+    #[inline]
     pub(super) fn of(settling: Settling) -> Self {
         Self { settling: Some(settling), ..Self::done() }
     }

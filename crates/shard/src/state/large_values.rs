@@ -39,7 +39,7 @@ pub(super) fn inherit(
     engine: &mut Engine,
     commit_ts: Timestamp,
     piece: InheritedPiece,
-    oldest_ts: Timestamp,
+    garbage: &mut usize,
     work: &mut Work,
 ) -> Effect {
     let is_loaded = missing_for(engine, commit_ts, &piece).is_empty();
@@ -52,7 +52,7 @@ pub(super) fn inherit(
     let pieces = earlier.clone().map(|id| engine.staged(id)).chain([Some(content)]);
     if let Some(value) = joined(pieces, MAX_STORED_VALUE_BYTES).filter(|_| is_loaded) {
         work.apply(1, key.len() + value.len());
-        write_inherited(engine, commit_ts, Commit::new().put(key, value), oldest_ts);
+        write_inherited(engine, commit_ts, &mut Commit::new().put(key, value), garbage);
     } else {
         effect.lost = Some((commit_ts, vec![Span::key(&key)]));
     }

@@ -11,7 +11,7 @@ use palisade_txn::{Attempt, Installed, Settled, Settling, Verdict};
 use palisade_wire::{Outcome, Rejection, StageRequest, TxnId};
 
 use super::{
-    distributed::{Parts, attempt},
+    distributed::Parts,
     effect::{Effect, NotApplied},
     large_values::writes_of,
     writes::write,
@@ -52,7 +52,7 @@ impl Parts<'_> {
         step: u16,
         work: &mut Work,
     ) -> Result<Effect, NotApplied> {
-        let Self { engine, outcomes, distributed, oldest_ts, .. } = self;
+        let Self { engine, outcomes, distributed, garbage, .. } = self;
         let prepared = distributed.prepared.get(txn).filter(|it| {
             it.steps_left(commit_ts).next() == Some(step)
                 && it.installed.is_none_or(|installed| installed.commit_ts == commit_ts)
@@ -62,16 +62,16 @@ impl Parts<'_> {
         let written_bytes = prepared.chunk_of(step).map_or(0, |chunk| chunk.written_bytes);
         let mut effect = Effect::of(Settling::Installed { txn, commit_ts, step, written_bytes });
         if let chunks @ [chunk, ..] = prepared.written_chunks(step) {
-            if let Some(writes) = writes_of(chunks, engine, work) {
-                write(engine, commit_ts, writes, oldest_ts);
+            if let Some(mut writes) = writes_of(chunks, engine, work) {
+                write(engine, commit_ts, &mut writes, garbage);
             } else {
                 effect.lost = Some((commit_ts, vec![chunk.bounds()]));
             }
             chunks.iter().for_each(|chunk| engine.unstage(chunk.index));
         } else if step == 0 {
-            outcomes.record_decided(&attempt(&prepared.prepare), Settled::Committed(commit_ts));
+            outcomes.record_decided(&prepared.attempt(), Settled::Committed(commit_ts));
             engine.raise(commit_ts);
-            write(engine, commit_ts, prepared.prepare.writes.clone(), oldest_ts);
+            write(engine, commit_ts, &mut prepared.prepare.writes.clone(), garbage);
         }
         distributed.prepared.set_installed(txn, Installed { commit_ts, steps: step + 1 });
         Ok(effect)

@@ -1,13 +1,13 @@
 //! Writes commits to the engine.
 
+use std::mem;
+
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::{Engine, KeyHint, MAX_PREFETCHED_KEYS, Version};
 use palisade_txn::MAX_BATCH_WRITES;
-use palisade_wire::{
-    BlindWrites, Commit, DeadlineChange, Evaluation, NewValue, RowHeader, Span, Write,
-};
+use palisade_wire::{BlindWrites, Commit, DeadlineChange, Evaluation, NewValue, RowHeader, Write};
 use smallvec::SmallVec;
 
 use super::deadlines::RowsAt;
@@ -18,6 +18,9 @@ pub(super) type PerKey<T> = SmallVec<[T; MAX_BATCH_WRITES]>;
 /// Writing a key takes about as long as reading this many.
 pub(super) const WRITE_KEYS: usize = 4;
 
+/// A value up to this size is copied when it is written, often into the memory of the one before.
+const MAX_COPIED_BYTES: usize = 1024;
+
 /// Deleting a span takes about as long as writing this many keys.
 const SPAN_WRITES: usize = 4;
 
@@ -26,18 +29,30 @@ pub(super) fn evaluate(engine: &Engine, commit: &Commit, rows: &RowsAt) -> Evalu
     Evaluation::of(commit, |key| engine.newest(key).map(|stored| rows.see(stored)))
 }
 
-/// Writes the keys of a commit at its timestamp, and collects garbage.
+/// Writes the keys of a commit at its timestamp, and takes its large values. Adds to `garbage` how
+/// much the entry is to collect at its end.
+#[inline]
 pub(super) fn write(
     engine: &mut Engine,
     commit_ts: Timestamp,
-    commit: Commit,
-    oldest_ts: Timestamp,
+    commit: &mut Commit,
+    garbage: &mut usize,
 ) {
-    write_each(engine, commit_ts, commit, oldest_ts, |engine, Write { key, value }| match value {
-        NewValue::Bytes(value) => write_value(engine, commit_ts, &key, Some(value)),
-        NewValue::Deleted => write_value(engine, commit_ts, &key, None),
-        other => write_with_header(engine, commit_ts, &key, other),
+    write_each(engine, commit_ts, commit, garbage, |engine, Write { key, value }| match value {
+        NewValue::Bytes(value) if !RowHeader::begins(value) => store(engine, commit_ts, key, value),
+        NewValue::Deleted => engine.write(commit_ts, key, None),
+        other => write_with_header(engine, commit_ts, key, mem::replace(other, NewValue::Deleted)),
     });
+}
+
+/// Copies a small value, and takes a large one: see [`keep`].
+#[inline]
+fn store(engine: &mut Engine, commit_ts: Timestamp, key: &[u8], value: &mut Bytes) {
+    if value.len() <= MAX_COPIED_BYTES {
+        engine.write_copy(commit_ts, key, value, KeyHint::default());
+    } else {
+        engine.write(commit_ts, key, Some(mem::take(value)));
+    }
 }
 
 /// Like [`write`], for writes that lie in the `payload` of their entry. `hints` begins with those
@@ -100,12 +115,15 @@ fn write_with_header(engine: &mut Engine, commit_ts: Timestamp, key: &[u8], valu
 pub(super) fn write_inherited(
     engine: &mut Engine,
     commit_ts: Timestamp,
-    commit: Commit,
-    oldest_ts: Timestamp,
+    commit: &mut Commit,
+    garbage: &mut usize,
 ) {
     engine.raise(commit_ts);
-    write_each(engine, commit_ts, commit, oldest_ts, |engine, Write { key, value }| {
-        engine.write(commit_ts, &key, value.stored());
+    write_each(engine, commit_ts, commit, garbage, |engine, Write { key, value }| {
+        match value.bytes_mut() {
+            Some(value) => store(engine, commit_ts, key, value),
+            None => engine.write(commit_ts, key, None),
+        }
     });
 }
 
@@ -127,24 +145,21 @@ fn change_deadline(engine: &mut Engine, commit_ts: Timestamp, key: &[u8], change
 fn write_each(
     engine: &mut Engine,
     commit_ts: Timestamp,
-    commit: Commit,
-    oldest_ts: Timestamp,
-    write_key: impl Fn(&mut Engine, Write),
+    commit: &mut Commit,
+    garbage: &mut usize,
+    write_key: impl Fn(&mut Engine, &mut Write),
 ) {
-    let collect = collected_versions(commit.parts());
-    let spans: Vec<_> = commit.deleted_spans().iter().map(Span::detached).collect();
-    let mut writes = commit.writes.into_iter();
-    while let rest @ [_, others @ ..] = writes.as_slice() {
+    *garbage += collected_versions(commit.parts());
+    for writes in commit.writes.chunks_mut(MAX_PREFETCHED_KEYS) {
         // Prefetching a single key saves no time.
-        if !others.is_empty() {
-            engine.prefetch(rest.iter().map(|write| &write.key[..]));
+        if writes.len() > 1 {
+            engine.prefetch(writes.iter().map(|write| &write.key[..]));
         }
-        writes.by_ref().take(MAX_PREFETCHED_KEYS).for_each(|write| write_key(engine, write));
+        writes.iter_mut().for_each(|write| write_key(engine, write));
     }
-    for span in spans {
-        engine.delete_span(commit_ts, span);
+    for span in commit.deleted_spans() {
+        engine.delete_span(commit_ts, span.detached());
     }
-    engine.collect(oldest_ts, collect);
 }
 
 /// Returns how much garbage a commit collects. A write leaves up to two pieces: a replaced version
@@ -154,11 +169,15 @@ pub(super) fn collected_versions(parts: usize) -> usize {
     3 * parts + 2
 }
 
-/// Counts the work of a commit, and detaches small values from the payload that it arrived in.
+/// Counts the work of a commit, and detaches values from the payload that it arrived in. Those
+/// that the write copies anyway stay.
+#[inline]
 pub(super) fn keep(commit: &mut Commit, payload_bytes: usize, work: &mut Work) {
     let written = commit.writes.len() + SPAN_WRITES * commit.deleted_spans().len();
     work.keys(commit.conditions.len() + WRITE_KEYS * written, 0);
-    commit.detach_values(|value| !shares_payload(value, payload_bytes));
+    commit.detach_values(|value| {
+        value.len() > MAX_COPIED_BYTES && !shares_payload(value, payload_bytes)
+    });
 }
 
 /// Returns true if the engine, which may keep a value for long, shares the memory of the payload in

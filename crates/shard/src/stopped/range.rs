@@ -15,7 +15,7 @@ use super::log::Cut;
 use crate::{
     ShardError, UnreadableEntry,
     snapshot::restore,
-    state::{Applied, Built, KeySpans, NotApplied, RangeState},
+    state::{Applied, Built, KeySpans, NotApplied, RangeState, Scratch},
 };
 
 /// A range of a stopped database. Rows in tables are read when they are needed.
@@ -176,8 +176,9 @@ impl StoppedRange {
             self.applied.doubts.lacks_rows |= loaded.is_err();
         }
         let (range, work) = (self.descriptor.range, &mut Work::new(u32::MAX));
-        match self.applied.apply(range, entry, Timestamp::ZERO, Planted::default(), work) {
-            Ok(_) | Err(NotApplied::Contradiction(_)) => Ok(()),
+        let scratch = &mut Scratch::default();
+        match self.applied.apply(entry, Timestamp::ZERO, Planted::default(), work, scratch) {
+            Ok(()) | Err(NotApplied::Contradiction(_)) => Ok(()),
             Err(NotApplied::Unreadable(cause)) => {
                 Err(UnreadableEntry { range, index: entry.index, cause })
             }

@@ -86,7 +86,7 @@ fn decision(ranges: &Ranges<'_>, part: &Prepared) -> Decision {
     let Some(state) = ranges.get(&coordinator).map(|range| &range.applied.state) else {
         return without(&coordinator);
     };
-    let decided = state.distributed().and_then(|state| state.decided.get(&txn));
+    let decided = state.distributed().and_then(|state| state.decided.get(txn));
     match state.outcome_of(txn).or(decided.map(|it| Settled::Committed(it.commit_ts))) {
         Some(Settled::Committed(commit_ts)) => return Decision::Commit(commit_ts),
         Some(_) => return Decision::Abort,

@@ -9,6 +9,7 @@ mod deadlines;
 mod disk_space;
 mod histories;
 mod installs;
+mod local_transactions;
 mod log_room;
 mod memory;
 mod small_logs;

@@ -1,7 +1,7 @@
 //! Takes a client's commit up to the beginning of its voting.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Rejection, TxnId};
+use palisade_wire::{RangeIds, Rejection, TxnId};
 
 use super::{
     Coordinator,
@@ -37,7 +37,7 @@ impl<C: Copy> Coordinator<C> {
         let (txn, claim, now_us) = (commit.request.txn, commit.claim, host.view().now.monotonic_us);
         let Ok(footprint) = host.view().footprint(txn, &commit.request.commit) else {
             // A later leader may have the chunks. The retry finds the abort, if that is applied.
-            self.propose_abort(&commit.request, Vec::new(), host);
+            self.propose_abort(&commit.request, RangeIds::new(), host);
             return Err(Rejection::Unknown);
         };
         let is_fresh = claim.token.is_none();
@@ -51,7 +51,7 @@ impl<C: Copy> Coordinator<C> {
         let Claimed::Held(priority) = claimed else {
             // Parts that the client has sent would keep their locks until they vote again.
             let sent = commit.participants.iter().filter(|part| part.is_sent);
-            let sent: Vec<_> = sent.map(|part| part.range).collect();
+            let sent: RangeIds = sent.map(|part| part.range).collect();
             if !sent.is_empty() {
                 self.propose_abort(&commit.request, sent, host);
             }
@@ -68,7 +68,7 @@ impl<C: Copy> Coordinator<C> {
             _ => host.locks().lock_commit(commit, footprint, now_us)?,
         };
         if let Some(commit) = ready {
-            self.begin_voting(commit, participant, host)?;
+            self.begin_voting(commit, false, participant, host)?;
         }
         Ok(Admitted::Pending)
     }
@@ -115,6 +115,7 @@ impl<C: Copy> Coordinator<C> {
     pub(crate) fn begin_voting(
         &mut self,
         PendingCommit { request, priority, role }: PendingCommit<C>,
+        has_waited: bool,
         participant: &mut Participant,
         host: &mut impl Host<Client = C>,
     ) -> Result<(), Rejection> {
@@ -123,7 +124,9 @@ impl<C: Copy> Coordinator<C> {
         let token = host.locks().table.token_of(owner).ok_or(plan.rejection_without_locks())?;
         let own = match plan.path {
             // An abort, or a copy with other locks, may have begun while this one waited.
-            _ if self.is_in_progress(txn, participant, host) => Err(Rejection::Unknown),
+            _ if has_waited && self.is_in_progress(txn, participant, host) => {
+                Err(Rejection::Unknown)
+            }
             CommitPath::HotRow => Ok(OwnPart::Last { request, token, has_asked: false }),
             CommitPath::Classic | CommitPath::ReadOnly => Ok(OwnPart::Locked { request, token }),
             CommitPath::Parallel | CommitPath::Staged => {
@@ -145,6 +148,7 @@ impl<C: Copy> Coordinator<C> {
             expires_ts,
             ballot: Ballot { term: host.view().term, begun_ts: host.tick_clock() },
             priority,
+            participants_bytes: plan.participants.iter().map(|it| it.commit.bytes()).sum(),
             voters: plan
                 .participants
                 .into_iter()

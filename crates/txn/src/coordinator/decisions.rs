@@ -1,7 +1,7 @@
 //! Proposes a decision, sends it until all participants have applied it, and then forgets it.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, CommitRequest, Outcome, RangeId, Rejection, TxnId};
+use palisade_wire::{Commit, CommitRequest, Outcome, RangeId, RangeIds, Rejection, TxnId};
 
 use super::{Coordinator, records::Record, voting::OwnPart};
 use crate::{
@@ -107,7 +107,7 @@ impl<C: Copy> Coordinator<C> {
     pub(super) fn propose_abort(
         &mut self,
         request: &CommitRequest,
-        participants: Vec<RangeId>,
+        participants: RangeIds,
         host: &mut impl Host,
     ) {
         let Ok(proposed_ts) = host.next_commit_ts() else { return };
@@ -134,7 +134,7 @@ impl<C: Copy> Coordinator<C> {
         let view = host.view();
         if commit_ts.is_some() && view.planted.is(TxnFault::ForgetDecisions) {
             self.acknowledged.push(txn);
-        } else if let Some(decided) = view.decided.get(&txn) {
+        } else if let Some(decided) = view.decided.get(txn) {
             // A participant may defer both its entry and its acknowledgement.
             let timer =
                 ResendTimer::new(view.now.monotonic_us + 2 * MAX_DEFERRAL_US, view.round_trip_us);
@@ -154,9 +154,12 @@ impl<C: Copy> Coordinator<C> {
     }
 
     pub(super) fn resend_commits(&mut self, host: &mut impl Host) {
-        for (txn, record) in self.records.iter_mut() {
-            let Record::Committed(decided, timer) = record else { continue };
-            let Some(tries) = timer.next(host.view().now.monotonic_us) else { continue };
+        let now_us = host.view().now.monotonic_us;
+        let due = self.records.select(|record| {
+            let Record::Committed(decided, timer) = record else { return None };
+            timer.next(now_us).map(|tries| (decided.clone(), tries))
+        });
+        for (txn, (decided, tries)) in due {
             let (expires_ts, commit_ts) = (decided.expires_ts, Some(decided.commit_ts));
             for &to in &decided.participants {
                 let message = TxnMessage::Decision { txn, expires_ts, commit_ts };

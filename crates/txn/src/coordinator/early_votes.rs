@@ -39,7 +39,11 @@ impl EarlyVotes {
     }
 
     /// Removes and returns the votes about a transaction.
+    #[inline]
     pub(super) fn take(&mut self, txn: TxnId) -> Vec<(RangeId, Vote)> {
+        if self.votes.is_empty() {
+            return Vec::new();
+        }
         let of_txn = (txn, RangeId(0))..=(txn, RangeId(u32::MAX));
         let early = self.votes.extract_if(of_txn, |_, _| true);
         early.map(|((_, from), (vote, _))| (from, vote)).collect()

@@ -68,6 +68,7 @@ fn inherit<C>(Prepared { prepare, floor_ts, .. }: &Prepared, view: View<'_>) -> 
         priority: Priority { start_ts: prepare.start_ts, txn: prepare.owner },
         own: OwnPart::Prepared { prepare_ts: Some(*floor_ts) },
         voters: prepare.participants.iter().skip(skipped).map(|it| Voter::new(*it, None)).collect(),
+        participants_bytes: 0,
         refusal: view.planted.is(TxnFault::AbortPrepared).then_some(Rejection::Aborted),
         since_us: view.now.monotonic_us,
         timer: view.resend_timer(),

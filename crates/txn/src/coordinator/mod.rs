@@ -62,9 +62,9 @@ impl<C: Copy> Coordinator<C> {
     /// Takes over the transactions of earlier leaders: those without a decision, and the decisions
     /// that participants may not know.
     pub(crate) fn begin_term(&mut self, view: View<'_>) {
-        for (txn, decided) in view.decided {
+        for (txn, decided) in view.decided.sorted() {
             self.records
-                .insert(*txn, Record::Committed(decided.clone(), view.resend_timer().at_once()));
+                .insert(txn, Record::Committed(decided.clone(), view.resend_timer().at_once()));
         }
         self.may_be_in_doubt = view.prepared.iter().any(|part| part.prepare.is_coordinators());
     }
@@ -220,14 +220,14 @@ impl<C: Copy> Coordinator<C> {
             Settling::Decided { txn, expires_ts, commit_ts, ref participants, ref evaluation } => {
                 let record = self.end(txn, host);
                 self.announce((txn, expires_ts), commit_ts, participants, host);
-                let View { range, applied_ts, .. } = host.view();
                 return match (record?, commit_ts) {
                     (Record::Aborting(cause), None) => Some(*cause),
                     (Record::Evaluating(it), None) => {
-                        it.failure((range, evaluation.as_ref()?), applied_ts)
+                        let (evaluation, at_ts) = evaluation.as_ref()?;
+                        it.failure((host.view().range, evaluation), *at_ts)
                     }
                     (Record::Evaluating(it), Some(commit_ts)) => {
-                        Some(it.success((it.unlogged_part()?, evaluation.as_ref()?), commit_ts))
+                        Some(it.success((it.unlogged_part()?, &evaluation.as_ref()?.0), commit_ts))
                     }
                     _ => None,
                 };
@@ -251,8 +251,7 @@ impl<C: Copy> Coordinator<C> {
     pub(crate) fn tick(&mut self, participant: &mut Participant, host: &mut impl Host<Client = C>) {
         self.ask_in_doubt(participant, host);
         self.early_votes.expire(host.view().now.monotonic_us);
-        let votings = self.records.iter_mut().filter(|(_, it)| matches!(it, Record::Voting(_)));
-        for txn in votings.map(|(txn, _)| txn).collect::<Vec<_>>() {
+        for (txn, ()) in self.records.select(|it| matches!(it, Record::Voting(_)).then_some(())) {
             self.records.voting_mut(txn).expect("only its decision ends it").tick(host);
             self.decide(txn, participant, host);
         }

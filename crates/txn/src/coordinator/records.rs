@@ -1,14 +1,12 @@
 //! The state of each transaction at a coordinator, and the totals over those that wait for votes.
 
-use std::collections::BTreeMap;
-
 use palisade_wire::{Outcome, TxnId};
 
 use super::{
     hot_rows::HotRows,
     voting::{OwnPart, Voting},
 };
-use crate::{Decided, resend_timer::ResendTimer};
+use crate::{Decided, TxnMap, resend_timer::ResendTimer};
 
 /// Transactions that may wait for votes at one replica.
 const MAX_VOTING: usize = 4 * 1024;
@@ -31,7 +29,7 @@ pub(super) enum Record<C> {
 
 #[derive(Debug)]
 pub(super) struct Records<C> {
-    by_txn: BTreeMap<TxnId, Record<C>>,
+    by_txn: TxnMap<Record<C>>,
     /// The number of [`Record::Voting`]. The other fields are sums over these too.
     votings: usize,
     participants_bytes: usize,
@@ -62,12 +60,12 @@ impl<C> Records<C> {
     }
 
     pub(super) fn get(&self, txn: TxnId) -> Option<&Record<C>> {
-        self.by_txn.get(&txn)
+        self.by_txn.get(txn)
     }
 
     /// The caller must leave the variant and the parts of a voting as they are.
     pub(super) fn get_mut(&mut self, txn: TxnId) -> Option<&mut Record<C>> {
-        self.by_txn.get_mut(&txn)
+        self.by_txn.get_mut(txn)
     }
 
     pub(super) fn voting_mut(&mut self, txn: TxnId) -> Option<&mut Voting<C>> {
@@ -77,15 +75,19 @@ impl<C> Records<C> {
 
     #[inline]
     pub(super) fn any(&self, predicate: impl Fn(&Record<C>) -> bool) -> bool {
-        !self.by_txn.is_empty() && self.by_txn.values().any(predicate)
+        !self.by_txn.is_empty() && self.by_txn.unordered().any(predicate)
     }
 
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (TxnId, &mut Record<C>)> {
-        self.by_txn.iter_mut().map(|(txn, record)| (*txn, record))
+    /// See [`TxnMap::select`] and [`Records::get_mut`].
+    pub(super) fn select<T>(
+        &mut self,
+        select: impl FnMut(&mut Record<C>) -> Option<T>,
+    ) -> std::vec::IntoIter<(TxnId, T)> {
+        self.by_txn.select(select)
     }
 
     pub(super) fn into_values(self) -> impl Iterator<Item = Record<C>> {
-        self.by_txn.into_values()
+        self.by_txn.into_sorted().map(|(_, record)| record)
     }
 
     /// # Panics
@@ -94,7 +96,7 @@ impl<C> Records<C> {
     pub(super) fn insert(&mut self, txn: TxnId, record: Record<C>) {
         if let Record::Voting(voting) = &record {
             self.votings += 1;
-            self.participants_bytes += voting.participants_bytes();
+            self.participants_bytes += voting.participants_bytes;
             self.unlogged_bytes += voting.unlogged_bytes();
             if let OwnPart::Last { request, .. } = &voting.own {
                 self.hot_rows.add(&request.commit);
@@ -104,10 +106,10 @@ impl<C> Records<C> {
     }
 
     pub(super) fn remove(&mut self, txn: TxnId) -> Option<Record<C>> {
-        let record = self.by_txn.remove(&txn)?;
+        let record = self.by_txn.remove(txn)?;
         if let Record::Voting(voting) = &record {
             self.votings -= 1;
-            self.participants_bytes -= voting.participants_bytes();
+            self.participants_bytes -= voting.participants_bytes;
             self.unlogged_bytes -= voting.unlogged_bytes();
             if let OwnPart::Last { request, .. } = &voting.own {
                 self.hot_rows.remove(&request.commit);

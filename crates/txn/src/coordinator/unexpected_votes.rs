@@ -2,7 +2,7 @@
 //! the commit has not arrived.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, CommitRequest, RangeId, TxnId};
+use palisade_wire::{Commit, CommitRequest, RangeId, RangeIds, TxnId};
 
 use super::Coordinator;
 use crate::{
@@ -43,7 +43,7 @@ impl<C: Copy> Coordinator<C> {
         {
             let request =
                 CommitRequest { txn, settled_below: 0, expires_ts, commit: Commit::new() };
-            self.propose_abort(&request, vec![from], host);
+            self.propose_abort(&request, RangeIds::from_slice(&[from]), host);
         }
     }
 }
@@ -55,7 +55,7 @@ fn applied_decision(
     expires_ts: Timestamp,
     view: View<'_>,
 ) -> Option<Option<Timestamp>> {
-    match (view.outcomes.outcome_of(txn), view.decided.get(&txn), view.prepared.get(txn)) {
+    match (view.outcomes.outcome_of(txn), view.decided.get(txn), view.prepared.get(txn)) {
         (Some(Settled::Committed(commit_ts)), ..) => Some(Some(commit_ts)),
         (Some(_), ..) => Some(None),
         (None, Some(decided), _) => Some(Some(decided.commit_ts)),

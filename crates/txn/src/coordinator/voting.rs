@@ -5,8 +5,8 @@ use std::iter;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Commit, CommitRequest, Evaluation, LockToken, Outcome, Participant as Part, RangeId, Rejection,
-    TxnId,
+    Commit, CommitRequest, Evaluation, LockToken, Outcome, Participant as Part, RangeId, RangeIds,
+    Rejection, TxnId,
 };
 
 use crate::{
@@ -29,6 +29,8 @@ pub(super) struct Voting<C> {
     pub(super) priority: Priority,
     pub(super) own: OwnPart,
     pub(super) voters: Vec<Voter>,
+    /// The size of their parts.
+    pub(super) participants_bytes: usize,
     /// Why the transaction must be aborted, if it must be.
     pub(super) refusal: Option<Rejection>,
     /// When it began, on the monotonic clock.
@@ -295,7 +297,7 @@ impl<C> Voting<C> {
     }
 
     /// Returns the participants that need the decision: all but those with read-only votes.
-    pub(super) fn logging_ranges(&self) -> Vec<RangeId> {
+    pub(super) fn logging_ranges(&self) -> RangeIds {
         self.voters.iter().filter(|it| it.until_ts.is_none()).map(|it| it.range).collect()
     }
 
@@ -308,10 +310,6 @@ impl<C> Voting<C> {
     /// Returns true if an earlier leader has begun it. That one may have answered the client.
     pub(super) fn is_inherited(&self) -> bool {
         self.client.is_none()
-    }
-
-    pub(super) fn participants_bytes(&self) -> usize {
-        self.voters.iter().filter_map(|voter| Some(voter.part.as_ref()?.commit.bytes())).sum()
     }
 
     pub(super) fn unlogged_bytes(&self) -> usize {

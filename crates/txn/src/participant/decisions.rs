@@ -9,7 +9,7 @@ use crate::{Command, Effect, EntryId, Host, Settled, TxnFault, TxnMessage, Vote}
 impl Participant {
     /// Returns the index and the commit timestamp of an unapplied `Resolve` that commits.
     pub(crate) fn pending_resolve(&self, txn: TxnId) -> Option<(u64, Timestamp)> {
-        let Record::Resolving { index, commit_ts } = *self.records.get(&txn)? else { return None };
+        let Record::Resolving { index, commit_ts } = *self.records.get(txn)? else { return None };
         Some((index, commit_ts?))
     }
 
@@ -137,10 +137,10 @@ impl Participant {
         (txn, expires_ts): (TxnId, Timestamp),
         host: &mut impl Host,
     ) {
-        if let Some(Record::ReadOnly(part)) = self.records.get(&txn) {
+        if let Some(Record::ReadOnly(part)) = self.records.get(txn) {
             self.receive_release(txn, part.vote.ballot, Timestamp::MAX, host);
         }
-        if !self.records.contains_key(&txn)
+        if self.records.get(txn).is_none()
             && let Ok(proposed_ts) = host.next_commit_ts()
             && let Ok((index, _)) =
                 host.propose(&Command::Prevent { proposed_ts, txn, expires_ts, coordinator })

@@ -28,8 +28,8 @@ impl Participant {
         if !host.view().prepared.has_staged() {
             return;
         }
-        let installing = self.records.iter().filter_map(|(txn, record)| match record {
-            Record::Installing(proposed) => Some((*txn, *proposed)),
+        let installing = self.records.select(|record| match record {
+            Record::Installing(proposed) => Some(*proposed),
             _ => None,
         });
         let mut all: Vec<_> = installing.collect();

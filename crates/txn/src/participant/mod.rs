@@ -18,15 +18,15 @@ mod read_only;
 mod record;
 mod recovery;
 
-use std::collections::{BTreeMap, VecDeque, btree_map::Entry};
+use std::collections::VecDeque;
 
 use palisade_clock::Timestamp;
-use palisade_wire::{CommitRequest, MAX_PREPARE_BYTES, RangeId, Rejection, Span, TxnId};
+use palisade_wire::{CommitRequest, MAX_PREPARE_BYTES, RangeId, RangeIds, Rejection, Span, TxnId};
 
 use self::record::Record;
 use crate::{
-    Admission, Command, CommitRole, Effect, Host, PendingCommit, Prepare, PrepareRequest, Priority,
-    Settled, Settling, TxnFault, TxnMessage, Vote,
+    Admission, CommitRole, Effect, Host, PendingCommit, Prepare, PrepareRequest, Priority, Settled,
+    Settling, TxnFault, TxnMap, TxnMessage, Vote,
 };
 
 /// Transactions that may be prepared in a range. More are refused.
@@ -35,7 +35,7 @@ const MAX_PREPARED: usize = 4 * 1024;
 /// The transactions of which this range has a part.
 #[derive(Debug, Default)]
 pub(crate) struct Participant {
-    records: BTreeMap<TxnId, Record>,
+    records: TxnMap<Record>,
     /// Owners of locks whose `Prepare` entries were refused.
     refused: VecDeque<TxnId>,
     /// True if a step of a large transaction was applied since the last [`Participant::install`].
@@ -51,14 +51,14 @@ impl Participant {
     /// Returns true from the proposal of a part's `Prepare` until its `Resolve` is applied.
     pub(crate) fn has_part(&self, txn: TxnId) -> bool {
         !matches!(
-            self.records.get(&txn),
+            self.records.get(txn),
             None | Some(Record::ReadOnly(_) | Record::Preventing { .. })
         )
     }
 
     /// Returns true if a part is prepared, and its decision is not proposed.
     pub(crate) fn is_undecided(&self, txn: TxnId) -> bool {
-        matches!(self.records.get(&txn), Some(Record::Prepared { .. }))
+        matches!(self.records.get(txn), Some(Record::Prepared { .. }))
     }
 
     /// Prepares a part of a transaction, once its locks are held. An error is a vote against it.
@@ -82,7 +82,7 @@ impl Participant {
             Some(_) => return Err(Rejection::Aborted),
             None => {}
         }
-        match self.records.get(&txn) {
+        match self.records.get(txn) {
             _ if host.locks().table.is_waiting(claim.owner) => return Ok(()),
             None | Some(Record::Preventing { .. }) => {}
             Some(&Record::ReadOnly(part)) => {
@@ -132,7 +132,8 @@ impl Participant {
             return Ok(());
         }
         // After a refusal, the coordinator aborts the transaction. Others need not wait for that.
-        let proposed = self.propose_prepare(request, priority, (coordinator, Vec::new()), host);
+        let proposed =
+            self.propose_prepare(request, priority, (coordinator, RangeIds::new()), host);
         let proposed_ts = proposed.inspect_err(|_| host.locks().table.resolve(owner))?;
         if host.view().planted.is(TxnFault::EagerVotes) {
             host.send(coordinator, TxnMessage::Vote(Vote::new(txn, expires_ts, Ok(proposed_ts))));
@@ -146,12 +147,11 @@ impl Participant {
         &mut self,
         CommitRequest { txn, settled_below, expires_ts, commit: writes }: CommitRequest,
         Priority { start_ts, txn: owner }: Priority,
-        (coordinator, participants): (RangeId, Vec<RangeId>),
+        (coordinator, participants): (RangeId, RangeIds),
         host: &mut impl Host,
     ) -> Result<Timestamp, Rejection> {
-        let record = self.records.entry(txn);
         // A faulty client has used the id twice.
-        let is_taken = matches!(&record, Entry::Occupied(it) if !matches!(it.get(), Record::Preventing { .. }));
+        let is_taken = !matches!(self.records.get(txn), None | Some(Record::Preventing { .. }));
         if is_taken || host.view().prepared.len() >= MAX_PREPARED {
             return Err(Rejection::Overloaded);
         }
@@ -168,7 +168,7 @@ impl Participant {
             true => host.view().applied_ts.next(),
             false => host.next_commit_ts()?,
         };
-        let command = Command::Prepare(Box::new(Prepare {
+        let prepare = Prepare {
             proposed_ts,
             txn,
             owner,
@@ -181,10 +181,10 @@ impl Participant {
             reads,
             writes,
             deadline_ts: host.locks().deadline_ts(owner),
-        }));
-        let (index, _) = host.propose(&command)?;
+        };
+        let (index, _) = host.propose_prepare(&prepare)?;
         host.locks().table.prepare(owner);
-        record.insert_entry(Record::Preparing { index });
+        self.records.insert(txn, Record::Preparing { index });
         Ok(proposed_ts)
     }
 
@@ -239,12 +239,8 @@ impl Participant {
 
     /// Removes a record, unless the log has a later entry for it. Returns true if it was removed.
     fn end(&mut self, txn: TxnId, applied_index: u64) -> bool {
-        let Entry::Occupied(record) = self.records.entry(txn) else { return false };
-        let has_ended = !record.get().outlasts(applied_index);
-        if has_ended {
-            record.remove();
-        }
-        has_ended
+        let has_ended = self.records.get(txn).is_some_and(|it| !it.outlasts(applied_index));
+        has_ended && self.records.remove(txn).is_some()
     }
 
     pub(crate) fn release_refused(&mut self, host: &mut impl Host) -> bool {
@@ -253,13 +249,12 @@ impl Participant {
 
     /// Resends the votes that have no answer.
     pub(crate) fn tick(&mut self, host: &mut impl Host) {
-        for (txn, record) in &mut self.records {
-            if let Record::Prepared { timer: Some(timer) } = record
-                && let Some(tries) = timer.next(host.view().now.monotonic_us)
-            {
-                resend_vote(*txn, tries, host);
-            }
-        }
+        let now_us = host.view().now.monotonic_us;
+        let due = self.records.select(|record| match record {
+            Record::Prepared { timer: Some(timer) } => timer.next(now_us),
+            _ => None,
+        });
+        due.for_each(|(txn, tries)| resend_vote(txn, tries, host));
         self.tick_read_only_votes(host);
     }
 }

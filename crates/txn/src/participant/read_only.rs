@@ -81,7 +81,7 @@ impl Participant {
             self.records.insert(request.txn, Record::ReadOnly(part));
             return Ok(());
         }
-        self.records.remove(&request.txn);
+        self.records.remove(request.txn);
         self.prepare_reads(coordinator, request, part.priority, host)
     }
 
@@ -93,37 +93,43 @@ impl Participant {
         commit_ts: Timestamp,
         host: &mut impl Host,
     ) {
-        if let Some(Record::ReadOnly(part)) = self.records.get(&txn)
+        if let Some(Record::ReadOnly(part)) = self.records.get(txn)
             && { part.vote.ballot } == ballot
         {
             part.release(commit_ts, host);
-            self.records.remove(&txn);
+            self.records.remove(txn);
         }
     }
 
     pub(crate) fn end_read_only_votes(&mut self, host: &mut impl Host) {
-        self.records.retain(|_, record| {
-            let Record::ReadOnly(part) = record else { return true };
-            part.release(Timestamp::MAX, host);
-            false
+        let parts = self.records.select(|record| match record {
+            Record::ReadOnly(part) => Some(*part),
+            _ => None,
         });
+        for (txn, part) in parts {
+            part.release(Timestamp::MAX, host);
+            self.records.remove(txn);
+        }
     }
 
     /// Resends the votes that have no answer. Ends them after some time, or if an older transaction
     /// waits for the locks: it may hold others that this one waits for.
     pub(super) fn tick_read_only_votes(&mut self, host: &mut impl Host) {
         let now_us = host.view().now.monotonic_us;
-        self.records.retain(|txn, record| {
-            let Record::ReadOnly(part) = record else { return true };
-            let Some(tries) = part.timer.next(now_us) else { return true };
+        let due = self.records.select(|record| match record {
+            Record::ReadOnly(part) => part.timer.next(now_us).map(|tries| (*part, tries)),
+            _ => None,
+        });
+        for (txn, (mut part, tries)) in due {
             let is_late = part.since_us + MAX_RENEWAL_US <= now_us;
             if is_late || host.locks().table.blocks_older(part.priority.txn) {
                 part.release(Timestamp::MAX, host);
-                return false;
+                self.records.remove(txn);
+            } else {
+                part.send_vote(txn, tries, host);
+                self.records.insert(txn, Record::ReadOnly(part));
             }
-            part.send_vote(*txn, tries, host);
-            true
-        });
+        }
     }
 }
 

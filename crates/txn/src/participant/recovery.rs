@@ -27,7 +27,7 @@ impl Participant {
                         && locked.get(&txn).is_some_and(|(it, _)| it.owner == prepare.owner)
                     {
                         locked.remove(&txn);
-                        self.records.remove(&txn);
+                        self.records.remove(txn);
                     }
                     self.records.insert(prepare.txn, Record::Preparing { index });
                     let footprint = stages.footprint(prepare.txn, prepare.writes.staged_chunks);

@@ -6,10 +6,10 @@ use palisade_base::Planted;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_txn::{
     Admission, Attempt, Command, Decided, Effect, EntryId, Host, Installed, LockManager, LockTable,
-    OutcomeTable, Prepare, Prepared, PreparedTable, Settled, Settling, StageTable, TxnMessage,
-    View, Vote,
+    OutcomeTable, Prepare, Prepared, PreparedTable, Settled, Settling, StageTable, TxnMap,
+    TxnMessage, View, Vote,
 };
-use palisade_wire::{Evaluation, Outcome, RangeId, Rejection, TxnId};
+use palisade_wire::{Evaluation, Outcome, RangeId, RangeIds, Rejection, TxnId};
 
 pub(crate) const RANGE: RangeId = RangeId(1);
 pub(crate) const EXPIRES_TS: Timestamp = Timestamp::MAX_COMMIT;
@@ -38,7 +38,7 @@ pub(crate) struct Range {
     last_ts: Timestamp,
     locks: Option<Locks>,
     prepared: PreparedTable,
-    decided: BTreeMap<TxnId, Decided>,
+    decided: TxnMap<Decided>,
     outcomes: OutcomeTable,
 }
 
@@ -81,6 +81,7 @@ impl Range {
                     index,
                     floor_ts,
                     prepare,
+                    fingerprint: 0,
                     evaluation,
                     footprint,
                     installed: None,
@@ -97,7 +98,7 @@ impl Range {
                 self.decide(it.request.txn, it.commits.then_some(it.proposed_ts), it.participants)
             }
             Command::Prevent { txn, expires_ts, coordinator, .. } => {
-                self.decide(txn, None, Vec::new());
+                self.decide(txn, None, RangeIds::new());
                 Settling::Prevented { txn, expires_ts, coordinator }
             }
             Command::Install { txn, commit_ts, step } => {
@@ -105,7 +106,7 @@ impl Range {
                 Settling::Installed { txn, commit_ts, step, written_bytes: 0 }
             }
             Command::Forget(txns) => {
-                self.decided.retain(|txn, _| !txns.contains(txn));
+                txns.into_iter().for_each(|txn| drop(self.decided.remove(txn)));
                 return None;
             }
             other => unreachable!("{other:?}"),
@@ -116,9 +117,9 @@ impl Range {
         &mut self,
         txn: TxnId,
         commit_ts: Option<Timestamp>,
-        participants: Vec<RangeId>,
+        participants: RangeIds,
     ) -> Settling {
-        let (expires_ts, evaluation) = (EXPIRES_TS, Some(Evaluation::PLAIN));
+        let (expires_ts, evaluation) = (EXPIRES_TS, Some((Evaluation::PLAIN, self.last_ts)));
         let attempt = Attempt { txn, fingerprint: 0, settled_below: 0, expires_ts };
         self.outcomes
             .record_decided(&attempt, commit_ts.map_or(Settled::Aborted, Settled::Committed));
@@ -209,6 +210,10 @@ impl Host for Range {
         self.last_ts = self.last_ts.max(Command::proposed_ts_of(&command.to_payload()));
         self.unapplied.push_back((self.last_index() + 1, command.clone()));
         Ok((self.last_index(), self.term))
+    }
+
+    fn propose_prepare(&mut self, prepare: &Prepare) -> Result<EntryId, Rejection> {
+        self.propose(&Command::Prepare(Box::new(prepare.clone())))
     }
 
     fn emit(&mut self, effect: Effect<u64>) {

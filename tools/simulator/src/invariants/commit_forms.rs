@@ -1,5 +1,5 @@
 //! No staged or one-shot commit is logged or sent before a shard uses cluster version 20, and no
-//! batch before version 21.
+//! batch or bundle before version 21.
 //!
 //! The exception is a client's chunk, which a shard of version 19 refuses.
 
@@ -42,10 +42,16 @@ impl CommitForms {
             }
             self.batches += 1;
         }
+        for (_, message) in effects.sends.iter().filter(|_| self.version < ClusterVersion::BUNDLES)
+        {
+            if matches!(&message.body, PeerBody::Envelopes(all) if all.len() > 1) {
+                return Err(format!("version {} lacks {message:?}", self.version));
+            }
+        }
         self.check(&effects.appends, |(range, it)| *range != RangeId::CONTROL && is_new_entry(it))?;
         self.check(&effects.relays, |envelope| is_new_message(&envelope.message))?;
         self.check(&effects.sends, |(_, message)| match &message.body {
-            PeerBody::Envelope(envelope) => is_new_message(&envelope.message),
+            PeerBody::Envelopes(all) => all.iter().any(|it| is_new_message(&it.message)),
             PeerBody::Request { request, .. } => request.operation.check_for(self.version).is_err(),
             _ => false,
         })?;

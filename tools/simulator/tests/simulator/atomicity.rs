@@ -202,7 +202,7 @@ fn late_refusal_does_not_abort_acknowledged_transaction() {
         let (from_range, to_range) = (FIRST, COORDINATOR);
         let refusal =
             RangeEnvelope { from: first, from_range, to, to_range, redirects: 0, message };
-        world.deliver_as_recorded(PeerBody::Envelope(Box::new(refusal)));
+        world.deliver_as_recorded(PeerBody::Envelopes(vec![refusal]));
     }
     assert_eq!(world.await_leader(COORDINATOR), to);
     for range in [COORDINATOR, FIRST, SECOND] {

@@ -2,6 +2,7 @@
 
 mod atomicity;
 mod bad_requests;
+mod batched_transactions;
 mod batches;
 mod change_feeds;
 mod cluster_time;

@@ -160,7 +160,7 @@ fn release_of_another_ballot_does_not_end_promise() {
             redirects: 0,
             message,
         };
-        world.deliver_as_recorded(PeerBody::Envelope(Box::new(release)));
+        world.deliver_as_recorded(PeerBody::Envelopes(vec![release]));
         let put = world.put_operation(FIRST, 8);
         world.send(first, put)
     };

@@ -1,8 +1,10 @@
 //! Connects two-phase commit to the log, the state and the turn of a replica.
 
 use palisade_clock::Timestamp;
-use palisade_txn::{Admission, Command, Effect, EntryId, Host, MAX_DEFERRAL_US, View};
-use palisade_wire::{Rejection, TxnId};
+use palisade_txn::{
+    Admission, Batchable, Command, Effect, EntryId, Host, MAX_DEFERRAL_US, Prepare, View,
+};
+use palisade_wire::{Encode, Rejection, TxnId};
 
 use super::sequencer::{Locks, Sequencer};
 use crate::{
@@ -101,29 +103,47 @@ impl Host for LeaderHost<'_, '_, '_> {
 
     fn propose(&mut self, command: &Command) -> Result<EntryId, Rejection> {
         let Self { sequencer, turn } = self;
-        let payload = command.to_payload();
-        let proposed_ts = Command::proposed_ts_of(&payload);
-        let entry @ (index, _) = match command {
-            Command::Prepare(_) => sequencer.propose_new(payload, turn)?,
-            _ => sequencer.group.propose(payload, turn.context()).map_err(refused)?,
-        };
-        let is_resolve = matches!(command, Command::Resolve { .. });
-        if !(is_resolve && sequencer.config.planted.is(TestFault::LowDecisions)) {
-            sequencer.commit_timestamps.raise(proposed_ts);
-        }
-        let writes = match command {
-            // The transaction may commit at a timestamp from before a read that arrives now.
-            Command::Prepare(prepare) => Some(&prepare.writes),
-            Command::Decide(decide) => Some(&decide.request.commit),
+        let (writes, batchable) = match command {
+            Command::Decide(decide) => (Some(&decide.request.commit), Batchable::decide(decide)),
             Command::Resolve { txn, commit_ts: Some(_) } => {
                 let state = sequencer.applied.state.distributed();
-                state.and_then(|state| Some(&state.prepared.get(*txn)?.prepare.writes))
+                let writes = state.and_then(|it| Some(&it.prepared.get(*txn)?.prepare.writes));
+                (writes, writes.and_then(Batchable::resolve))
             }
-            _ => None,
+            _ => (None, None),
         };
+        let (may_batch, group) = (sequencer.may_batch(turn), &mut *sequencer.group);
+        let proposed = match batchable.filter(|_| may_batch) {
+            Some(it) => group.propose_in_batch(it, |out| command.encode(out), turn.context()),
+            None => group.propose(command.to_payload(), turn.context()),
+        };
+        let entry @ (index, _) = proposed.map_err(refused)?;
+        let is_resolve = matches!(command, Command::Resolve { .. });
+        if !(is_resolve && sequencer.config.planted.is(TestFault::LowDecisions)) {
+            sequencer.commit_timestamps.raise(command.proposed_ts());
+        }
+        // The part of a `Resolve` is counted among the prepared ones.
+        if !is_resolve {
+            sequencer.unapplied.count_step(index);
+        }
         if let Some(writes) = writes {
             sequencer.unapplied.push(index, writes);
         }
+        Ok(entry)
+    }
+
+    fn propose_prepare(&mut self, prepare: &Prepare) -> Result<EntryId, Rejection> {
+        let Self { sequencer, turn } = self;
+        let entry @ (index, _) = match Batchable::prepare(prepare) {
+            Some(command) if sequencer.may_batch(turn) => {
+                sequencer.propose_new_in_batch(command, |out| prepare.encode(out), turn)?
+            }
+            _ => sequencer.propose_new(prepare.to_payload(), turn)?,
+        };
+        sequencer.commit_timestamps.raise(prepare.proposed_ts);
+        sequencer.unapplied.count_step(index);
+        // The transaction may commit at a timestamp from before a read that arrives now.
+        sequencer.unapplied.push(index, &prepare.writes);
         Ok(entry)
     }
 

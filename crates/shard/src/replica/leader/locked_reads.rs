@@ -25,7 +25,7 @@ impl Leading<'_> {
         locking: Locking,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        let lock = (Span::key(key), strength(locking));
+        let lock = (self.sequencer.locks.key_span(key), strength(locking));
         let read = Read::Key(lock.0.begin.clone());
         if !locking.waits {
             let LockClaim { owner, start_ts, .. } = locking.claim;

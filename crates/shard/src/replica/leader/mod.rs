@@ -124,7 +124,11 @@ impl Leader {
             drains_since_us: None,
         });
         if applied.state.distributed().is_some() {
-            let commands = unapplied_commands(applied, group).collect();
+            let mut commands: Vec<_> = unapplied_commands(applied, group).collect();
+            if config.planted.is(TestFault::InheritOneOfBatch) {
+                commands.dedup_by_key(|(index, _)| *index);
+            }
+            commands.iter().for_each(|(index, _)| leader.unapplied.count_step(*index));
             let Leading { two_phase, mut sequencer } = leader.with(cx);
             two_phase.begin_term(commands, &mut sequencer.host(turn));
         }
@@ -289,6 +293,7 @@ impl Leading<'_> {
         let Sequencer { applied, group, config, drains_since_us, .. } = &mut self.sequencer;
         let now_us = turn.now.monotonic_us;
         let until_us = *drains_since_us.get_or_insert(now_us) + DRAIN_US + 6 * config.round_trip_us;
+        group.close_batch(turn.context());
         let mut commands = unapplied_commands(applied, group).map(|(_, command)| command);
         until_us <= now_us
             || self.two_phase.is_idle()
@@ -308,11 +313,11 @@ impl Leading<'_> {
     }
 }
 
-/// Returns the commands after the applied state with their indexes, except commits in one range.
+/// Returns the commands after the applied state with their indexes, except commits in one range
+/// and the open batch.
 fn unapplied_commands(applied: &Applied, group: &Group) -> impl Iterator<Item = (u64, Command)> {
-    let indexes = applied.index + 1..=group.last_index();
-    indexes
-        .filter_map(|index| Some((index, Command::of_distributed(&group.entry(index)?.payload)?)))
+    entries_after(group, applied.index)
+        .flat_map(|entry| Command::all_distributed(&entry.payload).map(|it| (entry.index, it)))
 }
 
 /// Returns a timestamp that is not below that of any commit in the log.

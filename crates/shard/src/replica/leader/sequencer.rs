@@ -1,11 +1,11 @@
 //! The operations that all commits of a leader share: they check the room, choose timestamps and
 //! append entries.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_control::RangeDescriptor;
 use palisade_replication::MAX_UNCOMMITTED_BYTES;
-use palisade_txn::{Attempt, BatchBuilder, CommitCommand, LockManager, MAX_BATCH_WRITES};
+use palisade_txn::{Attempt, Batchable, CommitCommand, LockManager, MAX_BATCH_WRITES};
 use palisade_wire::{ClusterVersion, Commit, CommitRequest, Rejection, TxnId};
 
 use super::{
@@ -96,14 +96,15 @@ impl Sequencer<'_> {
             self.locks.table.release(owner);
             return Err(Rejection::Aborted);
         }
-        let at = if self.may_batch(&request.commit, turn) {
-            let bytes = CommitCommand::payload_bytes(&request.commit);
-            self.check_new_entry(bytes)?;
-            self.group
-                .propose_in_batch(proposed_ts, request, bytes, turn.context())
-                .map_err(refused)?
-        } else {
-            self.propose_new(CommitCommand::payload_of(proposed_ts, request, turn.scratch), turn)?
+        let at = match Batchable::commit(&request.commit).filter(|_| self.may_batch(turn)) {
+            Some(command) => {
+                let encode = |out: &mut _| CommitCommand::encode(proposed_ts, request, out);
+                self.propose_new_in_batch(command, encode, turn)?
+            }
+            None => {
+                let scratch = &mut turn.scratch.payload;
+                self.propose_new(CommitCommand::payload_of(proposed_ts, request, scratch), turn)?
+            }
         };
         self.proposals.push(at, origin, turn);
         self.commit_timestamps.raise(proposed_ts);
@@ -114,9 +115,8 @@ impl Sequencer<'_> {
         Ok(Served::Pending)
     }
 
-    fn may_batch(&self, commit: &Commit, turn: &Turn<'_>) -> bool {
-        let is_early = self.config.planted.is(TestFault::EarlyBatches);
-        (turn.version >= ClusterVersion::BATCHES || is_early) && BatchBuilder::accepts(commit)
+    pub(super) fn may_batch(&self, turn: &Turn<'_>) -> bool {
+        turn.version >= ClusterVersion::BATCHES || self.config.planted.is(TestFault::EarlyBatches)
     }
 
     /// Appends an entry that begins something, such as a commit.
@@ -127,6 +127,18 @@ impl Sequencer<'_> {
     ) -> Result<(u64, u64), Rejection> {
         self.check_new_entry(payload.len())?;
         self.group.propose(payload, turn.context()).map_err(refused)
+    }
+
+    /// The same for a command that may share its entry. `encode` appends its payload.
+    #[inline]
+    pub(super) fn propose_new_in_batch(
+        &mut self,
+        command: Batchable<'_>,
+        encode: impl FnOnce(&mut BytesMut),
+        turn: &Turn<'_>,
+    ) -> Result<(u64, u64), Rejection> {
+        self.check_new_entry(command.payload_bytes())?;
+        self.group.propose_in_batch(command, encode, turn.context()).map_err(refused)
     }
 
     /// Refuses to begin something while the room that is left is for entries that end something: a
@@ -204,7 +216,8 @@ impl Sequencer<'_> {
     ) -> Result<(), Rejection> {
         let data = self.applied.state.data().ok_or(Rejection::WrongRange)?;
         let unapplied = self.group.last_index().saturating_sub(self.applied.index) as usize;
-        let pending = unapplied + data.distributed.prepared.len() + voting;
+        let pending =
+            unapplied + self.unapplied.further_steps() + data.distributed.prepared.len() + voting;
         // Each commit in a batch of this term has a proposal.
         let inherited = self.unapplied.begun_at().saturating_sub(self.applied.index) as usize;
         let counts = (pending, self.proposals.len() + inherited * MAX_BATCH_WRITES);

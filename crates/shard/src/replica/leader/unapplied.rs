@@ -1,6 +1,8 @@
 //! Finds the unapplied entries that a current read at the leader must wait for: the writes of its
 //! keys, the aborts that a later leader could reverse, and all entries of earlier terms.
 
+use std::collections::VecDeque;
+
 use palisade_wire::Commit;
 
 use crate::replica::{pending_writes::PendingWrites, reads::pending::Read};
@@ -12,12 +14,17 @@ pub(super) struct Unapplied {
     /// All reads wait for the entries up to this index. Never below `begun_at`.
     barrier_index: u64,
     writes: PendingWrites,
+    /// The index of the last step of two-phase commit.
+    last_step_index: u64,
+    /// The index of each step that is not the first one in its entry.
+    further_steps: VecDeque<u64>,
 }
 
 impl Unapplied {
     /// Begins a term after the entries up to `begun_at`.
     pub(super) fn new(begun_at: u64) -> Self {
-        Self { begun_at, barrier_index: begun_at, writes: PendingWrites::default() }
+        let (writes, last_step_index, further_steps) = Default::default();
+        Self { begun_at, barrier_index: begun_at, writes, last_step_index, further_steps }
     }
 
     pub(super) fn begun_at(&self) -> u64 {
@@ -27,6 +34,20 @@ impl Unapplied {
     /// Adds the writes of the entry at `index`.
     pub(super) fn push(&mut self, index: u64, writes: &Commit) {
         self.writes.push_all_of(index, writes);
+    }
+
+    /// Counts a step of two-phase commit at `index`, which may lead to an outcome.
+    #[inline]
+    pub(super) fn count_step(&mut self, index: u64) {
+        if index == self.last_step_index {
+            self.further_steps.push_back(index);
+        }
+        self.last_step_index = index;
+    }
+
+    /// Returns how many more such steps are unapplied than entries with them.
+    pub(super) fn further_steps(&self) -> usize {
+        self.further_steps.len()
     }
 
     /// Makes all reads wait for the entry of this term at `index`.
@@ -58,5 +79,6 @@ impl Unapplied {
     /// Removes the entries up to `applied_index`.
     pub(super) fn applied(&mut self, applied_index: u64) {
         self.writes.applied(applied_index);
+        while self.further_steps.pop_front_if(|index| *index <= applied_index).is_some() {}
     }
 }

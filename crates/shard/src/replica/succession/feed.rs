@@ -258,9 +258,9 @@ impl Feed {
     ) -> Result<(), PlanFailure> {
         let now_us = turn.now.monotonic_us;
         let old_ts = turn.now.wall.last_passed().saturating_sub_us(STALLED_US);
-        let mut prepared =
-            member.applied.state.distributed().into_iter().flat_map(|it| it.prepared.iter());
-        if prepared.any(|it| it.floor_ts < old_ts) {
+        let floor_ts =
+            member.applied.state.distributed().and_then(|it| it.prepared.lowest_floor_ts());
+        if floor_ts.is_some_and(|floor_ts| floor_ts < old_ts) {
             return Err(PlanFailure::Undecided);
         }
         if self.follow_closely() {
