@@ -143,10 +143,7 @@ impl Applied {
 
     /// Replaces the state by a received one, which is in the log.
     pub(crate) fn replace(&mut self, built: Built, disk: &mut Disk) {
-        // The engine reports it if the data lacks the history that change feeds hold.
-        self.engine.hold_versions(built.state.held_ts());
-        self.engine.replace(built.data, disk);
-        self.engine.resume_hold(built.state.held_ts());
+        self.engine.replace(built.data, built.state.held_ts(), disk);
         (self.state, self.index, self.digest) = (built.state, built.index, built.digest);
         self.doubts = Doubts::default();
     }

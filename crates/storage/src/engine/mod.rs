@@ -288,12 +288,14 @@ impl Engine {
     }
 
     /// Replaces all data by that of an import, whose record is in the log. Tickets stay valid.
+    /// `held_ts` is the [hold](Engine::hold_versions) of the imported state.
     ///
     /// # Panics
     ///
     /// If a flush is in progress.
-    pub fn replace(&mut self, data: StoredData, disk: &mut Disk) {
+    pub fn replace(&mut self, data: StoredData, held_ts: Option<Timestamp>, disk: &mut Disk) {
         let replaced = self.install(data);
+        self.resume_hold(held_ts);
         self.replaced.0.push(replaced);
         self.readers.await_renewals();
         self.history.await_readers(true);

@@ -299,7 +299,7 @@ impl Owner {
         }
         let (data, items) = import.finish(last_ts, &mut self.drive.borrow_mut().disk).unwrap();
         self.drive.borrow_mut().sync_file();
-        self.engine.replace(data, &mut self.drive.borrow_mut().disk);
+        self.engine.replace(data, None, &mut self.drive.borrow_mut().disk);
         self.copies_itself = false;
         let mut bytes = BytesMut::new();
         items.iter().for_each(|item| item.put(&mut bytes));
