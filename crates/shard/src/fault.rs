@@ -136,6 +136,8 @@ pub enum TestFault {
     ShadowWithoutHold,
     /// The record of a received snapshot leaves out the history that change feeds hold.
     ReceiveWithoutHold,
+    /// A replica that can't take a checkpoint for a snapshot sends its rows without the history.
+    RowsWithoutHistory,
     /// Reads ignore the deadlines of rows.
     ReadExpiredRows,
     /// A leader orders batches before the cluster has their version.

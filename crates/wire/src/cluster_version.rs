@@ -109,6 +109,9 @@ impl ClusterVersion {
     /// A frame between two programs of this version may hold several messages.
     pub const SHARED_FRAMES: Self = Self(21);
 
+    /// A snapshot may have rows and a history.
+    pub const HISTORY_BESIDE_ROWS: Self = Self(21);
+
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;
 

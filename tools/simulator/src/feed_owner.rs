@@ -86,10 +86,12 @@ impl FeedOwner {
     }
 
     /// Checks that a replica of each range has the promised history, unless a disk has lost it or
-    /// had no room for it.
+    /// had no room for it. A snapshot that merely lacks it is no excuse.
     pub(crate) fn check(&self, world: &World) -> Result<(), Violation> {
-        let may_be_lost =
-            world.parameters.may_lose_node() || world.nodes.iter().any(Node::has_shortened_history);
+        let may_be_lost = world.parameters.may_lose_node()
+            || world.nodes.iter().any(Node::has_abandoned_history)
+            || world.parameters.first_version < ClusterVersion::HISTORY_BESIDE_ROWS
+                && world.nodes.iter().any(Node::has_shortened_history);
         let Some(feed) = self.feed.as_ref().filter(|_| !may_be_lost) else { return Ok(()) };
         for (range, first_ts) in &self.held {
             let from_ts = feed.position_ts.max(*first_ts);

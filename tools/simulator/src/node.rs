@@ -43,6 +43,7 @@ pub(crate) struct Node {
     pub(crate) has_damaged_table: bool,
     /// One of its histories lost versions before a crash, for a known reason.
     had_shortened_history: bool,
+    had_abandoned_history: bool,
     /// Its configuration names nodes that join later.
     pub(crate) names_all: bool,
     /// Its log is damaged or was lost, so the node cannot take part any more.
@@ -139,6 +140,7 @@ impl Node {
             damaged: false,
             has_damaged_table: false,
             had_shortened_history: false,
+            had_abandoned_history: false,
             names_all: false,
             lost: false,
             is_copy: false,
@@ -159,9 +161,16 @@ impl Node {
         self.had_shortened_history || shards.any(is_shortened)
     }
 
+    /// Returns true if a shard has ever had a reason to drop a history, or to send none.
+    pub(crate) fn has_abandoned_history(&self) -> bool {
+        let mut shards = self.shards.iter().filter_map(Slot::shard);
+        self.had_abandoned_history || shards.any(|shard| shard.abandoned_histories() > 0)
+    }
+
     /// Crashes the node. What remains of the unsynced part of its logs is random.
     pub(crate) fn crash(&mut self, random: &mut fastrand::Rng) {
         self.had_shortened_history = self.has_shortened_history();
+        self.had_abandoned_history = self.has_abandoned_history();
         self.life += 1;
         self.running = false;
         self.paused_until_us = 0;

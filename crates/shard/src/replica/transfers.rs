@@ -11,8 +11,8 @@
 //! ```
 //!
 //! Other ranges send their rows, which the receiver writes to tables on arrival. So does a replica
-//! that can't take that checkpoint, or that is damaged. Its receiver then has no history.
-//! The SSTables of staged chunks precede the rows.
+//! that can't take that checkpoint. The SSTables of staged chunks and of the history precede the
+//! rows. The history is left out if the sender is damaged, or if transfers with it keep failing.
 
 use std::collections::BTreeMap;
 
@@ -20,12 +20,13 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_replication::{After, InvalidMessage, SnapshotPart};
 use palisade_storage::{
-    Damaged, Disk, Engine, ImportError, LoadedRows, RowReader, TableReadId, Wanted,
+    Damaged, Disk, Engine, ImportError, LoadedRows, RowReader, SharedItem, TableReadId, Wanted,
 };
 use palisade_wire::{ClusterVersion, PeerAddress, RangeId, WireError};
 
 use super::{damage::Repair, member::Member};
 use crate::{
+    TestFault,
     config::ReplicaConfig,
     protocol::messages::SnapshotMessage,
     snapshot::{
@@ -366,7 +367,7 @@ impl Transfers {
         to: Vec<PeerAddress>,
         repair: &Repair,
         member: &mut Member<'_>,
-        turn: &Turn<'_>,
+        turn: &mut Turn<'_>,
     ) {
         // The receiver would serve the keys in doubt. The entries that a shadow lacks are only
         // here.
@@ -385,6 +386,9 @@ impl Transfers {
             if sends_tables && !has_failed {
                 self.send_probe(to, member, turn);
             } else {
+                if member.applied.engine.history_ts().is_some() {
+                    turn.disk.count_abandoned_history();
+                }
                 self.send_rows(to, member, turn);
             }
         }
@@ -398,7 +402,7 @@ impl Transfers {
         applied_index: u64,
         repair: &Repair,
         member: &mut Member<'_>,
-        turn: &Turn<'_>,
+        turn: &mut Turn<'_>,
     ) {
         if member.descriptor.placement.contains(from) && member.applied.index >= applied_index {
             self.send_snapshots(vec![from], repair, member, turn);
@@ -413,15 +417,26 @@ impl Transfers {
     /// Starts to send the present state, with its rows and its staged chunks.
     fn send_rows(&mut self, to: PeerAddress, member: &mut Member<'_>, turn: &Turn<'_>) {
         let (export, items) = member.applied.engine.export_staged();
-        let mut reader = member.state_reader();
-        reader.add_record(items, RowReader::all(member.applied.engine.last_ts()));
-        self.begin_transfer(
-            to,
-            (member.applied.index, reader),
-            Content::Rows(export),
-            member,
-            turn,
-        );
+        let state = present_state(items, member);
+        self.begin_transfer(to, state, Content::Rows(export), member, turn);
+    }
+
+    /// Like [`Transfers::send_rows`], and with the history if there is one. It stands in for a
+    /// checkpoint that can't be taken.
+    fn send_rows_and_history(
+        &mut self,
+        to: PeerAddress,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let is_known = turn.version >= ClusterVersion::HISTORY_BESIDE_ROWS
+            && !member.config.planted.is(TestFault::RowsWithoutHistory);
+        let exported = is_known.then(|| member.applied.engine.export_history(turn.disk));
+        let Some((export, items)) = exported.flatten() else {
+            return self.send_rows(to, member, turn);
+        };
+        let state = present_state(items, member);
+        self.begin_transfer(to, state, Content::Tables(export), member, turn);
     }
 
     /// Starts to send a state, which `reader` reads as of an index.
@@ -446,14 +461,14 @@ impl Transfers {
         checkpoint: &Checkpoint,
         is_in_tables: bool,
         member: &mut Member<'_>,
-        turn: &Turn<'_>,
+        turn: &mut Turn<'_>,
     ) {
         for &to in &checkpoint.receivers {
             if !self.waiting.contains_key(&to) {
                 continue;
             }
             if !is_in_tables {
-                self.send_rows(to, member, turn);
+                self.send_rows_and_history(to, member, turn);
                 continue;
             }
             let (export, items) = member.applied.engine.export();
@@ -476,7 +491,10 @@ impl Transfers {
             return None;
         }
         if self.end_probe(to, now_us) {
-            if self.prepare_export(member, turn) {
+            let engine = &member.applied.engine;
+            if engine.is_held() && engine.flush_would_drop_history(turn.disk) {
+                self.send_rows_and_history(to, member, turn);
+            } else if self.prepare_export(member, turn) {
                 member.applied.engine.request_flush();
             }
             return None;
@@ -533,7 +551,7 @@ impl Transfers {
             self.extend_waits(now_us);
         }
         for to in self.waited_in_vain(turn.disk.last_write(), now_us) {
-            self.send_rows(to, member, turn);
+            self.send_rows_and_history(to, member, turn);
         }
     }
 
@@ -578,4 +596,11 @@ impl Transfers {
         let reason = "an invalid part of a snapshot";
         turn.invalid(member.descriptor.range, InvalidMessage { from: Some(from), reason });
     }
+}
+
+/// Returns the applied index, and a reader of the state with the engine's `items` and all rows.
+fn present_state(items: Vec<SharedItem>, member: &Member<'_>) -> (u64, StateReader) {
+    let mut reader = member.state_reader();
+    reader.add_record(items, RowReader::all(member.applied.engine.last_ts()));
+    (member.applied.index, reader)
 }

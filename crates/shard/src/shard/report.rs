@@ -156,6 +156,11 @@ impl Shard {
         self.disk.counters().shortened_histories
     }
 
+    /// Returns [`palisade_storage::StorageCounters::abandoned_histories`].
+    pub fn abandoned_histories(&self) -> u64 {
+        self.disk.counters().abandoned_histories
+    }
+
     /// Returns the number of Raft groups that this shard leads.
     pub fn leaderships(&self) -> usize {
         let roles = self.replicas.values().map(|replica| replica.group.role());

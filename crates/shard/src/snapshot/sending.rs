@@ -21,7 +21,7 @@ pub(crate) enum Content {
     Probe,
     /// The SSTables of staged chunks, then the items of the reader, with all rows.
     Rows(Export),
-    /// SSTables, then the items of the reader.
+    /// The SSTables of rows or of a history, then the items of the reader.
     Tables(Export),
 }
 

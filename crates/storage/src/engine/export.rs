@@ -6,6 +6,9 @@
 use super::Engine;
 use crate::{disk::Disk, format::SharedItem, record::Export};
 
+/// An export beside rows may always have this many segments of the history in its items.
+const UNFLUSHED_SEGMENTS: u64 = 4;
+
 impl Engine {
     /// Returns true if the memtable serves reads below the last transaction.
     pub fn has_old_versions(&self) -> bool {
@@ -48,5 +51,21 @@ impl Engine {
             if items.is_some() { self.history.export_pin() } else { Default::default() };
         let items = items.into_iter().flatten().chain(pin_items.into_iter().map(SharedItem::from));
         (Export::new(ticket, tables.chain(self.history.tables()).chain(&pinned)), items.collect())
+    }
+
+    /// Like [`Engine::export_staged`], with the present history. It needs no flush, and so no free
+    /// slot. Returns `None` if records list no history, or if so much of it is in no SSTable that
+    /// the receiver's log may lack the room.
+    pub fn export_history(&mut self, disk: &mut Disk) -> Option<(Export, Vec<SharedItem>)> {
+        self.history_ts().filter(|_| !self.history.is_volatile())?;
+        let table_bytes = self.config.format.table_bytes as u64;
+        let max_bytes = self.config.flush_bytes.max(UNFLUSHED_SEGMENTS * table_bytes);
+        if self.history.memory_bytes() > max_bytes {
+            disk.count_abandoned_history();
+            return None;
+        }
+        let (ticket, mut items) = (self.new_ticket(), self.staged.to_items());
+        items.extend(self.history.to_all_items().into_iter().map(SharedItem::from));
+        Some((Export::new(ticket, self.staged.tables().chain(self.history.tables())), items))
     }
 }

@@ -76,19 +76,8 @@ impl Engine {
             return Some(0);
         }
         self.cut_history(disk);
-        let slots = self.history.needed_slots(&self.config);
-        if slots == 0 && self.history.tables().is_empty() {
-            return Some(0);
-        }
-        let rows_bytes = (1 + COMPACTION_FACTOR) * self.memtable.changed_bytes();
-        let all = slots + rows_bytes / self.config.format.table_bytes as u64;
-        let all = u32::try_from(all)
-            .unwrap_or(u32::MAX)
-            .saturating_add(HISTORY_SPARE_SLOTS + disk.overflow_slots());
-        // Grows the file early, so that a full disk shows while the history can still be shortened.
-        disk.room_for(all.saturating_add(disk.used() / 8));
-        match disk.room_for(all) {
-            SlotRoom::Ready => Some(slots),
+        match self.room_for_history(disk) {
+            SlotRoom::Ready => Some(self.history.needed_slots(&self.config)),
             SlotRoom::Growing => None,
             SlotRoom::Full => {
                 self.give_up_history(disk);
@@ -97,12 +86,33 @@ impl Engine {
         }
     }
 
+    /// Returns true if a flush that begins now would drop the history for lack of room.
+    pub fn flush_would_drop_history(&self, disk: &mut Disk) -> bool {
+        self.room_for_history(disk) == SlotRoom::Full
+    }
+
+    fn room_for_history(&self, disk: &mut Disk) -> SlotRoom {
+        let slots = self.history.needed_slots(&self.config);
+        if slots == 0 && self.history.tables().is_empty() {
+            return SlotRoom::Ready;
+        }
+        let rows_bytes = (1 + COMPACTION_FACTOR) * self.memtable.changed_bytes();
+        let all = slots + rows_bytes / self.config.format.table_bytes as u64;
+        let all = u32::try_from(all)
+            .unwrap_or(u32::MAX)
+            .saturating_add(HISTORY_SPARE_SLOTS + disk.overflow_slots());
+        // Grows the file early, so that a full disk shows while the history can still be shortened.
+        disk.room_for(all.saturating_add(disk.used() / 8));
+        disk.room_for(all)
+    }
+
     /// Carries out the cut that was requested. No flush may be in progress: its record would
     /// name SSTables whose slots are released.
     fn cut_history(&mut self, disk: &mut Disk) {
         let Some(cut) = self.history.cut.take() else { return };
         self.flushes.has_cut = true;
         disk.count().shortened_histories += 1;
+        disk.count().abandoned_histories += 1;
         let backup_ts = if let Cut::Oldest { backup_ts } = cut { backup_ts } else { None };
         let readers = backup_ts.into_iter().chain([self.readers.oldest_ts()]);
         self.obsolete.extend(self.history.shorten(readers));
@@ -140,6 +150,7 @@ impl Engine {
 
     fn give_up_history(&mut self, disk: &mut Disk) {
         disk.count().shortened_histories += 1;
+        disk.count().abandoned_histories += 1;
         self.obsolete.extend(self.history.clear());
     }
 

@@ -328,10 +328,10 @@ impl History {
         self.items_with(flush.open_items())
     }
 
-    /// Returns the items of a history that has no sealed segments.
+    /// Returns the items of the present history. Their open segment has all writes that are in no
+    /// SSTable.
     pub(crate) fn to_all_items(&self) -> Vec<Bytes> {
-        assert!(self.log.sealed().is_empty(), "a record leaves out segments");
-        self.items_with(self.log.open().to_items())
+        self.items_with(self.log.joined().to_items())
     }
 
     fn items_with(&self, open: Vec<Bytes>) -> Vec<Bytes> {

@@ -33,6 +33,15 @@ impl WriteLog {
         &self.open
     }
 
+    /// Returns all writes as one segment, which has the number of the first.
+    pub(super) fn joined(&self) -> Writes {
+        let number = self.sealed.front().map_or(self.open.number, |first| first.number);
+        let mut joined = Writes::new(number, self.bytes() as usize);
+        let sealed = self.sealed.iter().flat_map(|writes| writes.after(0));
+        sealed.chain(self.open.iter().map(|(_, write)| write)).for_each(|write| joined.add(write));
+        joined
+    }
+
     /// Returns the size of all writes.
     pub(super) fn bytes(&self) -> u64 {
         (self.sealed_bytes + self.open.bytes()) as u64

@@ -157,6 +157,11 @@ impl RecordDecoder {
         Ok(())
     }
 
+    /// Returns true if an item has described the SSTables of the state.
+    pub(crate) fn has_manifest(&self) -> bool {
+        !self.memtable.is_in_memory() || !self.manifest.is_empty()
+    }
+
     /// Takes the SSTables with all rows.
     pub(crate) fn set_manifest(&mut self, manifest: Manifest, live: LiveData) {
         self.manifest = manifest;

@@ -1,5 +1,5 @@
 //! Receives the data of another engine: its rows, or its SSTables and their record. Both are
-//! written to the file on arrival.
+//! written to the file on arrival, and both may come with a history.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -51,8 +51,6 @@ pub struct Import {
     rows: BulkWriter,
     /// The SSTables that no item has listed yet, by their slots at the source.
     tables: BTreeMap<u32, (SsTableRecord, Arc<SsTable>)>,
-    /// True if an item has described a manifest or a history.
-    has_manifest: bool,
     /// The id of the last chunk that has arrived outside of SSTables.
     last_chunk: Option<u64>,
 }
@@ -67,7 +65,6 @@ impl Import {
             decoder: RecordDecoder::default(),
             rows: BulkWriter::new(config.format),
             tables: BTreeMap::new(),
-            has_manifest: false,
             last_chunk: None,
         }
     }
@@ -106,19 +103,15 @@ impl Import {
             }
             Item::SsTable(table) => self.add_table(table, disk),
             Item::Chunk(id, chunk) => self.add_chunk(id, &chunk, disk),
-            item => {
-                self.has_manifest |= !matches!(item, Item::ChunkTable(_));
-                self.decoder.add_item(item, &mut |listed| {
-                    let arrived = self.tables.remove(&listed.slot).filter(|(it, _)| *it == listed);
-                    Ok(arrived.ok_or(WireError::Invalid("a named table has not arrived"))?.1)
-                })
-            }
+            item => self.decoder.add_item(item, &mut |listed| {
+                let arrived = self.tables.remove(&listed.slot).filter(|(it, _)| *it == listed);
+                Ok(arrived.ok_or(WireError::Invalid("a named table has not arrived"))?.1)
+            }),
         }
     }
 
     /// Takes the next item of an engine on the same disk, which shares its SSTables.
     pub(crate) fn add_shared(&mut self, item: RecordItem, disk: &Disk) -> Result<(), WireError> {
-        self.has_manifest = true;
         self.decoder.add_item(item.0, &mut |listed| {
             listed.find_shared(disk).ok_or(WireError::Invalid("a shared table was released"))
         })
@@ -162,7 +155,8 @@ impl Import {
         last_ts: Timestamp,
         disk: &mut Disk,
     ) -> Result<(StoredData, Vec<SharedItem>), ImportError> {
-        let Self { mut decoder, rows, has_manifest, has_retention, .. } = self;
+        let Self { mut decoder, rows, has_retention, .. } = self;
+        let has_manifest = decoder.has_manifest();
         if has_manifest && !rows.is_empty() {
             return Err(WireError::Invalid("a snapshot has tables and rows").into());
         }

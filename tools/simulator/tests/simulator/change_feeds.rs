@@ -48,8 +48,13 @@ fn parameters(seed: u64, nodes: u16, shards: u16) -> Parameters {
 impl Script {
     /// Starts a cluster that has rows, and no feed.
     fn start(parameters: Parameters) -> Self {
+        Self::start_with(parameters, |_| {})
+    }
+
+    fn start_with(parameters: Parameters, prepare: impl FnOnce(&mut World)) -> Self {
         let Parameters { seed, nodes, .. } = parameters;
         let mut world = World::new(parameters, Trace::Off);
+        prepare(&mut world);
         world.run_for(SECOND_US);
         let mut script = Self {
             client: connect(world),
@@ -214,6 +219,23 @@ fn stay_away_during_moves(parameters: Parameters) -> Result<(), ChangeFeedError>
     script.read_and_acknowledge()
 }
 
+/// The first replicas have no room for the checkpoint that would precede their snapshots. Their
+/// histories are only in their logs, unless their files `had_room` before.
+fn move_from_full_files(parameters: Parameters, had_room: bool) -> Result<(), ChangeFeedError> {
+    let limit = |world: &mut World, slots| (0..3).for_each(|node| world.limit_data(node, slots));
+    let parameters = Parameters { tables: TableFormat::default(), ..parameters };
+    let mut script =
+        Script::start_with(parameters, |world| limit(world, if had_room { u32::MAX } else { 2 }));
+    script.create(ChangeFeedOptions::new())?;
+    script.write_and_wait();
+    with_world(|world| {
+        limit(world, 2);
+        move_range(world, world.range_of(&key(MIDDLE)), &[3], &[]);
+    });
+    script.crash_all();
+    script.read_and_acknowledge()
+}
+
 /// Turns do so little work that a spill takes several of them.
 fn crash_after_creation(parameters: Parameters) -> Result<(), ChangeFeedError> {
     let mut script = Script::start(Parameters { turn_work: 200, ..parameters });
@@ -240,6 +262,13 @@ fn reader_gets_all_transactions_after_plans_and_crashes() {
 #[test]
 fn reader_gets_all_transactions_after_all_replicas_have_moved() {
     (0..2).for_each(|seed| stay_away_during_moves(parameters(seed, 4, 1)).unwrap());
+}
+
+#[test]
+fn reader_gets_all_transactions_after_a_move_from_full_files() {
+    for had_room in [false, true] {
+        (0..2).for_each(|seed| move_from_full_files(parameters(seed, 4, 1), had_room).unwrap());
+    }
 }
 
 #[test]
@@ -403,6 +432,8 @@ fn check_detects_a_hold_that_is_lost() {
     let results = [
         stay_away_during_moves(with(TestFault::ForgetChangeFeeds, 4, 1)),
         stay_away_during_moves(with(TestFault::ReceiveWithoutHold, 4, 1)),
+        move_from_full_files(with(TestFault::RowsWithoutHistory, 4, 1), false),
+        move_from_full_files(with(TestFault::RowsWithoutHistory, 4, 1), true),
         stay_away_during_plans(with(TestFault::ShadowWithoutHold, 3, 2), 0),
         stay_away_during_plans(with(TestFault::Storage(StorageFault::ExpireHeldVersions), 3, 2), 0),
     ];
