@@ -114,6 +114,8 @@ pub enum TestFault {
     UncheckedLastPart,
     /// Reads do not wait for a large transaction once its first step is installed.
     ReadHalfInstalled,
+    /// A leader gives chunks an outline before the cluster has their version.
+    EarlyOutlines,
     /// The copy of an entry in the log replaces the entries after it.
     CopiesTruncate,
     /// An update is applied to a later policy than its base.

@@ -65,7 +65,12 @@ pub enum Command {
         commit_ts: Option<Timestamp>,
     },
     /// Stores a chunk of a large transaction. From cluster version 20 on.
-    Stage(StageRequest),
+    Stage {
+        /// The chunk.
+        request: StageRequest,
+        /// True if the spans between its keys stay free. From cluster version 21 on.
+        has_outline: bool,
+    },
     /// Applies the next piece of a large transaction that has committed. From cluster version 20
     /// on.
     Install {
@@ -160,6 +165,7 @@ const INHERIT_OUTCOMES: u8 = 17;
 const STAGE: u8 = 18;
 const PREPARE_ALONE: u8 = 19;
 const INSTALL: u8 = 20;
+const STAGE_WITH_OUTLINE: u8 = 21;
 const INHERIT_PIECE: u8 = 24;
 // `batch` has the tag 25.
 const CHANGE_FEED: u8 = 60;
@@ -195,9 +201,8 @@ impl Command {
                 64 + 4 * prepare.participants.len() + reads + encoded_bytes(&prepare.writes)
             }
             Self::Decide(decide) => encoded_bytes(&decide.request.commit),
-            Self::InheritWrites { writes, .. } | Self::Stage(StageRequest { writes, .. }) => {
-                encoded_bytes(writes)
-            }
+            Self::InheritWrites { writes, .. }
+            | Self::Stage { request: StageRequest { writes, .. }, .. } => encoded_bytes(writes),
             _ => 0,
         };
         let mut out = BytesMut::with_capacity(64 + bytes);
@@ -248,8 +253,9 @@ impl Command {
                 out.put_u64_le(expires_ts.to_bits());
                 out.put_u32_le(coordinator.0);
             }
-            Self::Stage(request) => {
-                begin(&mut out, STAGE, Timestamp::ZERO);
+            Self::Stage { request, has_outline } => {
+                let tag = if *has_outline { STAGE_WITH_OUTLINE } else { STAGE };
+                begin(&mut out, tag, Timestamp::ZERO);
                 request.encode(&mut out);
             }
             Self::Install { txn, commit_ts, step } => {
@@ -375,13 +381,13 @@ impl Command {
                 expires_ts: Timestamp::from_bits(reader.u64()?),
                 coordinator: RangeId(reader.u32()?),
             },
-            STAGE => {
+            tag @ (STAGE | STAGE_WITH_OUTLINE) => {
                 has_no_ts = true;
                 let request = StageRequest::decode(&mut reader)?;
                 request
                     .check()
                     .map_err(|_| WireError::Invalid("no replica stages such a chunk"))?;
-                Self::Stage(request)
+                Self::Stage { request, has_outline: tag == STAGE_WITH_OUTLINE }
             }
             INHERIT_PIECE => Self::InheritPiece(ts, InheritedPiece::decode(&mut reader)?),
             INSTALL => Self::Install {

@@ -1,20 +1,23 @@
-//! The keys of a large transaction, in four bytes each.
+//! The keys of a large transaction, in about ten bytes each.
 //!
 //! Its writes are on disk, and a lock for each key would not fit the memory. One lock from its
-//! first key to its last would stall all keys in between. So each chunk keeps its bounds and the
-//! hashes of its keys:
+//! first key to its last would stall all keys in between. So each chunk keeps its bounds, the
+//! hashes of its keys, and their [outline](crate::key_outline):
 //!
 //! ```text
 //! chunk 0: user/1 to user/1999, 512 hashes        chunk 1: user/2003 to user/4000, 512 hashes
 //! ```
 //!
 //! A key of the transaction is always found. With 512 keys in a chunk, one in eight million other
-//! keys within its bounds is found too, and waits. A span conflicts with each chunk that it meets.
+//! keys within its bounds is found too, and waits. The outline decides about a span within the
+//! bounds. A chunk of cluster version 20 has none, and conflicts with each such span.
 
 use std::{cmp::Ordering, sync::Arc};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_wire::{Commit, Decode, Encode, Reader, Span, WireError, crc};
+
+use crate::key_outline::KeyOutline;
 
 /// Bytes of a stored row beside its key and its value, about.
 const ROW_OVERHEAD_BYTES: u64 = 20;
@@ -32,6 +35,7 @@ pub struct Chunk {
     last_key: Bytes,
     /// The CRC-32 of each key, big-endian and ascending.
     hashes: Bytes,
+    outline: Option<KeyOutline>,
 }
 
 /// All chunks of a transaction in one range, in the order of their keys. Never empty.
@@ -40,10 +44,11 @@ pub struct Footprint(Arc<[Chunk]>);
 
 impl Chunk {
     /// Describes the writes of a [checked](palisade_wire::StageRequest::check) request.
-    pub(crate) fn new(index: u64, commit: &Commit, later_bytes: u32) -> Self {
+    pub(crate) fn new(index: u64, commit: &Commit, later_bytes: u32, has_outline: bool) -> Self {
         let writes = &commit.writes;
         let mut hashes: Vec<_> = writes.iter().map(|write| crc(&write.key)).collect();
         hashes.sort_unstable();
+        let outline = || KeyOutline::new(&Vec::from_iter(writes.iter().map(|it| &it.key[..])));
         Self {
             index,
             written_bytes: commit.bytes().try_into().expect("a chunk fits an entry"),
@@ -51,6 +56,7 @@ impl Chunk {
             first_key: Bytes::copy_from_slice(&writes[0].key),
             last_key: Bytes::copy_from_slice(&writes[writes.len() - 1].key),
             hashes: hashes.into_iter().flat_map(u32::to_be_bytes).collect(),
+            outline: has_outline.then(outline),
         }
     }
 
@@ -71,7 +77,8 @@ impl Chunk {
 
     /// Returns at most how many bytes this description takes in a snapshot.
     pub(crate) fn bytes(&self) -> u64 {
-        (self.first_key.len() + self.last_key.len() + self.hashes.len() + 64) as u64
+        let outline_bytes = self.outline.as_ref().map_or(0, |it| it.as_bytes().len() + 4);
+        (self.first_key.len() + self.last_key.len() + self.hashes.len() + outline_bytes + 64) as u64
     }
 
     /// Returns true if `next` has higher keys, or the next piece of a large value.
@@ -87,6 +94,12 @@ impl Chunk {
 
     fn hashes(&self) -> &[[u8; 4]] {
         self.hashes.as_chunks().0
+    }
+
+    /// Returns true if it may have a key in a span that begins at or below its last key.
+    fn meets(&self, begin: &[u8], end: Option<&[u8]>) -> bool {
+        let Some(end) = end.filter(|end| self.last_key >= end) else { return true };
+        self.first_key < end && self.outline.as_ref().is_none_or(|it| it.meets(begin, end))
     }
 
     fn intersects(&self, other: &Self) -> bool {
@@ -133,7 +146,7 @@ impl Footprint {
         if end.and_then(|end| end.strip_suffix(&[0])) == Some(begin) {
             return self.holds(begin);
         }
-        self.first_reaching(begin).is_some_and(|chunk| end.is_none_or(|end| chunk.first_key < end))
+        self.first_reaching(begin).is_some_and(|chunk| chunk.meets(begin, end))
     }
 
     /// Returns true if the transaction may write a key of one of some spans.
@@ -166,15 +179,19 @@ impl Encode for Chunk {
         self.first_key.encode(out);
         self.last_key.encode(out);
         self.hashes.encode(out);
+        self.outline.iter().for_each(|outline| outline.as_bytes().encode(out));
     }
 }
 
+/// A chunk is the last field of its record, because its outline is optional.
 impl Decode for Chunk {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let (index, written_bytes, later_bytes) = (reader.u64()?, reader.u32()?, reader.u32()?);
         let mut copy = || reader.bytes().map(|bytes| Bytes::copy_from_slice(&bytes));
         let (first_key, last_key, hashes) = (copy()?, copy()?, copy()?);
-        let chunk = Self { index, written_bytes, later_bytes, first_key, last_key, hashes };
+        let outline = (reader.remaining() > 0).then(|| KeyOutline::decode(reader)).transpose()?;
+        let chunk =
+            Self { index, written_bytes, later_bytes, first_key, last_key, hashes, outline };
         if chunk.first_key > chunk.last_key || !chunk.hashes().is_sorted() {
             return Err(WireError::Invalid("the keys of a chunk are not in order"));
         }
@@ -192,10 +209,19 @@ pub(crate) mod tests {
 
     /// Returns the footprint of some keys, in chunks of ten.
     pub(crate) fn footprint(numbers: impl IntoIterator<Item = u32>) -> Footprint {
+        footprint_with(numbers, true)
+    }
+
+    fn footprint_with(numbers: impl IntoIterator<Item = u32>, has_outline: bool) -> Footprint {
         let numbers: Vec<_> = numbers.into_iter().collect();
         let writes = |some: &[u32]| some.iter().fold(Commit::new(), |all, n| all.delete(key(*n)));
-        Footprint::new(numbers.chunks(10).map(|it| Chunk::new(1, &writes(it), 0)).collect())
-            .unwrap()
+        let chunks = numbers.chunks(10).map(|it| Chunk::new(1, &writes(it), 0, has_outline));
+        let decoded = |chunk: Chunk| {
+            let mut encoded = BytesMut::new();
+            chunk.encode(&mut encoded);
+            Chunk::decode(&mut Reader::new(encoded.freeze())).unwrap()
+        };
+        Footprint::new(chunks.map(decoded).collect()).unwrap()
     }
 
     #[test]
@@ -216,5 +242,15 @@ pub(crate) mod tests {
         let spans = [(0, 10), (0, 11), (19, 50), (20, 50), (59, 70), (60, 70)];
         let met = spans.map(|(begin, end)| two.meets(&key(begin), Some(&key(end))));
         assert_eq!(met, [false, true, true, false, true, false]);
+    }
+
+    #[test]
+    fn span_between_the_keys_of_a_chunk_is_free_only_with_an_outline() {
+        for has_outline in [false, true] {
+            let one = footprint_with([10, 20, 30], has_outline);
+            let spans = [(10, 15), (11, 20), (11, 21), (21, 30), (21, 31)];
+            let met = spans.map(|(begin, end)| one.meets(&key(begin), Some(&key(end))));
+            assert_eq!(met, [true, !has_outline, true, !has_outline, true]);
+        }
     }
 }

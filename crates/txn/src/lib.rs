@@ -27,6 +27,7 @@ mod footprint;
 mod host;
 mod inherited_piece;
 mod key_map;
+mod key_outline;
 mod lock_manager;
 mod lock_request;
 mod lock_spans;

@@ -79,9 +79,9 @@ impl StageTable {
     /// # Panics
     ///
     /// If the request has no writes.
-    pub fn add(&mut self, index: u64, request: &StageRequest) -> bool {
+    pub fn add(&mut self, index: u64, request: &StageRequest, has_outline: bool) -> bool {
         let StageRequest { txn, expires_ts, number, ref writes, later_bytes } = *request;
-        self.insert((txn, expires_ts), number, Chunk::new(index, writes, later_bytes))
+        self.insert((txn, expires_ts), number, Chunk::new(index, writes, later_bytes, has_outline))
     }
 
     fn insert(&mut self, (txn, expires_ts): (TxnId, Timestamp), number: u16, chunk: Chunk) -> bool {
@@ -155,11 +155,11 @@ mod tests {
     #[test]
     fn footprint_needs_all_chunks_in_the_order_of_their_keys() {
         let mut table = StageTable::default();
-        assert!(table.add(7, &chunk(1, "b")));
+        assert!(table.add(7, &chunk(1, "b"), true));
         assert!(table.footprint(TXN, 1).is_none() && table.footprint(TXN, 2).is_none());
-        assert!(table.add(8, &chunk(0, "a")) && !table.add(9, &chunk(1, "b")));
+        assert!(table.add(8, &chunk(0, "a"), true) && !table.add(9, &chunk(1, "b"), true));
         assert!(table.footprint(TXN, 1).is_none() && table.footprint(TXN, 2).is_some());
-        assert!(table.add(10, &chunk(2, "b")) && table.footprint(TXN, 3).is_none());
+        assert!(table.add(10, &chunk(2, "b"), true) && table.footprint(TXN, 3).is_none());
         assert_eq!((table.remove(TXN), table.bytes()), (vec![8, 7, 10], 0));
     }
 
@@ -168,7 +168,7 @@ mod tests {
         let is_complete = |pieces: &[(&'static str, u32)]| {
             let mut table = StageTable::default();
             for (&(key, later_bytes), number) in pieces.iter().zip(0..) {
-                table.add(number.into(), &StageRequest { later_bytes, ..chunk(number, key) });
+                table.add(number.into(), &StageRequest { later_bytes, ..chunk(number, key) }, true);
             }
             table.footprint(TXN, pieces.len() as u16).is_some()
         };
@@ -182,7 +182,11 @@ mod tests {
     fn crowded_table_lets_only_its_transactions_continue() {
         let mut table = StageTable::default();
         for sequence in 1..=MAX_STAGES as u64 {
-            table.add(sequence, &StageRequest { txn: TxnId { sequence, ..TXN }, ..chunk(0, "a") });
+            table.add(
+                sequence,
+                &StageRequest { txn: TxnId { sequence, ..TXN }, ..chunk(0, "a") },
+                true,
+            );
         }
         assert_eq!(table.check_room(TXN), Ok(()));
         assert_eq!(table.check_room(TxnId { sequence: 0, ..TXN }), Err(Rejection::Overloaded));

@@ -76,6 +76,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "the renewals of a lease wait for no commit",
             "a key is absent from its deadline on, and a write can keep its expiry",
             "puts and deletes that arrive together share an entry of the log",
+            "scans and locks of spans wait for a large commit only if it writes one of their keys",
         ],
     },
 ];
@@ -111,6 +112,9 @@ impl ClusterVersion {
 
     /// A snapshot may have rows and a history.
     pub const HISTORY_BESIDE_ROWS: Self = Self(21);
+
+    /// A chunk of a large transaction may have an outline of its keys.
+    pub const KEY_OUTLINES: Self = Self(21);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

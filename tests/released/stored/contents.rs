@@ -112,7 +112,7 @@ impl Found {
                     .or_default()
                     .insert(RangeId(record.group), record.index);
             }
-            Some(Command::Stage(chunk)) => {
+            Some(Command::Stage { request: chunk, .. }) => {
                 self.staged.insert(chunk.txn);
             }
             Some(Command::Resolve { txn, .. }) => {

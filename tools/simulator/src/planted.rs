@@ -333,6 +333,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         commits(p, TestFault::Txn(TxnFault::ReleaseBeforeInstall), 70);
     }),
     fault("read-half-installed", TRANSACTIONS, 0, |p| commits(p, TestFault::ReadHalfInstalled, 70)),
+    fault("early-outlines", "commits have the forms", 0, |p| {
+        commits(p, TestFault::EarlyOutlines, 70);
+        p.first_version = ClusterVersion::RECORDED_VERSIONS;
+    }),
     fault("abandon-installs", "", 3, |p| commits(p, TestFault::Txn(TxnFault::AbandonInstalls), 70)),
     fault("release-prepared", "", 5, |p| plant(p, TestFault::Txn(TxnFault::ReleasePrepared))),
     fault("floors-without-clock", "", 2, |p| {

@@ -305,7 +305,10 @@ mod tests {
             (TxnId { session: SessionId(1), sequence: 1 }, Commit::new().put("a", "b"));
         let request =
             StageRequest { txn, expires_ts: Timestamp::MAX, number: 0, writes, later_bytes: 0 };
-        state.apply_command(Command::Stage(request).to_payload(), Timestamp::MAX);
+        state.apply_command(
+            Command::Stage { request, has_outline: true }.to_payload(),
+            Timestamp::MAX,
+        );
         let [whole, lacking] = [state.engine.export_staged().1, Vec::new()].map(|chunks| {
             let reader = StateReader::new(&state, SNAPSHOT_PART_BYTES, Planted::default());
             let (part, _) = reader.for_export(chunks).next_part(&state.engine).unwrap();

@@ -79,7 +79,9 @@ impl DataState {
                 return Ok(parts.prevent(proposed_ts, (txn, expires_ts), coordinator));
             }
             Command::Resolve { txn, commit_ts } => return parts.resolve(txn, commit_ts),
-            Command::Stage(request) => return Ok(parts.stage((index, payload), &request, work)),
+            Command::Stage { request, has_outline } => {
+                return Ok(parts.stage((index, payload), &request, has_outline, work));
+            }
             Command::Install { txn, commit_ts, step } => {
                 return parts.install(txn, commit_ts, step, work);
             }

@@ -19,7 +19,9 @@ pub(super) fn writes_of(chunks: &[Chunk], engine: &Engine, work: &mut Work) -> O
     for chunk in chunks {
         let payload = engine.staged(chunk.index)?;
         work.apply(1, payload.len());
-        let Command::Stage(request) = Command::of_distributed(&payload)? else { return None };
+        let Command::Stage { request, .. } = Command::of_distributed(&payload)? else {
+            return None;
+        };
         requests.push(request);
     }
     if let [_, .., last] = &requests[..] {

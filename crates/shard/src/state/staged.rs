@@ -23,6 +23,7 @@ impl Parts<'_> {
         self,
         (index, payload): (u64, Bytes),
         request: &StageRequest,
+        has_outline: bool,
         work: &mut Work,
     ) -> Effect {
         let Self { engine, outcomes, distributed, .. } = self;
@@ -35,7 +36,7 @@ impl Parts<'_> {
             }
             _ => Err(Rejection::Aborted),
         };
-        if accepted.is_ok() && distributed.stages.add(index, request) {
+        if accepted.is_ok() && distributed.stages.add(index, request, has_outline) {
             engine.stage(index, payload);
         }
         Effect {

@@ -20,7 +20,9 @@ impl Participant {
         let mut last_of_owner = BTreeMap::new();
         for (index, command) in unapplied {
             match command {
-                Command::Stage(request) => drop(stages.add(index, &request)),
+                Command::Stage { request, has_outline } => {
+                    drop(stages.add(index, &request, has_outline))
+                }
                 Command::Prepare(prepare) => {
                     // The owner was free again, so its earlier part is resolved or refused.
                     if let Some(txn) = last_of_owner.insert(prepare.owner, prepare.txn)

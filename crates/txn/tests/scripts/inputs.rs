@@ -160,9 +160,11 @@ impl Leader {
         }
         for number in 0..commit.staged_chunks {
             let (writes, expires_ts) = (Commit::new().put(format!("row{number}"), ""), EXPIRES_TS);
-            self.range
-                .stages
-                .add(0, &StageRequest { txn, expires_ts, number, writes, later_bytes: 0 });
+            self.range.stages.add(
+                0,
+                &StageRequest { txn, expires_ts, number, writes, later_bytes: 0 },
+                true,
+            );
         }
         Participant { range, settled_below: 0, claim: self.claim(txn), commit, is_sent: false }
     }

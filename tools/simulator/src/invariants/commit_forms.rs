@@ -1,5 +1,5 @@
 //! No staged or one-shot commit is logged or sent before a shard uses cluster version 20, and no
-//! batch before version 21.
+//! batch and no chunk with an outline before version 21.
 //!
 //! The exception is a client's chunk, which a shard of version 19 refuses.
 
@@ -42,6 +42,11 @@ impl CommitForms {
             }
             self.batches += 1;
         }
+        if self.version < ClusterVersion::KEY_OUTLINES
+            && let Some((range, append)) = effects.appends.iter().find(|(_, it)| has_outline(it))
+        {
+            return Err(format!("version {} lacks {append:?} of {range}", self.version));
+        }
         self.check(&effects.appends, |(range, it)| *range != RangeId::CONTROL && is_new_entry(it))?;
         self.check(&effects.relays, |envelope| is_new_message(&envelope.message))?;
         self.check(&effects.sends, |(_, message)| match &message.body {
@@ -78,6 +83,12 @@ fn is_batch(range: RangeId, append: &Append) -> bool {
         && Commands::of(&entry.payload).is_batch()
 }
 
+fn has_outline(append: &Append) -> bool {
+    let Append::Entry(entry) = append else { return false };
+    let command = Command::of_distributed(&entry.payload);
+    matches!(command, Some(Command::Stage { has_outline: true, .. }))
+}
+
 fn is_new_entry(append: &Append) -> bool {
     let Append::Entry(entry) = append else { return false };
     entry.kind == EntryKind::Command
@@ -85,7 +96,7 @@ fn is_new_entry(append: &Append) -> bool {
             Ok(Command::Commit(command)) => !command.request.commit.fits_oldest_version(),
             Ok(Command::Prepare(prepare)) => prepare.is_alone || !prepare.writes.is_plain(),
             Ok(Command::Decide(decide)) => !decide.request.commit.is_plain(),
-            Ok(Command::Stage(_) | Command::Install { .. }) => true,
+            Ok(Command::Stage { .. } | Command::Install { .. }) => true,
             _ => false,
         }
 }

@@ -14,6 +14,7 @@ mod faults;
 mod full_disks;
 mod gray_failures;
 mod hot_rows;
+mod large_commit_waits;
 mod large_commits;
 mod lies;
 mod long_readers;

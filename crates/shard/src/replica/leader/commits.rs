@@ -7,7 +7,8 @@ use palisade_txn::{
     PendingCommit, Priority, Verdict, Waiter, Woken,
 };
 use palisade_wire::{
-    CommitRequest, LockClaim, MAX_LIFETIME_US, Outcome, Rejection, StageRequest, TxnId,
+    ClusterVersion, CommitRequest, LockClaim, MAX_LIFETIME_US, Outcome, Rejection, StageRequest,
+    TxnId,
 };
 
 use super::Leading;
@@ -145,7 +146,10 @@ impl Leading<'_> {
         sequencer.check_growth(turn)?;
         sequencer.expiry_pacing.admit(&request.writes, turn.now)?;
         sequencer.proposals.check_room()?;
-        let at = sequencer.propose_new(Command::Stage(request).to_payload(), turn)?;
+        let has_outline = turn.version >= ClusterVersion::KEY_OUTLINES
+            || sequencer.config.planted.is(TestFault::EarlyOutlines);
+        let at =
+            sequencer.propose_new(Command::Stage { request, has_outline }.to_payload(), turn)?;
         sequencer.proposals.push(at, origin, turn);
         Ok(Served::Pending)
     }

@@ -18,11 +18,8 @@ use palisade_wire::{
 
 use super::{SECOND_US, at};
 
-/// The time limit of a call.
+/// The default time limit of a call.
 pub(crate) const TIMEOUT_US: u64 = 10 * SECOND_US;
-
-/// The connection of a request breaks after this long without an answer.
-const BREAK_US: u64 = SECOND_US / 2;
 
 const STEP_US: u64 = 200;
 
@@ -33,6 +30,10 @@ pub(crate) struct Client {
     router: Router,
     in_flight: Vec<InFlight>,
     calls: u64,
+    /// The time limit of the next calls.
+    pub(crate) timeout_us: u64,
+    /// The connection of a request breaks after this long without an answer.
+    pub(crate) break_us: u64,
     /// The number of scans that were sent.
     pub(crate) scans: u64,
     /// The result of each call that has ended, with its number of consecutive round trips.
@@ -67,8 +68,15 @@ impl Client {
             fresh_session: Box::new(|| None),
         });
         router.set_chunking(chunking);
-        let mut client =
-            Self { router, in_flight: Vec::new(), calls: 0, scans: 0, ended: BTreeMap::new() };
+        let mut client = Self {
+            router,
+            in_flight: Vec::new(),
+            calls: 0,
+            timeout_us: TIMEOUT_US,
+            break_us: SECOND_US / 2,
+            scans: 0,
+            ended: BTreeMap::new(),
+        };
         shards.into_iter().for_each(|at| client.open(world, at));
         let outcome = world.ask(at(0), Operation::Versions, SECOND_US).expect("the node runs");
         let response = Response { request_id: u64::MAX, outcome };
@@ -89,7 +97,7 @@ impl Client {
     pub(crate) fn start_call(&mut self, world: &mut World, call: Call) -> CallId {
         self.calls += 1;
         let id = CallId(self.calls);
-        let (deadline_us, timeout_us) = (world.now_us() + TIMEOUT_US, TIMEOUT_US);
+        let (deadline_us, timeout_us) = (world.now_us() + self.timeout_us, self.timeout_us);
         let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
         self.input(world, start, 0);
         id
@@ -145,7 +153,7 @@ impl Client {
             Operation::Scan { kind: ReadKind::NextChange { max_hold_us }, .. } => max_hold_us,
             _ => 0,
         };
-        let (request_id, break_us) = (request.request_id, world.now_us() + hold_us + BREAK_US);
+        let (request_id, break_us) = (request.request_id, world.now_us() + hold_us + self.break_us);
         let connection = world.send_request(to, request);
         self.in_flight.push(InFlight { to, connection, request_id, break_us, round_trip });
     }

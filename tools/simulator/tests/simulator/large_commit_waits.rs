@@ -1,0 +1,102 @@
+//! Which requests wait for a large commit, and for how long.
+
+use bytes::Bytes;
+use palisade_client::routing::Chunking;
+use palisade_clock::Timestamp;
+use palisade_simulator::{Parameters, Trace, World};
+use palisade_wire::{
+    ClusterVersion, Commit, LockClaim, Locking, Mode, Operation, Outcome, PeerAddress, ReadKind,
+    ScanRequest,
+};
+
+use crate::support::{
+    RANGE, SECOND_US,
+    client::{Client, TIMEOUT_US, ends_transactions},
+    holds,
+    transactions::{commit_ts, owner},
+};
+
+struct Cluster {
+    world: World,
+    client: Client,
+    leader: PeerAddress,
+}
+
+fn parameters(mode: Mode, sync_us: u64) -> Parameters {
+    Parameters { callers: 0, sync_us, ..Parameters::quiet(7, 3, 1, 1, Some(mode)) }
+}
+
+fn key(name: &str) -> Bytes {
+    format!("\0{name}").into()
+}
+
+fn row(number: u32) -> Bytes {
+    key(&format!("a/{number:05}"))
+}
+
+fn puts(keys: impl IntoIterator<Item = Bytes>) -> Commit {
+    keys.into_iter().fold(Commit::new(), |commit, key| commit.put(key, "value"))
+}
+
+fn scan(prefix: &str, kind: ReadKind, after_ts: Option<Timestamp>) -> Operation {
+    let (begin, end) = (key(prefix), Some(key(&format!("{prefix}~"))));
+    let scan = ScanRequest { range: RANGE, begin, end, backward: false, max_rows: 10, after_ts };
+    Operation::Scan { scan, kind }
+}
+
+impl Cluster {
+    fn start(parameters: Parameters, chunking: Chunking) -> Self {
+        let mut world = World::new(parameters, Trace::Off);
+        world.run_for(3 * SECOND_US);
+        let leader = world.await_sequencer(RANGE);
+        let mut client = Client::connect(&mut world, chunking);
+        client.break_us = 2 * TIMEOUT_US;
+        Self { world, client, leader }
+    }
+
+    fn chunks(&self) -> usize {
+        self.world.view(self.leader, RANGE).unwrap().staged_chunks().len()
+    }
+}
+
+/// Returns true if a scan, a watch, a lock and a delete of a prefix end during the install of a
+/// commit with a table, an index and a single key.
+fn is_served_during_install(parameters: Parameters, prefix: &str) -> bool {
+    let chunking = Chunking { chunk_writes: 64, ..Chunking::default() };
+    let mut cluster = Cluster::start(parameters, chunking);
+    let Cluster { world, client, leader } = &mut cluster;
+    let index = (0..100).map(|number| key(&format!("i/{:03}/row", 2 * number)));
+    let rows = (0..8_000).map(|number| row(2 * number)).chain(index).chain([key("z/last")]);
+    let large_ts = commit_ts(Some(client.commit(world, puts(rows))));
+
+    let claim = LockClaim { owner: owner(1), start_ts: None, token: None };
+    let reads = [
+        scan(prefix, ReadKind::Latest, None),
+        scan(prefix, ReadKind::AsOf(large_ts), Some(large_ts.previous())),
+        scan(prefix, ReadKind::Locking(Locking { claim, exclusive: true, waits: true }), None),
+    ];
+    let is_page = |outcome| matches!(outcome, Some(Outcome::Page { .. }));
+    let are_read = reads.into_iter().all(|read| is_page(world.ask(*leader, read, TIMEOUT_US)));
+    world.ask(*leader, Operation::Rollback { range: RANGE, claim }, SECOND_US);
+    client.commit(world, Commit::new().delete_span(key(prefix)..key(&format!("{prefix}~"))));
+    let is_served = are_read && cluster.chunks() > 0;
+    assert!(ends_transactions(&mut cluster.world));
+    holds(cluster.world);
+    is_served
+}
+
+#[test]
+fn span_waits_for_a_large_commit_only_if_it_has_one_of_its_keys() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let is_served = |prefix| is_served_during_install(parameters(mode, 2_000), prefix);
+        assert_eq!(["m/", "a/15991", "i/197/"].map(is_served), [true; 3], "{mode}");
+        assert_eq!(["z/", "i/198/"].map(is_served), [false; 2], "{mode}");
+    }
+}
+
+#[test]
+fn span_within_a_chunk_waits_at_cluster_version_20() {
+    let first_version = ClusterVersion::RECORDED_VERSIONS;
+    let parameters = Parameters { first_version, ..parameters(Mode::Raft, 2_000) };
+    assert!(!is_served_during_install(parameters, "m/"));
+}
