@@ -136,7 +136,7 @@ impl Footprint {
     }
 
     /// Returns true if the transaction may write a key.
-    pub(crate) fn holds(&self, key: &[u8]) -> bool {
+    pub fn holds(&self, key: &[u8]) -> bool {
         let chunk = self.first_reaching(key).filter(|chunk| chunk.first_key <= key);
         chunk.is_some_and(|it| it.hashes().binary_search(&crc(key).to_be_bytes()).is_ok())
     }

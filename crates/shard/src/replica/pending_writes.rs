@@ -5,9 +5,9 @@
 
 use std::{collections::VecDeque, hash::BuildHasher};
 
-use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::{HashTable, hash_table::Entry};
+use palisade_txn::Footprint;
 use palisade_wire::{Commit, Span};
 
 /// Writes that are ordered but not applied yet.
@@ -17,19 +17,41 @@ pub(super) struct PendingWrites {
     queue: VecDeque<(u64, u64)>,
     /// Key hash, and index of the last pending entry that writes the key.
     last: HashTable<(u64, u64)>,
-    /// The pending deletes of whole spans, in log order. There are few.
-    spans: VecDeque<(u64, Span)>,
+    /// The pending writes of many keys, in log order. There are few.
+    wide: VecDeque<(u64, WideWrite)>,
+}
+
+#[derive(Debug)]
+enum WideWrite {
+    /// The delete of a span.
+    Span(Span),
+    /// The chunks of a large transaction. Without their footprint, they may have any key.
+    Staged(Option<Footprint>),
+}
+
+impl WideWrite {
+    fn holds(&self, key: &[u8]) -> bool {
+        match self {
+            Self::Span(span) => span.holds(key),
+            Self::Staged(footprint) => footprint.as_ref().is_none_or(|it| it.holds(key)),
+        }
+    }
 }
 
 impl PendingWrites {
-    /// Adds what the entry at `index` writes. Indexes never decrease.
-    pub(super) fn push_all_of(&mut self, index: u64, commit: &Commit) {
+    /// Adds what the entry at `index` writes. Indexes never decrease. `footprint` returns the keys
+    /// of a staged commit, if they are known.
+    pub(super) fn push_all_of(
+        &mut self,
+        index: u64,
+        commit: &Commit,
+        footprint: impl FnOnce() -> Option<Footprint>,
+    ) {
         commit.writes.iter().for_each(|write| self.push(index, &write.key));
         let spans = commit.deleted_spans().iter();
-        self.spans.extend(spans.map(|span| (index, span.detached())));
-        // Its keys are not in the entry. Other reads wait for one round of replication at most.
+        self.wide.extend(spans.map(|span| (index, WideWrite::Span(span.detached()))));
         if commit.is_staged() {
-            self.spans.push_back((index, Span { begin: Bytes::new(), end: None }));
+            self.wide.push_back((index, WideWrite::Staged(footprint())));
         }
     }
 
@@ -53,25 +75,25 @@ impl PendingWrites {
                 known.remove();
             }
         }
-        while self.spans.pop_front_if(|(index, _)| *index <= applied_index).is_some() {}
+        while self.wide.pop_front_if(|(index, _)| *index <= applied_index).is_some() {}
     }
 
     /// Returns the index of the last pending entry that writes a key, or 0.
     pub(super) fn last_of_key(&self, key: &[u8]) -> u64 {
-        let deletes = self.spans.iter().rev().find(|(_, span)| span.holds(key));
-        let deleted_at = deletes.map_or(0, |(index, _)| *index);
+        let wide = self.wide.iter().rev().find(|(_, wide)| wide.holds(key));
+        let last_wide = wide.map_or(0, |(index, _)| *index);
         if self.queue.is_empty() {
-            return deleted_at;
+            return last_wide;
         }
         let hash = hash_of(key);
         let write = self.last.find(hash, |(other, _)| *other == hash);
-        write.map_or(0, |(_, index)| *index).max(deleted_at)
+        write.map_or(0, |(_, index)| *index).max(last_wide)
     }
 
     /// Returns the index of the last pending entry, or 0.
     pub(super) fn last(&self) -> u64 {
-        let last_delete = self.spans.back().map_or(0, |(index, _)| *index);
-        self.queue.back().map_or(0, |(index, _)| *index).max(last_delete)
+        let last_wide = self.wide.back().map_or(0, |(index, _)| *index);
+        self.queue.back().map_or(0, |(index, _)| *index).max(last_wide)
     }
 }
 
@@ -102,7 +124,7 @@ mod tests {
         pending.applied(9);
         assert_eq!((last(&pending), pending.last()), ([0, 0, 0], 0));
         assert!(pending.last.is_empty());
-        pending.push_all_of(11, &Commit::new().delete_span("b".."c").put("a", "1"));
+        pending.push_all_of(11, &Commit::new().delete_span("b".."c").put("a", "1"), || None);
         assert_eq!((last(&pending), pending.last()), ([11, 11, 0], 11));
         pending.applied(11);
         assert_eq!((last(&pending), pending.last()), ([0, 0, 0], 0));

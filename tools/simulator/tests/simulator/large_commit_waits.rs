@@ -4,6 +4,7 @@ use bytes::Bytes;
 use palisade_client::routing::Chunking;
 use palisade_clock::Timestamp;
 use palisade_simulator::{Parameters, Trace, World};
+use palisade_txn::Command;
 use palisade_wire::{
     ClusterVersion, Commit, LockClaim, Locking, Mode, Operation, Outcome, PeerAddress, ReadKind,
     ScanRequest,
@@ -11,7 +12,7 @@ use palisade_wire::{
 
 use crate::support::{
     RANGE, SECOND_US,
-    client::{Client, TIMEOUT_US, ends_transactions},
+    client::{Client, TIMEOUT_US, TINY_CHUNKS, ends_transactions},
     holds,
     transactions::{commit_ts, owner},
 };
@@ -57,6 +58,23 @@ impl Cluster {
     fn chunks(&self) -> usize {
         self.world.view(self.leader, RANGE).unwrap().staged_chunks().len()
     }
+
+    fn hold_syncs(&mut self, is_held: bool) {
+        (0..3).for_each(|node| self.world.hold_syncs(node, is_held));
+    }
+
+    /// Runs until the leader has ordered such an entry, and not applied it.
+    fn run_until_ordered(&mut self, is_awaited: fn(Command) -> bool) {
+        let deadline_us = self.world.now_us() + TIMEOUT_US;
+        while {
+            let view = self.world.view(self.leader, RANGE).unwrap();
+            let entries = (view.applied_index() + 1..).map_while(|index| view.entry(index));
+            !entries.filter_map(|entry| Command::of_distributed(&entry.payload)).any(is_awaited)
+        } {
+            assert!(self.world.now_us() < deadline_us, "the entry is not ordered");
+            self.client.step(&mut self.world);
+        }
+    }
 }
 
 /// Returns true if a scan, a watch, a lock and a delete of a prefix end during the install of a
@@ -99,4 +117,23 @@ fn span_within_a_chunk_waits_at_cluster_version_20() {
     let first_version = ClusterVersion::RECORDED_VERSIONS;
     let parameters = Parameters { first_version, ..parameters(Mode::Raft, 2_000) };
     assert!(!is_served_during_install(parameters, "m/"));
+}
+
+#[test]
+fn get_of_another_key_waits_for_no_entry_of_a_large_commit() {
+    let mut cluster = Cluster::start(parameters(Mode::Raft, 5_000), TINY_CHUNKS);
+    cluster.client.start(&mut cluster.world, puts([0, 2, 4].map(row)));
+    let entries: [fn(Command) -> bool; 2] =
+        [|it| matches!(it, Command::Prepare(_)), |it| matches!(it, Command::Resolve { .. })];
+    for is_awaited in entries {
+        cluster.run_until_ordered(is_awaited);
+        cluster.hold_syncs(true);
+        let is_answered = [1, 4].map(|number| {
+            let get = Operation::Get { range: RANGE, key: row(number), kind: ReadKind::Latest };
+            cluster.world.ask(cluster.leader, get, 20_000).is_some()
+        });
+        assert_eq!(is_answered, [true, false]);
+        cluster.hold_syncs(false);
+    }
+    holds(cluster.world);
 }

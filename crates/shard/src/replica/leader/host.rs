@@ -113,16 +113,16 @@ impl Host for LeaderHost<'_, '_, '_> {
         }
         let writes = match command {
             // The transaction may commit at a timestamp from before a read that arrives now.
-            Command::Prepare(prepare) => Some(&prepare.writes),
-            Command::Decide(decide) => Some(&decide.request.commit),
+            Command::Prepare(prepare) => Some((prepare.txn, &prepare.writes)),
+            Command::Decide(decide) => Some((decide.request.txn, &decide.request.commit)),
             Command::Resolve { txn, commit_ts: Some(_) } => {
                 let state = sequencer.applied.state.distributed();
-                state.and_then(|state| Some(&state.prepared.get(*txn)?.prepare.writes))
+                state.and_then(|state| Some((*txn, &state.prepared.get(*txn)?.prepare.writes)))
             }
             _ => None,
         };
-        if let Some(writes) = writes {
-            sequencer.unapplied.push(index, writes);
+        if let Some((txn, writes)) = writes {
+            sequencer.unapplied.push_part(index, txn, writes, sequencer.applied);
         }
         Ok(entry)
     }

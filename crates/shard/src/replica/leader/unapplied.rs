@@ -1,9 +1,12 @@
 //! Finds the unapplied entries that a current read at the leader must wait for: the writes of its
 //! keys, the aborts that a later leader could reverse, and all entries of earlier terms.
 
-use palisade_wire::Commit;
+use palisade_wire::{Commit, TxnId};
 
-use crate::replica::{pending_writes::PendingWrites, reads::pending::Read};
+use crate::{
+    replica::{pending_writes::PendingWrites, reads::pending::Read},
+    state::Applied,
+};
 
 #[derive(Debug)]
 pub(super) struct Unapplied {
@@ -26,7 +29,16 @@ impl Unapplied {
 
     /// Adds the writes of the entry at `index`.
     pub(super) fn push(&mut self, index: u64, writes: &Commit) {
-        self.writes.push_all_of(index, writes);
+        self.writes.push_all_of(index, writes, || None);
+    }
+
+    /// Like [`Unapplied::push`], for a part of the transaction `txn`, which may be staged.
+    pub(super) fn push_part(&mut self, index: u64, txn: TxnId, writes: &Commit, applied: &Applied) {
+        self.writes.push_all_of(index, writes, || {
+            let state = applied.state.distributed()?;
+            let prepared = state.prepared.get(txn).and_then(|part| part.footprint.clone());
+            prepared.or_else(|| state.stages.footprint(txn, writes.staged_chunks))
+        });
     }
 
     /// Makes all reads wait for the entry of this term at `index`.

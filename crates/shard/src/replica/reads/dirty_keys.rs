@@ -49,7 +49,7 @@ impl DirtyKeys {
                     _ => Commit::new(),
                 };
                 work.keys(writes.parts(), 0);
-                self.keys.push_all_of(self.seen_index, &writes);
+                self.keys.push_all_of(self.seen_index, &writes, || None);
                 seen += 1;
             }
         }
