@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use palisade_replication::{Append, Entry};
-use palisade_storage::{Damaged, LoadedRows};
+use palisade_storage::{Damaged, LoadedRows, Wanted};
 use palisade_txn::{Command, Commands};
 use palisade_wire::TxnId;
 
@@ -19,6 +19,9 @@ use crate::{group::Group, turn::Turn};
 
 /// Entries behind the one that waits whose rows are read ahead, at most.
 const ENTRIES_AHEAD: usize = 64;
+
+/// A chunk is read so many steps before its own, which is about two rounds of replication.
+const CHUNKS_AHEAD: u16 = 16;
 
 /// The committed entries that wait to be applied, and the rows that were loaded for them.
 #[derive(Debug, Default)]
@@ -168,14 +171,7 @@ impl Backlog {
             missing.extend(member.applied.missing(&entry.payload));
         }
         self.requested_index = last_index;
-        for wanted in missing {
-            let engine = &mut member.applied.engine;
-            match loads.begin(wanted, Waiter::LaterEntry, engine, turn.disk) {
-                Some((Ok(rows), _)) => engine.keep(&rows),
-                Some((Err(damaged), _)) => repair.begin_repair(damaged, member, turn),
-                None => {}
-            }
-        }
+        missing.into_iter().for_each(|wanted| load_ahead(wanted, loads, repair, member, turn));
     }
 
     /// Takes in rows for the next entry. After the last ones, it is applied at the end of the turn.
@@ -190,6 +186,38 @@ impl Backlog {
             Ok(rows) => self.next_rows.append(rows),
             Err(damaged) => repair.entry_lacks_row(self.next_index(), damaged, member, turn),
         }
+    }
+}
+
+/// Loads the chunk of a later step, after `step` of a large transaction was applied. Its entry, and
+/// the commits behind that, then do not wait for the disk.
+pub(super) fn load_later_chunk(
+    (txn, step): (TxnId, u16),
+    loads: &mut Loads,
+    repair: &mut Repair,
+    member: &mut Member<'_>,
+    turn: &mut Turn<'_>,
+) {
+    let prepared = member.applied.state.distributed().and_then(|state| state.prepared.get(txn));
+    if let Some(id) = prepared.and_then(|it| Some(it.chunk_of(step + CHUNKS_AHEAD)?.index))
+        && member.applied.engine.staged(id).is_none()
+    {
+        load_ahead(Wanted::Staged(id), loads, repair, member, turn);
+    }
+}
+
+fn load_ahead(
+    wanted: Wanted,
+    loads: &mut Loads,
+    repair: &mut Repair,
+    member: &mut Member<'_>,
+    turn: &mut Turn<'_>,
+) {
+    let engine = &mut member.applied.engine;
+    match loads.begin(wanted, Waiter::LaterEntry, engine, turn.disk) {
+        Some((Ok(rows), _)) => engine.keep(&rows),
+        Some((Err(damaged), _)) => repair.begin_repair(damaged, member, turn),
+        None => {}
     }
 }
 

@@ -676,6 +676,8 @@ impl Replica {
         if let Settling::Installed { txn, step, written_bytes, .. } = settling {
             self.checkpoints.add_late_rows(self.late_rows_bytes(txn, step));
             turn.metrics.installed_bytes += u64::from(written_bytes);
+            let Parts { mut member, loads, repair, .. } = self.parts();
+            backlog::load_later_chunk((txn, step), loads, repair, &mut member, turn);
         }
         // An earlier try may have committed, and the range may have forgotten that.
         let has_expired = outcome == Outcome::Rejected(Rejection::Expired);

@@ -51,6 +51,9 @@ pub(crate) enum Overlap {
     None,
     /// There are few runs. Their SSTables with this many bytes may hide earlier rows.
     Bytes(u64),
+    /// There are few runs, and a large transaction is in progress. Its rows come in the order of
+    /// their keys, so its runs hide no rows of each other.
+    Staged,
     /// There are many runs.
     ManyRuns,
 }
@@ -111,6 +114,7 @@ impl RowsToPlace {
                 Overlap::None => 0,
                 // One row, because each run has a position of compaction of its own.
                 Overlap::Bytes(bytes) if frees_little(bytes) => 1,
+                Overlap::Staged => 1,
                 Overlap::Bytes(_) | Overlap::ManyRuns => slice_bytes,
             };
         }
@@ -254,6 +258,7 @@ mod tests {
         let overlaps = [Overlap::None, Overlap::Bytes(250), Overlap::Bytes(251), Overlap::ManyRuns];
         assert_eq!(overlaps.map(|overlap| slice_bytes(overlap, 110)), [0, 1, 12_000, 12_000]);
         assert_eq!(slice_bytes(Overlap::None, 300), 12_500);
+        assert_eq!([110, 300].map(|tables| slice_bytes(Overlap::Staged, tables)), [1, 12_500]);
     }
 
     #[test]

@@ -93,6 +93,8 @@ impl Engine {
         let table_bytes = self.config.format.table_bytes as u64;
         // A range that grows from nothing begins with short intervals.
         let flushed_bytes = self.rows_bytes().min(self.manifest.slots() as u64 * table_bytes);
+        // Each record describes all chunks, so a large transaction should take few.
+        let flushed_bytes = flushed_bytes + self.staged.tables().len() as u64 * table_bytes;
         let history_bytes = self.history.max_base_segments().saturating_mul(table_bytes);
         let room_bytes = history_bytes.min(u64::from(self.max_slots) * table_bytes / FILE_PART);
         self.limit_flush_bytes((LOG_PER_ROWS * flushed_bytes).min(room_bytes))
@@ -327,10 +329,12 @@ impl Engine {
             self.memtable.lowest_changed_key().filter(|_| self.memtable.changed_spans().is_empty());
         if may_append && lowest.is_some_and(|lowest| self.manifest.can_append(lowest)) {
             Overlap::None
-        } else if self.manifest.runs().len() <= FEW_RUNS {
-            Overlap::Bytes(self.manifest.changes_bytes())
-        } else {
+        } else if self.manifest.runs().len() > FEW_RUNS {
             Overlap::ManyRuns
+        } else if self.has_staged() {
+            Overlap::Staged
+        } else {
+            Overlap::Bytes(self.manifest.changes_bytes())
         }
     }
 

@@ -10,8 +10,9 @@ use super::{Participant, record::Record};
 use crate::{Admission, Command, EntryId, Host, Installed, Prepare, TxnMessage};
 
 /// Unapplied steps of a transaction, at most. Each [`STEP_US`] of the network's round trip adds
-/// one.
-const LEAST_WINDOW: u64 = 2;
+/// one. A round of replication installs so many chunks, and stages four. Other entries wait behind
+/// them, so the window is no larger.
+const LEAST_WINDOW: u64 = 8;
 const MAX_WINDOW: u64 = 32;
 const STEP_US: u64 = 2_000;
 

@@ -1,8 +1,12 @@
 //! Which requests wait for a large commit, and for how long.
 
 use bytes::Bytes;
-use palisade_client::routing::Chunking;
+use palisade_client::{
+    ClientError,
+    routing::{Call, CallId, Chunking, ReadMode},
+};
 use palisade_clock::Timestamp;
+use palisade_shard::TableFormat;
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_txn::Command;
 use palisade_wire::{
@@ -75,6 +79,19 @@ impl Cluster {
             self.client.step(&mut self.world);
         }
     }
+
+    fn start_get(&mut self, key: Bytes) -> CallId {
+        self.client.start_call(&mut self.world, Call::Get { key, mode: ReadMode::Latest })
+    }
+
+    /// Runs until a call ends. Returns its result, and how long that has taken.
+    fn end(&mut self, id: CallId) -> (Result<Outcome, ClientError>, u64) {
+        let start_us = self.world.now_us();
+        while !self.client.ended.contains_key(&id) {
+            self.client.step(&mut self.world);
+        }
+        (self.client.ended[&id].0.clone(), self.world.now_us() - start_us)
+    }
 }
 
 /// Returns true if a scan, a watch, a lock and a delete of a prefix end during the install of a
@@ -135,5 +152,25 @@ fn get_of_another_key_waits_for_no_entry_of_a_large_commit() {
         assert_eq!(is_answered, [true, false]);
         cluster.hold_syncs(false);
     }
+    holds(cluster.world);
+}
+
+#[test]
+fn install_takes_about_half_of_the_rounds_of_the_staging_and_writes_its_rows_once() {
+    const ROWS: u32 = 4_000;
+    let tables = TableFormat { table_bytes: 16 << 10, inline_bytes: 0, ..TableFormat::default() };
+    let small = Parameters { tables, checkpoint_bytes: 32 << 10, ..parameters(Mode::Raft, 5_000) };
+    let mut cluster = Cluster::start(small, Chunking { chunk_writes: 16, ..Chunking::default() });
+    // With this key, no flush can append to the last run.
+    cluster.client.commit(&mut cluster.world, puts([key("z")]));
+    let commit = (0..ROWS).fold(Commit::new(), |all, number| all.put(row(number), vec![7; 200]));
+    let replicated_bytes = 3 * commit.bytes() as u64;
+    let id = cluster.client.start(&mut cluster.world, commit);
+    let (staged_us, staged_bytes) = (cluster.end(id).1, cluster.world.table_written_bytes());
+    let id = cluster.start_get(row(ROWS - 1));
+    let installed_us = cluster.end(id).1;
+    let written_bytes = cluster.world.table_written_bytes() - staged_bytes;
+    assert!(3 * installed_us < 2 * staged_us, "{installed_us} after {staged_us} µs");
+    assert!(2 * written_bytes < 3 * replicated_bytes, "{written_bytes} for {replicated_bytes}");
     holds(cluster.world);
 }

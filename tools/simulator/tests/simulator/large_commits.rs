@@ -41,7 +41,7 @@ fn chunks(world: &World, at: PeerAddress) -> usize {
 
 #[test]
 fn puts_between_the_keys_of_a_large_commit_do_not_wait_for_it() {
-    const ROWS: u16 = 3_000;
+    const ROWS: u16 = 12_000;
     for mode in MODES {
         let quiet = Parameters::quiet(7, 3, 1, 1, Some(mode));
         let mut world = cluster(Parameters { callers: 0, sync_us: 5_000, ..quiet });
