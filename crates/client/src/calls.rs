@@ -12,6 +12,9 @@ use palisade_wire::{
 /// Bytes of a request beside its keys and values, about.
 const OVERHEAD_BYTES: usize = 64;
 
+/// The default time limit of a call, in microseconds.
+pub(crate) const DEFAULT_TIMEOUT_US: u64 = 10_000_000;
+
 /// Calls without an outcome, and the bytes of their requests, at which further calls are refused.
 pub(crate) const MAX_PENDING: usize = 256 * 1024;
 pub(crate) const MAX_PENDING_BYTES: usize = 256 * 1024 * 1024;

@@ -2,7 +2,8 @@
 //!
 //! A range releases the locks of a transaction that makes no request there for 4 seconds, because
 //! its client may be dead. So the driver renews the locks of each open transaction until its
-//! deadline. The first round of renewals skips a transaction: a short one costs no request.
+//! deadline, or until its large commit ends. The first round of renewals skips a transaction: a
+//! short one costs no request.
 
 use std::{collections::BTreeMap, mem, time::Instant};
 
@@ -26,7 +27,8 @@ struct State {
 #[derive(Debug)]
 struct Open {
     tokens: Vec<LockToken>,
-    deadline: Instant,
+    /// `None` during a large commit, whose progress may move the deadline.
+    deadline: Option<Instant>,
     /// True until a round of renewals has skipped it.
     is_new: bool,
 }
@@ -36,7 +38,7 @@ impl OpenTransactions {
     pub(crate) fn add(&self, owner: TxnId, grant: LockGrant, deadline: Instant) {
         let mut state = self.state.lock();
         state.youngest_ts = state.youngest_ts.max(grant.start_ts);
-        let new = Open { tokens: Vec::new(), deadline, is_new: true };
+        let new = Open { tokens: Vec::new(), deadline: Some(deadline), is_new: true };
         state.open.entry(owner).or_insert(new).tokens.push(grant.token);
     }
 
@@ -47,6 +49,11 @@ impl OpenTransactions {
         state.youngest_ts
     }
 
+    /// Renews the locks of a transaction until it ends, also beyond its deadline.
+    pub(crate) fn renew_until_end(&self, owner: TxnId) {
+        self.state.lock().open.entry(owner).and_modify(|open| open.deadline = None);
+    }
+
     /// Removes a transaction that has ended.
     pub(crate) fn end(&self, owner: TxnId) {
         self.state.lock().open.remove(&owner);
@@ -55,7 +62,7 @@ impl OpenTransactions {
     /// Begins a round of renewals, and returns the locks to renew.
     pub(crate) fn renew(&self, now: Instant) -> Vec<LockClaim> {
         let (mut state, mut claims) = (self.state.lock(), Vec::new());
-        state.open.retain(|_, open| now < open.deadline);
+        state.open.retain(|_, open| open.deadline.is_none_or(|deadline| now < deadline));
         for (&owner, open) in &mut state.open {
             if !mem::take(&mut open.is_new) {
                 let claim = |&token| LockClaim { owner, start_ts: None, token: Some(token) };
@@ -91,5 +98,17 @@ mod tests {
         all.end(owner(2));
         assert_eq!(renewed(9), [1, 2]);
         assert!(renewed(10).is_empty());
+    }
+
+    #[test]
+    fn locks_of_a_large_commit_are_renewed_beyond_the_deadline() {
+        let (all, deadline) = (OpenTransactions::default(), Instant::now());
+        let owner = TxnId { session: SessionId(1), sequence: 1 };
+        let token = LockToken { range: RangeId(1), term: 1, number: 1 };
+        all.add(owner, LockGrant { start_ts: Timestamp::ZERO, token }, deadline);
+        all.renew_until_end(owner);
+        assert_eq!([0, 1].map(|_| all.renew(deadline).len()), [0, 1]);
+        all.end(owner);
+        assert!(all.renew(deadline).is_empty());
     }
 }

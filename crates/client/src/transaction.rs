@@ -28,6 +28,7 @@ use crate::{
     error::{READ_FIRST, unexpected},
     expiry::deadlines::{StoredRows, add_deadlines},
     results::Committed,
+    routing::Chunking,
 };
 use write_buffer::{NOT_INTEGER, WriteBuffer};
 
@@ -44,6 +45,8 @@ const TIME_USED_UP: &str = "all calls of a transaction share this limit, and it 
 /// All calls of all tries share the deadline of [`Client::run`]. The client renews the locks until
 /// then, also while the caller blocks its thread. Only a client of `Client::connect_local` needs
 /// that thread for the renewals, and may lose its locks if the thread blocks for 2 seconds.
+/// With the default [time limit](crate::ClientOptions::timeout), a large commit continues beyond
+/// that deadline while it makes progress.
 #[derive(Debug)]
 pub struct Transaction {
     /// Its timeout is the limit of one call.
@@ -598,6 +601,9 @@ impl Transaction {
         // Without writes and without locks there is nothing to commit.
         if commit.is_empty() && self.locks.tokens.is_empty() {
             return Ok(None);
+        }
+        if Chunking::default().is_large(&commit) {
+            self.client.state.transactions.renew_until_end(self.locks.owner);
         }
         // While the outcome is the cluster's, `drop` must not release these locks. Its rollback of
         // an unanswered read may still abort the commit, as a whole.

@@ -116,6 +116,9 @@ impl ClusterVersion {
     /// A chunk of a large transaction may have an outline of its keys.
     pub const KEY_OUTLINES: Self = Self(21);
 
+    /// A read that waits for a large transaction may learn of its progress.
+    pub const INSTALL_PROGRESS: Self = Self(21);
+
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;
 

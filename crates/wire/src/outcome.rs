@@ -129,6 +129,7 @@ impl Outcome {
             }
             Self::Denied(_) => Self::Rejected(Rejection::NotPermitted),
             Self::Rejected(Rejection::OutOfResources) => Self::Rejected(Rejection::LogFull),
+            Self::Rejected(Rejection::Installing) => Self::Rejected(Rejection::Locked),
             _ if is_oldest => Self::Rejected(Rejection::value_size(self.large_value_bytes()?)),
             _ => return None,
         })
@@ -377,6 +378,7 @@ mod tests {
             Rejection::CommitSize { parts: 5, bytes: 6 },
             Rejection::Aborted,
             Rejection::Locked,
+            Rejection::Installing,
             Rejection::Collected,
             Rejection::NotYet,
             Rejection::Damaged,

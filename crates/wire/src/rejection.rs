@@ -110,6 +110,10 @@ pub enum Rejection {
     /// that it holds. Retryable.
     #[error("a lock is held by others for too long, or there are too many")]
     Locked,
+    /// The read waits for a large transaction that has committed, and has written further rows
+    /// meanwhile. Retryable. Clients below version 21 get `Locked`.
+    #[error("a large commit is still writing the keys")]
+    Installing,
     /// Another transaction has locked the key, and the request does not wait for that. The
     /// transaction keeps its locks and may continue. Not retryable in itself: read another key.
     #[error("another transaction has locked the key")]
@@ -175,6 +179,7 @@ impl Rejection {
             | Self::NotNow
             | Self::ClockUncertain
             | Self::Locked
+            | Self::Installing
             | Self::NotYet
             | Self::LogFull
             | Self::OutOfResources
@@ -221,6 +226,7 @@ impl Rejection {
             Self::ClockUncertain => "clock_uncertain",
             Self::Aborted => "aborted",
             Self::Locked => "locked",
+            Self::Installing => "installing",
             Self::LockHeld => "lock_held",
             Self::Collected => "collected",
             Self::NotYet => "not_yet",
@@ -306,6 +312,7 @@ impl Encode for Rejection {
             Self::ClockUncertain => out.put_u8(16),
             Self::Aborted => out.put_u8(18),
             Self::Locked => out.put_u8(19),
+            Self::Installing => out.put_u8(30),
             Self::LockHeld => out.put_u8(25),
             Self::Collected => out.put_u8(20),
             Self::NotYet => out.put_u8(21),
@@ -346,6 +353,7 @@ impl Decode for Rejection {
             17 => Self::CommitSize { parts: reader.u32()?, bytes: reader.u32()? },
             18 => Self::Aborted,
             19 => Self::Locked,
+            30 => Self::Installing,
             20 => Self::Collected,
             21 => Self::NotYet,
             22 => Self::LifetimeTooLong,

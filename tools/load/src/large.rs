@@ -3,12 +3,9 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use palisade_client::{Client, ClientError, Commit};
+use palisade_client::{Client, ClientError, ClientOptions, Commit};
 
 use crate::{error::LoadError, keys::Keys, value, workload::LargeTransaction};
-
-/// Time limit of a commit, and of each read of its rows.
-const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The measurements of one large transaction.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +28,8 @@ impl LargeTransaction {
     ///
     /// Returns [`LoadError::LargeTransaction`] if the commit or a read fails.
     pub async fn commit(self, client: &Client, keys: &Keys) -> Result<LargeCommit, LoadError> {
-        self.measure(&client.with_timeout(TIMEOUT), keys).await.map_err(LoadError::LargeTransaction)
+        let client = client.with_timeout(ClientOptions::default().timeout);
+        self.measure(&client, keys).await.map_err(LoadError::LargeTransaction)
     }
 
     async fn measure(self, client: &Client, keys: &Keys) -> Result<LargeCommit, ClientError> {

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use palisade_wire::{self as wire, AccessKey};
 
+use crate::calls::DEFAULT_TIMEOUT_US;
+
 /// Options of a client. [`ClientBuilder`](crate::ClientBuilder) has these and all later ones.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientOptions {
@@ -15,6 +17,9 @@ pub struct ClientOptions {
     /// whose outcome is unknown may still take effect until 5 seconds after its time limit, and 10
     /// minutes after its start at the latest. Longer limits than 100 years, such as
     /// [`Duration::MAX`], count as 100 years.
+    ///
+    /// The default limit starts again whenever a large commit makes progress: for that commit, and
+    /// for reads outside of transactions that wait for its rows. Any other limit is firm.
     pub timeout: Duration,
     /// Key for a cluster that has a secret, from `palisade key derive`. Clusters without a secret
     /// are then refused. `None`, the default, for a cluster without a secret.
@@ -28,7 +33,7 @@ impl Default for ClientOptions {
     fn default() -> Self {
         Self {
             cluster_id: None,
-            timeout: Duration::from_secs(10),
+            timeout: Duration::from_micros(DEFAULT_TIMEOUT_US),
             key: None,
             commit_protocol: CommitProtocol::default(),
         }

@@ -144,7 +144,7 @@ impl Rejection {
             wire::Rejection::NotNow => Self::NotNow,
             wire::Rejection::ClockUncertain => Self::ClockUncertain,
             wire::Rejection::Aborted => Self::Aborted,
-            wire::Rejection::Locked => Self::Locked,
+            wire::Rejection::Locked | wire::Rejection::Installing => Self::Locked,
             wire::Rejection::LockHeld => Self::LockHeld,
             wire::Rejection::Collected => Self::Collected,
             wire::Rejection::NotYet => Self::NotYet,

@@ -2,7 +2,7 @@
 
 use palisade_wire::{Outcome, PeerAddress, Rejection, Response};
 
-use super::{Call, Router, retries::reason};
+use super::{Call, Router, pending::restarted_deadline_us, retries::reason};
 use crate::{ClientError, error::READ_FIRST};
 
 impl Router {
@@ -91,6 +91,11 @@ impl Router {
                 self.finish(request_id, refused(Rejection::Unknown));
             }
             Rejection::NotServing { hint: Some(hint) } => self.follow(request_id, hint),
+            Rejection::Installing => {
+                let restarted_us = restarted_deadline_us(pending.timeout_us, self.now_us);
+                pending.deadline_us = pending.deadline_us.max(restarted_us.unwrap_or(0));
+                self.dispatch_later(request_id, reason(rejection));
+            }
             Rejection::Overloaded
             | Rejection::LogFull
             | Rejection::OutOfResources

@@ -17,7 +17,8 @@
 //!
 //! Invariants:
 //! - Each started call completes once: at the latest in the first `Tick` at or after its deadline,
-//!   or some milliseconds later while thousands of calls are pending.
+//!   or some milliseconds later while thousands of calls are pending. With the default time limit,
+//!   the progress of a large commit moves the deadline.
 //! - All tries of a commit that may take effect carry the same transaction id and the same expiry.
 //! - If a `Deadline` states that the outcome is known, no try had an effect or will have one.
 //!

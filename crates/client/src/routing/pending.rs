@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     ClientError,
-    calls::{Call, CallId, MAX_PENDING, MAX_PENDING_BYTES, ScanSpan},
+    calls::{Call, CallId, DEFAULT_TIMEOUT_US, MAX_PENDING, MAX_PENDING_BYTES, ScanSpan},
     sessions::Sessions,
 };
 
@@ -51,6 +51,12 @@ pub(super) struct NewCall {
     pub(super) deadline_us: u64,
     pub(super) timeout_us: u64,
     pub(super) is_restore: bool,
+}
+
+/// Returns the deadline of a call that has made progress at `now_us`, or `None` if its time limit
+/// is firm. Only the default limit starts again: a caller who chooses another one relies on it.
+pub(super) fn restarted_deadline_us(timeout_us: u64, now_us: u64) -> Option<u64> {
+    (timeout_us == DEFAULT_TIMEOUT_US).then_some(now_us + timeout_us)
 }
 
 /// A request without an outcome.

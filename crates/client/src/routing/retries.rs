@@ -68,6 +68,7 @@ pub(super) fn reason(rejection: Rejection) -> &'static str {
         Rejection::Overloaded => "the shard is overloaded",
         Rejection::TooManyOutcomes => "the range remembers the outcomes of too many commits",
         Rejection::Locked => "others hold the locks",
+        Rejection::Installing => "a large commit is still writing the keys",
         Rejection::LogFull => "the shard's log is full",
         Rejection::OutOfResources => "the database's process has run out of open files or memory",
         Rejection::ClockUncertain => "the node has no trusted time: `palisade status` shows why",

@@ -58,6 +58,11 @@ impl Chunking {
             || bytes > MAX_PIECE_BYTES && commit.large_value_bytes().is_some()
     }
 
+    /// Returns about how many chunks a commit has.
+    pub(super) fn count_of(self, commit: &Commit) -> usize {
+        (commit.bytes() / CHUNK_BYTES).max(commit.writes.len() / self.chunk_writes)
+    }
+
     /// Returns the first chunk of some writes.
     fn first_chunk(self, writes: &[Write]) -> &[Write] {
         let mut bytes = 0;
@@ -73,6 +78,8 @@ impl Chunking {
 #[derive(Debug)]
 pub(super) struct StagedCommit {
     pub(super) call: NewCall,
+    /// When its time limit has first begun.
+    pub(super) start_us: u64,
     /// The size of its keys and values.
     pub(super) bytes: usize,
     /// The id and the expiry of the present try.
@@ -137,6 +144,7 @@ impl StagedCommit {
         let (parts, unsent, is_sent, requests) = Default::default();
         Self {
             call,
+            start_us: call.deadline_us.saturating_sub(call.timeout_us),
             bytes,
             name,
             start_ts,

@@ -2,11 +2,18 @@
 //!
 //! All requests of a commit carry the id of its call. Their results are queued, and handled at the
 //! end of the step: a request may end while the next one is made.
+//!
+//! With the default time limit, each acknowledged chunk restarts the limit for the next requests.
 
 use palisade_clock::Timestamp;
 use palisade_wire::{Commit, Outcome, RangeId, TxnId};
 
-use super::{Router, fault::RouterFault, pending::NewCall, staged_commit::StagedCommit};
+use super::{
+    Router,
+    fault::RouterFault,
+    pending::{NewCall, PendingCommit, restarted_deadline_us},
+    staged_commit::StagedCommit,
+};
 use crate::{
     ClientError,
     calls::{CallId, Locks, MAX_PENDING_BYTES},
@@ -15,6 +22,13 @@ use crate::{
 
 /// How long a range is asked to drop chunks, in microseconds. Otherwise they expire.
 const DISCARD_US: u64 = 2_000_000;
+
+/// The time that a first try may take for each chunk, on average, in microseconds. The chunks of a
+/// client that has vanished stay for as long.
+const CHUNK_US: u64 = 500_000;
+
+/// Time after which progress no longer restarts the time limit of a commit, in microseconds.
+const MAX_STAGING_US: u64 = 9 * 60 * 1_000_000;
 
 impl Router {
     /// Starts a large commit.
@@ -27,7 +41,8 @@ impl Router {
         if staged_bytes >= MAX_PENDING_BYTES && locks.is_none() {
             return self.complete(call.id, Err(ClientError::TooManyCalls));
         }
-        let (name, start_ts) = (self.name_staged(call), self.sessions.now_ts(self.now_us));
+        let name = self.name_staged(call, self.chunking.count_of(&commit) as u64 * CHUNK_US);
+        let start_ts = self.sessions.now_ts(self.now_us);
         self.staged.insert(id, StagedCommit::new((commit, locks), call, name, start_ts));
         self.send_staged(id);
     }
@@ -39,17 +54,26 @@ impl Router {
     }
 
     /// Returns the id and the expiry of a try. No range may settle it, because its ranges change.
-    fn name_staged(&mut self, call: NewCall) -> (TxnId, Timestamp) {
+    /// If the time limit restarts on progress, the try may take `staging_us` longer.
+    fn name_staged(&mut self, call: NewCall, staging_us: u64) -> (TxnId, Timestamp) {
         let txn = self.sessions.begin(RangeId::CONTROL);
         self.sessions.inherit(txn);
-        (txn, self.sessions.expires_ts(call.deadline_us.saturating_sub(self.now_us), self.now_us))
+        let last_us = restarted_deadline_us(call.timeout_us, self.now_us + staging_us);
+        let left_us = last_us.unwrap_or(call.deadline_us).saturating_sub(self.now_us);
+        (txn, self.sessions.expires_ts(left_us, self.now_us))
     }
 
     fn send_staged(&mut self, id: CallId) {
         while let Some(staged) = self.staged.get_mut(&id) {
             match staged.next_call(self.chunking, &mut self.routes) {
-                Ok(Some((call, named))) => {
+                Ok(Some((call, mut named))) => {
                     let new = staged.call;
+                    if let Some(PendingCommit { expires_ts: Some(expires_ts), .. }) = &mut named {
+                        // The chunks may live for much longer than the commit may take effect.
+                        let left_us = new.deadline_us.saturating_sub(self.now_us);
+                        *expires_ts =
+                            self.sessions.expires_ts(left_us, self.now_us).min(*expires_ts);
+                    }
                     let request_id = self.begin(call, named, new);
                     self.staged.entry(id).and_modify(|it| it.requests.push(request_id));
                 }
@@ -70,7 +94,14 @@ impl Router {
         let Some(staged) = staged else { return };
         staged.requests.retain(|other| *other != request_id);
         match result {
-            Ok(Outcome::Kept) => self.send_staged(id),
+            Ok(Outcome::Kept) => {
+                if self.now_us < staged.start_us + MAX_STAGING_US
+                    && let Some(us) = restarted_deadline_us(staged.call.timeout_us, self.now_us)
+                {
+                    staged.call.deadline_us = us;
+                }
+                self.send_staged(id);
+            }
             // A cluster of version 19, or a range whose log is too small, sees only one chunk.
             Err(ClientError::Rejected(
                 crate::Rejection::CommitSize { parts: 0, .. } | crate::Rejection::ValueSize { .. },
@@ -111,7 +142,8 @@ impl Router {
         if result != Err(ClientError::Aborted) || staged.has_locks() {
             return self.complete(Some(id), result);
         }
-        staged.rename(self.name_staged(staged.call));
+        // The last try may have expired, because it was slow.
+        staged.rename(self.name_staged(staged.call, MAX_STAGING_US));
         self.staged.insert(id, staged);
         self.send_staged(id);
     }

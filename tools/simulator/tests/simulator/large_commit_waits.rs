@@ -1,4 +1,4 @@
-//! Which requests wait for a large commit, and for how long.
+//! Which requests wait for a large commit, for how long, and how its progress restarts their time limit.
 
 use bytes::Bytes;
 use palisade_client::{
@@ -173,4 +173,63 @@ fn install_takes_about_half_of_the_rounds_of_the_staging_and_writes_its_rows_onc
     assert!(3 * installed_us < 2 * staged_us, "{installed_us} after {staged_us} µs");
     assert!(2 * written_bytes < 3 * replicated_bytes, "{written_bytes} for {replicated_bytes}");
     holds(cluster.world);
+}
+
+/// So many tiny chunks take more than the default time limit, both to stage and to install.
+const SLOW_ROWS: u32 = 400;
+
+fn slow_cluster() -> (Cluster, Commit) {
+    (Cluster::start(parameters(Mode::Raft, 120_000), TINY_CHUNKS), puts((0..SLOW_ROWS).map(row)))
+}
+
+#[test]
+fn progress_restarts_the_default_time_limit_of_a_commit_and_of_its_readers() {
+    let (mut cluster, commit) = slow_cluster();
+    let id = cluster.client.start(&mut cluster.world, commit);
+    let (committed, staged_us) = cluster.end(id);
+    let large_ts = commit_ts(Some(committed.unwrap()));
+    let id = cluster.start_get(row(SLOW_ROWS - 1));
+    let (read, installed_us) = cluster.end(id);
+    assert!(matches!(read, Ok(Outcome::Value { version_ts, .. }) if version_ts == large_ts));
+    assert!(staged_us > 2 * TIMEOUT_US && installed_us > TIMEOUT_US, "{staged_us} {installed_us}");
+    holds(cluster.world);
+}
+
+#[test]
+fn other_time_limit_is_firm() {
+    let (mut cluster, commit) = slow_cluster();
+    let ends_in_time = |cluster: &mut Cluster, id| {
+        let (result, took_us) = cluster.end(id);
+        assert!(matches!(result, Err(ClientError::Deadline { .. })), "{result:?}");
+        assert!(took_us < cluster.client.timeout_us + SECOND_US);
+    };
+    cluster.client.timeout_us = TIMEOUT_US / 2;
+    let id = cluster.client.start(&mut cluster.world, commit.clone());
+    ends_in_time(&mut cluster, id);
+
+    cluster.client.timeout_us = TIMEOUT_US;
+    cluster.client.commit(&mut cluster.world, commit);
+    cluster.client.timeout_us = TIMEOUT_US / 2;
+    let id = cluster.start_get(row(SLOW_ROWS - 1));
+    ends_in_time(&mut cluster, id);
+}
+
+#[test]
+fn default_time_limit_bounds_a_lack_of_progress() {
+    for is_installing in [false, true] {
+        let (mut cluster, commit) = slow_cluster();
+        let mut id = cluster.client.start(&mut cluster.world, commit);
+        if is_installing {
+            cluster.end(id).0.unwrap();
+            id = cluster.start_get(row(SLOW_ROWS - 1));
+        }
+        let until_us = cluster.world.now_us() + 3 * SECOND_US;
+        while cluster.world.now_us() < until_us {
+            cluster.client.step(&mut cluster.world);
+        }
+        cluster.hold_syncs(true);
+        let (result, took_us) = cluster.end(id);
+        let is_late = matches!(result, Err(ClientError::Deadline { outcome_unknown: false, .. }));
+        assert!(is_late && took_us < TIMEOUT_US + 2 * SECOND_US, "{result:?} after {took_us}");
+    }
 }

@@ -312,6 +312,8 @@ fn survey_counts_a_commit_as_decided_from_its_first_install_entry() {
 fn abandoned(parameters: Parameters) -> World {
     let mut world = cluster(parameters);
     let mut client = Client::connect(&mut world, TINY_CHUNKS);
+    // With the default time limit, the chunks would live for a minute.
+    client.timeout_us = TIMEOUT_US / 2;
     let id = client.start(&mut world, puts((0..100).map(key)));
     while chunks(&world, at(0)) < 40 {
         client.step(&mut world);

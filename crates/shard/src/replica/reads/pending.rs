@@ -139,6 +139,8 @@ pub(super) struct UndecidedRead {
     pub(super) until: Until,
     /// When it is given up, on the monotonic clock.
     pub(super) deadline_us: u64,
+    /// If it waits for an install: the bytes that the range had left to install when it began to.
+    pub(super) uninstalled_bytes: Option<u64>,
 }
 
 impl PendingReads {

@@ -16,7 +16,7 @@
 
 use palisade_clock::{Now, Timestamp};
 use palisade_txn::Until;
-use palisade_wire::{Rejection, TxnId};
+use palisade_wire::{ClusterVersion, Rejection, TxnId};
 
 use super::{
     Reads,
@@ -27,6 +27,9 @@ use crate::turn::Turn;
 
 /// How long a read waits for decisions, in microseconds.
 const MAX_WAIT_US: u64 = 4_000_000;
+
+/// How long it waits for a large transaction. The rejection shows its client the progress.
+const MAX_STAGED_WAIT_US: u64 = 1_000_000;
 
 impl Reads {
     /// Returns a read that need not wait for decisions. Makes others wait, and returns `None`.
@@ -46,8 +49,13 @@ impl Reads {
         if let Level::AsOf(at_ts) | Level::LatestAt(at_ts) = read.level {
             self.protect(at_ts);
         }
-        let deadline_us = now.monotonic_us + MAX_WAIT_US;
-        self.pending.wait_behind(txn, UndecidedRead { read, until, deadline_us });
+        let prepared = &cx.member.applied.state.distributed().expect("it has the writer").prepared;
+        let writer = prepared.get(txn).expect("it is prepared");
+        let wait_us = if writer.footprint.is_some() { MAX_STAGED_WAIT_US } else { MAX_WAIT_US };
+        let deadline_us = now.monotonic_us + wait_us;
+        let uninstalled_bytes = writer.installed.map(|_| prepared.stored_rows_bytes());
+        self.pending
+            .wait_behind(txn, UndecidedRead { read, until, deadline_us, uninstalled_bytes });
         None
     }
 
@@ -84,8 +92,13 @@ impl Reads {
         for txn in self.pending.waited_for().filter(is_decided).collect::<Vec<_>>() {
             self.answer_reads_behind(txn, cx, turn);
         }
+        let left_bytes =
+            cx.member.applied.state.distributed().map(|it| it.prepared.stored_rows_bytes());
         for late in self.pending.expire_undecided(turn.now.monotonic_us) {
-            turn.reject(late.read.origin, Rejection::Locked);
+            let shows_progress = turn.version >= ClusterVersion::INSTALL_PROGRESS
+                && late.uninstalled_bytes.is_some_and(|bytes| Some(bytes) != left_bytes);
+            let rejection = if shows_progress { Rejection::Installing } else { Rejection::Locked };
+            turn.reject(late.read.origin, rejection);
         }
     }
 }
