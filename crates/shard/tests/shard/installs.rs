@@ -188,8 +188,8 @@ fn log_takes_as_many_chunks_as_it_can_hold_rows() {
             large.stage(&mut alone, writes, 0).err()
         });
         assert_eq!(refusal, Some(Rejection::StateTooLarge));
-        // This log holds about 160 KB, and the rows of each chunk take 8 KB.
-        assert!((16..=20).contains(&large.chunks), "{} chunks of {rows} rows", large.chunks);
+        // This log holds about 160 KB. Each chunk takes 8 KB of rows, and up to 2 KB of footprint.
+        assert!((15..=20).contains(&large.chunks), "{} chunks of {rows} rows", large.chunks);
     }
 }
 

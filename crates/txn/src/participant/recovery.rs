@@ -21,7 +21,7 @@ impl Participant {
         for (index, command) in unapplied {
             match command {
                 Command::Stage { request, has_outline } => {
-                    drop(stages.add(index, &request, has_outline))
+                    stages.add(index, &request, has_outline);
                 }
                 Command::Prepare(prepare) => {
                     // The owner was free again, so its earlier part is resolved or refused.

@@ -1,4 +1,4 @@
-//! Which requests wait for a large commit, for how long, and how its progress restarts their time limit.
+//! Which requests wait for a large commit, for how long, and what restarts their time limit.
 
 use bytes::Bytes;
 use palisade_client::{
