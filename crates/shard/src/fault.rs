@@ -114,6 +114,8 @@ pub enum TestFault {
     UncheckedLastPart,
     /// Reads do not wait for a large transaction once its first step is installed.
     ReadHalfInstalled,
+    /// A leader gives chunks an outline before the cluster has their version.
+    EarlyOutlines,
     /// The copy of an entry in the log replaces the entries after it.
     CopiesTruncate,
     /// An update is applied to a later policy than its base.
@@ -136,6 +138,8 @@ pub enum TestFault {
     ShadowWithoutHold,
     /// The record of a received snapshot leaves out the history that change feeds hold.
     ReceiveWithoutHold,
+    /// A replica that can't take a checkpoint for a snapshot sends its rows without the history.
+    RowsWithoutHistory,
     /// Reads ignore the deadlines of rows.
     ReadExpiredRows,
     /// A leader orders batches before the cluster has their version.

@@ -77,6 +77,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "a key is absent from its deadline on, and a write can keep its expiry",
             "puts and deletes that arrive together share an entry of the log",
             "transactions over several ranges share entries and messages",
+            "scans and locks of spans wait for a large commit only if it writes one of their keys",
         ],
     },
 ];
@@ -112,6 +113,15 @@ impl ClusterVersion {
 
     /// A frame between two programs of this version may hold several messages.
     pub const SHARED_FRAMES: Self = Self(21);
+
+    /// A snapshot may have rows and a history.
+    pub const HISTORY_BESIDE_ROWS: Self = Self(21);
+
+    /// A chunk of a large transaction may have an outline of its keys.
+    pub const KEY_OUTLINES: Self = Self(21);
+
+    /// A read that waits for a large transaction may learn of its progress.
+    pub const INSTALL_PROGRESS: Self = Self(21);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

@@ -695,6 +695,8 @@ impl Replica {
             Settling::Installed { txn, step, written_bytes, .. } => {
                 self.checkpoints.add_late_rows(self.late_rows_bytes(txn, step));
                 turn.metrics.installed_bytes += u64::from(written_bytes);
+                let Parts { mut member, loads, repair, .. } = self.parts();
+                backlog::load_later_chunk((txn, step), loads, repair, &mut member, turn);
             }
             _ => {}
         }

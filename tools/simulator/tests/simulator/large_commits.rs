@@ -41,7 +41,7 @@ fn chunks(world: &World, at: PeerAddress) -> usize {
 
 #[test]
 fn puts_between_the_keys_of_a_large_commit_do_not_wait_for_it() {
-    const ROWS: u16 = 3_000;
+    const ROWS: u16 = 12_000;
     for mode in MODES {
         let quiet = Parameters::quiet(7, 3, 1, 1, Some(mode));
         let mut world = cluster(Parameters { callers: 0, sync_us: 5_000, ..quiet });
@@ -312,6 +312,8 @@ fn survey_counts_a_commit_as_decided_from_its_first_install_entry() {
 fn abandoned(parameters: Parameters) -> World {
     let mut world = cluster(parameters);
     let mut client = Client::connect(&mut world, TINY_CHUNKS);
+    // With the default time limit, the chunks would live for a minute.
+    client.timeout_us = TIMEOUT_US / 2;
     let id = client.start(&mut world, puts((0..100).map(key)));
     while chunks(&world, at(0)) < 40 {
         client.step(&mut world);

@@ -104,11 +104,13 @@ impl Host for LeaderHost<'_, '_, '_> {
     fn propose(&mut self, command: &Command) -> Result<EntryId, Rejection> {
         let Self { sequencer, turn } = self;
         let (writes, batchable) = match command {
-            Command::Decide(decide) => (Some(&decide.request.commit), Batchable::decide(decide)),
+            Command::Decide(decide) => {
+                (Some((decide.request.txn, &decide.request.commit)), Batchable::decide(decide))
+            }
             Command::Resolve { txn, commit_ts: Some(_) } => {
                 let state = sequencer.applied.state.distributed();
                 let writes = state.and_then(|it| Some(&it.prepared.get(*txn)?.prepare.writes));
-                (writes, writes.and_then(Batchable::resolve))
+                (writes.map(|it| (*txn, it)), writes.and_then(Batchable::resolve))
             }
             _ => (None, None),
         };
@@ -126,8 +128,8 @@ impl Host for LeaderHost<'_, '_, '_> {
         if !is_resolve {
             sequencer.unapplied.count_step(index);
         }
-        if let Some(writes) = writes {
-            sequencer.unapplied.push(index, writes);
+        if let Some((txn, writes)) = writes {
+            sequencer.unapplied.push_part(index, txn, writes, sequencer.applied);
         }
         Ok(entry)
     }
@@ -143,7 +145,7 @@ impl Host for LeaderHost<'_, '_, '_> {
         sequencer.commit_timestamps.raise(prepare.proposed_ts);
         sequencer.unapplied.count_step(index);
         // The transaction may commit at a timestamp from before a read that arrives now.
-        sequencer.unapplied.push(index, &prepare.writes);
+        sequencer.unapplied.push_part(index, prepare.txn, &prepare.writes, sequencer.applied);
         Ok(entry)
     }
 
