@@ -142,6 +142,10 @@ pub enum TestFault {
     EarlyBatches,
     /// A shadow receives the writes of a batch with one timestamp.
     MergeFedBatches,
+    /// A commit without locks takes effect after its deadline.
+    LateUnlockedCommits,
+    /// A commit without locks that has missed its deadline is called aborted without an entry.
+    UnloggedLateAborts,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
     /// The planner breaks one of its rules.

@@ -76,6 +76,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "the renewals of a lease wait for no commit",
             "a key is absent from its deadline on, and a write can keep its expiry",
             "puts and deletes that arrive together share an entry of the log",
+            "busy typed tables check their schemas by read leases",
         ],
     },
 ];
@@ -108,6 +109,9 @@ impl ClusterVersion {
 
     /// A frame between two programs of this version may hold several messages.
     pub const SHARED_FRAMES: Self = Self(21);
+
+    /// A range grants read leases, and a commit may have a deadline.
+    pub const READ_LEASES: Self = Self(21);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

@@ -34,13 +34,13 @@ pub struct CommitRequest {
 const MAX_EXEMPT_BYTES: usize = 64 * 1024;
 
 /// Writes that take effect together or not at all, and their conditions.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct Commit {
     /// The conditions. If one does not hold, no key is changed.
     pub conditions: Vec<Condition>,
     /// The spans whose keys are deleted, before the writes take effect. They are in order and not
-    /// empty, and no two of them overlap or touch.
-    deleted_spans: Vec<Span>,
+    /// empty, and no two of them overlap or touch. Boxed, because a commit is moved many times.
+    deleted_spans: Box<[Span]>,
     /// The writes. If several write the same key, the last one takes effect.
     pub writes: Writes,
     /// The number of [chunks](crate::StageRequest) that hold the writes instead. Only for a part of
@@ -54,6 +54,10 @@ pub struct Commit {
     /// True if its writer keeps the deadlines in the rows equal to their records of expiry. Only
     /// such a commit has writes with a [`Deadline`]. From version 21 on.
     pub knows_deadlines: bool,
+    /// It takes effect below this timestamp, or is aborted. [`Timestamp::MAX`] unless it relies on
+    /// read leases. Only a client's request encodes it, and only for the part of the range that
+    /// decides. From version 21 on.
+    pub deadline_ts: Timestamp,
 }
 
 /// The writes of a commit. Most have one, which takes no allocation.
@@ -193,6 +197,22 @@ impl Expected {
     }
 }
 
+impl Default for Commit {
+    #[inline]
+    fn default() -> Self {
+        Self {
+            conditions: Vec::new(),
+            deleted_spans: Box::default(),
+            writes: Writes::new(),
+            staged_chunks: 0,
+            wants_results: false,
+            makes_room: false,
+            knows_deadlines: false,
+            deadline_ts: Timestamp::MAX,
+        }
+    }
+}
+
 impl Clone for Commit {
     fn clone(&self) -> Self {
         // A `SmallVec` takes twice as long for its one write.
@@ -240,7 +260,8 @@ impl Commit {
         if span.is_empty() {
             return;
         }
-        self.deleted_spans.retain(|other| {
+        let mut spans = std::mem::take(&mut self.deleted_spans).into_vec();
+        spans.retain(|other| {
             let is_apart = !other.touches(&span);
             if !is_apart {
                 span.begin = span.begin.clone().min(other.begin.clone());
@@ -249,8 +270,8 @@ impl Commit {
             }
             is_apart
         });
-        let at = self.deleted_spans.partition_point(|other| other.begin < span.begin);
-        self.deleted_spans.insert(at, span);
+        spans.insert(spans.partition_point(|other| other.begin < span.begin), span);
+        self.deleted_spans = spans.into();
     }
 
     /// Takes the system keys out of the deleted spans, as [`without_system_keys`] does.
@@ -340,6 +361,12 @@ impl Commit {
     pub fn needs_room(&self) -> bool {
         let is_exempt = || !self.is_staged() && self.bytes() <= MAX_EXEMPT_BYTES;
         self.writes_values() && !(self.makes_room && is_exempt())
+    }
+
+    /// Returns true if it has a [deadline](Commit::deadline_ts).
+    #[inline]
+    pub fn has_deadline(&self) -> bool {
+        self.deadline_ts < Timestamp::MAX
     }
 
     /// Returns true if its writes are in chunks.
@@ -665,14 +692,16 @@ impl Decode for Commit {
                     "a commit says that it deletes spans, and has none",
                 ));
             }
+            let mut decoded = Vec::<Span>::new();
             for _ in 0..spans {
                 let span = Span::decode(reader)?;
-                let last = commit.deleted_spans.last();
+                let last = decoded.last();
                 if last.is_some_and(|last| last.touches(&span) || last.begin > span.begin) {
                     return Err(WireError::Invalid("deleted spans overlap or are not in order"));
                 }
-                commit.deleted_spans.push(span);
+                decoded.push(span);
             }
+            commit.deleted_spans = decoded.into();
         }
         for _ in 0..conditions % KNOWS_DEADLINES {
             let key = reader.bytes()?;

@@ -336,7 +336,7 @@ impl Operation {
     pub fn check_for(&self, version: ClusterVersion) -> Result<(), Rejection> {
         let is_known = match self {
             _ if version >= ClusterVersion::DEADLINES => true,
-            _ if self.commits().any(|commit| commit.knows_deadlines) => false,
+            _ if self.commits().any(|it| it.knows_deadlines || it.has_deadline()) => false,
             _ if version >= ClusterVersion::RECORDED_VERSIONS => true,
             Self::Stage { .. } | Self::Discard { .. } => return Err(Rejection::commit_size(0, 0)),
             Self::Commit { request, .. } => request.commit.fits_oldest_version(),
@@ -378,6 +378,26 @@ fn check_distributed(
     check_parts(commits, ClusterVersion::NEWEST)
 }
 
+/// Encodes a commit, followed by its deadline if it has one.
+#[inline]
+fn encode_commit(request: &CommitRequest, out: &mut BytesMut) {
+    request.encode(out);
+    if request.commit.has_deadline() {
+        out.put_u64_le(request.commit.deadline_ts.to_bits());
+    }
+}
+
+#[inline]
+fn decode_commit(reader: &mut Reader, has_deadline: bool) -> Result<CommitRequest, WireError> {
+    if !has_deadline {
+        return CommitRequest::decode(reader);
+    }
+    let mut request = CommitRequest::decode(reader)?;
+    request.commit.deadline_ts = Timestamp::from_bits(reader.u64()?);
+    let is_valid = request.commit.has_deadline();
+    is_valid.then_some(request).ok_or(WireError::Invalid("a commit without a deadline states one"))
+}
+
 impl Encode for Request {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.request_id);
@@ -385,18 +405,18 @@ impl Encode for Request {
         out.put_u8(u8::from(self.may_forward) | u8::from(self.is_restore) << 1);
         match &self.operation {
             Operation::Commit { range, request, claim } => {
-                out.put_u8(1);
+                out.put_u8(if request.commit.has_deadline() { 40 } else { 1 });
                 out.put_u32_le(range.0);
-                request.encode(out);
+                encode_commit(request, out);
                 out.put_u8(u8::from(claim.is_some()));
                 if let Some(claim) = claim {
                     claim.encode(out);
                 }
             }
             Operation::CommitDistributed { range, request, claim, participants, protocol } => {
-                out.put_u8(10);
+                out.put_u8(if request.commit.has_deadline() { 41 } else { 10 });
                 out.put_u32_le(range.0);
-                request.encode(out);
+                encode_commit(request, out);
                 claim.encode(out);
                 ParticipantCount(participants.len()).encode(out);
                 participants.iter().for_each(|participant| participant.encode(out));
@@ -507,14 +527,14 @@ impl Decode for Request {
             tag => return Err(WireError::UnknownTag { what: "flags of a request", tag }),
         };
         let operation = match reader.u8()? {
-            1 => Operation::Commit {
+            tag @ (1 | 40) => Operation::Commit {
                 range: RangeId(reader.u32()?),
-                request: CommitRequest::decode(reader)?,
+                request: decode_commit(reader, tag == 40)?,
                 claim: if reader.bool()? { Some(LockClaim::decode(reader)?) } else { None },
             },
-            10 => Operation::CommitDistributed {
+            tag @ (10 | 41) => Operation::CommitDistributed {
                 range: RangeId(reader.u32()?),
-                request: CommitRequest::decode(reader)?,
+                request: decode_commit(reader, tag == 41)?,
                 claim: LockClaim::decode(reader)?,
                 participants: {
                     let ParticipantCount(count) = ParticipantCount::decode(reader)?;
@@ -672,7 +692,15 @@ mod tests {
         let range = RangeId(9);
         let to = PeerAddress { node: NodeId(4), shard: ShardId(1) };
         let transfer = Operation::Transfer { range, to };
-        let mut requests = vec![put(), put_in_two_ranges()];
+        let mut requests = vec![put(), put_in_two_ranges(), put(), put_in_two_ranges()];
+        for Request { operation, .. } in &mut requests[2..] {
+            if let Operation::Commit { request, .. }
+            | Operation::CommitDistributed { request, .. } = operation
+            {
+                request.commit.deadline_ts = Timestamp::from_physical_us(4);
+            }
+            assert!(operation.check_for(ClusterVersion::RECORDED_VERSIONS).is_err());
+        }
         for (end, backward) in [(None, false), (Some("e".into()), true)] {
             let scan = ScanRequest {
                 range,

@@ -48,7 +48,10 @@ impl Router {
             pending.may_have_run |= rejection.is_outcome_unknown();
         }
         let refused = |rejection| Err(ClientError::rejected(rejection));
-        let has_no_locks = matches!(pending.call, Call::Commit { locks: None, .. });
+        // After its deadline, another try would be aborted too.
+        let is_unconstrained = matches!(
+            &pending.call, Call::Commit { locks: None, commit, .. } if !commit.has_deadline()
+        );
         let may_repeat = rejection.is_retryable() || rejection == Rejection::Collected;
         match rejection {
             _ if may_repeat && pending.has_tried_retired(&self.routes) => {
@@ -72,7 +75,7 @@ impl Router {
                 // The caller reads them in their order, so a false one needs no later lock.
                 self.finish(request_id, Err(ClientError::Rejected(READ_FIRST)));
             }
-            Rejection::Aborted if has_no_locks => self.try_commit_again(request_id),
+            Rejection::Aborted if is_unconstrained => self.try_commit_again(request_id),
             Rejection::Aborted => self.finish(request_id, Err(ClientError::Aborted)),
             Rejection::Collected => self.ask_another_replica(request_id),
             Rejection::Expired | Rejection::LifetimeTooLong if !may_have_run => {

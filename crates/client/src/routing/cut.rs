@@ -63,6 +63,7 @@ impl Cut {
         let (checked, written) = places.split_at(commit.conditions.len());
         let popular = routes.popularity.record(&commit.writes, written);
         let range = routes.coordinator(commit, &ranges, &locked, popular);
+        let deadline_ts = commit.deadline_ts;
         let Commit { conditions, writes, wants_results, makes_room, knows_deadlines, .. } =
             mem::take(commit);
         ranges.insert(range);
@@ -80,7 +81,7 @@ impl Cut {
             (part.makes_room, part.knows_deadlines) = (makes_room, knows_deadlines);
         }
         (_, *commit) = parts.remove(parts.partition_point(|(other, _)| *other < range));
-        commit.wants_results = wants_results;
+        (commit.wants_results, commit.deadline_ts) = (wants_results, deadline_ts);
         Ok(Self {
             range,
             participants: parts,
@@ -120,7 +121,7 @@ impl Cut {
         }
         let own = mem::take(commit);
         (commit.wants_results, commit.makes_room) = (own.wants_results, own.makes_room);
-        commit.knows_deadlines = own.knows_deadlines;
+        (commit.knows_deadlines, commit.deadline_ts) = (own.knows_deadlines, own.deadline_ts);
         let mut parts = BTreeMap::new();
         for (range, part) in self.participants.into_iter().chain([(self.range, own)]) {
             part.deleted_spans().iter().for_each(|span| commit.add_deleted_span(span.clone()));

@@ -19,7 +19,7 @@ const DISCARD_US: u64 = 2_000_000;
 impl Router {
     /// Starts a large commit.
     pub(super) fn stage(&mut self, commit: Commit, locks: Option<Locks>, call: NewCall) {
-        let (Some(id), true) = (call.id, commit.is_plain()) else {
+        let (Some(id), true) = (call.id, commit.is_plain() && !commit.has_deadline()) else {
             return self.complete(call.id, Err(ClientError::Rejected(READ_FIRST)));
         };
         // They are counted apart from other calls, which one of the largest would shut out.

@@ -88,8 +88,10 @@ impl Router {
         request: &mut Request,
     ) -> Vec<(PeerAddress, Operation)> {
         // Parts would keep their locks if the coordinator refused the commit for its version.
+        // A deadline stems from a read lease, so the cluster has that version.
         let is_small = request.operation.bytes() <= MAX_SPLIT_BYTES
-            && request.operation.check_for(ClusterVersion::OLDEST).is_ok();
+            && (request.operation.check_for(ClusterVersion::OLDEST).is_ok()
+                || request.operation.commits().any(Commit::has_deadline));
         let (range, request, participants) = match &mut request.operation {
             Operation::CommitDistributed { range, request, participants, .. } if is_small => {
                 (range, request, participants)

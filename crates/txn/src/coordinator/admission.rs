@@ -121,6 +121,9 @@ impl<C: Copy> Coordinator<C> {
         let CommitRole::Coordinator(plan) = role else { unreachable!("it was admitted here") };
         let (txn, expires_ts, owner) = (request.txn, request.expires_ts, priority.txn);
         let token = host.locks().table.token_of(owner).ok_or(plan.rejection_without_locks())?;
+        if request.commit.has_deadline() {
+            host.locks().table.add_deadline(owner, request.commit.deadline_ts);
+        }
         let own = match plan.path {
             // An abort, or a copy with other locks, may have begun while this one waited.
             _ if self.is_in_progress(txn, participant, host) => Err(Rejection::Unknown),

@@ -39,6 +39,10 @@ impl Leading<'_> {
             None => Priority { start_ts: fresh_ts, txn },
             Some(claim) => match self.sequencer.locks.claim(claim, txn, now_us) {
                 Claimed::Held(priority) => {
+                    if request.commit.has_deadline() {
+                        let deadline_ts = request.commit.deadline_ts;
+                        self.sequencer.locks.table.add_deadline(claim.owner, deadline_ts);
+                    }
                     if request.commit.is_empty()
                         && let Some(served) = self.commit_reads(claim.owner, turn)
                     {

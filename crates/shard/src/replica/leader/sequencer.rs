@@ -5,7 +5,9 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::RangeDescriptor;
 use palisade_replication::MAX_UNCOMMITTED_BYTES;
-use palisade_txn::{Attempt, BatchBuilder, CommitCommand, LockManager, MAX_BATCH_WRITES};
+use palisade_txn::{
+    Attempt, BatchBuilder, Command, CommitCommand, Decide, LockManager, MAX_BATCH_WRITES,
+};
 use palisade_wire::{ClusterVersion, Commit, CommitRequest, Rejection, TxnId};
 
 use super::{
@@ -96,6 +98,12 @@ impl Sequencer<'_> {
             self.locks.table.release(owner);
             return Err(Rejection::Aborted);
         }
+        if request.commit.deadline_ts <= proposed_ts
+            && owner.is_none()
+            && !self.config.planted.is(TestFault::LateUnlockedCommits)
+        {
+            return self.order_abort(origin, request, proposed_ts, turn);
+        }
         let at = if self.may_batch(&request.commit, turn) {
             let bytes = CommitCommand::payload_bytes(&request.commit);
             self.check_new_entry(bytes)?;
@@ -111,6 +119,28 @@ impl Sequencer<'_> {
         if let Some(owner) = owner {
             self.locks.proposed(at.0, request.txn, owner);
         }
+        Ok(Served::Pending)
+    }
+
+    /// Aborts a commit without locks that has missed its deadline. Only an entry makes that final:
+    /// an earlier copy may be in the log, and a later one may reach a leader whose clock is behind.
+    #[cold]
+    fn order_abort(
+        &mut self,
+        origin: RequestOrigin,
+        request: &CommitRequest,
+        proposed_ts: Timestamp,
+        turn: &Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        if self.config.planted.is(TestFault::UnloggedLateAborts) {
+            return Err(Rejection::Aborted);
+        }
+        self.check_outcome_room(request.txn, 0, turn)?;
+        let request = CommitRequest { commit: Commit::new(), ..*request };
+        let abort = Decide { proposed_ts, commits: false, participants: Vec::new(), request };
+        let at = self.propose_new(Command::Decide(Box::new(abort)).to_payload(), turn)?;
+        self.proposals.push(at, origin, turn);
+        self.commit_timestamps.raise(proposed_ts);
         Ok(Served::Pending)
     }
 
