@@ -146,6 +146,18 @@ pub enum TestFault {
     LateUnlockedCommits,
     /// A commit without locks that has missed its deadline is called aborted without an entry.
     UnloggedLateAborts,
+    /// Writers do not wait for read leases.
+    IgnoreReadLeases,
+    /// A new leader does not lock the keys with read leases.
+    ForgetReadLeases,
+    /// Snapshots and checkpoints leave out the read leases.
+    SnapshotWithoutReadLeases,
+    /// Successors do not inherit the read leases.
+    SucceedWithoutReadLeases,
+    /// A read lease is granted although a writer holds the lock of its key, or waits for it.
+    LeaseDespiteWriters,
+    /// A read lease outlasts the deadline of its row.
+    LeaseBeyondExpiry,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
     /// The planner breaks one of its rules.

@@ -96,6 +96,15 @@ pub enum Command {
     InheritChangeFeeds(Vec<ChangeFeedRecord>),
     /// Reads or changes the records of change feeds. From cluster version 20 on.
     ChangeFeed(Box<ChangeFeedCommand>),
+    /// Grants or extends a read lease. From cluster version 21 on.
+    ReadLease {
+        /// The range's next timestamp is above this one. [`Timestamp::ZERO`] if it is inherited.
+        proposed_ts: Timestamp,
+        /// The key.
+        key: Bytes,
+        /// Later entries write the key only above this timestamp.
+        until_ts: Timestamp,
+    },
 }
 
 /// The part of a transaction in one of its ranges.
@@ -164,6 +173,7 @@ const INHERIT_PIECE: u8 = 24;
 // `batch` has the tag 25.
 const CHANGE_FEED: u8 = 60;
 const INHERIT_CHANGE_FEEDS: u8 = 61;
+const READ_LEASE: u8 = 62;
 
 fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
     ParticipantCount(ranges.len()).encode(out);
@@ -282,6 +292,11 @@ impl Command {
             Self::InheritChangeFeeds(records) => {
                 begin(&mut out, INHERIT_CHANGE_FEEDS, Timestamp::ZERO);
                 records.encode(&mut out);
+            }
+            Self::ReadLease { proposed_ts, key, until_ts } => {
+                begin(&mut out, READ_LEASE, *proposed_ts);
+                key.encode(&mut out);
+                out.put_u64_le(until_ts.to_bits());
             }
             Self::MarkRestore(mark) => {
                 begin(&mut out, MARK_RESTORE, Timestamp::ZERO);
@@ -415,6 +430,11 @@ impl Command {
                 has_no_ts = true;
                 Self::InheritChangeFeeds(Vec::decode(&mut reader)?)
             }
+            READ_LEASE => Self::ReadLease {
+                proposed_ts: ts,
+                key: reader.bytes()?,
+                until_ts: Timestamp::from_bits(reader.u64()?),
+            },
             MARK_RESTORE => {
                 has_no_ts = true;
                 Self::MarkRestore(RestoreMark::decode(&mut reader)?)

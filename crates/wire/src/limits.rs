@@ -47,6 +47,16 @@ pub const MAX_LOCKS: usize = 16 * 1024;
 /// A transaction without a request for this long loses its locks, in microseconds.
 pub const MAX_IDLE_US: u64 = 4_000_000;
 
+/// How long a read lease lasts from its grant or renewal, in microseconds. A writer must outwait
+/// it within the 3 s of a voting.
+pub const READ_LEASE_US: u64 = 2_000_000;
+
+/// Number of leased keys at which a range grants no read lease on another one.
+pub const MAX_READ_LEASES: usize = 256;
+
+/// Maximum length of a key with a read lease, in bytes.
+pub const MAX_LEASED_KEY_BYTES: usize = 1024;
+
 /// Terms, log indexes and other counts in messages are below this.
 pub const MAX_COUNT: u64 = 1 << 62;
 

@@ -85,6 +85,10 @@ pub enum ReadKind {
         /// [`MAX_HOLD_US`].
         max_hold_us: u64,
     },
+    /// Like `Latest`, and requests a read lease on the key: see [`Basis::Leased`]. Rejected with
+    /// [`Rejection::LockHeld`](crate::Rejection::LockHeld) if the range grants none now. A scan
+    /// gets no lease. From version 21 on.
+    Leased,
 }
 
 /// The longest time for which a read waits for the next change, in microseconds.
@@ -99,6 +103,13 @@ pub enum Basis {
     Locked(LockGrant),
     /// The state at this timestamp.
     AsOf(Timestamp),
+    /// The latest state of a key with a read lease. Only answers [`ReadKind::Leased`].
+    Leased {
+        /// The key keeps its value at all timestamps below this one.
+        until_ts: Timestamp,
+        /// The time from the answer until then, in microseconds.
+        left_us: u64,
+    },
 }
 
 impl LockClaim {
@@ -197,6 +208,7 @@ impl Encode for ReadKind {
                 out.put_u8(6);
                 out.put_u64_le(*max_hold_us);
             }
+            Self::Leased => out.put_u8(7),
         }
     }
 }
@@ -222,6 +234,7 @@ impl Decode for ReadKind {
                 Ok(Self::Stale { max_us, at_least: Timestamp::from_bits(reader.u64()?) })
             }
             6 => Ok(Self::NextChange { max_hold_us: reader.u64()? }),
+            7 => Ok(Self::Leased),
             tag => Err(WireError::UnknownTag { what: "kind of read", tag }),
         }
     }
@@ -239,6 +252,11 @@ impl Encode for Basis {
                 out.put_u8(2);
                 out.put_u64_le(ts.to_bits());
             }
+            Self::Leased { until_ts, left_us } => {
+                out.put_u8(3);
+                out.put_u64_le(until_ts.to_bits());
+                out.put_u64_le(*left_us);
+            }
         }
     }
 }
@@ -249,6 +267,10 @@ impl Decode for Basis {
             0 => Ok(Self::Latest),
             1 => Ok(Self::Locked(LockGrant::decode(reader)?)),
             2 => Ok(Self::AsOf(Timestamp::from_bits(reader.u64()?))),
+            3 => {
+                let until_ts = Timestamp::from_bits(reader.u64()?);
+                Ok(Self::Leased { until_ts, left_us: reader.u64()? })
+            }
             tag => Err(WireError::UnknownTag { what: "basis", tag }),
         }
     }

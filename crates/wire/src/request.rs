@@ -337,6 +337,8 @@ impl Operation {
         let is_known = match self {
             _ if version >= ClusterVersion::DEADLINES => true,
             _ if self.commits().any(|it| it.knows_deadlines || it.has_deadline()) => false,
+            Self::Get { kind: ReadKind::Leased, .. }
+            | Self::Scan { kind: ReadKind::Leased, .. } => false,
             _ if version >= ClusterVersion::RECORDED_VERSIONS => true,
             Self::Stage { .. } | Self::Discard { .. } => return Err(Rejection::commit_size(0, 0)),
             Self::Commit { request, .. } => request.commit.fits_oldest_version(),
@@ -746,7 +748,7 @@ mod tests {
         let stale = ReadKind::Stale { max_us: 7, at_least: Timestamp::from_physical_us(9) };
         let past = [ReadKind::AsOf(Timestamp::MAX), stale];
         let gets = kinds
-            .chain([ReadKind::Latest, ReadKind::LatestOfKey, ReadKind::Snapshot])
+            .chain([ReadKind::Latest, ReadKind::LatestOfKey, ReadKind::Snapshot, ReadKind::Leased])
             .chain(past)
             .map(get);
         for operation in gets.chain(others) {

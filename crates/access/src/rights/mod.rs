@@ -195,6 +195,7 @@ fn locks_exclusively(kind: &ReadKind) -> bool {
         ReadKind::Locking(Locking { exclusive, .. }) => *exclusive,
         ReadKind::Latest
         | ReadKind::LatestOfKey
+        | ReadKind::Leased
         | ReadKind::Snapshot
         | ReadKind::AsOf(_)
         | ReadKind::Stale { .. }

@@ -194,6 +194,7 @@ impl Replica {
                 reads.read_latest_of_key(origin, key, read(), &mut cx, turn)
             }
             ReadKind::Locking(locking) => self.lead(turn)?.locked_get(origin, key, locking, turn),
+            ReadKind::Leased => self.lead(turn)?.leased_get(origin, key, turn),
             // Only a scan has changes.
             ReadKind::NextChange { .. } => Ok(Served::Done(Outcome::Kept)),
             _ => {
@@ -218,8 +219,8 @@ impl Replica {
             turn.work.keys(scan.max_rows.min(MAX_PAGE_ROWS) as usize / 4, 0);
         }
         match kind {
-            // A scan covers more than one key, so both kinds mean the same.
-            ReadKind::Latest | ReadKind::LatestOfKey => {
+            // A scan covers more than one key, so these kinds mean the same.
+            ReadKind::Latest | ReadKind::LatestOfKey | ReadKind::Leased => {
                 self.lead(turn)?.read_latest(origin, Read::Span(Box::new(scan)))
             }
             ReadKind::Locking(locking) => self.locked_scan(origin, scan, locking, turn),

@@ -132,6 +132,7 @@ impl StateBuilder {
             (StateItem::Shadow, false) => self.data.is_shadow = true,
             (StateItem::Restore(mark), false) => self.data.restore = mark,
             (StateItem::ChangeFeeds(feeds), false) => self.data.change_feeds = feeds,
+            (StateItem::ReadLeases(leases), false) => self.data.read_leases = leases,
             (StateItem::MapPage(page), true) => self.map_pages.extend_from_slice(&page),
             (StateItem::RangeMap(last), true) => {
                 self.map_pages.extend_from_slice(&last);

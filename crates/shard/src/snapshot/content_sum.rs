@@ -17,7 +17,7 @@ use palisade_txn::{
 };
 use palisade_wire::{Evaluation, Mode, Origin, PeerAddress, RangeId, RestoreMark, Span, TxnId};
 
-use super::items::change_feeds_item;
+use super::items::{change_feeds_item, read_leases_item};
 use crate::state::{Applied, ControlState, DataState, RangeState};
 
 // The tags of the fields. Those below 16 belong to the outcomes.
@@ -41,6 +41,7 @@ const EVALUATION: u8 = 30;
 const REPLICAS: u8 = 31;
 const POLICY: u8 = 32;
 const CHANGE_FEEDS: u8 = 33;
+const READ_LEASES: u8 = 34;
 
 /// The checksum of a state as it was at the start, computed in parts while the state changes.
 #[derive(Debug)]
@@ -59,13 +60,17 @@ impl ContentSum {
         sum.add_numbers(HEAD, [applied.digest.into(), applied.engine.last_ts().to_bits()]);
         let outcomes = match &applied.state {
             RangeState::Data(data) => {
-                let DataState { outcomes, distributed, restore, change_feeds, .. } = &**data;
+                let DataState { outcomes, distributed, restore, change_feeds, read_leases, .. } =
+                    &**data;
                 let RestoreMark { begun_ts, ended_ts } = restore;
                 sum.add_numbers(RESTORE, [begun_ts.to_bits()]);
                 add_list(&mut sum, ended_ts.map(|ts| [ts.to_bits()]));
                 // The records have only one encoding, which changes only with a cluster version.
                 if let Some(encoded) = change_feeds_item(change_feeds) {
                     sum.add(CHANGE_FEEDS, &encoded);
+                }
+                if let Some(encoded) = read_leases_item(read_leases) {
+                    sum.add(READ_LEASES, &encoded);
                 }
                 distributed.prepared.iter().for_each(|prepared| add_prepared(&mut sum, prepared));
                 for (txn, expires_ts) in distributed.stages.iter() {

@@ -17,6 +17,7 @@
 //! | 7 | decided transaction | bytes |
 //! | 20 | the last restore: when it began, and when it ended | `u64`, 0 or 1 and `u64` |
 //! | 60 | the change feeds, from version 20 on | 0 or 1, a count `u8`, the records |
+//! | 62 | the read leases, from version 21 on | a count `u32`; for each, bytes and `u64` |
 //! | 21 | cluster version, from version 20 on | bytes |
 //! | 54 | the policy of users and roles, from version 20 on | bytes |
 //! | 52, 53 | a [fragment](super::fragments), the last one; from version 20 on | the rest |
@@ -31,7 +32,7 @@ use palisade_wire::{
     ClusterVersion, Decode, Encode, MAX_ENTRY_BYTES, Reader, RestoreMark, WireError,
 };
 
-use crate::state::ChangeFeeds;
+use crate::state::{ChangeFeeds, ReadLeases};
 
 const DIGEST: u8 = 1;
 pub(crate) const OUTCOMES: u8 = 2;
@@ -44,6 +45,7 @@ pub(crate) const PREPARED: u8 = 6;
 pub(crate) const DECIDED: u8 = 7;
 const RESTORE: u8 = 20;
 const CHANGE_FEEDS: u8 = 60;
+const READ_LEASES: u8 = 62;
 const CLUSTER_VERSION: u8 = 21;
 pub(crate) const POLICY: u8 = 54;
 pub(crate) const SHADOW: u8 = 40;
@@ -71,6 +73,7 @@ pub(crate) enum StateItem {
     Policy(Bytes),
     Restore(RestoreMark),
     ChangeFeeds(ChangeFeeds),
+    ReadLeases(ReadLeases),
     Shadow,
     ClusterVersion(ClusterVersion),
 }
@@ -98,6 +101,7 @@ fn take_item(part: &mut Bytes) -> Result<Item, WireError> {
         SHADOW => StateItem::Shadow,
         RESTORE => StateItem::Restore(RestoreMark::decode(reader)?),
         CHANGE_FEEDS => StateItem::ChangeFeeds(ChangeFeeds::decode(reader)?),
+        READ_LEASES => StateItem::ReadLeases(ReadLeases::decode(reader)?),
         CLUSTER_VERSION => {
             StateItem::ClusterVersion(ClusterVersion::decode_last(&reader.bytes()?)?)
         }
@@ -142,6 +146,15 @@ pub(crate) fn change_feeds_item(feeds: &ChangeFeeds) -> Option<Bytes> {
     (!feeds.is_empty()).then(|| {
         let mut out = BytesMut::from(&[CHANGE_FEEDS][..]);
         feeds.encode(&mut out);
+        out.freeze()
+    })
+}
+
+/// Encodes the read leases. A range without any has no item.
+pub(crate) fn read_leases_item(leases: &ReadLeases) -> Option<Bytes> {
+    (!leases.is_empty()).then(|| {
+        let mut out = BytesMut::from(&[READ_LEASES][..]);
+        leases.encode(&mut out);
         out.freeze()
     })
 }

@@ -20,7 +20,7 @@ use super::{
     fragments::Fragmenter,
     items::{
         DECIDED, OUTCOMES, POLICY, PREPARED, RECOVERED, SHADOW, STAGED, change_feeds_item,
-        first_items, map_items, restore_item, version_item,
+        first_items, map_items, read_leases_item, restore_item, version_item,
     },
 };
 use crate::{
@@ -51,11 +51,21 @@ impl StateReader {
         let mut pieces = OutcomePieces::default();
         match &applied.state {
             RangeState::Data(data) => {
-                let DataState { outcomes, distributed, restore, change_feeds, is_shadow } = &**data;
+                let DataState {
+                    outcomes,
+                    distributed,
+                    restore,
+                    change_feeds,
+                    read_leases,
+                    is_shadow,
+                } = &**data;
                 items.extend(is_shadow.then(|| Bytes::from_static(&[SHADOW])));
                 items.extend((*restore != RestoreMark::NONE).then(|| restore_item(*restore)));
                 if !planted.is(TestFault::ForgetChangeFeeds) {
                     items.extend(change_feeds_item(change_feeds));
+                }
+                if !planted.is(TestFault::SnapshotWithoutReadLeases) {
+                    items.extend(read_leases_item(read_leases));
                 }
                 items.extend(distributed.chunks_to_pieces().map(|piece| item(STAGED, &piece)));
                 if !planted.is(TestFault::ForgetPrepared) {

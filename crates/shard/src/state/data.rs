@@ -16,6 +16,7 @@ use super::{
     distributed::{Distributed, Parts},
     effect::{Effect, NotApplied},
     large_values,
+    read_leases::ReadLeases,
     writes::{
         PerKey, WRITE_KEYS, collected_versions, evaluate, keep, prefetch, write, write_blind,
         write_inherited,
@@ -30,6 +31,7 @@ pub(crate) struct DataState {
     pub(crate) distributed: Distributed,
     pub(crate) restore: RestoreMark,
     pub(crate) change_feeds: ChangeFeeds,
+    pub(crate) read_leases: ReadLeases,
     /// True in a successor until it has applied all that it inherits. It serves nothing until then.
     pub(crate) is_shadow: bool,
 }
@@ -41,6 +43,7 @@ impl Default for DataState {
             distributed: Distributed::default(),
             restore: RestoreMark::NONE,
             change_feeds: ChangeFeeds::default(),
+            read_leases: ReadLeases::default(),
             is_shadow: false,
         }
     }
@@ -61,7 +64,7 @@ impl DataState {
         planted: Planted<TestFault>,
         work: &mut Work,
     ) -> Result<Effect, NotApplied> {
-        let Self { outcomes, distributed, restore, change_feeds, is_shadow } = self;
+        let Self { outcomes, distributed, restore, change_feeds, read_leases, is_shadow } = self;
         let payload_bytes = payload.len();
         let parts = Parts { engine, outcomes, distributed, oldest_ts, planted };
         let mut command = match Command::from_payload(payload.clone())? {
@@ -99,6 +102,11 @@ impl DataState {
                 work.keys(change_feeds.records().len(), 0);
                 let outcome = Outcome::ChangeFeed(Box::new(change_feeds.apply(*command, engine)));
                 return Ok(Effect { outcome, ..Effect::done() });
+            }
+            Command::ReadLease { proposed_ts, key, until_ts } => {
+                engine.raise(proposed_ts);
+                read_leases.grant(&key, until_ts, proposed_ts);
+                return Ok(Effect::done());
             }
             Command::InheritWrites { .. }
             | Command::InheritChangeFeeds(_)
@@ -250,7 +258,10 @@ impl DataState {
 
     /// Returns about how many bytes the state takes in a snapshot.
     pub(super) fn bytes(&self) -> u64 {
-        self.outcomes.pieces_bytes() + self.distributed.bytes() + self.change_feeds.bytes()
+        self.outcomes.pieces_bytes()
+            + self.distributed.bytes()
+            + self.change_feeds.bytes()
+            + self.read_leases.bytes()
     }
 
     /// Drops what a planted fault drops when the range changes its replication mode.

@@ -15,6 +15,7 @@ mod commits;
 mod expiry_pacing;
 mod host;
 mod locked_reads;
+mod read_leases;
 mod sequencer;
 mod unapplied;
 
@@ -47,6 +48,7 @@ use crate::{
 };
 use commit_timestamps::CommitTimestamps;
 use expiry_pacing::ExpiryPacing;
+use read_leases::LeaseLocks;
 use sequencer::{Locks, Sequencer};
 use unapplied::Unapplied;
 
@@ -60,6 +62,7 @@ pub(super) struct Leader {
     /// The Raft term, or the chain's epoch.
     term: u64,
     locks: Locks,
+    lease_locks: LeaseLocks,
     unapplied: Unapplied,
     commit_timestamps: CommitTimestamps,
     two_phase: TwoPhaseCommit<RequestOrigin>,
@@ -92,6 +95,7 @@ pub(super) struct LeaderContext<'a> {
 /// A [`Leader`] that has borrowed its context, and can serve requests.
 pub(super) struct Leading<'a> {
     two_phase: &'a mut TwoPhaseCommit<RequestOrigin>,
+    lease_locks: &'a mut LeaseLocks,
     sequencer: Sequencer<'a>,
 }
 
@@ -116,6 +120,7 @@ impl Leader {
         let mut leader = Box::new(Self {
             term: group.term(),
             locks: Locks::new(locks, config.planted.and_then(TestFault::of_txn)),
+            lease_locks: LeaseLocks::default(),
             unapplied: Unapplied::new(group.last_index()),
             commit_timestamps: CommitTimestamps::new(last_ts, group, config),
             two_phase: TwoPhaseCommit::default(),
@@ -125,8 +130,9 @@ impl Leader {
         });
         if applied.state.distributed().is_some() {
             let commands = unapplied_commands(applied, group).collect();
-            let Leading { two_phase, mut sequencer } = leader.with(cx);
-            two_phase.begin_term(commands, &mut sequencer.host(turn));
+            let mut leading = leader.with(cx);
+            leading.two_phase.begin_term(commands, &mut leading.sequencer.host(turn));
+            leading.restore_read_leases(turn);
         }
         leader
     }
@@ -165,7 +171,7 @@ impl Leader {
             checkpoints,
             plan_role,
         };
-        Leading { two_phase: &mut self.two_phase, sequencer }
+        Leading { two_phase: &mut self.two_phase, lease_locks: &mut self.lease_locks, sequencer }
     }
 
     pub(super) fn term(&self) -> u64 {

@@ -141,6 +141,28 @@ impl ReadContext<'_> {
         Ok(found)
     }
 
+    /// Reads a key with its lease. No lock keeps a row from expiring, so the lease ends by then.
+    #[cold]
+    pub(super) fn read_leased(
+        &self,
+        read: &Read,
+        rows: &RowsAt,
+        loaded: &LoadedRows,
+        turn: &mut Turn<'_>,
+    ) -> Result<Outcome, Wanted> {
+        let mut found = self.read_newest(read, rows, loaded, turn.work)?;
+        if let (Read::Key(key), Outcome::Value { basis, .. }) = (read, &mut found)
+            && let Some(data) = self.member.applied.state.data()
+            && let Some(mut until_ts) = data.read_leases.until_ts(key)
+        {
+            if !self.member.config.planted.is(TestFault::LeaseBeyondExpiry) {
+                until_ts = until_ts.min(rows.next_ts());
+            }
+            *basis = Basis::Leased { until_ts, left_us: turn.now.wall.beyond_us(until_ts) };
+        }
+        Ok(found)
+    }
+
     /// Returns a transaction that a read must wait for.
     pub(super) fn undecided_writer(&self, read: &Read, until: Until) -> Option<TxnId> {
         let prepared = &self.member.applied.state.distributed()?.prepared;
@@ -169,7 +191,7 @@ impl ReadContext<'_> {
         }
         let at_ts = match level {
             Level::AsOf(at_ts) | Level::LatestAt(at_ts) => Some(*at_ts),
-            Level::Latest | Level::Locked(_) => None,
+            Level::Latest | Level::Locked(_) | Level::Leased => None,
         };
         let scan = match read {
             Read::Key(key) => return doubts.affect(&Span::key(key), at_ts),

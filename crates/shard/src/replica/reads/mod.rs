@@ -271,7 +271,9 @@ impl Reads {
     ) -> Result<Option<Outcome>, Wanted> {
         let rows = cx.rows_at(match level {
             Level::AsOf(at_ts) => *at_ts,
-            Level::Latest | Level::LatestAt(_) | Level::Locked(_) => cx.latest_ts(turn.now),
+            Level::Latest | Level::LatestAt(_) | Level::Locked(_) | Level::Leased => {
+                cx.latest_ts(turn.now)
+            }
         });
         let outcome = match level {
             Level::Latest => cx.read_newest(read, &rows, loaded, turn.work),
@@ -285,6 +287,7 @@ impl Reads {
                 outcome
             }
             Level::Locked(locked) => cx.read_locked_span(read, locked, &rows, loaded, turn.work),
+            Level::Leased => cx.read_leased(read, &rows, loaded, turn),
         };
         if rows.passed_ts().is_some() && !matches!(level, Level::AsOf(_)) {
             // The clock may have failed while the read waited. The deadline could then be far away.

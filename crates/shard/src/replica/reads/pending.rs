@@ -65,6 +65,8 @@ pub(crate) enum Level {
     LatestAt(Timestamp),
     /// The latest state, under the locks of a transaction.
     Locked(Box<Locked>),
+    /// The latest state of a key, with its read lease.
+    Leased,
 }
 
 /// The locks that a read relies on.

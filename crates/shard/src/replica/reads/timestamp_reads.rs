@@ -120,6 +120,7 @@ impl Reads {
             }
             ReadKind::Latest
             | ReadKind::LatestOfKey
+            | ReadKind::Leased
             | ReadKind::Snapshot
             | ReadKind::NextChange { .. }
             | ReadKind::Locking(_) => unreachable!("{kind:?} has no timestamp yet"),

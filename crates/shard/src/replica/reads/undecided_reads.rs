@@ -37,7 +37,9 @@ impl Reads {
         cx: &ReadContext<'_>,
     ) -> Option<PendingRead> {
         let until = match read.level {
-            Level::Latest => Until { index: cx.member.applied.index, ts: Timestamp::MAX },
+            Level::Latest | Level::Leased => {
+                Until { index: cx.member.applied.index, ts: Timestamp::MAX }
+            }
             Level::AsOf(ts) | Level::LatestAt(ts) => Until { index: u64::MAX, ts },
             // Its locks exclude those of prepared transactions.
             Level::Locked(_) => return Some(read),

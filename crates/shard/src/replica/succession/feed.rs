@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! predecessor   … 41 ─ flush ─ 42 ─ 43 ────────────────────────── seal
-//! each shadow         seed ─ ∅ ─ 42'─ 43'─ outcomes ─ change feeds ─ restore mark ─ end
+//! each shadow         seed ─ ∅ ─ 42'─ 43'─ outcomes ─ change feeds ─ read leases ─ restore mark ─ end
 //! ```
 //!
 //! Invariant: each entry after the seed gives each shadow one entry, even if that is empty. So the
@@ -447,7 +447,10 @@ impl Ending {
         let is_lowest = targets.iter().all(|it| it.bounds.begin[..] >= member.descriptor.start[..]);
         let records = Some(data.change_feeds.records()).filter(|it| is_lowest && !it.is_empty());
         let feeds = records.map(|it| Command::InheritChangeFeeds(it.to_vec()).to_payload());
-        let last = feeds.map(FeedItem::Entry).into_iter().chain([mark, FeedItem::End(end_ts)]);
+        let passes_leases = !config.planted.is(TestFault::SucceedWithoutReadLeases);
+        let leases = data.read_leases.commands(end_ts).filter(|_| passes_leases);
+        let entries = feeds.into_iter().chain(leases.map(|it| it.to_payload()));
+        let last = entries.map(FeedItem::Entry).chain([mark, FeedItem::End(end_ts)]);
         let (outcomes, last) = (data.outcomes.to_pieces(), last.collect());
         Ok(Some(Self { seal: (seal.index, seal.term), outcomes, end_ts, last }))
     }
