@@ -25,10 +25,16 @@ use crate::{
 /// Clients share a lease without a new entry while it has this long left, in microseconds.
 const SHARED_US: u64 = READ_LEASE_US / 4 * 3;
 
+/// After a request has met a writer, its key gets no lease for this long, in microseconds. So a
+/// writer with several steps, such as the build of an index, does not wait before each of them.
+const PAUSE_US: u64 = 1_000_000;
+
 /// The locks of the read leases whose ends have not passed, by key.
 #[derive(Debug, Default)]
 pub(super) struct LeaseLocks {
     held: BTreeMap<Bytes, LeaseLock>,
+    /// Until when keys get no lease, on the monotonic clock. At most [`MAX_READ_LEASES`].
+    paused: BTreeMap<Bytes, u64>,
     last_sequence: u64,
 }
 
@@ -76,25 +82,35 @@ impl Leading<'_> {
 
     /// Orders a lease from now on, and returns the index of its entry.
     fn propose_lease(&mut self, key: &[u8], turn: &Turn<'_>) -> Result<u64, Rejection> {
+        let (held, key) = (&self.lease_locks.held, Bytes::copy_from_slice(key));
+        let has_room = key.len() <= MAX_LEASED_KEY_BYTES
+            && (held.len() < MAX_READ_LEASES || held.contains_key(&key))
+            && self.sequencer.check_growth(turn).is_ok();
+        if !has_room || self.yields_to_writers(&key, turn.now.monotonic_us) {
+            return Err(Rejection::LockHeld);
+        }
+        let proposed_ts = self.sequencer.next_commit_ts(turn)?;
+        let until_ts = proposed_ts.saturating_add_us(READ_LEASE_US);
+        let command = Command::ReadLease { proposed_ts, key: key.clone(), until_ts };
+        let (index, _) = self.sequencer.propose_new(command.to_payload(), turn)?;
+        self.sequencer.commit_timestamps.raise(proposed_ts);
+        self.lock_leased(key, until_ts, index);
+        Ok(index)
+    }
+
+    /// Returns true if a writer holds the lock of a key or waits for it, or has done so recently.
+    fn yields_to_writers(&mut self, key: &Bytes, now_us: u64) -> bool {
         let Self { lease_locks, sequencer, .. } = self;
         // All waiting requests are older than this one.
         let txn = lease_locks.new_owner(&sequencer.locks.table);
         let youngest = Priority { start_ts: Timestamp::MAX, txn };
-        let is_free = sequencer.locks.is_free((Span::key(key), Strength::Shared), youngest)
-            || sequencer.config.planted.is(TestFault::LeaseDespiteWriters);
-        let has_room = key.len() <= MAX_LEASED_KEY_BYTES
-            && (lease_locks.held.len() < MAX_READ_LEASES || lease_locks.held.contains_key(key))
-            && sequencer.check_growth(turn).is_ok();
-        if !is_free || !has_room {
-            return Err(Rejection::LockHeld);
+        let has_writer = !sequencer.locks.is_free((Span::key(key), Strength::Shared), youngest)
+            && !sequencer.config.planted.is(TestFault::LeaseDespiteWriters);
+        lease_locks.paused.retain(|_, until_us| now_us < *until_us);
+        if has_writer && lease_locks.paused.len() < MAX_READ_LEASES {
+            lease_locks.paused.insert(key.clone(), now_us + PAUSE_US);
         }
-        let (proposed_ts, key) = (sequencer.next_commit_ts(turn)?, Bytes::copy_from_slice(key));
-        let until_ts = proposed_ts.saturating_add_us(READ_LEASE_US);
-        let command = Command::ReadLease { proposed_ts, key: key.clone(), until_ts };
-        let (index, _) = sequencer.propose_new(command.to_payload(), turn)?;
-        sequencer.commit_timestamps.raise(proposed_ts);
-        self.lock_leased(key, until_ts, index);
-        Ok(index)
+        has_writer || lease_locks.paused.contains_key(key)
     }
 
     /// Locks a key until a timestamp has passed.
