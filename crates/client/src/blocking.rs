@@ -218,6 +218,29 @@ impl BlockingClient {
         block_on(self.client.commit(commit))
     }
 
+    /// Commits if a rarely written key has this value, like [`Client::commit_leased`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::commit`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// client.put("orders/format", "2")?;
+    /// client.commit_leased("orders/format", "2", Commit::new().put("orders/7", "tea"))?;
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn commit_leased(
+        &self,
+        key: impl BytesLike,
+        value: impl BytesLike,
+        commit: Commit,
+    ) -> Result<Committed, ClientError> {
+        block_on(self.client.commit_leased(key, value, commit))
+    }
+
     /// Commits, and returns the computed integers, like [`Client::commit_returning`].
     ///
     /// # Errors

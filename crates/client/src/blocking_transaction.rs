@@ -59,6 +59,24 @@ impl BlockingTransaction {
         block_on(self.transaction.get_for_update(key))
     }
 
+    /// Reads a rarely written key, like [`Transaction::get_leased`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::get_leased`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// let is_open = tx.get_leased("shop/closed")?.is_none();
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn get_leased(&mut self, key: impl BytesLike) -> Result<Option<Bytes>, ClientError> {
+        block_on(self.transaction.get_leased(key))
+    }
+
     /// Writes a key, like [`Transaction::put`].
     ///
     /// # Errors

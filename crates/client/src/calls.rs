@@ -253,7 +253,7 @@ impl Call {
             Self::Get { mode, .. } | Self::Scan { mode, .. } => match mode {
                 ReadMode::AtTimestamp { anywhere, .. } => *anywhere,
                 ReadMode::LatestOfKey { anywhere } => *anywhere && replication == Mode::Chain,
-                ReadMode::Latest | ReadMode::Locked(_) => false,
+                ReadMode::Latest | ReadMode::Locked(_) | ReadMode::Leased => false,
             },
             _ => false,
         }
@@ -267,7 +267,7 @@ impl Call {
                 ReadMode::AtTimestamp { anywhere, .. } | ReadMode::LatestOfKey { anywhere } => {
                     std::mem::take(anywhere)
                 }
-                ReadMode::Latest | ReadMode::Locked(_) => false,
+                ReadMode::Latest | ReadMode::Locked(_) | ReadMode::Leased => false,
             },
             _ => false,
         }
@@ -286,6 +286,8 @@ pub enum ReadMode {
     },
     /// The latest value, locked for a transaction.
     Locked(Locks),
+    /// The latest value, with a read lease.
+    Leased,
     /// The state at a timestamp.
     AtTimestamp {
         /// The timestamp, or how the replica chooses it.
@@ -305,6 +307,7 @@ impl ReadMode {
                 let Locks { exclusive, waits, .. } = *locks;
                 ReadKind::Locking(Locking { claim: locks.claim_in(range), exclusive, waits })
             }
+            Self::Leased => ReadKind::Leased,
             Self::AtTimestamp { kind, .. } => *kind,
         }
     }

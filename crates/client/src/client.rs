@@ -382,7 +382,8 @@ impl Client {
         let outcome = match (sent, conditional) {
             // The commit is large, or the cluster may have version 19.
             (Err(ClientError::Rejected(READ_FIRST)), Some(commit))
-                if !commit.writes.iter().any(wire::Write::keeps_value) =>
+                if !commit.has_deadline()
+                    && !commit.writes.iter().any(wire::Write::keeps_value) =>
             {
                 // Boxed, or the future of every commit would have the size of this one.
                 let committed = Box::pin(self.commit_in_transaction(&commit, kept, deadline)).await;

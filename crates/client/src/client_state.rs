@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use crate::{
     expiry::renewals::Renewals, open_snapshots::OpenSnapshots, open_transactions::OpenTransactions,
-    routing::RouterInput,
+    read_lease_cache::ReadLeaseCache, routing::RouterInput,
 };
 
 /// State shared by the clones of a client and the driver of their calls: counters, open snapshots
@@ -36,6 +36,7 @@ pub struct ClientState {
     /// The version that the cluster has last reported to a call with an expiry, and when.
     pub(crate) expiry_version: Mutex<Option<(ClusterVersion, Instant)>>,
     pub(crate) renewals: Renewals,
+    pub(crate) read_leases: ReadLeaseCache,
     /// A node's explanation of the last request that was not permitted.
     last_denial: Mutex<Option<String>>,
 }

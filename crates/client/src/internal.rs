@@ -45,6 +45,13 @@ impl InternalClient<'_> {
         self.0.state.clone()
     }
 
+    /// Keeps the read lease in the answer to a request that the caller has made itself.
+    pub fn add_read_lease(self, key: &[u8], answer: &Outcome) {
+        let (cache, now) = (&self.0.state.read_leases, std::time::Instant::now());
+        cache.count_use(key, now);
+        cache.insert(key, answer, now);
+    }
+
     /// Returns true if the connections use TLS.
     #[cfg(feature = "remote")]
     pub fn uses_tls(self) -> bool {

@@ -63,6 +63,8 @@ mod internal;
 mod open_snapshots;
 mod open_transactions;
 mod range_changes;
+mod read_lease_cache;
+mod read_leases;
 mod released;
 #[cfg(feature = "remote")]
 mod remote;

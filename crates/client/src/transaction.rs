@@ -3,6 +3,7 @@
 mod arithmetic;
 mod batches;
 mod expiries;
+mod leased_reads;
 mod many_reads;
 pub(crate) mod priority;
 pub(crate) mod savepoints;
@@ -60,6 +61,10 @@ pub struct Transaction {
     /// The stored values that `get_cached` has read. Their locks keep them current. The
     /// transaction's writes never change them, so they outlast a rollback to a savepoint.
     cached: BTreeMap<Bytes, Option<Bytes>>,
+    /// Those of them that were read under a read lease, and have no lock.
+    leased: Vec<(Bytes, Option<Bytes>)>,
+    /// False if it locks the keys that it could lease.
+    may_lease: bool,
     /// True once it has set an expiry, even if that was reverted.
     has_expiries: bool,
     /// True once a call has found that the locks are lost.
@@ -82,6 +87,8 @@ impl Transaction {
             writes: WriteBuffer::default(),
             read_for_update: BTreeSet::new(),
             cached: BTreeMap::new(),
+            leased: Vec::new(),
+            may_lease: start_ts.is_none(),
             has_expiries: false,
             is_aborted: false,
             failed: None,
@@ -551,7 +558,7 @@ impl Transaction {
     /// has all of its locks. An error that the body derives from it is then a fact. In one range,
     /// each read checks that.
     async fn confirm_reads(&mut self) -> Result<(), ClientError> {
-        if self.locks.tokens.len() <= 1 {
+        if self.locks.tokens.len() <= 1 && self.leased.is_empty() {
             return Ok(());
         }
         (self.failed, self.writes) = (None, WriteBuffer::default());
@@ -594,6 +601,9 @@ impl Transaction {
         }
         if self.client.needs_deadlines(&commit) {
             add_deadlines(&mut commit, stored_rows);
+        }
+        if !self.leased.is_empty() {
+            self.secure_leased(&mut commit).await?;
         }
         // Without writes and without locks there is nothing to commit.
         if commit.is_empty() && self.locks.tokens.is_empty() {

@@ -1,6 +1,7 @@
 //! Writes of several keys, and the conditions under which they take effect.
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
 use palisade_wire::{self as wire, BytesLike, Expiry, KeySpan, Span};
 use smallvec::SmallVec;
 
@@ -258,6 +259,12 @@ impl Commit {
         self.clone().internal().check_transaction().map_err(Rejection::of)
     }
 
+    /// Makes the commit take effect below a timestamp, or be aborted.
+    pub(crate) fn with_deadline(mut self, deadline_ts: Timestamp) -> Self {
+        self.rest.deadline_ts = deadline_ts;
+        self
+    }
+
     /// Moves the keys and values into a commit of the protocol. The parts have the same sizes in
     /// both, so `collect` reuses their vectors.
     pub(crate) fn internal(self) -> wire::Commit {
@@ -277,8 +284,6 @@ impl Commit {
 
 #[cfg(test)]
 mod tests {
-    use palisade_clock::Timestamp;
-
     use super::*;
 
     #[test]

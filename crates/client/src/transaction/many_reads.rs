@@ -115,7 +115,7 @@ impl Transaction {
     }
 
     /// Reads `keys`, and in the same round trip caches `guard` for `get_cached`, under a shared
-    /// lock. For typed tables; no part of the public API.
+    /// lock or a read lease. For typed tables; no part of the public API.
     #[doc(hidden)]
     pub async fn get_guarded(
         &mut self,
@@ -123,12 +123,13 @@ impl Transaction {
         keys: &[Bytes],
         exclusive: bool,
     ) -> Result<Values, ClientError> {
+        self.cache_leased(guard).await;
         let guard = guard.map(|key| (key, false));
         self.read_and_cache(&reads_of(keys, exclusive), guard.as_slice(), self.call_deadline())
             .await
     }
 
-    /// Caches `keys` for `get_cached` under exclusive locks, and `guard` under a shared one. For
+    /// Caches `keys` for `get_cached` under exclusive locks, and `guard` as `get_guarded` does. For
     /// typed tables; no part of the public API.
     #[doc(hidden)]
     pub async fn prefetch_for_update(
@@ -136,6 +137,7 @@ impl Transaction {
         guard: Option<&Bytes>,
         keys: &[Bytes],
     ) -> Result<(), ClientError> {
+        self.cache_leased(guard).await;
         let mut reads = reads_of(keys, true);
         reads.extend(guard.map(|key| (key, false)));
         self.read_and_cache(&[], &reads, self.call_deadline()).await.map(drop)

@@ -204,15 +204,19 @@ pub(crate) struct Tries {
     deadline: Instant,
     /// The first try's start. It is the priority of all tries: older transactions win conflicts.
     start_ts: Option<Timestamp>,
+    /// False after a commit that may have missed the end of a read lease.
+    may_lease: bool,
 }
 
 impl Tries {
     pub(crate) fn new(client: Client) -> Self {
-        Self { deadline: client.deadline(), client, start_ts: None }
+        Self { deadline: client.deadline(), client, start_ts: None, may_lease: true }
     }
 
     pub(crate) fn begin(&self) -> Transaction {
-        Transaction::new(self.client.clone(), self.deadline, self.start_ts)
+        let mut transaction = Transaction::new(self.client.clone(), self.deadline, self.start_ts);
+        transaction.may_lease = self.may_lease;
+        transaction
     }
 
     /// Ends a try. Returns the result, or `None` if the transaction must run again. No pause is
@@ -248,7 +252,7 @@ impl Tries {
     /// The reason why there is no next try.
     fn after_failed_try(&mut self, transaction: &Transaction) -> Result<(), ClientError> {
         let has_lost_locks = transaction.is_aborted || self.start_ts.is_some();
-        self.start_ts = transaction.locks.start_ts;
+        (self.start_ts, self.may_lease) = (transaction.locks.start_ts, transaction.may_lease);
         if Instant::now() < self.deadline {
             self.client.count_rerun();
             return Ok(());

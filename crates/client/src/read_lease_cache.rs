@@ -1,0 +1,117 @@
+//! Counts how a client uses the keys that it may lease, and keeps their read leases.
+//!
+//! The client's clock decides only whether a lease is worth using. The ranges enforce its end.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_wire::{Basis, MAX_LEASED_KEY_BYTES, Outcome};
+use parking_lot::Mutex;
+
+/// A key is busy from this many uses on, until a pause of [`PAUSE`] between two uses.
+const BUSY_USES: u32 = 100;
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The least time between two requests for the lease of a key.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A lease is not used once it has less time left, because a commit may miss its end.
+const COMMIT_TIME: Duration = Duration::from_millis(500);
+
+/// Limit on the keys. A further one empties the cache.
+const MAX_KEYS: usize = 1024;
+
+/// Limit on the length of a cached value, in bytes.
+const MAX_CACHED_BYTES: usize = 64 * 1024;
+
+/// The value that a key has at all timestamps from its read until below `until_ts`.
+#[derive(Clone, Debug)]
+pub(crate) struct ReadLease {
+    pub(crate) value: Option<Bytes>,
+    pub(crate) until_ts: Timestamp,
+    usable_until: Instant,
+}
+
+/// The keys that a client and its clones may lease.
+#[derive(Debug, Default)]
+pub(crate) struct ReadLeaseCache {
+    keys: Mutex<BTreeMap<Bytes, Usage>>,
+}
+
+#[derive(Debug)]
+struct Usage {
+    /// The uses since the last pause.
+    count: u32,
+    last_use: Instant,
+    next_request: Instant,
+    lease: Option<ReadLease>,
+}
+
+impl Usage {
+    fn lease_at(&self, now: Instant) -> Option<ReadLease> {
+        self.lease.as_ref().filter(|lease| now < lease.usable_until).cloned()
+    }
+}
+
+impl ReadLeaseCache {
+    /// Counts a use of a key. Returns its lease, and true if the caller is to request a new one.
+    pub(crate) fn count_use(&self, key: &[u8], now: Instant) -> (Option<ReadLease>, bool) {
+        let mut keys = self.keys.lock();
+        let Some(usage) = keys.get_mut(key) else {
+            if keys.len() >= MAX_KEYS {
+                keys.clear();
+            }
+            if (1..=MAX_LEASED_KEY_BYTES).contains(&key.len()) {
+                let usage = Usage { count: 1, last_use: now, next_request: now, lease: None };
+                keys.insert(Bytes::copy_from_slice(key), usage);
+            }
+            return (None, false);
+        };
+        usage.count = if now < usage.last_use + PAUSE { BUSY_USES.min(usage.count + 1) } else { 1 };
+        usage.last_use = now;
+        let is_due = usage.count == BUSY_USES && usage.next_request <= now;
+        if is_due {
+            usage.next_request = now + REQUEST_INTERVAL;
+        }
+        (usage.lease_at(now), is_due)
+    }
+
+    /// Returns the lease of a key, if it has time left for a commit.
+    pub(crate) fn get(&self, key: &[u8], now: Instant) -> Option<ReadLease> {
+        self.keys.lock().get(key)?.lease_at(now)
+    }
+
+    /// Keeps the lease in the answer to a request that was sent at `sent`, if it has one.
+    pub(crate) fn insert(&self, key: &[u8], answer: &Outcome, sent: Instant) {
+        if let Outcome::Value { basis: Basis::Leased { until_ts, left_us }, value, .. } = answer
+            && value.as_ref().is_none_or(|value| value.len() <= MAX_CACHED_BYTES)
+            && let Some(usage) = self.keys.lock().get_mut(key)
+        {
+            let usable_until = sent + Duration::from_micros(*left_us).saturating_sub(COMMIT_TIME);
+            // The original would keep the receive buffer alive.
+            let value = value.as_deref().map(Bytes::copy_from_slice);
+            usage.lease = Some(ReadLease { value, until_ts: *until_ts, usable_until });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Uses a key 1,000 times, and returns the numbers of the uses that request a lease.
+    fn requests(interval: Duration) -> Vec<u32> {
+        let (cache, start) = (ReadLeaseCache::default(), Instant::now());
+        (1..=1_000).filter(|number| cache.count_use(b"key", start + interval * *number).1).collect()
+    }
+
+    #[test]
+    fn only_a_busy_key_is_leased() {
+        assert_eq!(requests(Duration::from_millis(2)), [100, 350, 600, 850]);
+        assert_eq!(requests(PAUSE), [0; 0]);
+    }
+}

@@ -1,0 +1,101 @@
+//! Reads of a transaction that rely on read leases instead of locks.
+//!
+//! Invariant: a transaction commits only at a timestamp at which each leased key has the value that
+//! was read. Its commit has the end of the leases as its deadline, or it locks the keys first.
+
+use std::{mem, time::Instant};
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_wire::{BytesLike, Commit};
+
+use super::Transaction;
+use crate::{ClientError, routing::Chunking};
+
+impl Transaction {
+    /// Reads a key that many transactions read and few write, such as a schema or a setting. The
+    /// transaction is strictly serializable, as with [`Transaction::get`].
+    ///
+    /// Once a client and its clones have used the key 100 times without a pause of 100 ms, they
+    /// take a *read lease* on it. While they have one, this call and the commit send no message to
+    /// the key's range. In return, **each write of the key waits up to 2 s** for the lease to end.
+    /// A lease is not renewed while a writer waits.
+    ///
+    /// Without a lease, the key is locked as by [`Transaction::get`]. There is none before cluster
+    /// version 21, for a key above 1 KiB or a value above 64 KiB, or beyond 256 keys of a range.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::get`]. The commit fails with [`ClientError::Aborted`] if the key has
+    /// changed, or if the lease ends while the commit is in flight. [`Client::run`] then runs the
+    /// transaction again, with a lock.
+    ///
+    /// [`Client::run`]: crate::Client::run
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
+    /// if tx.get_leased("shop/closed").await?.is_none() {
+    ///     tx.put("orders/7", "tea")?;
+    /// }
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn get_leased(&mut self, key: impl BytesLike) -> Result<Option<Bytes>, ClientError> {
+        let key = key.into_bytes_like();
+        self.cache_leased(Some(&key)).await;
+        self.get_cached(&key, false).await
+    }
+
+    /// Caches a key for `get_cached`, if the client has a lease on it.
+    pub(super) async fn cache_leased(&mut self, key: Option<&Bytes>) {
+        if let Some(key) = key
+            && self.may_lease
+            && !self.cached.contains_key(key)
+            && self.writes.needs_stored(key)
+            && let Some(lease) = self.client.read_lease(key, Some(self.call_deadline())).await
+        {
+            self.cached.insert(key.clone(), lease.value.clone());
+            self.leased.push((key.clone(), lease.value));
+        }
+    }
+
+    /// Makes the leased reads hold at the commit: sets its deadline, or locks their keys.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::get`]. [`ClientError::Aborted`] also states that a key has changed.
+    pub(super) async fn secure_leased(&mut self, commit: &mut Commit) -> Result<(), ClientError> {
+        // If this commit is aborted, the next try must not miss a lease again.
+        self.may_lease = false;
+        if let Some(deadline_ts) = self.deadline_for(commit) {
+            commit.deadline_ts = deadline_ts;
+            return Ok(());
+        }
+        for (key, value) in mem::take(&mut self.leased) {
+            // Boxed, so that the futures of all commits stay small.
+            if Box::pin(self.read_locked(key, false)).await?.1 != value {
+                self.record_failure(&ClientError::Aborted);
+                return Err(ClientError::Aborted);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the first end of the present leases, if they cover the reads and suit the commit.
+    /// They may be later ones than those of the reads, so a long transaction needs no lock.
+    fn deadline_for(&self, commit: &Commit) -> Option<Timestamp> {
+        // No range would check the deadline of the one, and the other would outlast it.
+        if commit.is_empty() && !self.locks.is_any() || Chunking::default().is_large(commit) {
+            return None;
+        }
+        let now = Instant::now();
+        self.leased.iter().try_fold(Timestamp::MAX, |first_ts, (key, value)| {
+            let lease = self.client.state.read_leases.get(key, now)?;
+            // A write of the key waits until the lease has ended.
+            let is_usable = lease.value == *value && commit.written(key).is_none();
+            is_usable.then(|| first_ts.min(lease.until_ts))
+        })
+    }
+}
