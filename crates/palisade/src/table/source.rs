@@ -56,13 +56,11 @@ impl Source<'_> {
         }
     }
 
-    /// Reads a table's schema. A transaction takes a shared lock, with any `Locking`.
+    /// Reads a table's schema. A transaction takes a shared lock or a read lease, with any `Locking`.
     pub(super) async fn schema(&mut self, key: &Bytes) -> Result<Option<Bytes>, ClientError> {
         match self {
             Self::Snapshot(snapshot) => Ok(snapshot.get(key).await?.map(|found| found.value)),
-            Self::Transaction(tx, _) | Self::UnlockedIndex(tx, _) => {
-                tx.get_cached(key, false).await
-            }
+            Self::Transaction(tx, _) | Self::UnlockedIndex(tx, _) => tx.get_leased(key).await,
         }
     }
 

@@ -102,8 +102,7 @@ impl<K: Key, V: Value> Writer<K, V> {
                 RowChange::Delete => client.delete(row_key).await,
             };
         };
-        let commit =
-            Commit::new().expect(self.layout.schema_key(), Expected::Value(schema.clone()));
+        let commit = Commit::new();
         let commit = match change {
             RowChange::Put(value) => commit.put(row_key, value),
             RowChange::Insert(value) => {
@@ -112,7 +111,7 @@ impl<K: Key, V: Value> Writer<K, V> {
             RowChange::Expiring(value, expiry) => commit.put_expiring(row_key, value, *expiry),
             RowChange::Delete => commit.delete(row_key),
         };
-        client.commit(commit).await
+        client.commit_leased(self.layout.schema_key(), schema, commit).await
     }
 
     /// Reads a row under a shared lock, unless other types were recorded. Indexes may differ.
@@ -150,7 +149,7 @@ impl<K: Key, V: Value> Writer<K, V> {
 
     async fn check_types(&self, tx: &mut Transaction) -> Result<(), ClientError> {
         if self.schema.is_some() {
-            let stored = tx.get_cached(self.layout.schema_key(), false).await?;
+            let stored = tx.get_leased(self.layout.schema_key()).await?;
             Schema::check_stored_types(&self.layout, stored.as_deref(), self.schema.as_deref())?;
         }
         Ok(())
@@ -282,7 +281,7 @@ impl<K: Key, V: Value> Writer<K, V> {
     async fn lock_schema(&self, tx: &mut Transaction) -> Result<(), ClientError> {
         let Some(declared) = &self.schema else { return Ok(()) };
         let layout = &*self.layout;
-        if let Some(recorded) = tx.get_cached(layout.schema_key(), false).await? {
+        if let Some(recorded) = tx.get_leased(layout.schema_key()).await? {
             if recorded == declared {
                 return Ok(());
             }

@@ -9,6 +9,7 @@ mod large_values;
 #[cfg(feature = "recipes")]
 pub(crate) mod locks;
 mod model;
+mod read_leases;
 #[cfg(feature = "recipes")]
 mod workflows;
 
