@@ -273,6 +273,14 @@ async fn assert_watch_and_feed(client: &Client, version: u8) {
     }
 }
 
+/// Commits under a busy key work with and without read leases.
+async fn assert_leased_commits(client: &Client) {
+    client.put([1, 0], "format").await.unwrap();
+    for _ in 0..300 {
+        client.commit_leased([1, 0], "format", Commit::new().put([200, 0], "")).await.unwrap();
+    }
+}
+
 /// One client lives through the whole upgrade, so it has to learn the new version by itself.
 #[test]
 #[ignore = "needs the released program"]
@@ -283,6 +291,7 @@ fn large_commits_need_version_20_and_bounded_transfers_do_not() {
         let assert_commits = async |version| {
             assert_large_commits(&client, version).await;
             assert_bounded_transfers(&client).await;
+            assert_leased_commits(&client).await;
             let expiring = client.put_expiring("expiring", "", Duration::from_secs(60)).await;
             assert_eq!(
                 expiring.err(),

@@ -12,6 +12,7 @@ mod direct;
 mod draw;
 mod immediate_reads;
 mod one_shot;
+mod read_leases;
 mod replies;
 mod task;
 mod timestamps;
@@ -38,7 +39,7 @@ use palisade_wire::{
 use crate::{
     CommitCounts, CommitMix, Violation,
     interactive::{Cells, Interactive, cell_key, unique, value_of},
-    invariants::{Counter, ExternalConsistency, Pairs, Transactions, Watches, named},
+    invariants::{Counter, ExternalConsistency, Pairs, Seen, Transactions, Watches, named},
     parameters::{FaultKind, Parameters, stream},
     snapshot_reads::SnapshotReads,
 };
@@ -138,6 +139,10 @@ pub(crate) struct Clients {
     mix: CommitMix,
     /// Draws all that depends on `mix`.
     mix_random: fastrand::Rng,
+    /// The place of the cell on which callers take read leases.
+    leased_place: usize,
+    /// The last read of that cell with a lease, and its answer.
+    lease: Option<(Seen, Outcome)>,
     /// True if the cluster began at a version without large transactions.
     may_refuse_chunks: bool,
     commit_counts: CommitCounts,
@@ -213,6 +218,10 @@ impl Clients {
             snapshot: None,
             watcher: None,
         };
+        let mut mix = parameters.commit_mix;
+        if parameters.first_version < ClusterVersion::READ_LEASES {
+            mix.leased_percent = 0;
+        }
         Self {
             callers: (0..parameters.callers).map(caller).collect(),
             clients,
@@ -249,7 +258,9 @@ impl Clients {
             released: Vec::new(),
             transaction_percent: parameters.transaction_percent,
             snapshot_percent: parameters.snapshot_percent,
-            mix: parameters.commit_mix,
+            mix,
+            leased_place: stream(parameters.seed, "leased place").usize(..keyed.len()),
+            lease: None,
             mix_random: stream(parameters.seed, "commit forms"),
             may_refuse_chunks: parameters.first_version < ClusterVersion::RECORDED_VERSIONS,
             commit_counts: CommitCounts::default(),
@@ -332,6 +343,7 @@ impl Clients {
             caller.transaction =
                 Some(Interactive::draw(random, cells, is_blind, owner, next_value));
         }
+        let may_be_leased = caller.transaction.is_some() && one_shot.is_none();
         caller.current = Some(Current {
             task,
             start_us: now_us,
@@ -341,6 +353,9 @@ impl Clients {
             conditions: None,
             one_shot,
         });
+        if may_be_leased {
+            self.draw_leased_read(at);
+        }
     }
 
     /// Returns the keys that callers use.
@@ -477,7 +492,7 @@ impl Clients {
                 caller.transaction.as_ref().expect("it is the operation").call()
             }
             (None, Task::Cells { cell: Some(cell), .. }) => {
-                Call::Get { key: cell_key(start, cell), mode: ReadMode::Latest }
+                Call::Get { key: cell_key(start, cell), mode: self.mode_of_cell(place, cell) }
             }
             (None, Task::Cells { cell: None, .. }) => {
                 let (begin, end) = (cell_key(start, 0), Some(cell_key(start, self.cells)));

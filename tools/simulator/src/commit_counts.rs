@@ -15,11 +15,14 @@ pub struct CommitCounts {
     pub failed_one_shot: u64,
     /// Entries with several commands, in the logs of all replicas.
     pub batches: u64,
+    /// Commits under a read lease that were acknowledged.
+    pub leased: u64,
 }
 
 impl CommitCounts {
     /// Counts a commit that was acknowledged.
     pub(crate) fn add(&mut self, operation: &Operation) {
+        self.leased += u64::from(operation.commits().any(Commit::has_deadline));
         let Operation::CommitDistributed { request, participants, .. } = operation else { return };
         let mut parts = participants.iter().map(|part| &part.commit).chain([&request.commit]);
         self.staged += u64::from(parts.clone().any(Commit::is_staged));

@@ -44,6 +44,8 @@ pub(crate) struct Interactive {
     /// `writes` has them too.
     deleted_span: Option<(usize, usize)>,
     reads: Vec<Read>,
+    /// A cell that it reads under a lease, and the answer that has granted that.
+    leased: Option<(Seen, Outcome)>,
     rolls_back: bool,
     cells: Cells,
     /// Replaces the random owner that the client has drawn.
@@ -207,6 +209,7 @@ impl Interactive {
             writes,
             deleted_span,
             reads,
+            leased: None,
             rolls_back,
             cells,
             owner,
@@ -218,9 +221,30 @@ impl Interactive {
         drawn
     }
 
+    /// Makes the first try read a cell under a lease, if the transaction writes another cell. It
+    /// then neither writes nor locks that cell exclusively, which would wait for the lease to end.
+    pub(crate) fn rely_on(&mut self, lease: &(Seen, Outcome)) {
+        let (leased, (from, to)) = (lease.0.cell, self.deleted_span.unwrap_or_default());
+        if (from..to).contains(&leased) || self.writes.iter().all(|(cell, _)| *cell == leased) {
+            return;
+        }
+        self.writes.retain(|(cell, _)| *cell != leased);
+        self.reads.retain(|read| match *read {
+            Read::GetForUpdate(cell) => cell != leased,
+            Read::Scan { from, to, exclusive, .. } => !exclusive || !(from..to).contains(&leased),
+            Read::Get(_) | Read::TryGetForUpdate(_) => true,
+        });
+        self.rolls_back = false;
+        self.leased = Some(lease.clone());
+        self.advance();
+    }
+
     /// Runs the body of the transaction.
     fn run(&self, mut tx: BlockingTransaction) -> Result<(), ClientError> {
         let value = |unique| value_of(unique, self.cells.value_bytes);
+        if let Some((seen, _)) = &self.leased {
+            tx.get_leased(key_of(&self.cells.starts, seen.cell))?;
+        }
         let mut returned = Vec::new();
         for read in &self.reads {
             returned.extend(read.run(&mut tx, &self.cells)?);
@@ -251,7 +275,9 @@ impl Interactive {
 
     /// Finds the next call.
     fn advance(&mut self) {
-        self.next = next_call(&self.results, |tx| self.run(tx));
+        let leased = self.leased.as_ref();
+        let leased = leased.map(|(seen, answer)| (key_of(&self.cells.starts, seen.cell), answer));
+        self.next = next_call(&self.results, leased, |tx| self.run(tx));
         if let Some(Call::Scan { span, .. }) = &mut self.next {
             span.max_rows = 2;
         }
@@ -277,6 +303,7 @@ impl Interactive {
         };
         (self.owner, self.seen, self.by_range, self.results) =
             (owner, Vec::new(), BTreeMap::new(), Vec::new());
+        self.leased = None;
         for value in self.writes.iter_mut().filter_map(|(_, value)| value.as_mut()) {
             *next_value += 1;
             *value = *next_value;
@@ -362,8 +389,11 @@ impl Interactive {
                 }
                 (grant, seen)
             }
-            (Some(Call::Rollback(_)), Outcome::RolledBack)
-            | (Some(Call::Commit { .. }), Outcome::Committed { .. }) => return Ok(true),
+            (Some(Call::Rollback(_)), Outcome::RolledBack) => return Ok(true),
+            (Some(Call::Commit { .. }), Outcome::Committed { .. }) => {
+                self.seen.extend(self.leased.take().map(|(seen, _)| seen));
+                return Ok(true);
+            }
             (call, outcome) => return Err(format!("{outcome:?} answers {call:?}")),
         };
         self.start_ts = Some(grant.start_ts);

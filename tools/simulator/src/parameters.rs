@@ -85,13 +85,15 @@ pub const ALL_FAULTS: [FaultKind; 18] = [
     FaultKind::Operator,
 ];
 
-/// The shares of staged and one-shot commits in a run. The default has none.
+/// The shares of staged, one-shot and leased commits in a run. The default has none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CommitMix {
     /// Share of the plain commits with several parts that count as large, in percent.
     pub staged_percent: u32,
     /// Share of the transactions that have conditions and arithmetic instead of reads, in percent.
     pub one_shot_percent: u32,
+    /// Share of the other transactions that rely on a read lease, in percent.
+    pub leased_percent: u32,
 }
 
 /// All parameters of a run. Times are microseconds of true time, and averages are means.
@@ -332,11 +334,14 @@ impl Parameters {
         }
     }
 
-    /// Adds staged and one-shot commits, each to four runs in five.
+    /// Adds staged and one-shot commits, each to four runs in five. One run in five has read
+    /// leases, whose waits slow its callers.
     fn with_commit_mix(mut self) -> Self {
         let mut random = stream(self.seed, "commit mix");
         let mut share = |most| if random.u8(0..5) > 0 { random.u32(15..most) } else { 0 };
-        self.commit_mix = CommitMix { staged_percent: share(90), one_shot_percent: share(60) };
+        let leased_percent = if stream(self.seed, "read leases").u8(0..5) == 0 { 90 } else { 0 };
+        self.commit_mix =
+            CommitMix { staged_percent: share(90), one_shot_percent: share(60), leased_percent };
         // A chunk reaches an SSTable only if a checkpoint falls into its short life.
         if self.commit_mix.staged_percent > 0
             && self.tables.inline_bytes < u64::MAX

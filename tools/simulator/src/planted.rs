@@ -173,10 +173,18 @@ fn commits(parameters: &mut Parameters, fault: TestFault, staged_percent: u32) {
         None,
         &[FaultKind::Crash, FaultKind::Operator, FaultKind::CutClients],
     );
-    parameters.commit_mix = CommitMix { staged_percent, one_shot_percent: 80 - staged_percent };
+    parameters.commit_mix =
+        CommitMix { staged_percent, one_shot_percent: 80 - staged_percent, leased_percent: 0 };
     (parameters.fault_us, parameters.operator_interval_us) = (5_000_000, 200_000);
     (parameters.callers, parameters.think_us, parameters.sync_us) = (8, 5_000, 3_000);
     (parameters.transaction_percent, parameters.snapshot_percent) = (60, 70);
+}
+
+/// Plants a fault in ranges whose transactions rely on read leases.
+fn read_leases(parameters: &mut Parameters, fault: TestFault, faults: &[FaultKind]) {
+    focused(parameters, fault, None, faults);
+    (parameters.commit_mix.leased_percent, parameters.transaction_percent) = (80, 60);
+    (parameters.fault_us, parameters.callers, parameters.think_us) = (10_000_000, 12, 50_000);
 }
 
 /// Plants a fault in shards that read most rows from tables.
@@ -334,6 +342,22 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("read-half-installed", TRANSACTIONS, 0, |p| commits(p, TestFault::ReadHalfInstalled, 70)),
     fault("abandon-installs", "", 3, |p| commits(p, TestFault::Txn(TxnFault::AbandonInstalls), 70)),
+    fault("ignore-read-leases", TRANSACTIONS, 0, |p| {
+        read_leases(p, TestFault::IgnoreReadLeases, &[]);
+    }),
+    fault("forget-read-leases", TRANSACTIONS, 0, |p| {
+        read_leases(p, TestFault::ForgetReadLeases, &[FaultKind::Crash]);
+    }),
+    fault("succeed-without-read-leases", TRANSACTIONS, 0, |p| {
+        read_leases(p, TestFault::SucceedWithoutReadLeases, &[]);
+        (p.splits, p.shards) = (true, 2);
+    }),
+    fault("locked-commit-after-read-lease", TRANSACTIONS, 0, |p| {
+        read_leases(p, TestFault::Txn(TxnFault::CommitAfterDeadline), &[]);
+    }),
+    fault("late-unlocked-commits", TRANSACTIONS, 0, |p| {
+        read_leases(p, TestFault::LateUnlockedCommits, &[]);
+    }),
     fault("release-prepared", "", 5, |p| plant(p, TestFault::Txn(TxnFault::ReleasePrepared))),
     fault("floors-without-clock", "", 2, |p| {
         plant(p, TestFault::Txn(TxnFault::FloorsWithoutClock));

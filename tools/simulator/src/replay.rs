@@ -6,6 +6,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use palisade_client::{
     BlockingClient, BlockingTransaction, Client, ClientError, ClientOptions, Command, InProcess,
     routing::{Call, ScanSpan},
@@ -24,9 +25,10 @@ struct Replay {
 }
 
 /// Runs `body` with these results of its first calls. Returns its next call, or `None` if it has
-/// ended without one.
+/// ended without one. Its client has the read lease in `leased`, the answer about a key.
 pub(crate) fn next_call(
     results: &[CallResult],
+    leased: Option<(Bytes, &Outcome)>,
     body: impl FnOnce(BlockingTransaction) -> Result<(), ClientError>,
 ) -> Option<Call> {
     let replay = Arc::new(Replay::default());
@@ -34,7 +36,11 @@ pub(crate) fn next_call(
     // The router keeps the time limits, in virtual time.
     let options = ClientOptions { timeout: Duration::from_hours(24), ..ClientOptions::default() };
     let client = Client::in_process(replay.clone(), Arc::default(), options);
-    let ended = body(BlockingClient::from(client.expect("the machine has entropy")).begin());
+    let client = client.expect("the machine has entropy");
+    if let Some((key, answer)) = leased {
+        client.internal().add_read_lease(&key, answer);
+    }
+    let ended = body(BlockingClient::from(client).begin());
     let is_expected = matches!(ended, Ok(()) | Err(ClientError::Closed | ClientError::Aborted));
     assert!(is_expected, "a transaction fails with {ended:?} after {results:?}");
     replay.next.lock().take()

@@ -21,7 +21,8 @@ impl Clients {
         // The router refuses other large commits, so those are rare.
         let is_plain = matches!(call, Call::Commit { commit, .. } if commit.is_plain());
         let percent = self.mix.staged_percent / if is_plain { 1 } else { 8 };
-        let stages = self.mix_random.u32(0..100) < percent;
+        let has_deadline = matches!(call, Call::Commit { commit, .. } if commit.has_deadline());
+        let stages = self.mix_random.u32(0..100) < percent && !has_deadline;
         if stages { Chunking { unstaged_parts: 1, ..tiny } } else { tiny }
     }
 
@@ -29,6 +30,9 @@ impl Clients {
     pub(super) fn draw_task(&mut self, at: usize) -> Task {
         if self.watches_steadily(at) {
             return Task::Watch;
+        }
+        if let Some(request) = self.draw_lease_request() {
+            return request;
         }
         if self.random.u32(0..100) < self.transaction_percent {
             return Task::Transaction;

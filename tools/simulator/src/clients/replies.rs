@@ -73,6 +73,11 @@ impl Clients {
                 }
                 Ok(())
             }
+            // The range grants no lease.
+            (Err(ClientError::Rejected(Rejection::LockHeld)), Task::Cells { .. }) => {
+                self.end(at, now_us);
+                Ok(())
+            }
             (Err(ClientError::Rejected(Rejection::CommitSize { .. })), _)
                 if self.may_refuse_chunks =>
             {
@@ -150,6 +155,7 @@ impl Clients {
             }
             (outcome, Task::Cells { .. }) => {
                 self.record_cells(at, now_us, &outcome);
+                self.keep_lease(outcome);
                 self.end(at, now_us);
                 Ok(())
             }

@@ -12,8 +12,8 @@ use palisade_control::{NodeAddress, Topology};
 use palisade_shard::ConnectionId;
 use palisade_simulator::World;
 use palisade_wire::{
-    Commit, CommitProtocol, NodeId, Operation, Outcome, PeerAddress, ReadKind, Request, Response,
-    SessionId,
+    Commit, CommitProtocol, NodeId, Operation, Outcome, PeerAddress, RangeId, ReadKind, Request,
+    Response, SessionId,
 };
 
 use super::{SECOND_US, at};
@@ -35,6 +35,8 @@ pub(crate) struct Client {
     calls: u64,
     /// The number of scans that were sent.
     pub(crate) scans: u64,
+    /// The number of requests in which each range has taken part.
+    pub(crate) requests: BTreeMap<RangeId, u64>,
     /// The result of each call that has ended, with its number of consecutive round trips.
     pub(crate) ended: BTreeMap<CallId, (Result<Outcome, ClientError>, u32)>,
 }
@@ -67,8 +69,8 @@ impl Client {
             fresh_session: Box::new(|| None),
         });
         router.set_chunking(chunking);
-        let mut client =
-            Self { router, in_flight: Vec::new(), calls: 0, scans: 0, ended: BTreeMap::new() };
+        let (in_flight, calls, scans, requests, ended) = Default::default();
+        let mut client = Self { router, in_flight, calls, scans, requests, ended };
         shards.into_iter().for_each(|at| client.open(world, at));
         let outcome = world.ask(at(0), Operation::Versions, SECOND_US).expect("the node runs");
         let response = Response { request_id: u64::MAX, outcome };
@@ -141,6 +143,11 @@ impl Client {
 
     fn send(&mut self, world: &mut World, to: PeerAddress, request: Request, round_trip: u32) {
         self.scans += u64::from(matches!(request.operation, Operation::Scan { .. }));
+        let mut ranges = Vec::from_iter(request.operation.range());
+        if let Operation::CommitDistributed { participants, .. } = &request.operation {
+            ranges.extend(participants.iter().map(|part| part.range));
+        }
+        ranges.into_iter().for_each(|range| *self.requests.entry(range).or_default() += 1);
         let hold_us = match request.operation {
             Operation::Scan { kind: ReadKind::NextChange { max_hold_us }, .. } => max_hold_us,
             _ => 0,

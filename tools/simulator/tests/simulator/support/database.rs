@@ -4,7 +4,7 @@ use std::{cell::RefCell, sync::Arc};
 
 use palisade_client::{
     BlockingClient, ClientError, ClientOptions, Command, InProcess,
-    routing::{Chunking, ScanSpan},
+    routing::{Call, Chunking, ScanSpan},
 };
 use palisade_clock::Timestamp;
 use palisade_simulator::World;
@@ -34,6 +34,14 @@ pub(crate) fn with_world<T>(act: impl FnOnce(&mut World) -> T) -> T {
     CLUSTER.with_borrow_mut(|cluster| act(&mut cluster.as_mut().expect("it is connected").0))
 }
 
+/// Returns the number of the client's requests in which the range of a key has taken part.
+pub(crate) fn requests_to(key: &[u8]) -> u64 {
+    CLUSTER.with_borrow(|cluster| {
+        let (world, router) = cluster.as_ref().expect("it is connected");
+        router.requests.get(&world.range_of(key)).copied().unwrap_or_default()
+    })
+}
+
 impl InProcess for Simulated {
     fn get(&self, _: &[u8], _: ReadKind, _: bool) -> Option<Outcome> {
         None
@@ -59,7 +67,9 @@ impl InProcess for Simulated {
     }
 
     fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
-        panic!("a script waits for each call, and not for {command:?}")
+        let is_rollback = matches!(command.call, Call::Rollback(_));
+        assert!(is_rollback, "a script waits for each call, and not for {command:?}");
+        Submission::ready(self.call(command))
     }
 
     fn close(&self) -> Result<(), ClientError> {
