@@ -256,7 +256,7 @@ impl Call {
             Self::Get { mode, .. } | Self::Scan { mode, .. } => match mode {
                 ReadMode::AtTimestamp { anywhere, .. } => *anywhere,
                 ReadMode::LatestOfKey { anywhere } => *anywhere && replication == Mode::Chain,
-                ReadMode::Latest | ReadMode::Locked(_) => false,
+                ReadMode::Latest | ReadMode::Locked(_) | ReadMode::Leased => false,
             },
             _ => false,
         }
@@ -270,7 +270,7 @@ impl Call {
                 ReadMode::AtTimestamp { anywhere, .. } | ReadMode::LatestOfKey { anywhere } => {
                     std::mem::take(anywhere)
                 }
-                ReadMode::Latest | ReadMode::Locked(_) => false,
+                ReadMode::Latest | ReadMode::Locked(_) | ReadMode::Leased => false,
             },
             _ => false,
         }
@@ -289,6 +289,8 @@ pub enum ReadMode {
     },
     /// The latest value, locked for a transaction.
     Locked(Locks),
+    /// The latest value, with a read lease.
+    Leased,
     /// The state at a timestamp.
     AtTimestamp {
         /// The timestamp, or how the replica chooses it.
@@ -308,6 +310,7 @@ impl ReadMode {
                 let Locks { exclusive, waits, .. } = *locks;
                 ReadKind::Locking(Locking { claim: locks.claim_in(range), exclusive, waits })
             }
+            Self::Leased => ReadKind::Leased,
             Self::AtTimestamp { kind, .. } => *kind,
         }
     }

@@ -78,6 +78,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "puts and deletes that arrive together share an entry of the log",
             "transactions over several ranges share entries and messages",
             "scans and locks of spans wait for a large commit only if it writes one of their keys",
+            "busy typed tables check their schemas by read leases",
         ],
     },
 ];
@@ -122,6 +123,9 @@ impl ClusterVersion {
 
     /// A read that waits for a large transaction may learn of its progress.
     pub const INSTALL_PROGRESS: Self = Self(21);
+
+    /// A range grants read leases, and a commit may have a deadline.
+    pub const READ_LEASES: Self = Self(21);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

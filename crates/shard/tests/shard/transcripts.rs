@@ -212,7 +212,7 @@ impl Stage {
             match basis {
                 Basis::Locked(grant) => session.claim = session.claim.granted(*grant),
                 Basis::AsOf(at_ts) => session.kind = Some(ReadKind::AsOf(*at_ts)),
-                Basis::Latest => {}
+                Basis::Latest | Basis::Leased { .. } => {}
             }
         }
         text(&outcome)

@@ -40,6 +40,10 @@ impl Leading<'_> {
             None => Priority { start_ts: fresh_ts, txn },
             Some(claim) => match self.sequencer.locks.claim(claim, txn, now_us) {
                 Claimed::Held(priority) => {
+                    if request.commit.has_deadline() {
+                        let deadline_ts = request.commit.deadline_ts;
+                        self.sequencer.locks.table.add_deadline(claim.owner, deadline_ts);
+                    }
                     if request.commit.is_empty()
                         && let Some(served) = self.commit_reads(claim.owner, turn)
                     {
@@ -173,6 +177,7 @@ impl Leading<'_> {
     /// Rejects requests that have waited too long, and releases the locks of idle transactions.
     pub(crate) fn expire_locks(&mut self, turn: &mut Turn<'_>) {
         if !self.sequencer.locks.table.is_empty() {
+            self.release_read_leases(turn);
             self.sequencer.locks.table.expire(turn.now.monotonic_us);
             self.continue_locked(turn);
         }

@@ -15,6 +15,7 @@ mod commits;
 mod expiry_pacing;
 mod host;
 mod locked_reads;
+mod read_leases;
 mod sequencer;
 mod unapplied;
 
@@ -47,6 +48,7 @@ use crate::{
 };
 use commit_timestamps::CommitTimestamps;
 use expiry_pacing::ExpiryPacing;
+use read_leases::LeaseLocks;
 use sequencer::{Locks, Sequencer};
 use unapplied::Unapplied;
 
@@ -60,6 +62,7 @@ pub(super) struct Leader {
     /// The Raft term, or the chain's epoch.
     term: u64,
     locks: Locks,
+    lease_locks: LeaseLocks,
     unapplied: Unapplied,
     commit_timestamps: CommitTimestamps,
     two_phase: TwoPhaseCommit<RequestOrigin>,
@@ -92,6 +95,7 @@ pub(super) struct LeaderContext<'a> {
 /// A [`Leader`] that has borrowed its context, and can serve requests.
 pub(super) struct Leading<'a> {
     two_phase: &'a mut TwoPhaseCommit<RequestOrigin>,
+    lease_locks: &'a mut LeaseLocks,
     sequencer: Sequencer<'a>,
 }
 
@@ -116,6 +120,7 @@ impl Leader {
         let mut leader = Box::new(Self {
             term: group.term(),
             locks: Locks::new(locks, config.planted.and_then(TestFault::of_txn)),
+            lease_locks: LeaseLocks::default(),
             unapplied: Unapplied::new(group.last_index()),
             commit_timestamps: CommitTimestamps::new(last_ts, group, config),
             two_phase: TwoPhaseCommit::default(),
@@ -129,8 +134,9 @@ impl Leader {
                 commands.dedup_by_key(|(index, _)| *index);
             }
             commands.iter().for_each(|(index, _)| leader.unapplied.count_step(*index));
-            let Leading { two_phase, mut sequencer } = leader.with(cx);
-            two_phase.begin_term(commands, &mut sequencer.host(turn));
+            let mut leading = leader.with(cx);
+            leading.two_phase.begin_term(commands, &mut leading.sequencer.host(turn));
+            leading.restore_read_leases(turn);
         }
         leader
     }
@@ -169,7 +175,7 @@ impl Leader {
             checkpoints,
             plan_role,
         };
-        Leading { two_phase: &mut self.two_phase, sequencer }
+        Leading { two_phase: &mut self.two_phase, lease_locks: &mut self.lease_locks, sequencer }
     }
 
     pub(super) fn term(&self) -> u64 {
@@ -307,9 +313,14 @@ impl Leading<'_> {
     /// to know nothing of that. Prepared transactions and outcomes are part of the state.
     pub(super) fn seal(&mut self, turn: &mut Turn<'_>) -> bool {
         self.two_phase.end_read_only_votes(&mut self.sequencer.host(turn));
-        let Ok(seal_ts) = self.sequencer.next_commit_ts(turn) else { return false };
-        let payload = Bytes::copy_from_slice(&seal_ts.to_bits().to_le_bytes());
-        self.sequencer.group.seal(payload, turn.context()).is_ok()
+        let is_sealed = self.sequencer.next_commit_ts(turn).is_ok_and(|seal_ts| {
+            let payload = Bytes::copy_from_slice(&seal_ts.to_bits().to_le_bytes());
+            self.sequencer.group.seal(payload, turn.context()).is_ok()
+        });
+        if !is_sealed {
+            self.continue_locked(turn);
+        }
+        is_sealed
     }
 }
 

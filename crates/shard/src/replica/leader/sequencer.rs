@@ -5,8 +5,10 @@ use bytes::{Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_control::RangeDescriptor;
 use palisade_replication::MAX_UNCOMMITTED_BYTES;
-use palisade_txn::{Attempt, Batchable, CommitCommand, LockManager, MAX_BATCH_WRITES};
-use palisade_wire::{ClusterVersion, Commit, CommitRequest, Rejection, TxnId};
+use palisade_txn::{
+    Attempt, Batchable, Command, CommitCommand, Decide, LockManager, MAX_BATCH_WRITES,
+};
+use palisade_wire::{ClusterVersion, Commit, CommitRequest, RangeIds, Rejection, TxnId};
 
 use super::{
     commit_timestamps::{CommitTimestamps, VOTE_US},
@@ -96,6 +98,12 @@ impl Sequencer<'_> {
             self.locks.table.release(owner);
             return Err(Rejection::Aborted);
         }
+        if request.commit.deadline_ts <= proposed_ts
+            && owner.is_none()
+            && !self.config.planted.is(TestFault::LateUnlockedCommits)
+        {
+            return self.order_abort(origin, request, proposed_ts, turn);
+        }
         let at = match Batchable::commit(&request.commit).filter(|_| self.may_batch(turn)) {
             Some(command) => {
                 let encode = |out: &mut _| CommitCommand::encode(proposed_ts, request, out);
@@ -112,6 +120,28 @@ impl Sequencer<'_> {
         if let Some(owner) = owner {
             self.locks.proposed(at.0, request.txn, owner);
         }
+        Ok(Served::Pending)
+    }
+
+    /// Aborts a commit without locks that has missed its deadline. Only an entry makes that final:
+    /// an earlier copy may be in the log, and a later one may reach a leader whose clock is behind.
+    #[cold]
+    fn order_abort(
+        &mut self,
+        origin: RequestOrigin,
+        request: &CommitRequest,
+        proposed_ts: Timestamp,
+        turn: &Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        if self.config.planted.is(TestFault::UnloggedLateAborts) {
+            return Err(Rejection::Aborted);
+        }
+        self.check_outcome_room(request.txn, 0, turn)?;
+        let request = CommitRequest { commit: Commit::new(), ..*request };
+        let abort = Decide { proposed_ts, commits: false, participants: RangeIds::new(), request };
+        let at = self.propose_new(Command::Decide(Box::new(abort)).to_payload(), turn)?;
+        self.proposals.push(at, origin, turn);
+        self.commit_timestamps.raise(proposed_ts);
         Ok(Served::Pending)
     }
 
