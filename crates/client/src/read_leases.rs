@@ -42,7 +42,9 @@ impl Client {
         commit: Commit,
     ) -> Result<Committed, ClientError> {
         let (key, value) = (key.into_bytes_like(), value.into_bytes_like());
-        if let Some(lease) = self.read_lease(&key, None).await
+        // A write of the key waits until the lease has ended.
+        if commit.written(&key).is_none()
+            && let Some(lease) = self.read_lease(&key, None).await
             && lease.value.as_ref() == Some(&value)
             && !commit.is_empty()
         {

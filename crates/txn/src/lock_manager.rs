@@ -281,6 +281,13 @@ impl<C: Copy, R> LockManager<C, R> {
     /// Returns the rejection of a commit, if that is not the usual result of the event.
     fn special_rejection(&self, commit: &PendingCommit<C>, event: LockEvent) -> Option<Rejection> {
         match (event, &commit.role) {
+            // It has lost its locks since the grant, and with them the deadline of its reads.
+            (LockEvent::Granted, CommitRole::Alone { has_locks: true, .. })
+                if self.table.token_of(commit.priority.txn).is_none() =>
+            {
+                let is_proposed = self.is_proposed(commit.request.txn);
+                Some(if is_proposed { Rejection::Unknown } else { Rejection::Aborted })
+            }
             // A faulty client may have used the owner for another commit meanwhile.
             (LockEvent::Granted, role) if !matches!(role, CommitRole::LastPart) => {
                 self.table.is_prepared(commit.owner()?).then_some(Rejection::Unknown)
@@ -347,5 +354,41 @@ impl<C: Copy, R> LockManager<C, R> {
 
     fn lock(&mut self, request: LockRequest) -> Result<bool, LockError> {
         if self.planted.is(TxnFault::IgnoreLocks) { Ok(true) } else { self.table.request(request) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::{CommitRequest, RangeId, SessionId};
+
+    use super::*;
+
+    fn priority(number: u64) -> Priority {
+        let txn = TxnId { session: SessionId(number), sequence: 1 };
+        Priority { start_ts: Timestamp::from_physical_us(number), txn }
+    }
+
+    fn lock(locks: &mut LockManager<(), ()>, number: u64, key: &[u8]) {
+        let priority @ Priority { start_ts, txn } = priority(number);
+        let claim = LockClaim { owner: txn, start_ts: None, token: None };
+        locks.table.enter(claim, start_ts, 0).unwrap();
+        let lock = Some((Span::key(key), Strength::Exclusive));
+        assert_eq!(locks.lock_read((), lock, false, priority, 0), Ok(Some(())));
+    }
+
+    #[test]
+    fn commit_that_is_wounded_between_its_grant_and_its_turn_is_aborted() {
+        let mut locks = LockManager::new(LockTable::new(RangeId(1), 70), Planted::default());
+        lock(&mut locks, 1, b"written");
+        lock(&mut locks, 3, b"read");
+        let (priority_3, commit) = (priority(3), Commit::new().put("written", ""));
+        let (txn, expires_ts) = (priority_3.txn, Timestamp::MAX);
+        let request = CommitRequest { txn, settled_below: 0, expires_ts, commit };
+        let role = CommitRole::Alone { client: (), has_locks: true };
+        let commit = PendingCommit { request, priority: priority_3, role };
+        assert!(locks.lock_commit(commit, None, 0).unwrap().is_none());
+        locks.table.release(priority(1).txn);
+        lock(&mut locks, 2, b"read");
+        assert_eq!(locks.next_woken().unwrap().result, Err(Rejection::Aborted));
     }
 }

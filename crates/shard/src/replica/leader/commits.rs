@@ -33,6 +33,10 @@ impl Leading<'_> {
         }
         self.sequencer.check_commit_restored(origin, turn)?;
         let (txn, now_us) = (request.txn, turn.now.monotonic_us);
+        // The entry that aborts a late commit would contradict that part.
+        if request.commit.has_deadline() && self.two_phase.has_part(txn) {
+            return Err(Rejection::Unknown);
+        }
         let priority = match claim {
             None if self.sequencer.locks.table.is_empty() => {
                 return self.sequencer.order(origin, request, None, turn);
@@ -161,6 +165,7 @@ impl Leading<'_> {
     /// Drops the chunks of a transaction and aborts it, unless it is prepared.
     pub(crate) fn discard(&mut self, txn: TxnId, expires_ts: Timestamp, turn: &mut Turn<'_>) {
         self.two_phase.discard(txn, expires_ts, &mut self.sequencer.host(turn));
+        self.continue_locked(turn);
     }
 
     /// Releases the locks of a transaction that commits nothing.
