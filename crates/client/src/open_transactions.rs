@@ -2,8 +2,8 @@
 //!
 //! A range releases the locks of a transaction that makes no request there for 4 seconds, because
 //! its client may be dead. So the driver renews the locks of each open transaction until its
-//! deadline, or until its large commit ends. The first round of renewals skips a transaction: a
-//! short one costs no request.
+//! deadline, which a large commit extends. The first round of renewals skips a transaction: a short
+//! one costs no request.
 
 use std::{mem, time::Instant};
 
@@ -29,8 +29,7 @@ struct State {
 #[derive(Debug)]
 struct Open {
     tokens: SmallVec<[LockToken; 4]>,
-    /// `None` during a large commit, whose progress may move the deadline.
-    deadline: Option<Instant>,
+    deadline: Instant,
     /// True until a round of renewals has skipped it.
     is_new: bool,
 }
@@ -40,7 +39,7 @@ impl OpenTransactions {
     pub(crate) fn add(&self, owner: TxnId, grant: LockGrant, deadline: Instant) {
         let mut state = self.state.lock();
         state.youngest_ts = state.youngest_ts.max(grant.start_ts);
-        let new = Open { tokens: SmallVec::new(), deadline: Some(deadline), is_new: true };
+        let new = Open { tokens: SmallVec::new(), deadline, is_new: true };
         state.open.entry(owner).or_insert(new).tokens.push(grant.token);
     }
 
@@ -51,9 +50,9 @@ impl OpenTransactions {
         state.youngest_ts
     }
 
-    /// Renews the locks of a transaction until it ends, also beyond its deadline.
-    pub(crate) fn renew_until_end(&self, owner: TxnId) {
-        self.state.lock().open.entry(owner).and_modify(|open| open.deadline = None);
+    /// Renews the locks of a transaction until a later deadline.
+    pub(crate) fn extend(&self, owner: TxnId, deadline: Instant) {
+        self.state.lock().open.entry(owner).and_modify(|open| open.deadline = deadline);
     }
 
     /// Removes a transaction that has ended.
@@ -64,7 +63,7 @@ impl OpenTransactions {
     /// Begins a round of renewals, and returns the locks to renew.
     pub(crate) fn renew(&self, now: Instant) -> Vec<LockClaim> {
         let (mut state, mut claims) = (self.state.lock(), Vec::new());
-        state.open.retain(|_, open| open.deadline.is_none_or(|deadline| now < deadline));
+        state.open.retain(|_, open| now < open.deadline);
         for (&owner, open) in &mut state.open {
             if !mem::take(&mut open.is_new) {
                 let claim = |&token| LockClaim { owner, start_ts: None, token: Some(token) };
@@ -104,14 +103,14 @@ mod tests {
     }
 
     #[test]
-    fn locks_of_a_large_commit_are_renewed_beyond_the_deadline() {
+    fn locks_are_renewed_until_the_extended_deadline() {
         let (all, deadline) = (OpenTransactions::default(), Instant::now());
         let owner = TxnId { session: SessionId(1), sequence: 1 };
         let token = LockToken { range: RangeId(1), term: 1, number: 1 };
         all.add(owner, LockGrant { start_ts: Timestamp::ZERO, token }, deadline);
-        all.renew_until_end(owner);
+        let extended = deadline + Duration::from_secs(1);
+        all.extend(owner, extended);
         assert_eq!([0, 1].map(|_| all.renew(deadline).len()), [0, 1]);
-        all.end(owner);
-        assert!(all.renew(deadline).is_empty());
+        assert!(all.renew(extended).is_empty());
     }
 }

@@ -19,13 +19,13 @@ use std::{
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    self as wire, Basis, BytesLike, KeySpan, LockGrant, Outcome, Span, check_bounds, check_key,
-    check_value, without_system_keys,
+    self as wire, Basis, BytesLike, KeySpan, LockGrant, MAX_LIFETIME_US, Outcome, Span,
+    check_bounds, check_key, check_value, without_system_keys,
 };
 
 use crate::{
     Client, ClientError, Expected, Rejection,
-    calls::{Call, Locks, ReadMode, ScanSpan},
+    calls::{Call, DEFAULT_TIMEOUT_US, Locks, ReadMode, ScanSpan},
     error::{READ_FIRST, unexpected},
     expiry::deadlines::{StoredRows, add_deadlines},
     results::Committed,
@@ -326,7 +326,9 @@ impl Transaction {
     }
 
     /// Limits the time of each later call. That includes the commit, and each request of a scan.
-    /// The deadline of the transaction still holds, and [`Duration::MAX`] leaves only that.
+    /// The deadline of the transaction still holds, and [`Duration::MAX`] leaves only that. A limit
+    /// of exactly 10 s is the [default](crate::ClientOptions::timeout), which lets a large commit
+    /// pass both deadlines while it makes progress.
     ///
     /// A call that runs out of time fails with [`ClientError::Deadline`], and [`Client::run`] does
     /// not retry. After such a read, the transaction does not commit, because the read may still
@@ -612,8 +614,12 @@ impl Transaction {
         if commit.is_empty() && self.locks.tokens.is_empty() {
             return Ok(None);
         }
-        if Chunking::default().is_large(&commit) {
-            self.client.state.transactions.renew_until_end(self.locks.owner);
+        if self.client.timeout == Duration::from_micros(DEFAULT_TIMEOUT_US)
+            && Chunking::default().is_large(&commit)
+        {
+            // Its progress moves its deadline, but no commit lives for longer than this.
+            let last = Instant::now() + Duration::from_micros(MAX_LIFETIME_US);
+            self.client.state.transactions.extend(self.locks.owner, last);
         }
         // While the outcome is the cluster's, `drop` must not release these locks. Its rollback of
         // an unanswered read may still abort the commit, as a whole.

@@ -361,7 +361,9 @@ impl LockTable {
     ) -> bool {
         let Some(Owner { locks, priority, .. }) = self.owners.get(&txn) else { return false };
         let is_locked = |key: &[u8]| {
-            locks.iter().any(|(span, it)| *it == Strength::Exclusive && span.begin == key)
+            // A footprint may hold the first key of a span that does not meet it.
+            let mut exclusive = locks.iter().filter(|(_, it)| *it == Strength::Exclusive);
+            exclusive.any(|(span, _)| span.begin == key && span.is_key())
         };
         locks.len() <= FEW_LOCKS && !self.has_older_waiter(*priority) && keys.all(is_locked)
     }

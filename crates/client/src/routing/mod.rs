@@ -663,7 +663,11 @@ impl Router {
             return self.staged_results.push_back((id, request_id, result));
         }
         match self.wide_scans.remove(id) {
-            Some(scan) => self.join_read(id, scan, request_id, result),
+            Some(mut scan) => {
+                // The read may have waited for a large commit, whose progress moves the deadline.
+                scan.call.deadline_us = scan.call.deadline_us.max(pending.deadline_us);
+                self.join_read(id, scan, request_id, result);
+            }
             None => self.complete(Some(id), result),
         }
     }

@@ -282,9 +282,10 @@ impl History {
             return 0;
         }
         // With long keys or large values, a segment may need a second SSTable.
-        let has_many = self.log.open().bytes() as u64 > config.format.inline_bytes;
-        let sealed = self.log.sealed().iter().map(|it| 2 + it.bytes() / config.format.table_bytes);
-        sealed.sum::<usize>() as u64 + 2 * u64::from(has_many)
+        let open = Some(self.log.open().bytes());
+        let open = open.filter(|bytes| *bytes as u64 > config.format.inline_bytes);
+        let segments = self.log.sealed().iter().map(|it| it.bytes()).chain(open);
+        segments.map(|bytes| 2 + bytes / config.format.table_bytes).sum::<usize>() as u64
     }
 
     /// Begins to write the history as it is now. `base_ts` is the timestamp of the flush, if

@@ -84,6 +84,15 @@ fn shared_locks_coexist_and_block_younger_writer() {
 }
 
 #[test]
+fn lock_of_a_span_does_not_stand_for_the_lock_of_its_first_key() {
+    let mut desk = Desk::new();
+    let span = Span { begin: "a".into(), end: Some("c".into()) };
+    assert!(desk.ask(1, true, vec![(span, Exclusive)]).1 && desk.lock(1, b"k", Exclusive).1);
+    let has_locked = |key: &[u8]| desk.table.has_locked(txn(1), [key].into_iter());
+    assert!(has_locked(b"k") && !has_locked(b"a"));
+}
+
+#[test]
 fn older_transaction_wounds_younger_holder() {
     let mut desk = Desk::new();
     assert!(desk.lock(5, b"k", Exclusive).1);

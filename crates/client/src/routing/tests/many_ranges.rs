@@ -160,3 +160,19 @@ fn range_of_the_key_coordinates_the_commit_of_an_expiry() {
         assert_eq!(request.operation.range(), Some(cluster.router.routes.range_of(&own)));
     }
 }
+
+#[test]
+fn later_waves_keep_the_time_that_the_progress_of_an_install_has_added() {
+    let mut cluster = of_ranges(2);
+    let (id, call, timeout_us) = (CallId(1), wide(ScanSpan::over(..)), 10 * SECOND_US);
+    let start =
+        RouterInput::Start { id, call, deadline_us: timeout_us, timeout_us, is_restore: false };
+    let (_, request) = sent(cluster.step(start));
+    cluster.now_us = 9 * SECOND_US;
+    let (_, request) = cluster.retried(request.request_id, Rejection::Installing);
+    let Operation::Scan { scan, .. } = &request.operation else { panic!("{request:?}") };
+    cluster.now_us = 11 * SECOND_US;
+    sent(cluster.answer(request.request_id, page_of(scan, &[])));
+    let effects = cluster.step(RouterInput::Tick);
+    assert!(!effects.iter().any(|it| matches!(it, RouterEffect::Complete { .. })), "{effects:?}");
+}
