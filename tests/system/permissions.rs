@@ -64,6 +64,10 @@ fn rows() -> Vec<(&'static str, Operation)> {
             ".....R..CK" get("a0", Latest),
         }
         Op::Get { kind: NextChange { .. }, .. } => { "..r.bR..CK" get("a/1", next), }
+        Op::Get { kind: ReadKind::Leased, .. } => {
+            "..r.bR..CK" get("a/1", ReadKind::Leased),
+            ".....R..CK" get("a0", ReadKind::Leased),
+        }
         Op::Get { kind: ReadKind::Locking(_), .. } => {
             "..r.bR..CK" get("a/1", lock(false)),
             "....b...CK" get("a/1", lock(true)),

@@ -565,7 +565,7 @@ mod tests {
             owner: TxnId { sequence: 8, ..txn },
             start_ts: Timestamp::ZERO,
             coordinator: RangeId(4),
-            participants: vec![RangeId(5)],
+            participants: [RangeId(5)][..].into(),
             is_alone: false,
             deadline_ts: Timestamp::MAX,
             settled_below: 1,
