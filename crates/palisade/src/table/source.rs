@@ -56,7 +56,7 @@ impl Source<'_> {
         }
     }
 
-    /// Reads a table's schema. A transaction takes a shared lock or a read lease, with any `Locking`.
+    /// Reads a table's schema. A transaction takes a shared lock or a lease, with any `Locking`.
     pub(super) async fn schema(&mut self, key: &Bytes) -> Result<Option<Bytes>, ClientError> {
         match self {
             Self::Snapshot(snapshot) => Ok(snapshot.get(key).await?.map(|found| found.value)),

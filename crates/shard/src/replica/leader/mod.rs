@@ -14,6 +14,7 @@ mod commit_timestamps;
 mod commits;
 mod expiry_pacing;
 mod host;
+mod lease_locks;
 mod locked_reads;
 mod read_leases;
 mod sequencer;
@@ -48,7 +49,7 @@ use crate::{
 };
 use commit_timestamps::CommitTimestamps;
 use expiry_pacing::ExpiryPacing;
-use read_leases::LeaseLocks;
+use lease_locks::LeaseLocks;
 use sequencer::{Locks, Sequencer};
 use unapplied::Unapplied;
 
@@ -120,7 +121,7 @@ impl Leader {
         let mut leader = Box::new(Self {
             term: group.term(),
             locks: Locks::new(locks, config.planted.and_then(TestFault::of_txn)),
-            lease_locks: LeaseLocks::default(),
+            lease_locks: LeaseLocks::new(config.planted),
             unapplied: Unapplied::new(group.last_index()),
             commit_timestamps: CommitTimestamps::new(last_ts, group, config),
             two_phase: TwoPhaseCommit::default(),

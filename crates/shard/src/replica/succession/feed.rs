@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! predecessor   … 41 ─ flush ─ 42 ─ 43 ────────────────────────── seal
-//! each shadow         seed ─ ∅ ─ 42'─ 43'─ outcomes ─ change feeds ─ read leases ─ restore mark ─ end
+//! each shadow         seed ─ ∅ ─ 42'─ 43'─ outcomes ─ change feeds ─ leases ─ restore mark ─ end
 //! ```
 //!
 //! Invariant: each entry after the seed gives each shadow one entry, even if that is empty. So the
