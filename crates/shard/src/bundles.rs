@@ -1,7 +1,7 @@
 //! Collects the small messages of two-phase commit for each peer, so that they travel as one.
 //!
-//! A `Done` is *deferred*: it waits for another message to its peer, or for a tick, so that it wakes
-//! no thread.
+//! A `Done` is *deferred*: it waits for another message to its peer, or for a tick, so that it
+//! wakes no thread.
 
 use palisade_wire::PeerAddress;
 

@@ -18,14 +18,10 @@
 //! - The fingerprint is that of a commit or a `Prepare`, so that only the leader computes it.
 //!   Otherwise it is 0.
 
-use bytes::{Buf, Bytes};
+use bytes::Buf;
 use palisade_clock::Timestamp;
-use palisade_wire::WireError;
 
-use crate::{
-    Command, CommitCommand, SpareParts,
-    command::{TAG_OFFSET, is_commit, proposed_ts_of},
-};
+use crate::command::{TAG_OFFSET, is_commit, proposed_ts_of};
 
 /// The tag of a batch among the commands.
 pub(crate) const BATCH: u8 = 25;
@@ -33,8 +29,6 @@ pub(crate) const BATCH: u8 = 25;
 /// Bytes before the first command, and before the payload of each.
 pub(crate) const HEAD_BYTES: usize = TAG_OFFSET + 1 + 2;
 pub(crate) const COMMAND_HEAD_BYTES: usize = 4 + 4;
-
-const INVALID: WireError = WireError::Invalid("no replica proposes such a batch");
 
 /// The commands that may share an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,20 +41,6 @@ pub(crate) enum BatchKind {
     Decide,
     Resolve,
     InheritWrites,
-}
-
-impl BatchKind {
-    #[inline]
-    fn of(command: &Command) -> Option<Self> {
-        match command {
-            Command::Commit(command) if command.request.commit.is_blind() => Some(Self::Commit),
-            Command::Prepare(_) => Some(Self::Prepare),
-            Command::Decide(decide) if decide.commits => Some(Self::Decide),
-            Command::Resolve { commit_ts: Some(_), .. } => Some(Self::Resolve),
-            Command::InheritWrites { .. } => Some(Self::InheritWrites),
-            _ => None,
-        }
-    }
 }
 
 /// The commands in the payload of an entry: those of a batch, or the payload itself. Ends early if
@@ -113,33 +93,6 @@ impl<'a> Commands<'a> {
         self.is_batch
     }
 
-    /// Decodes the commands of a payload into an empty list. Their keys and values share its
-    /// memory. Fingerprints are not checked.
-    ///
-    /// # Errors
-    ///
-    /// As [`Command::from_payload`]. The list is empty then.
-    pub fn decode(
-        payload: &Bytes,
-        spare: &mut SpareParts,
-        decoded: &mut Vec<Command>,
-    ) -> Result<(), WireError> {
-        if !Commands::of(payload).is_batch() {
-            decoded.push(Command::decode(payload.clone(), spare)?);
-            return Ok(());
-        }
-        let is_valid = Commands::check(payload, |encoded| {
-            let command = Command::decode(payload.slice_ref(encoded.payload), spare);
-            command.map(|command| decoded.push(command)).is_ok()
-        });
-        let kind = decoded.first().and_then(BatchKind::of);
-        if is_valid && kind.is_some() && decoded.iter().all(|it| BatchKind::of(it) == kind) {
-            return Ok(());
-        }
-        decoded.clear();
-        Err(INVALID)
-    }
-
     /// Returns true if `payload` has as many commands as it states and nothing after them, if it
     /// states their highest timestamp, and if `is_valid` returns true for each.
     #[inline]
@@ -173,22 +126,4 @@ impl<'a> Iterator for Commands<'a> {
         self.count = count;
         Some(EncodedCommand { payload, fingerprint })
     }
-}
-
-/// Returns the fingerprint that a batch has for a command.
-pub(crate) fn fingerprint_of(command: &Command) -> u32 {
-    match command {
-        Command::Commit(command) => CommitCommand::fingerprint(&command.request.commit),
-        Command::Prepare(prepare) => CommitCommand::fingerprint(&prepare.writes),
-        _ => 0,
-    }
-}
-
-/// Decodes the commands of a batch, and checks their fingerprints.
-pub(crate) fn decode_batch(payload: &Bytes) -> Result<Vec<Command>, WireError> {
-    let mut decoded = Vec::new();
-    Commands::decode(payload, &mut SpareParts::default(), &mut decoded)?;
-    let stated = Commands::of(payload).map(|encoded| encoded.fingerprint);
-    let is_valid = stated.eq(decoded.iter().map(|command| Some(fingerprint_of(command))));
-    is_valid.then_some(decoded).ok_or(INVALID)
 }

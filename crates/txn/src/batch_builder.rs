@@ -5,10 +5,10 @@ use palisade_clock::Timestamp;
 use palisade_wire::{Commit, RangeId, Write, shared_copy};
 
 use crate::{
-    BlindCommit, Command, CommitCommand, Decide, EncodedCommand, Prepare,
-    batch::{BATCH, BatchKind, COMMAND_HEAD_BYTES, HEAD_BYTES, fingerprint_of},
+    BlindCommit, CommitCommand, Decide, EncodedCommand, Prepare,
+    batch::{BATCH, BatchKind, COMMAND_HEAD_BYTES, HEAD_BYTES},
     command::{is_commit, proposed_ts_of},
-    distributed_command::part_payload_bytes,
+    part::part_payload_bytes,
 };
 
 /// Limit on the writes that a leader puts into a batch, and on its commands. A turn applies
@@ -56,7 +56,7 @@ impl<'a> Batchable<'a> {
         Self::part(BatchKind::Decide, writes.bytes(), writes, participants).filter(|_| *commits)
     }
 
-    /// Describes the `Resolve` that commits a part with these writes. They count as its own, because
+    /// Describes the `Resolve` that commits a part with these writes. They count as its own, as
     /// it applies them, and passes them to the shadows of a split.
     #[inline]
     pub fn resolve(writes: &'a Commit) -> Option<Self> {
@@ -122,13 +122,6 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// Returns the payload of [`Command::Batch`].
-    pub(crate) fn payload_of(commands: &[Command]) -> Bytes {
-        let mut batch = Self::default();
-        commands.iter().for_each(|it| batch.append(fingerprint_of(it), |out| it.encode(out)));
-        batch.finish()
-    }
-
     /// Returns the number of commands.
     #[inline]
     pub fn len(&self) -> usize {
@@ -169,7 +162,7 @@ impl BatchBuilder {
     }
 
     #[inline]
-    fn append(&mut self, fingerprint: u32, encode: impl FnOnce(&mut BytesMut)) {
+    pub(crate) fn append(&mut self, fingerprint: u32, encode: impl FnOnce(&mut BytesMut)) {
         if self.is_empty() {
             self.encoded.extend_from_slice(&[0; HEAD_BYTES]);
         }
@@ -235,7 +228,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::{Attempt, BlindCommits, Commands, command::TAG_OFFSET};
+    use crate::{Attempt, BlindCommits, Command, Commands, command::TAG_OFFSET};
 
     fn command(sequence: u64, commit: Commit) -> CommitCommand {
         let txn = TxnId { session: SessionId(7), sequence };

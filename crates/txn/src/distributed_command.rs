@@ -24,15 +24,19 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ChangeFeedRecord, Commit, CommitRequest, Decode, Encode, ParticipantCount, RangeId, RangeIds,
-    Reader, RestoreMark, SessionId, Span, StageRequest, TxnId, WireError,
+    ChangeFeedRecord, Commit, CommitRequest, Decode, Encode, RangeId, Reader, RestoreMark,
+    StageRequest, TxnId, WireError,
 };
 
 use crate::{
-    BatchBuilder, ChangeFeedCommand, Commands, CommitCommand, InheritedPiece, SpareParts,
-    batch::decode_batch,
+    BatchBuilder, ChangeFeedCommand, Commands, CommitCommand, Decide, InheritedPiece, Prepare,
+    SpareParts,
+    batch::BatchKind,
     command::{TAG_OFFSET, encoded_bytes, is_commit, proposed_ts_of},
+    part::{PREPARE, PREPARE_ALONE, begin, check, count, put_ranges, ranges},
 };
+
+const INVALID_BATCH: WireError = WireError::Invalid("no replica proposes such a batch");
 
 /// A command of the log of a range that holds keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,58 +117,6 @@ pub enum Command {
     },
 }
 
-/// The part of a transaction in one of its ranges.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Prepare {
-    /// Lower bound of the floor: see [`PreparedTable`](crate::PreparedTable).
-    pub proposed_ts: Timestamp,
-    /// The transaction.
-    pub txn: TxnId,
-    /// The owner of its locks.
-    pub owner: TxnId,
-    /// The start of the transaction's first try.
-    pub start_ts: Timestamp,
-    /// The range that decides.
-    pub coordinator: RangeId,
-    /// The other ranges, if this one decides. Empty for the part of a participant.
-    pub participants: RangeIds,
-    /// The session waits for no outcome of this range below this sequence.
-    pub settled_below: u64,
-    /// The transaction is not prepared after this timestamp.
-    pub expires_ts: Timestamp,
-    /// The spans that it has read here. They stay locked until the decision is ordered.
-    pub reads: Vec<Span>,
-    /// The conditions and writes. Before cluster version 20, they are [plain](Commit::is_plain).
-    pub writes: Commit,
-    /// True if this range decides, and there are no participants. From cluster version 20 on.
-    pub is_alone: bool,
-    /// The first deadline of the rows that it has read here, or [`Timestamp::MAX`]. It commits
-    /// below that, or not at all. From cluster version 21 on.
-    pub deadline_ts: Timestamp,
-}
-
-impl Prepare {
-    /// Returns the bytes of its writes and of the spans that it has read.
-    pub fn bytes(&self) -> usize {
-        self.reads.iter().map(Span::bytes).sum::<usize>() + self.writes.bytes()
-    }
-}
-
-/// A decision about a transaction, and the coordinator's own part of it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decide {
-    /// Lower bound of the commit timestamp: not below any participant's floor.
-    pub proposed_ts: Timestamp,
-    /// True to commit, false to abort. The first decision in the log counts.
-    pub commits: bool,
-    /// The ranges of the participants.
-    pub participants: RangeIds,
-    /// The writes in this range, and what makes retries idempotent. Without writes for an abort.
-    /// From cluster version 20 on, they may have arithmetic and conditions. A false one aborts.
-    pub request: CommitRequest,
-}
-
-const PREPARE: u8 = 1;
 const DECIDE: u8 = 2;
 const RESOLVE: u8 = 3;
 const FORGET: u8 = 4;
@@ -173,121 +125,13 @@ const MARK_RESTORE: u8 = 6;
 const INHERIT_WRITES: u8 = 16;
 const INHERIT_OUTCOMES: u8 = 17;
 const STAGE: u8 = 18;
-const PREPARE_ALONE: u8 = 19;
 const INSTALL: u8 = 20;
 const STAGE_WITH_OUTLINE: u8 = 21;
 const INHERIT_PIECE: u8 = 24;
-// `batch` has the tag 25.
+// `part` has the tags 1 and 19, and `batch` has the tag 25.
 const CHANGE_FEED: u8 = 60;
 const INHERIT_CHANGE_FEEDS: u8 = 61;
 const READ_LEASE: u8 = 62;
-
-fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
-    ParticipantCount(ranges.len()).encode(out);
-    ranges.iter().for_each(|range| out.put_u32_le(range.0));
-}
-
-#[inline]
-fn ranges(reader: &mut Reader) -> Result<RangeIds, WireError> {
-    let (ParticipantCount(count), mut ranges) =
-        (ParticipantCount::decode(reader)?, RangeIds::new());
-    for _ in 0..count {
-        ranges.push(RangeId(reader.u32()?));
-    }
-    Ok(ranges)
-}
-
-/// Begins the payload of a command other than a commit in one range.
-#[inline]
-fn begin(out: &mut BytesMut, tag: u8, ts: Timestamp) {
-    let mut head = [u8::MAX; TAG_OFFSET + 1];
-    head[size_of::<u64>()..TAG_OFFSET].copy_from_slice(&ts.to_bits().to_le_bytes());
-    head[TAG_OFFSET] = tag;
-    out.extend_from_slice(&head);
-}
-
-fn count(items: usize) -> u16 {
-    u16::try_from(items).expect("checked before it is proposed")
-}
-
-impl Prepare {
-    /// Returns true if it is the part of the range that decides.
-    pub fn is_coordinators(&self) -> bool {
-        self.is_alone || !self.participants.is_empty()
-    }
-
-    /// Returns the payload of [`Command::Prepare`], and panics like [`Command::to_payload`].
-    pub fn to_payload(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(self.payload_bytes());
-        self.encode(&mut out);
-        out.freeze()
-    }
-
-    /// Returns at most how many bytes its payload takes.
-    #[inline]
-    pub fn payload_bytes(&self) -> usize {
-        part_payload_bytes(self.bytes(), &self.writes, &self.participants)
-    }
-
-    #[inline]
-    fn decode(
-        (tag, proposed_ts): (u8, Timestamp),
-        reader: &mut Reader,
-        spare: &mut SpareParts,
-    ) -> Result<Box<Self>, WireError> {
-        let id = |session, sequence| TxnId { session: SessionId(session), sequence };
-        let [session, sequence, owner_session, owner_sequence, start_ts] = reader.u64s()?;
-        let (coordinator, participants) = (RangeId(reader.u32()?), ranges(reader)?);
-        let ([settled_below, expires_ts], mut reads) = (reader.u64s()?, Vec::new());
-        for _ in 0..reader.u16()? {
-            reads.push(Span::decode(reader)?);
-        }
-        let prepare = spare.boxed(Self {
-            proposed_ts,
-            txn: id(session, sequence),
-            owner: id(owner_session, owner_sequence),
-            start_ts: Timestamp::from_bits(start_ts),
-            coordinator,
-            participants,
-            settled_below,
-            expires_ts: Timestamp::from_bits(expires_ts),
-            reads,
-            writes: Commit::decode(reader)?,
-            is_alone: tag == PREPARE_ALONE,
-            deadline_ts: match reader.remaining() {
-                0 => Timestamp::MAX,
-                _ => decode_deadline_ts(reader)?,
-            },
-        });
-        check(&prepare.writes).map(|()| prepare)
-    }
-}
-
-impl Encode for Prepare {
-    fn encode(&self, out: &mut BytesMut) {
-        let Self { txn, owner, start_ts, settled_below, expires_ts, .. } = *self;
-        begin(out, if self.is_alone { PREPARE_ALONE } else { PREPARE }, self.proposed_ts);
-        let ids =
-            [txn.session.0, txn.sequence, owner.session.0, owner.sequence, start_ts.to_bits()];
-        out.extend_from_slice(ids.map(u64::to_le_bytes).as_flattened());
-        out.put_u32_le(self.coordinator.0);
-        put_ranges(out, &self.participants);
-        let session = [settled_below, expires_ts.to_bits()];
-        out.extend_from_slice(session.map(u64::to_le_bytes).as_flattened());
-        out.put_u16_le(count(self.reads.len()));
-        self.reads.iter().for_each(|span| span.encode(out));
-        self.writes.encode(out);
-        if self.deadline_ts < Timestamp::MAX {
-            out.put_u64_le(self.deadline_ts.to_bits());
-        }
-    }
-}
-
-/// Returns at most how many bytes a `Prepare` or a `Decide` takes, with `bytes` of keys and values.
-#[inline]
-pub(crate) fn part_payload_bytes(bytes: usize, writes: &Commit, participants: &[RangeId]) -> usize {
-    128 + bytes + 32 * writes.parts() + size_of_val(participants)
-}
 
 impl Command {
     /// Encodes the command as the payload of a log entry.
@@ -299,7 +143,11 @@ impl Command {
         let bytes = match self {
             Self::Commit(command) => return command.to_payload(),
             Self::Prepare(prepare) => return prepare.to_payload(),
-            Self::Batch(commands) => return BatchBuilder::payload_of(commands),
+            Self::Batch(commands) => {
+                let mut batch = BatchBuilder::default();
+                commands.iter().for_each(|it| batch.append(it.fingerprint(), |out| it.encode(out)));
+                return batch.finish();
+            }
             Self::Decide(decide) => encoded_bytes(&decide.request.commit),
             Self::InheritWrites { writes, .. }
             | Self::Stage { request: StageRequest { writes, .. }, .. } => encoded_bytes(writes),
@@ -423,14 +271,67 @@ impl Command {
     /// [`WireError`] if the payload is not exactly one command, or one that no replica proposes,
     /// because it exceeds a limit. Not retryable.
     pub fn from_payload(payload: Bytes) -> Result<Self, WireError> {
-        if Commands::of(&payload).is_batch() {
-            return decode_batch(&payload).map(Self::Batch);
+        let (commands, spare) = (Commands::of(&payload), &mut SpareParts::default());
+        if !commands.is_batch() {
+            return Self::decode(payload, spare);
         }
-        Self::decode(payload, &mut SpareParts::default())
+        let mut decoded = Vec::new();
+        Self::decode_all(&payload, spare, &mut decoded)?;
+        let stated = commands.map(|encoded| encoded.fingerprint);
+        let is_valid = stated.eq(decoded.iter().map(|command| Some(command.fingerprint())));
+        is_valid.then_some(Self::Batch(decoded)).ok_or(INVALID_BATCH)
+    }
+
+    /// Decodes the commands of a payload into an empty list. Their keys and values share its
+    /// memory. Fingerprints are not checked.
+    ///
+    /// # Errors
+    ///
+    /// As [`Command::from_payload`]. The list is empty then.
+    pub fn decode_all(
+        payload: &Bytes,
+        spare: &mut SpareParts,
+        decoded: &mut Vec<Self>,
+    ) -> Result<(), WireError> {
+        if !Commands::of(payload).is_batch() {
+            decoded.push(Self::decode(payload.clone(), spare)?);
+            return Ok(());
+        }
+        let is_valid = Commands::check(payload, |encoded| {
+            let command = Self::decode(payload.slice_ref(encoded.payload), spare);
+            command.map(|command| decoded.push(command)).is_ok()
+        });
+        let kind = decoded.first().and_then(Self::batch_kind);
+        if is_valid && kind.is_some() && decoded.iter().all(|it| it.batch_kind() == kind) {
+            return Ok(());
+        }
+        decoded.clear();
+        Err(INVALID_BATCH)
+    }
+
+    #[inline]
+    fn batch_kind(&self) -> Option<BatchKind> {
+        match self {
+            Self::Commit(command) if command.request.commit.is_blind() => Some(BatchKind::Commit),
+            Self::Prepare(_) => Some(BatchKind::Prepare),
+            Self::Decide(decide) if decide.commits => Some(BatchKind::Decide),
+            Self::Resolve { commit_ts: Some(_), .. } => Some(BatchKind::Resolve),
+            Self::InheritWrites { .. } => Some(BatchKind::InheritWrites),
+            _ => None,
+        }
+    }
+
+    /// Returns the fingerprint that a batch has for this command.
+    fn fingerprint(&self) -> u32 {
+        match self {
+            Self::Commit(command) => CommitCommand::fingerprint(&command.request.commit),
+            Self::Prepare(prepare) => CommitCommand::fingerprint(&prepare.writes),
+            _ => 0,
+        }
     }
 
     /// Like [`Command::from_payload`], but refuses a batch.
-    pub(crate) fn decode(payload: Bytes, spare: &mut SpareParts) -> Result<Self, WireError> {
+    fn decode(payload: Bytes, spare: &mut SpareParts) -> Result<Self, WireError> {
         if is_commit(&payload) {
             return CommitCommand::from_payload(payload).map(Self::Commit);
         }
@@ -442,7 +343,7 @@ impl Command {
         let mut has_no_ts = false;
         let command = match reader.u8()? {
             tag @ (PREPARE | PREPARE_ALONE) => {
-                Self::Prepare(Prepare::decode((tag, ts), &mut reader, spare)?)
+                Self::Prepare(spare.boxed(Prepare::decode((tag, ts), &mut reader)?))
             }
             DECIDE => {
                 let commits = reader.bool()?;
@@ -525,27 +426,9 @@ impl Command {
     }
 }
 
-/// Decodes the deadline of a transaction's reads, which is encoded only if there is one.
-///
-/// # Errors
-///
-/// [`WireError`] if it is cut off, or [`Timestamp::MAX`]. Not retryable.
-pub(crate) fn decode_deadline_ts(reader: &mut Reader) -> Result<Timestamp, WireError> {
-    let deadline_ts = Some(Timestamp::from_bits(reader.u64()?)).filter(|ts| *ts < Timestamp::MAX);
-    deadline_ts.ok_or(WireError::Invalid("reads without a deadline state one"))
-}
-
-/// Checks the part of a transaction in one range, which may be empty.
-fn check(commit: &Commit) -> Result<(), WireError> {
-    if !commit.is_empty() && commit.check().is_err() {
-        return Err(WireError::Invalid("no replica proposes such a part of a transaction"));
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
-    use palisade_wire::SessionId;
+    use palisade_wire::{SessionId, Span};
 
     use super::*;
 

@@ -28,7 +28,7 @@ use palisade_wire::{
     CommitRequest, Decode, Encode, Evaluation, Participant, Reader, Rejection, TxnId, WireError,
 };
 
-use crate::{Prepared, distributed_command::decode_deadline_ts};
+use crate::{Prepared, part::decode_deadline_ts};
 
 /// A message between a coordinator and a participant.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -193,7 +193,7 @@ impl Applied {
         match (kind, &mut self.state) {
             (EntryKind::Command, _) if payload.is_empty() => {}
             (EntryKind::Command, RangeState::Data(data)) => {
-                Commands::decode(payload, spare, commands)?;
+                Command::decode_all(payload, spare, commands)?;
                 let mut cx = EntryContext { index, payload, planted, work, spare, garbage: 0 };
                 let state = (&mut **data, &mut self.engine, &mut self.doubts);
                 applied = apply_each(state, commands, &mut cx, effects);

@@ -52,7 +52,7 @@ fn read_both(alone: &mut Alone, number: u64) -> Vec<bool> {
 
 #[test]
 fn commits_over_the_ranges_of_a_shard_take_one_sync_and_no_message() {
-    let (mut alone, mut inbox) = (Alone::with_ranges(2), Inbox::default());
+    let (mut alone, mut inbox) = (Alone::with_ranges(1), Inbox::default());
     // No reply waits for its timestamp after the sync.
     let (start_us, synced_us) = (alone.now_us, alone.now_us + TICK_US);
     for id in 1..=8 {
@@ -60,9 +60,7 @@ fn commits_over_the_ranges_of_a_shard_take_one_sync_and_no_message() {
         inbox.push(Input::Request { connection: ConnectionId(1), request });
     }
     let first = alone.runtime.turn(&mut inbox, now(start_us));
-    assert!(
-        first.appends.iter().map(|(range, _)| *range).filter(|it| RANGES.contains(it)).count() == 2
-    );
+    assert_eq!(first.appends.iter().filter(|(range, _)| RANGES.contains(range)).count(), 2);
     alone.runtime.write(first.appends).unwrap();
     let plan = alone.runtime.sync_plan().unwrap();
     inbox.push(alone.runtime.synced(&plan));
@@ -78,7 +76,7 @@ fn commits_over_the_ranges_of_a_shard_take_one_sync_and_no_message() {
 
 #[test]
 fn full_database_refuses_the_puts_over_ranges_and_commits_the_deletes() {
-    let mut alone = Alone::create(scaled(2), Some(MemoryTables::new(100)), 16 << 20);
+    let mut alone = Alone::create(scaled(1), Some(MemoryTables::new(100)), 16 << 20);
     let all = (1..=3).map(|number| write_both(&mut alone, number, Some("a"))).collect();
     assert!(alone.request_together(all).0.iter().all(is_committed));
     let (count, refusal) = alone.fill_until_refused();
@@ -94,7 +92,7 @@ fn full_database_refuses_the_puts_over_ranges_and_commits_the_deletes() {
 
 #[test]
 fn commits_over_ranges_are_refused_during_a_restore_and_commit_after_it() {
-    let mut alone = Alone::with_ranges(2);
+    let mut alone = Alone::with_ranges(1);
     let passed_ts =
         |alone: &Alone| Timestamp::from_physical_us(now(alone.now_us).wall.earliest_us - 1);
     let commit_two = |alone: &mut Alone, mark| {

@@ -204,15 +204,18 @@ fn prevent_ends_a_read_only_vote() {
 
 #[test]
 fn new_leader_continues_to_install_a_large_part() {
-    let script = "
-        from 2 Prepare 7 *3      => log Prepare 7
+    let window: String = (1..=8).map(|step| format!("; log Install 7 step {step}")).collect();
+    let script = format!(
+        "
+        from 2 Prepare 7 *9      => log Prepare 7
         apply                    => to 2 Vote 7 at 100
         from 2 Decision 7 at 130 => log Install 7 step 0
-        apply                    => to 2 Done 7; log Install 7 step 1; log Install 7 step 2
+        apply                    => to 2 Done 7{window}
         failover
         tick 20
         locked row2
-        apply                    => log Install 7 step 3; log Resolve 7 at 130
-        free row2";
-    run(&[script]);
+        apply                    => log Install 7 step 9; log Resolve 7 at 130
+        free row2"
+    );
+    run(&[&script]);
 }

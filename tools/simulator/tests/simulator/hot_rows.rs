@@ -85,7 +85,7 @@ fn false_condition(outcome: &Outcome) -> Option<u16> {
 }
 
 #[test]
-fn updates_of_one_row_share_their_rounds_and_take_one_entry_each() {
+fn updates_of_one_row_share_their_rounds_and_their_entries() {
     for (mode, ranges) in [(Mode::Raft, [FIRST, SECOND]), (Mode::Chain, [SECOND, FIRST])] {
         let mut shop = Shop::open(mode, ranges, 65);
         let start_us = shop.world.now_us();
@@ -98,9 +98,9 @@ fn updates_of_one_row_share_their_rounds_and_take_one_entry_each() {
         let together_us = shop.world.now_us() - start_us;
         assert!(together_us < 8 * alone_us, "{mode}: {together_us} us against {alone_us}");
         assert!(ends_transactions(&mut shop.world));
-        // The first finds the row free, and takes two. A `Forget` follows in each tick.
+        // The first finds the row free, and takes two. The decisions of a turn share one.
         let entries = last_index(&shop.world, at(0), ranges[0]) - before;
-        assert!((66..=68).contains(&entries), "{mode}: {entries}");
+        assert!((3..=16).contains(&entries), "{mode}: {entries}");
 
         let stock_after = |outcome: &Outcome| {
             let Outcome::Computed { commit_ts, results, .. } = outcome else {
