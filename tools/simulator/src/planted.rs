@@ -235,10 +235,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("unsynced-confirmation", "", 0, |p| protocol(p, ProtocolFault::UnsyncedConfirmation)),
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
-    fault("break-promises", "", 2, |p| protocol(p, ProtocolFault::BreakPromises)),
-    fault("early-reads", "", 33, |p| protocol(p, ProtocolFault::EarlyReads)),
+    fault("break-promises", "", 25, |p| protocol(p, ProtocolFault::BreakPromises)),
+    fault("early-reads", "", 57, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 29, |p| {
+    fault("no-joint-consensus", "", 49, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
@@ -290,7 +290,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::IgnoreConditions);
     }),
     fault("ignore-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::Txn(TxnFault::IgnoreLocks))),
-    fault("unlocked-spans", TRANSACTIONS, 4, |p| plant(p, TestFault::Txn(TxnFault::UnlockedSpans))),
+    fault("unlocked-spans", TRANSACTIONS, 0, |p| plant(p, TestFault::Txn(TxnFault::UnlockedSpans))),
     fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
@@ -299,16 +299,16 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-prepared", TRANSACTIONS, 5, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::Txn(TxnFault::GuessAborts))),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
-    fault("abort-prepared", TRANSACTIONS, 8, |p| {
+    fault("abort-prepared", TRANSACTIONS, 5, |p| {
         focused(p, TestFault::Txn(TxnFault::AbortPrepared), Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 10, |p| plant(p, TestFault::Txn(TxnFault::EagerVotes))),
+    fault("eager-votes", TRANSACTIONS, 33, |p| plant(p, TestFault::Txn(TxnFault::EagerVotes))),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::Txn(TxnFault::SkipParticipant))),
-    fault("forget-decisions", "", 74, |p| plant(p, TestFault::Txn(TxnFault::ForgetDecisions))),
+    fault("forget-decisions", "", 98, |p| plant(p, TestFault::Txn(TxnFault::ForgetDecisions))),
     // A chain with a prepared part changes its epoch while another part is delayed.
-    fault("forget-read-locks", "", 13, |p| {
+    fault("forget-read-locks", "", 19, |p| {
         let faults = [FaultKind::OneWay, FaultKind::CutClients];
         focused(p, TestFault::Txn(TxnFault::ForgetReadLocks), Some(Mode::Chain), &faults);
         (p.nodes, p.ranges_per_mode, p.delay_us) = (5, 3, 10_000);
@@ -330,7 +330,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         commits(p, TestFault::Txn(TxnFault::UnlockedLastPart), 0);
     }),
     fault("unchecked-last-part", "", 0, |p| commits(p, TestFault::UncheckedLastPart, 0)),
-    fault("forget-condition-locks", TRANSACTIONS, 34, |p| {
+    fault("forget-condition-locks", TRANSACTIONS, 71, |p| {
         commits(p, TestFault::Txn(TxnFault::ForgetConditionLocks), 0);
     }),
     fault("unlocked-stages", "", 0, |p| commits(p, TestFault::Txn(TxnFault::UnlockedStages), 70)),
@@ -345,7 +345,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         commits(p, TestFault::EarlyOutlines, 70);
         p.first_version = ClusterVersion::RECORDED_VERSIONS;
     }),
-    fault("abandon-installs", "", 3, |p| commits(p, TestFault::Txn(TxnFault::AbandonInstalls), 70)),
+    fault("abandon-installs", "", 1, |p| commits(p, TestFault::Txn(TxnFault::AbandonInstalls), 70)),
     fault("ignore-read-leases", TRANSACTIONS, 0, |p| {
         read_leases(p, TestFault::IgnoreReadLeases, &[]);
     }),
@@ -395,23 +395,23 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 20, |p| {
+    fault("sealed-reads", "", 2, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
-    fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
+    fault("switch-without-prepared", "", 6, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
     fault("merge-fed-batches", "", 1, |p| {
         plans(p, TestFault::MergeFedBatches, &[]);
         (p.transaction_percent, p.read_percent, p.callers, p.think_us) = (0, 20, 16, 1_000);
     }),
-    fault("succeed-without-outcomes", "", 4, |p| {
+    fault("succeed-without-outcomes", "", 0, |p| {
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
-    fault("retire-prepared", "", 11, |p| plans(p, TestFault::RetirePrepared, &[])),
+    fault("retire-prepared", "", 18, |p| plans(p, TestFault::RetirePrepared, &[])),
     fault("unsynced-shadow", "shadows are durable", 1, |p| {
         plans(p, TestFault::UnsyncedShadow, &[FaultKind::SlowDisk]);
     }),
@@ -419,14 +419,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
     }),
     fault("early-founder", "at most one range", 1, |p| plans(p, TestFault::EarlyFounder, &[])),
-    fault("equal-thresholds", "comes to rest", 77, |p| {
+    fault("equal-thresholds", "comes to rest", 42, |p| {
         *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_plain_splits(p.seed) };
         plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
-    fault("settle-inherited", "", 2, |p| retries(p, RouterFault::SettleInherited)),
-    fault("drop-retired-tokens", TRANSACTIONS, 19, |p| {
+    fault("settle-inherited", "", 3, |p| retries(p, RouterFault::SettleInherited)),
+    fault("drop-retired-tokens", TRANSACTIONS, 7, |p| {
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
     }),
@@ -445,11 +445,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 41, |p| {
+    fault("ignore-deleted-spans", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
-    fault("read-tables-early", "", 1, |p| {
+    fault("read-tables-early", "", 0, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
     fault("use-replaced-tables", "", 5, |p| {
@@ -465,7 +465,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
         (p.transaction_percent, p.snapshot_percent, p.pair_percent) = (0, 0, 0);
     }),
-    fault("install-older-state", "", 6, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 9, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ForgetOpenSegment));
@@ -496,17 +496,17 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
         p.first_version = ClusterVersion::RECORDED_VERSIONS;
     }),
-    fault("inherit-one-of-batch", "", 0, |p| {
+    fault("inherit-one-of-batch", "", 5, |p| {
         focused(p, TestFault::InheritOneOfBatch, Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us, p.turn_us) = (2, 5_000, 2_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 16, 2_000);
     }),
-    fault("leases-without-grace", "renewed survives", 10, |p| reaper(p, ReaperFault::NoGrace)),
+    fault("leases-without-grace", "renewed survives", 15, |p| reaper(p, ReaperFault::NoGrace)),
     fault("expire-any-version", "a later write", 0, |p| reaper(p, ReaperFault::NoVersionCondition)),
     fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),
     fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),
     fault("lease-key-by-key", "deleted together", 0, |p| reaper(p, ReaperFault::KeyByKey)),
-    fault("no-migration", "sees each expiry", 2, |p| reaper(p, ReaperFault::NoMigration)),
+    fault("no-migration", "sees each expiry", 0, |p| reaper(p, ReaperFault::NoMigration)),
     fault("read-expired-rows", "", 0, |p| deadlines(p, TestFault::ReadExpiredRows)),
     fault("commit-after-deadline", "reads expire", 0, |p| {
         deadlines(p, TestFault::Txn(TxnFault::CommitAfterDeadline));
@@ -515,7 +515,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         deadlines(p, TestFault::Txn(TxnFault::IgnoreVotedDeadlines));
     }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 25, |p| plant(p, TestFault::ForgetForwarded)),
+    // Responses are lost, and calls run out of time before a retry learns their outcome.
+    fault("forget-forwarded", "linearizable", 1, |p| {
+        let faults = [FaultKind::Crash, FaultKind::Partition];
+        focused(p, TestFault::ForgetForwarded, Some(Mode::Raft), &faults);
+        p.faults.extend([FaultKind::CutClients; 2]);
+        (p.clients, p.callers, p.timeout_us, p.fault_length_us) = (8, 16, 300_000, 1_500_000);
+        (p.transaction_percent, p.read_percent) = (0, 20);
+    }),
     // Stale responses reach a restarted shard while the commits that it has passed on wait long.
     fault("reuse-forward-ids", "", 0, |p| {
         focused(p, TestFault::ReuseForwardIds, Some(Mode::Raft), &[FaultKind::Crash]);
@@ -526,7 +533,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 12, |p| {
+    fault("unconfirmed-aborts", "", 59, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);
