@@ -70,31 +70,29 @@ impl Transactions {
 
     /// Checks everything that a transaction has read so far. The transaction need not commit.
     pub(crate) fn read(&mut self, seen: &[Seen]) -> Result<(), String> {
-        for Seen { cell, ts, value } in seen {
-            if value.is_some() {
-                self.note(*cell, *ts, *value)?;
-            }
-        }
+        self.note_values(seen)?;
         let moment = seen.iter().map(|seen| seen.ts).max().unwrap_or_default();
         seen.iter().try_for_each(|seen| self.unchanged(seen, moment.next()))
     }
 
     /// Checks reads at a timestamp, without locks. Later reads at that timestamp must see the same.
     pub(crate) fn snapshot(&mut self, at_ts: Timestamp, seen: &[Seen]) -> Result<(), String> {
-        for Seen { cell, ts, value } in seen {
-            if *ts > at_ts {
-                return Err(format!("cell {cell} of {ts} was read at {at_ts}"));
-            }
-            if value.is_some() {
-                self.note(*cell, *ts, *value)?;
-            }
+        if let Some(Seen { cell, ts, .. }) = seen.iter().find(|seen| seen.ts > at_ts) {
+            return Err(format!("cell {cell} of {ts} was read at {at_ts}"));
         }
         self.still_so(at_ts.next(), seen)
+    }
+
+    /// Records the versions that were read. Their writers may have no answer yet.
+    fn note_values(&mut self, seen: &[Seen]) -> Result<(), String> {
+        let mut values = seen.iter().filter(|seen| seen.value.is_some());
+        values.try_for_each(|seen| self.note(seen.cell, seen.ts, seen.value))
     }
 
     /// Checks that no read was overwritten below the timestamp `before`, and records the reads so
     /// that versions which are learned of later are checked against them.
     fn still_so(&mut self, before: Timestamp, seen: &[Seen]) -> Result<(), String> {
+        self.note_values(seen)?;
         for seen in seen {
             self.unchanged(seen, before)?;
             let read = (seen.ts, seen.value.is_some());
@@ -200,6 +198,17 @@ mod tests {
         all.aborted(&[(0, Some(9))]).unwrap();
         all.snapshot(ts(25), &[seen(0, 20, Some(3)), seen(1, 10, Some(2))]).unwrap();
         all.snapshot(ts(50), &[seen(0, 20, Some(3)), seen(1, 50, None)]).unwrap();
+    }
+
+    /// A leased read is first checked with its commit.
+    #[test]
+    fn reader_may_be_answered_before_the_writer() {
+        for (written, is_accepted) in [(1, true), (3, false)] {
+            let mut all = Transactions::default();
+            all.committed(ts(5), &[], &[(0, Some(9))]).unwrap();
+            all.committed(ts(20), &[seen(0, 10, Some(1))], &[(1, Some(2))]).unwrap();
+            assert_eq!(all.committed(ts(10), &[], &[(0, Some(written))]).is_ok(), is_accepted);
+        }
     }
 
     #[test]
