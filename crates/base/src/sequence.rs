@@ -85,6 +85,14 @@ impl<T> Sequence<T> {
         self.chunks.back()?.back()
     }
 
+    /// Returns some of the last items: those that are next to each other in memory, at most 256.
+    pub fn tail_mut(&mut self) -> &mut [T] {
+        match self.chunks.back_mut().map(VecDeque::as_mut_slices) {
+            Some((tail, []) | (_, tail)) => tail,
+            None => &mut [],
+        }
+    }
+
     /// Adds an item and returns its number.
     #[inline(always)]
     pub fn push(&mut self, item: T) -> u64 {
@@ -108,9 +116,15 @@ impl<T> Sequence<T> {
 
     /// Removes the first item and returns it.
     pub fn pop_front(&mut self) -> Option<T> {
+        self.pop_front_if(|_| true)
+    }
+
+    /// Removes the first item and returns it, if `predicate` returns true for it.
+    #[inline(always)]
+    pub fn pop_front_if(&mut self, predicate: impl FnOnce(&mut T) -> bool) -> Option<T> {
         let is_only = self.chunks.len() == 1;
         let chunk = self.chunks.front_mut()?;
-        let item = chunk.pop_front()?;
+        let item = chunk.pop_front_if(predicate)?;
         if chunk.is_empty() && (!is_only || chunk.capacity() >= CHUNK_ITEMS) {
             self.chunks.pop_front();
         }

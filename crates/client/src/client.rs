@@ -533,14 +533,19 @@ impl Client {
         call: Call,
         deadline: Instant,
     ) -> impl Future<Output = Result<Outcome, ClientError>> {
-        let started = self.transport.start(self.command(call, deadline));
-        started.map_ok(|outcome| self.seen(outcome))
+        self.start_until(call, deadline).map_ok(|outcome| self.seen(outcome))
+    }
+
+    /// Like [`Client::call_until`]. The caller records the outcome as [seen](Client::seen).
+    #[inline(always)]
+    pub(crate) fn start_until(&self, call: Call, deadline: Instant) -> StartedCall {
+        self.transport.start(self.command(call, deadline))
     }
 
     /// Starts a call at once, which may wait for `hold` at its shard before its time limit begins.
     /// Its future does not borrow the client, or keep its database open.
     pub(crate) fn start_call(&self, call: Call, hold: Duration) -> StartedCall {
-        self.transport.start(self.command(call, self.deadline() + hold))
+        self.start_until(call, self.deadline() + hold)
     }
 
     /// Starts a call and ignores its answer.

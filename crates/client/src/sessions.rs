@@ -4,11 +4,9 @@
 //! and its expiry over all tries, so its range runs it at most once. See
 //! `palisade_txn::OutcomeTable`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    mem,
-};
+use std::collections::{BTreeSet, VecDeque};
 
+use hashbrown::HashMap;
 use palisade_clock::Timestamp;
 use palisade_wire::{MAX_LIFETIME_US, RangeId, SessionId, TxnId};
 
@@ -20,6 +18,9 @@ const SLACK_US: u64 = 5_000_000;
 /// the next one.
 const MAX_WINDOW: u64 = 4_096;
 
+/// Limit on the empty lists that are kept.
+const MAX_SPARE: usize = 32;
+
 /// The names of a client's commits, and which of them have no outcome yet.
 #[derive(Debug)]
 pub(crate) struct Sessions {
@@ -27,9 +28,9 @@ pub(crate) struct Sessions {
     next_sequence: u64,
     /// Sequence numbers without an outcome, by session and range. Each list is sorted. Kept by
     /// range, so that a stuck range does not keep other ranges from forgetting outcomes.
-    unsettled: BTreeMap<(SessionId, RangeId), VecDeque<u64>>,
-    /// The last list that has become empty, for the next commit that needs one.
-    spare: VecDeque<u64>,
+    unsettled: HashMap<(SessionId, RangeId), VecDeque<u64>>,
+    /// Lists that have become empty, for the next commits that need one.
+    spare: Vec<VecDeque<u64>>,
     /// The commits among them whose range is retired. Any range may have inherited their outcomes,
     /// so they count as unsettled at all ranges.
     inherited: BTreeSet<TxnId>,
@@ -43,8 +44,8 @@ impl Sessions {
         Self {
             current: first,
             next_sequence: 1,
-            unsettled: BTreeMap::new(),
-            spare: VecDeque::new(),
+            unsettled: HashMap::new(),
+            spare: Vec::new(),
             inherited: BTreeSet::new(),
             learned: (now_ts, now_us),
         }
@@ -54,15 +55,18 @@ impl Sessions {
     pub(crate) fn begin(&mut self, range: RangeId) -> TxnId {
         let txn = TxnId { session: self.current, sequence: self.next_sequence };
         self.next_sequence += 1;
-        let sequences = self.unsettled.entry((txn.session, range));
-        sequences.or_insert_with(|| mem::take(&mut self.spare)).push_back(txn.sequence);
+        self.join(txn, range);
         txn
     }
 
     /// Makes a commit cover another range too.
+    #[inline]
     pub(crate) fn join(&mut self, txn: TxnId, range: RangeId) {
-        let sequences = self.unsettled.entry((txn.session, range)).or_default();
-        if let Err(at) = sequences.binary_search(&txn.sequence) {
+        let sequences = self.unsettled.entry((txn.session, range));
+        let sequences = sequences.or_insert_with(|| self.spare.pop().unwrap_or_default());
+        if sequences.back().is_none_or(|last| *last < txn.sequence) {
+            sequences.push_back(txn.sequence);
+        } else if let Err(at) = sequences.binary_search(&txn.sequence) {
             sequences.insert(at, txn.sequence);
         }
     }
@@ -107,7 +111,8 @@ impl Sessions {
                 sequences.remove(at);
             }
             if sequences.is_empty() {
-                self.spare = self.unsettled.remove(&(txn.session, range)).unwrap_or_default();
+                let emptied = self.unsettled.remove(&(txn.session, range));
+                self.spare.extend(emptied.filter(|_| self.spare.len() < MAX_SPARE));
             }
         }
     }

@@ -12,6 +12,7 @@ mod write_buffer;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    future::ready,
     mem,
     time::{Duration, Instant},
 };
@@ -30,6 +31,7 @@ use crate::{
     expiry::deadlines::{StoredRows, add_deadlines},
     results::Committed,
     routing::Chunking,
+    transport::StartedCall,
 };
 use write_buffer::{NOT_INTEGER, WriteBuffer};
 
@@ -183,8 +185,8 @@ impl Transaction {
         if !self.needs_stored(&key)? {
             return self.writes.resolve(&key, None);
         }
-        let locks = Locks { waits: false, ..self.locks(ScanSpan::new(key.clone(), None), true) };
-        let (_, stored) = self.get_locked(key.clone(), locks).await?;
+        let result = self.start_get(&key, true, false).await;
+        let (_, stored) = self.end_get(result, Some(key.clone()))?;
         self.writes.resolve(&key, stored)
     }
 
@@ -444,12 +446,17 @@ impl Transaction {
     }
 
     async fn read(&mut self, key: Bytes, exclusive: bool) -> Result<Option<Bytes>, ClientError> {
-        if !self.needs_stored(&key)? {
+        check_key(&key).map_err(ClientError::rejected)?;
+        if self.writes.get(&key).is_none() {
+            let result = self.start_get(&key, exclusive, true).await;
+            return self.end_get(result, exclusive.then_some(key)).map(|(_, stored)| stored);
+        }
+        if !self.writes.needs_stored(&key) {
             return self.writes.resolve(&key, None);
         }
         // The commit would have to upgrade a shared lock on a computed key.
-        let exclusive = exclusive || self.writes.get(&key).is_some();
-        let (_, stored) = self.read_locked(key.clone(), exclusive).await?;
+        let result = self.start_get(&key, true, true).await;
+        let (_, stored) = self.end_get(result, Some(key.clone()))?;
         self.writes.resolve(&key, stored)
     }
 
@@ -464,18 +471,25 @@ impl Transaction {
         key: Bytes,
         exclusive: bool,
     ) -> Result<(Timestamp, Option<Bytes>), ClientError> {
-        let locks = self.locks(ScanSpan::new(key.clone(), None), exclusive);
-        self.get_locked(key, locks).await
+        check_key(&key).map_err(ClientError::rejected)?;
+        let result = self.start_get(&key, exclusive, true).await;
+        self.end_get(result, exclusive.then_some(key))
     }
 
-    async fn get_locked(
+    /// Like [`Transaction::start_call`], for the locked read of a valid key.
+    fn start_get(&mut self, key: &Bytes, exclusive: bool, waits: bool) -> StartedCall {
+        let locks = Locks { waits, ..self.locks(ScanSpan::new(key.clone(), None), exclusive) };
+        let deadline = self.call_deadline();
+        self.start_call(Call::Get { key: key.clone(), mode: ReadMode::Locked(locks) }, deadline)
+    }
+
+    /// Ends such a read. `read_for_update` is its key, if its lock is exclusive.
+    fn end_get(
         &mut self,
-        key: Bytes,
-        locks: Locks,
+        result: Result<Outcome, ClientError>,
+        read_for_update: Option<Bytes>,
     ) -> Result<(Timestamp, Option<Bytes>), ClientError> {
-        check_key(&key).map_err(ClientError::rejected)?;
-        let read_for_update = locks.exclusive.then(|| key.clone());
-        match self.call(Call::Get { key, mode: ReadMode::Locked(locks) }).await? {
+        match self.end_call(result)? {
             Outcome::Value { version_ts, value, .. } => {
                 self.read_for_update.extend(read_for_update);
                 Ok((version_ts, value))
@@ -493,7 +507,8 @@ impl Transaction {
 
     /// Returns the deadline of a call that starts now.
     fn call_deadline(&self) -> Instant {
-        self.deadline.min(self.client.deadline())
+        let has_own_limit = self.client.timeout < self.timeout;
+        if has_own_limit { self.deadline.min(self.client.deadline()) } else { self.deadline }
     }
 
     /// Checks that the transaction has its locks, and time for another call.
@@ -508,18 +523,23 @@ impl Transaction {
         Ok(())
     }
 
-    pub(crate) fn call(
-        &mut self,
-        call: Call,
-    ) -> impl Future<Output = Result<Outcome, ClientError>> {
-        self.call_until(call, self.call_deadline())
+    pub(crate) async fn call(&mut self, call: Call) -> Result<Outcome, ClientError> {
+        let result = self.start_call(call, self.call_deadline()).await;
+        self.end_call(result)
     }
 
-    async fn call_until(&mut self, call: Call, deadline: Instant) -> Result<Outcome, ClientError> {
-        let result = match self.admit() {
-            Ok(()) => self.client.call_until(call, deadline).await,
-            Err(error) => Err(error),
-        };
+    /// Starts a call at once. Await it directly, and pass the result to [`Transaction::end_call`].
+    /// One `async fn` for both would copy the call into each enclosing future.
+    #[inline(always)]
+    fn start_call(&self, call: Call, deadline: Instant) -> StartedCall {
+        match self.admit() {
+            Ok(()) => self.client.start_until(call, deadline),
+            Err(error) => StartedCall::Done(ready(Err(error))),
+        }
+    }
+
+    #[inline(always)]
+    fn end_call(&mut self, result: Result<Outcome, ClientError>) -> Result<Outcome, ClientError> {
         match &result {
             Ok(
                 Outcome::Value { basis: Basis::Locked(grant), .. }
@@ -528,7 +548,7 @@ impl Transaction {
             Ok(_) => {}
             Err(error) => self.record_failure(error),
         }
-        result
+        result.map(|outcome| self.client.seen(outcome))
     }
 
     fn record_failure(&mut self, error: &ClientError) {
@@ -631,7 +651,8 @@ impl Transaction {
         let protocol = self.client.commit_protocol;
         let locks_of_call = Some(locks.clone()).filter(Locks::is_any);
         let call = Call::Commit { commit, locks: locks_of_call, protocol };
-        match self.call_until(call, deadline).await.and_then(|outcome| Committed::of(&outcome)) {
+        let result = self.start_call(call, deadline).await;
+        match self.end_call(result).and_then(|outcome| Committed::of(&outcome)) {
             Ok(committed) => Ok(Some(committed)),
             Err(error) => {
                 if !error.is_outcome_unknown() {

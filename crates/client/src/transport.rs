@@ -110,6 +110,7 @@ impl Transport {
     }
 
     /// Starts a call at once. Call this only from a future that is being polled.
+    #[inline(always)]
     pub(crate) fn start(&self, command: Command) -> StartedCall {
         let Some(target) = self.target() else {
             return StartedCall::Done(ready(Err(ClientError::Forked)));

@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use palisade_base::abbreviate;
 use palisade_wire::{NodeId, RangeId, WireError, decode_cold};
 
 use crate::{
@@ -188,6 +189,7 @@ impl RangeMap {
     }
 
     /// Returns a range by its id, or `None` if it does not exist.
+    #[inline]
     pub fn get(&self, range: RangeId) -> Option<&RangeDescriptor> {
         match self.index_of(range) {
             Some(at) => Some(&self.ranges[at]),
@@ -195,16 +197,26 @@ impl RangeMap {
         }
     }
 
+    #[inline]
     fn index_of(&self, range: RangeId) -> Option<usize> {
         // The first map has each range at the position of its id.
         if self.ranges.get(range.0 as usize).is_some_and(|known| known.range == range) {
             return Some(range.0 as usize);
         }
+        self.index_by_start(range)
+    }
+
+    #[inline(never)]
+    fn index_by_start(&self, range: RangeId) -> Option<usize> {
         self.starts.get(&range).map(|start| self.index_of_key(start))
     }
 
     fn index_of_key(&self, key: &[u8]) -> usize {
-        self.ranges[1..].partition_point(|descriptor| *descriptor.start <= *key)
+        let head = abbreviate(key, 0);
+        self.ranges[1..].partition_point(|RangeDescriptor { start, .. }| {
+            let start_head = abbreviate(start, 0);
+            if start_head == head { **start <= *key } else { start_head < head }
+        })
     }
 
     fn indexes_of(&self, begin: &[u8], end: Option<&[u8]>) -> ops::Range<usize> {

@@ -73,6 +73,11 @@ impl Members {
     /// needs a majority of both lists.
     pub(crate) fn reached(&self, value_of: impl Fn(PeerAddress) -> u64) -> u64 {
         let half = |voters: &[PeerAddress]| {
+            // The usual group needs no list: the result is the median.
+            if let &[first, second, third] = voters {
+                let (first, second, third) = (value_of(first), value_of(second), value_of(third));
+                return third.clamp(first.min(second), first.max(second));
+            }
             let mut values: SmallVec<[u64; 8]> = voters.iter().map(|at| value_of(*at)).collect();
             reached_by_majority(&mut values)
         };

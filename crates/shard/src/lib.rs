@@ -25,6 +25,7 @@ mod metrics;
 mod outbox;
 mod protections;
 mod protocol;
+mod range_table;
 mod recorded_bounds;
 mod recovery;
 mod replay;

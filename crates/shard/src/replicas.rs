@@ -23,6 +23,7 @@ use crate::{
     outbox::Outbox,
     protections::Protections,
     protocol::messages::PeerBody,
+    range_table::RangeTable,
     replica::Replica,
     throttle::usage::{Demand, MemoryUse, StateSize, Tally},
     turn::{ShardEffects, Turn},
@@ -40,8 +41,7 @@ const RETRIED_ELECTIONS: usize = 64;
 /// All replicas of a shard, ordered by range.
 #[derive(Debug)]
 pub(crate) struct Replicas {
-    /// Boxed, because nodes of the map are often half empty.
-    replicas: BTreeMap<RangeId, Box<Replica>>,
+    replicas: RangeTable<Box<Replica>>,
     touched: Touched,
     /// Replicas that need each tick.
     active: BTreeSet<RangeId>,
@@ -107,7 +107,7 @@ impl Replicas {
         }
         Self {
             state: StateSize::of(replicas.values().map(|replica| replica.counted_bytes)),
-            replicas,
+            replicas: RangeTable::new(replicas),
             touched: Touched::default(),
             active: BTreeSet::new(),
             dozing: BTreeSet::new(),
@@ -135,33 +135,33 @@ impl Replicas {
     }
 
     pub(crate) fn contains(&self, range: RangeId) -> bool {
-        self.replicas.contains_key(&range)
+        self.get(range).is_some()
     }
 
     pub(crate) fn get(&self, range: RangeId) -> Option<&Replica> {
-        self.replicas.get(&range).map(Box::as_ref)
+        self.replicas.get(range).map(Box::as_ref)
     }
 
     /// Returns a replica without making it run in this turn, unlike [`Replicas::touch`].
     pub(crate) fn get_mut(&mut self, range: RangeId) -> Option<&mut Replica> {
-        self.replicas.get_mut(&range).map(Box::as_mut)
+        self.replicas.get_mut(range).map(Box::as_mut)
     }
 
     pub(crate) fn ranges(&self) -> impl Iterator<Item = RangeId> {
-        self.replicas.keys().copied()
+        self.replicas.iter().map(|(range, _)| range)
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &Replica> + Clone {
-        self.replicas.values().map(Box::as_ref)
+        self.replicas.iter().map(|(_, replica)| replica.as_ref())
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (RangeId, &Replica)> {
-        self.replicas.iter().map(|(range, replica)| (*range, replica.as_ref()))
+        self.replicas.iter().map(|(range, replica)| (range, replica.as_ref()))
     }
 
     /// Returns the first replica whose range is `range` or a later one.
     pub(crate) fn first_from(&mut self, range: RangeId) -> Option<(RangeId, &mut Replica)> {
-        self.replicas.range_mut(range..).next().map(|(range, replica)| (*range, replica.as_mut()))
+        self.replicas.iter_mut_from(range).next().map(|(range, replica)| (range, replica.as_mut()))
     }
 
     /// Returns true if the replica here sequences the writes of a range.
@@ -204,9 +204,12 @@ impl Replicas {
     }
 
     /// Returns a replica for a call whose effects leave at the end of this turn.
+    #[inline]
     pub(crate) fn touch(&mut self, range: RangeId) -> Option<&mut Replica> {
-        let replica = self.replicas.get_mut(&range)?;
-        self.touched.insert(range);
+        let replica = self.replicas.get_mut(range)?;
+        if !mem::replace(&mut replica.is_touched, true) {
+            self.touched.insert(range);
+        }
         Some(replica)
     }
 
@@ -221,7 +224,7 @@ impl Replicas {
         appends: u64,
         turn: &Turn<'_>,
     ) -> Option<&mut Replica> {
-        let replica = self.replicas.get_mut(&range)?;
+        let replica = self.replicas.get_mut(range)?;
         if !replica.durable(appends, turn) && self.active.contains(&range) {
             return None;
         }
@@ -236,22 +239,22 @@ impl Replicas {
 
     pub(crate) fn for_each_touched(&mut self, mut call: impl FnMut(&mut Replica)) {
         for range in &self.touched.0 {
-            call(self.replicas.get_mut(range).expect("only replicas are touched"));
+            call(self.replicas.get_mut(*range).expect("only replicas are touched"));
         }
     }
 
     /// Returns a replica for a call that the next tick continues.
     pub(crate) fn activate(&mut self, range: RangeId) -> Option<&mut Replica> {
-        let replica = self.replicas.get_mut(&range)?;
+        let replica = self.replicas.get_mut(range)?;
         self.active.insert(range);
         Some(replica)
     }
 
     /// Makes the next round of ticks reach the replicas for which `wants_tick` returns true.
     pub(crate) fn activate_if(&mut self, mut wants_tick: impl FnMut(&mut Replica) -> bool) {
-        for (range, replica) in &mut self.replicas {
+        for (range, replica) in self.replicas.iter_mut_from(RangeId::CONTROL) {
             if wants_tick(replica) {
-                self.active.insert(*range);
+                self.active.insert(range);
             }
         }
     }
@@ -339,7 +342,8 @@ impl Replicas {
         turn: &mut Turn<'_>,
     ) -> &Replica {
         let memory_share_bytes = memory_bytes / self.replicas.len() as u64;
-        let replica = self.replicas.get_mut(&range).expect("only replicas are touched");
+        let replica = self.replicas.get_mut(range).expect("only replicas are touched");
+        replica.is_touched = false;
         let (had_work, known) = (turn.work.is_left(), turn.effects.installs.len());
         let oldest_ts = protections.oldest_ts(turn.now);
         let read_ts = replica.end_turn(outbox.appends(), oldest_ts, outbox.replica_effects(), turn);
@@ -428,7 +432,7 @@ impl Replicas {
 
     /// Finds the largest replica, which may have become smaller.
     pub(crate) fn measure_largest(&mut self) {
-        let bytes = self.replicas.values().map(|replica| replica.counted_bytes);
+        let bytes = self.values().map(|replica| replica.counted_bytes);
         self.state.largest_bytes = bytes.max().unwrap_or_default();
     }
 
@@ -445,7 +449,7 @@ impl Replicas {
     /// Adds rows that were read from SSTables to the memtable of a range. Returns false if the
     /// range has no replica here.
     pub(crate) fn keep(&mut self, range: RangeId, rows: &LoadedRows) -> bool {
-        let Some(replica) = self.replicas.get_mut(&range) else { return false };
+        let Some(replica) = self.replicas.get_mut(range) else { return false };
         // A filter answers most reads of an absent key, so that is not worth the memory.
         if !rows.is_absent_key() {
             replica.engine_mut().keep(rows);
@@ -457,10 +461,10 @@ impl Replicas {
     /// Evicts rows of the first replica whose range is `from` or a later one, after a look at
     /// `keys` keys. Returns `None` if there is no such replica.
     pub(crate) fn evict(&mut self, from: RangeId, keys: usize) -> Option<(RangeId, Evicted)> {
-        let (range, replica) = self.replicas.range_mut(from..).next()?;
+        let (range, replica) = self.replicas.iter_mut_from(from).next()?;
         let evicted = replica.engine_mut().evict(keys);
         replica.count_memory(&mut self.memory);
-        Some((*range, evicted))
+        Some((range, evicted))
     }
 
     /// Checks that the file has all SSTables that the log names. If it is too short, or missing,
@@ -474,10 +478,10 @@ impl Replicas {
         file: TableProgress,
         turn: &mut Turn<'_>,
     ) -> Result<(), DamagedTable> {
-        for (range, replica) in &mut self.replicas {
+        for (range, replica) in self.replicas.iter_mut_from(RangeId::CONTROL) {
             if let Some(slot) = replica.engine().last_slot().filter(|slot| *slot >= file.slots) {
                 replica.lacks_table(slot, turn)?;
-                self.active.insert(*range);
+                self.active.insert(range);
             }
         }
         Ok(())
@@ -504,7 +508,7 @@ impl Replicas {
         mut record_departure: impl FnMut(RangeId, Departure),
     ) {
         for range in mem::take(&mut self.leaving) {
-            let Some(replica) = self.replicas.get(&range) else { continue };
+            let Some(replica) = self.replicas.get(range) else { continue };
             if replica.descriptor.is_at(me) {
                 continue;
             }
@@ -521,7 +525,7 @@ impl Replicas {
 
     /// Drops a replica at once, with the effects that it has not passed on. Returns its departure.
     pub(crate) fn remove(&mut self, range: RangeId, disk: &mut Disk) -> Option<Departure> {
-        let replica = self.replicas.remove(&range)?;
+        let replica = self.replicas.remove(range)?;
         let departure = replica.group.departure();
         self.touched.0.retain(|other| *other != range);
         let Self { active, dozing, unticked, unfinished, .. } = self;
@@ -556,7 +560,7 @@ impl Index<RangeId> for Replicas {
     type Output = Replica;
 
     fn index(&self, range: RangeId) -> &Replica {
-        &self.replicas[&range]
+        self.get(range).expect("the range has a replica")
     }
 }
 

@@ -311,6 +311,18 @@ impl<'a> WriteRef<'a> {
         Some(Self { ts, is_span: tag == SPAN_DELETE, key, value })
     }
 
+    /// Returns the key and the timestamp of the write at the beginning of `bytes`.
+    ///
+    /// # Panics
+    ///
+    /// If it is cut short.
+    #[inline(always)]
+    pub(crate) fn version_of(bytes: &'a [u8]) -> (&'a [u8], Timestamp) {
+        let mut head = &bytes[1..WRITE_KEY_AT];
+        let ts = Timestamp::from_bits(head.get_u64_le());
+        (&bytes[WRITE_KEY_AT..][..head.get_u32_le() as usize], ts)
+    }
+
     /// Appends the item.
     #[inline]
     pub(crate) fn put(self, out: &mut impl BufMut) {

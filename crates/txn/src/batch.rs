@@ -93,6 +93,12 @@ impl<'a> Commands<'a> {
         self.is_batch
     }
 
+    /// Returns true if the payload is a batch, and its next command is a commit in one range.
+    #[inline]
+    pub fn is_batch_of_commits(&self) -> bool {
+        self.is_batch && self.rest.get(COMMAND_HEAD_BYTES..).is_some_and(is_commit)
+    }
+
     /// Returns true if `payload` has as many commands as it states and nothing after them, if it
     /// states their highest timestamp, and if `is_valid` returns true for each.
     #[inline]

@@ -21,11 +21,13 @@
 //! The payload of a commit in one range begins with its timestamp. That of these commands begins
 //! with [`Timestamp::MAX`] instead, which no commit has.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use std::iter;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ChangeFeedRecord, Commit, CommitRequest, Decode, Encode, RangeId, Reader, RestoreMark,
-    StageRequest, TxnId, WireError,
+    ChangeFeedRecord, Commit, CommitRequest, Decode, Encode, RangeId, RangeIds, Reader,
+    RestoreMark, SessionId, StageRequest, TxnId, WireError,
 };
 
 use crate::{
@@ -33,7 +35,7 @@ use crate::{
     SpareParts,
     batch::BatchKind,
     command::{TAG_OFFSET, encoded_bytes, is_commit, proposed_ts_of},
-    part::{PREPARE, PREPARE_ALONE, begin, check, count, put_ranges, ranges},
+    part::{PREPARE, PREPARE_ALONE, begin, check, count, decode_ranges, put_ranges},
 };
 
 const INVALID_BATCH: WireError = WireError::Invalid("no replica proposes such a batch");
@@ -273,7 +275,7 @@ impl Command {
     pub fn from_payload(payload: Bytes) -> Result<Self, WireError> {
         let (commands, spare) = (Commands::of(&payload), &mut SpareParts::default());
         if !commands.is_batch() {
-            return Self::decode(payload, spare);
+            return Self::decode(payload);
         }
         let mut decoded = Vec::new();
         Self::decode_all(&payload, spare, &mut decoded)?;
@@ -294,12 +296,10 @@ impl Command {
         decoded: &mut Vec<Self>,
     ) -> Result<(), WireError> {
         if !Commands::of(payload).is_batch() {
-            decoded.push(Self::decode(payload.clone(), spare)?);
-            return Ok(());
+            return Self::decode_next((payload, payload), spare, decoded);
         }
         let is_valid = Commands::check(payload, |encoded| {
-            let command = Self::decode(payload.slice_ref(encoded.payload), spare);
-            command.map(|command| decoded.push(command)).is_ok()
+            Self::decode_next((payload, encoded.payload), spare, decoded).is_ok()
         });
         let kind = decoded.first().and_then(Self::batch_kind);
         if is_valid && kind.is_some() && decoded.iter().all(|it| it.batch_kind() == kind) {
@@ -307,6 +307,34 @@ impl Command {
         }
         decoded.clear();
         Err(INVALID_BATCH)
+    }
+
+    /// Appends what [`Command::decode`] returns for a `command` within an `entry`. Builds the
+    /// frequent steps of two-phase commit in their place, because a command is costly to move.
+    #[inline(always)]
+    fn decode_next(
+        (entry, command): (&Bytes, &[u8]),
+        spare: &mut SpareParts,
+        decoded: &mut Vec<Self>,
+    ) -> Result<(), WireError> {
+        let ts = proposed_ts_of(command);
+        match command
+            .get(TAG_OFFSET..)
+            .filter(|_| !is_commit(command) && ts <= Timestamp::MAX_COMMIT)
+        {
+            Some([tag @ (PREPARE | PREPARE_ALONE), rest @ ..]) => {
+                let mut prepare = spare.take();
+                prepare.decode_in_place((*tag, ts), Reader::new(entry.slice_ref(rest)))?;
+                decoded.extend(iter::once_with(|| Self::Prepare(prepare)));
+            }
+            Some([RESOLVE, id @ .., 1]) if id.len() == size_of::<TxnId>() => {
+                let mut id = id;
+                let txn = TxnId { session: SessionId(id.get_u64_le()), sequence: id.get_u64_le() };
+                decoded.extend(iter::once_with(|| Self::Resolve { txn, commit_ts: Some(ts) }));
+            }
+            _ => decoded.push(Self::decode(entry.slice_ref(command))?),
+        }
+        Ok(())
     }
 
     #[inline]
@@ -331,7 +359,7 @@ impl Command {
     }
 
     /// Like [`Command::from_payload`], but refuses a batch.
-    fn decode(payload: Bytes, spare: &mut SpareParts) -> Result<Self, WireError> {
+    fn decode(payload: Bytes) -> Result<Self, WireError> {
         if is_commit(&payload) {
             return CommitCommand::from_payload(payload).map(Self::Commit);
         }
@@ -343,11 +371,12 @@ impl Command {
         let mut has_no_ts = false;
         let command = match reader.u8()? {
             tag @ (PREPARE | PREPARE_ALONE) => {
-                Self::Prepare(spare.boxed(Prepare::decode((tag, ts), &mut reader)?))
+                let mut prepare = Box::new(Prepare::empty());
+                return prepare.decode_in_place((tag, ts), reader).map(|()| Self::Prepare(prepare));
             }
             DECIDE => {
-                let commits = reader.bool()?;
-                let participants = ranges(&mut reader)?;
+                let (commits, mut participants) = (reader.bool()?, RangeIds::new());
+                decode_ranges(&mut reader, &mut participants)?;
                 let request = CommitRequest::decode(&mut reader)?;
                 check(&request.commit)?;
                 if request.commit.is_staged() {
@@ -384,8 +413,7 @@ impl Command {
             FORGET => {
                 has_no_ts = true;
                 let count = reader.u16()?;
-                let txns = (0..count).map(|_| TxnId::decode(&mut reader)).collect::<Result<_, _>>();
-                Self::Forget(txns?)
+                Self::Forget(reader.list(count.into())?)
             }
             INHERIT_WRITES => match Commit::decode(&mut reader)? {
                 // Spans that were cut at long bounds may exceed the limits of a commit.

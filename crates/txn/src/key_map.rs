@@ -3,25 +3,27 @@
 //! Most maps have few keys, which come and go. So the first [`MAX_HASHED`] are in a hash table,
 //! which a search for a span scans. Only further keys are in a B-tree.
 //!
-//! Keys compare their first bytes as integers, because a call of `memcmp` would be most of the
-//! cost. A key of up to 23 bytes also takes no allocation. PostgreSQL's sort calls this
-//! *abbreviated keys*.
+//! Hashed keys share the memory of the caller's. The others are [abbreviated](abbreviate), so one
+//! of up to 23 bytes takes no allocation either.
 
 use std::{
     borrow::Cow,
     collections::{BTreeMap, btree_map::Entry},
-    hash::BuildHasher,
-    ops::{Bound, RangeBounds},
+    hash::{BuildHasher, Hasher},
+    ops::Bound,
+    ptr,
 };
 
+use bytes::Bytes;
 use hashbrown::{DefaultHashBuilder, HashTable};
+use palisade_base::abbreviate;
 
 const MAX_HASHED: usize = 256;
 
 const HEAD_BYTES: usize = 23;
 
 /// Is ordered like its bytes.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key<'a> {
     /// The first bytes, big-endian and padded with zeros, and then their number.
     head: (u64, u64, u64),
@@ -29,15 +31,11 @@ struct Key<'a> {
 }
 
 impl<'a> Key<'a> {
-    #[inline]
     fn new(key: &'a [u8]) -> Self {
-        let (head, tail) = key.split_at(key.len().min(HEAD_BYTES));
-        let mut words = [[0; 8]; 3];
-        words.as_flattened_mut()[..head.len()].copy_from_slice(head);
-        words.as_flattened_mut()[HEAD_BYTES] = head.len() as u8;
+        let last = abbreviate(key, 16) & !0xff | key.len().min(HEAD_BYTES) as u64;
         Self {
-            head: words.map(u64::from_be_bytes).into(),
-            tail: (!tail.is_empty()).then_some(tail.into()),
+            head: (abbreviate(key, 0), abbreviate(key, 8), last),
+            tail: (key.len() > HEAD_BYTES).then(|| key[HEAD_BYTES..].into()),
         }
     }
 
@@ -50,7 +48,7 @@ impl<'a> Key<'a> {
 /// No key is in both collections.
 #[derive(Debug)]
 pub(crate) struct KeyMap<V> {
-    hashed: HashTable<(Key<'static>, V)>,
+    hashed: HashTable<(Bytes, V)>,
     hasher: DefaultHashBuilder,
     ordered: BTreeMap<Key<'static>, V>,
 }
@@ -67,14 +65,16 @@ impl<V> KeyMap<V> {
         self.hashed.is_empty() && self.ordered.is_empty()
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn get<'a>(&'a self, key: &'a [u8]) -> Option<&'a V> {
         if self.is_empty() {
             return None;
         }
-        let key = Key::new(key);
-        let hashed = self.hashed.find(self.hasher.hash_one(&key), |(other, _)| *other == key);
-        hashed.map(|(_, value)| value).or_else(|| self.ordered.get(&key))
+        match self.hashed.find(hash_of(key, &self.hasher), has_key(key)) {
+            None if self.ordered.is_empty() => None,
+            None => self.ordered.get(&Key::new(key)),
+            Some((_, value)) => Some(value),
+        }
     }
 
     /// Returns the values of the keys from `begin` on and below `end`. Their order is the same in
@@ -88,42 +88,53 @@ impl<V> KeyMap<V> {
         begin: &'a [u8],
         end: Option<&'a [u8]>,
     ) -> impl Iterator<Item = &'a V> {
+        let is_within = |key: &[u8]| begin <= key && end.is_none_or(|end| key < end);
+        let mut hashed: Vec<_> = self.hashed.iter().filter(|(key, _)| is_within(key)).collect();
+        hashed.sort_unstable_by_key(|(key, _)| key);
         let end = end.map(Key::new).map_or(Bound::Unbounded, Bound::Excluded);
-        let bounds = (Bound::Included(Key::new(begin)), end);
-        let hashed = self.hashed.iter().map(|(key, value)| (key, value));
-        let mut hashed: Vec<_> = hashed.filter(|(key, _)| bounds.contains(key)).collect();
-        hashed.sort_unstable_by_key(|(key, _)| *key);
-        hashed.into_iter().chain(self.ordered.range(bounds)).map(|(_, value)| value)
+        let ordered = self.ordered.range((Bound::Included(Key::new(begin)), end));
+        hashed.into_iter().map(|(_, value)| value).chain(ordered.map(|(_, value)| value))
     }
 
     #[inline]
-    pub(crate) fn get_or_insert_with(&mut self, key: &[u8], new: impl FnOnce() -> V) -> &mut V {
-        let (Self { hashed, hasher, ordered }, key) = (self, Key::new(key).into_owned());
-        let (hash, is_key) = (hasher.hash_one(&key), |(other, _): &(Key<'_>, V)| *other == key);
-        if hashed.len() >= MAX_HASHED && hashed.find(hash, is_key).is_none()
-            || ordered.contains_key(&key)
+    pub(crate) fn get_or_insert_with(&mut self, key: &Bytes, new: impl FnOnce() -> V) -> &mut V {
+        let Self { hashed, hasher, ordered } = self;
+        let hash = hash_of(key, hasher);
+        if hashed.len() >= MAX_HASHED && hashed.find(hash, has_key(key)).is_none()
+            || !ordered.is_empty() && BTreeMap::contains_key(ordered, &Key::new(key))
         {
-            return ordered.entry(key).or_insert_with(new);
+            return ordered.entry(Key::new(key).into_owned()).or_insert_with(new);
         }
-        let entry = hashed.entry(hash, is_key, |(key, _)| hasher.hash_one(key));
-        &mut entry.or_insert_with(|| (key, new())).into_mut().1
+        let entry = hashed.entry(hash, has_key(key), |(key, _)| hash_of(key, hasher));
+        &mut entry.or_insert_with(|| (key.clone(), new())).into_mut().1
     }
 
     /// Passes the value of a key to `is_removed`, and removes the key if that returns true.
     #[inline]
     pub(crate) fn remove_if(&mut self, key: &[u8], is_removed: impl FnOnce(&mut V) -> bool) {
-        let key = Key::new(key);
-        let hash = self.hasher.hash_one(&key);
-        if let Ok(mut entry) = self.hashed.find_entry(hash, |(other, _)| *other == key) {
+        if let Ok(mut entry) = self.hashed.find_entry(hash_of(key, &self.hasher), has_key(key)) {
             if is_removed(&mut entry.get_mut().1) {
                 entry.remove();
             }
-        } else if let Entry::Occupied(mut entry) = self.ordered.entry(key.into_owned())
+        } else if let Entry::Occupied(mut entry) = self.ordered.entry(Key::new(key).into_owned())
             && is_removed(entry.get_mut())
         {
             entry.remove();
         }
     }
+}
+
+#[inline(always)]
+fn hash_of(key: &[u8], hasher: &DefaultHashBuilder) -> u64 {
+    let mut hasher = hasher.build_hasher();
+    hasher.write(key);
+    hasher.finish()
+}
+
+/// A key is usually removed by the slice that has added it, which needs no comparison.
+#[inline(always)]
+fn has_key<V>(key: &[u8]) -> impl Fn(&(Bytes, V)) -> bool {
+    move |(other, _)| ptr::eq(key, &other[..]) || key == other
 }
 
 #[cfg(test)]
@@ -152,7 +163,7 @@ mod tests {
             let [one, other] = [(); 2].map(|()| key(random.usize(..3 * MAX_HASHED)));
             // The map grows and shrinks in turns.
             if random.u8(..4) < [3, 1][step / (8 * MAX_HASHED) % 2] {
-                let value = *map.get_or_insert_with(&one, || step);
+                let value = *map.get_or_insert_with(&one.clone().into(), || step);
                 assert_eq!(value, *model.entry(one.clone()).or_insert(step));
             } else {
                 map.remove_if(&one, |value| Some(*value) == model.remove(&one));

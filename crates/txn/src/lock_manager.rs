@@ -308,7 +308,8 @@ impl<C: Copy, R> LockManager<C, R> {
         if self.planted.is(TxnFault::ForgetReadLocks) {
             return Vec::new();
         }
-        let mut keys: SmallVec<[_; 4]> = writes.keys().collect();
+        let mut keys = SmallVec::<[_; 4]>::new();
+        writes.keys().for_each(|key| keys.push(key));
         keys.sort_unstable();
         let is_named = |span: &Span| {
             let is_key = span.is_key() && keys.binary_search(&&span.begin).is_ok();

@@ -113,6 +113,7 @@ impl<'a> Reach<'a> {
 fn add(holds: &mut Holds, hold: Hold) {
     match holds.binary_search_by_key(&hold.owner, |hold| hold.owner) {
         Ok(at) => holds[at].strength = holds[at].strength.max(hold.strength),
+        Err(at) if at == holds.len() => holds.push(hold),
         Err(at) => holds.insert(at, hold),
     }
 }
@@ -128,13 +129,14 @@ impl LockSpans {
         self.pieces.holders(span).chain(holds.flatten().copied())
     }
 
-    /// Returns true if no owner holds any part of a span. For a key, this is faster than
+    /// Returns true if no owner but `own` holds any part of a span. For a key, this is faster than
     /// [`LockSpans::holders`].
-    pub(crate) fn is_free(&self, span: &Span) -> bool {
+    pub(crate) fn is_free(&self, span: &Span, own: Option<TxnId>) -> bool {
+        let is_own = |hold: Hold| Some(hold.owner) == own;
         if span.is_key() && self.pieces.pieces.is_empty() {
-            return self.keys.get(&span.begin).is_none();
+            return self.keys.get(&span.begin).is_none_or(|it| it.iter().copied().all(is_own));
         }
-        self.holders(span).next().is_none()
+        self.holders(span).all(is_own)
     }
 
     /// Adds a lock. Where its owner has one already, the stronger of the two counts.

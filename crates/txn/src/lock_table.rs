@@ -230,7 +230,7 @@ impl LockTable {
 
     /// Returns the spans that a transaction has locked.
     pub fn spans_of(&self, txn: TxnId) -> impl Iterator<Item = &Span> {
-        self.owners.get(&txn).into_iter().flat_map(|owner| &owner.locks).map(|(span, _)| span)
+        self.owners.get(&txn).map_or(&[][..], |owner| &owner.locks).iter().map(|(span, _)| span)
     }
 
     /// Makes a transaction keep its locks until [`LockTable::resolve`]. Its waiting requests end as
@@ -240,19 +240,21 @@ impl LockTable {
     ///
     /// If the transaction is not registered.
     pub fn prepare(&mut self, txn: TxnId) {
-        let mut gone = VecDeque::new();
         let owner = self.owners.get_mut(&txn).expect("a transaction with locks is registered");
         if owner.prepared.is_some() {
             return;
         }
+        let born =
+            std::mem::replace(&mut owner.priority, Priority { start_ts: Timestamp::ZERO, txn });
+        owner.prepared = Some(born);
+        if owner.waiting.is_empty() {
+            return;
+        }
+        let mut gone = VecDeque::new();
         for ticket in std::mem::take(&mut owner.waiting) {
-            let place = (self.owners[&txn].priority, ticket);
-            self.leave(place, &mut gone);
+            self.leave((born, ticket), &mut gone);
             self.events.push_back((ticket, LockEvent::Wounded));
         }
-        let owner = self.owners.get_mut(&txn).expect("it was there just now");
-        let oldest = Priority { start_ts: Timestamp::ZERO, txn };
-        owner.prepared = Some(std::mem::replace(&mut owner.priority, oldest));
         // Last, or a request of the same age could still wound it.
         self.wake(gone);
     }
@@ -280,7 +282,7 @@ impl LockTable {
 
     /// Returns true if a request of a transaction waits for locks.
     pub fn is_waiting(&self, txn: TxnId) -> bool {
-        self.owners.get(&txn).is_some_and(|owner| !owner.waiting.is_empty())
+        !self.waiting.is_empty() && self.owners.get(&txn).is_some_and(|it| !it.waiting.is_empty())
     }
 
     /// Returns true if a request of an older transaction waits for the locks of a prepared one.
@@ -372,12 +374,13 @@ impl LockTable {
         self.waiting.first_key_value().is_some_and(|((oldest, _), _)| *oldest <= priority)
     }
 
-    /// Returns true if a request meets no lock and no older request, as most do.
+    /// Returns true if a request meets no lock of others and no older request, as most do.
     fn is_uncontended(&self, request: &LockRequest) -> bool {
+        let own = request.keeps.then_some(request.priority.txn);
         self.footprints.is_empty()
             && request.footprint.is_none()
             && !self.has_older_waiter(request.priority)
-            && request.wants.iter().all(|(span, _)| self.spans.is_free(span))
+            && request.wants.iter().all(|(span, _)| self.spans.is_free(span, own))
     }
 
     /// Returns true if a request would be granted at once, and would take no locks from others.
@@ -397,7 +400,9 @@ impl LockTable {
     pub fn resolve(&mut self, txn: TxnId) {
         let mut gone = VecDeque::new();
         self.remove(txn, &mut gone);
-        self.wake(gone);
+        if !gone.is_empty() {
+            self.wake(gone);
+        }
     }
 
     /// Takes the next event: the ticket of a request that had to wait, and how it ended. The caller

@@ -257,9 +257,7 @@ impl Encode for TxnMessage {
                     ballot.encode(out);
                     out.put_u64_le(until_ts.to_bits());
                 }
-                out.put_u8(u8::from(*blocks_older));
-                out.put_u8(u8::from(*is_repeated));
-                out.put_u8(u8::from(vote.is_ok()));
+                out.extend_from_slice(&[*blocks_older, *is_repeated, vote.is_ok()].map(u8::from));
                 match vote {
                     Ok(prepare_ts) => out.put_u64_le(prepare_ts.to_bits()),
                     Err(rejection) => rejection.encode(out),
@@ -304,7 +302,7 @@ impl TxnMessage {
     /// # Errors
     ///
     /// [`WireError`] if the tag is unknown, or the message is malformed. Not retryable.
-    #[inline]
+    #[inline(always)]
     pub fn decode_after(tag: u8, reader: &mut Reader) -> Result<Self, WireError> {
         Ok(match tag {
             1 => Self::Prepare(Box::new(PrepareRequest {

@@ -234,6 +234,7 @@ impl OutcomeTable {
     }
 
     /// Returns true if [`OutcomeTable::forget_expired`] may make room at `now_ts`.
+    #[inline]
     pub fn expires(&self, now_ts: Timestamp) -> bool {
         self.queue.first().is_some_and(|(queued_ts, _)| *queued_ts < now_ts)
     }
@@ -300,7 +301,14 @@ impl OutcomeTable {
     /// Checks a limited number of sessions, and forgets those whose requests have all expired
     /// before `now_ts`. Call it for every commit that is applied, before the lookup, even if the
     /// commit is then refused: a full table thus makes room while it refuses everything.
+    #[inline]
     pub fn forget_expired(&mut self, now_ts: Timestamp) {
+        if self.expires(now_ts) {
+            self.check_queued(now_ts);
+        }
+    }
+
+    fn check_queued(&mut self, now_ts: Timestamp) {
         for _ in 0..FORGOTTEN_PER_COMMIT {
             let Some((queued_ts, id)) = self.queue.first().copied() else { return };
             if queued_ts >= now_ts {
@@ -521,7 +529,7 @@ impl SessionOutcomes {
 
     /// Returns the index of a sequence, or where to insert it. Checks the end first, because
     /// sequences arrive nearly in order.
-    #[inline]
+    #[inline(always)]
     fn find(&self, sequence: u64) -> Result<usize, usize> {
         match self.outcomes.back() {
             Some(last) if last.sequence >= sequence => {

@@ -58,6 +58,7 @@ pub struct Decide {
 
 impl Prepare {
     /// Returns the bytes of its writes and of the spans that it has read.
+    #[inline]
     pub fn bytes(&self) -> usize {
         self.reads.iter().map(Span::bytes).sum::<usize>() + self.writes.bytes()
     }
@@ -84,36 +85,50 @@ impl Prepare {
         part_payload_bytes(self.bytes(), &self.writes, &self.participants)
     }
 
+    /// Returns a part to decode into.
+    pub(crate) fn empty() -> Self {
+        let (txn, ts) = (TxnId { session: SessionId(0), sequence: 0 }, Timestamp::ZERO);
+        Self {
+            proposed_ts: ts,
+            txn,
+            owner: txn,
+            start_ts: ts,
+            coordinator: RangeId::CONTROL,
+            participants: RangeIds::new(),
+            settled_below: 0,
+            expires_ts: ts,
+            reads: Vec::new(),
+            writes: Commit::new(),
+            is_alone: false,
+            deadline_ts: ts,
+        }
+    }
+
+    /// Decodes the rest of a payload after its tag, into a part whose lists are empty.
     #[inline]
-    pub(crate) fn decode(
+    pub(crate) fn decode_in_place(
+        &mut self,
         (tag, proposed_ts): (u8, Timestamp),
-        reader: &mut Reader,
-    ) -> Result<Self, WireError> {
+        mut reader: Reader,
+    ) -> Result<(), WireError> {
         let id = |session, sequence| TxnId { session: SessionId(session), sequence };
         let [session, sequence, owner_session, owner_sequence, start_ts] = reader.u64s()?;
-        let (coordinator, participants) = (RangeId(reader.u32()?), ranges(reader)?);
-        let ([settled_below, expires_ts], mut reads) = (reader.u64s()?, Vec::new());
+        (self.proposed_ts, self.start_ts) = (proposed_ts, Timestamp::from_bits(start_ts));
+        (self.txn, self.owner) = (id(session, sequence), id(owner_session, owner_sequence));
+        (self.coordinator, self.is_alone) = (RangeId(reader.u32()?), tag == PREPARE_ALONE);
+        decode_ranges(&mut reader, &mut self.participants)?;
+        let [settled_below, expires_ts] = reader.u64s()?;
+        (self.settled_below, self.expires_ts) = (settled_below, Timestamp::from_bits(expires_ts));
         for _ in 0..reader.u16()? {
-            reads.push(Span::decode(reader)?);
+            self.reads.push(Span::decode(&mut reader)?);
         }
-        let prepare = Self {
-            proposed_ts,
-            txn: id(session, sequence),
-            owner: id(owner_session, owner_sequence),
-            start_ts: Timestamp::from_bits(start_ts),
-            coordinator,
-            participants,
-            settled_below,
-            expires_ts: Timestamp::from_bits(expires_ts),
-            reads,
-            writes: Commit::decode(reader)?,
-            is_alone: tag == PREPARE_ALONE,
-            deadline_ts: match reader.remaining() {
-                0 => Timestamp::MAX,
-                _ => decode_deadline_ts(reader)?,
-            },
+        self.writes.decode_in_place(&mut reader)?;
+        self.deadline_ts = match reader.remaining() {
+            0 => Timestamp::MAX,
+            _ => decode_deadline_ts(&mut reader)?,
         };
-        check(&prepare.writes).map(|()| prepare)
+        check(&self.writes)?;
+        reader.finish()
     }
 }
 
@@ -148,14 +163,13 @@ pub(crate) fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
     ranges.iter().for_each(|range| out.put_u32_le(range.0));
 }
 
-#[inline]
-pub(crate) fn ranges(reader: &mut Reader) -> Result<RangeIds, WireError> {
-    let (ParticipantCount(count), mut ranges) =
-        (ParticipantCount::decode(reader)?, RangeIds::new());
+#[inline(always)]
+pub(crate) fn decode_ranges(reader: &mut Reader, ranges: &mut RangeIds) -> Result<(), WireError> {
+    let ParticipantCount(count) = ParticipantCount::decode(reader)?;
     for _ in 0..count {
         ranges.push(RangeId(reader.u32()?));
     }
-    Ok(ranges)
+    Ok(())
 }
 
 /// Begins the payload of a command other than a commit in one range.
@@ -182,6 +196,7 @@ pub(crate) fn decode_deadline_ts(reader: &mut Reader) -> Result<Timestamp, WireE
 }
 
 /// Checks the part of a transaction in one range, which may be empty.
+#[inline(always)]
 pub(crate) fn check(commit: &Commit) -> Result<(), WireError> {
     if !commit.is_empty() && commit.check().is_err() {
         return Err(WireError::Invalid("no replica proposes such a part of a transaction"));

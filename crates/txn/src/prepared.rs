@@ -119,6 +119,7 @@ impl Prepared {
     }
 
     /// Returns about how many bytes it takes in a snapshot, without its chunks.
+    #[inline]
     fn bytes(&self) -> u64 {
         // A computed write has an operand and a result.
         (self.prepare.bytes() + 16 * self.prepare.writes.keys_read().count()) as u64
@@ -238,7 +239,7 @@ impl PreparedTable {
 
     /// Returns true if a transaction may write one of the keys that another has staged.
     pub fn intersects(&self, footprint: &Footprint) -> bool {
-        self.iter().flat_map(|it| &it.prepare.writes.writes).any(|it| footprint.holds(&it.key))
+        self.any(|it| it.prepare.writes.writes.iter().any(|write| footprint.holds(&write.key)))
             || self.spans.iter().any(|(begin, (end, _))| footprint.meets(begin, end.as_deref()))
             || self.footprints.values().any(|other| other.intersects(footprint))
     }
@@ -252,6 +253,11 @@ impl PreparedTable {
     /// Returns all prepared transactions, sorted by their ids.
     pub fn iter(&self) -> impl Iterator<Item = &Prepared> + Clone {
         self.transactions.sorted().map(|(_, (prepared, _))| prepared)
+    }
+
+    /// Returns true if `predicate` does for a prepared transaction.
+    pub fn any(&self, predicate: impl Fn(&Prepared) -> bool) -> bool {
+        self.transactions.unordered().any(|(prepared, _)| predicate(prepared))
     }
 
     /// Returns the lowest floor, or `None` if no transaction is prepared.
@@ -290,6 +296,9 @@ impl PreparedTable {
 
     /// Returns a transaction that writes a key which a commit checks, writes or deletes.
     pub fn writer_among(&self, commit: &Commit) -> Option<TxnId> {
+        if self.has_only_keys() && commit.deleted_spans().is_empty() {
+            return commit.keys().find_map(|key| self.keys.get(key).copied());
+        }
         let of_key = commit.keys().find_map(|key| self.writer_of(key, ALL));
         of_key.or_else(|| {
             let mut spans = commit.deleted_spans().iter();
@@ -305,12 +314,17 @@ impl PreparedTable {
 
     /// Returns the transaction that writes a key, if it must be waited for.
     pub fn writer_of(&self, key: &[u8], until: Until) -> Option<TxnId> {
-        if self.spans.is_empty() && self.footprints.is_empty() {
+        if self.has_only_keys() {
             return self.keys.get(key).copied().filter(|txn| self.is_due(txn, until));
         }
         let writer = self.keys.get(key).or_else(|| self.deleter_of(key));
         let staged = self.footprints.iter().filter(|(_, it)| it.holds(key)).map(|(txn, _)| txn);
         writer.into_iter().chain(staged).copied().find(|txn| self.is_due(txn, until))
+    }
+
+    #[inline]
+    fn has_only_keys(&self) -> bool {
+        self.spans.is_empty() && self.footprints.is_empty()
     }
 
     /// Returns the transaction that deletes a span with a key.

@@ -69,11 +69,22 @@ impl<V> TxnMap<V> {
     /// Removes a transaction. The last one of a burst frees its memory.
     #[inline]
     pub fn remove(&mut self, txn: TxnId) -> Option<V> {
-        let removed = self.0.remove(&txn);
-        if self.0.is_empty() && self.0.capacity() > KEPT_ENTRIES {
+        self.remove_if(txn, |_| true)
+    }
+
+    /// Like [`TxnMap::remove`], if `is_removed` returns true for its value.
+    #[inline(always)]
+    pub(crate) fn remove_if(
+        &mut self,
+        txn: TxnId,
+        is_removed: impl FnOnce(&V) -> bool,
+    ) -> Option<V> {
+        // Before the removal, so that the value moves only once.
+        if self.0.len() == 1 && self.0.capacity() > KEPT_ENTRIES {
             self.0.shrink_to(KEPT_ENTRIES / 2);
         }
-        removed
+        let Entry::Occupied(entry) = self.0.entry(txn) else { return None };
+        is_removed(entry.get()).then(|| entry.remove())
     }
 
     /// Returns the values in a random order, for a result such as a minimum.

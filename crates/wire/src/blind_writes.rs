@@ -4,7 +4,7 @@ use bytes::Buf;
 
 use crate::{
     MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, check_key,
-    commit::{ABSENT, KNOWS_DEADLINES, MAKES_ROOM, VALUE},
+    commit::encoding::{ABSENT, KNOWS_DEADLINES, MAKES_ROOM, VALUE},
     take_bytes,
 };
 

@@ -161,9 +161,23 @@ impl Reader {
     /// Reads a fixed number of bytes.
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
         self.need(N)?;
-        let mut array = [0; N];
-        self.bytes.copy_to_slice(&mut array);
+        let array = *self.bytes.first_chunk().expect("it has so many bytes");
+        self.bytes.advance(N);
         Ok(array)
+    }
+
+    /// Reads `count` items. Reserves memory for 64 at most, because the count is untrusted.
+    ///
+    /// # Errors
+    ///
+    /// That of the first item that can't be decoded. Not retryable.
+    #[inline]
+    pub fn list<T: Decode>(&mut self, count: usize) -> Result<Vec<T>, WireError> {
+        let mut items = Vec::with_capacity(count.min(64));
+        for _ in 0..count {
+            items.push(T::decode(self)?);
+        }
+        Ok(items)
     }
 
     /// Reads bytes preceded by a `u32` length. The result shares the message's buffer.

@@ -1,17 +1,18 @@
 //! The commit of a transaction in one range: writes of several keys, and the conditions under which
 //! they take effect.
 
-use std::hint::cold_path;
+pub(crate) mod encoding;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use std::{hint::cold_path, ops::Deref};
+
+use bytes::Bytes;
 use palisade_clock::Timestamp;
 use smallvec::SmallVec;
 
 use crate::{
-    Arithmetic, BytesLike, Deadline, DeadlineChange, Decode, Encode, KeySpan, MAX_CHUNKS,
-    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, Rejection,
-    SessionId, Span, TxnId, WireError, check_bounds, check_key, check_transaction_size,
-    codec::put_bytes, without_system_keys,
+    Arithmetic, BytesLike, Deadline, DeadlineChange, KeySpan, MAX_CHUNKS, MAX_COMMIT_BYTES,
+    MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Rejection, Span, TxnId,
+    check_bounds, check_key, check_transaction_size, without_system_keys,
 };
 
 /// A commit and the fields that make its retries idempotent.
@@ -39,8 +40,8 @@ pub struct Commit {
     /// The conditions. If one does not hold, no key is changed.
     pub conditions: Vec<Condition>,
     /// The spans whose keys are deleted, before the writes take effect. They are in order and not
-    /// empty, and no two of them overlap or touch. Boxed, because a commit is moved many times.
-    deleted_spans: Box<[Span]>,
+    /// empty, and no two of them overlap or touch.
+    deleted_spans: DeletedSpans,
     /// The writes. If several write the same key, the last one takes effect.
     pub writes: Writes,
     /// The number of [chunks](crate::StageRequest) that hold the writes instead. Only for a part of
@@ -58,6 +59,37 @@ pub struct Commit {
     /// read leases. Only a client's request encodes it, and only for the part of the range that
     /// decides. From version 21 on.
     pub deadline_ts: Timestamp,
+}
+
+const _: () = assert!(size_of::<Commit>() <= 128, "each move of more calls `memcpy`");
+
+/// A list of spans in one word, because few commits have any. An empty list is `None`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::box_collection, reason = "a boxed slice takes two words")]
+struct DeletedSpans(Option<Box<Vec<Span>>>);
+
+impl DeletedSpans {
+    fn new(spans: Vec<Span>) -> Self {
+        Self((!spans.is_empty()).then(|| Box::new(spans)))
+    }
+
+    #[inline]
+    fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    fn take(&mut self) -> Vec<Span> {
+        self.0.take().map_or_else(Vec::new, |spans| *spans)
+    }
+}
+
+impl Deref for DeletedSpans {
+    type Target = [Span];
+
+    #[inline]
+    fn deref(&self) -> &[Span] {
+        self.0.as_deref().map_or(&[], Vec::as_slice)
+    }
 }
 
 /// The writes of a commit. Most have one, which takes no allocation.
@@ -80,8 +112,13 @@ impl Write {
     /// [`Rejection::KeySize`] or [`Rejection::ValueSize`]. Not retryable.
     #[inline]
     pub fn check(&self) -> Result<(), Rejection> {
+        self.check_with(MAX_VALUE_BYTES)
+    }
+
+    #[inline]
+    fn check_with(&self, max_value_bytes: usize) -> Result<(), Rejection> {
         check_key(&self.key)?;
-        self.value.bytes().map_or(Ok(()), |value| check_value(value, MAX_VALUE_BYTES))
+        self.value.bytes().map_or(Ok(()), |value| check_value(value, max_value_bytes))
     }
 
     /// Returns the size of its key and its value, in bytes.
@@ -202,7 +239,7 @@ impl Default for Commit {
     fn default() -> Self {
         Self {
             conditions: Vec::new(),
-            deleted_spans: Box::default(),
+            deleted_spans: DeletedSpans::default(),
             writes: Writes::new(),
             staged_chunks: 0,
             wants_results: false,
@@ -216,10 +253,12 @@ impl Default for Commit {
 impl Clone for Commit {
     fn clone(&self) -> Self {
         // A `SmallVec` takes twice as long for its one write.
-        let writes = match &self.writes[..] {
-            [only] => Writes::from_buf([only.clone()]),
-            _ => self.writes.clone(),
-        };
+        if let Some(only) = self.only_write() {
+            let (conditions, deleted_spans) = Default::default();
+            let writes = Writes::from_buf([only.clone()]);
+            return Self { conditions, deleted_spans, writes, ..*self };
+        }
+        let writes = self.writes.clone();
         let (conditions, deleted_spans) = (self.conditions.clone(), self.deleted_spans.clone());
         Self { conditions, deleted_spans, writes, ..*self }
     }
@@ -229,6 +268,20 @@ impl Commit {
     /// Creates a commit without conditions or writes.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Removes the conditions, the deleted spans and the writes. Keeps the memory for a few.
+    #[inline]
+    pub fn clear_parts(&mut self) {
+        const KEPT_WRITES: usize = 4;
+        if self.conditions.is_empty()
+            && self.deleted_spans.is_empty()
+            && self.writes.capacity() <= KEPT_WRITES
+        {
+            self.writes.clear();
+        } else {
+            (self.conditions, self.deleted_spans, self.writes) = Default::default();
+        }
     }
 
     /// Adds a write of a key.
@@ -260,7 +313,7 @@ impl Commit {
         if span.is_empty() {
             return;
         }
-        let mut spans = std::mem::take(&mut self.deleted_spans).into_vec();
+        let mut spans = self.deleted_spans.take();
         spans.retain(|other| {
             let is_apart = !other.touches(&span);
             if !is_apart {
@@ -271,14 +324,14 @@ impl Commit {
             is_apart
         });
         spans.insert(spans.partition_point(|other| other.begin < span.begin), span);
-        self.deleted_spans = spans.into();
+        self.deleted_spans = DeletedSpans::new(spans);
     }
 
     /// Takes the system keys out of the deleted spans, as [`without_system_keys`] does.
     pub fn spare_system_keys(&mut self) {
         if !self.deleted_spans.is_empty() {
-            let spans = std::mem::take(&mut self.deleted_spans);
-            self.deleted_spans = spans.into_iter().flat_map(without_system_keys).collect();
+            let spans = self.deleted_spans.take().into_iter().flat_map(without_system_keys);
+            self.deleted_spans = DeletedSpans::new(spans.collect());
         }
     }
 
@@ -402,13 +455,14 @@ impl Commit {
     }
 
     /// Returns true if it has [keys that it reads](Commit::keys_read).
+    #[inline]
     pub fn depends_on_state(&self) -> bool {
-        self.keys_read().next().is_some()
+        !self.conditions.is_empty() || self.writes.iter().any(Write::reads_row)
     }
 
     /// Returns true if there are no conditions, no deleted spans and no writes.
     pub fn is_empty(&self) -> bool {
-        self.parts() == 0 && !self.is_staged()
+        self.writes.is_empty() && self.parts() == 0 && !self.is_staged()
     }
 
     /// Returns the number of conditions, deleted spans and writes.
@@ -433,12 +487,17 @@ impl Commit {
     /// Returns the total size of all keys, spans and values, in bytes.
     #[inline]
     pub fn bytes(&self) -> usize {
-        match &self.writes[..] {
-            [only] if self.parts() == 1 => only.bytes(),
-            _ => self.bytes_of_each_part(),
-        }
+        self.only_write().map_or_else(|| self.bytes_of_each_part(), Write::bytes)
     }
 
+    /// Returns the write of a commit that has no other part, as most have.
+    #[inline(always)]
+    fn only_write(&self) -> Option<&Write> {
+        let [only] = &self.writes[..] else { return None };
+        (self.conditions.is_empty() && self.deleted_spans.is_empty()).then_some(only)
+    }
+
+    #[inline(never)]
     fn bytes_of_each_part(&self) -> usize {
         let conditions = self.conditions.iter().map(|it| match &it.expected {
             Expected::Value(value) => it.key.len() + value.len(),
@@ -470,7 +529,9 @@ impl Commit {
         });
         Self {
             conditions: conditions.collect(),
-            deleted_spans: self.deleted_spans.iter().map(Span::detached).collect(),
+            deleted_spans: DeletedSpans::new(
+                self.deleted_spans.iter().map(Span::detached).collect(),
+            ),
             writes: writes.collect(),
             ..*self
         }
@@ -494,7 +555,16 @@ impl Commit {
     ///
     /// [`Rejection::KeySize`], [`Rejection::ValueSize`] or [`Rejection::CommitSize`]. None is
     /// retryable.
+    #[inline]
     pub fn check(&self) -> Result<(), Rejection> {
+        const { assert!(MAX_KEY_BYTES + MAX_PIECE_BYTES <= MAX_COMMIT_BYTES) };
+        match self.only_write() {
+            Some(only) if !self.is_staged() => only.check_with(MAX_PIECE_BYTES),
+            _ => self.check_all_parts(),
+        }
+    }
+
+    fn check_all_parts(&self) -> Result<(), Rejection> {
         self.check_each_part(MAX_PIECE_BYTES)?;
         let (parts, bytes) = (self.parts(), self.bytes());
         let is_mixed = self.is_staged() && parts > self.deleted_spans.len();
@@ -554,28 +624,6 @@ fn check_value(value: &[u8], max_bytes: usize) -> Result<(), Rejection> {
     if value.len() > max_bytes { Err(Rejection::value_size(value.len())) } else { Ok(()) }
 }
 
-/// A bit of the number of conditions, which is set if there are deleted spans. So other commits
-/// need no bytes for them.
-const HAS_DELETED_SPANS: u16 = 1 << 15;
-
-/// The bits for [`Commit::staged_chunks`], and for the flags of a commit.
-const IS_STAGED: u16 = 1 << 14;
-const WANTS_RESULTS: u16 = 1 << 13;
-pub(crate) const MAKES_ROOM: u16 = 1 << 12;
-pub(crate) const KNOWS_DEADLINES: u16 = 1 << 11;
-
-const _: () = assert!(MAX_COMMIT_PARTS < KNOWS_DEADLINES as usize);
-
-pub(crate) const ABSENT: u8 = 0;
-pub(crate) const VALUE: u8 = 1;
-const VERSION: u8 = 2;
-const ADD: u8 = 3;
-const MIN: u8 = 4;
-const MAX: u8 = 5;
-const AT_LEAST: u8 = 6;
-const EXPIRING: u8 = 7;
-const UNCHANGED: u8 = 8;
-
 impl CommitRequest {
     /// Returns the request, and leaves an empty commit in its place.
     #[inline]
@@ -585,167 +633,12 @@ impl CommitRequest {
     }
 }
 
-impl Encode for CommitRequest {
-    fn encode(&self, out: &mut BytesMut) {
-        let TxnId { session, sequence } = self.txn;
-        let head = [session.0, sequence, self.settled_below, self.expires_ts.to_bits()];
-        out.extend_from_slice(head.map(u64::to_le_bytes).as_flattened());
-        self.commit.encode(out);
-    }
-}
-
-impl Decode for CommitRequest {
-    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let [session, sequence, settled_below, expires_ts] = reader.u64s()?;
-        let txn = TxnId { session: SessionId(session), sequence };
-        let expires_ts = Timestamp::from_bits(expires_ts);
-        Ok(Self { txn, settled_below, expires_ts, commit: Commit::decode(reader)? })
-    }
-}
-
-impl Encode for Commit {
-    fn encode(&self, out: &mut BytesMut) {
-        let count = |n: usize| u16::try_from(n).expect("checked before it is sent");
-        let Self { conditions, deleted_spans, writes, staged_chunks, .. } = self;
-        let bit = |is_set, bit| if is_set { bit } else { 0 };
-        let conditions_and_flags = count(conditions.len())
-            | bit(!deleted_spans.is_empty(), HAS_DELETED_SPANS)
-            | bit(self.is_staged(), IS_STAGED)
-            | bit(self.wants_results, WANTS_RESULTS)
-            | bit(self.makes_room, MAKES_ROOM)
-            | bit(self.knows_deadlines, KNOWS_DEADLINES);
-        let head = [conditions_and_flags, count(writes.len())];
-        out.extend_from_slice(head.map(u16::to_le_bytes).as_flattened());
-        if self.is_staged() {
-            out.put_u16_le(*staged_chunks);
-        }
-        if !deleted_spans.is_empty() {
-            out.put_u16_le(count(deleted_spans.len()));
-            deleted_spans.iter().for_each(|span| span.encode(out));
-        }
-        for Condition { key, expected } in conditions {
-            put_bytes(out, key);
-            match expected {
-                Expected::Absent => out.put_u8(ABSENT),
-                Expected::Value(value) => {
-                    out.put_u8(VALUE);
-                    put_bytes(out, value);
-                }
-                Expected::Version(ts) => {
-                    out.put_u8(VERSION);
-                    out.put_u64_le(ts.to_bits());
-                }
-                Expected::StaysAtLeast(least) => {
-                    out.put_u8(AT_LEAST);
-                    out.put_i64_le(*least);
-                }
-            }
-        }
-        for Write { key, value } in writes {
-            put_bytes(out, key);
-            let (tag, number) = match value {
-                NewValue::Deleted => (ABSENT, None),
-                NewValue::Bytes(_) => (VALUE, None),
-                NewValue::Computed(Arithmetic::Add(number)) => (ADD, Some(number)),
-                NewValue::Computed(Arithmetic::Min(number)) => (MIN, Some(number)),
-                NewValue::Computed(Arithmetic::Max(number)) => (MAX, Some(number)),
-                NewValue::Expiring(_) => (EXPIRING, None),
-                NewValue::Unchanged(_) => (UNCHANGED, None),
-            };
-            out.put_u8(tag);
-            match value {
-                NewValue::Bytes(value) => put_bytes(out, value),
-                NewValue::Expiring(expiring) => {
-                    put_bytes(out, &expiring.0);
-                    expiring.1.encode(out);
-                }
-                NewValue::Unchanged(DeadlineChange { as_of_ts, deadline }) => {
-                    out.put_u64_le(as_of_ts.to_bits());
-                    deadline.encode(out);
-                }
-                NewValue::Deleted | NewValue::Computed(_) => {}
-            }
-            if let Some(number) = number {
-                out.put_i64_le(*number);
-            }
-        }
-    }
-}
-
-impl Decode for Commit {
-    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let (conditions, writes) = (reader.u16()?, reader.u16()?);
-        // Nothing is reserved from the counts, because they are untrusted.
-        let [wants_results, makes_room, knows_deadlines] =
-            [WANTS_RESULTS, MAKES_ROOM, KNOWS_DEADLINES].map(|bit| conditions & bit != 0);
-        let mut commit = Commit { wants_results, makes_room, knows_deadlines, ..Commit::new() };
-        if conditions & IS_STAGED != 0 {
-            commit.staged_chunks = reader.u16()?;
-            if !commit.is_staged() {
-                return Err(WireError::Invalid("a staged commit has no chunks"));
-            }
-        }
-        if conditions & HAS_DELETED_SPANS != 0 {
-            let spans = reader.u16()?;
-            if spans == 0 {
-                return Err(WireError::Invalid(
-                    "a commit says that it deletes spans, and has none",
-                ));
-            }
-            let mut decoded = Vec::<Span>::new();
-            for _ in 0..spans {
-                let span = Span::decode(reader)?;
-                let last = decoded.last();
-                if last.is_some_and(|last| last.touches(&span) || last.begin > span.begin) {
-                    return Err(WireError::Invalid("deleted spans overlap or are not in order"));
-                }
-                decoded.push(span);
-            }
-            commit.deleted_spans = decoded.into();
-        }
-        for _ in 0..conditions % KNOWS_DEADLINES {
-            let key = reader.bytes()?;
-            let expected = match reader.u8()? {
-                ABSENT => Expected::Absent,
-                VALUE => Expected::Value(reader.bytes()?),
-                VERSION => Expected::Version(Timestamp::from_bits(reader.u64()?)),
-                AT_LEAST => Expected::StaysAtLeast(reader.u64()?.cast_signed()),
-                tag => return Err(WireError::UnknownTag { what: "condition", tag }),
-            };
-            commit.conditions.push(Condition { key, expected });
-        }
-        for _ in 0..writes {
-            let key = reader.bytes()?;
-            let value = match reader.u8()? {
-                ABSENT => NewValue::Deleted,
-                VALUE => NewValue::Bytes(reader.bytes()?),
-                tag @ (ADD | MIN | MAX) => {
-                    let number = reader.u64()?.cast_signed();
-                    NewValue::Computed(match tag {
-                        ADD => Arithmetic::Add(number),
-                        MIN => Arithmetic::Min(number),
-                        _ => Arithmetic::Max(number),
-                    })
-                }
-                EXPIRING if knows_deadlines => {
-                    NewValue::Expiring(Box::new((reader.bytes()?, Deadline::decode(reader)?)))
-                }
-                UNCHANGED if knows_deadlines => NewValue::Unchanged(DeadlineChange {
-                    as_of_ts: Timestamp::from_bits(reader.u64()?),
-                    deadline: Deadline::decode(reader)?,
-                }),
-                tag => return Err(WireError::UnknownTag { what: "write", tag }),
-            };
-            commit.writes.push(Write { key, value });
-        }
-        Ok(commit)
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use bytes::BytesMut;
+
     use super::*;
-    use crate::{MAX_KEY_BYTES, SessionId};
+    use crate::{Decode, Encode, Reader, SessionId};
 
     fn commit(conditions: Vec<Condition>, writes: Vec<Write>) -> Commit {
         Commit { conditions, writes: writes.into(), ..Commit::new() }

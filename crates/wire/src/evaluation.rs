@@ -93,7 +93,7 @@ impl Evaluation {
 
     /// Replaces the arithmetic of the evaluated commit by the integers. Returns `None` if the
     /// commit can't take effect.
-    #[inline]
+    #[inline(always)]
     pub fn fill_in<'a>(&self, commit: &'a mut Commit) -> Option<&'a mut Commit> {
         let Self::Holds(integers) = self else { return None };
         let mut integers = integers.iter();

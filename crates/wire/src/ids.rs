@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
@@ -110,9 +110,9 @@ impl fmt::Display for Mode {
 }
 
 impl Encode for PeerAddress {
+    #[inline]
     fn encode(&self, out: &mut BytesMut) {
-        out.put_u16_le(self.node.0);
-        out.put_u16_le(self.shard.0);
+        out.extend_from_slice([self.node.0, self.shard.0].map(u16::to_le_bytes).as_flattened());
     }
 }
 

@@ -47,19 +47,21 @@ pub enum CommitProtocol {
 ///
 /// [`Rejection::CommitSize`]. Not retryable.
 pub fn check_parts<'a>(
-    commits: impl Iterator<Item = &'a Commit> + Clone,
+    commits: impl Iterator<Item = &'a Commit>,
     version: ClusterVersion,
 ) -> Result<(), Rejection> {
-    let participants = commits.clone().count().saturating_sub(1);
-    let spans = commits.clone().flat_map(Commit::deleted_spans);
+    let (mut ranges, mut parts, mut bytes, mut spans, mut span_bytes) = (0_usize, 0, 0, 0, 0);
+    commits.for_each(|commit| {
+        (ranges, parts, bytes) = (ranges + 1, parts + commit.parts(), bytes + commit.bytes());
+        spans += commit.deleted_spans().len();
+        span_bytes += commit.deleted_spans().iter().map(Span::bytes).sum::<usize>();
+    });
+    let participants = ranges.saturating_sub(1);
     let (most, cuts, cut_bytes) = if version < ClusterVersion::RECORDED_VERSIONS {
         (MAX_OLDEST_PARTICIPANTS, 0, 0)
     } else {
-        let span_bytes: usize = spans.clone().map(Span::bytes).sum();
-        (MAX_PARTICIPANTS, spans.count().min(participants), span_bytes.min(MAX_CUT_BYTES))
+        (MAX_PARTICIPANTS, spans.min(participants), span_bytes.min(MAX_CUT_BYTES))
     };
-    let mut parts: usize = commits.clone().map(Commit::parts).sum();
-    let mut bytes: usize = commits.map(Commit::bytes).sum();
     if participants > most {
         // Sizes within their limits name the ranges as the cause. Locks count as a part.
         (parts, bytes) = (parts.clamp(1, MAX_COMMIT_PARTS), bytes.min(MAX_COMMIT_BYTES));
@@ -85,6 +87,7 @@ impl Encode for ParticipantCount {
 }
 
 impl Decode for ParticipantCount {
+    #[inline]
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let short = reader.u8()?;
         let count = if short == u8::MAX { reader.u16()? } else { short.into() };
@@ -125,6 +128,7 @@ impl Encode for Participant {
 }
 
 impl Decode for Participant {
+    #[inline(always)]
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         Ok(Self {
             range: RangeId(reader.u32()?),

@@ -143,15 +143,14 @@ impl Encode for LockClaim {
 impl Encode for LockToken {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u32_le(self.range.0);
-        out.put_u64_le(self.term);
-        out.put_u64_le(self.number);
+        out.extend_from_slice([self.term, self.number].map(u64::to_le_bytes).as_flattened());
     }
 }
 
 impl Decode for LockToken {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let range = RangeId(reader.u32()?);
-        Ok(Self { range, term: reader.u64()?, number: reader.u64()? })
+        let (range, [term, number]) = (RangeId(reader.u32()?), reader.u64s()?);
+        Ok(Self { range, term, number })
     }
 }
 

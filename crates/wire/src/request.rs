@@ -540,7 +540,7 @@ impl Decode for Request {
                 claim: LockClaim::decode(reader)?,
                 participants: {
                     let ParticipantCount(count) = ParticipantCount::decode(reader)?;
-                    (0..count).map(|_| Participant::decode(reader)).collect::<Result<_, _>>()?
+                    reader.list(count)?
                 },
                 protocol: CommitProtocol::decode(reader)?,
             },

@@ -50,9 +50,12 @@ impl Span {
     }
 
     /// Returns true if the span holds one key: its end is the next possible key.
+    #[inline]
     pub fn is_key(&self) -> bool {
         let end = self.end.as_deref().and_then(<[u8]>::split_last);
-        end.is_some_and(|(last, rest)| *last == 0 && rest == &self.begin[..])
+        // Both bounds of a key usually share their memory.
+        let is_begin = |rest: &[u8]| std::ptr::eq(rest, &self.begin[..]) || rest == self.begin;
+        end.is_some_and(|(last, rest)| *last == 0 && is_begin(rest))
     }
 
     /// Returns true if no key lies in the span.

@@ -35,8 +35,9 @@ impl Cut {
         routes: &mut Routes,
     ) -> Result<Self, ClientError> {
         let tokens = locks.map_or(&[][..], |locks| &locks.tokens);
-        if let Some(range) = routes.only_range_of(commit)
-            && tokens.iter().all(|token| token.range == range)
+        if tokens.iter().all(|token| token.range == tokens[0].range)
+            && let Some(range) = routes.only_range_of(commit)
+            && tokens.first().is_none_or(|token| token.range == range)
         {
             return Ok(Self {
                 range,
@@ -56,30 +57,34 @@ impl Cut {
         let spans: Vec<_> =
             commit.deleted_spans().iter().flat_map(|span| routes.parts_of(span)).collect();
         let mut ranges = RangeIds::from_slice(&places);
-        ranges.extend(locked.iter().copied().chain(spans.iter().map(|(range, _)| *range)));
+        // Most locks are on written keys, and a short list takes no allocation.
+        let is_new = |range: &RangeId| places.spilled() || !places.contains(range);
+        let deleted = spans.iter().map(|(range, _)| *range);
+        locked.iter().copied().filter(is_new).chain(deleted).for_each(|range| ranges.push(range));
         ranges.sort_unstable();
         ranges.dedup();
         let (checked, written) = places.split_at(commit.conditions.len());
         let popular = routes.popularity.record(&commit.writes, written);
         let range = routes.coordinator((commit, written), &ranges, &locked, popular);
-        let deadline_ts = commit.deadline_ts;
-        let Commit { conditions, writes, wants_results, makes_room, knows_deadlines, .. } =
-            mem::take(commit);
-        let mut parts: Vec<_> = ranges.iter().map(|range| (*range, Commit::new())).collect();
+        let Commit { wants_results, makes_room, knows_deadlines, deadline_ts, .. } = *commit;
+        let empty = || {
+            let mut part = Commit::new();
+            (part.makes_room, part.knows_deadlines) = (makes_room, knows_deadlines);
+            part
+        };
+        let Commit { conditions, writes, .. } = mem::replace(commit, empty());
+        (commit.wants_results, commit.deadline_ts) = (wants_results, deadline_ts);
+        ranges.retain(|other| *other != range);
+        let mut parts: Vec<_> = ranges.iter().map(|range| (*range, empty())).collect();
         for (range, span) in spans {
-            part_in(&mut parts, range).add_deleted_span(span);
+            part_in(&mut parts, commit, range).add_deleted_span(span);
         }
         for (condition, range) in conditions.into_iter().zip(checked) {
-            part_in(&mut parts, *range).conditions.push(condition);
+            part_in(&mut parts, commit, *range).conditions.push(condition);
         }
         for (write, range) in writes.into_iter().zip(written) {
-            part_in(&mut parts, *range).writes.push(write);
+            part_in(&mut parts, commit, *range).writes.push(write);
         }
-        for (_, part) in &mut parts {
-            (part.makes_room, part.knows_deadlines) = (makes_room, knows_deadlines);
-        }
-        (_, *commit) = parts.remove(parts.partition_point(|(other, _)| *other < range));
-        (commit.wants_results, commit.deadline_ts) = (wants_results, deadline_ts);
         Ok(Self {
             range,
             participants: parts,
@@ -146,7 +151,12 @@ impl Cut {
     }
 }
 
-/// Returns the part of a range among sorted parts, which have one.
-fn part_in(parts: &mut [(RangeId, Commit)], range: RangeId) -> &mut Commit {
-    &mut parts[parts.partition_point(|(other, _)| *other < range)].1
+/// Returns the part of a range among the sorted `parts` of participants, or else the `own` one.
+#[inline]
+fn part_in<'a>(
+    parts: &'a mut [(RangeId, Commit)],
+    own: &'a mut Commit,
+    range: RangeId,
+) -> &'a mut Commit {
+    parts.binary_search_by_key(&range, |(range, _)| *range).map_or(own, |at| &mut parts[at].1)
 }

@@ -515,7 +515,10 @@ impl Router {
         }
         let sends_parts = pending.tries == 0 && pending.call.is_exclusive();
         let request = || pending.request(request_id, range, &self.sessions, self.now_us);
-        if matches!(pending.call, Call::Commit { .. }) && !sends_parts {
+        let is_alone = || pending.commit.as_ref().is_none_or(|it| it.cut.participants.is_empty());
+        if matches!(pending.call, Call::Commit { .. } | Call::Get { .. })
+            && (!sends_parts || is_alone())
+        {
             // The request is built in its place, because it is costly to move.
             self.routes.links.sent(at, self.now_us);
             let send = || RouterEffect::Send { to: at, request: request() };

@@ -13,13 +13,14 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
-use hashbrown::HashMap;
+use hashbrown::{HashMap, hash_map::Entry};
 use palisade_clock::Timestamp;
 use palisade_control::Change;
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, Mode, Operation, Participant, PeerAddress, RangeId,
     ReadKind, Request, ScanRequest, TxnId,
 };
+use smallvec::SmallVec;
 
 use super::{
     cut::Cut,
@@ -238,8 +239,8 @@ pub(super) struct Requests {
     pending: HashMap<u64, Box<Pending>>,
     /// The requests that wait for a retry, by its time and their id.
     retries: BTreeSet<(u64, u64)>,
-    /// The reads that take locks, by their transaction and their id.
-    locking: BTreeSet<(TxnId, u64)>,
+    /// The reads that take locks, by their transaction. No list is empty.
+    locking: HashMap<TxnId, SmallVec<[u64; 2]>>,
     /// When the deadlines are checked next. `u64::MAX` if there is none.
     next_check_us: u64,
     /// The memory of requests that have ended, for the next ones. Their calls are empty.
@@ -251,7 +252,7 @@ pub(super) struct Requests {
 
 impl Default for Requests {
     fn default() -> Self {
-        let (pending, retries, locking) = (HashMap::new(), BTreeSet::new(), BTreeSet::new());
+        let (pending, retries, locking) = Default::default();
         Self { pending, retries, locking, next_check_us: u64::MAX, spare: Vec::new(), bytes: 0 }
     }
 }
@@ -282,7 +283,9 @@ impl Requests {
     pub(super) fn insert(&mut self, request_id: u64, pending: Box<Pending>) {
         self.bytes += pending.bytes;
         self.next_check_us = self.next_check_us.min(pending.deadline_us);
-        self.locking.extend(pending.call.locks_for().map(|owner| (owner, request_id)));
+        if let Some(owner) = pending.call.locks_for() {
+            self.locking.entry(owner).or_default().push(request_id);
+        }
         self.pending.insert(request_id, pending);
     }
 
@@ -301,8 +304,13 @@ impl Requests {
         if let Some(retry_us) = pending.retry_us {
             self.retries.remove(&(retry_us, request_id));
         }
-        if let Some(owner) = pending.call.locks_for() {
-            self.locking.remove(&(owner, request_id));
+        if let Some(owner) = pending.call.locks_for()
+            && let Entry::Occupied(mut reads) = self.locking.entry(owner)
+        {
+            match reads.get_mut() {
+                others if others.len() > 1 => others.retain(|other| *other != request_id),
+                _ => drop(reads.remove()),
+            }
         }
         if self.pending.is_empty() {
             self.next_check_us = u64::MAX;
@@ -312,8 +320,7 @@ impl Requests {
 
     /// Returns a read that takes locks for a transaction.
     pub(super) fn locking_for(&self, owner: TxnId) -> Option<u64> {
-        let (_, request_id) = self.locking.range((owner, 0)..=(owner, u64::MAX)).next()?;
-        Some(*request_id)
+        self.locking.get(&owner)?.first().copied()
     }
 
     /// Makes a request wait until `retry_us` for its next try.

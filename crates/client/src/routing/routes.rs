@@ -214,17 +214,25 @@ impl Routes {
         locked: &[RangeId],
         popular: Option<RangeId>,
     ) -> RangeId {
-        let mut written = RangeIds::from_slice(places);
-        for span in commit.deleted_spans() {
-            written.extend(self.parts_of(span).map(|(range, _)| range));
-        }
-        written.sort_unstable();
         // The records of expiries must not be prepared while a key of the commit waits for a lock,
         // because that would hold up the reaper's watch.
         let has_keys = |range: &RangeId| {
             let mut writes = commit.writes.iter().zip(places);
             writes.any(|(write, place)| place == range && !is_system_key(&write.key))
         };
+        // Usually the last range that was locked has the best rank in all respects.
+        if let Some(&last) = locked.last()
+            && popular.is_none()
+            && descriptor(&self.topology, last).mode == Mode::Raft
+            && has_keys(&last)
+        {
+            return last;
+        }
+        let mut written = RangeIds::from_slice(places);
+        for span in commit.deleted_spans() {
+            written.extend(self.parts_of(span).map(|(range, _)| range));
+        }
+        written.sort_unstable();
         let has_records = commit.writes.iter().any(|write| is_system_key(&write.key));
         let of = |range: &RangeId| {
             let is_raft = descriptor(&self.topology, *range).mode == Mode::Raft;

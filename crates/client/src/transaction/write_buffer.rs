@@ -8,7 +8,7 @@
 //! - The undo log is empty while there is no savepoint.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, btree_map::Entry},
     mem,
     ops::{Add, Bound, Sub},
 };
@@ -202,11 +202,21 @@ impl WriteBuffer {
     }
 
     fn replace(&mut self, key: Bytes, row: Buffered) -> Result<(), Rejection> {
-        let freed = Size::of_row(&key, self.rows.get(&key));
-        self.resize(self.size + Size::of_row(&key, Some(&row)) - freed)?;
         // The first clone of a key allocates.
         let logged_key = (!self.marks.is_empty()).then(|| key.clone());
-        let replaced = self.rows.insert(key, row);
+        let entry = self.rows.entry(key);
+        let known = if let Entry::Occupied(known) = &entry { Some(known.get()) } else { None };
+        let size =
+            self.size + Size::of_row(entry.key(), Some(&row)) - Size::of_row(entry.key(), known);
+        size.check()?;
+        self.size = size;
+        let replaced = match entry {
+            Entry::Occupied(mut known) => Some(known.insert(row)),
+            Entry::Vacant(place) => {
+                place.insert(row);
+                None
+            }
+        };
         self.undo.extend(logged_key.map(|key| Undo::Row { key, replaced }));
         Ok(())
     }

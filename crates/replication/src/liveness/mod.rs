@@ -438,6 +438,12 @@ impl Peers {
         self.peers.get(&peer).is_some_and(|peer| peer.state.heard)
     }
 
+    /// Returns true if heartbeats pass both ways, or the peer has only just started to send them.
+    #[inline]
+    pub fn is_reachable(&self, peer: PeerAddress) -> bool {
+        self.peers.get(&peer).is_some_and(|it| it.state.heard && (!it.state.missing || it.draining))
+    }
+
     /// Returns the nodes from which a majority of this shard and the peers that it hears receive no
     /// heartbeats, in ascending order. Takes one pass over the peers.
     pub fn silent_nodes(&self) -> Vec<NodeId> {

@@ -52,11 +52,12 @@ impl Raft {
         let index = self.commit_index.max(leader.first_index);
         let at_once = self.has_lease(leader, cx) && self.may_read(index);
         let RoleState::Leader(leader) = &mut self.role else { return };
-        let tokens = std::mem::take(&mut leader.new_reads);
         if at_once {
-            effects.reads.extend(tokens);
-            return;
+            effects.reads.append(&mut leader.new_reads);
+            // A burst must not keep its memory in each range.
+            return leader.new_reads.shrink_to(64);
         }
+        let tokens = std::mem::take(&mut leader.new_reads);
         leader.round += 1;
         leader.rounds.push_back(ReadRound { round: leader.round, index, tokens });
         self.send_round(cx, effects);

@@ -16,15 +16,15 @@ use std::collections::BTreeMap;
 
 use palisade_control::RangeDescriptor;
 use palisade_replication::Peers;
-use palisade_wire::{NodeProblem, PeerAddress, RangeId};
+use palisade_wire::{PeerAddress, RangeId};
 
-use crate::{config::ShardConfig, replicas::Replicas};
+use crate::{config::ShardConfig, range_table::RangeTable, replicas::Replicas};
 
 /// The sequencers of other ranges, as far as this shard knows them.
 #[derive(Debug, Default)]
 pub(super) struct Courier {
     /// The shard that last sent a message of each range: it sequences the writes.
-    sequencers: BTreeMap<RangeId, PeerAddress>,
+    sequencers: RangeTable<PeerAddress>,
     /// How far the search for the sequencer of each range has come.
     searches: BTreeMap<RangeId, SequencerSearch>,
     /// The number of detours so far.
@@ -34,12 +34,12 @@ pub(super) struct Courier {
 impl Courier {
     /// Records that a message of `range` came from the shard `from`.
     pub(super) fn record_sequencer(&mut self, range: RangeId, from: PeerAddress) {
-        self.sequencers.insert(range, from);
+        *self.sequencers.get_or_default(range) = from;
     }
 
     /// Forgets a range that has retired.
     pub(super) fn forget(&mut self, range: RangeId) {
-        self.sequencers.remove(&range);
+        self.sequencers.remove(range);
         self.searches.remove(&range);
     }
 
@@ -76,10 +76,10 @@ impl Courier {
             }
             None => None,
         };
-        let known = self.sequencers.get(&range).copied().or_else(here).unwrap_or(first);
+        let known = self.sequencers.get(range).copied().or_else(here).unwrap_or(first);
         let peer = |at: &PeerAddress| PeerAddress { node: at.node, ..me };
         let is_heard = |at: &PeerAddress| {
-            at.node == me.node || is_reachable(peers, peer(at)) || has_detour(peers, peer(at))
+            at.node == me.node || peers.is_reachable(peer(at)) || has_detour(peers, peer(at))
         };
         // No heartbeat shows whether a node without this shard is live.
         let is_live =
@@ -100,11 +100,6 @@ impl Courier {
         // A suspicion may be wrong.
         search.next_replica(&live).or(Some(known))
     }
-}
-
-/// Returns true if heartbeats pass both ways, or the peer has only just started to send them.
-pub(crate) fn is_reachable(peers: &Peers, peer: PeerAddress) -> bool {
-    peers.is_heard(peer) && peers.loss_of(peer) != Some(NodeProblem::Silent)
 }
 
 /// Returns true if a peer is silent, and another one can pass messages on to it.

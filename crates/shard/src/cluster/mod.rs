@@ -331,6 +331,9 @@ impl Cluster {
         effects: &mut ShardEffects,
     ) {
         let mut next = PeerAddress { node: envelope.to.node, ..self.me };
+        if next != self.me && !self.peers.is_missing(next) {
+            return outbox.send_envelope(next, envelope);
+        }
         if next == self.me || !self.peers.knows(next) && self.ranges.lacks_shard(next) {
             return effects.relays.push(envelope);
         }
@@ -344,6 +347,7 @@ impl Cluster {
 
     /// Returns a message of another range if the replica here sequences the writes of its receiver.
     /// Otherwise passes it on to the leader, or drops it.
+    #[inline(always)]
     pub(crate) fn route(
         &mut self,
         envelope: RangeEnvelope,

@@ -10,6 +10,7 @@ mod sampler;
 
 use std::{cmp::Reverse, collections::BTreeMap, mem};
 
+use hashbrown::HashMap;
 use palisade_base::Work;
 use palisade_control::{
     KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, RequestSample, Thresholds,
@@ -32,13 +33,13 @@ pub(crate) struct LoadMeter {
     thresholds: Thresholds,
     /// The beginning of the present interval, on the monotonic clock.
     since_us: u64,
-    counts: BTreeMap<RangeId, Counts>,
-    partners: BTreeMap<RangeId, Partners>,
+    counts: HashMap<RangeId, Counts>,
+    partners: HashMap<RangeId, Partners>,
     /// For the replicas that were the busiest in the last interval.
     samplers: BTreeMap<RangeId, Sampler>,
     /// The counts of the last interval, for each second.
     rates: BTreeMap<RangeId, Counts>,
-    last_partners: BTreeMap<RangeId, Partners>,
+    last_partners: HashMap<RangeId, Partners>,
     samples: BTreeMap<RangeId, RequestSample>,
     patterns: BTreeMap<RangeId, KeyPattern>,
     census: Census,
@@ -72,11 +73,11 @@ impl LoadMeter {
         Self {
             thresholds,
             since_us: now_us,
-            counts: BTreeMap::new(),
-            partners: BTreeMap::new(),
+            counts: HashMap::new(),
+            partners: HashMap::new(),
             samplers: BTreeMap::new(),
             rates: BTreeMap::new(),
-            last_partners: BTreeMap::new(),
+            last_partners: HashMap::new(),
             samples: BTreeMap::new(),
             patterns: BTreeMap::new(),
             census: Census::default(),
@@ -160,7 +161,7 @@ impl LoadMeter {
         self.samples = samplers.map(|(range, sampler)| (range, sampler.into_sample())).collect();
         self.patterns = self.samples.iter().map(|(range, it)| (*range, it.pattern())).collect();
         self.last_partners = mem::take(&mut self.partners);
-        let counts = mem::take(&mut self.counts);
+        let counts = BTreeMap::from_iter(mem::take(&mut self.counts));
         self.rates = counts.iter().map(|(range, it)| (*range, it.per_second(length_us))).collect();
         let served = counts.iter().filter(|(range, it)| it.requests > 0 && !self.is_idle(**range));
         let mut served: Vec<_> = served.collect();

@@ -124,11 +124,7 @@ impl RangeEnvelope {
         let count @ 2..=MAX_BUNDLED = usize::from(reader.u8()?) else {
             return Err(WireError::Invalid("a bundle has too few or too many messages"));
         };
-        let mut envelopes = Vec::with_capacity(count);
-        for _ in 0..count {
-            envelopes.push(Self::decode(reader)?);
-        }
-        Ok(envelopes)
+        reader.list(count)
     }
 
     /// Returns the shard of `node` that takes this message from another shard of that node. Shard 0
@@ -148,10 +144,10 @@ impl RangeEnvelope {
 
 impl Encode for RangeEnvelope {
     fn encode(&self, out: &mut BytesMut) {
-        self.from.encode(out);
-        out.put_u32_le(self.from_range.0);
-        self.to.encode(out);
-        out.put_u32_le(self.to_range.0);
+        let ends = [(self.from, self.from_range), (self.to, self.to_range)].map(|(at, range)| {
+            u64::from(at.node.0) | u64::from(at.shard.0) << 16 | u64::from(range.0) << 32
+        });
+        out.extend_from_slice(ends.map(u64::to_le_bytes).as_flattened());
         out.put_u8(self.redirects);
         match &self.message {
             RangeMessage::Txn(message) => message.encode(out),
@@ -175,11 +171,12 @@ impl Encode for RangeEnvelope {
 }
 
 impl Decode for RangeEnvelope {
+    #[inline(always)]
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let from = PeerAddress::decode(reader)?;
-        let from_range = RangeId(reader.u32()?);
-        let to = PeerAddress::decode(reader)?;
-        let to_range = RangeId(reader.u32()?);
+        let [(from, from_range), (to, to_range)] = reader.u64s()?.map(|end| {
+            let at = PeerAddress { node: NodeId(end as u16), shard: ShardId((end >> 16) as u16) };
+            (at, RangeId((end >> 32) as u32))
+        });
         let redirects = reader.u8()?;
         let message = match reader.u8()? {
             8 => RangeMessage::Reports(reader.bytes()?),

@@ -114,6 +114,8 @@ pub(crate) struct Replica {
     pub(crate) counted_memory: MemoryUse,
     /// The properties that the shard's total counts.
     pub(crate) tally: Tally,
+    /// True only if the shard is going to end its turn. It saves a search for each further call.
+    pub(crate) is_touched: bool,
     /// Messages of this turn that do not come from the group itself.
     outgoing: Vec<Outgoing<PeerBody>>,
     /// Changes of the range map found in a recovered or received snapshot, to be installed.
@@ -193,6 +195,7 @@ impl Replica {
             counted_bytes: 0,
             counted_memory: MemoryUse::default(),
             tally: Tally::default(),
+            is_touched: false,
             outgoing: Vec::new(),
             logged_ts,
         }
@@ -645,6 +648,8 @@ impl Replica {
         oldest_ts: Timestamp,
         turn: &mut Turn<'_>,
     ) -> Result<(), WireError> {
+        turn.scratch.skips_steps =
+            self.leader.is_none() && self.proposals.is_empty() && self.reads.is_empty();
         match self.applied.apply(entry, oldest_ts, self.config.planted, turn.work, turn.scratch) {
             Ok(()) => {}
             Err(NotApplied::Contradiction(reason)) => {
@@ -654,6 +659,9 @@ impl Replica {
                 turn.scratch.effects.clear();
                 return Err(cause);
             }
+        }
+        if turn.scratch.effects.is_empty() {
+            return Ok(());
         }
         let mut effects = mem::take(&mut turn.scratch.effects);
         for effect in &mut effects {
@@ -712,20 +720,27 @@ impl Replica {
 
     /// Returns the leader, unless another replica sequences the writes. Begins its term if that is
     /// new.
+    #[inline]
     fn lead(&mut self, turn: &mut Turn<'_>) -> Result<Leading<'_>, Rejection> {
+        if !self.group.orders_writes() || self.current_leader().is_none() {
+            self.begin_leading(turn)?;
+        }
+        Ok(self.leading().expect("its term has begun"))
+    }
+
+    #[cold]
+    fn begin_leading(&mut self, turn: &mut Turn<'_>) -> Result<(), Rejection> {
         if !self.group.orders_writes() {
             return Err(Rejection::NotServing { hint: self.group.leader() });
         }
-        if self.current_leader().is_none() {
-            if self.is_shadow() {
-                return Err(Rejection::NotServing { hint: None });
-            }
-            self.stop_leading(turn);
-            let succession = self.succession;
-            let (leader, cx) = self.parts().for_leader();
-            *leader = Some(Leader::begin(succession, cx, turn));
+        if self.is_shadow() {
+            return Err(Rejection::NotServing { hint: None });
         }
-        Ok(self.leading().expect("its term has begun"))
+        self.stop_leading(turn);
+        let succession = self.succession;
+        let (leader, cx) = self.parts().for_leader();
+        *leader = Some(Leader::begin(succession, cx, turn));
+        Ok(())
     }
 
     /// Drops all locks and rejects all waiting requests if leadership has ended.

@@ -48,13 +48,15 @@ impl PendingWrites {
         footprint: impl FnOnce() -> Option<Footprint>,
     ) {
         commit.writes.iter().for_each(|write| self.push(index, &write.key));
-        let spans = commit.deleted_spans().iter();
-        self.wide.extend(spans.map(|span| (index, WideWrite::Span(span.detached()))));
+        for span in commit.deleted_spans() {
+            self.wide.push_back((index, WideWrite::Span(span.detached())));
+        }
         if commit.is_staged() {
             self.wide.push_back((index, WideWrite::Staged(footprint())));
         }
     }
 
+    #[inline(always)]
     fn push(&mut self, index: u64, key: &[u8]) {
         let hash = hash_of(key);
         let entry = self.last.entry(hash, |(other, _)| *other == hash, |(hash, _)| *hash);
@@ -67,6 +69,13 @@ impl PendingWrites {
 
     /// Removes the writes of all entries up to `applied_index`.
     pub(super) fn applied(&mut self, applied_index: u64) {
+        // Clearing takes time for the whole capacity, which a burst may have left.
+        if self.queue.back().is_some_and(|(index, _)| *index <= applied_index)
+            && self.last.capacity() <= 256 * self.queue.len()
+        {
+            self.queue.clear();
+            self.last.clear();
+        }
         while let Some((index, hash)) =
             self.queue.pop_front_if(|(index, _)| *index <= applied_index)
         {

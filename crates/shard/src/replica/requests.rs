@@ -121,6 +121,7 @@ impl Replica {
     }
 
     /// Handles a message of another range.
+    #[inline(always)]
     pub(crate) fn receive_txn(&mut self, from: RangeId, message: TxnMessage, turn: &mut Turn<'_>) {
         let is_control = self.distributed().is_none() || from == RangeId::CONTROL;
         if !is_control && let Ok(mut leading) = self.lead(turn) {

@@ -39,19 +39,26 @@ pub(crate) fn dispatch(
     replicas: &mut Replicas,
     turn: &mut Turn<'_>,
 ) -> Result<Served, Rejection> {
-    // In place, because a commit is costly to move.
+    // In place, because an operation is costly to move.
     if let Operation::Commit { range, ref mut request, claim } = *operation
         && range != RangeId::CONTROL
     {
         return serving(replicas, range)?.commit(origin, request, claim, turn);
     }
+    if let Operation::Get { range, ref key, kind } = *operation
+        && range != RangeId::CONTROL
+    {
+        let served = serving(replicas, range)?.get(origin, key, kind, turn);
+        turn.metrics.reads += u64::from(served.is_ok());
+        return served;
+    }
     let operation = mem::replace(operation, Operation::Status);
-    let is_read = matches!(operation, Operation::Get { .. } | Operation::Scan { .. });
+    let is_read = matches!(operation, Operation::Scan { .. });
     let served = match operation {
         Operation::Transfer { range, to } => serving(replicas, range)?.transfer(to, turn),
         // Range 0 could not decode an entry of a transaction, and would stop.
         _ if operation.range() == Some(RangeId::CONTROL) => Err(Rejection::WrongRange),
-        Operation::Commit { .. } => unreachable!("it was started above"),
+        Operation::Commit { .. } | Operation::Get { .. } => unreachable!("it was started above"),
         Operation::CommitDistributed { range, request, claim, participants, protocol } => {
             // An unknown range would never vote. With a retired one, the commit may have an
             // outcome.
@@ -85,9 +92,6 @@ pub(crate) fn dispatch(
         }
         Operation::Discard { range, txn, expires_ts } => {
             serving(replicas, range)?.discard(txn, expires_ts, turn)
-        }
-        Operation::Get { range, key, kind } => {
-            serving(replicas, range)?.get(origin, &key, kind, turn)
         }
         Operation::Scan { scan, kind } => {
             serving(replicas, scan.range)?.scan(origin, scan, kind, turn)

@@ -21,7 +21,6 @@ use palisade_wire::{Operation, Outcome, PeerAddress, Protection, Rejection, Requ
 use crate::{
     TestFault,
     clock_health::ClockHealth,
-    cluster::courier::is_reachable,
     config::ShardConfig,
     metrics::Metrics,
     outbox::Outbox,
@@ -168,7 +167,7 @@ impl Requests {
         outbox: &mut Outbox,
         now: Now,
     ) -> Result<Served, Rejection> {
-        let is_possible = to != self.me && is_reachable(peers, to);
+        let is_possible = to != self.me && peers.is_reachable(to);
         let range = operation.range().filter(|_| is_possible);
         let Some(range) = range else { return Err(Rejection::NotServing { hint: Some(to) }) };
         let session = (to, peers.session_of(to));
@@ -238,7 +237,7 @@ impl Requests {
         let (peers, now) = (turn.peers, turn.now);
         self.protections.expire(now);
         self.large_responses.expire(now.monotonic_us);
-        let is_live = |(to, session)| is_reachable(peers, to) && peers.session_of(to) == session;
+        let is_live = |(to, session)| peers.is_reachable(to) && peers.session_of(to) == session;
         let expired = self.forwarding.expire(now.monotonic_us, is_live);
         self.forwarding.repeats(now.monotonic_us).for_each(|(to, body)| outbox.send(to, body));
         let forgets = self.planted.is(TestFault::ForgetForwarded);

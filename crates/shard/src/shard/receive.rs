@@ -208,7 +208,8 @@ impl Shard {
                 self.with_replica(to_range, now, |replica, turn| drop(replica.transfer(to, turn)));
             }
             RangeMessage::Txn(TxnMessage::Prepare(request))
-                if !replicas[to_range].has_part(&request) =>
+                if !self.throttle.is_open_for(&request.part.commit)
+                    && !replicas[to_range].has_part(&request) =>
             {
                 if let Some(verdict) = self.throttle.pass_part((from_range, to_range), request, now)
                 {
@@ -222,6 +223,7 @@ impl Shard {
         }
     }
 
+    #[inline]
     pub(super) fn deliver(
         &mut self,
         (from, range): (RangeId, RangeId),

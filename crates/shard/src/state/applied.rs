@@ -1,6 +1,6 @@
 //! The state of a range after the entries up to an index.
 
-use std::{collections::VecDeque, mem};
+use std::{collections::VecDeque, iter, mem};
 
 use bytes::Bytes;
 use palisade_base::{Planted, Work};
@@ -188,7 +188,7 @@ impl Applied {
     ) -> Result<(), NotApplied> {
         let Entry { index, kind, ref payload, .. } = *entry;
         assert_eq!(index, self.index + 1, "entries are applied out of order");
-        let Scratch { commands, effects, parts: spare, .. } = scratch;
+        let Scratch { commands, effects, skips_steps, parts: spare, .. } = scratch;
         let mut applied = Ok(());
         match (kind, &mut self.state) {
             (EntryKind::Command, _) if payload.is_empty() => {}
@@ -196,7 +196,13 @@ impl Applied {
                 Command::decode_all(payload, spare, commands)?;
                 let mut cx = EntryContext { index, payload, planted, work, spare, garbage: 0 };
                 let state = (&mut **data, &mut self.engine, &mut self.doubts);
-                applied = apply_each(state, commands, &mut cx, effects);
+                let is_step = matches!(commands[0], Command::Prepare(_) | Command::Resolve { .. });
+                applied = apply_each(
+                    state,
+                    commands,
+                    &mut cx,
+                    (!(is_step && *skips_steps)).then_some(effects),
+                );
                 if cx.garbage > 0 {
                     self.engine.collect(oldest_ts, cx.garbage);
                 }
@@ -247,7 +253,7 @@ impl Applied {
         let Entry { index, term, ref payload, .. } = *entry;
         let next_digest = || digest(self.digest, index, term, payload);
         // The CRC loads a batch into the caches faster than the walk from command to command.
-        let early = Commands::of(payload).is_batch().then(next_digest);
+        let early = Commands::of(payload).is_batch_of_commits().then(next_digest);
         let read_keys = data.apply_blind(&mut self.engine, payload, oldest_ts, planted, answer)?;
         (self.index, self.digest) = (index, early.unwrap_or_else(next_digest));
         Some(read_keys)
@@ -303,32 +309,41 @@ impl Applied {
     }
 }
 
-/// Takes the decoded commands of an entry, applies them, and adds an effect for each. Returns the
-/// error of the last one that was not applied.
+/// Takes the decoded commands of an entry, applies them, and adds their `effects`, if wanted.
+/// Returns the error of the last one that was not applied.
 #[inline]
 fn apply_each(
     (data, engine, doubts): (&mut DataState, &mut Engine, &mut Doubts),
     commands: &mut Vec<Command>,
     cx: &mut EntryContext<'_>,
-    effects: &mut Vec<Effect>,
+    mut effects: Option<&mut Vec<Effect>>,
 ) -> Result<(), NotApplied> {
     let (has_doubts, entry, mut result) = (doubts.begin_entry(), cx.payload, Ok(()));
-    for (encoded, command) in Commands::of(entry).zip(commands.drain(..)) {
+    let mut unused = Effect::done();
+    for (encoded, command) in Commands::of(entry).zip(commands.iter_mut()) {
+        let effect = effects.as_mut().map_or(&mut unused, |effects| {
+            effects.extend(iter::once_with(Effect::done));
+            effects.last_mut().expect("it was added")
+        });
         let (payload, command) =
             (|| entry.slice_ref(encoded.payload), (command, encoded.fingerprint));
         // An earlier command may have raised the first doubt.
         let applied = if has_doubts || !doubts.is_empty() {
-            doubts.apply((data, engine), &payload(), |data, engine| data.apply(engine, command, cx))
+            let apply = |data: &mut DataState, engine: &mut Engine| {
+                let mut effect = Effect::done();
+                data.apply(engine, command, cx, &mut effect).map(|()| effect)
+            };
+            doubts.apply((data, engine), &payload(), apply).map(|doubted| *effect = doubted)
         } else {
-            data.apply(engine, command, cx)
+            data.apply(engine, command, cx, effect)
         };
         engine.end_writes();
-        let effect = effects.push_mut(applied.unwrap_or_else(|error| {
-            result = Err(error);
-            Effect::of_skipped(&payload())
-        }));
+        if applied.is_err() {
+            (result, *effect) = (applied, Effect::of_skipped(&payload()));
+        }
         doubts.add_lost(effect);
     }
+    commands.clear();
     result
 }
 

@@ -1,5 +1,7 @@
 //! The state of a range with keys, beside its rows, and the commands that change both.
 
+use std::mem;
+
 use bytes::Bytes;
 use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
@@ -62,29 +64,50 @@ pub(super) struct EntryContext<'a> {
 }
 
 impl DataState {
-    /// Applies a command. Only a batch states its `fingerprint`.
+    /// Takes a command, applies it, and completes an `effect` that is [done](Effect::done). Both
+    /// stay in place, because they are costly to move. Only a batch states the `fingerprint`.
     ///
     /// # Errors
     ///
     /// [`NotApplied`]. The state is unchanged then.
+    #[inline(always)]
     pub(super) fn apply(
         &mut self,
         engine: &mut Engine,
-        (command, fingerprint): (Command, Option<u32>),
+        (command, fingerprint): (&mut Command, Option<u32>),
+        cx: &mut EntryContext<'_>,
+        effect: &mut Effect,
+    ) -> Result<(), NotApplied> {
+        let Self { outcomes, distributed, .. } = self;
+        let parts =
+            Parts { engine, outcomes, distributed, garbage: &mut cx.garbage, planted: cx.planted };
+        let take = |command| mem::replace(command, Command::Batch(Vec::new()));
+        match *command {
+            Command::Resolve { txn, commit_ts } => parts.resolve(txn, commit_ts, cx.spare, effect),
+            Command::Prepare(_) => {
+                let Command::Prepare(mut prepare) = take(command) else { unreachable!() };
+                keep(&mut prepare.writes, cx.payload.len(), cx.work);
+                parts.prepare((cx.index, fingerprint), prepare, effect)
+            }
+            _ => self.apply_other(engine, take(command), cx).map(|other| *effect = other),
+        }
+    }
+
+    #[inline(never)]
+    fn apply_other(
+        &mut self,
+        engine: &mut Engine,
+        command: Command,
         cx: &mut EntryContext<'_>,
     ) -> Result<Effect, NotApplied> {
         let Self { outcomes, distributed, restore, change_feeds, read_leases, is_shadow } = self;
-        let EntryContext { index, payload, planted, ref mut work, ref mut spare, ref mut garbage } =
-            *cx;
+        let EntryContext { index, payload, planted, ref mut work, ref mut garbage, .. } = *cx;
         let payload_bytes = payload.len();
         let parts = Parts { engine, outcomes, distributed, garbage, planted };
         let mut command = match command {
             Command::Commit(command) => command,
             Command::Batch(_) => unreachable!("its commands are applied one by one"),
-            Command::Prepare(mut prepare) => {
-                keep(&mut prepare.writes, payload_bytes, work);
-                return parts.prepare((index, fingerprint), prepare);
-            }
+            Command::Prepare(_) | Command::Resolve { .. } => unreachable!("it is applied in place"),
             Command::Decide(mut decide) => {
                 keep(&mut decide.request.commit, payload_bytes, work);
                 return parts.decide(*decide);
@@ -92,7 +115,6 @@ impl DataState {
             Command::Prevent { proposed_ts, txn, expires_ts, coordinator } => {
                 return Ok(parts.prevent(proposed_ts, (txn, expires_ts), coordinator));
             }
-            Command::Resolve { txn, commit_ts } => return parts.resolve(txn, commit_ts, spare),
             Command::Stage { request, has_outline } => {
                 return Ok(parts.stage((index, payload.clone()), &request, has_outline, work));
             }

@@ -18,8 +18,8 @@ use palisade_txn::{
     Settled, Settling, SpareParts, StageTable, TxnMap, Verdict,
 };
 use palisade_wire::{
-    Commit, Decode, Encode, Evaluation, Outcome, ParticipantCount, RangeId, Reader, Rejection,
-    Span, TxnId, WireError,
+    Commit, Decode, Encode, Evaluation, Outcome, ParticipantCount, RangeId, RangeIds, Reader,
+    Rejection, Span, TxnId, WireError,
 };
 
 use super::{
@@ -66,7 +66,7 @@ impl Distributed {
     /// Returns true if a transaction that was prepared or decided before `ts` waits for another
     /// range.
     pub(crate) fn has_older_than(&self, ts: Timestamp) -> bool {
-        self.prepared.iter().any(|prepared| prepared.floor_ts < ts && prepared.installed.is_none())
+        self.prepared.any(|prepared| prepared.floor_ts < ts && prepared.installed.is_none())
             || self.decided.unordered().any(|decided| decided.commit_ts < ts)
     }
 
@@ -137,7 +137,8 @@ impl Parts<'_> {
         self,
         (index, fingerprint): (u64, Option<u32>),
         mut prepare: Box<Prepare>,
-    ) -> Result<Effect, NotApplied> {
+        effect: &mut Effect,
+    ) -> Result<(), NotApplied> {
         let Self { engine, outcomes, distributed, .. } = self;
         let Prepare { txn, owner, coordinator, settled_below, expires_ts, .. } = *prepare;
         let is_prepared = distributed.prepared.get(txn).is_some();
@@ -155,7 +156,7 @@ impl Parts<'_> {
             fingerprint.unwrap_or_else(|| CommitCommand::fingerprint(&prepare.writes));
         let attempt = Attempt { txn, fingerprint, settled_below, expires_ts };
         let verdict = outcomes.look_up(&attempt, floor_ts);
-        let settling = if is_prepared {
+        effect.settling = Some(if is_prepared {
             Settling::Prepared(txn)
         } else if verdict == Verdict::New && footprint.is_some() == prepare.writes.is_staged() {
             if footprint.is_some() {
@@ -181,9 +182,9 @@ impl Parts<'_> {
             Settling::Prepared(txn)
         } else {
             Settling::Refused { txn, owner, coordinator }
-        };
+        });
         distributed.discard(txn, engine);
-        Ok(Effect::of(settling))
+        Ok(())
     }
 
     /// Decides a transaction, unless it is decided already. A false condition aborts it.
@@ -278,7 +279,8 @@ impl Parts<'_> {
         txn: TxnId,
         commit_ts: Option<Timestamp>,
         spare: &mut SpareParts,
-    ) -> Result<Effect, NotApplied> {
+        effect: &mut Effect,
+    ) -> Result<(), NotApplied> {
         let Self { engine, outcomes, distributed, garbage, planted } = self;
         let is_unfinished = |part: &Prepared| !part.can_resolve(commit_ts);
         if distributed.prepared.has_staged()
@@ -288,7 +290,9 @@ impl Parts<'_> {
         }
         let Some(prepared) = distributed.prepared.remove(txn) else {
             // The client of a refused part asks again.
-            return Ok(Effect::unknown(Settling::Skipped(txn)));
+            effect.outcome = Outcome::Rejected(Rejection::Unknown);
+            effect.settling = Some(Settling::Skipped(txn));
+            return Ok(());
         };
         if prepared.installed.is_none() {
             prepared.chunks().iter().for_each(|chunk| engine.unstage(chunk.index));
@@ -296,37 +300,41 @@ impl Parts<'_> {
         let settled = commit_ts.map_or(Settled::Aborted, Settled::Committed);
         outcomes.record_decided(&prepared.attempt(), settled);
         let Prepared { mut prepare, floor_ts, evaluation, installed, .. } = prepared;
-        let mut lost = None;
         if let Some(commit_ts) = commit_ts.filter(|ts| *ts >= floor_ts && installed.is_none()) {
             // Later commits get higher timestamps than this one.
             if !planted.is(TestFault::LowDecisions) {
                 engine.raise(commit_ts);
             }
             if matches!(evaluation, Evaluation::Unknown) {
-                lost = Some((commit_ts, written_by(&prepare.writes).collect()));
+                effect.lost = Some(Box::new((commit_ts, written_by(&prepare.writes).collect())));
             }
             if let Some(writes) = evaluation.fill_in(&mut prepare.writes) {
                 write(engine, commit_ts, writes, garbage);
             }
         }
         let Prepare { coordinator, expires_ts, .. } = *prepare;
-        let (decides, participants) =
-            (prepare.is_coordinators(), mem::take(&mut prepare.participants));
-        spare.reuse(prepare);
-        if !decides {
-            return Ok(Effect { lost, ..Effect::of(Settling::Resolved { txn, coordinator }) });
-        }
-        // This range decides: the entry is the decision.
-        let mut outcome = Outcome::Rejected(Rejection::Aborted);
-        if let Some(commit_ts) = commit_ts {
-            outcome = Outcome::Committed { commit_ts, waited_us: 0 };
-            if !participants.is_empty() {
-                let participants = participants.clone();
+        if prepare.is_coordinators() {
+            // This range decides: the entry is the decision.
+            let participants = mem::take(&mut prepare.participants);
+            if let Some(commit_ts) = commit_ts.filter(|_| !participants.is_empty()) {
+                let participants = RangeIds::from_slice(&participants);
                 distributed.decided.insert(txn, Decided { commit_ts, expires_ts, participants });
             }
+            effect.outcome = match commit_ts {
+                Some(commit_ts) => Outcome::Committed { commit_ts, waited_us: 0 },
+                None => Outcome::Rejected(Rejection::Aborted),
+            };
+            effect.settling = Some(Settling::Decided {
+                txn,
+                expires_ts,
+                commit_ts,
+                participants,
+                evaluation: None,
+            });
+        } else {
+            effect.settling = Some(Settling::Resolved { txn, coordinator });
         }
-        let settling =
-            Settling::Decided { txn, expires_ts, commit_ts, participants, evaluation: None };
-        Ok(Effect { outcome, lost, ..Effect::of(settling) })
+        spare.reuse(prepare);
+        Ok(())
     }
 }

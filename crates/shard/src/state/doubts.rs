@@ -82,7 +82,7 @@ impl Doubts {
     /// Puts the writes in doubt that an applied command has lost.
     #[inline]
     pub(crate) fn add_lost(&mut self, effect: &mut Effect) {
-        if let Some((commit_ts, spans)) = effect.lost.take() {
+        if let Some((commit_ts, spans)) = effect.lost.take().map(|lost| *lost) {
             self.add(spans.into_iter(), commit_ts);
         }
     }

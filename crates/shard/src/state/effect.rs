@@ -16,7 +16,7 @@ pub(crate) struct Effect {
     /// What a distributed transaction needs next.
     pub(crate) settling: Option<Settling>,
     /// Committed writes that can't be applied, because stored data is lost: see `doubts`.
-    pub(crate) lost: Option<(Timestamp, Vec<Span>)>,
+    pub(crate) lost: Option<Box<(Timestamp, Vec<Span>)>>,
 }
 
 impl Effect {
@@ -31,11 +31,6 @@ impl Effect {
     pub(super) fn of_skipped(payload: &Bytes) -> Self {
         let settling = Command::of_distributed(payload).as_ref().and_then(Settling::without_effect);
         Self { outcome: Outcome::Rejected(Rejection::Unknown), settling, ..Self::done() }
-    }
-
-    /// Returns the effect of a command whose client must ask again.
-    pub(super) fn unknown(settling: Settling) -> Self {
-        Self { outcome: Outcome::Rejected(Rejection::Unknown), ..Self::of(settling) }
     }
 
     #[inline]

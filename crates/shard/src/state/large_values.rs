@@ -56,7 +56,7 @@ pub(super) fn inherit(
         work.apply(1, key.len() + value.len());
         write_inherited(engine, commit_ts, &mut Commit::new().put(key, value), garbage);
     } else {
-        effect.lost = Some((commit_ts, vec![Span::key(&key)]));
+        effect.lost = Some(Box::new((commit_ts, vec![Span::key(&key)])));
     }
     earlier.for_each(|id| engine.unstage(id));
     effect

@@ -66,7 +66,7 @@ impl Parts<'_> {
             if let Some(mut writes) = writes_of(chunks, engine, work) {
                 write(engine, commit_ts, &mut writes, garbage);
             } else {
-                effect.lost = Some((commit_ts, vec![chunk.bounds()]));
+                effect.lost = Some(Box::new((commit_ts, vec![chunk.bounds()])));
             }
             chunks.iter().for_each(|chunk| engine.unstage(chunk.index));
         } else if step == 0 {

@@ -25,7 +25,11 @@ const MAX_COPIED_BYTES: usize = 1024;
 const SPAN_WRITES: usize = 4;
 
 /// Evaluates the conditions and the arithmetic of a commit, whose rows were loaded if possible.
+#[inline(always)]
 pub(super) fn evaluate(engine: &Engine, commit: &Commit, rows: &RowsAt) -> Evaluation {
+    if !commit.depends_on_state() {
+        return Evaluation::PLAIN;
+    }
     Evaluation::of(commit, |key| engine.newest(key).map(|stored| rows.see(stored)))
 }
 

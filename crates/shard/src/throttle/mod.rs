@@ -223,6 +223,12 @@ impl Throttle {
         }
     }
 
+    /// Returns true if a part would be admitted at once, as most are.
+    #[inline]
+    pub(crate) fn is_open_for(&self, part: &Commit) -> bool {
+        !self.pacing.is_limited() && self.log.room.accepts_part(part, self.reserve)
+    }
+
     /// Decides about the part of a transaction that `coordinator` has sent to `range`, or queues it
     /// and returns `None`.
     pub(crate) fn pass_part(

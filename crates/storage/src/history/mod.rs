@@ -200,7 +200,9 @@ impl History {
     #[inline]
     pub(crate) fn record(&mut self, write: WriteRef<'_>) {
         // The outcome of a transaction that was prepared for that long.
-        self.pin.take_if(|pin| write.ts <= pin.until_ts);
+        if self.pin.as_ref().is_some_and(|pin| write.ts <= pin.until_ts) {
+            self.pin = None;
+        }
         if !self.spill.as_mut().is_some_and(|spill| spill.takes_over(write)) {
             self.log.add(write);
         }

@@ -5,7 +5,7 @@
 use std::{cmp::Reverse, iter, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
-use palisade_base::{prefetch, prefetch_after, prefetch_start};
+use palisade_base::{abbreviate, prefetch, prefetch_after, prefetch_start};
 use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
@@ -164,26 +164,26 @@ impl Writes {
     /// Sorts writes, and appends their offsets to `sorted`. Each comes with the bytes of its key
     /// before `depth`, of which only the last [`HEAD_BYTES`] may differ. This is a radix sort.
     fn sort_by_heads(&self, writes: &mut [(u64, u32)], depth: usize, sorted: &mut Vec<u32>) {
-        let at = |offset: u32| write_at(&self.encoded, offset);
-        let version = |offset: u32| (at(offset).key, Reverse(at(offset).ts));
+        let version = |offset: u32| {
+            let (key, ts) = WriteRef::version_of(&self.encoded[offset as usize..]);
+            (key, Reverse(ts))
+        };
+        let key = |offset| version(offset).0;
         writes.sort_unstable_by_key(|(head, _)| *head);
         for same in writes.chunk_by_mut(|(head, _), (next, _)| head == next) {
             if let [(_, only)] = same {
                 sorted.push(*only);
                 continue;
             }
-            let len = at(same[0].1).key.len();
-            if len <= depth && same[1..].iter().all(|(_, offset)| at(*offset).key.len() == len) {
+            let len = key(same[0].1).len();
+            if len <= depth && same[1..].iter().all(|(_, offset)| key(*offset).len() == len) {
                 // These are the versions of one key.
-                same.iter_mut().for_each(|(head, offset)| *head = at(*offset).ts.to_bits());
-                same.sort_unstable();
+                same.iter_mut().for_each(|(head, offset)| *head = version(*offset).1.0.to_bits());
+                same.sort_unstable_by_key(|(ts, _)| *ts);
                 let versions = same.chunk_by(|(ts, _), (next, _)| ts == next).rev();
-                sorted.extend(versions.map(|writes| writes[writes.len() - 1].1));
+                sorted.extend(versions.filter_map(|writes| writes.iter().map(|it| it.1).max()));
             } else if same.len() > FEW_WRITES && depth < MAX_DEPTH_BYTES {
-                for (head, offset) in &mut *same {
-                    let rest = at(*offset).key.get(depth..).unwrap_or_default();
-                    *head = head_of(rest, rest.len());
-                }
+                same.iter_mut().for_each(|(head, offset)| *head = abbreviate(key(*offset), depth));
                 self.sort_by_heads(same, depth + HEAD_BYTES, sorted);
             } else {
                 same.sort_unstable_by_key(|(_, offset)| (version(*offset), Reverse(*offset)));
@@ -258,12 +258,8 @@ fn write_at(encoded: &[u8], offset: u32) -> WriteRef<'_> {
 /// Returns the first eight of `len` bytes, padded with zeros.
 #[inline]
 fn head_of(bytes: &[u8], len: usize) -> u64 {
-    let head = bytes
-        .first_chunk()
-        .copied()
-        .unwrap_or_else(|| std::array::from_fn(|at| bytes.get(at).copied().unwrap_or_default()));
     let padding = u64::MAX.unbounded_shr(8 * len.min(8) as u32);
-    u64::from_be_bytes(head) & !padding
+    abbreviate(bytes, 0) & !padding
 }
 
 #[cfg(test)]

@@ -18,7 +18,13 @@
 //!
 //! Left out: a prefix grows only when its leaf is split or merged. The first leaf has none.
 
-use std::{collections::BTreeMap, ops::Bound};
+use std::{
+    borrow::Borrow,
+    collections::BTreeMap,
+    ops::{Bound, Deref},
+};
+
+use palisade_base::abbreviate;
 
 use super::{
     key::{Key, as_range},
@@ -37,8 +43,35 @@ const LINE_ENTRIES: usize = 64 / size_of::<Entry>();
 /// The slots of a memtable, in the order of their keys. The methods read the keys from `slots`.
 #[derive(Debug, Default)]
 pub(crate) struct OrderedKeys {
-    leaves: BTreeMap<Key, Leaf>,
+    leaves: BTreeMap<LeafBound, Leaf>,
     len: usize,
+}
+
+/// The lower bound of a leaf. It is ordered like its key, which few comparisons have to read.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct LeafBound {
+    abbreviated: (u64, u64),
+    key: Key,
+}
+
+impl LeafBound {
+    fn new(key: &[u8]) -> Self {
+        Self { abbreviated: (abbreviate(key, 0), abbreviate(key, 8)), key: Key::from_slice(key) }
+    }
+}
+
+impl Deref for LeafBound {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.key
+    }
+}
+
+impl Borrow<[u8]> for LeafBound {
+    fn borrow(&self) -> &[u8] {
+        self
+    }
 }
 
 /// The keys of one part of the key space, in order.
@@ -106,7 +139,7 @@ impl OrderedKeys {
         let key = &slots[id].key;
         self.len += 1;
         if self.leaves.is_empty() {
-            self.leaves.insert(Key::new(), Leaf::default());
+            self.leaves.insert(LeafBound::new(&[]), Leaf::default());
         }
         let (bound, leaf) = self.leaf_mut(key);
         let at = leaf.search(bound, key, slots).expect_err("a key is added once");
@@ -115,7 +148,7 @@ impl OrderedKeys {
         } else if at == LEAF_KEYS {
             // Keys that are added in ascending order fill their leaves.
             let entries = vec![Entry { head: 0, id }];
-            self.leaves.insert(key.clone(), Leaf { prefix_len: key.len(), entries });
+            self.leaves.insert(LeafBound::new(key), Leaf { prefix_len: key.len(), entries });
             // Keys that are added in descending order, below the next leaf, fill that leaf.
             self.merge_with_next(key, slots);
         } else {
@@ -141,7 +174,7 @@ impl OrderedKeys {
             entries.shrink_to(LEAF_KEYS / 2);
             let bound = bound.clone();
             self.merge_with_next(&bound, slots);
-            let before = self.leaves.range::<Key, _>(..&bound).next_back();
+            let before = self.leaves.range::<LeafBound, _>(..&bound).next_back();
             if let Some(before) = before.map(|(before, _)| before.clone()) {
                 self.merge_with_next(&before, slots);
             }
@@ -160,8 +193,12 @@ impl OrderedKeys {
     }
 
     /// Returns the leaf that a key belongs in, with its bound.
-    fn leaf_mut(&mut self, key: &Key) -> (&Key, &mut Leaf) {
-        let found = self.leaves.range_mut::<Key, _>(..=key).next_back();
+    fn leaf_mut(&mut self, key: &Key) -> (&LeafBound, &mut Leaf) {
+        // The copy of a long key would take an allocation.
+        let found = match key.spilled() {
+            true => self.leaves.range_mut::<[u8], _>(up_to(key)).next_back(),
+            false => self.leaves.range_mut(..=LeafBound::new(key)).next_back(),
+        };
         let (bound, leaf) = found.expect("no key is below the bound of the first leaf");
         // Loads the whole leaf at once. A search would wait for one cache line after the other.
         std::hint::black_box(leaf.entries.iter().step_by(LINE_ENTRIES).map(|it| it.head).max());
@@ -169,8 +206,8 @@ impl OrderedKeys {
     }
 
     /// Merges the leaf at `bound` with the next leaf, if they are small.
-    fn merge_with_next(&mut self, bound: &Key, slots: &Slots) {
-        let mut leaves = self.leaves.range_mut::<Key, _>(bound..);
+    fn merge_with_next(&mut self, bound: &[u8], slots: &Slots) {
+        let mut leaves = self.leaves.range_mut::<[u8], _>(as_range(bound, None));
         let (Some((_, leaf)), Some((next_bound, next))) = (leaves.next(), leaves.next()) else {
             return;
         };
@@ -211,7 +248,7 @@ impl Leaf {
     }
 
     /// Moves the upper half of the keys to a new leaf. Returns the new leaf with its bound.
-    fn split(&mut self, bound: &[u8], slots: &Slots) -> (Key, Self) {
+    fn split(&mut self, bound: &[u8], slots: &Slots) -> (LeafBound, Self) {
         let key_at = |at: usize| &slots[self.entries[at].id].key;
         let (middle, last) = (key_at(LEAF_KEYS / 2), key_at(LEAF_KEYS - 1));
         let entries = self.entries.split_off(LEAF_KEYS / 2);
@@ -220,7 +257,7 @@ impl Leaf {
         let mut upper = Self { prefix_len: self.prefix_len, entries };
         self.set_prefix_len(shared_len(bound, middle), slots);
         upper.set_prefix_len(shared_len(middle, last), slots);
-        (middle.clone(), upper)
+        (LeafBound::new(middle), upper)
     }
 
     /// Changes the length of the prefix, which all keys must share.
@@ -236,8 +273,7 @@ impl Leaf {
 
 /// Returns the four bytes after a prefix, filled up with zeros. A higher key has no lower head.
 fn head(key: &[u8], prefix_len: usize) -> u32 {
-    let byte = |at: usize| key.get(prefix_len + at).copied().unwrap_or(0);
-    u32::from_be_bytes(std::array::from_fn(byte))
+    (abbreviate(key, prefix_len) >> 32) as u32
 }
 
 /// Returns the length of the prefix that two keys share.
@@ -278,7 +314,8 @@ mod tests {
 
         fn check(&self) {
             let Self { ordered, slots } = self;
-            let leaves: Vec<_> = ordered.leaves.iter().collect();
+            let leaves: Vec<_> =
+                ordered.leaves.iter().map(|(bound, it)| (&bound.key, it)).collect();
             let len: usize = leaves.iter().map(|(_, leaf)| leaf.entries.len()).sum();
             assert_eq!(len, ordered.len);
             let together = |pair: &[(_, &Leaf)]| pair[0].1.entries.len() + pair[1].1.entries.len();

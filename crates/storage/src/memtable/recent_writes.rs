@@ -2,7 +2,7 @@
 //!
 //! Without this list, a watch would look at all keys of its span to find the few that have changed.
 
-use std::{cmp::Ordering, collections::BTreeMap, iter};
+use std::{cmp::Ordering, collections::BTreeMap, iter, mem};
 
 use palisade_base::Sequence;
 use palisade_clock::Timestamp;
@@ -18,15 +18,17 @@ const MAX_UNSORTED: usize = 1024;
 /// All writes above the horizon. A write may be listed more than once.
 #[derive(Debug, Default)]
 pub(crate) struct RecentWrites {
-    /// Those that were not below any other when they came, up to [`MAX_UNSORTED`] of a timestamp.
+    /// Those that came nearly in order, up to [`MAX_UNSORTED`] of a timestamp.
     in_order: Sequence<(Timestamp, SlotId)>,
     /// The last timestamp of `in_order`, and the number of its writes there.
     last: (Timestamp, usize),
-    /// The others: of large transactions, and of those that were prepared before other writes.
+    /// The others: of large transactions, and of those that were prepared before many writes.
     sorted: BTreeMap<(Timestamp, Key), SlotId>,
     /// The spans that were deleted at once, with a number for each.
     spans: BTreeMap<(Timestamp, u64), KeyBounds>,
     next_span: u64,
+    /// The lowest timestamp in `sorted` and `spans`.
+    first_other_ts: Option<Timestamp>,
 }
 
 impl RecentWrites {
@@ -36,40 +38,64 @@ impl RecentWrites {
         self.last = match ts.cmp(&last_ts) {
             Ordering::Greater => (ts, 1),
             Ordering::Equal if count < MAX_UNSORTED => (ts, count + 1),
-            Ordering::Equal | Ordering::Less => return self.insert_sorted(ts, key, id),
+            Ordering::Equal | Ordering::Less => return self.insert(ts, key, id),
         };
         self.in_order.push((ts, id));
     }
 
+    /// Adds a write that can't be appended. Most are of prepared transactions, and are only a few
+    /// places late.
     #[inline(never)]
-    fn insert_sorted(&mut self, ts: Timestamp, key: &[u8], id: SlotId) {
-        self.sorted.insert((ts, Key::from_slice(key)), id);
+    fn insert(&mut self, ts: Timestamp, key: &[u8], id: SlotId) {
+        let tail = self.in_order.tail_mut();
+        // All writes of the timestamp must be in the tail, which bounds their number.
+        if tail.first().is_none_or(|(first_ts, _)| *first_ts >= ts) {
+            self.sorted.insert((ts, Key::from_slice(key)), id);
+            return self.add_other(ts);
+        }
+        let later = tail.iter().rev().take_while(|(other_ts, _)| *other_ts > ts).count();
+        let at = tail.len() - later;
+        let last = tail[at..].iter_mut().fold((ts, id), |write, place| mem::replace(place, write));
+        self.in_order.push(last);
     }
 
     pub(crate) fn push_span(&mut self, ts: Timestamp, bounds: KeyBounds) {
         self.next_span += 1;
         self.spans.insert((ts, self.next_span), bounds);
+        self.add_other(ts);
     }
 
     /// Returns true if some writes are at or below the horizon.
     pub(crate) fn are_due(&self, horizon_ts: Timestamp) -> bool {
-        let in_order = self.in_order.front().map(|(ts, _)| ts);
-        let sorted = self.sorted.first_key_value().map(|((ts, _), _)| ts);
-        let span = self.spans.first_key_value().map(|((ts, _), _)| ts);
-        [in_order, sorted, span].into_iter().flatten().any(|ts| *ts <= horizon_ts)
+        let in_order = self.in_order.front().map(|(ts, _)| *ts);
+        in_order.into_iter().chain(self.first_other_ts).any(|ts| ts <= horizon_ts)
     }
 
     /// Drops up to two writes at or below the horizon. Returns true if there were any.
+    #[inline(always)]
     pub(crate) fn collect(&mut self, horizon_ts: Timestamp) -> bool {
-        let is_due = self.in_order.front().is_some_and(|(ts, _)| *ts <= horizon_ts);
-        let in_order = is_due && self.in_order.pop_front().is_some();
-        if self.sorted.is_empty() && self.spans.is_empty() {
+        let in_order = self.in_order.pop_front_if(|(ts, _)| *ts <= horizon_ts).is_some();
+        if self.first_other_ts.is_none_or(|first_ts| first_ts > horizon_ts) {
             return in_order;
         }
+        self.collect_other(horizon_ts, in_order)
+    }
+
+    /// Drops a due write of `sorted`. Drops a span instead, unless another write `was_dropped`.
+    #[inline(never)]
+    fn collect_other(&mut self, horizon_ts: Timestamp, was_dropped: bool) -> bool {
         let sorted = self.sorted.first_entry().filter(|first| first.key().0 <= horizon_ts);
         let sorted = sorted.map(|first| first.remove()).is_some();
         let span = self.spans.first_entry().filter(|first| first.key().0 <= horizon_ts);
-        in_order || sorted || span.map(|first| first.remove()).is_some()
+        let is_any = was_dropped || sorted || span.map(|first| first.remove()).is_some();
+        let sorted = self.sorted.first_key_value().map(|((ts, _), _)| *ts);
+        let span = self.spans.first_key_value().map(|((ts, _), _)| *ts);
+        self.first_other_ts = sorted.into_iter().chain(span).min();
+        is_any
+    }
+
+    fn add_other(&mut self, ts: Timestamp) {
+        self.first_other_ts = Some(self.first_other_ts.map_or(ts, |first_ts| first_ts.min(ts)));
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -26,6 +26,9 @@ pub struct LoadedRows {
 }
 
 impl LoadedRows {
+    /// No rows.
+    pub const EMPTY: &Self = &Self { tables: None, loads: Vec::new(), chunks: Vec::new() };
+
     pub(crate) fn new(loaded: Loaded, tables: Arc<Manifest>) -> Self {
         Self { tables: Some(tables), loads: vec![loaded], chunks: Vec::new() }
     }
@@ -63,9 +66,8 @@ impl LoadedRows {
     /// Drops all rows, and no longer keeps their SSTables.
     #[inline]
     pub fn clear(&mut self) {
-        self.chunks.clear();
-        if self.tables.take().is_some() {
-            self.loads.clear();
+        if self.tables.is_some() || !self.chunks.is_empty() {
+            *self = Self::default();
         }
     }
 

@@ -66,7 +66,7 @@ impl<C: Copy> Coordinator<C> {
             self.records
                 .insert(txn, Record::Committed(decided.clone(), view.resend_timer().at_once()));
         }
-        self.may_be_in_doubt = view.prepared.iter().any(|part| part.prepare.is_coordinators());
+        self.may_be_in_doubt = view.prepared.any(|part| part.prepare.is_coordinators());
     }
 
     pub(crate) fn end_term(self) -> impl Iterator<Item = (C, Rejection)> {

@@ -239,8 +239,7 @@ impl Participant {
 
     /// Removes a record, unless the log has a later entry for it. Returns true if it was removed.
     fn end(&mut self, txn: TxnId, applied_index: u64) -> bool {
-        let has_ended = self.records.get(txn).is_some_and(|it| !it.outlasts(applied_index));
-        has_ended && self.records.remove(txn).is_some()
+        self.records.remove_if(txn, |it| !it.outlasts(applied_index)).is_some()
     }
 
     pub(crate) fn release_refused(&mut self, host: &mut impl Host) -> bool {

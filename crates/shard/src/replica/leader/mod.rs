@@ -258,6 +258,7 @@ impl Leading<'_> {
     }
 
     /// Handles a message of another range.
+    #[inline(always)]
     pub(super) fn receive(&mut self, from: RangeId, message: TxnMessage, turn: &mut Turn<'_>) {
         self.two_phase.receive(from, message, &mut self.sequencer.host(turn));
         self.continue_locked(turn);

@@ -269,6 +269,7 @@ impl Reads {
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<Option<Outcome>, Wanted> {
+        let loaded = loaded.as_deref().unwrap_or(LoadedRows::EMPTY);
         let rows = cx.rows_at(match level {
             Level::AsOf(at_ts) => *at_ts,
             Level::Latest | Level::LatestAt(_) | Level::Locked(_) | Level::Leased => {
@@ -332,7 +333,8 @@ impl Reads {
             // The versions must still be there when the rows are.
             self.protect(at_ts);
         }
-        turn.metrics.cold_reads += u64::from(pending.rows.is_empty());
+        turn.metrics.cold_reads +=
+            u64::from(pending.rows.as_ref().is_none_or(|rows| rows.is_empty()));
         match cx.member.applied.engine.load(wanted, true, turn.disk) {
             Started::Done(rows) => self.continue_read(pending, rows, cx, turn),
             Started::Pending(ticket) => {
@@ -349,8 +351,9 @@ impl Reads {
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) {
+        let loaded = read.rows.get_or_insert_default();
         match rows {
-            Ok(rows) => read.rows.append(rows),
+            Ok(rows) => loaded.append(rows),
             Err(damaged) => {
                 cx.repair.begin_repair(damaged, &mut cx.member, turn);
                 return turn.reject(read.origin, cx.member.rejection_for_damage());
@@ -359,9 +362,9 @@ impl Reads {
         // A read of a key finds its row there.
         let is_kept = matches!(read.read, Read::Key(_))
             || turn.memory_left_bytes > 0
-            || cx.member.applied.engine.admits(&read.rows);
+            || cx.member.applied.engine.admits(loaded);
         if is_kept {
-            cx.member.applied.engine.keep(&read.rows);
+            cx.member.applied.engine.keep(loaded);
         }
         self.answer_read(read, cx, turn);
     }

@@ -45,12 +45,14 @@ pub(crate) struct PendingRead {
     pub(crate) read: Read,
     pub(crate) level: Level,
     /// The rows that were loaded for it. They may leave the memory before the last one is there.
-    pub(crate) rows: LoadedRows,
+    pub(crate) rows: Option<Box<LoadedRows>>,
 }
+
+const _: () = assert!(size_of::<Confirmation>() <= 128, "each move of more calls `memcpy`");
 
 impl PendingRead {
     pub(crate) fn new(origin: RequestOrigin, read: Read, level: Level) -> Self {
-        Self { origin, read, level, rows: LoadedRows::default() }
+        Self { origin, read, level, rows: None }
     }
 }
 
