@@ -226,7 +226,7 @@ fn get(key: &'static str, kind: ReadKind) -> Operation {
 }
 
 fn lock(exclusive: bool) -> ReadKind {
-    ReadKind::Locking(Locking { claim: CLAIM, exclusive, waits: true })
+    ReadKind::Locking(Locking { claim: CLAIM, exclusive, waits: true, speculates: false })
 }
 
 fn page(span: impl KeySpan, after_ts: Option<Timestamp>) -> ScanRequest {

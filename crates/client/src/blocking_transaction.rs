@@ -464,6 +464,22 @@ impl BlockingTransaction {
         self.transaction.set_call_timeout(timeout);
     }
 
+    /// Lets later reads for update return the values of pending commits, like
+    /// [`Transaction::allow_speculative_reads`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// tx.allow_speculative_reads();
+    /// let stock = tx.get_for_update("stock/tea")?;
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn allow_speculative_reads(&mut self) {
+        self.transaction.allow_speculative_reads();
+    }
+
     /// Commits the transaction, like [`Transaction::commit`].
     ///
     /// # Errors

@@ -307,8 +307,13 @@ impl ReadMode {
             Self::Latest => ReadKind::Latest,
             Self::LatestOfKey { .. } => ReadKind::LatestOfKey,
             Self::Locked(locks) => {
-                let Locks { exclusive, waits, .. } = *locks;
-                ReadKind::Locking(Locking { claim: locks.claim_in(range), exclusive, waits })
+                let Locks { exclusive, waits, speculates, .. } = *locks;
+                ReadKind::Locking(Locking {
+                    claim: locks.claim_in(range),
+                    exclusive,
+                    waits,
+                    speculates,
+                })
             }
             Self::Leased => ReadKind::Leased,
             Self::AtTimestamp { kind, .. } => *kind,
@@ -329,6 +334,8 @@ pub struct Locks {
     pub exclusive: bool,
     /// False if a read neither waits for the locks of others nor takes them.
     pub waits: bool,
+    /// True if a read of a key may return the value of a pending commit.
+    pub speculates: bool,
     /// The reads that may have taken locks although the transaction has not seen their answers.
     /// Each went to the range in which its span begins, or ends if it is read backward.
     pub unanswered: Vec<ScanSpan>,

@@ -7,6 +7,7 @@ mod leased_reads;
 mod many_reads;
 pub(crate) mod priority;
 pub(crate) mod savepoints;
+mod speculative_reads;
 pub(crate) mod tries;
 mod write_buffer;
 
@@ -70,6 +71,9 @@ pub struct Transaction {
     leased: Vec<(Bytes, Option<Bytes>)>,
     /// False if it locks the keys that it could lease.
     may_lease: bool,
+    /// The values that it has read from pending commits.
+    speculated: BTreeMap<Bytes, Option<Bytes>>,
+    speculation: Speculation,
     /// True once it has set an expiry, even if that was reverted.
     has_expiries: bool,
     /// True once a call has found that the locks are lost.
@@ -77,6 +81,26 @@ pub struct Transaction {
     /// The last error of a call other than `Aborted`. `commit` returns it, because the body may
     /// have ignored it and computed from a read that failed.
     failed: Option<ClientError>,
+}
+
+/// Whether the reads for update of one try may be speculative.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Speculation {
+    Off,
+    On,
+    /// A speculative read of this try or of an earlier one may have been wrong.
+    Forbidden,
+}
+
+/// What a locked read of a key waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wait {
+    /// The locks of others, and then the pending writes of the key.
+    LocksAndWrites,
+    /// Only the locks of others, so that the value may be speculative.
+    Locks,
+    /// Only the pending writes. It fails if the key is locked.
+    Writes,
 }
 
 impl Transaction {
@@ -87,13 +111,23 @@ impl Transaction {
             timeout: client.timeout,
             client,
             deadline,
-            locks: Locks { owner, start_ts, tokens, exclusive: false, waits: true, unanswered },
+            locks: Locks {
+                owner,
+                start_ts,
+                tokens,
+                exclusive: false,
+                waits: true,
+                speculates: false,
+                unanswered,
+            },
             reading: None,
             writes: WriteBuffer::default(),
             read_for_update: BTreeSet::new(),
             cached: BTreeMap::new(),
             leased: Vec::new(),
             may_lease: start_ts.is_none(),
+            speculated: BTreeMap::new(),
+            speculation: Speculation::Off,
             has_expiries: false,
             is_aborted: false,
             failed: None,
@@ -185,7 +219,7 @@ impl Transaction {
         if !self.needs_stored(&key)? {
             return self.writes.resolve(&key, None);
         }
-        let result = self.start_get(&key, true, false).await;
+        let result = self.start_get(&key, true, Wait::Writes).await;
         let (_, stored) = self.end_get(result, Some(key.clone()))?;
         self.writes.resolve(&key, stored)
     }
@@ -406,7 +440,8 @@ impl Transaction {
         if let Some(stored) = self.cached_value(key, exclusive).cloned() {
             return self.writes.resolve(key, stored);
         }
-        let (_, stored) = self.read_locked(key.clone(), exclusive).await?;
+        let result = self.start_get(key, exclusive, self.wait_for_value(exclusive)).await;
+        let (_, stored) = self.end_get(result, exclusive.then(|| key.clone()))?;
         self.cached.insert(key.clone(), stored.clone());
         self.writes.resolve(key, stored)
     }
@@ -448,14 +483,14 @@ impl Transaction {
     async fn read(&mut self, key: Bytes, exclusive: bool) -> Result<Option<Bytes>, ClientError> {
         check_key(&key).map_err(ClientError::rejected)?;
         if self.writes.get(&key).is_none() {
-            let result = self.start_get(&key, exclusive, true).await;
+            let result = self.start_get(&key, exclusive, self.wait_for_value(exclusive)).await;
             return self.end_get(result, exclusive.then_some(key)).map(|(_, stored)| stored);
         }
         if !self.writes.needs_stored(&key) {
             return self.writes.resolve(&key, None);
         }
         // The commit would have to upgrade a shared lock on a computed key.
-        let result = self.start_get(&key, true, true).await;
+        let result = self.start_get(&key, true, Wait::LocksAndWrites).await;
         let (_, stored) = self.end_get(result, Some(key.clone()))?;
         self.writes.resolve(&key, stored)
     }
@@ -472,13 +507,20 @@ impl Transaction {
         exclusive: bool,
     ) -> Result<(Timestamp, Option<Bytes>), ClientError> {
         check_key(&key).map_err(ClientError::rejected)?;
-        let result = self.start_get(&key, exclusive, true).await;
+        let result = self.start_get(&key, exclusive, Wait::LocksAndWrites).await;
         self.end_get(result, exclusive.then_some(key))
     }
 
+    /// Returns what a read waits for if it needs only the value, and not its version.
+    fn wait_for_value(&self, exclusive: bool) -> Wait {
+        if exclusive && self.speculates() { Wait::Locks } else { Wait::LocksAndWrites }
+    }
+
     /// Like [`Transaction::start_call`], for the locked read of a valid key.
-    fn start_get(&mut self, key: &Bytes, exclusive: bool, waits: bool) -> StartedCall {
-        let locks = Locks { waits, ..self.locks(ScanSpan::new(key.clone(), None), exclusive) };
+    fn start_get(&mut self, key: &Bytes, exclusive: bool, wait: Wait) -> StartedCall {
+        let (waits, speculates) = (wait != Wait::Writes, wait == Wait::Locks);
+        let locks =
+            Locks { waits, speculates, ..self.locks(ScanSpan::new(key.clone(), None), exclusive) };
         let deadline = self.call_deadline();
         self.start_call(Call::Get { key: key.clone(), mode: ReadMode::Locked(locks) }, deadline)
     }
@@ -490,7 +532,10 @@ impl Transaction {
         read_for_update: Option<Bytes>,
     ) -> Result<(Timestamp, Option<Bytes>), ClientError> {
         match self.end_call(result)? {
-            Outcome::Value { version_ts, value, .. } => {
+            Outcome::Value { basis, version_ts, value } => {
+                if let (Basis::Speculative(_), Some(key)) = (basis, &read_for_update) {
+                    self.speculated.insert(key.clone(), value.clone());
+                }
                 self.read_for_update.extend(read_for_update);
                 Ok((version_ts, value))
             }
@@ -542,7 +587,7 @@ impl Transaction {
     fn end_call(&mut self, result: Result<Outcome, ClientError>) -> Result<Outcome, ClientError> {
         match &result {
             Ok(
-                Outcome::Value { basis: Basis::Locked(grant), .. }
+                Outcome::Value { basis: Basis::Locked(grant) | Basis::Speculative(grant), .. }
                 | Outcome::Page { basis: Basis::Locked(grant), .. },
             ) => self.record_grant(*grant),
             Ok(_) => {}
@@ -581,9 +626,9 @@ impl Transaction {
 
     /// Checks that what was read in several ranges held at one time, because the transaction still
     /// has all of its locks. An error that the body derives from it is then a fact. In one range,
-    /// each read checks that.
+    /// each read checks that, unless it is leased or speculative.
     async fn confirm_reads(&mut self) -> Result<(), ClientError> {
-        if self.locks.tokens.len() <= 1 && self.leased.is_empty() {
+        if self.locks.tokens.len() <= 1 && self.leased.is_empty() && self.speculated.is_empty() {
             return Ok(());
         }
         (self.failed, self.writes) = (None, WriteBuffer::default());
@@ -627,6 +672,9 @@ impl Transaction {
         if self.client.needs_deadlines(&commit) {
             add_deadlines(&mut commit, stored_rows);
         }
+        if !self.speculated.is_empty() {
+            self.secure_speculated(&mut commit).await?;
+        }
         if !self.leased.is_empty() {
             self.secure_leased(&mut commit).await?;
         }
@@ -659,7 +707,8 @@ impl Transaction {
                     // Some ranges may still hold their locks.
                     self.locks.tokens = locks.tokens;
                 }
-                Err(error)
+                let has_misread = self.is_failed_speculation(&error);
+                Err(if has_misread { self.abort_speculation() } else { error })
             }
         }
     }

@@ -12,7 +12,7 @@ const HINTS: usize = 64;
 #[derive(Debug)]
 pub(crate) struct RangeTable<V> {
     sorted: Vec<(RangeId, V)>,
-    /// By the remainder of a range's id, the last position at which such a range was changed.
+    /// By the remainder of a range's id, the position of the last one that was borrowed mutably.
     hints: [u32; HINTS],
 }
 

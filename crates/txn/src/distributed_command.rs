@@ -456,7 +456,7 @@ impl Command {
 
 #[cfg(test)]
 mod tests {
-    use palisade_wire::{SessionId, Span};
+    use palisade_wire::Span;
 
     use super::*;
 
@@ -505,6 +505,7 @@ mod tests {
                 coordinator: RangeId(4),
             },
         ];
+        let spare = &mut SpareParts::default();
         for command in commands {
             let payload = command.to_payload();
             let has_ts = !matches!(
@@ -520,7 +521,23 @@ mod tests {
             for len in 0..payload.len() {
                 assert!(Command::from_payload(payload.slice(..len)).is_err(), "{command:?}");
             }
-            assert_eq!(Command::from_payload(payload).unwrap(), command);
+            assert_eq!(Command::from_payload(payload.clone()).unwrap(), command);
+            for (at, flipped) in (0..payload.len()).flat_map(|at| [(at, 0), (at, 1), (at, 0xff)]) {
+                let mut changed = payload.to_vec();
+                changed[at] ^= flipped;
+                assert_decodes_in_place(&changed.into(), spare);
+                assert_decodes_in_place(&payload.slice(..at), spare);
+            }
+        }
+    }
+
+    /// Asserts that the memory of earlier parts has no effect on the result.
+    fn assert_decodes_in_place(payload: &Bytes, spare: &mut SpareParts) {
+        let mut decoded = Vec::new();
+        let result = Command::decode_all(payload, spare, &mut decoded).map(|()| decoded.remove(0));
+        assert_eq!(result, Command::from_payload(payload.clone()));
+        if let Ok(Command::Prepare(prepare)) = result {
+            spare.reuse(prepare);
         }
     }
 }

@@ -9,7 +9,7 @@ use palisade_wire::crc_hasher;
 const HEAD_BYTES: usize = 9;
 
 /// Limit on the collected bytes.
-const COLLECTED_BYTES: usize = 128;
+const COLLECTED_BYTES: usize = 192;
 
 /// A checksum that is being computed.
 #[derive(Debug)]

@@ -344,7 +344,7 @@ impl<C: Copy, R> LockManager<C, R> {
     }
 
     /// Returns true if a commit with locks is proposed and not applied.
-    pub(crate) fn is_proposed(&self, txn: TxnId) -> bool {
+    pub fn is_proposed(&self, txn: TxnId) -> bool {
         self.proposed.iter().any(|(_, proposed)| *proposed == txn)
     }
 

@@ -93,7 +93,8 @@ impl ClusterVersion {
     /// A node serves by the cluster's time only while the timekeeper confirms it.
     pub const CONFIRMED_TIME: Self = Self(21);
 
-    /// Heartbeats state a lack of room, and a commit may state that it makes room.
+    /// Heartbeats state a lack of room, and requests may have hints: that a commit makes room, or
+    /// that a read may be speculative.
     pub const STATED_ROOM: Self = Self(21);
 
     /// The reaper reads the records of renewals.

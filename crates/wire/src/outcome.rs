@@ -143,6 +143,8 @@ impl Outcome {
                 Some(*commit_ts)
             }
             Self::PartsFailed { as_of_ts, .. } => Some(*as_of_ts),
+            // It states no fact. The reader's commit has a later timestamp.
+            Self::Value { basis: Basis::Speculative(_), .. } => None,
             Self::Value { basis: Basis::AsOf(at_ts), .. } => Some(*at_ts),
             Self::ConditionFailed { as_of_ts: ts, .. } | Self::Value { version_ts: ts, .. } => {
                 Some(*ts)
@@ -413,6 +415,7 @@ mod tests {
             },
             Outcome::Value { basis: Basis::AsOf(ts), version_ts: ts, value: None },
             Outcome::Value { basis: Basis::Locked(grant), version_ts: ts, value: Some("v".into()) },
+            Outcome::Value { basis: Basis::Speculative(grant), version_ts: ts, value: None },
             Outcome::RolledBack,
             Outcome::Kept,
             Outcome::RangeMap(Bytes::from_static(b"m")),

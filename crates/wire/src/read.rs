@@ -48,6 +48,8 @@ pub struct Locking {
     /// If false, a read of a key neither waits for the locks of others nor takes them: it is
     /// rejected with [`Rejection::LockHeld`](crate::Rejection::LockHeld). Scans always wait.
     pub waits: bool,
+    /// If true, a read of a key may be answered with [`Basis::Speculative`]. From version 21 on.
+    pub speculates: bool,
 }
 
 /// The consistency of a read.
@@ -101,6 +103,9 @@ pub enum Basis {
     Latest,
     /// The latest state, which does not change while the transaction holds its locks.
     Locked(LockGrant),
+    /// Like `Locked`, but a pending commit writes the value, and may still fail. So the reader must
+    /// commit under the condition that the key has this value.
+    Speculative(LockGrant),
     /// The state at this timestamp.
     AsOf(Timestamp),
     /// The latest state of a key with a read lease. Only answers [`ReadKind::Leased`].
@@ -125,6 +130,7 @@ const TOKEN: u8 = 2;
 
 const EXCLUSIVE: u8 = 1;
 const DOES_NOT_WAIT: u8 = 2;
+const SPECULATES: u8 = 4;
 
 impl Encode for LockClaim {
     fn encode(&self, out: &mut BytesMut) {
@@ -186,11 +192,15 @@ impl Encode for ReadKind {
     fn encode(&self, out: &mut BytesMut) {
         match self {
             Self::Latest => out.put_u8(0),
-            Self::Locking(Locking { claim, exclusive, waits }) => {
+            Self::Locking(Locking { claim, exclusive, waits, speculates }) => {
                 out.put_u8(1);
                 claim.encode(out);
-                let exclusive = if *exclusive { EXCLUSIVE } else { 0 };
-                out.put_u8(exclusive | if *waits { 0 } else { DOES_NOT_WAIT });
+                let bit = |is_set, bit| if is_set { bit } else { 0 };
+                out.put_u8(
+                    bit(*exclusive, EXCLUSIVE)
+                        | bit(!waits, DOES_NOT_WAIT)
+                        | bit(*speculates, SPECULATES),
+                );
             }
             Self::LatestOfKey => out.put_u8(5),
             Self::Snapshot => out.put_u8(2),
@@ -219,11 +229,16 @@ impl Decode for ReadKind {
             1 => {
                 let claim = LockClaim::decode(reader)?;
                 let tag = reader.u8()?;
-                if tag & !(EXCLUSIVE | DOES_NOT_WAIT) != 0 {
+                if tag & !(EXCLUSIVE | DOES_NOT_WAIT | SPECULATES) != 0 {
                     return Err(WireError::UnknownTag { what: "lock", tag });
                 }
                 let (exclusive, waits) = (tag & EXCLUSIVE != 0, tag & DOES_NOT_WAIT == 0);
-                Ok(Self::Locking(Locking { claim, exclusive, waits }))
+                Ok(Self::Locking(Locking {
+                    claim,
+                    exclusive,
+                    waits,
+                    speculates: tag & SPECULATES != 0,
+                }))
             }
             5 => Ok(Self::LatestOfKey),
             2 => Ok(Self::Snapshot),
@@ -245,6 +260,10 @@ impl Encode for Basis {
             Self::Latest => out.put_u8(0),
             Self::Locked(grant) => {
                 out.put_u8(1);
+                grant.encode(out);
+            }
+            Self::Speculative(grant) => {
+                out.put_u8(4);
                 grant.encode(out);
             }
             Self::AsOf(ts) => {
@@ -270,6 +289,7 @@ impl Decode for Basis {
                 let until_ts = Timestamp::from_bits(reader.u64()?);
                 Ok(Self::Leased { until_ts, left_us: reader.u64()? })
             }
+            4 => Ok(Self::Speculative(LockGrant::decode(reader)?)),
             tag => Err(WireError::UnknownTag { what: "basis", tag }),
         }
     }

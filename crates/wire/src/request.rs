@@ -266,13 +266,16 @@ impl Operation {
         }
     }
 
-    /// Returns true if it has a commit that [makes room](Commit::makes_room).
-    pub fn makes_room(&self) -> bool {
+    /// Returns true if it has a hint that [`Operation::restrict_to`] may remove.
+    pub fn has_hints(&self) -> bool {
         match self {
             Self::Commit { request, .. } | Self::CommitDistributed { request, .. } => {
                 request.commit.makes_room
             }
             Self::Prepare { part, .. } => part.commit.makes_room,
+            Self::Get { kind, .. } | Self::Scan { kind, .. } => {
+                matches!(kind, ReadKind::Locking(it) if it.speculates)
+            }
             _ => false,
         }
     }
@@ -288,6 +291,8 @@ impl Operation {
                 participants.iter_mut().for_each(|part| part.commit.makes_room = false);
             }
             Self::Prepare { part, .. } => part.commit.makes_room = false,
+            Self::Get { kind: ReadKind::Locking(locking), .. }
+            | Self::Scan { kind: ReadKind::Locking(locking), .. } => locking.speculates = false,
             _ => {}
         }
     }
@@ -326,7 +331,8 @@ impl Operation {
         own.into_iter().chain(others.iter().map(|part| &part.commit))
     }
 
-    /// Checks that a cluster version has the form and the size of a commit.
+    /// Checks that a cluster version has the form and the size of a commit, which has passed
+    /// [`Operation::check`].
     ///
     /// # Errors
     ///
@@ -335,7 +341,8 @@ impl Operation {
     ///   version. Retryable: the shard will learn of that version too.
     pub fn check_for(&self, version: ClusterVersion) -> Result<(), Rejection> {
         let is_known = match self {
-            _ if version >= ClusterVersion::DEADLINES => true,
+            // `check` has the limits of this version.
+            _ if version >= ClusterVersion::DEADLINES => return Ok(()),
             _ if self.commits().any(|it| it.knows_deadlines || it.has_deadline()) => false,
             Self::Get { kind: ReadKind::Leased, .. }
             | Self::Scan { kind: ReadKind::Leased, .. } => false,
@@ -687,8 +694,9 @@ mod tests {
     fn request_encoding_round_trips() {
         let get = |kind| Operation::Get { range: RangeId(1), key: Bytes::from_static(b"k"), kind };
         let claims = [claim(None, None), claim(Some(1), None), claim(Some(1), Some(0))];
-        let locking =
-            |(claim, exclusive)| ReadKind::Locking(Locking { claim, exclusive, waits: exclusive });
+        let locking = |(claim, exclusive)| {
+            ReadKind::Locking(Locking { claim, exclusive, waits: exclusive, speculates: exclusive })
+        };
         let kinds = claims.into_iter().zip([true, false, true]).map(locking);
         let control = Operation::Control(Bytes::from_static(b"c"));
         let range = RangeId(9);

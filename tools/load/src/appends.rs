@@ -15,6 +15,7 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use crate::{
     error::{Cause, completion},
     keys::Keys,
+    palisade_store::PalisadeStore,
 };
 
 /// Lists that are in use at a time in each range.
@@ -52,7 +53,7 @@ impl Lists {
     /// one has the outcome of the transaction.
     pub(crate) async fn transact(
         &self,
-        client: &Client,
+        store: &PalisadeStore,
         keys: &Keys,
         seed: u64,
         now_ns: impl Fn() -> u64,
@@ -69,15 +70,15 @@ impl Lists {
         let lists = self.in_use(keys);
         let result = if seed.is_multiple_of(4) {
             begin();
-            self.read(client, keys, lists, seed, record).await
+            self.read(&store.client, keys, lists, seed, record).await.map_err(Cause::from)
         } else {
             let body = async |tx: &mut Transaction| {
                 begin();
                 self.append(tx, keys, lists.clone(), seed, record).await
             };
-            client.run(body).await
+            store.transact(body, &mut 0).await
         };
-        let (mut tries, result) = (tries.into_inner(), result.map_err(Cause::from));
+        let mut tries = tries.into_inner();
         let last = tries.last_mut().expect("the first try begins at once");
         last.end_ns = now_ns();
         last.outcome = completion(&result);

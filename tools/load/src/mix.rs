@@ -37,6 +37,9 @@ pub struct Tuning {
     pub batch: Option<u32>,
     /// Rows of each scan, in place of 1 to 100.
     pub scan_rows: Option<u32>,
+    /// True if transactions on Palisade allow speculative reads.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub speculative_reads: bool,
 }
 
 impl Tuning {
@@ -62,6 +65,7 @@ impl fmt::Display for Tuning {
             self.read_percent.map(|percent| format!("{percent}% reads")),
             self.batch.map(|keys| format!("batches of {keys} keys")),
             self.scan_rows.map(|rows| format!("scans of {rows} rows")),
+            self.speculative_reads.then(|| "speculative reads".to_owned()),
         ];
         let text = parts.into_iter().flatten().reduce(|all, part| all + ", " + &part);
         f.write_str(text.as_deref().unwrap_or("as the workload defines them"))

@@ -164,7 +164,9 @@ impl Scenario for Clients {
 
     async fn session(&self, local: &Client, client: u32) -> Result<PalisadeSession, Cause> {
         let shared = self.0.clone();
-        let store = PalisadeStore::new(local.clone(), shared.sequences.mix.workload.reads_by_key());
+        let mix = &shared.sequences.mix;
+        let mut store = PalisadeStore::new(local.clone(), mix.workload.reads_by_key());
+        store.speculates = mix.tuning.speculative_reads;
         let calls = StoreSession::new(store, Chooser::new(shared.sequences.clone(), client));
         Ok(PalisadeSession { calls, process: shared.new_process(), shared })
     }
@@ -210,7 +212,7 @@ impl PalisadeSession {
         let (kind, key, result) = match step {
             NativeStep::Append(seed) => {
                 let (tries, result) =
-                    shared.lists.transact(&store.client, keys, seed, || shared.now_ns()).await;
+                    shared.lists.transact(store, keys, seed, || shared.now_ns()).await;
                 aborts = tries.len() as u32 - 1;
                 shared.record_transactions(self.process, tries);
                 ("append", 0, result)

@@ -18,11 +18,13 @@ pub struct PalisadeStore {
     reads_by_key: bool,
     /// The commit wait of the last commit outside a transaction.
     pub(crate) commit_wait: Option<Duration>,
+    /// True if its transactions allow speculative reads.
+    pub(crate) speculates: bool,
 }
 
 impl PalisadeStore {
     pub(crate) fn new(client: Client, reads_by_key: bool) -> Self {
-        Self { client, reads_by_key, commit_wait: None }
+        Self { client, reads_by_key, commit_wait: None, speculates: false }
     }
 
     pub(crate) async fn one_shot(&mut self, commit: Commit) -> Result<(), Cause> {
@@ -39,6 +41,9 @@ impl PalisadeStore {
         let mut is_retry = false;
         let counted = async |tx: &mut Transaction| {
             *aborts += u32::from(mem::replace(&mut is_retry, true));
+            if self.speculates {
+                tx.allow_speculative_reads();
+            }
             body(tx).await
         };
         // The box keeps the futures of gets and puts small.

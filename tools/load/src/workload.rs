@@ -86,6 +86,14 @@ pub enum Ycsb {
 }
 
 impl Workload {
+    /// Returns true if its transactions read rows for update.
+    pub fn reads_for_update(self) -> bool {
+        match self {
+            Self::HotRow(update) | Self::DistinctRows(update) => update == RowUpdate::ReadAndWrite,
+            other => matches!(other, Self::Ycsb(Ycsb::F) | Self::Bank | Self::Tpcb | Self::Append),
+        }
+    }
+
     /// Returns the name in tables and files.
     pub fn name(self) -> &'static str {
         match self {

@@ -220,7 +220,7 @@ impl Clients {
         };
         let mut mix = parameters.commit_mix;
         if parameters.first_version < ClusterVersion::READ_LEASES {
-            mix.leased_percent = 0;
+            (mix.leased_percent, mix.speculates) = (0, false);
         }
         Self {
             callers: (0..parameters.callers).map(caller).collect(),
@@ -343,7 +343,10 @@ impl Clients {
             caller.transaction =
                 Some(Interactive::draw(random, cells, is_blind, owner, next_value));
         }
-        let may_be_leased = caller.transaction.is_some() && one_shot.is_none();
+        let is_interactive = caller.transaction.is_some() && one_shot.is_none();
+        if is_interactive && self.mix.speculates {
+            caller.transaction.iter_mut().for_each(Interactive::speculate);
+        }
         caller.current = Some(Current {
             task,
             start_us: now_us,
@@ -353,7 +356,7 @@ impl Clients {
             conditions: None,
             one_shot,
         });
-        if may_be_leased {
+        if is_interactive {
             self.draw_leased_read(at);
         }
     }

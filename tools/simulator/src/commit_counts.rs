@@ -17,12 +17,17 @@ pub struct CommitCounts {
     pub batches: u64,
     /// Commits under a read lease that were acknowledged.
     pub leased: u64,
+    /// Commits in one range after a speculative read that were acknowledged.
+    pub speculative: u64,
 }
 
 impl CommitCounts {
     /// Counts a commit that was acknowledged.
     pub(crate) fn add(&mut self, operation: &Operation) {
         self.leased += u64::from(operation.commits().any(Commit::has_deadline));
+        if let Operation::Commit { request, claim: Some(_), .. } = operation {
+            self.speculative += u64::from(!request.commit.conditions.is_empty());
+        }
         let Operation::CommitDistributed { request, participants, .. } = operation else { return };
         let mut parts = participants.iter().map(|part| &part.commit).chain([&request.commit]);
         self.staged += u64::from(parts.clone().any(Commit::is_staged));

@@ -36,7 +36,7 @@ pub(crate) fn place_of_cell(cell: usize) -> usize {
 pub(crate) struct Interactive {
     /// What it has read so far.
     pub(crate) seen: Vec<Seen>,
-    /// The same reads, by the range that has locked them.
+    /// The same reads without the speculative ones, by the range that has locked them.
     by_range: BTreeMap<RangeId, Vec<Seen>>,
     /// What its commit writes: cells with new values, or `None` for a delete.
     pub(crate) writes: Vec<(usize, Option<u64>)>,
@@ -46,6 +46,7 @@ pub(crate) struct Interactive {
     reads: Vec<Read>,
     /// A cell that it reads under a lease, and the answer that has granted that.
     leased: Option<(Seen, Outcome)>,
+    speculates: bool,
     rolls_back: bool,
     cells: Cells,
     /// Replaces the random owner that the client has drawn.
@@ -119,7 +120,15 @@ pub(crate) fn cell_key(start: &[u8], cell: usize) -> Bytes {
 /// Returns the locks of a try that has read nothing.
 pub(crate) fn no_locks(owner: TxnId) -> Locks {
     let (tokens, unanswered) = (Vec::new(), Vec::new());
-    Locks { owner, start_ts: None, tokens, exclusive: false, waits: true, unanswered }
+    Locks {
+        owner,
+        start_ts: None,
+        tokens,
+        exclusive: false,
+        waits: true,
+        speculates: false,
+        unanswered,
+    }
 }
 
 /// Adds what a locked read was granted.
@@ -210,6 +219,7 @@ impl Interactive {
             deleted_span,
             reads,
             leased: None,
+            speculates: false,
             rolls_back,
             cells,
             owner,
@@ -239,8 +249,22 @@ impl Interactive {
         self.advance();
     }
 
+    /// Makes its gets speculative reads for update.
+    pub(crate) fn speculate(&mut self) {
+        for read in &mut self.reads {
+            if let Read::Get(cell) = *read {
+                *read = Read::GetForUpdate(cell);
+            }
+        }
+        self.speculates = true;
+        self.advance();
+    }
+
     /// Runs the body of the transaction.
     fn run(&self, mut tx: BlockingTransaction) -> Result<(), ClientError> {
+        if self.speculates {
+            tx.allow_speculative_reads();
+        }
         let value = |unique| value_of(unique, self.cells.value_bytes);
         if let Some((seen, _)) = &self.leased {
             tx.get_leased(key_of(&self.cells.starts, seen.cell))?;
@@ -250,6 +274,8 @@ impl Interactive {
             returned.extend(read.run(&mut tx, &self.cells)?);
         }
         let sent = self.seen.iter().filter_map(|seen| seen.value).map(value);
+        // A commit without writes repeats the speculative reads.
+        let sent = sent.take(if self.speculates { returned.len() } else { usize::MAX });
         // `seen` does not keep the bytes of a damaged value.
         let as_seen =
             |it: &Bytes| if unique(it) == u64::MAX { value(u64::MAX) } else { it.clone() };
@@ -358,7 +384,11 @@ impl Interactive {
         let (grant, seen): (_, Vec<_>) = match (&self.next, outcome) {
             (
                 Some(Call::Get { key, .. }),
-                Outcome::Value { basis: Basis::Locked(grant), version_ts, value },
+                Outcome::Value {
+                    basis: Basis::Locked(grant) | Basis::Speculative(grant),
+                    version_ts,
+                    value,
+                },
             ) => {
                 let value = value.as_ref().map(unique);
                 let read = keys.filter(|(_, own)| own == key);
@@ -397,7 +427,9 @@ impl Interactive {
             (call, outcome) => return Err(format!("{outcome:?} answers {call:?}")),
         };
         self.start_ts = Some(grant.start_ts);
-        self.by_range.entry(grant.token.range).or_default().extend(&seen);
+        if !matches!(outcome, Outcome::Value { basis: Basis::Speculative(_), .. }) {
+            self.by_range.entry(grant.token.range).or_default().extend(&seen);
+        }
         self.seen.extend(seen);
         self.results.push(Ok(outcome.clone()));
         self.advance();

@@ -94,6 +94,8 @@ pub struct CommitMix {
     pub one_shot_percent: u32,
     /// Share of the other transactions that rely on a read lease, in percent.
     pub leased_percent: u32,
+    /// True if the gets of transactions are speculative reads for update.
+    pub speculates: bool,
 }
 
 /// All parameters of a run. Times are microseconds of true time, and averages are means.
@@ -335,13 +337,18 @@ impl Parameters {
     }
 
     /// Adds staged and one-shot commits, each to four runs in five. One run in five has read
-    /// leases, whose waits slow its callers.
+    /// leases, whose waits slow its callers. One in four has speculative reads.
     fn with_commit_mix(mut self) -> Self {
         let mut random = stream(self.seed, "commit mix");
         let mut share = |most| if random.u8(0..5) > 0 { random.u32(15..most) } else { 0 };
         let leased_percent = if stream(self.seed, "read leases").u8(0..5) == 0 { 90 } else { 0 };
-        self.commit_mix =
-            CommitMix { staged_percent: share(90), one_shot_percent: share(60), leased_percent };
+        let speculates = stream(self.seed, "speculative reads").u8(0..4) == 0;
+        self.commit_mix = CommitMix {
+            staged_percent: share(90),
+            one_shot_percent: share(60),
+            leased_percent,
+            speculates,
+        };
         // A chunk reaches an SSTable only if a checkpoint falls into its short life.
         if self.commit_mix.staged_percent > 0
             && self.tables.inline_bytes < u64::MAX

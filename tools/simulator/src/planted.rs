@@ -46,7 +46,7 @@ impl PlantedFault {
         let mut parameters = Parameters::draw_small(seed);
         (parameters.compare_entries, parameters.history_us) = (NEVER_COMPARE, 0);
         parameters.first_version = ClusterVersion::NEWEST;
-        parameters.restores_copy = false;
+        (parameters.restores_copy, parameters.commit_mix.speculates) = (false, false);
         (self.plant)(&mut parameters);
         // A violation of progress would prove nothing about the other checks.
         parameters.checks_progress = false;
@@ -174,7 +174,7 @@ fn commits(parameters: &mut Parameters, fault: TestFault, staged_percent: u32) {
         &[FaultKind::Crash, FaultKind::Operator, FaultKind::CutClients],
     );
     parameters.commit_mix =
-        CommitMix { staged_percent, one_shot_percent: 80 - staged_percent, leased_percent: 0 };
+        CommitMix { staged_percent, one_shot_percent: 80 - staged_percent, ..CommitMix::default() };
     (parameters.fault_us, parameters.operator_interval_us) = (5_000_000, 200_000);
     (parameters.callers, parameters.think_us, parameters.sync_us) = (8, 5_000, 3_000);
     (parameters.transaction_percent, parameters.snapshot_percent) = (60, 70);

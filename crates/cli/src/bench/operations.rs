@@ -32,6 +32,9 @@ pub(super) struct Operations {
     /// Protocol of commits over several ranges
     #[arg(long, value_enum, default_value = "parallel")]
     commit_protocol: ProtocolArgument,
+    /// Let reads for update return the values of commits that are not replicated yet
+    #[arg(long)]
+    speculative_reads: bool,
     /// Seed for the choice of keys
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -47,6 +50,7 @@ impl Operations {
             read_percent: self.read_percent,
             batch: Some(self.batch).filter(|keys| *keys > 1),
             scan_rows: self.scan_length,
+            speculative_reads: self.speculative_reads,
         };
         let protocol = match self.commit_protocol {
             ProtocolArgument::Parallel => CommitProtocol::Parallel,
@@ -73,6 +77,7 @@ impl Operations {
                 workload == Workload::Ycsb(Ycsb::E),
                 "ycsb-e",
             ),
+            ("--speculative-reads", self.speculative_reads, workload.reads_for_update(), "ycsb-f"),
             ("--watches", self.watches > 0, workload.can_be_watched(), "put"),
         ] {
             refuse(

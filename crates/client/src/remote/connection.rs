@@ -95,7 +95,7 @@ impl Connection {
         let version = self.node_version.get().unwrap_or(ClusterVersion::NEWEST);
         let mut restricted;
         let request = match (&request.operation, self.is_node_old()) {
-            (operation, _) if version < ClusterVersion::STATED_ROOM && operation.makes_room() => {
+            (operation, _) if version < ClusterVersion::STATED_ROOM && operation.has_hints() => {
                 restricted = request.clone();
                 restricted.operation.restrict_to(version);
                 &restricted

@@ -1,6 +1,6 @@
 //! Handles the answer to a request: completes its call, or decides how it is tried again.
 
-use palisade_wire::{Outcome, PeerAddress, Rejection, Response};
+use palisade_wire::{Basis, ClusterVersion, Outcome, PeerAddress, Rejection, Response};
 
 use super::{Call, Router, pending::restarted_deadline_us, retries::reason};
 use crate::{ClientError, error::READ_FIRST};
@@ -30,6 +30,10 @@ impl Router {
                 self.rejected(from, request_id, rejection);
             }
             outcome => {
+                if let Outcome::Value { basis: Basis::Speculative(_), .. } = outcome {
+                    // The reader's commit has conditions, for which the version must be known.
+                    self.version.report(ClusterVersion::STATED_ROOM);
+                }
                 self.retry_budget.served();
                 self.finish(request_id, Ok(outcome));
             }

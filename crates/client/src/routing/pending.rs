@@ -307,9 +307,10 @@ impl Requests {
         if let Some(owner) = pending.call.locks_for()
             && let Entry::Occupied(mut reads) = self.locking.entry(owner)
         {
-            match reads.get_mut() {
-                others if others.len() > 1 => others.retain(|other| *other != request_id),
-                _ => drop(reads.remove()),
+            if reads.get().len() == 1 {
+                reads.remove();
+            } else if let Some(at) = reads.get().iter().position(|other| *other == request_id) {
+                reads.get_mut().remove(at);
             }
         }
         if self.pending.is_empty() {

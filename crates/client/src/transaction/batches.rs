@@ -68,7 +68,7 @@ impl Transaction {
             if !answers.contains_key(key) {
                 let end = wave_end(index, commit.conditions.len()).min(reads.len());
                 let wave = unanswered(&reads[index..end], &answers);
-                let answered = self.read_wave(&wave, self.deadline).await;
+                let answered = self.read_wave(&wave, false, self.deadline).await;
                 answers.extend(wave.into_iter().map(|(key, _)| key).zip(answered));
             }
             let (version_ts, value) = match &answers[key] {

@@ -191,7 +191,7 @@ impl Transaction {
     }
 
     /// Locks distinct keys, and returns their stored values.
-    async fn read_stored(
+    pub(super) async fn read_stored(
         &mut self,
         reads: &[Read<'_>],
         deadline: Instant,
@@ -199,9 +199,14 @@ impl Transaction {
         let mut stored = Vec::with_capacity(reads.len());
         for wave in reads.chunks(MAX_WAVE_READS) {
             let (tokens, unanswered) = (self.locks.tokens.len(), self.locks.unanswered.len());
-            for answer in self.read_wave(wave, deadline).await {
+            let (answers, mut speculated) =
+                (self.read_wave(wave, self.speculates(), deadline).await, Vec::new());
+            for (&(key, _), answer) in wave.iter().zip(answers) {
                 let error = match answer {
-                    Ok(Outcome::Value { value, .. }) => {
+                    Ok(Outcome::Value { basis, value, .. }) => {
+                        if matches!(basis, Basis::Speculative(_)) {
+                            speculated.push((key.clone(), value.clone()));
+                        }
                         stored.push(value);
                         continue;
                     }
@@ -214,13 +219,20 @@ impl Transaction {
                 return Err(error);
             }
             self.locks.unanswered.truncate(unanswered);
+            // Not after a failure: a condition without its lock's token would wait for that lock.
+            self.speculated.extend(speculated);
         }
         Ok(stored)
     }
 
     /// Reads distinct keys side by side, and returns all answers in their order. Records the
     /// grants, but no failure, and leaves the keys noted as unanswered.
-    pub(super) async fn read_wave(&mut self, reads: &[Read<'_>], deadline: Instant) -> Vec<Answer> {
+    pub(super) async fn read_wave(
+        &mut self,
+        reads: &[Read<'_>],
+        may_speculate: bool,
+        deadline: Instant,
+    ) -> Vec<Answer> {
         if let Err(error) = self.admit() {
             return vec![Err(error); reads.len()];
         }
@@ -232,7 +244,9 @@ impl Transaction {
         let (mut pending, mut answers) = (FuturesUnordered::new(), vec![None; reads.len()]);
         for (at, &(key, exclusive)) in reads.iter().enumerate() {
             let exclusive = exclusive || self.writes.get(key).is_some();
-            let mode = ReadMode::Locked(self.locks(ScanSpan::new(key.clone(), None), exclusive));
+            let mut locks = self.locks(ScanSpan::new(key.clone(), None), exclusive);
+            locks.speculates = may_speculate && exclusive;
+            let mode = ReadMode::Locked(locks);
             self.locks.unanswered.extend(self.reading.take());
             let read = client.call_until(Call::Get { key: key.clone(), mode }, deadline);
             pending.push(read.map(move |answer| (at, exclusive, answer)));
@@ -255,7 +269,9 @@ impl Transaction {
         exclusive: bool,
         outcome: Outcome,
     ) -> Result<Outcome, ClientError> {
-        if let Outcome::Value { basis: Basis::Locked(grant), .. } = &outcome {
+        if let Outcome::Value { basis, .. } = &outcome
+            && let Basis::Locked(grant) | Basis::Speculative(grant) = basis
+        {
             if self.locks.claim_in(grant.token.range).token.is_some_and(|it| it != grant.token) {
                 return Err(ClientError::Aborted);
             }

@@ -6,12 +6,13 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{Commit, Expiry};
 
-use super::{TIME_USED_UP, Transaction};
+use super::{Speculation, TIME_USED_UP, Transaction};
 use crate::{Client, ClientError, results::Committed};
 
 impl Client {
     /// Runs a transaction: reads, then writes, atomically and strictly serializable. Other clients
-    /// see its writes only after the commit, and cannot change what it has read.
+    /// cannot change what it has read. They see its writes only after the commit, unless they
+    /// [speculate](Transaction::allow_speculative_reads).
     ///
     /// `body` is run again from its start if the transaction loses its locks, to an older
     /// transaction or to a change of leader. So `body` should have no effects beside calls of the
@@ -206,16 +207,23 @@ pub(crate) struct Tries {
     start_ts: Option<Timestamp>,
     /// False after a commit that may have missed the end of a read lease.
     may_lease: bool,
+    speculation: Speculation,
 }
 
 impl Tries {
     pub(crate) fn new(client: Client) -> Self {
-        Self { deadline: client.deadline(), client, start_ts: None, may_lease: true }
+        Self {
+            deadline: client.deadline(),
+            client,
+            start_ts: None,
+            may_lease: true,
+            speculation: Speculation::Off,
+        }
     }
 
     pub(crate) fn begin(&self) -> Transaction {
         let mut transaction = Transaction::new(self.client.clone(), self.deadline, self.start_ts);
-        transaction.may_lease = self.may_lease;
+        (transaction.may_lease, transaction.speculation) = (self.may_lease, self.speculation);
         transaction
     }
 
@@ -239,6 +247,9 @@ impl Tries {
             Ok(value) => match transaction.commit_writes().await {
                 Ok(committed) => return Some(Ok((value, committed))),
                 Err(error) if error == ClientError::Aborted || is_time_used_up(&error) => {}
+                Err(error) if transaction.may_stem_from_speculation(&error) => {
+                    transaction.abort_speculation();
+                }
                 Err(error) => return Some(Err(error.into())),
             },
         }
@@ -253,6 +264,9 @@ impl Tries {
     fn after_failed_try(&mut self, transaction: &Transaction) -> Result<(), ClientError> {
         let has_lost_locks = transaction.is_aborted || self.start_ts.is_some();
         (self.start_ts, self.may_lease) = (transaction.locks.start_ts, transaction.may_lease);
+        if transaction.speculation == Speculation::Forbidden {
+            self.speculation = Speculation::Forbidden;
+        }
         if Instant::now() < self.deadline {
             self.client.count_rerun();
             return Ok(());

@@ -10,6 +10,7 @@ mod large_values;
 pub(crate) mod locks;
 mod model;
 mod read_leases;
+mod speculative_reads;
 #[cfg(feature = "recipes")]
 mod workflows;
 

@@ -339,7 +339,12 @@ mod tests {
             let claim = LockClaim { owner, start_ts: None, token };
             inbox.push(request(
                 id,
-                get(ReadKind::Locking(Locking { claim, exclusive: true, waits: true })),
+                get(ReadKind::Locking(Locking {
+                    claim,
+                    exclusive: true,
+                    waits: true,
+                    speculates: false,
+                })),
             ));
         }
         inbox.begin_turn(0);

@@ -20,6 +20,7 @@ use super::{
     doubts::Doubts,
     effect::{Effect, NotApplied},
     scratch::Scratch,
+    writes::prefetch_evaluated,
 };
 use crate::fault::TestFault;
 
@@ -194,15 +195,12 @@ impl Applied {
             (EntryKind::Command, _) if payload.is_empty() => {}
             (EntryKind::Command, RangeState::Data(data)) => {
                 Command::decode_all(payload, spare, commands)?;
+                prefetch_evaluated(&self.engine, commands);
                 let mut cx = EntryContext { index, payload, planted, work, spare, garbage: 0 };
                 let state = (&mut **data, &mut self.engine, &mut self.doubts);
                 let is_step = matches!(commands[0], Command::Prepare(_) | Command::Resolve { .. });
-                applied = apply_each(
-                    state,
-                    commands,
-                    &mut cx,
-                    (!(is_step && *skips_steps)).then_some(effects),
-                );
+                let wanted = (!(is_step && *skips_steps)).then_some(effects);
+                applied = apply_each(state, commands, &mut cx, wanted);
                 if cx.garbage > 0 {
                     self.engine.collect(oldest_ts, cx.garbage);
                 }

@@ -15,8 +15,8 @@ pub(crate) struct Scratch {
     /// The effect of each of them. The caller of [`Applied::apply`](super::Applied::apply) takes
     /// them.
     pub(crate) effects: Vec<Effect>,
-    /// True if nothing waits for the effects of `Prepare`s and `Resolve`s, as at most followers.
-    /// They are then left out.
+    /// True if nothing waits for the effects of `Prepare`s and `Resolve`s, which are then left out.
+    /// That is usual at a follower.
     pub(crate) skips_steps: bool,
     pub(super) parts: SpareParts,
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::{Engine, KeyHint, MAX_PREFETCHED_KEYS, Version};
-use palisade_txn::MAX_BATCH_WRITES;
+use palisade_txn::{Command, MAX_BATCH_WRITES};
 use palisade_wire::{BlindWrites, Commit, DeadlineChange, Evaluation, NewValue, RowHeader, Write};
 use smallvec::SmallVec;
 
@@ -90,6 +90,21 @@ pub(super) fn write_blind(
 pub(super) fn prefetch(engine: &Engine, keys: &[&[u8]], hints: &mut PerKey<KeyHint>) {
     for some in keys.chunks(MAX_PREFETCHED_KEYS).filter(|_| keys.len() > 1) {
         hints.extend_from_slice(&engine.prefetch_values(some.iter().copied()));
+    }
+}
+
+/// Prefetches the rows that a batch of `Prepare`s evaluates, if its first one evaluates any.
+#[inline]
+pub(super) fn prefetch_evaluated(engine: &Engine, commands: &[Command]) {
+    if let [Command::Prepare(first), _, ..] = commands
+        && first.writes.depends_on_state()
+    {
+        let parts = commands.iter().filter_map(|command| match command {
+            Command::Prepare(prepare) => Some(&prepare.writes),
+            _ => None,
+        });
+        let keys: PerKey<_> = parts.flat_map(Commit::keys_read).map(|key| &key[..]).collect();
+        prefetch(engine, &keys, &mut PerKey::new());
     }
 }
 

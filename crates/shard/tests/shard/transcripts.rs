@@ -157,7 +157,9 @@ impl Stage {
     fn of_session(&mut self, name: &str, command: &[&str]) {
         let session = self.sessions.get_mut(name).unwrap_or_else(|| panic!("{name} begins first"));
         let claim = session.claim;
-        let locking = |exclusive| ReadKind::Locking(Locking { claim, exclusive, waits: true });
+        let locking = |exclusive| {
+            ReadKind::Locking(Locking { claim, exclusive, waits: true, speculates: false })
+        };
         let kind = session.kind.unwrap_or(locking(false));
         let id = match command {
             ["put", key, value] => {
@@ -210,7 +212,9 @@ impl Stage {
         session.waits_for = None;
         if let Outcome::Value { basis, .. } | Outcome::Page { basis, .. } = &outcome {
             match basis {
-                Basis::Locked(grant) => session.claim = session.claim.granted(*grant),
+                Basis::Locked(grant) | Basis::Speculative(grant) => {
+                    session.claim = session.claim.granted(*grant);
+                }
                 Basis::AsOf(at_ts) => session.kind = Some(ReadKind::AsOf(*at_ts)),
                 Basis::Latest | Basis::Leased { .. } => {}
             }

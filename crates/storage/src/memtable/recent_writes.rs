@@ -149,3 +149,34 @@ impl RecentWrites {
         from
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::Memtable;
+
+    #[test]
+    fn late_writes_are_listed_in_order_until_they_are_collected() {
+        let (mut memtable, mut random) = (Memtable::new(), fastrand::Rng::with_seed(1));
+        let (ts, mut expected) = (Timestamp::from_physical_us, BTreeSet::new());
+        for now_us in 1_000..4_000 {
+            let late_us = [0, 1, 9, 600][random.usize(..4)];
+            let write =
+                (ts(now_us - random.u64(..=late_us)), random.u64(..).to_be_bytes().to_vec());
+            memtable.begin(ts(now_us));
+            memtable.write_at(write.0, &write.1, Some("".into()));
+            expected.insert(write);
+            if now_us % 50 == 0 {
+                let horizon_ts = ts(now_us - 700);
+                assert!(!memtable.collect(horizon_ts, usize::MAX));
+                expected.retain(|(write_ts, _)| *write_ts > horizon_ts);
+                let Memtable { recent, slots, .. } = &memtable;
+                let listed = recent.keys_from((Timestamp::ZERO, Key::new()), slots);
+                assert!(listed.map(|(ts, id)| (ts, slots[id].key.to_vec())).eq(expected.clone()));
+            }
+        }
+        assert!((1..expected.len() / 3).contains(&memtable.recent.sorted.len()));
+    }
+}

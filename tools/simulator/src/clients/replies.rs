@@ -61,6 +61,12 @@ impl Clients {
                 self.lock_conditions(at, due_us);
                 Ok(())
             }
+            // The conditions for its speculative reads are false, or the router refuses them.
+            (
+                Ok(Outcome::ConditionFailed { .. })
+                | Err(ClientError::Rejected(Rejection::WrongRange)),
+                Task::Transaction,
+            ) if self.mix.speculates => named(Transactions::NAME, self.aborted(at, now_us)),
             (Ok(outcome), _) => self.answered(at, now_us, outcome),
             (Err(ClientError::Aborted), Task::Transaction) => {
                 named(Transactions::NAME, self.aborted(at, now_us))

@@ -74,6 +74,7 @@ impl Kind {
             tokens: Vec::new(),
             exclusive: true,
             waits: true,
+            speculates: false,
             unanswered: Vec::new(),
         };
         for key in self.keys(world) {
@@ -315,7 +316,7 @@ fn one_shot_and_staged_commits_survive_a_crash_after_any_record() {
 #[test]
 fn random_callers_make_staged_and_one_shot_commits() {
     let parameters = Parameters {
-        commit_mix: CommitMix { staged_percent: 40, one_shot_percent: 50, leased_percent: 0 },
+        commit_mix: CommitMix { staged_percent: 40, one_shot_percent: 50, ..CommitMix::default() },
         callers: 4,
         transaction_percent: 90,
         checkpoint_bytes: 1_000,

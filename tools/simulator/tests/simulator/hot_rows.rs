@@ -100,7 +100,7 @@ fn updates_of_one_row_share_their_rounds_and_their_entries() {
         assert!(ends_transactions(&mut shop.world));
         // The first finds the row free, and takes two. The decisions of a turn share one.
         let entries = last_index(&shop.world, at(0), ranges[0]) - before;
-        assert!((3..=16).contains(&entries), "{mode}: {entries}");
+        assert!((3..=8).contains(&entries), "{mode}: {entries}");
 
         let stock_after = |outcome: &Outcome| {
             let Outcome::Computed { commit_ts, results, .. } = outcome else {

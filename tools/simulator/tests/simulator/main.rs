@@ -37,6 +37,7 @@ mod replicas;
 mod restore;
 mod scale;
 mod sizes;
+mod speculative_reads;
 mod splits;
 mod stalls;
 mod storage;

@@ -5,16 +5,20 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use palisade_replication::EntryKind;
 use palisade_storage::span_of;
-use palisade_txn::{Prepared, Priority, Strength, Until};
-use palisade_wire::{LockClaim, Locking, Rejection, ScanRequest, Span};
+use palisade_txn::{Commands, CommitCommand, Prepared, Priority, Strength, Until};
+use palisade_wire::{LockClaim, Locking, NewValue, Rejection, ScanRequest, Span, Write};
 
-use super::Leading;
+use super::{Leading, sequencer::Sequencer};
 use crate::{
     TestFault,
-    replica::reads::pending::{Confirmation, DecidedVersion, Level, Locked, PendingRead, Read},
+    replica::reads::pending::{Confirmation, Level, Locked, PendingRead, Read, UnappliedVersion},
     turn::{RequestOrigin, Served, Turn},
 };
+
+/// Limit on a speculative value, in bytes. The reader's commit repeats it as a condition.
+const MAX_SPECULATIVE_BYTES: usize = 4 * 1024;
 
 impl Leading<'_> {
     /// Starts a read of a key for a transaction, and locks the key.
@@ -35,7 +39,7 @@ impl Leading<'_> {
             }
         }
         let (locked, priority) = self.enter_read(locking.claim, turn)?;
-        let level = Level::Locked(Box::new(locked));
+        let level = Level::Locked(Box::new(Locked { speculates: locking.speculates, ..locked }));
         self.lock_and_read(
             PendingRead::new(origin, read, level),
             Some(lock),
@@ -87,7 +91,7 @@ impl Leading<'_> {
         self.sequencer.check_read_room()?;
         let (owner, fresh_ts) = (claim.owner, turn.hlc.tick(turn.now.wall));
         let grant = self.sequencer.locks.table.enter(claim, fresh_ts, turn.now.monotonic_us)?;
-        let locked = Locked { owner, grant, resume: None, decided: None };
+        let locked = Locked { owner, grant, resume: None, speculates: false, unapplied: None };
         Ok((locked, Priority { start_ts: grant.start_ts, txn: owner }))
     }
 
@@ -109,14 +113,20 @@ impl Leading<'_> {
 
     /// Answers a locked read once all writes ordered before it are certain and leadership is
     /// confirmed. What it reads must be true even if the transaction never commits: its caller may
-    /// act on it.
+    /// act on it, unless it speculates.
     pub(super) fn read_locked(&mut self, mut read: PendingRead, turn: &mut Turn<'_>) {
         let mut after = self.sequencer.unapplied.before(&read.read);
         if let (Level::Locked(locked), Read::Key(key)) = (&mut read.level, &read.read)
-            && let Some(decided) = self.decided_version(key)
+            && after > self.sequencer.applied.index
         {
-            locked.decided = Some(decided);
-            after = 0;
+            locked.unapplied = self.decided_version(key);
+            // Each read decodes the entry, and a commit may wake a thousand.
+            if locked.speculates && locked.unapplied.is_none() && turn.work.is_left() {
+                locked.unapplied = self.speculative_version(key, after, turn);
+            }
+            if locked.unapplied.is_some() {
+                after = 0;
+            }
         }
         if self.sequencer.config.planted.is(TestFault::EarlyLockedReads) {
             after = 0;
@@ -133,7 +143,7 @@ impl Leading<'_> {
 
     /// Returns the version of a key that a decided transaction is certain to write, if the entry of
     /// the decision is the last one that writes the key, and is not applied.
-    fn decided_version(&self, key: &[u8]) -> Option<DecidedVersion> {
+    fn decided_version(&self, key: &[u8]) -> Option<UnappliedVersion> {
         let prepared = &self.sequencer.applied.state.distributed()?.prepared;
         let txn = prepared.writer_of(key, Until { index: u64::MAX, ts: Timestamp::MAX })?;
         let (index, commit_ts) = self.two_phase.pending_resolve(txn)?;
@@ -145,7 +155,42 @@ impl Leading<'_> {
         {
             return None;
         }
-        Some(DecidedVersion { commit_ts, value: evaluation.written(&prepare.writes, key)? })
+        let value = evaluation.written(&prepare.writes, key)?;
+        Some(UnappliedVersion { commit_ts, value, is_speculative: false })
+    }
+
+    /// Returns the value that the entry at `index` puts into a key, if that is nearly certain: its
+    /// commit has held locks, and computes nothing. The reader's commit checks the value.
+    #[cold]
+    fn speculative_version(
+        &mut self,
+        key: &[u8],
+        index: u64,
+        turn: &mut Turn<'_>,
+    ) -> Option<UnappliedVersion> {
+        let Sequencer { group, locks, .. } = &mut self.sequencer;
+        if index == group.last_index() {
+            group.close_batch(turn.context());
+        }
+        let entry = &group.entry(index).filter(|it| it.kind == EntryKind::Command)?.payload;
+        let commits = Commands::of(entry)
+            .map_while(|it| CommitCommand::from_payload(entry.slice_ref(it.payload)).ok());
+        let writers = commits.filter_map(|it| {
+            turn.work.keys(it.request.commit.parts(), 0);
+            Some((it.request.commit.written(key)?, it))
+        });
+        let (NewValue::Bytes(value), CommitCommand { proposed_ts, request }) = writers.last()?
+        else {
+            return None;
+        };
+        let is_usable = value.len() <= MAX_SPECULATIVE_BYTES
+            && !request.commit.writes.iter().any(Write::is_computed)
+            && locks.is_proposed(request.txn);
+        is_usable.then_some(UnappliedVersion {
+            commit_ts: proposed_ts,
+            value: Some(value),
+            is_speculative: true,
+        })
     }
 }
 

@@ -8,7 +8,7 @@ use palisade_wire::{
     Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, TxnId,
 };
 
-use super::pending::{DecidedVersion, HistoryRequest, Level, Locked, Read};
+use super::pending::{HistoryRequest, Level, Locked, Read, UnappliedVersion};
 use crate::{
     TestFault,
     config::ReplicaConfig,
@@ -114,8 +114,9 @@ impl ReadContext<'_> {
         loaded: &LoadedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
-        let Locked { owner, grant, resume, decided } = locked;
-        let read_ts = rows.at_ts().max(decided.as_ref().map_or(Timestamp::ZERO, |it| it.commit_ts));
+        let Locked { owner, grant, resume, unapplied, .. } = locked;
+        let read_ts =
+            rows.at_ts().max(unapplied.as_ref().map_or(Timestamp::ZERO, |it| it.commit_ts));
         let is_valid = |locks: &LockTable| {
             locks.is_held(*owner, grant.token) && read_ts < locks.deadline_ts(*owner)
         };
@@ -123,12 +124,12 @@ impl ReadContext<'_> {
             // What the transaction has read before may have changed, or expired.
             return Ok(Outcome::Rejected(Rejection::Aborted));
         }
-        let mut found = match decided.clone() {
-            Some(DecidedVersion { commit_ts, value }) => {
-                Outcome::Value { basis: Basis::Locked(*grant), version_ts: commit_ts, value }
-            }
-            None => self.read_newest(read, rows, loaded, work)?,
-        };
+        if let Some(UnappliedVersion { commit_ts, value, is_speculative }) = unapplied.clone() {
+            let basis =
+                if is_speculative { Basis::Speculative(*grant) } else { Basis::Locked(*grant) };
+            return Ok(Outcome::Value { basis, version_ts: commit_ts, value });
+        }
+        let mut found = self.read_newest(read, rows, loaded, work)?;
         if let Some(locks) = self.locks.as_mut().filter(|_| rows.next_ts() < Timestamp::MAX) {
             locks.add_deadline(*owner, rows.next_ts());
         }

@@ -78,16 +78,20 @@ pub(crate) struct Locked {
     pub(crate) grant: LockGrant,
     /// Key at which the scan continues after the locked span.
     pub(crate) resume: Option<Bytes>,
-    /// The version of the key, if a transaction is certain to write it and has not been applied.
-    pub(crate) decided: Option<DecidedVersion>,
+    /// True if the read accepts a speculative version.
+    pub(crate) speculates: bool,
+    /// The version of the key, if the read does not wait for the entry that writes it.
+    pub(crate) unapplied: Option<UnappliedVersion>,
 }
 
 /// A version of a key that the state does not hold yet.
 #[derive(Clone, Debug)]
-pub(crate) struct DecidedVersion {
+pub(crate) struct UnappliedVersion {
     pub(crate) commit_ts: Timestamp,
     /// `None` if the key is deleted.
     pub(crate) value: Option<Bytes>,
+    /// False if its transaction is certain to commit.
+    pub(crate) is_speculative: bool,
 }
 
 /// A request that waits until leadership is confirmed.

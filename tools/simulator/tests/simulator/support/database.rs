@@ -3,7 +3,7 @@
 use std::{cell::RefCell, sync::Arc};
 
 use palisade_client::{
-    BlockingClient, ClientError, ClientOptions, Command, InProcess,
+    BlockingClient, ClientError, ClientOptions, Command, InProcess, Rejection,
     routing::{Call, Chunking, ScanSpan},
 };
 use palisade_clock::Timestamp;
@@ -17,6 +17,9 @@ thread_local! {
     /// A world can't move between threads, which a database of a client must.
     static CLUSTER: RefCell<Option<(World, Client)>> = const { RefCell::new(None) };
 }
+
+/// Gets of this key are refused, as by a node that checks rights.
+pub(crate) const FORBIDDEN_KEY: &[u8] = b"\xf0forbidden";
 
 #[derive(Debug)]
 struct Simulated;
@@ -54,6 +57,9 @@ impl InProcess for Simulated {
     fn keep_versions(&self, _: Timestamp) {}
 
     fn call(&self, command: Command) -> Result<Outcome, ClientError> {
+        if matches!(&command.call, Call::Get { key, .. } if key == FORBIDDEN_KEY) {
+            return Err(ClientError::Rejected(Rejection::NotPermitted));
+        }
         CLUSTER.with_borrow_mut(|cluster| {
             let (world, router) = cluster.as_mut().expect("it is connected");
             let id = router.start_call(world, command.call);

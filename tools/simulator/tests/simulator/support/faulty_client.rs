@@ -129,7 +129,12 @@ impl FaultyClient {
     fn kind(&mut self) -> ReadKind {
         if self.random.bool() {
             let (exclusive, waits) = (self.random.bool(), self.random.bool());
-            return ReadKind::Locking(Locking { claim: self.claim(), exclusive, waits });
+            return ReadKind::Locking(Locking {
+                claim: self.claim(),
+                exclusive,
+                waits,
+                speculates: false,
+            });
         }
         let (ts, max_us) = (self.ts(), self.pick([0, 1_000_000, u64::MAX]));
         let stale = ReadKind::Stale { max_us, at_least: ts };

@@ -49,7 +49,8 @@ pub(crate) fn supersede(world: &mut World, pause_us: u64) -> PeerAddress {
 }
 
 pub(crate) fn locked_get(world: &World, claim: LockClaim) -> Operation {
-    let kind = ReadKind::Locking(Locking { claim, exclusive: true, waits: true });
+    let kind =
+        ReadKind::Locking(Locking { claim, exclusive: true, waits: true, speculates: false });
     Operation::Get { range: RANGE, key: world.script_key(RANGE), kind }
 }
 
