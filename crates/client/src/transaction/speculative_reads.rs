@@ -17,11 +17,13 @@ impl Transaction {
     /// [`Transaction::get_for_update`], its forms for many keys, and those of typed tables.
     ///
     /// The transaction stays strictly serializable. If that commit fails, as it may in a failover,
-    /// this one fails with [`ClientError::Aborted`]. [`Client::run`] then runs the body again, so
-    /// its result never stems from such a value.
+    /// this one fails with [`ClientError::Aborted`], or with an error that the value has caused,
+    /// such as a forbidden key. [`Client::run`] runs the body again in both cases, so its result
+    /// never stems from such a value.
     ///
     /// **Until the transaction has committed, the value is no fact.** Do not act on it, and do not
-    /// expect a read outside of the transaction to see it.
+    /// expect a read outside of the transaction to see it. Later reads of the transaction may
+    /// contradict it, so return an error for a broken invariant, and do not panic.
     ///
     /// Reads wait as usual before cluster version 21, for values above 4 KiB or with an expiry, and
     /// behind commits that cover several ranges, compute, or have read nothing.
@@ -88,8 +90,8 @@ impl Transaction {
         }
     }
 
-    /// Returns true if the final error of a commit may stem from a speculative value, such as a
-    /// forbidden key that was computed from it.
+    /// Returns true if a final error may stem from a speculative value, such as a forbidden key
+    /// that was computed from it.
     pub(super) fn may_stem_from_speculation(&self, error: &ClientError) -> bool {
         !self.speculated.is_empty() && !error.is_retryable() && !error.is_outcome_unknown()
     }

@@ -235,7 +235,8 @@ impl Tries {
         mut transaction: Transaction,
         result: Result<T, E>,
     ) -> Option<Result<(T, Option<Committed>), E>> {
-        let failed = transaction.failed.clone();
+        let failed =
+            transaction.failed.clone().filter(|it| !transaction.may_stem_from_speculation(it));
         match result {
             _ if transaction.is_aborted => {}
             Err(error) => match transaction.confirm_reads().await {

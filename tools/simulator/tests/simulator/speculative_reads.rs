@@ -187,6 +187,16 @@ fn error_of_a_commit_does_not_stem_from_a_commit_that_has_failed() {
 }
 
 #[test]
+fn error_of_a_body_is_not_final_while_its_value_is_pending() {
+    let result = client_behind_put(Mode::Raft, true).run(|tx| {
+        tx.allow_speculative_reads();
+        assert_eq!(tx.get_for_update(key(MIDDLE)), Ok(Some("new".into())));
+        tx.get(FORBIDDEN_KEY)
+    });
+    assert!(matches!(result, Err(ClientError::Deadline { .. })), "{result:?}");
+}
+
+#[test]
 fn failed_read_of_many_keys_does_not_wait_for_its_own_lock() {
     let db = client_behind_put(Mode::Raft, false);
     let start_us = with_world(|world| world.now_us());
