@@ -256,7 +256,7 @@ impl Call {
             Self::Get { mode, .. } | Self::Scan { mode, .. } => match mode {
                 ReadMode::AtTimestamp { anywhere, .. } => *anywhere,
                 ReadMode::LatestOfKey { anywhere } => *anywhere && replication == Mode::Chain,
-                ReadMode::Latest | ReadMode::Locked(_) | ReadMode::Leased => false,
+                ReadMode::Latest | ReadMode::Locked(_) => false,
             },
             _ => false,
         }
@@ -270,7 +270,7 @@ impl Call {
                 ReadMode::AtTimestamp { anywhere, .. } | ReadMode::LatestOfKey { anywhere } => {
                     std::mem::take(anywhere)
                 }
-                ReadMode::Latest | ReadMode::Locked(_) | ReadMode::Leased => false,
+                ReadMode::Latest | ReadMode::Locked(_) => false,
             },
             _ => false,
         }
@@ -289,8 +289,6 @@ pub enum ReadMode {
     },
     /// The latest value, locked for a transaction.
     Locked(Locks),
-    /// The latest value, with a read lease.
-    Leased,
     /// The state at a timestamp.
     AtTimestamp {
         /// The timestamp, or how the replica chooses it.
@@ -301,21 +299,24 @@ pub enum ReadMode {
 }
 
 impl ReadMode {
+    /// The latest value, with a read lease. It is no variant, because released programs may match
+    /// all of those.
+    pub const LEASED: Self = Self::AtTimestamp { kind: ReadKind::Leased, anywhere: false };
+
     /// Returns the kind of the read, in the range that serves it.
     pub(crate) fn kind(&self, range: RangeId) -> ReadKind {
         match self {
             Self::Latest => ReadKind::Latest,
             Self::LatestOfKey { .. } => ReadKind::LatestOfKey,
             Self::Locked(locks) => {
-                let Locks { exclusive, waits, speculates, .. } = *locks;
+                let Locks { exclusive, waits, .. } = *locks;
                 ReadKind::Locking(Locking {
                     claim: locks.claim_in(range),
                     exclusive,
                     waits,
-                    speculates,
+                    speculates: locks.speculates(),
                 })
             }
-            Self::Leased => ReadKind::Leased,
             Self::AtTimestamp { kind, .. } => *kind,
         }
     }
@@ -334,14 +335,24 @@ pub struct Locks {
     pub exclusive: bool,
     /// False if a read neither waits for the locks of others nor takes them.
     pub waits: bool,
-    /// True if a read of a key may return the value of a pending commit.
-    pub speculates: bool,
     /// The reads that may have taken locks although the transaction has not seen their answers.
     /// Each went to the range in which its span begins, or ends if it is read backward.
     pub unanswered: Vec<ScanSpan>,
 }
 
 impl Locks {
+    /// Lets the read of a key return the value of a pending commit. Released programs may name all
+    /// fields, so the mark is an empty span of no rows in `unanswered`, which reads do not use.
+    #[cold]
+    pub(crate) fn speculate(&mut self) {
+        let empty = ScanSpan::new(Bytes::new(), Some(Bytes::new()));
+        self.unanswered = vec![ScanSpan { max_rows: 0, ..empty }];
+    }
+
+    fn speculates(&self) -> bool {
+        matches!(&self.unanswered[..], [mark] if mark.max_rows == 0 && mark.is_empty())
+    }
+
     /// Returns true if the transaction was granted locks.
     pub(crate) fn is_any(&self) -> bool {
         !self.tokens.is_empty()

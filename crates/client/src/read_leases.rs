@@ -83,6 +83,6 @@ impl Client {
         if self.known_version() < ClusterVersion::READ_LEASES {
             return None;
         }
-        self.call(Call::Get { key: key.clone(), mode: ReadMode::Leased }).await.ok()
+        self.call(Call::Get { key: key.clone(), mode: ReadMode::LEASED }).await.ok()
     }
 }

@@ -111,15 +111,7 @@ impl Transaction {
             timeout: client.timeout,
             client,
             deadline,
-            locks: Locks {
-                owner,
-                start_ts,
-                tokens,
-                exclusive: false,
-                waits: true,
-                speculates: false,
-                unanswered,
-            },
+            locks: Locks { owner, start_ts, tokens, exclusive: false, waits: true, unanswered },
             reading: None,
             writes: WriteBuffer::default(),
             read_for_update: BTreeSet::new(),
@@ -518,9 +510,12 @@ impl Transaction {
 
     /// Like [`Transaction::start_call`], for the locked read of a valid key.
     fn start_get(&mut self, key: &Bytes, exclusive: bool, wait: Wait) -> StartedCall {
-        let (waits, speculates) = (wait != Wait::Writes, wait == Wait::Locks);
-        let locks =
-            Locks { waits, speculates, ..self.locks(ScanSpan::new(key.clone(), None), exclusive) };
+        let mut locks = self.locks(ScanSpan::new(key.clone(), None), exclusive);
+        match wait {
+            Wait::LocksAndWrites => {}
+            Wait::Locks => locks.speculate(),
+            Wait::Writes => locks.waits = false,
+        }
         let deadline = self.call_deadline();
         self.start_call(Call::Get { key: key.clone(), mode: ReadMode::Locked(locks) }, deadline)
     }

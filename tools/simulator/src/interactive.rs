@@ -120,15 +120,7 @@ pub(crate) fn cell_key(start: &[u8], cell: usize) -> Bytes {
 /// Returns the locks of a try that has read nothing.
 pub(crate) fn no_locks(owner: TxnId) -> Locks {
     let (tokens, unanswered) = (Vec::new(), Vec::new());
-    Locks {
-        owner,
-        start_ts: None,
-        tokens,
-        exclusive: false,
-        waits: true,
-        speculates: false,
-        unanswered,
-    }
+    Locks { owner, start_ts: None, tokens, exclusive: false, waits: true, unanswered }
 }
 
 /// Adds what a locked read was granted.

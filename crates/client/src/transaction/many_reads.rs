@@ -245,7 +245,9 @@ impl Transaction {
         for (at, &(key, exclusive)) in reads.iter().enumerate() {
             let exclusive = exclusive || self.writes.get(key).is_some();
             let mut locks = self.locks(ScanSpan::new(key.clone(), None), exclusive);
-            locks.speculates = may_speculate && exclusive;
+            if may_speculate && exclusive {
+                locks.speculate();
+            }
             let mode = ReadMode::Locked(locks);
             self.locks.unanswered.extend(self.reading.take());
             let read = client.call_until(Call::Get { key: key.clone(), mode }, deadline);

@@ -94,15 +94,7 @@ impl Racer {
             _ => {
                 let owner = TxnId { session: SessionId(random.u64(..)), sequence: 1 };
                 let (start_ts, tokens, exclusive, unanswered) = Default::default();
-                let locks = Locks {
-                    owner,
-                    start_ts,
-                    tokens,
-                    exclusive,
-                    waits: true,
-                    speculates: false,
-                    unanswered,
-                };
+                let locks = Locks { owner, start_ts, tokens, exclusive, waits: true, unanswered };
                 (Step::ReadLocked(locks.clone()), get(ReadMode::Locked(locks)))
             }
         };

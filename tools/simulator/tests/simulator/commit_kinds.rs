@@ -74,7 +74,6 @@ impl Kind {
             tokens: Vec::new(),
             exclusive: true,
             waits: true,
-            speculates: false,
             unanswered: Vec::new(),
         };
         for key in self.keys(world) {
