@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 
 use crate::{
     CommitRole, Footprint, LockError, LockEvent, LockRequest, LockTable, PendingCommit, Prepare,
-    Priority, Strength, TxnFault, key_spans::KeySpans,
+    Priority, Strength, TxnFault, span_arena::SpanArena,
 };
 
 /// How long a request may wait for locks, in microseconds.
@@ -42,7 +42,7 @@ pub struct LockManager<C, R> {
     waiting_parts: BTreeMap<(TxnId, Timestamp), TxnId>,
     /// Commits that have released their locks and are not applied, by entry index.
     proposed: VecDeque<(u64, TxnId)>,
-    key_spans: KeySpans,
+    span_arena: SpanArena,
     planted: Planted<TxnFault>,
 }
 
@@ -81,7 +81,7 @@ pub enum Claimed {
 impl<C: Copy, R> LockManager<C, R> {
     /// Begins a term with an empty table.
     pub fn new(table: LockTable, planted: Planted<TxnFault>) -> Self {
-        let (next_ticket, waiting, waiting_bytes, waiting_parts, proposed, key_spans) =
+        let (next_ticket, waiting, waiting_bytes, waiting_parts, proposed, span_arena) =
             Default::default();
         Self {
             table,
@@ -90,7 +90,7 @@ impl<C: Copy, R> LockManager<C, R> {
             waiting_bytes,
             waiting_parts,
             proposed,
-            key_spans,
+            span_arena,
             planted,
         }
     }
@@ -98,7 +98,7 @@ impl<C: Copy, R> LockManager<C, R> {
     /// Returns the span of a key, for a lock. Unlike [`Span::key`], it seldom allocates.
     #[inline]
     pub fn key_span(&mut self, key: &[u8]) -> Span {
-        self.key_spans.of(key)
+        self.span_arena.of(key)
     }
 
     /// Returns true if no request waits for locks.
@@ -197,7 +197,7 @@ impl<C: Copy, R> LockManager<C, R> {
         let unlocked = self.planted.is(TxnFault::UnlockedSpans);
         let spans = writes.deleted_spans().iter().filter(|span| span.is_key() || !unlocked);
         let spans = spans.map(|span| (span.detached(), Strength::Exclusive));
-        let wants = keys.map(|(key, strength)| (self.key_spans.of(key), strength)).chain(spans);
+        let wants = keys.map(|(key, strength)| (self.span_arena.of(key), strength)).chain(spans);
         let footprint = footprint.filter(|_| !self.planted.is(TxnFault::UnlockedStages));
         let request = LockRequest::new(ticket, commit.priority, wants, now_us + MAX_LOCK_WAIT_US);
         drop(written);

@@ -244,6 +244,12 @@ pub fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Returns the bit of a flag if that is set, and else zero.
+#[inline(always)]
+pub(crate) fn bit<T: Default>(is_set: bool, bit: T) -> T {
+    if is_set { bit } else { T::default() }
+}
+
 /// Removes what [`put_bytes`] has appended from the start of `bytes`, without a copy. Returns
 /// `None` if it is cut short.
 #[inline]

@@ -4,7 +4,7 @@
 use bytes::{BufMut, BytesMut};
 use palisade_clock::Timestamp;
 
-use crate::{Decode, Encode, RangeId, Reader, TxnId, WireError};
+use crate::{Decode, Encode, RangeId, Reader, TxnId, WireError, codec::bit};
 
 /// Identifies one try of a transaction at the leader of a range that keeps its locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -195,7 +195,6 @@ impl Encode for ReadKind {
             Self::Locking(Locking { claim, exclusive, waits, speculates }) => {
                 out.put_u8(1);
                 claim.encode(out);
-                let bit = |is_set, bit| if is_set { bit } else { 0 };
                 out.put_u8(
                     bit(*exclusive, EXCLUSIVE)
                         | bit(!waits, DOES_NOT_WAIT)

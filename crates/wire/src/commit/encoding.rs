@@ -6,7 +6,8 @@ use palisade_clock::Timestamp;
 use super::{Commit, CommitRequest, Condition, DeletedSpans, Expected, NewValue, Write};
 use crate::{
     Arithmetic, Deadline, DeadlineChange, Decode, Encode, MAX_COMMIT_PARTS, Reader, SessionId,
-    Span, TxnId, WireError, codec::put_bytes,
+    Span, TxnId, WireError,
+    codec::{bit, put_bytes},
 };
 
 /// A bit of the number of conditions, which is set if there are deleted spans. So other commits
@@ -53,7 +54,6 @@ impl Encode for Commit {
     fn encode(&self, out: &mut BytesMut) {
         let count = |n: usize| u16::try_from(n).expect("checked before it is sent");
         let Self { conditions, deleted_spans, writes, staged_chunks, .. } = self;
-        let bit = |is_set, bit| if is_set { bit } else { 0 };
         let conditions_and_flags = count(conditions.len())
             | bit(!deleted_spans.is_empty(), HAS_DELETED_SPANS)
             | bit(self.is_staged(), IS_STAGED)

@@ -8,9 +8,9 @@ const BLOCK_BYTES: usize = 512;
 
 /// The block that the next keys are copied to. It is used again if all of its locks have ended.
 #[derive(Debug, Default)]
-pub(crate) struct KeySpans(BytesMut);
+pub(crate) struct SpanArena(BytesMut);
 
-impl KeySpans {
+impl SpanArena {
     /// Returns what [`Span::key`] returns.
     #[inline]
     pub(crate) fn of(&mut self, key: &[u8]) -> Span {
@@ -31,7 +31,7 @@ mod tests {
 
     #[test]
     fn spans_outlive_their_blocks() {
-        let mut spans = KeySpans::default();
+        let mut spans = SpanArena::default();
         let keys: Vec<_> =
             (1..3 * BLOCK_BYTES).step_by(7).map(|len| vec![len as u8; len]).collect();
         let made: Vec<_> = keys.iter().map(|key| spans.of(key)).collect();
