@@ -152,7 +152,7 @@ impl Found {
                 version_ts
                     .is_some_and(|ts| acknowledged.deletes_span_with(key, ts..=range.checkpoint_ts))
             };
-            let rows = table.versions(&content).unwrap();
+            let rows = table.versions(|slot, part| file.read(slot, part).ok()).unwrap();
             self.add(Feature::RangeTombstone, rows.iter().any(is_hidden));
         }
     }

@@ -114,15 +114,16 @@ impl StoredTable {
     }
 
     /// Returns the keys of an SSTable of the state, each with the timestamp of its row, or `None`
-    /// for a deleted key. `content` is the whole SSTable.
+    /// for a deleted key. `read` works as for [`Self::verify`].
     ///
     /// # Errors
     ///
     /// The check that fails, if the SSTable is damaged.
     pub fn versions(
         &self,
-        content: &Bytes,
+        read: impl FnMut(u32, Range<u32>) -> Option<Bytes>,
     ) -> Result<Vec<(Bytes, Option<Timestamp>)>, &'static str> {
+        let content = &self.0.whole_part(0).read_now(read).ok_or("it can't be read")?;
         let mut versions = Vec::new();
         let index = content.get(self.0.extent.data_bytes as usize..).map(Bytes::copy_from_slice);
         let index = self.0.decode_index(index).map_err(|damaged| damaged.what)?;

@@ -36,7 +36,7 @@ fn check_range(
     }
     let mut newest = BTreeMap::new();
     for table in tables {
-        let versions = table.versions(&content(table.slot(), 0..table.bytes() as u32))?;
+        let versions = table.versions(|slot, part| Some(content(slot, part)))?;
         for (key, ts) in versions.into_iter().filter_map(|(key, ts)| Some((key, ts?))) {
             if ts > *checkpoint_ts {
                 return Err(format!("{range}: {key:?} of {ts} is above {checkpoint_ts}"));
