@@ -44,6 +44,8 @@ pub enum TestFault {
     TrustLostLocks,
     /// A locked read does not wait for the writes ordered before it.
     EarlyLockedReads,
+    /// The value of a pending commit is returned as if it were committed.
+    UnmarkedSpeculation,
     /// Commits take effect even if they have expired.
     RunExpired,
     /// Reports requests that were passed on and got no response as rejected, although they may have

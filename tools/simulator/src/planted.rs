@@ -293,6 +293,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("unlocked-spans", TRANSACTIONS, 0, |p| plant(p, TestFault::Txn(TxnFault::UnlockedSpans))),
     fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
+    // A leader loses a commit whose value it has returned.
+    fault("unmarked-speculation", TRANSACTIONS, 0, |p| {
+        let faults = [FaultKind::Crash, FaultKind::Partition];
+        focused(p, TestFault::UnmarkedSpeculation, Some(Mode::Raft), &faults);
+        (p.commit_mix.speculates, p.sync_us, p.fault_length_us) = (true, 5_000, 1_000_000);
+        (p.transaction_percent, p.callers, p.think_us, p.cells) = (100, 8, 2_000, 2);
+    }),
     fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
     fault("eager-safe-time", TRANSACTIONS, 5, |p| plant(p, TestFault::EagerSafeTime)),
     fault("forget-prepared", "", 2, |p| plant(p, TestFault::ForgetPrepared)),

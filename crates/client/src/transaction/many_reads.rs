@@ -242,10 +242,10 @@ impl Transaction {
         self.locks.unanswered.reserve(reads.len());
         let client = self.client.clone();
         let (mut pending, mut answers) = (FuturesUnordered::new(), vec![None; reads.len()]);
-        for (at, &(key, exclusive)) in reads.iter().enumerate() {
-            let exclusive = exclusive || self.writes.get(key).is_some();
+        for (at, &(key, for_update)) in reads.iter().enumerate() {
+            let exclusive = for_update || self.writes.get(key).is_some();
             let mut locks = self.locks(ScanSpan::new(key.clone(), None), exclusive);
-            if may_speculate && exclusive {
+            if may_speculate && for_update {
                 locks.speculate();
             }
             let mode = ReadMode::Locked(locks);

@@ -36,8 +36,12 @@ fn hold_syncs(world: &mut World, held: bool) {
 }
 
 fn get(number: u64, speculates: bool) -> Operation {
-    let locking = Locking { claim: claim(number), exclusive: true, waits: true, speculates };
-    Operation::Get { range: RANGE, key: key(MIDDLE), kind: ReadKind::Locking(locking) }
+    get_key(key(MIDDLE), claim(number), speculates)
+}
+
+fn get_key(key: Bytes, claim: LockClaim, speculates: bool) -> Operation {
+    let locking = Locking { claim, exclusive: true, waits: true, speculates };
+    Operation::Get { range: RANGE, key, kind: ReadKind::Locking(locking) }
 }
 
 /// Returns the claim and the value in the answer to a [`get`].
@@ -127,6 +131,40 @@ fn only_a_small_put_that_is_nearly_certain_is_read_early() {
             "{writes:?}, {has_locks}, {first_version}"
         );
     }
+}
+
+#[test]
+fn commit_that_wakes_many_readers_is_decoded_only_within_the_work_of_a_turn() {
+    let mut world = cluster(plans::parameters(Mode::Raft));
+    let to = world.await_sequencer(RANGE);
+    let row = |number: u64| Bytes::from([&key(MIDDLE)[..], &number.to_be_bytes()].concat());
+    let mut lock = claim(1);
+    for number in 2..66 {
+        match world.ask(to, get_key(row(number), lock, false), SECOND_US) {
+            Some(Outcome::Value { basis: Basis::Locked(grant), .. }) => lock = lock.granted(grant),
+            other => panic!("{other:?}"),
+        }
+    }
+    let reads = Vec::from_iter((2..66).map(|it| world.send(to, get_key(row(it), claim(it), true))));
+    world.run_for(10_000);
+    hold_syncs(&mut world, true);
+    let writes = (0..1000).fold(Commit::new(), |writes, number| writes.put(row(number), "new"));
+    assert_eq!(world.ask(to, commit(&world, 1, writes, Some(lock)), 20_000), None);
+    let waiting = Vec::from_iter(reads.into_iter().filter(|it| world.answer(*it, 100).is_none()));
+    assert!((32..64).contains(&waiting.len()), "{} readers wait", waiting.len());
+    hold_syncs(&mut world, false);
+    for read in waiting {
+        assert_eq!(granted(0, world.answer(read, SECOND_US)).unwrap().1, "new");
+    }
+}
+
+#[test]
+fn shared_read_of_a_key_with_a_buffered_addition_does_not_speculate() {
+    let mut tx = client_behind_put(Mode::Raft, false).begin();
+    tx.allow_speculative_reads();
+    tx.add(key(MIDDLE), 1).unwrap();
+    let read = tx.get_many([key(MIDDLE)]);
+    assert!(matches!(read, Err(ClientError::Deadline { .. })), "{read:?}");
 }
 
 #[test]

@@ -168,7 +168,7 @@ impl Leading<'_> {
         index: u64,
         turn: &mut Turn<'_>,
     ) -> Option<UnappliedVersion> {
-        let Sequencer { group, locks, .. } = &mut self.sequencer;
+        let Sequencer { group, locks, config, .. } = &mut self.sequencer;
         if index == group.last_index() {
             group.close_batch(turn.context());
         }
@@ -189,7 +189,7 @@ impl Leading<'_> {
         is_usable.then_some(UnappliedVersion {
             commit_ts: proposed_ts,
             value: Some(value),
-            is_speculative: true,
+            is_speculative: !config.planted.is(TestFault::UnmarkedSpeculation),
         })
     }
 }
