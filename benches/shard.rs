@@ -12,12 +12,13 @@ use std::{cell::LazyCell, hint::black_box};
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use palisade_clock::{Interval, Now, Timestamp};
-use palisade_control::Bootstrap;
+use palisade_map::Bootstrap;
 use palisade_shard::{ConnectionId, Input, Recovered, Shard};
 use palisade_wire::{
     Arithmetic, ClusterVersion, Commit, CommitProtocol, CommitRequest, LockClaim, Mode, Operation,
     Outcome, Participant, RangeId, ReadKind, Request, SessionId, TxnId,
 };
+
 use support::{bootstrap, config};
 
 /// Requests in one turn.

@@ -6,7 +6,7 @@ use palisade_client::routing::{
     Call, CallId, FIRST_WINDOW, ReadMode, Router, RouterConfig, RouterEffect, RouterInput,
 };
 use palisade_clock::Timestamp;
-use palisade_control::{Bootstrap, NodeAddress, Topology};
+use palisade_map::{Bootstrap, NodeAddress, Topology};
 use palisade_wire::{
     Basis, Commit, CommitProtocol, Mode, Outcome, PeerAddress, Response, SessionId,
 };

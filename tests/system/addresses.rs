@@ -10,8 +10,8 @@ use std::{
 
 use palisade_client::{Client, ClientError, ClientOptions, Mode, NodeId, Rejection};
 use palisade_cluster::{Cluster, ClusterOptions, Proxy};
-use palisade_control::Change;
 use palisade_load::Workload;
+use palisade_map::Change;
 use palisade_wire::{AccessRole, ClusterSecret};
 
 use crate::support::{

@@ -13,7 +13,7 @@ use std::{
 use bytes::{Bytes, BytesMut};
 use palisade_client::{Mode, NodeId, PeerAddress, Timestamp};
 use palisade_cluster::{Cluster, ClusterOptions};
-use palisade_control::{MapUpdate, RangeDescriptor, Topology};
+use palisade_map::{MapUpdate, RangeDescriptor, Topology};
 use palisade_replication::{Entry, EntryKind, Heartbeat, Revocation, Revoked, SnapshotPart, raft};
 use palisade_shard::{Growth, Hello, Intake, PeerBody, PeerMessage, SnapshotMessage};
 use palisade_wire::{

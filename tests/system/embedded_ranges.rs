@@ -15,8 +15,9 @@ use palisade::{
     StorageOptions,
 };
 use palisade_client::InProcess;
-use palisade_control::{RangeMap, Thresholds};
+use palisade_control::Thresholds;
 use palisade_embedded::{Database, RetentionOptions, ShardOptions};
+use palisade_map::RangeMap;
 use palisade_salvage::{Contents, Repair};
 use palisade_wal::{DataDir, NEWEST_FORMAT};
 use palisade_wire::ReadKind;

@@ -15,8 +15,8 @@ use palisade_client::{
     ClientState, Command, InProcess, block_on,
     routing::{Call, ScanSpan},
 };
-use palisade_control::Change;
 use palisade_embedded::Database;
+use palisade_map::Change;
 use palisade_sync::Submission;
 use palisade_wire::{MAX_COMMIT_BYTES, Outcome, RangeId, ReadKind};
 

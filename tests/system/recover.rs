@@ -6,9 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_client::{Client, ClientError, RangeDescriptor, Rejection, upgrade::recover_at};
+use palisade_client::{
+    Client, ClientError, RangeDescriptor, Rejection,
+    upgrade::{ask_at, endpoint_of},
+};
 use palisade_cluster::{Cluster, ClusterOptions};
-use palisade_control::RecoveryRequest;
+use palisade_control::{RecoveryCall, RecoveryRequest};
 use palisade_wire::{
     AccessRole, ClusterSecret, Encode, FrameKind, NodeId, PeerAddress, Refusal, ShardId,
     write_frame,
@@ -131,7 +134,9 @@ fn recovery_needs_the_key_of_an_administrator() {
         let options = palisade_client::ClientOptions { key, ..cluster.client_options() };
         let client = Client::connect(&cluster.addresses(), options).await.unwrap();
         let at = PeerAddress { node: NodeId(0), shard: ShardId(0) };
-        let answer = recover_at(&client, at, RecoveryRequest::Survey).await;
+        let endpoint = endpoint_of(&client, at).await.unwrap();
+        let survey = RecoveryCall::new(&RecoveryRequest::Survey).operation();
+        let answer = ask_at(&client, at, &endpoint, survey).await;
         assert!(matches!(answer, Err(ClientError::Rejected(Rejection::NotPermitted))));
     });
 }

@@ -7,7 +7,7 @@ use std::{fmt::Debug, time::Duration};
 use palisade_access::{Grant, KeySet, PolicyChange, Rights};
 use palisade_client::{Client, ClientError, Commit, Prefix, Rejection};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig, Proxy, free_ports};
-use palisade_control::{Health, UserView, ViewCopies};
+use palisade_map::{Health, UserView, ViewCopies};
 use palisade_wire::{
     self as wire, LoadStatus, MapQuery, Operation, Outcome, ReadKind, Request, Response,
     ShardStatus,

@@ -9,7 +9,7 @@ use std::{
 use bytes::BytesMut;
 use palisade_client::{Client, ClientError, ClientOptions, Commit, Expected, Rejection};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
-use palisade_control::{Change, MAP_PAGE_BYTES, Predecessor, RangeMap};
+use palisade_map::{Change, MAP_PAGE_BYTES, Predecessor, RangeMap};
 use palisade_wire::{
     ClientHello, Encode, Frame, FrameDecoder, FrameKind, Operation, Refusal, Request, ShardId,
     decode_exact, write_frame,

@@ -8,7 +8,7 @@ use std::{
 
 use palisade::{Client, Commit};
 use palisade_cluster::{Cluster, ClusterOptions};
-use palisade_control::{Change, Predecessor};
+use palisade_map::{Change, Predecessor};
 use palisade_wire::ShardId;
 
 use crate::support::{

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use palisade_control::Endpoint;
+use palisade_map::Endpoint;
 
 /// The address of a database.
 #[derive(Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use palisade::{DatabaseBuilder, Error};
 use palisade_client::{
     Client, ClientError, ClientState, Refusal, Rejection, resolver::look_up_any,
 };
-use palisade_control::{Endpoint, Host};
+use palisade_map::{Endpoint, Host};
 use palisade_server::DEFAULT_CLIENT_PORT;
 
 use crate::{Failure, address::Address, credentials::Credentials, failed};

@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::{Args, value_parser};
-use palisade_control::{Host, ReplicaCount};
+use palisade_map::{Host, ReplicaCount};
 use palisade_server::{
     ConfigFile, DEFAULT_CLIENT_PORT, HttpConfig, MAX_SHARDS, TlsConfig, TlsMode, new_cluster_id,
 };

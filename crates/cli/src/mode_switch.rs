@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::{Client, Mode, RangeId};
-use palisade_control::Change;
+use palisade_map::Change;
 use serde_json::json;
 
 use crate::{Failure, failed, moves::change_range, output::Output};

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::{Client, ClientError, NodeId, RangeId, Rejection};
-use palisade_control::{Change, InvalidChange, RangeDescriptor, RangeMap};
+use palisade_map::{Change, InvalidChange, RangeDescriptor, RangeMap};
 use serde_json::json;
 
 use crate::{Failure, failed, output::Output};

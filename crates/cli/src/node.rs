@@ -5,7 +5,7 @@ use std::time::Instant;
 use clap::{Args, Subcommand, value_parser};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use palisade_client::{Client, ClientError, NodeId, Rejection};
-use palisade_control::{
+use palisade_map::{
     Change, Host, MAX_SHARDS, NodeDescriptor, NodeLocation, NodeSize, Outage, RangeDescriptor,
     ReplicaTargets, Topology,
 };
@@ -414,7 +414,7 @@ fn has_free_node(range: &RangeDescriptor, topology: &Topology, alive: &[NodeId])
 #[cfg(test)]
 mod tests {
     use palisade_client::Mode;
-    use palisade_control::{Bootstrap, NodeAddress, ReplicaSetting, Shape};
+    use palisade_map::{Bootstrap, NodeAddress, ReplicaSetting, Shape};
 
     use super::*;
 

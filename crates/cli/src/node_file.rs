@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use palisade_control::{Endpoint, Host};
+use palisade_map::{Endpoint, Host};
 use palisade_server::{
     ConfigFile, HttpConfig, ListenConfig, ModeConfig, NodeConfig, PORT_DISTANCE, TlsConfig,
 };

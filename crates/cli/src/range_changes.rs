@@ -3,7 +3,7 @@
 use palisade_client::{
     Bytes, Client, ClientError, Mode, NodeId, RangeId, Rejection, ShardId, Span,
 };
-use palisade_control::{Goal, RangeMap};
+use palisade_map::{Goal, RangeMap};
 use serde_json::json;
 
 use crate::{Failure, escape::escape, failed, moves::find_range, output::Output};

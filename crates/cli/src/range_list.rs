@@ -3,7 +3,8 @@
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use indicatif::HumanBytes;
 use palisade_client::{Client, Generation, PeerAddress, RangeId};
-use palisade_control::{RangeDescriptor, RangeMap, RangeUsage, Reason, ReplicaTargets};
+use palisade_control::{RangeUsage, Reason};
+use palisade_map::{RangeDescriptor, RangeMap, ReplicaTargets};
 use serde::Serialize;
 
 use crate::{

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use palisade_client::Span;
-use palisade_control::{RangeMap, ReplicaCount, ReplicaSetting, ReplicaTargets};
+use palisade_map::{RangeMap, ReplicaCount, ReplicaSetting, ReplicaTargets};
 use serde_json::json;
 
 use crate::{

@@ -6,11 +6,15 @@ use std::{
 };
 
 use clap::Args;
-use palisade_client::{Client, ClientError, Refusal, Rejection, upgrade::recover_at};
-use palisade_control::{
-    Loss, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError, RecoveryPlan, RecoveryRequest,
-    Survey, Topology,
+use palisade_client::{
+    Client, ClientError, Refusal, Rejection,
+    upgrade::{ask_at, endpoint_of},
 };
+use palisade_control::{
+    Loss, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryCall, RecoveryError, RecoveryPlan,
+    RecoveryRequest, Survey,
+};
+use palisade_map::Topology;
 use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 use serde_json::json;
 
@@ -235,4 +239,22 @@ async fn is_confirmed() -> Result<bool, Failure> {
     std::thread::spawn(move || sender.send(io::stdin().lines().next()));
     let line = line.await.map_err(failed)?.transpose().map_err(failed)?;
     Ok(line.is_some_and(|line| line.trim() == "recover"))
+}
+
+/// Sends a request to a shard. Returns its survey, or `None` if the node runs a program of version
+/// 19. The timeout applies to each MiB.
+async fn recover_at(
+    client: &Client,
+    at: PeerAddress,
+    request: RecoveryRequest,
+) -> Result<Option<Survey>, ClientError> {
+    let endpoint = endpoint_of(client, at).await?;
+    let mut call = RecoveryCall::new(&request);
+    while let Some(outcome) = ask_at(client, at, &endpoint, call.operation()).await? {
+        let survey = call.receive(&outcome).map_err(|it| ClientError::Protocol(it.to_string()))?;
+        if survey.is_some() {
+            return Ok(survey);
+        }
+    }
+    Ok(None)
 }

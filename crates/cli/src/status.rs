@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_control::{ClockVerdict, RangeMap, RangeUsage};
+use palisade_control::{ClockVerdict, RangeUsage};
+use palisade_map::RangeMap;
 use palisade_wire::{
     Admission, Durations, Generation, NodeProblem, NodeStatus, PeerStatus, ShardStatus, Stage,
 };

@@ -1,7 +1,7 @@
 //! The five lines with which `palisade status` begins.
 
 use indicatif::HumanBytes;
-use palisade_control::Health;
+use palisade_map::Health;
 use palisade_wire::{Mode, StorageStatus};
 
 use crate::{survey::Survey, upgrade::Versions};

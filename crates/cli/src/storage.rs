@@ -7,7 +7,7 @@ use std::{
 
 use clap::{Args, Subcommand};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_control::RangeDescriptor;
+use palisade_map::RangeDescriptor;
 use palisade_salvage::Directory;
 use palisade_shard::{StoredRange, StoredTable, stored_ranges};
 use palisade_wire::{NodeId, PeerAddress, ShardId};

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::Client;
-use palisade_control::{Health, Topology};
+use palisade_map::{Health, Topology};
 use palisade_wire::NodeStatus;
 
 use crate::{Failure, failed, moves::LOOK};

@@ -10,7 +10,7 @@ use palisade_client::{
     Client, ClientError, NodeId, Rejection,
     upgrade::{finalize_at, versions_at},
 };
-use palisade_control::Topology;
+use palisade_map::Topology;
 use palisade_wire::{ClusterVersion, NodeVersions, PeerAddress, ShardId};
 
 use crate::{Failure, connection::Connection, failed, moves::LOOK, output::Output};

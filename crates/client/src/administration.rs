@@ -166,7 +166,7 @@ impl Client {
 
 /// Returns why a shard can't lead a range until the map changes, or `None` if it may.
 fn obstacle(
-    topology: &palisade_control::Topology,
+    topology: &palisade_map::Topology,
     range: RangeId,
     to: PeerAddress,
 ) -> Option<&'static str> {

@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use futures_timer::Delay;
 use futures_util::future::join_all;
-use palisade_control::{
+use palisade_map::{
     Change, Goal, GoalStep, InvalidChange, NodeAddress, Outage, RangeDescriptor, RangeMap,
     ReplicaSetting, ReplicaTargets, Topology,
 };

@@ -2,13 +2,13 @@
 
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
-use palisade_control::{Change, Goal, NodeAddress, Topology};
+use palisade_map::{Change, Goal, NodeAddress, Topology};
 use palisade_wire::{NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
 use crate::{Client, ClientError, calls::Call, error::unexpected, goals};
 
 /// The administrative calls of a [`Client`], with the types of `palisade-wire` and
-/// `palisade-control`. Those change with each release, so this is no part of the public API.
+/// `palisade-map`. Those change with each release, so this is no part of the public API.
 ///
 /// Each call has the results and errors of the client's call of the same name.
 #[derive(Clone, Copy, Debug)]

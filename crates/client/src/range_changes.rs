@@ -1,7 +1,7 @@
 //! The calls with which an administrator splits, merges and places ranges.
 
 use bytes::Bytes;
-use palisade_control::{Goal, ReplicaSetting};
+use palisade_map::{Goal, ReplicaSetting};
 use palisade_wire::{BytesLike, KeySpan, Mode, ShardId, Span, check_key};
 
 use crate::{

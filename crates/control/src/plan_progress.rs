@@ -5,10 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use palisade_map::{Change, Plan, PlanFailure, RangeMap};
 use palisade_wire::{NodeId, RangeId};
 use serde::{Deserialize, Serialize};
 
-use crate::{Change, Plan, PlanFailure, RangeMap, Reason};
+use crate::Reason;
 
 /// A plan fails if one of its replicas does not report for this long, in microseconds.
 const SILENCE_US: u64 = 3_000_000;
@@ -176,10 +177,10 @@ fn succession(plan: &Plan, feeds: &[(RangeId, NodeId, FeedProgress)]) -> Option<
 
 #[cfg(test)]
 mod tests {
+    use palisade_map::Bootstrap;
     use palisade_wire::ShardId;
 
     use super::*;
-    use crate::Bootstrap;
 
     const PLAN: RangeId = RangeId(3);
 

@@ -11,12 +11,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use palisade_map::{Change, RangeDescriptor, RangeMap};
 use palisade_wire::{
     Mode, NodeId, NodeProblem, Origin, PeerAddress, RangeId, WireError, decode_cold,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Change, FeedProgress, RangeDescriptor, RangeMap, Reason};
+use crate::{FeedProgress, Reason};
 
 /// How long reports of missing members are gathered, in microseconds. One network round trip is
 /// added. Heartbeats of different members cease at different times.
@@ -270,10 +271,10 @@ impl Reports {
 
 #[cfg(test)]
 mod tests {
+    use palisade_map::Bootstrap;
     use palisade_wire::NodeId;
 
     use super::*;
-    use crate::Bootstrap;
 
     fn chain() -> (RangeMap, RangeDescriptor) {
         let nodes = (0..3).map(NodeId).collect();

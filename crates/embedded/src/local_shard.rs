@@ -8,7 +8,7 @@ use palisade_client::{
     routing::{CallId, Router, RouterEffect, RouterInput, ScanSpan},
 };
 use palisade_clock::{Now, Timestamp};
-use palisade_control::{MapUpdate, Topology};
+use palisade_map::{MapUpdate, Topology};
 use palisade_shard::{
     ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Runtime, ShardEffects,
     ShardLog, ShardTables, StopError, TICK_US, TableReadId,

@@ -7,7 +7,7 @@ use std::{
 
 use palisade_client::ClientError;
 use palisade_clock::Timestamp;
-use palisade_control::MapUpdate;
+use palisade_map::MapUpdate;
 use palisade_shard::RangeEnvelope;
 use palisade_wire::{PeerAddress, Request, Response, ShardId};
 

@@ -7,7 +7,7 @@ use palisade_client::{
     routing::{FIRST_WINDOW, Router, RouterConfig, fresh_session},
 };
 use palisade_clock::{Timestamp, read_wall_us};
-use palisade_control::{NodeAddress, RangeMap, Topology};
+use palisade_map::{NodeAddress, RangeMap, Topology};
 use palisade_replication::{Planted, raft};
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, Replayed, Runtime,

@@ -7,7 +7,8 @@
 use std::{fs, io::ErrorKind, path::Path};
 
 use bytes::Bytes;
-use palisade_control::{Bootstrap, RangeMap, Shape, Thresholds, range_map_of_one_node};
+use palisade_control::Thresholds;
+use palisade_map::{Bootstrap, RangeMap, Shape, range_map_of_one_node};
 use palisade_wal::{DataDir, DataDirError};
 use palisade_wire::{Mode, NodeId};
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_wal::{DataDirError, Owner};
 use palisade_wire::NodeId;
 

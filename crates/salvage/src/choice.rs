@@ -4,7 +4,7 @@
 //!   The log with the highest last term, and then the highest last index, has all of them.
 //! - Chain: each full copy in the range map has all of them.
 
-use palisade_control::{RangeDescriptor, RangeMap};
+use palisade_map::{RangeDescriptor, RangeMap};
 use palisade_replication::{Members, RecoveredGroup};
 use palisade_wire::{Generation, Mode, NodeId, PeerAddress};
 

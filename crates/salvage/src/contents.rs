@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_encryption::EncryptionKey;
+use palisade_map::{RangeDescriptor, RangeMap};
 use palisade_shard::{Loss, StoppedRange, decide_transactions};
 use palisade_wire::{ExpiryRecord, RecordKey, RowHeader};
 

@@ -7,8 +7,8 @@ use std::{
     sync::Arc,
 };
 
-use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_encryption::EncryptionKey;
+use palisade_map::{RangeDescriptor, RangeMap};
 use palisade_shard::{ReadTable, ShardRecord, StoppedLog, StoppedRange, TABLE_BYTES};
 use palisade_wal::{DataDir, DataDirError, Owner, SlotLayout, TableFile, check_log_in, salvage};
 use palisade_wire::Generation;

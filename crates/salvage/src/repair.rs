@@ -6,8 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use palisade_control::{RangeMap, Shape};
 use palisade_encryption::EncryptionKey;
+use palisade_map::{RangeMap, Shape};
 use palisade_shard::{Loss, LossKind, StoppedError, StoppedRange, StoredTable, stored_ranges};
 use palisade_wal::{LogOptions, Owner};
 

@@ -2,7 +2,7 @@
 
 use std::{io::ErrorKind, path::Path, thread, time::Duration};
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_shard::{Compression, Rewriter, TABLE_BYTES, TableFormat, TableWrite, record_of};
 use palisade_wal::{BlockingSync, Log, LogOptions, Owner, SlotLayout, TableFile, WalError};
 use palisade_wire::ShardId;

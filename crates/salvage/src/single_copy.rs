@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use palisade_control::{Holding, RangeDescriptor, RangeMap, Remnant, continuing_ranges};
+use palisade_control::{Holding, Remnant, continuing_ranges};
+use palisade_map::{RangeDescriptor, RangeMap};
 use palisade_replication::RecoveredGroup;
 use palisade_shard::{Cut, StoppedRange};
 use palisade_wire::{Generation, PeerAddress, RangeId, ShardId};

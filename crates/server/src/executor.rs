@@ -12,7 +12,8 @@ use std::{
 use palisade_access::Policy;
 use palisade_base::Signal;
 use palisade_clock::{read_monotonic_us, read_wall_us};
-use palisade_control::{Decision, Endpoint, MapUpdate, NodeDescriptor};
+use palisade_control::Decision;
+use palisade_map::{Endpoint, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
 use palisade_shard::{
     ConnectionId, Damage, Input, Notices, PeerBody, PeerMessage, RangeEnvelope, RefusalCause,

@@ -13,7 +13,7 @@ use std::{
 };
 
 use palisade_clock::{Interval, MAX_COMMIT_LEAD_US, Timestamp};
-use palisade_control::{Shape, ShapeChanged};
+use palisade_map::{Shape, ShapeChanged};
 use palisade_replication::Planted;
 use palisade_shard::{Input, RecoveryError, Replayed, Runtime, ShardError, TICK_US};
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};

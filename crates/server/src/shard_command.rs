@@ -1,6 +1,6 @@
 //! The messages in a shard's mailbox.
 
-use palisade_control::MapUpdate;
+use palisade_map::MapUpdate;
 use palisade_shard::RangeEnvelope;
 use palisade_wire::{LoginRefusal, ShardId, TokenHash};
 

@@ -1,6 +1,6 @@
 //! Derives the configuration of a shard from that of its node.
 
-use palisade_control::Shape;
+use palisade_map::Shape;
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, SNAPSHOT_PART_BYTES,
     ShardConfig, TURN_WORK, TableFormat,

@@ -1,7 +1,8 @@
 //! Configuration of a shard and of its replicas, and why a shard cannot start.
 
 use palisade_base::Planted;
-use palisade_control::{NodeAddress, NodeDescriptor, Shape, ShapeChanged, Thresholds};
+use palisade_control::Thresholds;
+use palisade_map::{NodeAddress, NodeDescriptor, Shape, ShapeChanged};
 use palisade_replication::{PeerTiming, chain, raft};
 use palisade_storage::{EngineConfig, TableFormat};
 use palisade_wal::WalError;

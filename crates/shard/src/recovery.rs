@@ -1,6 +1,6 @@
 //! Creates a replica from what its shard's log held, and from the tables that the log names.
 
-use palisade_control::{RangeDescriptor, RangeMap};
+use palisade_map::{RangeDescriptor, RangeMap};
 use palisade_replication::{Departure, Entry, RecoveredGroup};
 use palisade_storage::Disk;
 use palisade_wire::{Generation, RangeId};

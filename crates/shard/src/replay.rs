@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use palisade_control::Shape;
+use palisade_map::Shape;
 use palisade_replication::{Append, Entry, EntryKind, RecoveredGroup, RecoveredSnapshot};
 use palisade_wal::{Record, RecordKind};
 use palisade_wire::{RangeId, Span, WireError};

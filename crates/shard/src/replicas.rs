@@ -12,7 +12,7 @@ use std::{
 
 use palisade_base::Work;
 use palisade_clock::Timestamp;
-use palisade_control::MapUpdate;
+use palisade_map::MapUpdate;
 use palisade_replication::{Append, Departure};
 use palisade_storage::{Discarded, Disk, Evicted, LoadedRows, TableProgress};
 use palisade_wire::{PeerAddress, RangeId, Role};

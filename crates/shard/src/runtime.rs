@@ -19,7 +19,7 @@
 use std::collections::VecDeque;
 
 use palisade_clock::Now;
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_replication::Append;
 use palisade_storage::{ShardTables, TableProgress};
 use palisade_wal::{FileSize, Log, Position, Record, Retained, SyncPlan, WalError};

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 
 use palisade_base::Work;
 use palisade_clock::{Hlc, Now, Timestamp};
-use palisade_control::{Decision, MapUpdate};
+use palisade_control::Decision;
+use palisade_map::MapUpdate;
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
 use palisade_storage::Disk;
 use palisade_wire::{

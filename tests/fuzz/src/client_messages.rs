@@ -1,6 +1,6 @@
 //! The messages between clients and servers after their handshake.
 
-use palisade_control::{Change, Topology, TopologyPart};
+use palisade_map::{Change, Topology, TopologyPart};
 use palisade_wire::{Request, Response, ShardStatus};
 
 use crate::round_trip::{postcard, shared_message};

@@ -5,7 +5,8 @@
 //! admission record, and the items of a snapshot.
 
 use bytes::Bytes;
-use palisade_control::{Bootstrap, Decision, MapUpdate, RangeMap};
+use palisade_control::Decision;
+use palisade_map::{Bootstrap, MapUpdate, RangeMap};
 use palisade_txn::{BlindCommits, Command, Commands, OutcomeTable, PreparedTable};
 
 use crate::round_trip::{exact, postcard};

@@ -3,10 +3,10 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use palisade_clock::Timestamp;
-use palisade_control::{
-    Bootstrap, Change, Decision, Finding, MapUpdate, NodeAddress, NodeDescriptor, NodeLocation,
-    Placement, RangeDescriptor, RangeMap, RangeReport, Reason, ShardReport, Topology,
-    range_map_of_one_node,
+use palisade_control::{Decision, Finding, RangeReport, Reason, ShardReport};
+use palisade_map::{
+    Bootstrap, Change, MapUpdate, NodeAddress, NodeDescriptor, NodeLocation, Placement,
+    RangeDescriptor, RangeMap, Topology, range_map_of_one_node,
 };
 use palisade_wire::{Generation, Mode, NodeId, Origin, RangeId};
 

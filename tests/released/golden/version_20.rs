@@ -9,10 +9,13 @@ use palisade_access::{
 };
 use palisade_clock::{BoundSource, Timestamp};
 use palisade_control::{
-    Bootstrap, Change, Chunk, ControlCommand, Decision, FeedProgress, Finding, Holding, Host,
-    KeyPattern, LoadReport, MapUpdate, NodeLocation, NodeSize, PlanFailure, Predecessor,
-    PreparedPart, RangeDescriptor, RangeLoad, RangeMap, RangeReport, Reason, RecoveryRequest,
-    ReplicaCount, ReplicaSetting, ReplicaSurvey, Shape, ShardReport, Survey,
+    Chunk, ControlCommand, Decision, FeedProgress, Finding, Holding, KeyPattern, LoadReport,
+    PreparedPart, RangeLoad, RangeReport, Reason, RecoveryRequest, ReplicaSurvey, ShardReport,
+    Survey,
+};
+use palisade_map::{
+    Bootstrap, Change, Host, MapUpdate, NodeLocation, NodeSize, PlanFailure, Predecessor,
+    RangeDescriptor, RangeMap, ReplicaCount, ReplicaSetting, Shape,
 };
 use palisade_wire::{
     ClockProblem, ClockState, ClockStatus, ClusterVersion, LoadStatus, Mode, NodeId, Origin,

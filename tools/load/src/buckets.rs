@@ -51,7 +51,7 @@ impl<'a> Buckets<'a> {
 
 #[cfg(test)]
 mod tests {
-    use palisade_control::Shape;
+    use palisade_map::Shape;
 
     use super::*;
 

@@ -192,7 +192,7 @@ fn holders<'a>(map: &'a RangeMap, prefix: &[u8]) -> impl Iterator<Item = &'a Ran
 #[cfg(test)]
 mod tests {
     use palisade_client::NodeId;
-    use palisade_control::{Bootstrap, Shape};
+    use palisade_map::{Bootstrap, Shape};
     use rand::SeedableRng;
 
     use super::*;

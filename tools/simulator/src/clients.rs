@@ -26,10 +26,10 @@ use palisade_client::{
     routing::{Call, CallId, Locks, ReadMode, RouterEffect, RouterInput, ScanSpan},
 };
 use palisade_clock::Timestamp;
-use palisade_control::RangeMap;
 use palisade_history::{
     Action, Completion, Operation as Recorded, TimestampedOperation, timestamps::Order,
 };
+use palisade_map::RangeMap;
 use palisade_shard::ConnectionId;
 use palisade_wire::{
     Arithmetic, ClusterVersion, Commit, CommitProtocol, CommitRequest, Expected, Operation,

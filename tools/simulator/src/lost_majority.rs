@@ -10,9 +10,10 @@
 use std::collections::BTreeSet;
 
 use palisade_control::{
-    Loss, RECOVERY_PAUSE_US, REPLICAS, RangeDescriptor, RangePlan, Recovery, RecoveryCall,
-    RecoveryError, RecoveryPlan, RecoveryRequest, Survey,
+    Loss, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryCall, RecoveryError, RecoveryPlan,
+    RecoveryRequest, Survey,
 };
+use palisade_map::{REPLICAS, RangeDescriptor};
 use palisade_replication::Planted;
 use palisade_shard::TestFault;
 use palisade_wire::{ClusterVersion, NodeId, Operation, Outcome, PeerAddress, RangeId, Span};

@@ -1,7 +1,7 @@
 //! A node: its shards with their disks, its clocks, and its current faults.
 
 use palisade_clock::Now;
-use palisade_control::{Bootstrap, NodeAddress};
+use palisade_map::{Bootstrap, NodeAddress};
 use palisade_shard::{Inbox, Input, Replayed, Runtime, Shard, ShardConfig, ShardEffects};
 use palisade_wal::{MemoryLogDamage, Record};
 use palisade_wire::{NodeId, PeerAddress, ShardId};

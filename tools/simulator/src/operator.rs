@@ -2,7 +2,7 @@
 //! zones, transfers leadership, and removes nodes from chains. It acts through requests, as a
 //! client does.
 
-use palisade_control::{Change, Host, NodeLocation, NodeSize, Placement, RangeDescriptor};
+use palisade_map::{Change, Host, NodeLocation, NodeSize, Placement, RangeDescriptor};
 use palisade_shard::ConnectionId;
 use palisade_wire::{Mode, NodeId, Operation, PeerAddress, RangeId, Request, Role};
 

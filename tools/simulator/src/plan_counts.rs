@@ -2,7 +2,7 @@
 
 use std::{fmt, ops::AddAssign};
 
-use palisade_control::{Layout, RangeMap};
+use palisade_map::{Layout, RangeMap};
 
 /// Numbers of plans that have ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

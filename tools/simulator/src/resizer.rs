@@ -1,7 +1,7 @@
 //! The operator who sets the number of replicas, for the cluster and for spans.
 
 use bytes::Bytes;
-use palisade_control::{Change, Goal, ReplicaCount, ReplicaSetting};
+use palisade_map::{Change, Goal, ReplicaCount, ReplicaSetting};
 use palisade_wire::{ClusterVersion, Operation, RangeId, Span};
 
 use crate::{Parameters, World, parameters::stream};

@@ -1,6 +1,6 @@
 //! The operator who splits and merges ranges, and changes their shards and heads.
 
-use palisade_control::{Change, Placement, Predecessor, RangeDescriptor};
+use palisade_map::{Change, Placement, Predecessor, RangeDescriptor};
 use palisade_wire::{ClusterVersion, Mode, Operation, PeerAddress, RangeId, ShardId};
 
 use crate::{Parameters, World, cold_rows::draw_cold_key, parameters::stream};

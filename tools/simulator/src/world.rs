@@ -16,7 +16,7 @@ use std::{
 
 use bytes::BytesMut;
 use palisade_clock::Now;
-use palisade_control::{MapUpdate, RangeMap};
+use palisade_map::{MapUpdate, RangeMap};
 use palisade_replication::Append;
 use palisade_shard::{
     ConnectionId, Damage, Input, Notices, PeerBody, PeerMessage, RangeMessage, Runtime, Shard,

@@ -5,7 +5,7 @@ use std::{env, path::PathBuf};
 use clap::{Args, value_parser};
 use palisade_bench::{KeyLayout, Outage, Servers, Trial, results::Run};
 use palisade_cluster::{ClockConfig, ClusterOptions, Floor, TlsMode};
-use palisade_control::REPLICAS;
+use palisade_map::REPLICAS;
 
 use super::{
     runner::Runner,

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use palisade_control::Host;
+use palisade_map::Host;
 use palisade_tls::{Authority, CertificateFacts, IssueError, Issued, Pem, Validity};
 
 use crate::{

@@ -7,7 +7,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, value_parser};
 use palisade_client::ClientBuilder;
-use palisade_control::{Health, Host, RangeMap, ReplicaCount};
+use palisade_map::{Health, Host, RangeMap, ReplicaCount};
 use palisade_server::{
     Config, DEFAULT_CLIENT_PORT, MAX_SHARDS, ModeConfig, new_cluster_id, stop_signals,
 };

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use palisade_control::{Endpoint, Topology};
+use palisade_map::{Endpoint, Topology};
 use palisade_server::{Config, TlsConfig, TlsMode};
 use palisade_tls::{CertificateFacts, ClientTls, EXPIRY_WARNING, Pem, TlsError, server_name};
 use rustls::ClientConnection;

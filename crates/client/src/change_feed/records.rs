@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, future::join_all, stream};
 use palisade_access::Rights;
 use palisade_clock::Timestamp;
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_wire::{
     ChangeFeedRecord, ChangeFeedRefusal, ChangeFeedReply, ChangeFeedRequest, ChangeFeedStep,
     Outcome, RangeId, Span,

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use palisade_control as control;
+use palisade_map as map;
 use palisade_wire::{Mode, NodeId, Origin, PeerAddress, RangeId, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
@@ -124,31 +124,29 @@ impl Change {
         decode_cold(bytes)
     }
 
-    pub(crate) fn internal(self) -> control::Change {
+    pub(crate) fn internal(self) -> map::Change {
         match self {
             Self::RemoveFromChain { range, epoch, node } => {
-                control::Change::RemoveFromChain { range, epoch, node }
+                map::Change::RemoveFromChain { range, epoch, node }
             }
             Self::AppendToChain { range, epoch, replica } => {
-                control::Change::AppendToChain { range, epoch, replica }
+                map::Change::AppendToChain { range, epoch, replica }
             }
-            Self::CompleteTail { range, epoch } => control::Change::CompleteTail { range, epoch },
+            Self::CompleteTail { range, epoch } => map::Change::CompleteTail { range, epoch },
             Self::Place { range, version, placement } => {
-                control::Change::Place { range, version, placement: placement.internal() }
+                map::Change::Place { range, version, placement: placement.internal() }
             }
-            Self::SetMode { range, version, mode } => {
-                control::Change::SetMode { range, version, mode }
-            }
+            Self::SetMode { range, version, mode } => map::Change::SetMode { range, version, mode },
             Self::BeginGeneration { range, epoch, origin } => {
-                control::Change::BeginGeneration { range, epoch, origin }
+                map::Change::BeginGeneration { range, epoch, origin }
             }
             Self::AddNode { node, location } => {
-                control::Change::AddNode { node, location: location.internal() }
+                map::Change::AddNode { node, location: location.internal() }
             }
-            Self::RemoveNode { node } => control::Change::RemoveNode { node },
-            Self::Drain { node, is_drained } => control::Change::Drain { node, is_drained },
-            Self::SetZone { node, zone } => control::Change::SetZone { node, zone },
-            Self::Settle { range, epoch } => control::Change::Settle { range, epoch },
+            Self::RemoveNode { node } => map::Change::RemoveNode { node },
+            Self::Drain { node, is_drained } => map::Change::Drain { node, is_drained },
+            Self::SetZone { node, zone } => map::Change::SetZone { node, zone },
+            Self::Settle { range, epoch } => map::Change::Settle { range, epoch },
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use palisade_control as control;
+use palisade_map as map;
 use palisade_wire::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};
 
@@ -29,8 +29,8 @@ pub struct NodeDescriptor {
 }
 
 impl NodeDescriptor {
-    pub(super) fn of(descriptor: control::NodeDescriptor) -> Self {
-        let control::NodeDescriptor {
+    pub(super) fn of(descriptor: map::NodeDescriptor) -> Self {
+        let map::NodeDescriptor {
             node,
             version,
             is_drained,
@@ -75,14 +75,14 @@ impl NodeLocation {
         NodeAddress { node, client }
     }
 
-    fn of(location: control::NodeLocation) -> Self {
-        let control::NodeLocation { host, client_port, peer_port, size: _ } = location;
+    fn of(location: map::NodeLocation) -> Self {
+        let map::NodeLocation { host, client_port, peer_port, size: _ } = location;
         Self { host: host.ip_or_unspecified(), client_port, peer_port }
     }
 
-    pub(super) fn internal(self) -> control::NodeLocation {
+    pub(super) fn internal(self) -> map::NodeLocation {
         let Self { host, client_port, peer_port } = self;
-        control::NodeLocation { host: host.into(), client_port, peer_port, size: None }
+        map::NodeLocation { host: host.into(), client_port, peer_port, size: None }
     }
 }
 
@@ -97,13 +97,13 @@ pub struct NodeAddress {
 }
 
 impl NodeAddress {
-    pub(super) fn of(address: control::NodeAddress) -> Self {
-        let control::NodeAddress { node, client } = address;
-        Self { node, client: client.iter().map(control::Endpoint::socket_address).collect() }
+    pub(super) fn of(address: map::NodeAddress) -> Self {
+        let map::NodeAddress { node, client } = address;
+        Self { node, client: client.iter().map(map::Endpoint::socket_address).collect() }
     }
 
-    pub(super) fn internal(self) -> control::NodeAddress {
+    pub(super) fn internal(self) -> map::NodeAddress {
         let Self { node, client } = self;
-        control::NodeAddress { node, client: client.into_iter().map(Into::into).collect() }
+        map::NodeAddress { node, client: client.into_iter().map(Into::into).collect() }
     }
 }

@@ -1,6 +1,6 @@
 //! Where the replicas of a range should be.
 
-use palisade_control as control;
+use palisade_map as map;
 use palisade_wire::{NodeId, PeerAddress};
 use serde::{Deserialize, Serialize};
 
@@ -31,12 +31,12 @@ impl Placement {
         self.clone().internal().moved(from, to).map(Self::of)
     }
 
-    pub(super) fn of(placement: control::Placement) -> Self {
-        let control::Placement { replicas, learners } = placement;
+    pub(super) fn of(placement: map::Placement) -> Self {
+        let map::Placement { replicas, learners } = placement;
         Self { replicas, learners }
     }
 
-    pub(super) fn internal(self) -> control::Placement {
-        control::Placement { replicas: self.replicas, learners: self.learners }
+    pub(super) fn internal(self) -> map::Placement {
+        map::Placement { replicas: self.replicas, learners: self.learners }
     }
 }

@@ -1,7 +1,7 @@
 //! A range of the key space, and its replicas.
 
 use bytes::Bytes;
-use palisade_control as control;
+use palisade_map as map;
 use palisade_wire::{
     Generation, Mode, NodeId, Origin, PeerAddress, RangeId, Span, WireError, decode_cold,
 };
@@ -151,8 +151,8 @@ impl RangeDescriptor {
         wanted.all(|replica| self.full_copies().contains(replica))
     }
 
-    pub(super) fn of(descriptor: control::RangeDescriptor) -> Self {
-        let control::RangeDescriptor {
+    pub(super) fn of(descriptor: map::RangeDescriptor) -> Self {
+        let map::RangeDescriptor {
             range,
             mode,
             version,

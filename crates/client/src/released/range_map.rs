@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use bytes::Bytes;
-use palisade_control::{self as control, InvalidChange, MapUpdate};
+use palisade_map::{self as map, InvalidChange, MapUpdate};
 use palisade_wire::{NodeId, RangeId, WireError};
 use serde::{Deserialize, Deserializer, Serialize, de};
 
@@ -25,7 +25,7 @@ pub struct RangeMap {
     positions: BTreeMap<RangeId, usize>,
     /// The map from which the other fields are derived. It makes all searches and changes.
     #[serde(skip)]
-    internal: control::RangeMap,
+    internal: map::RangeMap,
 }
 
 impl RangeMap {
@@ -119,7 +119,7 @@ impl RangeMap {
     /// If the bytes are no map that a cluster can have. Not retryable.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
         // These are the bytes of a map in data format 9 or 10, which every later release reads.
-        control::RangeMap::from_bytes(bytes).map(Self::of)
+        map::RangeMap::from_bytes(bytes).map(Self::of)
     }
 
     /// Returns true if the map has state that its frozen fields lack.
@@ -127,11 +127,11 @@ impl RangeMap {
         self.internal.layout().number() > 0 || self.internal.is_view()
     }
 
-    pub(super) fn internal(self) -> control::RangeMap {
+    pub(super) fn internal(self) -> map::RangeMap {
         self.internal
     }
 
-    pub(super) fn of(internal: control::RangeMap) -> Self {
+    pub(super) fn of(internal: map::RangeMap) -> Self {
         let ranges: Vec<_> = internal.ranges().iter().cloned().map(RangeDescriptor::of).collect();
         let nodes = internal.nodes().iter().cloned().map(NodeDescriptor::of).collect();
         let positions = ranges.iter().map(|descriptor| descriptor.range).zip(0..).collect();

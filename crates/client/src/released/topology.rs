@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control as control;
+use palisade_map as map;
 use palisade_wire::{PeerAddress, WireError};
 use serde::{Deserialize, Serialize};
 
@@ -46,17 +46,17 @@ impl Topology {
     ///
     /// If the bytes are no topology. Not retryable.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
-        control::Topology::from_bytes(bytes).map(Self::of)
+        map::Topology::from_bytes(bytes).map(Self::of)
     }
 
-    pub(super) fn internal(self) -> control::Topology {
+    pub(super) fn internal(self) -> map::Topology {
         let Self { cluster_id, nodes, ranges, now_ts } = self;
         let nodes = nodes.into_iter().map(NodeAddress::internal).collect();
-        control::Topology { cluster_id, nodes, ranges: ranges.internal(), now_ts }
+        map::Topology { cluster_id, nodes, ranges: ranges.internal(), now_ts }
     }
 
-    pub(crate) fn of(topology: control::Topology) -> Self {
-        let control::Topology { cluster_id, nodes, ranges, now_ts } = topology;
+    pub(crate) fn of(topology: map::Topology) -> Self {
+        let map::Topology { cluster_id, nodes, ranges, now_ts } = topology;
         Self {
             cluster_id,
             nodes: nodes.into_iter().map(NodeAddress::of).collect(),

@@ -1,6 +1,6 @@
 //! The checked credentials of a client.
 
-use palisade_control::Host;
+use palisade_map::Host;
 use palisade_tls::{ClientTls, server_name};
 use palisade_wire::{AccessKey, Token};
 

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use palisade_control::Endpoint;
+use palisade_map::Endpoint;
 use tokio::{
     sync::{Notify, mpsc, oneshot, watch},
     task::coop::unconstrained,

@@ -2,7 +2,7 @@
 
 use std::{io, net::SocketAddr};
 
-use palisade_control::{Endpoint, Host};
+use palisade_map::{Endpoint, Host};
 use palisade_tls::{CertificateFault, TlsError};
 use palisade_wire::{Refusal, WireError};
 

@@ -18,7 +18,7 @@ use std::{
 use bytes::BytesMut;
 use palisade_access::{PolicyError, PolicyReply};
 use palisade_base::Signal;
-use palisade_control::Endpoint;
+use palisade_map::Endpoint;
 use palisade_wire::{
     ChangeFeedRefusal, ClusterVersion, Encode, FrameDecoder, FrameKind, Messages, NodeVersions,
     OpenFrame, Operation, Outcome, PeerAddress, Request, Response,

@@ -24,7 +24,7 @@ use futures_util::{
     future::{Either, join_all, ok, select},
     stream::FuturesUnordered,
 };
-use palisade_control::{Endpoint, Host, Topology};
+use palisade_map::{Endpoint, Host, Topology};
 use palisade_wire::{PeerAddress, Refusal};
 use tokio::time::{sleep, timeout};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use palisade_control::{Endpoint, Fetched, MapFetch, RangeMap, Topology, TopologyPart};
+use palisade_map::{Endpoint, Fetched, MapFetch, RangeMap, Topology, TopologyPart};
 use palisade_wire::{ClusterVersion, MapQuery, Operation, Outcome, WireError};
 use tokio::time::{sleep, timeout};
 

@@ -24,7 +24,7 @@ use std::{
 use futures_util::StreamExt;
 use palisade_base::Signal;
 use palisade_clock::Timestamp;
-use palisade_control::Topology;
+use palisade_map::Topology;
 use palisade_wire::{NodeId, Outcome, PeerAddress, Request, Response, SessionId};
 use tokio::{
     sync::{Notify, mpsc, oneshot, watch},

@@ -3,7 +3,7 @@
 use std::{io, net::SocketAddr};
 
 use bytes::BytesMut;
-use palisade_control::Host;
+use palisade_map::Host;
 use palisade_wire::{
     AccessKey, ChannelBinding, ClientHello, ClusterVersion, Encode, Frame, FrameDecoder, FrameKind,
     Initiator, NONCE_BYTES, Offer, Operation, Outcome, PeerAddress, Refusal, Rejection, Request,

@@ -16,8 +16,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-pub use palisade_control::Endpoint;
-use palisade_control::Host;
+pub use palisade_map::Endpoint;
+use palisade_map::Host;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 

@@ -2,7 +2,7 @@
 
 use std::{io, net::SocketAddr, time::Duration};
 
-use palisade_control::Host;
+use palisade_map::Host;
 use palisade_tls::{ClientTls, channel_binding, server_name};
 use palisade_wire::ChannelBinding;
 use socket2::{SockRef, TcpKeepalive};

@@ -4,7 +4,7 @@
 //! Each goes to one shard over a connection of its own, because only the handshake shows whether
 //! the node knows the request.
 
-use palisade_control::{Endpoint, RecoveryCall, RecoveryRequest, Survey};
+use palisade_map::Endpoint;
 use palisade_wire::{ClusterVersion, NodeVersions, Operation, Outcome, PeerAddress};
 use tokio::time::timeout;
 
@@ -38,31 +38,6 @@ pub async fn finalize_at(client: &Client, at: PeerAddress) -> Result<(), ClientE
     }
 }
 
-/// Sends a request of a recovery to a shard. Returns its survey, or `None` if the
-/// node runs a program of version 19. The timeout applies to each MiB. Needs a Tokio runtime.
-///
-/// # Errors
-///
-/// Those of [`versions_at`], and [`ClientError::Rejected`]: the key is not that of an
-/// administrator, or the shard can't take the step.
-pub async fn recover_at(
-    client: &Client,
-    at: PeerAddress,
-    request: RecoveryRequest,
-) -> Result<Option<Survey>, ClientError> {
-    let endpoint = endpoint_of(client, at).await?;
-    let mut call = RecoveryCall::new(&request);
-    while let Some(outcome) = ask_at(client, at, &endpoint, call.operation()).await? {
-        match call.receive(&outcome) {
-            Ok(None) => {}
-            Ok(survey) => return Ok(survey),
-            Err(_) if matches!(outcome, Outcome::Rejected(_)) => return Err(unexpected(&outcome)),
-            Err(error) => return Err(ClientError::Protocol(error.to_string())),
-        }
-    }
-    Ok(None)
-}
-
 /// Returns the outcome of a request, or `None` if the node's program is too old for it.
 async fn ask(
     client: &Client,
@@ -72,12 +47,22 @@ async fn ask(
     ask_at(client, at, &endpoint_of(client, at).await?, operation).await
 }
 
-async fn endpoint_of(client: &Client, at: PeerAddress) -> Result<Endpoint, ClientError> {
+/// Returns the endpoint of a shard.
+///
+/// # Errors
+///
+/// [`ClientError::NodeDown`] if the cluster has no such shard.
+pub async fn endpoint_of(client: &Client, at: PeerAddress) -> Result<Endpoint, ClientError> {
     client.internal().topology().await?.client_address(at).ok_or(ClientError::NodeDown)
 }
 
-/// Like [`ask`], without a copy of the range map to find the endpoint.
-async fn ask_at(
+/// Returns the outcome of a request to a shard, or `None` if the node runs a program of version 19.
+/// Needs a Tokio runtime.
+///
+/// # Errors
+///
+/// Those of [`versions_at`], and [`ClientError::Rejected`].
+pub async fn ask_at(
     client: &Client,
     at: PeerAddress,
     endpoint: &Endpoint,
@@ -89,11 +74,11 @@ async fn ask_at(
         if opened.node_version() < ClusterVersion::RECORDED_VERSIONS {
             return Ok(None);
         }
-        opened
-            .ask(operation)
-            .await
-            .map(Some)
-            .map_err(|it| DialError::new(endpoint, it).for_caller())
+        match opened.ask(operation).await {
+            Ok(Outcome::Rejected(rejection)) => Err(Some(ClientError::rejected(rejection))),
+            Ok(outcome) => Ok(Some(outcome)),
+            Err(error) => Err(DialError::new(endpoint, error).for_caller()),
+        }
     };
     let answer = timeout(client.timeout, asking).await.unwrap_or(Err(None));
     answer.map_err(|error| error.unwrap_or(ClientError::NodeDown))

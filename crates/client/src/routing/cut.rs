@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, mem};
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_wire::{ClusterVersion, Commit, Outcome, RangeId, RangeIds, check_parts};
 
 use super::{fault::RouterFault, routes::Routes};

@@ -3,7 +3,7 @@
 //! A commit takes a form of version 20 only once that is certain. After a broken connection, a
 //! refusal of the form would not show that no earlier try has run.
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_wire::ClusterVersion;
 
 /// The least time between two requests for the version, in microseconds.

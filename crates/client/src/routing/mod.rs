@@ -58,7 +58,7 @@ use std::{
 
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_control::Topology;
+use palisade_map::Topology;
 use palisade_wire::{
     LockClaim, Operation, Outcome, PeerAddress, Protection, RangeId, ReadKind, Rejection, Request,
     Response, SessionId,
@@ -211,12 +211,12 @@ pub enum RouterEffect {
 ///     Call, CallId, FIRST_WINDOW, ReadMode, Router, RouterConfig, RouterEffect, RouterInput,
 /// };
 /// use palisade_client::{PeerAddress, Timestamp};
-/// use palisade_control::{NodeAddress, Topology};
+/// use palisade_map::{NodeAddress, Topology};
 /// use palisade_wire::{Outcome, Rejection, Request, Response, SessionId};
 ///
 /// let at = PeerAddress::default();
 /// let nodes = vec![NodeAddress { node: at.node, client: vec![([127, 0, 0, 1], 7000).into()] }];
-/// let ranges = palisade_control::range_map_of_one_node(at.node, &[]);
+/// let ranges = palisade_map::range_map_of_one_node(at.node, &[]);
 /// let mut router = Router::new(RouterConfig {
 ///     topology: Topology { cluster_id: 1, nodes, ranges, now_ts: None },
 ///     session: SessionId(1),

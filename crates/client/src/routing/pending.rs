@@ -15,7 +15,7 @@ use std::{collections::BTreeSet, time::Duration};
 use bytes::Bytes;
 use hashbrown::{HashMap, hash_map::Entry};
 use palisade_clock::Timestamp;
-use palisade_control::Change;
+use palisade_map::Change;
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, Mode, Operation, Participant, PeerAddress, RangeId,
     ReadKind, Request, ScanRequest, TxnId,

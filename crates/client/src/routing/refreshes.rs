@@ -5,7 +5,7 @@
 //! connection closes, and every 10 s. A client that has missed the replacement nevertheless, as
 //! during a suspend, searches the cluster at the addresses with which it was opened.
 
-use palisade_control::{Fetched, MapFetch, MapUpdate, RangeMap};
+use palisade_map::{Fetched, MapFetch, MapUpdate, RangeMap};
 use palisade_wire::{MapQuery, MapReply, PeerAddress, WireError};
 
 /// Shortest time between two requests for the topology, in microseconds.

@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use palisade_base::Planted;
-use palisade_control::{NodeAddress, RangeDescriptor, Topology};
+use palisade_map::{NodeAddress, RangeDescriptor, Topology};
 use palisade_wire::{
     Commit, LockToken, Mode, PeerAddress, RangeId, RangeIds, ShardId, Span, Write, is_system_key,
 };

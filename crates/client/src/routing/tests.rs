@@ -17,7 +17,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use palisade_control::{Bootstrap, Change, NodeAddress};
+use palisade_map::{Bootstrap, Change, NodeAddress};
 use palisade_wire::{
     BytesLike, Commit, CommitProtocol, CommitRequest, Mode, NodeId, RangeId, ReadKind, ShardId,
     TxnId,

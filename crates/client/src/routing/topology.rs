@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{Endpoint, MapUpdate, NodeAddress, Topology, TopologyPart};
+use palisade_map::{Endpoint, MapUpdate, NodeAddress, Topology, TopologyPart};
 use palisade_wire::{
     ClusterVersion, MapQuery, Operation, Outcome, PeerAddress, Request, WireError,
 };

@@ -10,7 +10,7 @@
 //!   refuses the part, so the commit never takes effect.
 //! - The chunks of a large commit are divided as the present view divides their keys.
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 
 use super::Router;
 use crate::calls::Call;

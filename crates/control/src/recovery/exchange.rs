@@ -125,10 +125,11 @@ impl RecoveryResponder {
 
 #[cfg(test)]
 mod tests {
+    use palisade_map::{Bootstrap, MAX_RANGES};
     use palisade_wire::{MAX_FRAME_BYTES, MAX_KEY_BYTES, NodeId};
 
     use super::*;
-    use crate::{Bootstrap, MAX_RANGES, recovery::chunks::CHUNK_BYTES};
+    use crate::recovery::chunks::CHUNK_BYTES;
 
     /// Sends a map to a shard, which returns it in its survey.
     fn exchange_map(ranges: usize, key_bytes: usize) {

@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use palisade_access::Policy;
 use palisade_clock::Timestamp;
+use palisade_map::{
+    NodeDescriptor, RangeDescriptor, RangeMap,
+    recovered::{leaves_generations, version_of},
+};
 use palisade_wire::{Generation, NodeId, PeerAddress, RangeId, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    descriptors::{leaves_generations, version_of},
-    remnants::Holding,
-};
-use crate::{NodeDescriptor, RangeDescriptor, RangeMap};
+use super::remnants::Holding;
 
 /// A request of a recovery to one shard. Each may be repeated. From cluster version 20 on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

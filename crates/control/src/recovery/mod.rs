@@ -10,7 +10,6 @@
 //! - Each attempt uses generations and versions above those of all earlier attempts.
 
 mod chunks;
-mod descriptors;
 mod exchange;
 mod messages;
 mod plan;

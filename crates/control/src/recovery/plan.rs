@@ -3,16 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_clock::Timestamp;
+use palisade_map::{
+    MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap,
+    recovered::{id_of, leaves_generations, version_of},
+};
 use palisade_wire::{ClusterVersion, Generation, Mode, NodeId, PeerAddress, RangeId, ShardId};
 use thiserror::Error;
 
 use super::{
-    descriptors::{id_of, leaves_generations, version_of},
     messages::{PreparedPart, ReplicaSurvey, Survey},
     ranges::{Holder, Survivors},
     remnants::Holding,
 };
-use crate::{MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap};
 
 /// Generations that a recovery skips: the lost nodes may have begun some that no survivor knows.
 const SKIPPED_GENERATIONS: usize = 8;
@@ -339,11 +341,12 @@ impl Surviving<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::{
+    use palisade_map::{
         Bootstrap, Change, InvalidChange,
         testing::{complete, map_of},
     };
+
+    use super::*;
 
     /// Returns which log continues a range on the nodes 0, 1 and 2 in epoch 2. The first log is on
     /// node 2, the second on node 3. Each has its last committed entry and its last entry.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use palisade_map::{RangeDescriptor, RangeMap, ReplicaTargets};
 use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
 use super::{
     messages::{ReplicaSurvey, Survey},
     remnants::{Holding, Remnant, continuing_ranges},
 };
-use crate::{RangeDescriptor, RangeMap, ReplicaTargets};
 
 /// A surviving replica with its address.
 pub(super) type Holder<'a> = (PeerAddress, &'a ReplicaSurvey);

@@ -12,10 +12,9 @@ use std::{cmp::Reverse, collections::BTreeMap, ops::Bound};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use palisade_map::RangeMap;
 use palisade_wire::{Generation, RangeId, Span};
 use serde::{Deserialize, Serialize};
-
-use crate::RangeMap;
 
 /// How much of its range a replica holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -135,13 +134,13 @@ impl Cover {
 
 #[cfg(test)]
 mod tests {
+    use palisade_map::Bootstrap;
     use palisade_wire::{Mode, NodeId};
 
     use super::{
         Holding::{Begun, Inherited, Nothing},
         *,
     };
-    use crate::Bootstrap;
 
     const WHOLE: (&str, Option<&str>) = ("", None);
     const LOWER: (&str, Option<&str>) = ("", Some("m"));

@@ -22,8 +22,8 @@ use std::{
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{RangeDescriptor, range_map_of_one_node};
 use palisade_legacy::Contents;
+use palisade_map::{RangeDescriptor, range_map_of_one_node};
 use palisade_replication::{Append, Entry, EntryKind};
 use palisade_shard::{LogSpace, ShardLog, record_of};
 use palisade_txn::{Command, CommitCommand};

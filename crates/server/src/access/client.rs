@@ -11,7 +11,7 @@ use futures_lite::FutureExt;
 use palisade_access::{Identity, Policy};
 use palisade_base::Signal;
 use palisade_clock::Timestamp;
-use palisade_control::{RangeMap, UserView, ViewCopies};
+use palisade_map::{RangeMap, UserView, ViewCopies};
 use palisade_wire::{FrameKind, Operation, Outcome, Protection, Rejection, Request, Response};
 
 use super::{

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::SocketAddr, rc::Rc, sync::Arc};
 
 use palisade_access::Policy;
 use palisade_clock::read_wall_us;
-use palisade_control::{RangeMap, ViewCopies};
+use palisade_map::{RangeMap, ViewCopies};
 use palisade_shard::ConnectionId;
 use palisade_wire::{ClusterVersion, LoginRefusal, Outcome, Rejection, Response, ShardId};
 

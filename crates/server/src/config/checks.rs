@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use palisade_control::{Host, InvalidReplicas, MAX_RANGES, ReplicaCount, Shape};
+use palisade_map::{Host, InvalidReplicas, MAX_RANGES, ReplicaCount, Shape};
 use palisade_wire::ShardId;
 
 use super::{

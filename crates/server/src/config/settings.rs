@@ -2,10 +2,9 @@
 
 use std::path::PathBuf;
 
-pub use palisade_control::MAX_SHARDS;
-use palisade_control::{
-    Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, ReplicaCount, Shape, Thresholds,
-};
+use palisade_control::Thresholds;
+pub use palisade_map::MAX_SHARDS;
+use palisade_map::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, ReplicaCount, Shape};
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, history_us_for};
 use palisade_wal::{LogOptions, data_limit_of_disk};
 use palisade_wire::{

@@ -1,6 +1,6 @@
 use std::{fs, path::PathBuf};
 
-use palisade_control::Shape;
+use palisade_map::Shape;
 use palisade_wal::{DataDir, NEWEST_FORMAT, Owner};
 use palisade_wire::{ClusterVersion, Mode, NodeId};
 use tempfile::TempDir;

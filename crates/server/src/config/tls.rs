@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use palisade_control::Host;
+use palisade_map::Host;
 use palisade_tls::{Identity, LoadError, Pem, Reloader};
 use serde::{Deserialize, Serialize};
 

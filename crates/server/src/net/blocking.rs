@@ -8,7 +8,7 @@ use std::{
 
 use bytes::BytesMut;
 use palisade_client::resolver::look_up;
-use palisade_control::Endpoint;
+use palisade_map::Endpoint;
 use palisade_tls::{Session, TlsError};
 use palisade_wire::{
     ChannelBinding, ClusterVersion, Encode, Frame, FrameDecoder, FrameKind, decode_exact,

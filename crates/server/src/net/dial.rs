@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_lite::FutureExt;
-use palisade_control::Endpoint;
+use palisade_map::Endpoint;
 use palisade_tls::Verified;
 use palisade_wire::{
     AccessKey, ClusterVersion, FrameDecoder, FrameKind, Initiator, Offer, PeerAddress, PeerHello,

@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_control::{Shape, ShapeChanged};
+use palisade_map::{Shape, ShapeChanged};
 use palisade_wire::{
     AccessKey, ClusterVersion, FrameKind, Initiator, Offer, PeerAddress, PeerHello, ShardId,
     Welcome, decode_exact,

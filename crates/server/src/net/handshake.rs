@@ -4,7 +4,7 @@ use std::{cell::RefCell, collections::BTreeMap, io, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures_lite::FutureExt;
-use palisade_control::{Host, Shape};
+use palisade_map::{Host, Shape};
 use palisade_tls::{Opening, TlsError, Verified};
 use palisade_wire::{
     Accepted, Acceptor, AccessKey, AccessRole, ChannelBinding, ClientHello, ClusterSecret, Encode,

@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use futures_lite::FutureExt;
 use palisade_client::resolver::{Resolver, look_up};
-use palisade_control::{Endpoint, NodeAddress, NodeLocation, Topology};
+use palisade_map::{Endpoint, NodeAddress, NodeLocation, Topology};
 use palisade_wire::ShardId;
 use thiserror::Error;
 

@@ -8,7 +8,7 @@ use std::{
 
 use bytes::BytesMut;
 use futures_lite::FutureExt;
-use palisade_control::Endpoint;
+use palisade_map::Endpoint;
 use palisade_shard::Input;
 use palisade_tls::Verified;
 use palisade_wire::{

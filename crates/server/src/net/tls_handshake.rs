@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
 use futures_lite::{FutureExt, future::yield_now};
-use palisade_control::Host;
+use palisade_map::Host;
 use palisade_tls::{Identity, NO_TLS_ANSWER, Opening, Session, TlsError, Verified};
 
 use super::refusals::{ConnectionError, Side};

@@ -11,10 +11,8 @@ use std::{
 
 use hyper::body::Bytes;
 use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions, TlsOptions};
-use palisade_control::{
-    ClockVerdict, Endpoint, Health, RangeDescriptor, RangeMap, RangeUsage, Reason, ReplicaTargets,
-    Topology,
-};
+use palisade_control::{ClockVerdict, RangeUsage, Reason};
+use palisade_map::{Endpoint, Health, RangeDescriptor, RangeMap, ReplicaTargets, Topology};
 use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId, ShardStatus};
 use serde::Serialize;
 use tokio::{

@@ -31,18 +31,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use palisade_control::{MapUpdate, NodeDescriptor, Shape};
+use palisade_map::{MapUpdate, NodeDescriptor, Shape};
 use palisade_replication::{Append, Departure};
 use palisade_wire::{
     Admission as Stage, ClusterVersion, Decode, Encode, NodeId, PeerAddress, RangeId, Reader,
     ShardId, WireError,
 };
 
-use crate::cluster::{
-    lineage::{Lineage, Mark, Marks, Meeting, RecordedMarks},
-    refusal::{RefusalCause, WrongSize},
+use crate::{
+    cluster::{
+        lineage::{Lineage, Mark, Marks, Meeting, RecordedMarks},
+        refusal::{RefusalCause, WrongSize},
+    },
+    config::ShardConfig,
 };
-use crate::config::ShardConfig;
 
 /// The last record of a shard in its log.
 #[derive(Clone, Debug)]
@@ -528,7 +530,7 @@ impl Admission {
 
 #[cfg(test)]
 mod tests {
-    use palisade_control::Bootstrap;
+    use palisade_map::Bootstrap;
     use palisade_wire::{NodeId, ShardId};
 
     use super::*;

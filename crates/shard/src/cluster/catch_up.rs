@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use palisade_control::{Fetched, MapFetch};
+use palisade_map::{Fetched, MapFetch};
 use palisade_wire::{MapQuery, MapReply, PeerAddress, WireError};
 
 /// Wait for a reply beyond a round trip, and for a further page, in microseconds.

@@ -4,9 +4,10 @@
 use std::collections::VecDeque;
 
 use palisade_control::{
-    Balance, Change, ControlCommand, Decision, Finding, HeadBalance, LoadReport, PlanProgress,
-    Planner, Proposal, Reason, Repairs, ShardReport,
+    Balance, ControlCommand, Decision, Finding, HeadBalance, LoadReport, PlanProgress, Planner,
+    Proposal, Reason, Repairs, ShardReport,
 };
+use palisade_map::Change;
 use palisade_replication::InvalidMessage;
 use palisade_wire::{ClusterVersion, PeerAddress, RangeId, Rejection};
 

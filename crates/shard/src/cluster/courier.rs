@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 
-use palisade_control::RangeDescriptor;
+use palisade_map::RangeDescriptor;
 use palisade_replication::Peers;
 use palisade_wire::{PeerAddress, RangeId};
 

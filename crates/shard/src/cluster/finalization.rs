@@ -1,6 +1,7 @@
 //! Raises the cluster version, if the control plane's range is led here: see `upgrade`.
 
-use palisade_control::{ControlCommand, RangeMap};
+use palisade_control::ControlCommand;
+use palisade_map::RangeMap;
 use palisade_wire::{
     ClusterVersion, NodeId, NodeVersions, Outcome, PeerAddress, RangeId, Rejection,
 };

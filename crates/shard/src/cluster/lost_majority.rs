@@ -2,9 +2,10 @@
 
 use palisade_access::Policy;
 use palisade_control::{
-    Change, Chunk, ControlCommand, Decision, MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap,
-    Reason, RecoveryRequest, RecoveryResponder, ReplicaSurvey, Survey,
+    Chunk, ControlCommand, Decision, Reason, RecoveryRequest, RecoveryResponder, ReplicaSurvey,
+    Survey,
 };
+use palisade_map::{Change, MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap};
 use palisade_wire::{ClusterVersion, Generation, PeerAddress, RangeId, Rejection};
 
 use super::Cluster;

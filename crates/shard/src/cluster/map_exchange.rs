@@ -4,7 +4,7 @@
 //! lags asks one peer at a time. At version 19, each peer sends it all that has ever changed.
 
 use palisade_clock::Now;
-use palisade_control::{Fetched, MapUpdate};
+use palisade_map::{Fetched, MapUpdate};
 use palisade_replication::InvalidMessage;
 use palisade_wire::{
     ClusterVersion, MapQuery, MapReply, NodeVersions, PeerAddress, RangeId, WireError,

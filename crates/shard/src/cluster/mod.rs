@@ -20,7 +20,8 @@ use std::mem;
 
 use palisade_base::Planted;
 use palisade_clock::{Hlc, Now};
-use palisade_control::{MapJournal, RangeMap, RecoveryResponder};
+use palisade_control::RecoveryResponder;
+use palisade_map::{MapJournal, RangeMap};
 use palisade_replication::Peers;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_base::Work;
 use palisade_clock::Now;
-use palisade_control::{
+use palisade_map::{
     Change, LayoutStep, MapUpdate, NodeDescriptor, Plan, RangeDescriptor, RangeMap,
 };
 use palisade_replication::{Context, Departure, RecoveredGroup, raft};

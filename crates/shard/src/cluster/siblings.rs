@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
 use super::admission::Admission;

@@ -1,7 +1,8 @@
 //! One replica of a group in either replication mode: Raft or chain.
 
 use bytes::{Bytes, BytesMut};
-use palisade_control::{Finding, Placement, RangeDescriptor, RangeReport};
+use palisade_control::{Finding, RangeReport};
+use palisade_map::{Placement, RangeDescriptor};
 use palisade_replication::{
     Context, Departure, Effects, Entry, Members, Membership, Peers, Protocol, RecoveredGroup,
     Refusal, Revocation, SnapshotPart,

@@ -1,7 +1,7 @@
 //! A group that changes its replication mode: see [`GroupLog`].
 
 use bytes::Bytes;
-use palisade_control::RangeDescriptor;
+use palisade_map::RangeDescriptor;
 use palisade_replication::{
     Context, Effects, Entry, EntryKind, GroupLog, Members, Protocol, RecoveredGroup, Refusal,
     chain::{self, Chain},

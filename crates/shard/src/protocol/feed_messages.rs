@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::PlanFailure;
+use palisade_map::PlanFailure;
 use palisade_storage::Damaged;
 
 /// A message of a feed. It may be lost, late or doubled.

@@ -1,7 +1,7 @@
 //! Serves the requests for change feeds, and moves their hold with the time.
 
 use palisade_clock::{Now, Timestamp};
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_txn::{ChangeFeedCommand, Command};
 use palisade_wire::{
     ChangeFeedRefusal, ChangeFeedReply, ChangeFeedRequest, ClusterVersion, Outcome, Rejection,

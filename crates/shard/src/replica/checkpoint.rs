@@ -10,7 +10,7 @@
 use std::mem;
 
 use palisade_clock::Timestamp;
-use palisade_control::MapUpdate;
+use palisade_map::MapUpdate;
 use palisade_replication::{After, Append, RECORD_OVERHEAD_BYTES, SnapshotPart};
 use palisade_storage::{Damaged, Disk, Engine, FlushOptions, FlushStep, StorageFault};
 use palisade_wal::Retained;

@@ -1,6 +1,6 @@
 //! The parts of a replica that its components share.
 
-use palisade_control::RangeDescriptor;
+use palisade_map::RangeDescriptor;
 use palisade_replication::{After, Outgoing};
 use palisade_storage::Damaged;
 use palisade_wire::{PeerAddress, Rejection};

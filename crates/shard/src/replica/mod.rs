@@ -41,7 +41,8 @@ use std::mem;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{MapUpdate, Plan, RangeDescriptor, ReplicaSurvey};
+use palisade_control::ReplicaSurvey;
+use palisade_map::{MapUpdate, Plan, RangeDescriptor};
 use palisade_replication::{Effects, Entry, InvalidMessage, Outgoing};
 use palisade_storage::{Discarded, Disk, Engine};
 use palisade_txn::{Commands, Prepared, Settling};

@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_txn::DistributedCommit;
 use palisade_wire::{Mode, Operation, RangeId, Rejection};
 

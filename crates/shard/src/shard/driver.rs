@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
-use palisade_control::{NodeAddress, NodeDescriptor};
+use palisade_map::{NodeAddress, NodeDescriptor};
 use palisade_replication::Append;
 use palisade_storage::{ShardTables, TableProgress, TableReadId};
 use palisade_wal::{Position, Retained};

@@ -19,7 +19,7 @@ use std::mem;
 
 use palisade_base::Work;
 use palisade_clock::{Hlc, Now};
-use palisade_control::{MapUpdate, RangeDescriptor, RangeMap};
+use palisade_map::{MapUpdate, RangeDescriptor, RangeMap};
 use palisade_replication::Context;
 use palisade_storage::Disk;
 use palisade_wire::{ClusterVersion, RangeId};

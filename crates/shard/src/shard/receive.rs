@@ -1,7 +1,7 @@
 //! Passes messages of peers to the owners and the replicas that they are for.
 
 use palisade_clock::{Interval, Now};
-use palisade_control::MapUpdate;
+use palisade_map::MapUpdate;
 use palisade_txn::TxnMessage;
 use palisade_wire::{NodeVersions, PeerAddress, RangeId};
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use palisade_clock::{Interval, Now, Timestamp};
-use palisade_control::{Decision, RangeMap};
+use palisade_control::Decision;
+use palisade_map::RangeMap;
 use palisade_replication::Context;
 use palisade_storage::SlotUse;
 use palisade_wire::{

@@ -4,9 +4,8 @@ use std::mem;
 
 use palisade_access::Identity;
 use palisade_clock::Now;
-use palisade_control::{
-    ControlCommand, Decision, RangeDescriptor, Reason, RecoveryRequest, RecoveryStep,
-};
+use palisade_control::{ControlCommand, Decision, Reason, RecoveryRequest, RecoveryStep};
+use palisade_map::RangeDescriptor;
 use palisade_txn::{PrepareRequest, TxnMessage, Vote};
 use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
 

@@ -1,7 +1,7 @@
 //! Answers the requests for the range map.
 
 use palisade_clock::Now;
-use palisade_control::{Topology, TopologyPart};
+use palisade_map::{Topology, TopologyPart};
 use palisade_wire::{MAX_FRAME_BYTES, MapQuery, MapReply, Outcome};
 
 use super::Shard;

@@ -4,7 +4,8 @@ use std::{collections::BTreeSet, mem};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{Assembly, RangeMap};
+use palisade_control::Assembly;
+use palisade_map::RangeMap;
 use palisade_replication::RecoveredSnapshot;
 use palisade_storage::{Disk, RecordDecoder, RecordError, StoredData};
 use palisade_wire::{ClusterVersion, RangeId, WireError};
@@ -175,7 +176,8 @@ impl StateBuilder {
 #[cfg(test)]
 mod tests {
     use palisade_base::{Planted, Work};
-    use palisade_control::{Change, Chunk, ControlCommand};
+    use palisade_control::{Chunk, ControlCommand};
+    use palisade_map::Change;
     use palisade_storage::item;
     use palisade_txn::{Command, CommitCommand};
     use palisade_wire::{
@@ -249,7 +251,7 @@ mod tests {
     #[test]
     fn range_map_beyond_an_entry_is_stored_in_pages() {
         let keys: Vec<_> = (1..=255).map(|byte| vec![byte; MAX_KEY_BYTES].into()).collect();
-        let mut map = palisade_control::range_map_of_one_node(Default::default(), &keys);
+        let mut map = palisade_map::range_map_of_one_node(Default::default(), &keys);
         let (range, shards) = (RangeId(2), Default::default());
         let key = [&[1, 2][..], &[0; MAX_KEY_BYTES - 2]].concat();
         map.apply(&Change::Split { range, version: 1, key, shards, is_chosen: false }).unwrap();
@@ -273,8 +275,8 @@ mod tests {
     #[test]
     fn recovered_map_is_completed_after_a_checkpoint_between_its_chunks() {
         let keys: Vec<_> = (1..=130).map(|byte| vec![byte; MAX_KEY_BYTES].into()).collect();
-        let [first, mut map] = [&[][..], &keys]
-            .map(|it| palisade_control::range_map_of_one_node(Default::default(), it));
+        let [first, mut map] =
+            [&[][..], &keys].map(|it| palisade_map::range_map_of_one_node(Default::default(), it));
         map.apply(&Change::SetAutomatic(true)).unwrap();
         let chunks = Chunk::cut(&map.to_bytes()).into_iter();
         let mut commands = chunks.map(|chunk| ControlCommand::Recover { chunk, proposed_us: 0 });

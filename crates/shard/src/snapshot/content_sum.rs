@@ -7,7 +7,7 @@
 use std::{mem, net::IpAddr};
 
 use palisade_clock::Timestamp;
-use palisade_control::{
+use palisade_map::{
     Host, NodeDescriptor, NodeLocation, Placement, Plan, Predecessor, RangeDescriptor, RangeMap,
     Successor,
 };
@@ -294,7 +294,7 @@ fn add_list<const N: usize>(sum: &mut Fingerprint, list: impl IntoIterator<Item 
 mod tests {
     use std::collections::BTreeSet;
 
-    use palisade_control::{Bootstrap, Change, range_map_of_one_node};
+    use palisade_map::{Bootstrap, Change, range_map_of_one_node};
     use palisade_storage::StoredData;
     use palisade_txn::Command;
     use palisade_wire::{Commit, CommitRequest, NodeId, SessionId};

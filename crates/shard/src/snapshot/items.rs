@@ -26,7 +26,8 @@ use std::iter;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_control::{Chunk, MAP_PAGE_BYTES, RangeMap};
+use palisade_control::Chunk;
+use palisade_map::{MAP_PAGE_BYTES, RangeMap};
 use palisade_storage::{RecordItem, item};
 use palisade_wire::{
     ClusterVersion, Decode, Encode, MAX_ENTRY_BYTES, Reader, RestoreMark, WireError,

@@ -5,7 +5,8 @@ use std::{collections::VecDeque, iter, mem};
 use bytes::Bytes;
 use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
-use palisade_control::{ControlCommand, MapUpdate, RangeDescriptor, RangeMap};
+use palisade_control::ControlCommand;
+use palisade_map::{MapUpdate, RangeDescriptor, RangeMap};
 use palisade_replication::{Entry, EntryKind};
 use palisade_storage::{
     Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, StoredData, Ticket, Wanted,

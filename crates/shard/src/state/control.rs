@@ -1,7 +1,8 @@
 //! The state of the control plane's own range.
 
 use palisade_access::{Policy, PolicyReply, PolicyUpdate};
-use palisade_control::{Assembly, Change, ControlCommand, Decision, MapUpdate, RangeMap, Reason};
+use palisade_control::{Assembly, ControlCommand, Decision, Reason};
+use palisade_map::{Change, MapUpdate, RangeMap};
 use palisade_wire::{ClusterVersion, Outcome, Rejection};
 
 use super::{effect::Effect, stored_policy::StoredPolicy};
@@ -15,7 +16,7 @@ const RANGE_BYTES: u64 = 256;
 pub(crate) struct ControlState {
     pub(crate) map: RangeMap,
     /// The version of the last finalization, or the oldest one. The cluster may have begun at a
-    /// later version: see [`Shape`](palisade_control::Shape).
+    /// later version: see [`Shape`](palisade_map::Shape).
     pub(crate) version: ClusterVersion,
     /// The chunks of a recovered map whose last chunk is not applied.
     pub(crate) recovered: Assembly,

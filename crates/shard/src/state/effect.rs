@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{Decision, MapUpdate};
+use palisade_control::Decision;
+use palisade_map::MapUpdate;
 use palisade_txn::{Command, Settling};
 use palisade_wire::{Outcome, Rejection, Span, WireError};
 

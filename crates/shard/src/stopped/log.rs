@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_control::{Holding, RangeMap, Shape};
+use palisade_control::Holding;
+use palisade_map::{RangeMap, Shape};
 use palisade_replication::{Append, Departure, EntryKind, RecoveredGroup};
 use palisade_wal::{RecordKind, Salvaged};
 use palisade_wire::{Generation, PeerAddress, RangeId, ShardId, Span, WireError};

@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
-use palisade_control::{RangeDescriptor, RangeMap};
+use palisade_map::{RangeDescriptor, RangeMap};
 use palisade_replication::{Entry, EntryKind, RecoveredGroup};
 use palisade_storage::{Damaged, Disk, EngineConfig, ReadTable, SalvagedSpan, TableRow, Wanted};
 use palisade_wire::{RangeId, Span};

@@ -1,7 +1,7 @@
 //! Fits the sizes of a shard to the limits of its log and its memory, and finds the least limit
 //! of the log with which the shard takes writes.
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_wire::PeerAddress;
 
 use super::{

@@ -1,6 +1,6 @@
 //! A log that fills up empties itself, and an idle one is not written to.
 
-use palisade_control::{Change, RangeDescriptor};
+use palisade_map::{Change, RangeDescriptor};
 use palisade_shard::{IDLE_US, ShardLog};
 use palisade_wire::{Commit, Operation, Outcome, RangeId, Rejection};
 

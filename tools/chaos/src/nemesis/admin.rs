@@ -9,8 +9,8 @@ use std::{
 };
 
 use palisade_client::{Bytes, Client, Mode, NodeId, PeerAddress, RangeId};
-use palisade_control::{Change, Goal, RangeDescriptor, RangeMap};
 use palisade_load::Keys;
+use palisade_map::{Change, Goal, RangeDescriptor, RangeMap};
 
 use super::target::Target;
 use crate::{

@@ -4,7 +4,7 @@ use std::mem;
 
 use bytes::Bytes;
 use palisade_client::routing::RouterInput;
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_wire::{Outcome, PeerAddress, Response};
 
 use super::{ClientSend, Clients};

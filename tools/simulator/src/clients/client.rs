@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use palisade_client::routing::{Chunking, Router, RouterConfig, RouterEffect, RouterInput};
-use palisade_control::{NodeAddress, RangeMap, Topology};
+use palisade_map::{NodeAddress, RangeMap, Topology};
 use palisade_shard::ConnectionId;
 use palisade_wire::{
     NodeId, Operation, Outcome, PeerAddress, RangeId, Request, Response, SessionId,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_shard::ReplicaView;
 use palisade_wire::{NodeId, PeerAddress, RangeId};
 

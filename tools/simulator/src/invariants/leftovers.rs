@@ -2,7 +2,7 @@
 //!
 //! No false alarm: this must hold only at some time before the cluster's deadline to heal.
 
-use palisade_control::RangeMap;
+use palisade_map::RangeMap;
 use palisade_shard::Shard;
 use palisade_wire::PeerAddress;
 

@@ -3,7 +3,7 @@
 //! The numbers are derived here a second time, without the rules of the control plane. No
 //! node may be lost.
 
-use palisade_control::{RangeDescriptor, RangeMap, ReplicaCount, ReplicaSettings};
+use palisade_map::{RangeDescriptor, RangeMap, ReplicaCount, ReplicaSettings};
 use palisade_wire::RangeId;
 
 pub(crate) struct ReplicaCounts;

@@ -9,7 +9,7 @@ use palisade_client::{
     ClientError, Rejection,
     routing::{Call, CallId, FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput},
 };
-use palisade_control::{NodeAddress, Topology};
+use palisade_map::{NodeAddress, Topology};
 use palisade_shard::ConnectionId;
 use palisade_wire::{Commit, CommitProtocol, Outcome, PeerAddress, Response, SessionId};
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use palisade_control::{RangeDescriptor, RangeMap};
+use palisade_map::{RangeDescriptor, RangeMap};
 use palisade_wire::NodeId;
 
 /// The directed links between nodes that work.

@@ -94,7 +94,7 @@ impl World {
 
     /// Returns commits with different keys, which can all end over these links.
     fn commits_for(&self, links: &Links) -> Vec<Commit> {
-        let keys_of = |range: &palisade_control::RangeDescriptor| {
+        let keys_of = |range: &palisade_map::RangeDescriptor| {
             let keys = [1, 2, 3]
                 .map(|use_| Bytes::from([&range.start, &b"\0progress"[..], &[use_]].concat()));
             keys.iter().all(|key| range.holds(key) && !is_among_cells(key)).then_some(keys)

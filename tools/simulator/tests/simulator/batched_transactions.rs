@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::Change;
+use palisade_map::Change;
 use palisade_shard::ConnectionId;
 use palisade_simulator::{Parameters, Trace, Victims, World};
 use palisade_wire::{

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use palisade_client::routing::{Call, CallId, Chunking, Locks, ReadMode};
 use palisade_clock::Timestamp;
-use palisade_control::Change;
+use palisade_map::Change;
 use palisade_shard::TICK_US;
 use palisade_simulator::{CommitMix, Parameters, Trace, Victims, World, simulate};
 use palisade_wire::{

@@ -1,6 +1,6 @@
 //! Nodes that answer while their disk hangs or is slow, as scripts. `tests/FAULTS.md` lists them.
 
-use palisade_control::Change;
+use palisade_map::Change;
 use palisade_shard::TableFormat;
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{Mode, NodeId, Operation, Outcome, RangeId};

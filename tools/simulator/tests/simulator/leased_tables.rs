@@ -3,7 +3,7 @@
 //! The client counts its uses in real time, so the tests repeat a put until the table is busy.
 
 use palisade::{BlockingClient, ClientError, Index, Table};
-use palisade_control::Change;
+use palisade_map::Change;
 use palisade_simulator::World;
 use palisade_wire::{Mode, Operation, READ_LEASE_US, RangeId};
 

@@ -3,9 +3,10 @@
 use std::ops::Range;
 
 use palisade_control::{
-    Change, Loss, RECOVERY_PAUSE_US, RangeDescriptor, Recovery, RecoveryCall, RecoveryError,
-    RecoveryPlan, RecoveryRequest, Survey,
+    Loss, RECOVERY_PAUSE_US, Recovery, RecoveryCall, RecoveryError, RecoveryPlan, RecoveryRequest,
+    Survey,
 };
+use palisade_map::{Change, RangeDescriptor};
 use palisade_replication::Planted;
 use palisade_simulator::{Parameters, RecoverySummary, Trace, Victims, World, simulate_recovery};
 use palisade_wire::{

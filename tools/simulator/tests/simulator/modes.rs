@@ -1,7 +1,7 @@
 //! Ranges that change their replication mode while they serve, as scripts. `tests/FAULTS.md` lists
 //! them.
 
-use palisade_control::Change;
+use palisade_map::Change;
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{Mode, Operation, Outcome, RangeId};
 

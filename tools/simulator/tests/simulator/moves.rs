@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use palisade_control::{Change, RangeDescriptor};
+use palisade_map::{Change, RangeDescriptor};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{Mode, NodeId, Operation, Outcome, RangeId, Role};
 

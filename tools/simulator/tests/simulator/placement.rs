@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use palisade_control::{Change, Thresholds};
+use palisade_control::Thresholds;
+use palisade_map::Change;
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{CommitProtocol, Mode, NodeId, Operation, RangeId};
 

@@ -2,7 +2,7 @@
 
 use palisade_client::routing::{Call, Chunking};
 use palisade_clock::Timestamp;
-use palisade_control::Change;
+use palisade_map::Change;
 use palisade_replication::Planted;
 use palisade_shard::TestFault;
 use palisade_simulator::{CommitMix, Parameters, Trace, World, simulate};

@@ -222,7 +222,7 @@ fn chain_over_distant_nodes_keeps_its_members() {
 /// An operator removes a member that runs. It returns as the tail.
 #[test]
 fn removed_member_that_runs_joins_again() {
-    use palisade_control::Change;
+    use palisade_map::Change;
     use palisade_wire::{Operation, RangeId};
     let mut world = chains();
     let change = Change::RemoveFromChain { range: RANGE, epoch: 1, node: NodeId(0) };

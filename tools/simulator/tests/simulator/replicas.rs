@@ -1,6 +1,6 @@
 //! The number of replicas changes while the cluster serves.
 
-use palisade_control::{Change, Goal, ReplicaSetting};
+use palisade_map::{Change, Goal, ReplicaSetting};
 use palisade_simulator::{Parameters, Trace, World, simulate};
 use palisade_wire::{
     ClusterVersion, Mode, NodeId, Operation, Outcome, RangeId, ReadKind, Rejection, Span,

@@ -1,6 +1,6 @@
 //! Nodes with more or fewer shards than the first ones. `tests/FAULTS.md` lists the scripts.
 
-use palisade_control::{Change, NodeSize, Placement, RangeDescriptor};
+use palisade_map::{Change, NodeSize, Placement, RangeDescriptor};
 use palisade_shard::{RefusalCause, Shard, WrongSize};
 use palisade_simulator::{Parameters, Trace, World, simulate};
 use palisade_wire::{

@@ -1,6 +1,7 @@
 //! Ranges that split, merge and change their shards, as scripts. `tests/FAULTS.md` lists them.
 
-use palisade_control::{Change, Thresholds};
+use palisade_control::Thresholds;
+use palisade_map::Change;
 use palisade_replication::Planted;
 use palisade_shard::TestFault;
 use palisade_simulator::{Parameters, PlanCounts, Trace, Victims, World, simulate};

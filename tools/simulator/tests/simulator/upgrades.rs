@@ -1,7 +1,7 @@
 //! Clusters before, during and after a finalization, as scripts. A third of the random runs upgrade
 //! under faults as well.
 
-use palisade_control::{Change, NodeLocation};
+use palisade_map::{Change, NodeLocation};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{
     ClusterVersion, Commit, NodeId, Operation, Outcome, PeerAddress, RangeId, ReadKind, RecordKey,

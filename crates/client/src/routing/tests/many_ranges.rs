@@ -13,8 +13,7 @@ fn of_ranges(count: u32) -> Cluster {
     let mut cluster = Cluster::new(Mode::Raft);
     let mut bounds: Vec<_> = (1..count).map(|range| key(10 * range)).collect();
     bounds.sort();
-    cluster.router.routes.topology.ranges =
-        palisade_control::range_map_of_one_node(NodeId(0), &bounds);
+    cluster.router.routes.topology.ranges = palisade_map::range_map_of_one_node(NodeId(0), &bounds);
     for shard in (1..count as u16).map(ShardId) {
         let at = PeerAddress { shard, ..node(0) };
         cluster.step(RouterInput::Connected { at, round_trip_us: 0 });

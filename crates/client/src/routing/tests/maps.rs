@@ -1,6 +1,6 @@
 //! Fetches of the range map, as differences and pages.
 
-use palisade_control::{MapJournal, RangeMap, TopologyPart};
+use palisade_map::{MapJournal, RangeMap, TopologyPart};
 use palisade_wire::MapQuery;
 
 use super::*;

@@ -1,7 +1,7 @@
 //! A model of a cluster whose ranges split and merge, and whose nodes check the rights of one user.
 
 use palisade_access::{KeySet, Rights};
-use palisade_control::{
+use palisade_map::{
     MapJournal, MapUpdate, Predecessor, RangeMap, TopologyPart, UserView, ViewCopies,
 };
 use palisade_wire::{Basis, Write};

@@ -23,7 +23,7 @@ fn client_follows_no_hint_to_a_removed_node() {
     let mut later = cluster.router.topology().clone();
     let mut old = later.ranges.nodes()[2].clone();
     (old.version, old.is_removed) = (2, true);
-    later.ranges.install(&palisade_control::MapUpdate::Node(old));
+    later.ranges.install(&palisade_map::MapUpdate::Node(old));
     cluster.answer(999, Outcome::RangeMap(later.to_bytes()));
     let (to, request) = sent(cluster.start(get()));
     assert_eq!(to, node(0));

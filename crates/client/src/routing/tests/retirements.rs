@@ -1,6 +1,6 @@
 //! Calls whose ranges split and merge.
 
-use palisade_control::{Predecessor, RangeMap};
+use palisade_map::{Predecessor, RangeMap};
 use palisade_wire::{Expected, LockToken, RestoreMark};
 
 use super::*;

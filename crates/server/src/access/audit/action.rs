@@ -1,7 +1,7 @@
 //! Describes the requests that the audit log records with their outcome.
 
 use palisade_access::{PolicyError, PolicyReply, PolicyRequest, request_kind};
-use palisade_control::Change;
+use palisade_map::Change;
 use palisade_wire::{
     ChangeFeedReply, ChangeFeedRequest, ChangeFeedStep, CompactionState, Mode, Operation, Outcome,
     Protection, RangeId, Rejection,

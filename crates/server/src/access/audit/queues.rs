@@ -43,7 +43,7 @@ pub(super) fn capacity(class: Class) -> usize {
         Class::Handshakes | Class::Refusals | Class::Backups => 512,
         Class::Logins => 4096,
         // A restore marks each range.
-        Class::Changes => palisade_control::MAX_RANGES,
+        Class::Changes => palisade_map::MAX_RANGES,
     }
 }
 

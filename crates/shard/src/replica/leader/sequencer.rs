@@ -3,7 +3,7 @@
 
 use bytes::{Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_control::RangeDescriptor;
+use palisade_map::RangeDescriptor;
 use palisade_replication::MAX_UNCOMMITTED_BYTES;
 use palisade_txn::{
     Attempt, Batchable, Command, CommitCommand, Decide, LockManager, MAX_BATCH_WRITES,

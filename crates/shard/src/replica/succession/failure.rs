@@ -1,6 +1,6 @@
 //! Failures that both ends of a feed report.
 
-use palisade_control::PlanFailure;
+use palisade_map::PlanFailure;
 use palisade_storage::SeedError;
 
 /// A plan fails after this long without progress, in microseconds.

@@ -10,7 +10,8 @@
 
 use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
-use palisade_control::{FeedProgress, Finding, Plan, PlanFailure, RangeReport, ShardReport};
+use palisade_control::{FeedProgress, Finding, RangeReport, ShardReport};
+use palisade_map::{Plan, PlanFailure};
 use palisade_storage::{AppliedWrite, Engine, SeedPart, SeedTarget};
 use palisade_txn::{Command, OutcomePieces};
 use palisade_wire::{MAX_ENTRY_BYTES, MAX_VALUE_BYTES, RangeId, ShardId, Span};

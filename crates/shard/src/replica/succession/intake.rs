@@ -8,7 +8,7 @@ use std::mem;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{PlanFailure, SHADOW_TERM};
+use palisade_map::{PlanFailure, SHADOW_TERM};
 use palisade_replication::EntryKind;
 use palisade_storage::{Damaged, Engine, SeedError};
 use palisade_txn::Commands;

@@ -7,7 +7,7 @@ mod intake;
 mod stream;
 
 use palisade_clock::Now;
-use palisade_control::{Plan, PlanFailure};
+use palisade_map::{Plan, PlanFailure};
 use palisade_storage::Engine;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 

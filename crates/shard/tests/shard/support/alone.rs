@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use palisade_clock::{Interval, Now, Timestamp};
-use palisade_control::Bootstrap;
+use palisade_map::Bootstrap;
 use palisade_shard::{
     ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Replayed, Runtime,
     ShardConfig, ShardEffects, ShardLog, TICK_US, TableFormat,

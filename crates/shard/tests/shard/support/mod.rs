@@ -5,7 +5,7 @@ pub(crate) mod bounded_log;
 pub(crate) mod memory_tables;
 
 use palisade_clock::Now;
-use palisade_control::{Bootstrap, Shape};
+use palisade_map::{Bootstrap, Shape};
 use palisade_replication::Planted;
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, Recovered, SNAPSHOT_PART_BYTES, Shard,

@@ -8,7 +8,7 @@ use palisade_client::{
         Call, CallId, Chunking, FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput,
     },
 };
-use palisade_control::{NodeAddress, Topology};
+use palisade_map::{NodeAddress, Topology};
 use palisade_shard::ConnectionId;
 use palisade_simulator::World;
 use palisade_wire::{

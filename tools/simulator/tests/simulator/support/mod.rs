@@ -7,7 +7,7 @@ pub(crate) mod plans;
 pub(crate) mod transactions;
 
 use palisade_clock::Timestamp;
-use palisade_control::{Change, Placement};
+use palisade_map::{Change, Placement};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{
     Basis, Commit, CommitRequest, LockClaim, Locking, Mode, NodeId, Operation, Outcome,

@@ -1,7 +1,7 @@
 //! Scripts of splits, merges and changes of shard.
 
 use bytes::Bytes;
-use palisade_control::{Change, Predecessor};
+use palisade_map::{Change, Predecessor};
 use palisade_shard::{ConnectionId, TableFormat};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{

@@ -1,0 +1,272 @@
+//! Gathers the leaders of ranges that commit together on one node.
+//!
+//! A range is *tied* while commits with other ranges are a substantial part of its work. Tied
+//! ranges that are partners, directly or through others, form a *team*. Teams follow from the
+//! workload and not from the placement, so two partners never swap places.
+//!
+//! Invariants:
+//! - A gathering raises the highest number of the team's ranges that one node leads.
+//! - It leaves the team's shards on that node clearly below busy, by their latest reports.
+//! - Each gathering doubles the team's rest before the next one, up to a limit.
+//!
+//! ```text
+//! leaders on n0, n1, n2   load of the shard that would lead all   result
+//! 4, 4, 4                 0.6 of busy                             12, 0, 0
+//! 4, 4, 4                 0.8 of busy                             stays
+//! 12, 0, 0                0.8 of busy                             stays
+//! ```
+//!
+//! Left out: no replica moves to the nodes of its team.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use palisade_map::RangeMap;
+use palisade_wire::{Mode, NodeId, PeerAddress, RangeId};
+
+use super::{records::Records, report::RangeLoad, thresholds::Thresholds};
+
+/// A range becomes tied with one shared commit in so many units of work. That is the case if about
+/// a third of its work is transfers between two ranges.
+const WORK_PER_SHARED_COMMIT: u64 = 300;
+
+/// Limit on the steps of one gathering, because all other proposals wait for them.
+const MAX_STEPS: usize = 32;
+
+/// The tied ranges, and the gathering in progress.
+#[derive(Debug, Default)]
+pub(super) struct Affinity {
+    tied: BTreeMap<RangeId, TiedRange>,
+    /// The remaining steps. They expire at `next_search_us`.
+    steps: Vec<Step>,
+    next_search_us: u64,
+}
+
+#[derive(Debug, Default)]
+struct TiedRange {
+    leader: PeerAddress,
+    work_per_s: u64,
+    /// The part of that work which moves with its leadership.
+    leader_work_per_s: u64,
+    partners: Vec<RangeId>,
+    /// The times of its first and its last report with enough shared commits.
+    since_us: u64,
+    confirmed_us: u64,
+    /// It rests until it is confirmed at this time or later.
+    rests_until_us: u64,
+    gatherings: u32,
+}
+
+/// The move of one leader or head to another member.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Step {
+    pub(super) range: RangeId,
+    pub(super) from: PeerAddress,
+    pub(super) to: PeerAddress,
+    /// The number of earlier proposals, which may have been lost.
+    pub(super) tries: u32,
+}
+
+impl Step {
+    fn is_possible(&self, map: &RangeMap, records: &Records) -> bool {
+        let known = map.get(self.range).filter(|known| map.is_at_rest(known));
+        records.shards.get(&self.to).is_some_and(|shard| shard.accepts(0))
+            && known.is_some_and(|known| {
+                // A new head needs all members of its chain.
+                let are_live = || known.members.iter().all(|at| records.shards.contains_key(at));
+                known.members.contains(&self.to)
+                    && (known.mode == Mode::Raft || known.members[0] == self.from && are_live())
+            })
+    }
+}
+
+impl Affinity {
+    pub(super) fn is_tied(&self, range: RangeId) -> bool {
+        self.tied.contains_key(&range)
+    }
+
+    /// Returns true if two ranges have been partners for a while, and if each of their shards could
+    /// lead both and stay clearly below busy. Merging them turns their commits into single entries.
+    pub(super) fn belong_together(
+        &self,
+        ranges: [RangeId; 2],
+        records: &Records,
+        thresholds: &Thresholds,
+    ) -> bool {
+        let accepts = |own: RangeId, other: RangeId| {
+            let (tied, partner) = (self.tied.get(&own)?, self.tied.get(&other)?);
+            let added = if tied.leader == partner.leader { 0 } else { partner.work_per_s };
+            let work_per_s =
+                records.shards.get(&tied.leader)?.report.work_per_s.saturating_add(added);
+            Some(
+                tied.partners.contains(&other)
+                    && tied.since_us + thresholds.patience_us() <= tied.confirmed_us
+                    && work_per_s <= thresholds.gathered_work_per_s(),
+            )
+        };
+        let [lower, upper] = ranges;
+        accepts(lower, upper) == Some(true) && accepts(upper, lower) == Some(true)
+    }
+
+    /// Takes in the load of a range. A tied range stays so with half of the work and of the share
+    /// that tie one, and through a short pause.
+    pub(super) fn report(
+        &mut self,
+        leader: PeerAddress,
+        load: &RangeLoad,
+        thresholds: &Thresholds,
+        now_us: u64,
+    ) {
+        let slack = if self.is_tied(load.range) { 2 } else { 1 };
+        // The leaders of idle ranges spread by counts, which would undo a gathering.
+        let is_confirmed = load.work_per_s >= 2 * thresholds.idle_work_per_s() / slack
+            && load.shared_commits_per_s > load.work_per_s / (slack * WORK_PER_SHARED_COMMIT);
+        if is_confirmed {
+            let rests_until_us = now_us + thresholds.patience_us();
+            let first = TiedRange { since_us: now_us, rests_until_us, ..TiedRange::default() };
+            let tied = self.tied.entry(load.range).or_insert(first);
+            (tied.leader, tied.confirmed_us) = (leader, now_us);
+            tied.work_per_s = load.work_per_s;
+            tied.leader_work_per_s = load.work_per_s - load.applied_work_per_s;
+            tied.partners.clone_from(&load.partners);
+        } else if let Some(tied) = self.tied.get_mut(&load.range) {
+            tied.leader = leader;
+            tied.rests_until_us = tied.rests_until_us.max(now_us);
+            if tied.confirmed_us + thresholds.patience_us() < now_us {
+                self.tied.remove(&load.range);
+            }
+        }
+    }
+
+    /// Returns the next step of a gathering. All of its steps are judged together at its beginning,
+    /// so they do not wait for reports.
+    pub(super) fn next_step(
+        &mut self,
+        map: &RangeMap,
+        records: &Records,
+        thresholds: &Thresholds,
+        now_us: u64,
+    ) -> Option<Step> {
+        if now_us >= self.next_search_us {
+            self.search(map, records, thresholds, now_us);
+        }
+        self.steps.retain(|step| step.is_possible(map, records));
+        let step = self.steps.pop()?;
+        self.next_search_us = now_us + thresholds.report_us;
+        Some(step)
+    }
+
+    /// Begins the gathering of the first team that can gather now.
+    fn search(&mut self, map: &RangeMap, records: &Records, thresholds: &Thresholds, now_us: u64) {
+        self.steps.clear();
+        self.tied.retain(|range, _| map.get(*range).is_some());
+        self.next_search_us = now_us + thresholds.report_us;
+        let is_settled = |at| records.shards.get(&at).is_some_and(|it| it.is_settled(thresholds));
+        for team in self.teams() {
+            let Some(steps) = self.gathering(&team, map, records, thresholds) else { continue };
+            if !steps.iter().all(|step| is_settled(step.from) && is_settled(step.to)) {
+                // The next look searches again, before other moves outdate the reports.
+                self.next_search_us = now_us;
+                continue;
+            }
+            for range in team {
+                self.tied.entry(range).and_modify(|tied| {
+                    tied.gatherings += 1;
+                    tied.rests_until_us = now_us + thresholds.rest_us(tied.gatherings);
+                });
+            }
+            self.steps = steps;
+            return;
+        }
+    }
+
+    /// Returns the connected components of the tied ranges. One of two partners may name the other.
+    fn teams(&self) -> Vec<BTreeSet<RangeId>> {
+        let mut links = BTreeMap::<_, Vec<_>>::new();
+        for (&range, tied) in &self.tied {
+            for &partner in tied.partners.iter().filter(|partner| self.is_tied(**partner)) {
+                links.entry(range).or_default().push(partner);
+                links.entry(partner).or_default().push(range);
+            }
+        }
+        let mut teams = Vec::new();
+        while let Some((first, mut reached)) = links.pop_first() {
+            let mut team = BTreeSet::from([first]);
+            while let Some(range) = reached.pop() {
+                team.insert(range);
+                reached.extend(links.remove(&range).unwrap_or_default());
+            }
+            teams.push(team);
+        }
+        teams
+    }
+
+    /// Returns the steps to the node that can lead most of a team. Fewer steps break a tie, and
+    /// then less load. `None` if the team rests, or if no node is better than the present one.
+    fn gathering(
+        &self,
+        team: &BTreeSet<RangeId>,
+        map: &RangeMap,
+        records: &Records,
+        thresholds: &Thresholds,
+    ) -> Option<Vec<Step>> {
+        // A majority decides, so that a few ranges with bursts of commits can't hold up the rest.
+        let rests = |tied: &&TiedRange| tied.confirmed_us < tied.rests_until_us;
+        if 2 * team.iter().map(|range| &self.tied[range]).filter(rests).count() >= team.len() {
+            return None;
+        }
+        let mut homes = BTreeMap::<NodeId, Home>::new();
+        for &range in team {
+            let (known, tied) = (map.get(range)?, &self.tied[&range]);
+            if !map.is_at_rest(known) {
+                return None;
+            }
+            for &to in &known.members {
+                let step = Step { range, from: tied.leader, to, tries: tied.gatherings };
+                if step.from == to || step.is_possible(map, records) {
+                    homes.entry(to.node).or_default().add(step, tied.leader_work_per_s);
+                }
+            }
+        }
+        let most_led = homes.values().map(|home| home.ranges - home.steps.len()).max()?;
+        let better = homes.into_values().filter(|home| home.ranges > most_led.max(team.len() / 2));
+        let (mut best, _) = better
+            .filter_map(|home| home.peak_work_per_s(records).map(|peak| (home, peak)))
+            .filter(|(_, peak)| *peak <= thresholds.gathered_work_per_s())
+            .min_by_key(|(home, peak)| (Reverse(home.ranges), home.steps.len(), *peak))?;
+        best.steps.truncate(MAX_STEPS);
+        Some(best.steps)
+    }
+}
+
+/// A node on which a team might gather.
+#[derive(Default)]
+struct Home {
+    /// The number of the team's ranges that it would lead.
+    ranges: usize,
+    steps: Vec<Step>,
+    /// The work that the steps add, for each shard that would lead a range of the team.
+    added_work_per_s: BTreeMap<PeerAddress, u64>,
+}
+
+impl Home {
+    /// Adds a range, which may be led here already.
+    fn add(&mut self, step: Step, work_per_s: u64) {
+        self.ranges += 1;
+        let added = self.added_work_per_s.entry(step.to).or_default();
+        if step.from != step.to {
+            *added = added.saturating_add(work_per_s);
+            self.steps.push(step);
+        }
+    }
+
+    /// Returns the work of its busiest shard after the steps. `None` if a shard is unfit or silent.
+    fn peak_work_per_s(&self, records: &Records) -> Option<u64> {
+        self.added_work_per_s.iter().try_fold(0, |peak, (at, added)| {
+            let shard = records.shards.get(at).filter(|shard| shard.accepts(0))?;
+            Some(shard.report.work_per_s.saturating_add(*added).max(peak))
+        })
+    }
+}

@@ -1,0 +1,240 @@
+//! What the planner remembers of shards and ranges between their reports.
+
+use std::collections::BTreeMap;
+
+use palisade_map::{Plan, RangeMap};
+use palisade_wire::{MAX_COUNT, NodeId, PeerAddress, RangeId};
+
+use super::{report::LoadReport, sample::KeyPattern, thresholds::Thresholds};
+
+/// A range is being imported while each report adds more than one part in so many to its size.
+const IMPORT_GROWTH: u64 = 32;
+
+/// The shards that have reported recently, and the live ranges that were in any report.
+#[derive(Debug, Default)]
+pub(super) struct Records {
+    pub(super) shards: BTreeMap<PeerAddress, ShardRecord>,
+    pub(super) ranges: BTreeMap<RangeId, RangeRecord>,
+    /// For each range into which two partners have merged, the key at which they met.
+    pub(super) seams: BTreeMap<RangeId, Vec<u8>>,
+    /// The time of the first report.
+    since_us: Option<u64>,
+    /// A version of the map in which all ranges were in place.
+    resting_version: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ShardRecord {
+    pub(super) report: LoadReport,
+    reported_us: u64,
+    /// When one of its ranges was last seen to change.
+    changed_us: Option<u64>,
+    /// True if it takes part in a plan.
+    pub(super) has_plan: bool,
+    /// Since when each of its settled reports has called for a change.
+    pub(super) uneven_since_us: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RangeRecord {
+    pub(super) data_bytes: u64,
+    /// True if it was smaller in the report before.
+    pub(super) grows: bool,
+    /// The time of its first report, or of the last one in which it was not cold.
+    warm_us: u64,
+    reported_us: u64,
+    /// Until when it is not split by load.
+    pub(super) hot_until_us: u64,
+    /// Until when it splits only if it is large or its shard is busy.
+    pub(super) crossed_until_us: u64,
+    /// Until when its samples may not have shown that it is crossed, because it is new or is being
+    /// imported. `None` before its first report.
+    unsampled_until_us: Option<u64>,
+    /// When it was split off a range that should have stayed whole. It does not merge back soon.
+    parted_us: Option<u64>,
+    /// The number of recent proposals for it. Each doubles its rest.
+    pub(super) tries: u32,
+    /// When it was last seen to change.
+    changed_us: Option<u64>,
+}
+
+impl ShardRecord {
+    /// Returns true if the interval of its report began after the last change of its ranges.
+    pub(super) fn is_settled(&self, thresholds: &Thresholds) -> bool {
+        let after_us = thresholds.look_us() + thresholds.report_us;
+        self.changed_us.is_none_or(|us| us + after_us <= self.reported_us)
+    }
+
+    pub(super) fn is_busy(&self, thresholds: &Thresholds) -> bool {
+        self.report.work_per_s >= thresholds.busy_work_per_s
+    }
+
+    /// Returns true if it may receive a copy of `bytes`, and then still has room to compact it.
+    pub(super) fn accepts(&self, bytes: u64) -> bool {
+        self.report.leaderships.is_some() && bytes <= self.report.free_bytes / 2
+    }
+}
+
+impl RangeRecord {
+    pub(super) fn rests(&self, thresholds: &Thresholds, now_us: u64) -> bool {
+        self.changed_us.is_some_and(|us| now_us < us + thresholds.rest_us(self.tries))
+    }
+
+    pub(super) fn awaits_samples(&self) -> bool {
+        self.unsampled_until_us.is_none_or(|us| self.reported_us < us)
+    }
+
+    /// Returns true if it may merge with a partner.
+    pub(super) fn may_join(&self, thresholds: &Thresholds) -> bool {
+        let apart_us = self.parted_us.map_or(u64::MAX, |us| self.reported_us - us);
+        apart_us > thresholds.merge_after_us
+    }
+
+    /// Returns true if it has been cold for long enough to merge.
+    pub(super) fn is_cold(&self, thresholds: &Thresholds) -> bool {
+        self.reported_us - self.warm_us > thresholds.merge_after_us
+    }
+}
+
+impl Records {
+    /// Returns true while reports may not have shown yet which ranges are crossed.
+    pub(super) fn are_new(&self, thresholds: &Thresholds, now_us: u64) -> bool {
+        self.since_us.is_none_or(|since_us| now_us < since_us + thresholds.patience_us())
+    }
+
+    pub(super) fn report(
+        &mut self,
+        from: PeerAddress,
+        report: LoadReport,
+        thresholds: &Thresholds,
+        now_us: u64,
+    ) {
+        self.since_us.get_or_insert(now_us);
+        for load in &report.ranges {
+            let data_bytes = load.data_bytes;
+            let first = RangeRecord { data_bytes, warm_us: now_us, ..RangeRecord::default() };
+            let record = self.ranges.entry(load.range).or_insert(first);
+            let is_new = record.unsampled_until_us.is_none();
+            let is_imported = record.data_bytes + record.data_bytes / IMPORT_GROWTH < data_bytes;
+            let waits = (is_new || is_imported) && load.may_have_large_commits();
+            let wait_us = if waits { thresholds.patience_us() } else { 0 };
+            record.unsampled_until_us = record.unsampled_until_us.max(Some(now_us + wait_us));
+            record.grows = record.data_bytes < data_bytes;
+            (record.data_bytes, record.reported_us) = (data_bytes, now_us);
+            if load.work_per_s >= thresholds.cold_work_per_s() {
+                record.warm_us = now_us;
+            }
+            if matches!(load.pattern, KeyPattern::Hot(_)) {
+                record.hot_until_us = now_us + thresholds.hot_pause_us();
+            }
+            if load.is_crossed {
+                record.crossed_until_us = now_us + thresholds.crossed_pause_us();
+            }
+            if record.changed_us.is_some_and(|us| us + 2 * thresholds.rest_us(u32::MAX) < now_us) {
+                record.tries = 0;
+            }
+        }
+        let record = self.shards.entry(from).or_default();
+        (record.report, record.reported_us) = (report, now_us);
+    }
+
+    /// Forgets the shards that can hold no replicas, and marks what is changing in the map.
+    pub(super) fn follow(
+        &mut self,
+        map: &RangeMap,
+        is_usable: impl Fn(NodeId) -> bool,
+        thresholds: &Thresholds,
+        now_us: u64,
+    ) {
+        self.shards.retain(|at, record| {
+            record.has_plan = false;
+            is_usable(at.node) && now_us < record.reported_us + thresholds.expiry_us()
+        });
+        // Rarely, because this looks up every range.
+        if self.ranges.len() > 2 * map.ranges().len() {
+            self.ranges.retain(|range, _| !map.is_retired(*range));
+            self.seams.retain(|range, _| !map.is_retired(*range));
+        }
+        self.follow_moves(map, is_usable, now_us);
+        for plan in map.layout().plans() {
+            for known in plan.predecessors.iter().filter_map(|it| map.get(it.range)) {
+                self.mark_range(known.range, now_us);
+                let numbers = plan.successors.iter().map(|it| it.shard).chain([known.shard()]);
+                for at in numbers.flat_map(|shard| known.members_on(shard)) {
+                    self.shards.entry(at).and_modify(|record| {
+                        (record.has_plan, record.changed_us) = (true, Some(now_us));
+                    });
+                }
+            }
+        }
+    }
+
+    /// Marks the ranges that are not in place, and their shards.
+    fn follow_moves(&mut self, map: &RangeMap, is_usable: impl Fn(NodeId) -> bool, now_us: u64) {
+        if self.resting_version.replace(map.version()) == Some(map.version()) {
+            return;
+        }
+        for known in map.ranges().iter().filter(|known| !known.is_in_place()) {
+            self.resting_version = None;
+            // A move that waits for a node keeps no shard waiting.
+            if known.placement.nodes().all(&is_usable) {
+                self.mark_range(known.range, now_us);
+                self.mark_shards(known.members.iter().chain(&known.placement.replicas), now_us);
+            }
+        }
+    }
+
+    /// Gives the only successor of a plan the past of its predecessors. So a merged range may merge
+    /// again at once, and a range that keeps changing its shard rests ever longer. Marks the parts
+    /// of a range that should have stayed whole.
+    pub(super) fn inherit(&mut self, plan: &Plan) {
+        let records = plan.predecessors.iter().map(|it| self.ranges.get(&it.range).copied());
+        let seam = plan.predecessors.iter().find_map(|it| self.seams.get(&it.range)).cloned();
+        let inherited = match (&records.collect::<Vec<_>>()[..], plan.successors.len()) {
+            ([Some(only)], 1) => *only,
+            ([Some(lower), Some(upper)], 1) => RangeRecord {
+                data_bytes: (lower.data_bytes + upper.data_bytes).min(MAX_COUNT),
+                warm_us: lower.warm_us.max(upper.warm_us),
+                reported_us: lower.reported_us.max(upper.reported_us),
+                ..RangeRecord::default()
+            },
+            (&[Some(RangeRecord { data_bytes, reported_us, crossed_until_us, .. })], _)
+                if reported_us < crossed_until_us || seam.is_some() =>
+            {
+                let (warm_us, parted_us) = (reported_us, Some(reported_us));
+                let part = RangeRecord {
+                    data_bytes,
+                    warm_us,
+                    reported_us,
+                    parted_us,
+                    ..RangeRecord::default()
+                };
+                return self.ranges.extend(plan.successors.iter().map(|it| (it.range, part)));
+            }
+            _ => return,
+        };
+        self.ranges.insert(plan.id(), inherited);
+        self.seams.extend(seam.map(|seam| (plan.id(), seam)));
+    }
+
+    /// Counts a proposal for a range, which rests from now on.
+    pub(super) fn count_try(&mut self, range: RangeId, now_us: u64) {
+        self.ranges.entry(range).and_modify(|record| record.tries += 1);
+        self.mark_range(range, now_us);
+    }
+
+    fn mark_range(&mut self, range: RangeId, now_us: u64) {
+        self.ranges.entry(range).and_modify(|record| record.changed_us = Some(now_us));
+    }
+
+    /// Records that the load of some shards changes, so that their reports are outdated.
+    pub(super) fn mark_shards<'a>(
+        &mut self,
+        shards: impl IntoIterator<Item = &'a PeerAddress>,
+        now_us: u64,
+    ) {
+        for at in shards {
+            self.shards.entry(*at).and_modify(|record| record.changed_us = Some(now_us));
+        }
+    }
+}
