@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion};
-use palisade_client::routing::{
-    Call, CallId, FIRST_WINDOW, ReadMode, Router, RouterConfig, RouterEffect, RouterInput,
-};
 use palisade_clock::Timestamp;
 use palisade_map::{Bootstrap, NodeAddress, Topology};
+use palisade_router::{
+    Call, CallId, FIRST_WINDOW, ReadMode, Router, RouterConfig, RouterEffect, RouterInput,
+};
 use palisade_wire::{
     Basis, Commit, CommitProtocol, Mode, Outcome, PeerAddress, Response, SessionId,
 };

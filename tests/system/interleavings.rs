@@ -11,12 +11,10 @@ use palisade::{
     Arithmetic, BlockingClient, Client, ClientError, ClientOptions, Commit, Expected, Rejection,
     ShardId, StorageOptions, Timestamp,
 };
-use palisade_client::{
-    ClientState, Command, InProcess, block_on,
-    routing::{Call, ScanSpan},
-};
+use palisade_client::{ClientState, Command, InProcess, block_on};
 use palisade_embedded::Database;
 use palisade_map::Change;
+use palisade_router::{Call, ScanSpan};
 use palisade_sync::Submission;
 use palisade_wire::{MAX_COMMIT_BYTES, Outcome, RangeId, ReadKind};
 

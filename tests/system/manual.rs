@@ -172,7 +172,7 @@ fn reference_has_each_error() {
     let page = read("docs/reference/errors.md");
     for (file, name) in [
         ("client/src/error.rs", "ClientError"),
-        ("client/src/released/rejection.rs", "Rejection"),
+        ("client/src/frozen/rejection.rs", "Rejection"),
         ("palisade/src/error.rs", "Error"),
     ] {
         let code = read(format!("crates/{file}"));

@@ -23,9 +23,9 @@ use palisade_backup::{
 };
 use palisade_client::{
     Client, ClientError, ClientOptions, ClientState, Command, InProcess, Rejection, Timestamp,
-    routing::{RouterInput, ScanSpan},
 };
 use palisade_embedded::{Database, StorageOptions};
+use palisade_router::{RouterInput, ScanSpan};
 use palisade_sync::Submission;
 use palisade_wire::{Outcome, Protection, ReadKind};
 

@@ -1,10 +1,9 @@
 //! The calls of administrators and of tools: what the cluster is like, and changes of it.
 
+use palisade_router::Call;
 use palisade_wire::{Mode, Outcome, PeerAddress, RangeId};
 
-use crate::{
-    Change, Client, ClientError, NodeStatus, ShardStatus, Topology, calls::Call, error::unexpected,
-};
+use crate::{Change, Client, ClientError, NodeStatus, ShardStatus, Topology, error::unexpected};
 
 impl Client {
     /// Returns the nodes and ranges of the cluster, as this client currently knows them. Sends

@@ -8,6 +8,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::{TryFutureExt, future::Either};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, ReadMode, StoredRows, add_deadlines};
 use palisade_wire::{
     self as wire, BytesLike, CommitProtocol, Expiry, KeySpan, Outcome, ReadKind, SessionId, TxnId,
     check_key,
@@ -15,10 +16,7 @@ use palisade_wire::{
 
 use crate::{
     ClientBuilder, ClientError, ClientOptions, ClientState, Commit, Expected, InProcess,
-    calls::{Call, ReadMode},
     entropy::fresh_session,
-    error::READ_FIRST,
-    expiry::deadlines::{StoredRows, add_deadlines},
     expiry::records::LeaseConditions,
     in_process::Command,
     open_snapshots::OpenSnapshot,
@@ -377,11 +375,11 @@ impl Client {
         let (call, deadline) = (Call::Commit { commit, locks: None, protocol }, self.deadline());
         let sent = match kept {
             [] => self.call_until(call, deadline).await,
-            _ => Err(ClientError::Rejected(READ_FIRST)),
+            _ => Err(ClientError::ReadFirst),
         };
         let outcome = match (sent, conditional) {
             // The commit is large, or the cluster may have version 19.
-            (Err(ClientError::Rejected(READ_FIRST)), Some(commit))
+            (Err(ClientError::ReadFirst), Some(commit))
                 if !commit.has_deadline()
                     && !commit.writes.iter().any(wire::Write::keeps_value) =>
             {

@@ -9,12 +9,13 @@ use std::{
 };
 
 use palisade_clock::Timestamp;
+use palisade_router::RouterInput;
 use palisade_wire::{ClusterVersion, Protection};
 use parking_lot::Mutex;
 
 use crate::{
     expiry::renewals::Renewals, open_snapshots::OpenSnapshots, open_transactions::OpenTransactions,
-    read_lease_cache::ReadLeaseCache, routing::RouterInput,
+    read_lease_cache::ReadLeaseCache,
 };
 
 /// State shared by the clones of a client and the driver of their calls: counters, open snapshots

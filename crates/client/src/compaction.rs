@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use palisade_router::Call;
 use palisade_wire::{
     CompactionProgress, CompactionState, NodeId, NodeStatus, Outcome, PeerAddress,
 };
 
-use crate::{
-    BlockingClient, Client, ClientError, calls::Call, error::unexpected, transport::block_on,
-};
+use crate::{BlockingClient, Client, ClientError, error::unexpected, transport::block_on};
 
 /// The least time limit of a request for the progress, which a shard holds for a while.
 const LEAST_TIMEOUT: Duration = Duration::from_secs(3);

@@ -4,18 +4,11 @@ use std::{error, fmt, net::SocketAddr, ops::Deref, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use palisade_router::{MAX_PENDING, MAX_PENDING_BYTES, RouterError};
 use palisade_wire::{self as wire, Outcome, PeerAddress, RangeId};
 use thiserror::Error;
 
-use crate::{
-    Refusal, Rejection, TlsFailure,
-    calls::{MAX_PENDING, MAX_PENDING_BYTES},
-};
-
-/// The router's answer to a commit that the nodes can't evaluate. The commit has had no effect, and
-/// the caller runs it again after reading its keys. No other commit ends with this rejection: the
-/// router retries a node's `WrongRange`.
-pub(crate) const READ_FIRST: Rejection = Rejection::WrongRange;
+use crate::{Refusal, Rejection, TlsFailure};
 
 /// An error of a call.
 ///
@@ -318,6 +311,11 @@ pub enum ClientError {
          nodes, and run `palisade upgrade finalize`"
     )]
     ExpiryUnavailable,
+    /// The nodes can't evaluate a commit. The client then reads its keys, and commits again, so it
+    /// is no part of the public API. Nothing was changed. Retryable.
+    #[doc(hidden)]
+    #[error("the nodes can't evaluate this commit: nothing was changed")]
+    ReadFirst,
 }
 
 impl ClientError {
@@ -341,6 +339,7 @@ impl ClientError {
             | Self::TooManyCalls
             | Self::TooManyConnections { .. }
             | Self::NoResources(_)
+            | Self::ReadFirst
             | Self::Aborted => true,
             Self::Rejected(rejection) => rejection.is_retryable(),
             Self::LoginRefused { refusal, .. } => refusal.is_retryable(),
@@ -414,6 +413,7 @@ impl ClientError {
             | Self::TooManyConnections { .. }
             | Self::NoResources(_)
             | Self::InvalidCredentials(_)
+            | Self::ReadFirst
             | Self::NodeDown => false,
             #[expect(deprecated, reason = "a program may build it")]
             Self::SeveralRanges => false,
@@ -421,6 +421,7 @@ impl ClientError {
     }
 
     /// Turns the error of a refused connection into that of a call, which may have taken effect.
+    #[cfg(feature = "remote")]
     pub(crate) fn with_unknown_outcome(mut self, is_unknown: bool) -> Self {
         if let Self::LoginRefused { outcome_unknown, .. } | Self::Tls { outcome_unknown, .. } =
             &mut self
@@ -437,6 +438,27 @@ impl ClientError {
     /// annotation in a function that returns `ClientError`.
     pub(crate) fn rejected(rejection: wire::Rejection) -> Self {
         Self::Rejected(Rejection::of(rejection))
+    }
+
+    /// Converts an error of the router. For its drivers; no part of the public API.
+    #[doc(hidden)]
+    #[cold]
+    pub fn of_router(error: RouterError) -> Self {
+        match error {
+            RouterError::Deadline { after, reason, outcome_unknown } => {
+                Self::Deadline { after, reason, outcome_unknown }
+            }
+            RouterError::Rejected(rejection) => Self::rejected(rejection),
+            RouterError::ReadFirst => Self::ReadFirst,
+            RouterError::Aborted => Self::Aborted,
+            RouterError::TooManyCalls => Self::TooManyCalls,
+            RouterError::NodeDown => Self::NodeDown,
+            // A driver that reports a lockout replaces this by its cause.
+            RouterError::LockedOut { .. } => Self::Closed,
+            RouterError::CannotLead { range, to, reason } => Self::CannotLead { range, to, reason },
+            RouterError::WatchTooOld { after_ts } => Self::WatchTooOld { after_ts },
+            RouterError::Protocol(detail) => Self::Protocol(detail),
+        }
     }
 
     /// Returns the error of a connection that is refused, like [`ClientError::rejected`].
@@ -501,8 +523,5 @@ fn row_name(key: Option<&Bytes>) -> String {
 
 /// Returns the error for an outcome that is not of the kind that the call expects.
 pub(crate) fn unexpected(outcome: &Outcome) -> ClientError {
-    match outcome {
-        Outcome::Rejected(rejection) => ClientError::rejected(*rejection),
-        other => ClientError::Protocol(format!("an answer of another kind: {other:?}")),
-    }
+    ClientError::of_router(RouterError::unexpected(outcome))
 }

@@ -3,13 +3,11 @@
 use std::{fmt, time::Instant};
 
 use palisade_clock::Timestamp;
+use palisade_router::{Call, ScanSpan};
 use palisade_sync::Submission;
 use palisade_wire::{Outcome, ReadKind};
 
-use crate::{
-    ClientError,
-    calls::{Call, ScanSpan},
-};
+use crate::ClientError;
 
 /// A call with its deadline.
 #[derive(Debug)]

@@ -3,9 +3,10 @@
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
 use palisade_map::{Change, Goal, NodeAddress, Topology};
+use palisade_router::Call;
 use palisade_wire::{NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
-use crate::{Client, ClientError, calls::Call, error::unexpected, goals};
+use crate::{Client, ClientError, error::unexpected, goals};
 
 /// The administrative calls of a [`Client`], with the types of `palisade-wire` and
 /// `palisade-map`. Those change with each release, so this is no part of the public API.

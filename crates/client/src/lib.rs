@@ -3,7 +3,7 @@
 //!
 //! A [`Client`] runs its connections on its own thread, so its futures can be awaited on any
 //! executor. [`BlockingClient`] needs no executor. Clones share the connections and the session.
-//! The routing itself is a state machine without I/O, the [`router`]. A database in this process
+//! The routing itself has no I/O, and is `palisade-router`. A database in this process
 //! ([`InProcess`]) has the same calls. Without the feature `remote`, the crate supports only these,
 //! and contains no network code.
 //!
@@ -47,7 +47,6 @@ mod arithmetic;
 mod blocking;
 mod blocking_transaction;
 mod builder;
-mod calls;
 mod change_feed;
 mod client;
 mod client_state;
@@ -57,6 +56,7 @@ mod entropy;
 mod error;
 mod expiry;
 mod fork;
+mod frozen;
 mod goals;
 mod in_process;
 mod internal;
@@ -65,16 +65,14 @@ mod open_transactions;
 mod range_changes;
 mod read_lease_cache;
 mod read_leases;
-mod released;
 #[cfg(feature = "remote")]
 mod remote;
 mod restore;
 mod results;
-#[doc(hidden)]
-pub mod routing;
+#[deprecated = "use `Client`: this router gains no calls"]
+pub mod router;
 mod rows;
 mod scan;
-mod sessions;
 mod snapshot;
 mod system_rows;
 mod tls_failure;
@@ -83,7 +81,6 @@ mod transaction_scan;
 mod transport;
 mod users;
 mod watch;
-mod watch_event;
 
 pub use blocking::{BlockingClient, BlockingSnapshot};
 pub use blocking_transaction::{BlockingTransaction, BlockingTransactionScan};
@@ -97,8 +94,16 @@ pub use client::Client;
 pub use client_state::ClientState;
 pub use cluster_status::ClusterStatus;
 pub use compaction::{Compaction, NodeCompaction};
+#[doc(hidden)]
+pub use entropy::fresh_session;
 pub use error::{Cause, ClientError};
 pub use expiry::{blocking::BlockingLease, lease::Lease};
+pub use frozen::{
+    Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,
+    DataChange, Expected, NewValue, NodeAddress, NodeDescriptor, NodeLocation, NodeProblem,
+    NodeStatus, Placement, RangeDescriptor, RangeMap, RangeStatus, Refusal, Rejection, Role,
+    ShardStatus, StorageStatus, Topology, WatchEvent, Write,
+};
 pub use in_process::{Command, InProcess};
 #[doc(hidden)]
 pub use internal::InternalClient;
@@ -109,12 +114,6 @@ pub use palisade_wire::{
     MAX_LEASE_TTL, MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES,
     MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, MIN_LEASE_TTL, Mode, NodeId, PeerAddress, Prefix,
     RangeId, Row, ShardId, Span, Token,
-};
-pub use released::{
-    Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,
-    Expected, NewValue, NodeAddress, NodeDescriptor, NodeLocation, NodeProblem, NodeStatus,
-    Placement, RangeDescriptor, RangeMap, RangeStatus, Refusal, Rejection, Role, ShardStatus,
-    StorageStatus, Topology, Write, router,
 };
 #[cfg(feature = "remote")]
 pub use remote::tls_options::TlsOptions;
@@ -134,4 +133,3 @@ pub use transport::block_on;
 #[doc(hidden)]
 pub use users::UsersError;
 pub use watch::{BlockingWatch, Watch};
-pub use watch_event::{DataChange, WatchEvent};

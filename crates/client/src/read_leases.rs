@@ -3,14 +3,10 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use palisade_router::{Call, ReadMode};
 use palisade_wire::{BytesLike, ClusterVersion, Outcome};
 
-use crate::{
-    Client, ClientError, Commit, Committed, Expected,
-    calls::{Call, ReadMode},
-    error::READ_FIRST,
-    read_lease_cache::ReadLease,
-};
+use crate::{Client, ClientError, Commit, Committed, Expected, read_lease_cache::ReadLease};
 
 /// How long a caller waits for a lease, before it continues without a new one.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,7 +45,7 @@ impl Client {
             && !commit.is_empty()
         {
             match self.commit(commit.clone().with_deadline(lease.until_ts)).await {
-                Err(ClientError::Aborted | ClientError::Rejected(READ_FIRST)) => {}
+                Err(ClientError::Aborted | ClientError::ReadFirst) => {}
                 result => return result,
             }
         }
@@ -83,6 +79,6 @@ impl Client {
         if self.known_version() < ClusterVersion::READ_LEASES {
             return None;
         }
-        self.call(Call::Get { key: key.clone(), mode: ReadMode::LEASED }).await.ok()
+        self.call(Call::Get { key: key.clone(), mode: ReadMode::Leased }).await.ok()
     }
 }

@@ -4,9 +4,10 @@ use std::{mem, time::Instant};
 
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
+use palisade_router::Call;
 use palisade_wire::{Outcome, RangeId, RestoreMark};
 
-use crate::{Client, ClientError, Rejection, calls::Call, error::unexpected};
+use crate::{Client, ClientError, Rejection, error::unexpected};
 
 /// Ranges that are marked side by side.
 const MAX_CONCURRENT_MARKS: usize = 64;

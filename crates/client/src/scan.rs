@@ -3,13 +3,11 @@
 use std::mem;
 
 use futures_lite::future::yield_now;
+use palisade_router::{Call, ScanSpan};
 use palisade_wire::{Outcome, Page, Rejection, Row};
 
 use crate::{
-    Client, ClientError, KeySpan, Prefix, Snapshot,
-    calls::{Call, ScanSpan},
-    error::unexpected,
-    system_rows::SystemRows,
+    Client, ClientError, KeySpan, Prefix, Snapshot, error::unexpected, system_rows::SystemRows,
 };
 
 impl Client {

@@ -8,13 +8,11 @@ use std::{
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
+use palisade_router::{Call, ReadMode, ScanSpan};
 use palisade_wire::{Basis, Outcome, ReadKind, check_key};
 
 use crate::{
-    Client, ClientError, Rejection, Versioned,
-    calls::{Call, ReadMode, ScanSpan},
-    error::unexpected,
-    open_snapshots::OpenSnapshot,
+    Client, ClientError, Rejection, Versioned, error::unexpected, open_snapshots::OpenSnapshot,
 };
 
 /// Limit on the pending reads of one [`Snapshot::get_many`], so that the client's queue has room

@@ -1,9 +1,10 @@
 //! Hides the system keys from scans and watches.
 
 use bytes::Bytes;
+use palisade_router::ScanSpan;
 use palisade_wire::{SYSTEM_PREFIX, is_system_key, system_span};
 
-use crate::{DataChange, WatchEvent, calls::ScanSpan};
+use crate::{DataChange, WatchEvent};
 
 /// Whether a scan or a watch returns system keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -20,18 +20,16 @@ use std::{
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use palisade_router::{
+    Call, Chunking, DEFAULT_TIMEOUT_US, Locks, ReadMode, ScanSpan, StoredRows, add_deadlines,
+};
 use palisade_wire::{
     self as wire, Basis, BytesLike, KeySpan, LockGrant, MAX_LIFETIME_US, Outcome, Span,
     check_bounds, check_key, check_value, without_system_keys,
 };
 
 use crate::{
-    Client, ClientError, Expected, Rejection,
-    calls::{Call, DEFAULT_TIMEOUT_US, Locks, ReadMode, ScanSpan},
-    error::{READ_FIRST, unexpected},
-    expiry::deadlines::{StoredRows, add_deadlines},
-    results::Committed,
-    routing::Chunking,
+    Client, ClientError, Expected, Rejection, error::unexpected, results::Committed,
     transport::StartedCall,
 };
 use write_buffer::{NOT_INTEGER, WriteBuffer};
@@ -111,7 +109,15 @@ impl Transaction {
             timeout: client.timeout,
             client,
             deadline,
-            locks: Locks { owner, start_ts, tokens, exclusive: false, waits: true, unanswered },
+            locks: Locks {
+                owner,
+                start_ts,
+                tokens,
+                exclusive: false,
+                waits: true,
+                speculates: false,
+                unanswered,
+            },
             reading: None,
             writes: WriteBuffer::default(),
             read_for_update: BTreeSet::new(),
@@ -513,7 +519,7 @@ impl Transaction {
         let mut locks = self.locks(ScanSpan::new(key.clone(), None), exclusive);
         match wait {
             Wait::LocksAndWrites => {}
-            Wait::Locks => locks.speculate(),
+            Wait::Locks => locks.speculates = true,
             Wait::Writes => locks.waits = false,
         }
         let deadline = self.call_deadline();
@@ -642,7 +648,7 @@ impl Transaction {
             match self.send_commit(self.writes.clone(), StoredRows::ChangedByCommit, deadline).await
             {
                 // The nodes can't compute this commit. It has had no effect, and the locks stay.
-                Err(ClientError::Rejected(READ_FIRST)) => self.failed = None,
+                Err(ClientError::ReadFirst) => self.failed = None,
                 // Nodes report an integer that can't be computed as a failed condition.
                 Err(ClientError::ConditionFailed { .. }) => return Err(NOT_INTEGER),
                 result => return result,

@@ -1,12 +1,11 @@
 //! Scans of a transaction: the keys of a span, one page at a time, with its own writes.
 
 use bytes::Bytes;
+use palisade_router::{Call, ReadMode, ScanSpan};
 use palisade_wire::{self as wire, MAX_COMMIT_PARTS, MAX_PAGE_ROWS, Outcome, Row, Span};
 
 use crate::{
-    ClientError, KeySpan, Prefix, Rejection, Transaction,
-    calls::{Call, ReadMode, ScanSpan},
-    error::unexpected,
+    ClientError, KeySpan, Prefix, Rejection, Transaction, error::unexpected,
     system_rows::SystemRows,
 };
 

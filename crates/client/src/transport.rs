@@ -11,12 +11,13 @@ use std::{
 };
 
 use palisade_clock::Timestamp;
+use palisade_router::ScanSpan;
 use palisade_sync::Submission;
 use palisade_wire::{Outcome, ReadKind};
 
 #[cfg(feature = "remote")]
 use crate::remote::handle::{Remote, RemoteCall};
-use crate::{ClientError, InProcess, calls::ScanSpan, fork::Creator, in_process::Command};
+use crate::{ClientError, InProcess, fork::Creator, in_process::Command};
 
 /// Reaches a database from the process that has created it. A forked child's calls do nothing.
 #[derive(Clone, Debug)]

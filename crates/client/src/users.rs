@@ -10,10 +10,11 @@ use futures_util::future::join_all;
 use palisade_access::{
     Identity, Policy, PolicyCall, PolicyChange, PolicyError, PolicyReply, PolicyRequest,
 };
+use palisade_router::Call;
 use palisade_wire::{Outcome, PeerAddress, ShardId};
 use thiserror::Error;
 
-use crate::{ClientError, InternalClient, calls::Call, entropy::fresh_session, error::unexpected};
+use crate::{ClientError, InternalClient, entropy::fresh_session, error::unexpected};
 
 /// How long a change waits until all connected shards enforce it, and the pause between two looks.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(1);

@@ -9,14 +9,13 @@ use std::time::{Duration, Instant};
 
 use futures_timer::Delay;
 use palisade_clock::Timestamp;
+use palisade_router::{Call, ScanSpan, WatchLoop};
 use palisade_wire::{Basis, MAX_HOLD_US, MAX_KEY_BYTES, Outcome};
 
 use crate::{
-    Client, ClientError, KeySpan, WatchEvent,
-    calls::{Call, ScanSpan},
+    Client, ClientError, KeySpan, Rejection, WatchEvent,
     error::unexpected,
     open_snapshots::OpenSnapshot,
-    routing::WatchLoop,
     system_rows::SystemRows,
     transport::{StartedCall, block_on},
 };
@@ -121,6 +120,19 @@ fn first_row(watched: &ScanSpan) -> ScanSpan {
     ScanSpan { max_rows: 1, ..span }
 }
 
+/// Does the work of [`WatchLoop::answered`] with the types of the client.
+pub(crate) fn answered(
+    watch: &mut WatchLoop,
+    result: Result<Outcome, ClientError>,
+    now_us: u64,
+) -> Result<Option<Vec<WatchEvent>>, ClientError> {
+    if let Err(ClientError::Rejected(Rejection::Collected)) = result {
+        return Err(ClientError::WatchTooOld { after_ts: watch.seen_ts() });
+    }
+    let events = watch.answered(Ok(result?), now_us).map_err(ClientError::of_router)?;
+    Ok(events.map(|events| events.into_iter().map(WatchEvent::of).collect()))
+}
+
 impl Watch {
     /// Returns the timestamp up to which all changes were returned. Another watch can go on after
     /// it: see [`Client::watch_after`].
@@ -214,7 +226,8 @@ impl Watch {
         }
         self.state.wake_by(wake_ts);
         while let Some(result) = self.next_result().await {
-            let answered = self.state.answered(result, self.now_us());
+            let now_us = self.now_us();
+            let answered = answered(&mut self.state, result, now_us);
             if let Err(ClientError::WatchTooOld { .. }) = answered {
                 self.protected = None;
             }

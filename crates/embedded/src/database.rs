@@ -9,11 +9,9 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-use palisade_client::{
-    Client, ClientError, ClientState, Command, InProcess,
-    routing::{Call, ScanSpan},
-};
+use palisade_client::{Client, ClientError, ClientState, Command, InProcess};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, ScanSpan};
 use palisade_shard::{KEPT_READS, LoadedRows, ReadNow};
 use palisade_sync::{Alarm, GroupCommit, Submission, group_commit::Machine as _};
 use palisade_wire::{Outcome, ReadKind, ShardId};
@@ -302,10 +300,8 @@ mod tests {
         time::{Duration, Instant},
     };
 
-    use palisade_client::{
-        BlockingClient, Cause, Client, ClientOptions,
-        routing::{Call, ReadMode},
-    };
+    use palisade_client::{BlockingClient, Cause, Client, ClientOptions};
+    use palisade_router::{Call, ReadMode};
     use palisade_wire::{Commit, CommitProtocol, ReadKind};
 
     use super::*;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use palisade_client::routing::{Call, CallId, ReadMode, RouterInput};
 use palisade_clock::{Now, Timestamp};
+use palisade_router::{Call, CallId, ReadMode, RouterInput};
 use palisade_wire::ReadKind;
 
 /// The pending first reads of one router, each with a lower bound of its timestamp.

@@ -3,12 +3,10 @@
 use std::{mem, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use palisade_client::{
-    ClientError, ClientState, Command,
-    routing::{CallId, Router, RouterEffect, RouterInput, ScanSpan},
-};
+use palisade_client::{ClientError, ClientState, Command};
 use palisade_clock::{Now, Timestamp};
 use palisade_map::{MapUpdate, Topology};
+use palisade_router::{CallId, Router, RouterEffect, RouterInput, ScanSpan};
 use palisade_shard::{
     ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Runtime, ShardEffects,
     ShardLog, ShardTables, StopError, TICK_US, TableReadId,
@@ -494,7 +492,7 @@ impl LocalShard {
                 }
                 RouterEffect::Complete { id, result } => {
                     self.first_reads.complete(id);
-                    replies.push((id.0, result));
+                    replies.push((id.0, result.map_err(ClientError::of_router)));
                 }
                 // No message between shards gets lost, so there is nothing to connect.
                 RouterEffect::Connect(_) | RouterEffect::Reconnect(_) => {}

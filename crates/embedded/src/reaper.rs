@@ -8,8 +8,9 @@ use std::{
 
 use crossbeam::channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use futures_lite::future::block_on;
-use palisade_client::{Client, ClientError, routing::Call};
+use palisade_client::{Client, ClientError};
 use palisade_clock::Timestamp;
+use palisade_router::Call;
 use palisade_wire::RecordKey;
 use parking_lot::Mutex;
 

@@ -2,13 +2,11 @@
 
 use std::{mem, path::Path, sync::Arc, thread};
 
-use palisade_client::{
-    ClientState,
-    routing::{FIRST_WINDOW, Router, RouterConfig, fresh_session},
-};
+use palisade_client::{ClientState, fresh_session};
 use palisade_clock::{Timestamp, read_wall_us};
 use palisade_map::{NodeAddress, RangeMap, Topology};
 use palisade_replication::{Planted, raft};
+use palisade_router::{FIRST_WINDOW, Router, RouterConfig};
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, Replayed, Runtime,
     SNAPSHOT_PART_BYTES, ShardConfig, TURN_WORK, TableFormat, Thresholds,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use palisade_client::routing::{Call, ScanSpan};
 use palisade_map::{RangeDescriptor, RangeMap};
+use palisade_router::{Call, ScanSpan};
 use palisade_wire::ShardId;
 
 /// The latest range map. A lookup takes no lock, and writes no memory that other callers use.

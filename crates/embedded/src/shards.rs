@@ -2,11 +2,9 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use palisade_client::{
-    Command,
-    routing::{Call, Locks},
-};
+use palisade_client::Command;
 use palisade_clock::Timestamp;
+use palisade_router::{Call, Locks};
 use palisade_sync::GroupCommit;
 use palisade_wal::TableReader;
 use palisade_wire::ShardId;

@@ -21,15 +21,14 @@ mod watching;
 use std::{collections::BTreeMap, slice};
 
 use bytes::Bytes;
-use palisade_client::{
-    ClientError,
-    routing::{Call, CallId, Locks, ReadMode, RouterEffect, RouterInput, ScanSpan},
-};
 use palisade_clock::Timestamp;
 use palisade_history::{
     Action, Completion, Operation as Recorded, TimestampedOperation, timestamps::Order,
 };
 use palisade_map::RangeMap;
+use palisade_router::{
+    Call, CallId, Locks, ReadMode, RouterEffect, RouterError, RouterInput, ScanSpan,
+};
 use palisade_shard::ConnectionId;
 use palisade_wire::{
     Arithmetic, ClusterVersion, Commit, CommitProtocol, CommitRequest, Expected, Operation,
@@ -99,7 +98,7 @@ pub(crate) struct Clients {
     calls: BTreeMap<CallId, (usize, u64)>,
     calls_started: u64,
     /// The results of the calls that no caller makes, until they are taken.
-    direct_results: BTreeMap<CallId, Result<Outcome, ClientError>>,
+    direct_results: BTreeMap<CallId, Result<Outcome, RouterError>>,
     /// Connections that a client closes now.
     closing: Vec<ConnectionId>,
     /// The first known members of each range, to which old commits are sent again.

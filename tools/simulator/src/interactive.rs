@@ -5,11 +5,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_client::{
-    BlockingTransaction, ClientError, Rejection,
-    routing::{Call, Locks, ReadMode},
-};
+use palisade_client::{BlockingTransaction, ClientError, Rejection};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, Locks, ReadMode};
 use palisade_wire::{Basis, Commit, LockGrant, Outcome, RangeId, TxnId};
 
 use crate::{
@@ -120,7 +118,15 @@ pub(crate) fn cell_key(start: &[u8], cell: usize) -> Bytes {
 /// Returns the locks of a try that has read nothing.
 pub(crate) fn no_locks(owner: TxnId) -> Locks {
     let (tokens, unanswered) = (Vec::new(), Vec::new());
-    Locks { owner, start_ts: None, tokens, exclusive: false, waits: true, unanswered }
+    Locks {
+        owner,
+        start_ts: None,
+        tokens,
+        exclusive: false,
+        waits: true,
+        speculates: false,
+        unanswered,
+    }
 }
 
 /// Adds what a locked read was granted.

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use palisade_client::routing::{ReaperFault, RouterFault};
 use palisade_map::{Bootstrap, ReplicaCount, Shape};
 use palisade_replication::Planted;
+use palisade_router::{ReaperFault, RouterFault};
 use palisade_shard::{
     Compression, IDLE_US, MEMORY_RETENTION_US, TURN_WORK, TableFormat, TestFault, Thresholds,
 };

@@ -10,9 +10,9 @@ use std::{
     thread,
 };
 
-use palisade_client::routing::{ReaperFault, RouterFault};
 use palisade_control::PlannerFault;
 use palisade_replication::{Planted, ProtocolFault};
+use palisade_router::{ReaperFault, RouterFault};
 use palisade_shard::{Compression, StorageFault, TableFormat, TestFault, TxnFault};
 use palisade_wire::{ClusterVersion, Mode};
 

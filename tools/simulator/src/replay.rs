@@ -9,9 +9,9 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use bytes::Bytes;
 use palisade_client::{
     BlockingClient, BlockingTransaction, Client, ClientError, ClientOptions, Command, InProcess,
-    routing::{Call, ScanSpan},
 };
 use palisade_clock::Timestamp;
+use palisade_router::{Call, ScanSpan};
 use palisade_sync::Submission;
 use palisade_wire::{Outcome, ReadKind};
 use parking_lot::Mutex;

@@ -1,8 +1,8 @@
 //! Clients that read the cells of several ranges at one timestamp.
 
 use bytes::Bytes;
-use palisade_client::routing::{Call, ReadMode, ScanSpan};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, ReadMode, ScanSpan};
 use palisade_wire::{Basis, Outcome, ReadKind};
 
 use crate::{interactive::cell_key, invariants::Seen, pages::covers};

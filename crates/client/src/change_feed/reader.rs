@@ -3,12 +3,12 @@
 use std::time::Instant;
 
 use palisade_clock::Timestamp;
+use palisade_router::{ScanSpan, WatchLoop};
 use palisade_wire::{ChangeFeedRecord, ChangeFeedStep as Step};
 
 use super::{ChangeFeedError, ChangeFeedInfo, records::Records};
 use crate::{
-    Client, ClientError, DataChange, WatchEvent, calls::ScanSpan, routing::WatchLoop,
-    system_rows::SystemRows,
+    Client, ClientError, DataChange, WatchEvent, system_rows::SystemRows, watch::answered,
 };
 
 /// Without changes, a call returns once it has advanced by this, in microseconds.
@@ -141,8 +141,8 @@ impl ChangeFeed {
         // A reader that lags has no reason to wait for a change.
         self.watch.wake_by(if self.seen_ts() < self.opened_ts { Timestamp::ZERO } else { due_ts });
         while let Some(call) = self.watch.next_call(self.now_us()) {
-            let result = self.client.call(call).await;
-            match self.watch.answered(result, self.now_us()) {
+            let (result, now_us) = (self.client.call(call).await, self.now_us());
+            match answered(&mut self.watch, result, now_us) {
                 Ok(Some(mut events)) => {
                     self.system_rows.filter_events(&mut events);
                     if !events.is_empty() || due_ts <= self.seen_ts() {

@@ -10,13 +10,14 @@ use futures_util::{StreamExt, future::join_all, stream};
 use palisade_access::Rights;
 use palisade_clock::Timestamp;
 use palisade_map::RangeMap;
+use palisade_router::Call;
 use palisade_wire::{
     ChangeFeedRecord, ChangeFeedRefusal, ChangeFeedReply, ChangeFeedRequest, ChangeFeedStep,
     Outcome, RangeId, Span,
 };
 
 use super::ChangeFeedError;
-use crate::{Client, ClientError, Rejection, UsersError, calls::Call, error::unexpected};
+use crate::{Client, ClientError, Rejection, UsersError, error::unexpected};
 
 /// Ranges that are asked side by side.
 const MAX_CONCURRENT_STEPS: usize = 64;

@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use palisade_router::{Call, has_expiries};
 use palisade_wire::{
     self as wire, BytesLike, ClusterVersion, Expiry, ExpiryRecord, Outcome, RecordKey, check_key,
 };
 
-use super::{deadlines::has_expiries, records::check_expiring_key};
+use super::records::check_expiring_key;
 use crate::{
-    Client, ClientError, Commit, Committed, calls::Call, error::unexpected,
-    released::commit_expiries::Expiries,
+    Client, ClientError, Commit, Committed, error::unexpected, frozen::commit_expiries::Expiries,
 };
 
 impl Client {

@@ -10,6 +10,7 @@ use event_listener::Event;
 use futures_lite::future::{or, pending};
 use futures_timer::Delay;
 use futures_util::{FutureExt, future::BoxFuture};
+use palisade_router::Call;
 use palisade_wire::{
     self as wire, ClusterVersion, Expiry, LEASE_LIVE, LeaseId, MAX_LEASE_TTL, MIN_LEASE_TTL,
     Outcome, RecordKey,
@@ -17,7 +18,7 @@ use palisade_wire::{
 use parking_lot::Mutex;
 
 use super::records::{renewal, revocation};
-use crate::{Client, ClientError, Committed, Rejection, calls::Call};
+use crate::{Client, ClientError, Committed, Rejection};
 
 /// The time limit of a renewal in the background, unless the time to live is shorter.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,10 +1,9 @@
 //! Keys with a time to live, and leases. See `docs/design/expiry.md`.
 //!
-//! The client writes records and deadlines. The database's [`Reaper`](crate::routing::Reaper)
+//! The client writes records and deadlines. The database's [`Reaper`](palisade_router::Reaper)
 //! deletes the keys.
 
 pub(crate) mod blocking;
-pub(crate) mod deadlines;
 mod keys;
 pub(crate) mod lease;
 mod reaping;

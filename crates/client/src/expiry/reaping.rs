@@ -6,14 +6,11 @@ use futures_lite::future::{or, pending};
 use futures_timer::Delay;
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use palisade_clock::Timestamp;
-use palisade_wire::{Outcome, Prefix, RecordKey};
+use palisade_router::{Call, REAPER_TIMEOUT, ReadMode, Reaper, RouterError, ScanSpan};
+use palisade_wire::{self as wire, Outcome, Prefix, RecordKey};
 
 use crate::{
-    ClientError, InternalClient,
-    calls::{Call, ReadMode, ScanSpan},
-    error::unexpected,
-    open_snapshots::OpenSnapshot,
-    routing::{REAPER_TIMEOUT, Reaper},
+    ClientError, InternalClient, Rejection, error::unexpected, open_snapshots::OpenSnapshot,
 };
 
 /// How long a reaper without records runs on, in microseconds. A lease may soon follow another.
@@ -102,7 +99,9 @@ impl InternalClient<'_> {
             };
             match or(answer, pause).await {
                 Some((_, Err(error))) if is_final(&error) => return Err(error),
-                Some((id, result)) => reaper.answered(id, result, now_us()),
+                Some((id, result)) => {
+                    reaper.answered(id, result.map_err(|it| for_reaper(&it)), now_us())
+                }
                 None => {}
             }
         }
@@ -135,4 +134,14 @@ impl InternalClient<'_> {
 fn is_final(error: &ClientError) -> bool {
     use ClientError::{Closed, Forked, LoginRefused, Stopped, Tls};
     matches!(error, Closed | Forked | LoginRefused { .. } | Stopped { .. } | Tls { .. })
+}
+
+/// Converts an error for the reaper, which tells only collected versions from other failures.
+fn for_reaper(error: &ClientError) -> RouterError {
+    match error {
+        ClientError::Rejected(Rejection::Collected) => {
+            RouterError::Rejected(wire::Rejection::Collected)
+        }
+        _ => RouterError::NodeDown,
+    }
 }

@@ -25,6 +25,9 @@ use futures_util::StreamExt;
 use palisade_base::Signal;
 use palisade_clock::Timestamp;
 use palisade_map::Topology;
+use palisade_router::{
+    CallId, FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterError, RouterInput,
+};
 use palisade_wire::{NodeId, Outcome, PeerAddress, Request, Response, SessionId};
 use tokio::{
     sync::{Notify, mpsc, oneshot, watch},
@@ -39,13 +42,7 @@ use super::{
     discovery::{ask_all, discover},
     lockout::Lockout,
 };
-use crate::{
-    ClientError, ClientState,
-    calls::CallId,
-    entropy::fresh_session,
-    in_process::Command,
-    routing::{FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput},
-};
+use crate::{ClientError, ClientState, entropy::fresh_session, in_process::Command};
 
 /// Interval of [`ClientState::renewals`].
 const KEEP: Duration = Duration::from_secs(1);
@@ -161,6 +158,8 @@ struct Shared {
     unconnected: RefCell<Vec<PeerAddress>>,
     gateways: RefCell<BTreeMap<NodeId, Rc<GatewayTurns>>>,
     lockout: RefCell<Lockout>,
+    /// The cause of the lockout that the router knows of.
+    refusal: RefCell<Option<ClientError>>,
     state: Arc<ClientState>,
     /// The zero of the router's time.
     epoch: Instant,
@@ -202,6 +201,7 @@ impl Shared {
             unconnected: RefCell::new(router.shards().to_vec()),
             gateways: RefCell::default(),
             lockout: RefCell::default(),
+            refusal: RefCell::default(),
             core: RefCell::new(Core { router, effects: Vec::new(), replies: Replies::default() }),
             state,
             epoch: Instant::now(),
@@ -303,7 +303,19 @@ impl Shared {
     fn update_lockout(&self, update: impl FnOnce(&mut Lockout)) {
         let mut lockout = self.lockout.borrow_mut();
         update(&mut lockout);
-        self.step(RouterInput::LockedOut(lockout.error().cloned().map(Box::new)));
+        self.refusal.replace(lockout.error().cloned());
+        self.step(RouterInput::LockedOut(lockout.error().is_some()));
+    }
+
+    /// Converts an error of the router, and gives a lockout its cause.
+    #[cold]
+    fn explain(&self, error: RouterError) -> ClientError {
+        match (error, &*self.refusal.borrow()) {
+            (RouterError::LockedOut { outcome_unknown }, Some(refusal)) => {
+                refusal.clone().with_unknown_outcome(outcome_unknown)
+            }
+            (error, _) => ClientError::of_router(error),
+        }
     }
 
     fn step(&self, input: RouterInput) {
@@ -339,7 +351,8 @@ impl Shared {
                     }
                     RouterEffect::Reconnect(at) => failed.extend(self.close(at)),
                     RouterEffect::Complete { id, ref mut result } => {
-                        replies.complete(id, mem::replace(result, Err(ClientError::Closed)));
+                        let result = mem::replace(result, Err(RouterError::Aborted));
+                        replies.complete(id, result.map_err(|error| self.explain(error)));
                     }
                 }
             }

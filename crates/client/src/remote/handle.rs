@@ -82,9 +82,9 @@ mod tests {
     use std::time::Instant;
 
     use futures_lite::future::{block_on, poll_once};
+    use palisade_router::Call;
 
     use super::*;
-    use crate::calls::Call;
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "the deadline is not used")]

@@ -7,13 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use palisade_router::has_expiries;
 use palisade_wire::{Basis, Commit, Evaluation, NewValue, Outcome, Write};
 
 use super::{
     Transaction,
     many_reads::{Answer, Read, distinct},
 };
-use crate::{ClientError, error::unexpected, expiry::deadlines::has_expiries};
+use crate::{ClientError, error::unexpected};
 
 /// Limit on the pending reads of one commit.
 const MAX_CONCURRENT_READS: usize = 128;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use palisade_router::ScanSpan;
 use palisade_wire::{BytesLike, Expiry, ExpiryRecord, LEASE_LIVE, Prefix, RecordKey, Write};
 
 use super::{Transaction, write_buffer::Buffered};
 use crate::{
     ClientError,
-    calls::ScanSpan,
     expiry::records::{check_expiring_key, record_writes},
 };
 

@@ -7,10 +7,11 @@ use std::{mem, time::Instant};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use palisade_router::Chunking;
 use palisade_wire::{BytesLike, Commit};
 
 use super::Transaction;
-use crate::{ClientError, routing::Chunking};
+use crate::ClientError;
 
 impl Transaction {
     /// Reads a key that many transactions read and few write, such as a schema or a setting. The

@@ -10,14 +10,11 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures_lite::future::poll_once;
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
+use palisade_router::{Call, ReadMode, ScanSpan};
 use palisade_wire::{Basis, BytesLike, Outcome};
 
 use super::Transaction;
-use crate::{
-    ClientError,
-    calls::{Call, ReadMode, ScanSpan},
-    error::unexpected,
-};
+use crate::{ClientError, error::unexpected};
 
 /// Limit on the pending reads of one call.
 const MAX_WAVE_READS: usize = 1024;
@@ -245,9 +242,7 @@ impl Transaction {
         for (at, &(key, for_update)) in reads.iter().enumerate() {
             let exclusive = for_update || self.writes.get(key).is_some();
             let mut locks = self.locks(ScanSpan::new(key.clone(), None), exclusive);
-            if may_speculate && for_update {
-                locks.speculate();
-            }
+            locks.speculates = may_speculate && for_update;
             let mode = ReadMode::Locked(locks);
             self.locks.unanswered.extend(self.reading.take());
             let read = client.call_until(Call::Get { key: key.clone(), mode }, deadline);

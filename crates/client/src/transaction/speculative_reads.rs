@@ -6,10 +6,11 @@
 
 use std::mem;
 
+use palisade_router::Chunking;
 use palisade_wire::{Commit, Condition, Expected};
 
 use super::{Speculation, Transaction};
-use crate::{ClientError, error::READ_FIRST, routing::Chunking};
+use crate::ClientError;
 
 impl Transaction {
     /// Lets the later reads for update return the value of a commit that is ordered, but not
@@ -85,7 +86,7 @@ impl Transaction {
     pub(super) fn is_failed_speculation(&self, error: &ClientError) -> bool {
         match *error {
             ClientError::ConditionFailed { condition } => condition < self.speculated.len(),
-            ClientError::Rejected(READ_FIRST) => !self.speculated.is_empty(),
+            ClientError::ReadFirst => !self.speculated.is_empty(),
             _ => false,
         }
     }

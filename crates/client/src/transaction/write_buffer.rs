@@ -14,11 +14,12 @@ use std::{
 };
 
 use bytes::Bytes;
+use palisade_router::ScanSpan;
 use palisade_wire::{
     Arithmetic, Commit, MAX_COMMIT_PARTS, NewValue, Rejection, Span, Write, check_transaction_size,
 };
 
-use crate::{ClientError, calls::ScanSpan};
+use crate::ClientError;
 
 /// The error of an integer that can't be computed. A transaction does not number its writes.
 pub(super) const NOT_INTEGER: ClientError = ClientError::NotInteger { write: 0 };

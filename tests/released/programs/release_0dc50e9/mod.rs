@@ -1,7 +1,7 @@
 //! A program of release `0dc50e9`. It builds and runs with that release too.
 //!
 //! It names every variant and every public field, so it does not build if an exhaustive type gains
-//! one. The remedy is never to change this program: `crates/client/src/released/mod.rs` says where
+//! one. The remedy is never to change this program: `crates/client/src/frozen/mod.rs` says where
 //! new things go.
 
 /// Returns an array with each variant of an enum. Builds only if it has no other variant, and the

@@ -3,8 +3,8 @@
 use std::mem;
 
 use bytes::Bytes;
-use palisade_client::routing::RouterInput;
 use palisade_map::RangeMap;
+use palisade_router::RouterInput;
 use palisade_wire::{Outcome, PeerAddress, Response};
 
 use super::{ClientSend, Clients};

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use palisade_client::routing::{Chunking, Router, RouterConfig, RouterEffect, RouterInput};
 use palisade_map::{NodeAddress, RangeMap, Topology};
+use palisade_router::{Chunking, Router, RouterConfig, RouterEffect, RouterInput};
 use palisade_shard::ConnectionId;
 use palisade_wire::{
     NodeId, Operation, Outcome, PeerAddress, RangeId, Request, Response, SessionId,

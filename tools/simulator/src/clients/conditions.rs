@@ -1,8 +1,8 @@
 //! Conditional writes of a pair that the router refuses: large ones, and at version 19 those in two
 //! ranges. As in production, each becomes a transaction that locks and checks its keys first.
 
-use palisade_client::routing::{Call, Locks, ReadMode};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, Locks, ReadMode};
 use palisade_wire::{Basis, Outcome};
 
 use super::{Clients, task::LockedConditions};

@@ -1,6 +1,6 @@
 //! The connections of clients to shards: how they open and close.
 
-use palisade_client::routing::RouterInput;
+use palisade_router::RouterInput;
 use palisade_shard::ConnectionId;
 use palisade_wire::{NodeId, PeerAddress};
 

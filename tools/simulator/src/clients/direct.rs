@@ -1,9 +1,6 @@
 //! Calls that other parts of the simulator make through a client. Their requests never stray.
 
-use palisade_client::{
-    ClientError,
-    routing::{Call, CallId, Chunking, RouterInput},
-};
+use palisade_router::{Call, CallId, Chunking, RouterError, RouterInput};
 use palisade_wire::Outcome;
 
 use super::{ClientSend, Clients, FIRST_DIRECT};
@@ -27,7 +24,7 @@ impl Clients {
     }
 
     /// Returns the result of such a call, once it has ended.
-    pub(crate) fn take_direct(&mut self, id: CallId) -> Option<Result<Outcome, ClientError>> {
+    pub(crate) fn take_direct(&mut self, id: CallId) -> Option<Result<Outcome, RouterError>> {
         self.direct_results.remove(&id)
     }
 }

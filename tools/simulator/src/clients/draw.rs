@@ -1,7 +1,7 @@
 //! Chooses what the callers do.
 
-use palisade_client::routing::{Call, Chunking};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, Chunking};
 
 use super::{
     Clients,

@@ -4,9 +4,9 @@
 //! histories as reads.
 
 use bytes::Bytes;
-use palisade_client::{ClientError, Rejection};
 use palisade_clock::Timestamp;
 use palisade_history::timestamps::{Order, Saw};
+use palisade_router::RouterError;
 use palisade_wire::{Arithmetic, Commit, Expected, Outcome};
 
 use super::{
@@ -69,7 +69,7 @@ impl Clients {
         &mut self,
         (at, now_us): (usize, u64),
         one_shot: &OneShot,
-        result: Result<Outcome, ClientError>,
+        result: Result<Outcome, RouterError>,
     ) -> Result<(), Violation> {
         if let Ok(Outcome::Computed { commit_ts, results, .. }) = &result {
             named(Counter::NAME, self.record_results(one_shot, *commit_ts, results))?;
@@ -89,11 +89,11 @@ impl Clients {
                 self.refused(at, now_us)
             }
             // It is large, or the router has not seen version 20.
-            Err(ClientError::Rejected(Rejection::WrongRange)) => {
+            Err(RouterError::ReadFirst) => {
                 self.cancel_additions(one_shot);
                 self.refused(at, now_us)
             }
-            Ok(_) | Err(ClientError::Aborted) => {
+            Ok(_) | Err(RouterError::Aborted) => {
                 named(Transactions::NAME, Err(format!("{result:?} ends {one_shot:?}")))
             }
             Err(error) => {

@@ -2,7 +2,7 @@
 //!
 //! The leased read enters the histories with the commit of its transaction.
 
-use palisade_client::routing::ReadMode;
+use palisade_router::ReadMode;
 use palisade_wire::{Basis, Outcome};
 
 use super::{Clients, task::Task};
@@ -35,7 +35,7 @@ impl Clients {
     /// Returns the mode of a read of one cell.
     pub(super) fn mode_of_cell(&self, place: usize, cell: usize) -> ReadMode {
         let is_leased = self.mix.leased_percent > 0 && (place, cell) == self.leased_cell();
-        if is_leased { ReadMode::LEASED } else { ReadMode::Latest }
+        if is_leased { ReadMode::Leased } else { ReadMode::Latest }
     }
 
     /// Keeps the lease in the answer to a read of cells, if it has one.

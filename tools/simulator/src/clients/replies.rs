@@ -2,10 +2,10 @@
 //! step.
 
 use bytes::Bytes;
-use palisade_client::{ClientError, Rejection};
 use palisade_clock::Timestamp;
 use palisade_history::{Action, Completion, timestamps::Order};
-use palisade_wire::Outcome;
+use palisade_router::RouterError;
+use palisade_wire::{Outcome, Rejection};
 
 use super::{Clients, PairAction, Task, unique};
 use crate::{
@@ -25,7 +25,7 @@ impl Clients {
         &mut self,
         at: usize,
         now_us: u64,
-        result: Result<Outcome, ClientError>,
+        result: Result<Outcome, RouterError>,
     ) -> Result<(), Violation> {
         // After the end of the run, a caller has no operation.
         let Some(current) = &mut self.callers[at].current else { return Ok(()) };
@@ -50,28 +50,27 @@ impl Clients {
                 outcome.map_or(Ok(()), |outcome| self.answered(at, now_us, outcome))
             }
             (
-                Err(ClientError::Rejected(Rejection::WrongRange)),
+                Err(RouterError::ReadFirst),
                 Task::Pair { action: PairAction::Write { expected: Some(_), .. }, .. },
             ) if current.conditions.is_none() => {
                 self.lock_conditions(at, now_us);
                 Ok(())
             }
-            (Err(ClientError::Aborted), _) if current.conditions.is_some() => {
+            (Err(RouterError::Aborted), _) if current.conditions.is_some() => {
                 let due_us = now_us + self.random.u64(0..BACKOFF_US);
                 self.lock_conditions(at, due_us);
                 Ok(())
             }
             // The conditions for its speculative reads are false, or the router refuses them.
             (
-                Ok(Outcome::ConditionFailed { .. })
-                | Err(ClientError::Rejected(Rejection::WrongRange)),
+                Ok(Outcome::ConditionFailed { .. }) | Err(RouterError::ReadFirst),
                 Task::Transaction,
             ) if self.mix.speculates => named(Transactions::NAME, self.aborted(at, now_us)),
             (Ok(outcome), _) => self.answered(at, now_us, outcome),
-            (Err(ClientError::Aborted), Task::Transaction) => {
+            (Err(RouterError::Aborted), Task::Transaction) => {
                 named(Transactions::NAME, self.aborted(at, now_us))
             }
-            (Err(ClientError::Rejected(Rejection::LockHeld)), Task::Transaction) => {
+            (Err(RouterError::Rejected(Rejection::LockHeld)), Task::Transaction) => {
                 let caller = &mut self.callers[at];
                 caller.due_us = now_us;
                 if caller.transaction.as_mut().expect("it is the operation").refused() {
@@ -80,24 +79,24 @@ impl Clients {
                 Ok(())
             }
             // The range grants no lease.
-            (Err(ClientError::Rejected(Rejection::LockHeld)), Task::Cells { .. }) => {
+            (Err(RouterError::Rejected(Rejection::LockHeld)), Task::Cells { .. }) => {
                 self.end(at, now_us);
                 Ok(())
             }
-            (Err(ClientError::Rejected(Rejection::CommitSize { .. })), _)
+            (Err(RouterError::Rejected(Rejection::CommitSize { .. })), _)
                 if self.may_refuse_chunks =>
             {
                 self.refused(at, now_us)
             }
             // The read was late or at an old timestamp, and its versions were collected.
-            (Err(ClientError::Rejected(Rejection::Collected)), Task::Snapshot { .. }) => {
+            (Err(RouterError::Rejected(Rejection::Collected)), Task::Snapshot { .. }) => {
                 self.end(at, now_us);
                 Ok(())
             }
             (
                 Err(
-                    error @ (ClientError::Deadline { .. }
-                    | ClientError::Rejected(Rejection::Unknown | Rejection::Expired)),
+                    error @ (RouterError::Deadline { .. }
+                    | RouterError::Rejected(Rejection::Unknown | Rejection::Expired)),
                 ),
                 _,
             ) => {
@@ -110,7 +109,7 @@ impl Clients {
             }
             (Err(error), task) => Err(Violation {
                 invariant: "a client returns only the errors of its call",
-                detail: format!("{task:?} failed: {error}"),
+                detail: format!("{task:?} failed: {error:?}"),
             }),
         }
     }

@@ -1,7 +1,7 @@
 //! What the callers do.
 
-use palisade_client::routing::Locks;
 use palisade_clock::Timestamp;
+use palisade_router::Locks;
 
 use crate::invariants::Seen;
 

@@ -2,11 +2,9 @@
 
 use std::ops::Range;
 
-use palisade_client::{
-    ClientError, DataChange, WatchEvent,
-    routing::{Call, ScanSpan, WatchLoop},
-};
+use palisade_client::ClientError;
 use palisade_clock::Timestamp;
+use palisade_router::{Call, DataChange, RouterError, ScanSpan, WatchEvent, WatchLoop};
 use palisade_wire::{MAX_PAGE_ROWS, Outcome};
 
 use super::{Clients, Task, draw::past_ts, timestamps, unique};
@@ -80,7 +78,7 @@ impl Clients {
         &mut self,
         at: usize,
         now_us: u64,
-        result: Result<Outcome, ClientError>,
+        result: Result<Outcome, RouterError>,
     ) -> Result<(), Violation> {
         let caller = &mut self.callers[at];
         let Watcher { state, places, is_steady } =
@@ -95,12 +93,12 @@ impl Clients {
             }
             Ok(Some(events)) => named(Watches::NAME, self.record_round(places, period, &events))?,
             // The watch has paused for long, or began at an old timestamp.
-            Err(ClientError::WatchTooOld { .. }) => caller.watcher = None,
-            Err(error) if error.is_retryable() => {
+            Err(RouterError::WatchTooOld { .. }) => caller.watcher = None,
+            Err(error) if ClientError::of_router(error.clone()).is_retryable() => {
                 self.drop_operation(at, now_us);
                 return Ok(());
             }
-            Err(error) => return named(Watches::NAME, Err(format!("a watch failed: {error}"))),
+            Err(error) => return named(Watches::NAME, Err(format!("a watch failed: {error:?}"))),
         }
         self.end(at, now_us);
         if is_steady {

@@ -2,7 +2,7 @@
 
 use std::{mem, time::Duration};
 
-use palisade_client::routing::CallId;
+use palisade_router::CallId;
 use palisade_wire::{Commit, LEASE_ENDED, LEASE_LIVE, LeaseId, Outcome, RecordKey};
 
 use super::{

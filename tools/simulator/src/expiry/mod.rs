@@ -11,11 +11,8 @@ pub(crate) mod stage;
 mod writer;
 
 use bytes::Bytes;
-use palisade_client::{
-    DataChange,
-    routing::{Call, CallId, ReadMode, ScanSpan, WatchLoop},
-};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, CallId, DataChange, ReadMode, ScanSpan, WatchLoop};
 use palisade_wire::{Basis, Outcome, ReadKind, RecordKey, is_system_key};
 
 use crate::{

@@ -1,10 +1,8 @@
 //! Reads, changes and relies on a few keys, all within milliseconds of their deadlines.
 
 use bytes::Bytes;
-use palisade_client::routing::{
-    Call, CallId, Locks, ReadMode, ScanSpan, StoredRows, add_deadlines,
-};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, CallId, Locks, ReadMode, ScanSpan, StoredRows, add_deadlines};
 use palisade_wire::{
     Basis, Commit, CommitProtocol, Expected, ExpiryRecord, Outcome, ReadKind, RecordKey, SessionId,
     Span, TxnId,
@@ -94,7 +92,15 @@ impl Racer {
             _ => {
                 let owner = TxnId { session: SessionId(random.u64(..)), sequence: 1 };
                 let (start_ts, tokens, exclusive, unanswered) = Default::default();
-                let locks = Locks { owner, start_ts, tokens, exclusive, waits: true, unanswered };
+                let locks = Locks {
+                    owner,
+                    start_ts,
+                    tokens,
+                    exclusive,
+                    waits: true,
+                    speculates: false,
+                    unanswered,
+                };
                 (Step::ReadLocked(locks.clone()), get(ReadMode::Locked(locks)))
             }
         };

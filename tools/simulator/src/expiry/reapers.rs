@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use palisade_client::routing::{CallId, REAPER_TIMEOUT, Reaper};
+use palisade_router::{CallId, REAPER_TIMEOUT, Reaper};
 
 use super::{stage::Stage, writer::APPLICATION};
 use crate::Parameters;

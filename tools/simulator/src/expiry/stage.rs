@@ -1,6 +1,6 @@
 //! The parts of a world that the load uses in one step.
 
-use palisade_client::routing::{Call, CallId};
+use palisade_router::{Call, CallId};
 use palisade_wire::ClusterVersion;
 
 use crate::{

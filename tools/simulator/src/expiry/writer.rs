@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use palisade_client::routing::{Call, StoredRows, add_deadlines};
+use palisade_router::{Call, StoredRows, add_deadlines};
 use palisade_wire::{
     ATTACHED, Commit, CommitProtocol, Expected, ExpiryRecord, LEASE_LIVE, LeaseId, RecordKey,
 };

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_client::{DataChange, WatchEvent};
 use palisade_clock::Timestamp;
+use palisade_router::{DataChange, WatchEvent};
 use palisade_wire::{Deadline, ExpiryRecord, RecordKey, RowHeader};
 
 use super::expiry::{Broken, NOT_EARLY};

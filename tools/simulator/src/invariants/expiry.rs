@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use palisade_client::{DataChange, WatchEvent};
 use palisade_clock::Timestamp;
+use palisade_router::{DataChange, WatchEvent};
 use palisade_wire::{ExpiryRecord, LEASE_ENDED, LeaseId, RecordKey, Row};
 
 /// The prefix of the keys that may expire.

@@ -5,13 +5,12 @@ use std::{
     mem,
 };
 
-use palisade_client::{
-    ClientError, Rejection,
-    routing::{Call, CallId, FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput},
-};
 use palisade_map::{NodeAddress, Topology};
+use palisade_router::{
+    Call, CallId, FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterError, RouterInput,
+};
 use palisade_shard::ConnectionId;
-use palisade_wire::{Commit, CommitProtocol, Outcome, PeerAddress, Response, SessionId};
+use palisade_wire::{Commit, CommitProtocol, Outcome, PeerAddress, Rejection, Response, SessionId};
 
 use crate::{World, node::Node};
 
@@ -28,7 +27,7 @@ pub(super) struct Caller {
     commits: Vec<(Commit, u64)>,
     /// The calls that were started a second time.
     expired: BTreeSet<CallId>,
-    ended: Vec<(Commit, Result<Outcome, ClientError>)>,
+    ended: Vec<(Commit, Result<Outcome, RouterError>)>,
 }
 
 impl Caller {
@@ -75,7 +74,7 @@ impl Caller {
     pub(super) fn finish(
         mut self,
         world: &mut World,
-    ) -> Vec<(Commit, Result<Outcome, ClientError>)> {
+    ) -> Vec<(Commit, Result<Outcome, RouterError>)> {
         while self.ended.len() < self.commits.len() && world.violation.is_none() {
             world.run_for(STEP_US);
             for (connection, Response { outcome, .. }) in mem::take(&mut world.answers) {
@@ -130,7 +129,7 @@ impl Caller {
                 // A cold start may continue at wall clocks that are hours ahead.
                 RouterEffect::Complete {
                     id,
-                    result: Err(ClientError::Rejected(Rejection::Expired)),
+                    result: Err(RouterError::Rejected(Rejection::Expired)),
                 } if self.expired.insert(id) => self.send(world, id),
                 RouterEffect::Complete { id, result } => {
                     self.ended.push((self.commits[id.0 as usize].0.clone(), result));

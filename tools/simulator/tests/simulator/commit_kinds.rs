@@ -1,9 +1,9 @@
 //! What each kind of commit costs, and that one-shot and staged ones survive a crash at each step.
 
 use bytes::Bytes;
-use palisade_client::routing::{Call, CallId, Chunking, Locks, ReadMode};
 use palisade_clock::Timestamp;
 use palisade_map::Change;
+use palisade_router::{Call, CallId, Chunking, Locks, ReadMode};
 use palisade_shard::TICK_US;
 use palisade_simulator::{CommitMix, Parameters, Trace, Victims, World, simulate};
 use palisade_wire::{
@@ -74,6 +74,7 @@ impl Kind {
             tokens: Vec::new(),
             exclusive: true,
             waits: true,
+            speculates: false,
             unanswered: Vec::new(),
         };
         for key in self.keys(world) {

@@ -1,7 +1,7 @@
 //! Commits over two ranges that all compute on one row.
 
 use bytes::Bytes;
-use palisade_client::routing::Chunking;
+use palisade_router::Chunking;
 use palisade_shard::ConnectionId;
 use palisade_simulator::{Parameters, Trace, Victims, World};
 use palisade_wire::{

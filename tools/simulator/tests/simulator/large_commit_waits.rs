@@ -1,11 +1,8 @@
 //! Which requests wait for a large commit, for how long, and what restarts their time limit.
 
 use bytes::Bytes;
-use palisade_client::{
-    ClientError,
-    routing::{Call, CallId, Chunking, ReadMode},
-};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, CallId, Chunking, ReadMode, RouterError};
 use palisade_shard::TableFormat;
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_txn::Command;
@@ -85,7 +82,7 @@ impl Cluster {
     }
 
     /// Runs until a call ends. Returns its result, and how long that has taken.
-    fn end(&mut self, id: CallId) -> (Result<Outcome, ClientError>, u64) {
+    fn end(&mut self, id: CallId) -> (Result<Outcome, RouterError>, u64) {
         let start_us = self.world.now_us();
         while !self.client.ended.contains_key(&id) {
             self.client.step(&mut self.world);
@@ -204,7 +201,7 @@ fn other_time_limit_is_firm() {
     let (mut cluster, commit) = slow_cluster();
     let ends_in_time = |cluster: &mut Cluster, id| {
         let (result, took_us) = cluster.end(id);
-        assert!(matches!(result, Err(ClientError::Deadline { .. })), "{result:?}");
+        assert!(matches!(result, Err(RouterError::Deadline { .. })), "{result:?}");
         assert!(took_us < cluster.client.timeout_us + SECOND_US);
     };
     cluster.client.timeout_us = TIMEOUT_US / 2;
@@ -233,7 +230,7 @@ fn default_time_limit_bounds_a_lack_of_progress() {
         }
         cluster.hold_syncs(true);
         let (result, took_us) = cluster.end(id);
-        let is_late = matches!(result, Err(ClientError::Deadline { outcome_unknown: false, .. }));
+        let is_late = matches!(result, Err(RouterError::Deadline { outcome_unknown: false, .. }));
         assert!(is_late && took_us < TIMEOUT_US + 2 * SECOND_US, "{result:?} after {took_us}");
     }
 }

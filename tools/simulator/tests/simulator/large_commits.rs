@@ -1,8 +1,8 @@
 //! Staged commits beside other writes, splits, snapshots, crashes and clients that vanish.
 
 use bytes::Bytes;
-use palisade_client::routing::Chunking;
 use palisade_control::{RecoveryCall, RecoveryRequest};
+use palisade_router::Chunking;
 use palisade_shard::{ConnectionId, TableFormat};
 use palisade_simulator::{Parameters, Trace, Victims, World};
 use palisade_txn::Command;

@@ -1,9 +1,9 @@
 //! Read leases: what writers wait for, and what becomes of a commit that misses its deadline.
 
-use palisade_client::routing::{Call, Chunking};
 use palisade_clock::Timestamp;
 use palisade_map::Change;
 use palisade_replication::Planted;
+use palisade_router::{Call, Chunking};
 use palisade_shard::TestFault;
 use palisade_simulator::{CommitMix, Parameters, Trace, World, simulate};
 use palisade_wire::{
@@ -196,7 +196,7 @@ fn commit_after_its_deadline_is_aborted() {
         while !client.ended.contains_key(&id) {
             client.step(world);
         }
-        client.ended[&id].0 == Err(palisade_client::ClientError::Aborted)
+        client.ended[&id].0 == Err(palisade_router::RouterError::Aborted)
     };
     // Each commit writes the leased key, and so waits until its own deadline has passed.
     assert_rule(TestFault::LateUnlockedCommits, |it| is_aborted(it, put(), Default::default()));

@@ -1,10 +1,7 @@
 //! Watches that wait at the leaders, with the router and the watch loop of production.
 
-use palisade_client::{
-    DataChange, WatchEvent,
-    routing::{CallId, Chunking, ScanSpan, WatchLoop},
-};
 use palisade_clock::Timestamp;
+use palisade_router::{CallId, Chunking, DataChange, ScanSpan, WatchEvent, WatchLoop};
 use palisade_simulator::{Parameters, World};
 use palisade_wire::{Commit, Mode, Span};
 
@@ -121,7 +118,7 @@ fn changes_are_pushed_before_and_after_each_plan() {
 #[test]
 fn check_fails_if_a_range_has_no_wait() {
     let mut watched = Watched::all_rows(Mode::Raft);
-    watched.client.plant(palisade_client::routing::RouterFault::SkipLastWait);
+    watched.client.plant(palisade_router::RouterFault::SkipLastWait);
     watched.carry_out(Kind::Split);
     assert!(!watched.pushes_both_halves());
 }

@@ -12,11 +12,9 @@ use std::{
 };
 
 use futures_lite::future::block_on;
-use palisade_client::{
-    ClientState, Command, InProcess,
-    routing::{Call, ScanSpan},
-};
+use palisade_client::{ClientState, Command, InProcess};
 use palisade_embedded::Database;
+use palisade_router::{Call, ScanSpan};
 use palisade_sync::Submission;
 use palisade_wire::{Outcome, ReadKind};
 

@@ -2,13 +2,11 @@
 
 use std::{collections::BTreeMap, mem};
 
-use palisade_client::{
-    ClientError,
-    routing::{
-        Call, CallId, Chunking, FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput,
-    },
-};
 use palisade_map::{NodeAddress, Topology};
+use palisade_router::{
+    Call, CallId, Chunking, FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterError,
+    RouterInput,
+};
 use palisade_shard::ConnectionId;
 use palisade_simulator::World;
 use palisade_wire::{
@@ -39,7 +37,7 @@ pub(crate) struct Client {
     /// The number of requests in which each range has taken part.
     pub(crate) requests: BTreeMap<RangeId, u64>,
     /// The result of each call that has ended, with its number of consecutive round trips.
-    pub(crate) ended: BTreeMap<CallId, (Result<Outcome, ClientError>, u32)>,
+    pub(crate) ended: BTreeMap<CallId, (Result<Outcome, RouterError>, u32)>,
 }
 
 struct InFlight {
@@ -81,7 +79,7 @@ impl Client {
         client
     }
 
-    pub(crate) fn plant(&mut self, fault: palisade_client::routing::RouterFault) {
+    pub(crate) fn plant(&mut self, fault: palisade_router::RouterFault) {
         self.router.plant(palisade_replication::Planted::new(fault));
     }
 

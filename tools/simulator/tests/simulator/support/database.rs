@@ -2,11 +2,9 @@
 
 use std::{cell::RefCell, sync::Arc};
 
-use palisade_client::{
-    BlockingClient, ClientError, ClientOptions, Command, InProcess, Rejection,
-    routing::{Call, Chunking, ScanSpan},
-};
+use palisade_client::{BlockingClient, ClientError, ClientOptions, Command, InProcess, Rejection};
 use palisade_clock::Timestamp;
+use palisade_router::{Call, Chunking, ScanSpan};
 use palisade_simulator::World;
 use palisade_sync::Submission;
 use palisade_wire::{Outcome, ReadKind};
@@ -65,7 +63,7 @@ impl InProcess for Simulated {
             let id = router.start_call(world, command.call);
             loop {
                 match router.ended.remove(&id) {
-                    Some((result, _)) => return result,
+                    Some((result, _)) => return result.map_err(ClientError::of_router),
                     None => router.step(world),
                 }
             }

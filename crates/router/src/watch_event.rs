@@ -1,0 +1,34 @@
+//! The changes that a watch returns.
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_wire::Span;
+
+/// A change that a [`WatchLoop`](crate::WatchLoop) returns.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WatchEvent {
+    /// What has changed.
+    pub change: DataChange,
+    /// The timestamp of the commit. All changes of a transaction have the same one.
+    pub commit_ts: Timestamp,
+}
+
+/// What has changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DataChange {
+    /// A key has a new value.
+    Put {
+        /// The key.
+        key: Bytes,
+        /// The value.
+        value: Bytes,
+    },
+    /// A key was deleted. It may have had no value before.
+    Delete {
+        /// The key.
+        key: Bytes,
+    },
+    /// All keys of a span were deleted at once. One delete is several changes if the span lies in
+    /// several ranges.
+    DeleteSpan(Span),
+}
