@@ -42,62 +42,54 @@
 #![warn(clippy::missing_errors_doc, clippy::missing_panics_doc)]
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives real sockets")]
 
-mod administration;
-mod arithmetic;
+mod admin;
 mod blocking;
-mod blocking_transaction;
 mod builder;
-mod change_feed;
 mod client;
-mod client_state;
-mod cluster_status;
-mod compaction;
+#[cfg(feature = "remote")]
+mod connect;
 mod entropy;
 mod error;
 mod expiry;
 mod fork;
 mod frozen;
-mod goals;
 mod in_process;
-mod internal;
-mod open_snapshots;
-mod open_transactions;
-mod range_changes;
-mod read_lease_cache;
-mod read_leases;
+mod kv;
 #[cfg(feature = "remote")]
 mod remote;
-mod restore;
 mod results;
 #[deprecated = "use `Client`: this router gains no calls"]
 pub mod router;
-mod rows;
-mod scan;
-mod snapshot;
+mod state;
 mod system_rows;
 mod tls_failure;
+#[cfg(feature = "remote")]
+mod tls_options;
 mod transaction;
-mod transaction_scan;
 mod transport;
-mod users;
 mod watch;
 
-pub use blocking::{BlockingClient, BlockingSnapshot};
-pub use blocking_transaction::{BlockingTransaction, BlockingTransactionScan};
+#[cfg(feature = "remote")]
+#[doc(hidden)]
+pub use admin::upgrade;
+pub use admin::{
+    cluster_status::ClusterStatus,
+    compaction::{Compaction, NodeCompaction},
+    restore::Restore,
+};
+#[doc(hidden)]
+pub use admin::{internal::InternalClient, users::UsersError};
+pub use blocking::{
+    BlockingChangeFeed, BlockingClient, BlockingLease, BlockingRestore, BlockingScan,
+    BlockingSnapshot, BlockingTransaction, BlockingTransactionScan, BlockingWatch,
+};
 pub use builder::ClientBuilder;
 pub use bytes::Bytes;
-pub use change_feed::{
-    BlockingChangeFeed, ChangeFeed, ChangeFeedError, ChangeFeedInfo, ChangeFeedOptions,
-    ChangeFeedState, CommittedTransaction,
-};
 pub use client::Client;
-pub use client_state::ClientState;
-pub use cluster_status::ClusterStatus;
-pub use compaction::{Compaction, NodeCompaction};
 #[doc(hidden)]
 pub use entropy::fresh_session;
 pub use error::{Cause, ClientError};
-pub use expiry::{blocking::BlockingLease, lease::Lease};
+pub use expiry::lease::Lease;
 pub use frozen::{
     Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,
     DataChange, Expected, NewValue, NodeAddress, NodeDescriptor, NodeLocation, NodeProblem,
@@ -105,8 +97,7 @@ pub use frozen::{
     ShardStatus, StorageStatus, Topology, WatchEvent, Write,
 };
 pub use in_process::{Command, InProcess};
-#[doc(hidden)]
-pub use internal::InternalClient;
+pub use kv::{rows::Rows, scan::Scan, snapshot::Snapshot};
 pub use palisade_clock::Timestamp;
 pub use palisade_wire::{
     AccessKey, BytesLike, Expiry, Generation, InvalidLeaseId, KeySpan, LeaseId, LoginRefusal,
@@ -116,20 +107,22 @@ pub use palisade_wire::{
     RangeId, Row, ShardId, Span, Token,
 };
 #[cfg(feature = "remote")]
-pub use remote::tls_options::TlsOptions;
-#[cfg(feature = "remote")]
 #[doc(hidden)]
-pub use remote::{resolver, upgrade};
-pub use restore::Restore;
+pub use remote::resolver;
 pub use results::{ClientStats, CommitResults, Committed, Versioned};
-pub use rows::{BlockingScan, Rows};
-pub use scan::Scan;
-pub use snapshot::Snapshot;
+pub use state::ClientState;
 pub use tls_failure::TlsFailure;
-pub use transaction::{Transaction, priority::TransactionPriority, savepoints::Savepoint};
-pub use transaction_scan::TransactionScan;
+#[cfg(feature = "remote")]
+pub use tls_options::TlsOptions;
+pub use transaction::{
+    Transaction, priority::TransactionPriority, savepoints::Savepoint, scan::TransactionScan,
+};
 #[doc(hidden)]
 pub use transport::block_on;
-#[doc(hidden)]
-pub use users::UsersError;
-pub use watch::{BlockingWatch, Watch};
+pub use watch::{
+    Watch,
+    change_feed::{
+        ChangeFeed, ChangeFeedError, ChangeFeedInfo, ChangeFeedOptions, ChangeFeedState,
+        CommittedTransaction,
+    },
+};

@@ -10,7 +10,7 @@ use palisade_router::{Call, REAPER_TIMEOUT, ReadMode, Reaper, RouterError, ScanS
 use palisade_wire::{self as wire, Outcome, Prefix, RecordKey};
 
 use crate::{
-    ClientError, InternalClient, Rejection, error::unexpected, open_snapshots::OpenSnapshot,
+    ClientError, InternalClient, Rejection, error::unexpected, state::open_snapshots::OpenSnapshot,
 };
 
 /// How long a reaper without records runs on, in microseconds. A lease may soon follow another.

@@ -1,12 +1,12 @@
-//! The conditions and writes that set an expiry, and that renew or end a lease.
+//! Checks the keys that expire, and makes the commits that renew or end a lease.
 
 use bytes::Bytes;
 use palisade_wire::{
-    ATTACHED, Commit, Condition, Expected, ExpiryRecord, LEASE_ENDED, LEASE_LIVE, LeaseId,
-    MAX_EXPIRING_KEY_BYTES, NewValue, RecordKey, Write, check_key,
+    Commit, Condition, LEASE_ENDED, LEASE_LIVE, LeaseId, MAX_EXPIRING_KEY_BYTES, RecordKey,
+    check_key,
 };
 
-use crate::ClientError;
+use crate::{ClientError, frozen::commit_expiries::expect_live};
 
 /// Checks that a key may have an expiry.
 pub(crate) fn check_expiring_key(key: &[u8]) -> Result<(), ClientError> {
@@ -19,28 +19,6 @@ pub(crate) fn check_expiring_key(key: &[u8]) -> Result<(), ClientError> {
         ),
     };
     Err(ClientError::InvalidExpiry(reason))
-}
-
-/// Returns the writes that set the expiry of a key, or remove it.
-pub(crate) fn record_writes(
-    key: &[u8],
-    record: Option<ExpiryRecord>,
-) -> impl Iterator<Item = Write> {
-    let attachment = match record {
-        Some(ExpiryRecord::Lease(lease)) => Some(Write {
-            key: RecordKey::Attachment(lease, key).to_bytes(),
-            value: NewValue::Bytes(Bytes::from_static(ATTACHED)),
-        }),
-        _ => None,
-    };
-    let value = record.map_or(NewValue::Deleted, |record| NewValue::Bytes(record.to_bytes()));
-    [Write { key: RecordKey::Expiry(key).to_bytes(), value }].into_iter().chain(attachment)
-}
-
-/// Returns the condition that a lease is live.
-pub(crate) fn expect_live(lease: LeaseId) -> Condition {
-    let expected = Expected::Value(Bytes::from_static(LEASE_LIVE));
-    Condition { key: RecordKey::Lease(lease).to_bytes(), expected }
 }
 
 /// Returns the commit that restarts the time of a live lease: by the record of its renewal if the

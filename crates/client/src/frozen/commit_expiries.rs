@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use palisade_wire::{self as wire, Expiry};
-
-use crate::expiry::records::{expect_live, record_writes};
+use palisade_wire::{
+    self as wire, ATTACHED, Condition, Expected, Expiry, ExpiryRecord, LEASE_LIVE, LeaseId,
+    NewValue, RecordKey, Write,
+};
 
 /// The new expiry of each key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,4 +70,26 @@ impl Expiries {
             }
         }
     }
+}
+
+/// Returns the writes that set the expiry of a key, or remove it.
+pub(crate) fn record_writes(
+    key: &[u8],
+    record: Option<ExpiryRecord>,
+) -> impl Iterator<Item = Write> {
+    let attachment = match record {
+        Some(ExpiryRecord::Lease(lease)) => Some(Write {
+            key: RecordKey::Attachment(lease, key).to_bytes(),
+            value: NewValue::Bytes(Bytes::from_static(ATTACHED)),
+        }),
+        _ => None,
+    };
+    let value = record.map_or(NewValue::Deleted, |record| NewValue::Bytes(record.to_bytes()));
+    [Write { key: RecordKey::Expiry(key).to_bytes(), value }].into_iter().chain(attachment)
+}
+
+/// Returns the condition that a lease is live.
+pub(crate) fn expect_live(lease: LeaseId) -> Condition {
+    let expected = Expected::Value(Bytes::from_static(LEASE_LIVE));
+    Condition { key: RecordKey::Lease(lease).to_bytes(), expected }
 }

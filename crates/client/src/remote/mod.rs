@@ -10,18 +10,15 @@
 //!
 //! Left out: where a call goes, and when it is retried. [`routing`](crate::routing) decides that.
 
-mod access;
+pub(crate) mod access;
 mod backoff;
-mod connect;
-mod connect_error;
+pub(crate) mod connect_error;
 mod connection;
-mod dialer;
-mod discovery;
-mod driver;
+pub(crate) mod dialer;
+pub(crate) mod discovery;
+pub(crate) mod driver;
 pub(crate) mod handle;
 mod handshake;
 mod lockout;
 pub mod resolver;
 mod stream;
-pub(crate) mod tls_options;
-pub mod upgrade;

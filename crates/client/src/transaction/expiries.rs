@@ -8,8 +8,7 @@ use palisade_wire::{BytesLike, Expiry, ExpiryRecord, LEASE_LIVE, Prefix, RecordK
 
 use super::{Transaction, write_buffer::Buffered};
 use crate::{
-    ClientError,
-    expiry::records::{check_expiring_key, record_writes},
+    ClientError, expiry::records::check_expiring_key, frozen::commit_expiries::record_writes,
 };
 
 impl Transaction {

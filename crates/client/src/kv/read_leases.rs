@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_router::{Call, ReadMode};
 use palisade_wire::{BytesLike, ClusterVersion, Outcome};
 
-use crate::{Client, ClientError, Commit, Committed, Expected, read_lease_cache::ReadLease};
+use crate::{Client, ClientError, Commit, Committed, Expected, state::read_lease_cache::ReadLease};
 
 /// How long a caller waits for a lease, before it continues without a new one.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,6 +5,8 @@
 //! between two reads. The next read waits at the leaders until the span is written, so changes are
 //! pushed. [`WatchLoop`] chooses the reads.
 
+pub(crate) mod change_feed;
+
 use std::time::{Duration, Instant};
 
 use futures_timer::Delay;
@@ -13,11 +15,8 @@ use palisade_router::{Call, ScanSpan, WatchLoop};
 use palisade_wire::{Basis, MAX_HOLD_US, MAX_KEY_BYTES, Outcome};
 
 use crate::{
-    Client, ClientError, KeySpan, Rejection, WatchEvent,
-    error::unexpected,
-    open_snapshots::OpenSnapshot,
-    system_rows::SystemRows,
-    transport::{StartedCall, block_on},
+    Client, ClientError, KeySpan, Rejection, WatchEvent, error::unexpected,
+    state::open_snapshots::OpenSnapshot, system_rows::SystemRows, transport::StartedCall,
 };
 
 /// A watch of a span of keys; see [`Client::watch`].
@@ -278,62 +277,5 @@ impl Watch {
 
     fn now_us(&self) -> u64 {
         u64::try_from(self.epoch.elapsed().as_micros()).unwrap_or(u64::MAX)
-    }
-}
-
-/// A [`Watch`] that blocks the calling thread; see [`BlockingClient::watch`].
-///
-/// [`BlockingClient::watch`]: crate::BlockingClient::watch
-#[derive(Debug)]
-pub struct BlockingWatch(pub(crate) Watch);
-
-impl BlockingWatch {
-    /// Returns the timestamp up to which all changes were returned, like [`Watch::seen_ts`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use palisade::*; let client = open_blocking("mem:")?;
-    /// let watch = client.watch(..)?;
-    /// println!("all changes after {} follow", watch.seen_ts());
-    /// # Ok::<(), Error>(())
-    /// ```
-    pub fn seen_ts(&self) -> Timestamp {
-        self.0.seen_ts()
-    }
-
-    /// Waits for the next changes, like [`Watch::next_changes`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Watch::next_changes`].
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
-    /// let changes = client.watch("a".."b")?.next_changes()?;
-    /// # Ok(()) }
-    /// ```
-    pub fn next_changes(&mut self) -> Result<Vec<WatchEvent>, ClientError> {
-        block_on(self.0.next_changes())
-    }
-
-    /// Waits for the next changes or for about `limit`, like [`Watch::next_changes_within`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Watch::next_changes`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use palisade::*; let client = open_blocking("mem:")?;
-    /// let changes = client.watch("a".."b")?.next_changes_within(std::time::Duration::ZERO)?;
-    /// assert!(changes.is_empty());
-    /// # Ok::<(), Error>(())
-    /// ```
-    pub fn next_changes_within(&mut self, limit: Duration) -> Result<Vec<WatchEvent>, ClientError> {
-        block_on(self.0.next_changes_within(limit))
     }
 }

@@ -6,7 +6,7 @@ use palisade_map::{Change, Goal, NodeAddress, Topology};
 use palisade_router::Call;
 use palisade_wire::{NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
-use crate::{Client, ClientError, error::unexpected, goals};
+use crate::{Client, ClientError, admin::goals, error::unexpected};
 
 /// The administrative calls of a [`Client`], with the types of `palisade-wire` and
 /// `palisade-map`. Those change with each release, so this is no part of the public API.

@@ -12,7 +12,8 @@ use palisade_router::{Call, ReadMode, ScanSpan};
 use palisade_wire::{Basis, Outcome, ReadKind, check_key};
 
 use crate::{
-    Client, ClientError, Rejection, Versioned, error::unexpected, open_snapshots::OpenSnapshot,
+    Client, ClientError, Rejection, Versioned, error::unexpected,
+    state::open_snapshots::OpenSnapshot,
 };
 
 /// Limit on the pending reads of one [`Snapshot::get_many`], so that the client's queue has room

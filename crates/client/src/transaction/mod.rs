@@ -7,6 +7,7 @@ mod leased_reads;
 mod many_reads;
 pub(crate) mod priority;
 pub(crate) mod savepoints;
+pub(crate) mod scan;
 mod speculative_reads;
 pub(crate) mod tries;
 mod write_buffer;

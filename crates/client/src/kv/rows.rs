@@ -10,7 +10,7 @@ use std::{
 use futures_lite::{Stream, StreamExt};
 use palisade_wire::Row;
 
-use crate::{ClientError, Scan, transport::block_on};
+use crate::{ClientError, Scan};
 
 impl Scan {
     /// Returns the rows as a stream. On a cluster, it requests the next page ahead of time.
@@ -35,7 +35,7 @@ type Page = (Scan, Result<Option<Vec<Row>>, ClientError>);
 /// The rows of a scan, as a stream; see [`Scan::rows`]. It holds at most two pages in memory, and
 /// ends after an error. [`Scan::next_page`] can continue after one.
 pub struct Rows {
-    page: vec::IntoIter<Row>,
+    pub(crate) page: vec::IntoIter<Row>,
     next: Next,
 }
 
@@ -120,99 +120,5 @@ impl Stream for Rows {
 impl fmt::Debug for Rows {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Rows").field("page", &self.page.len()).finish_non_exhaustive()
-    }
-}
-
-/// A [`Scan`] that blocks the calling thread: an iterator over the rows. It holds at most two pages
-/// in memory, and ends after an error.
-#[derive(Debug)]
-pub struct BlockingScan {
-    state: ScanState,
-}
-
-#[derive(Debug)]
-enum ScanState {
-    New(Scan),
-    Running(Rows),
-    Ended,
-}
-
-impl BlockingScan {
-    pub(crate) fn new(scan: Scan) -> Self {
-        Self { state: ScanState::New(scan) }
-    }
-
-    /// Changes the scan. Has no effect on one that has returned rows.
-    fn with(self, change: impl FnOnce(Scan) -> Scan) -> Self {
-        match self.state {
-            ScanState::New(scan) => Self::new(change(scan)),
-            state => Self { state },
-        }
-    }
-
-    /// Makes the scan return keys in descending order. Call it before the first row is read.
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use palisade::*; let client = open_blocking("mem:")?;
-    /// let last = client.scan_prefix("events/").backward().limit(1).next().transpose()?;
-    /// # Ok::<(), Error>(())
-    /// ```
-    #[must_use]
-    pub fn backward(self) -> Self {
-        self.with(Scan::backward)
-    }
-
-    /// Ends the scan after a number of rows, like [`Scan::limit`]. Call it before the first row is
-    /// read.
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use palisade::*; let client = open_blocking("mem:")?;
-    /// let first = client.scan("users/"..).limit(20).all()?;
-    /// # Ok::<(), Error>(())
-    /// ```
-    #[must_use]
-    pub fn limit(self, rows: usize) -> Self {
-        self.with(|scan| scan.limit(rows))
-    }
-
-    /// Reads all remaining rows into memory. Their total size is not limited.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Scan::all`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use palisade::*; let client = open_blocking("mem:")?;
-    /// let rows = client.scan("users/a".."users/b").all()?;
-    /// # Ok::<(), Error>(())
-    /// ```
-    pub fn all(self) -> Result<Vec<Row>, ClientError> {
-        match self.state {
-            ScanState::New(scan) => block_on(scan.all()),
-            _ => self.collect(),
-        }
-    }
-}
-
-impl Iterator for BlockingScan {
-    type Item = Result<Row, ClientError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if let ScanState::New(_) = self.state
-            && let ScanState::New(scan) = mem::replace(&mut self.state, ScanState::Ended)
-        {
-            self.state = ScanState::Running(scan.rows());
-        }
-        let ScanState::Running(rows) = &mut self.state else { return None };
-        match rows.page.next() {
-            Some(row) => Some(Ok(row)),
-            None => block_on(rows.next()),
-        }
     }
 }

@@ -6,7 +6,7 @@ use palisade_wire::{BytesLike, KeySpan, Mode, ShardId, Span, check_key};
 
 use crate::{
     Client, ClientError,
-    goals::{reach, refused, resize},
+    admin::goals::{reach, refused, resize},
 };
 
 impl Client {

@@ -1,5 +1,10 @@
 //! State that a client and all of its clones share with their driver.
 
+pub(crate) mod open_snapshots;
+pub(crate) mod open_transactions;
+pub(crate) mod read_lease_cache;
+pub(crate) mod renewals;
+
 use std::{
     sync::{
         Arc,
@@ -13,10 +18,10 @@ use palisade_router::RouterInput;
 use palisade_wire::{ClusterVersion, Protection};
 use parking_lot::Mutex;
 
-use crate::{
-    expiry::renewals::Renewals, open_snapshots::OpenSnapshots, open_transactions::OpenTransactions,
-    read_lease_cache::ReadLeaseCache,
-};
+use open_snapshots::OpenSnapshots;
+use open_transactions::OpenTransactions;
+use read_lease_cache::ReadLeaseCache;
+use renewals::Renewals;
 
 /// State shared by the clones of a client and the driver of their calls: counters, open snapshots
 /// and open transactions.

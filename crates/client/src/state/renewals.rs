@@ -45,7 +45,7 @@ impl Renewals {
     /// # Errors
     ///
     /// [`ClientError::NoResources`] if the thread can't start.
-    pub(super) fn add(&self, id: LeaseId, renew: Renew, sent: Instant) -> Result<(), ClientError> {
+    pub(crate) fn add(&self, id: LeaseId, renew: Renew, sent: Instant) -> Result<(), ClientError> {
         let mut timetable = self.0.lock();
         match &timetable.thread {
             Some(thread) => drop(thread.unpark()),
@@ -63,7 +63,7 @@ impl Renewals {
     }
 
     /// Starts no further renewal of a lease.
-    pub(super) fn remove(&self, id: LeaseId) {
+    pub(crate) fn remove(&self, id: LeaseId) {
         let mut timetable = self.0.lock();
         timetable.remove(id);
         if let Some(thread) = timetable.thread.as_ref().filter(|_| timetable.leases.is_empty()) {

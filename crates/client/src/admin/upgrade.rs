@@ -8,8 +8,7 @@ use palisade_map::Endpoint;
 use palisade_wire::{ClusterVersion, NodeVersions, Operation, Outcome, PeerAddress};
 use tokio::time::timeout;
 
-use super::connect_error::DialError;
-use crate::{Client, ClientError, error::unexpected};
+use crate::{Client, ClientError, error::unexpected, remote::connect_error::DialError};
 
 /// Returns the versions of a shard. Needs a Tokio runtime.
 ///

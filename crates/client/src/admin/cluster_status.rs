@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use palisade_clock::BoundSource;
 use palisade_wire::{ClockProblem, NodeId};
 
-use crate::{BlockingClient, Client, ClientError, NodeStatus, Topology, transport::block_on};
+use crate::{Client, ClientError, NodeStatus, Topology};
 
 /// The nodes and ranges of a cluster, and the status of each node. A database in this process is
 /// one node.
@@ -80,29 +80,5 @@ impl Client {
         let clocks = clocks.collect();
         let nodes = nodes.into_iter().map(NodeStatus::of).collect();
         Ok(ClusterStatus { topology: self.internal().released(topology), nodes, clocks })
-    }
-}
-
-impl BlockingClient {
-    /// Returns the state of the whole cluster, like [`Client::cluster_status`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::status`].
-    ///
-    /// # Panics
-    ///
-    /// As for [`Client::status`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use palisade::*; let client = open_blocking("mem:")?;
-    /// let status = client.cluster_status()?;
-    /// assert_eq!((status.nodes().len(), status.unreachable_nodes().count()), (1, 0));
-    /// # Ok::<(), Error>(())
-    /// ```
-    pub fn cluster_status(&self) -> Result<ClusterStatus, ClientError> {
-        block_on(self.inner().cluster_status())
     }
 }

@@ -8,7 +8,7 @@ use palisade_wire::{
     CompactionProgress, CompactionState, NodeId, NodeStatus, Outcome, PeerAddress,
 };
 
-use crate::{BlockingClient, Client, ClientError, error::unexpected, transport::block_on};
+use crate::{Client, ClientError, error::unexpected};
 
 /// The least time limit of a request for the progress, which a shard holds for a while.
 const LEAST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -103,25 +103,6 @@ impl Client {
         let members = topology.ranges.nodes().iter().filter(|known| !known.is_removed);
         let unreachable_nodes = members.map(|known| known.node).filter(is_unreachable).collect();
         Ok(Compaction { nodes, unreachable_nodes, outdated_nodes })
-    }
-}
-
-impl BlockingClient {
-    /// Returns the disk space of deleted and overwritten rows, like [`Client::compact`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::compact`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use palisade::*; let client = open_blocking("mem:")?;
-    /// assert!(client.compact()?.is_complete());
-    /// # Ok::<(), Error>(())
-    /// ```
-    pub fn compact(&self) -> Result<Compaction, ClientError> {
-        block_on(self.inner().compact())
     }
 }
 

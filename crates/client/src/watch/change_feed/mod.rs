@@ -15,14 +15,12 @@
 //!
 //! See `docs/design/feeds.md`.
 
-mod blocking;
 mod catalog;
 mod error;
 mod info;
 mod reader;
 mod records;
 
-pub use blocking::BlockingChangeFeed;
 pub use error::ChangeFeedError;
 pub use info::{ChangeFeedInfo, ChangeFeedOptions, ChangeFeedState};
 pub use reader::{ChangeFeed, CommittedTransaction};

@@ -8,9 +8,10 @@ use tokio::{
     task::coop::unconstrained,
 };
 
-use super::{access::Access, dialer::Dialer, driver::Driver, handle::Remote, resolver::Resolver};
 use crate::{
-    Client, ClientBuilder, ClientError, ClientOptions, ClientState, entropy::fresh_session,
+    Client, ClientBuilder, ClientError, ClientOptions, ClientState,
+    entropy::fresh_session,
+    remote::{access::Access, dialer::Dialer, driver::Driver, handle::Remote, resolver::Resolver},
     transport::Target,
 };
 

@@ -1,0 +1,9 @@
+//! Reads and writes outside of transactions.
+
+mod arithmetic;
+mod read_leases;
+mod reads;
+pub(crate) mod rows;
+pub(crate) mod scan;
+pub(crate) mod snapshot;
+mod writes;
