@@ -12,7 +12,9 @@ use palisade_salvage::Directory;
 use palisade_shard::{history_us_for, stored_ranges};
 use palisade_wal::files::IDENTITY;
 
-use crate::{Failure, address::Address, connection::Connection, failed, key, output::print_error};
+use crate::{
+    Failure, address::Address, connection::Connection, failed, output::print_error, security::key,
+};
 
 /// Longer than any command runs, and than any program keeps replaced versions: ten years.
 const UNLIMITED_S: u64 = 10 * 365 * 24 * 60 * 60;

@@ -6,14 +6,7 @@
 
 mod address;
 mod allocator;
-mod backup;
-mod backup_files;
-mod bench;
-mod cert;
-mod chaos;
-mod check;
-mod compact;
-mod compare;
+mod cluster;
 mod completion;
 mod connection;
 mod credential_file;
@@ -21,42 +14,21 @@ mod credentials;
 mod data;
 mod database;
 mod decoding;
-mod dev;
-mod doctor;
 mod file_argument;
 mod ids;
-mod init;
-mod key;
+mod key_arguments;
 mod lifetime;
-mod lock;
-mod mode_switch;
-mod moves;
+mod measure;
+mod modes;
 mod new_files;
-mod node;
-mod node_file;
+mod offline;
 mod output;
-mod range;
-mod range_changes;
-mod range_list;
-mod range_replicas;
-mod recover;
 #[cfg(test)]
 mod reference;
-mod repair;
+mod security;
 mod signals;
-mod sim;
 mod start;
-mod status;
-mod status_json;
-mod status_summary;
-mod storage;
-mod suite;
-mod survey;
-mod transfer;
-mod upgrade;
-mod users;
 mod version;
-mod wal;
 
 use std::process::ExitCode;
 
@@ -81,7 +53,7 @@ struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a local cluster until Ctrl-C
-    Dev(dev::Arguments),
+    Dev(cluster::dev::Arguments),
     /// Store a value under a key
     Put(data::put::Arguments),
     /// Print the value of a key; exit status 1 if it is absent
@@ -98,56 +70,56 @@ enum Command {
     /// Create, read, list and delete change feeds: durable positions in the changes of keys
     Feed(data::feed::Arguments),
     /// Run a command while holding a lock, and return its exit status
-    Lock(lock::Arguments),
+    Lock(data::lock::Arguments),
     /// Run the command of `palisade lock`, which starts this
     #[command(hide = true)]
-    Supervise(lock::supervisor::Arguments),
+    Supervise(data::lock::supervisor::Arguments),
     /// Store the rows of a file of JSON lines or CSV
     Import(data::import::Arguments),
     /// Write the rows of one snapshot as JSON lines or CSV
     Export(data::export::Arguments),
     /// Show the state of a running cluster; exit status 1 if it is not healthy
-    Status(status::Arguments),
+    Status(cluster::status::Arguments),
     /// Write the config files, the secret and the certificates of a new cluster
-    Init(init::Arguments),
+    Init(cluster::init::Arguments),
     /// Run one node from a config file until SIGTERM or Ctrl-C
     Start(start::Arguments),
     /// Check what on this machine would make a node slow or unsafe
-    Doctor(doctor::Arguments),
+    Doctor(cluster::doctor::Arguments),
     /// Create the secret of a cluster, or derive keys for its clients
-    Key(key::Arguments),
+    Key(security::key::Arguments),
     /// Create an authority, and issue, renew and show certificates for TLS
-    Cert(cert::command::Arguments),
+    Cert(security::cert::command::Arguments),
     /// Manage users, their tokens and their certificates
-    User(users::user::Arguments),
+    User(security::users::user::Arguments),
     /// Manage roles, and the keys that they may read and write
-    Role(users::role::Arguments),
+    Role(security::users::role::Arguments),
     /// Back up a database, and restore or verify backups
-    Backup(backup::Arguments),
+    Backup(data::backup::Arguments),
     /// List, add, drain and remove nodes
-    Node(node::Arguments),
+    Node(cluster::node::Arguments),
     /// List, move and transfer ranges
-    Range(range::Arguments),
+    Range(cluster::range::Arguments),
     /// Complete a rolling upgrade
-    Upgrade(upgrade::Arguments),
+    Upgrade(cluster::upgrade::Arguments),
     /// Continue a cluster whose majority is lost for good; may lose data
-    Recover(recover::Arguments),
+    Recover(cluster::recover::Arguments),
     /// Return unused disk space, or inspect or repair the data of a stopped node
-    Storage(storage::Arguments),
+    Storage(offline::storage::Arguments),
     /// Inspect a log on disk
-    Wal(wal::Arguments),
+    Wal(offline::wal::Arguments),
     /// Measure a workload on a new cluster, a running one or an embedded database
-    Bench(bench::Arguments),
+    Bench(measure::bench::Arguments),
     /// Measure both replication modes on this machine, and say which to choose when (two minutes)
-    Compare(compare::Arguments),
+    Compare(measure::compare::Arguments),
     /// Run the standard set of benchmarks on this machine, and write one report (ten minutes)
-    Suite(suite::Arguments),
+    Suite(measure::suite::Arguments),
     /// Test a hypothesis on a new local cluster, under load and faults
-    Chaos(chaos::Arguments),
+    Chaos(measure::chaos::Arguments),
     /// Check a recorded history
-    Check(check::Arguments),
+    Check(measure::check::Arguments),
     /// Simulate whole clusters under faults in virtual time
-    Sim(sim::Arguments),
+    Sim(measure::sim::Arguments),
     /// Print the script with which a shell completes these commands
     Completion(completion::Arguments),
 }
@@ -181,33 +153,33 @@ fn main() -> ExitCode {
         Command::Scan(arguments) => interruptible(data::scan::run(arguments)),
         Command::Watch(arguments) => interruptible(data::watch::run(arguments)),
         Command::Feed(arguments) => interruptible(data::feed::run(arguments)),
-        Command::Lock(arguments) => block_on(lock::run(arguments)),
-        Command::Supervise(arguments) => block_on(lock::supervisor::run(arguments)),
+        Command::Lock(arguments) => block_on(data::lock::run(arguments)),
+        Command::Supervise(arguments) => block_on(data::lock::supervisor::run(arguments)),
         Command::Import(arguments) => data::import::run(arguments),
         Command::Export(arguments) => interruptible(data::export::run(arguments)),
-        Command::Dev(arguments) => dev::run(&arguments),
-        Command::Init(arguments) => init::run(&arguments),
-        Command::Compare(arguments) => signals::stoppable(compare::run(arguments)),
-        Command::Bench(arguments) => bench::run(arguments),
-        Command::Chaos(arguments) => chaos::run(arguments),
-        Command::Suite(arguments) => suite::run(&arguments),
-        Command::Check(arguments) => check::run(&arguments),
+        Command::Dev(arguments) => cluster::dev::run(&arguments),
+        Command::Init(arguments) => cluster::init::run(&arguments),
+        Command::Compare(arguments) => signals::stoppable(measure::compare::run(arguments)),
+        Command::Bench(arguments) => measure::bench::run(arguments),
+        Command::Chaos(arguments) => measure::chaos::run(arguments),
+        Command::Suite(arguments) => measure::suite::run(&arguments),
+        Command::Check(arguments) => measure::check::run(&arguments),
         Command::Start(arguments) => start::run(&arguments),
-        Command::Sim(arguments) => sim::run(&arguments),
-        Command::Status(arguments) => interruptible(status::run(arguments)),
-        Command::Range(arguments) => interruptible(range::run(arguments)),
-        Command::Node(arguments) => interruptible(node::run(arguments)),
-        Command::Recover(arguments) => interruptible(recover::run(arguments)),
-        Command::Upgrade(arguments) => interruptible(upgrade::run(arguments)),
-        Command::Backup(arguments) => backup::run(arguments),
-        Command::Doctor(arguments) => interruptible(doctor::run(&arguments)),
-        Command::Storage(arguments) => storage::run(&arguments),
-        Command::Wal(arguments) => wal::run(&arguments),
-        Command::Key(arguments) => key::run(&arguments),
-        Command::Cert(arguments) => cert::command::run(arguments),
+        Command::Sim(arguments) => measure::sim::run(&arguments),
+        Command::Status(arguments) => interruptible(cluster::status::run(arguments)),
+        Command::Range(arguments) => interruptible(cluster::range::run(arguments)),
+        Command::Node(arguments) => interruptible(cluster::node::run(arguments)),
+        Command::Recover(arguments) => interruptible(cluster::recover::run(arguments)),
+        Command::Upgrade(arguments) => interruptible(cluster::upgrade::run(arguments)),
+        Command::Backup(arguments) => data::backup::run(arguments),
+        Command::Doctor(arguments) => interruptible(cluster::doctor::run(&arguments)),
+        Command::Storage(arguments) => offline::storage::run(&arguments),
+        Command::Wal(arguments) => offline::wal::run(&arguments),
+        Command::Key(arguments) => security::key::run(&arguments),
+        Command::Cert(arguments) => security::cert::command::run(arguments),
         // It may block on standard input, where a handler of Ctrl-C would not run.
-        Command::User(arguments) => block_on(users::user::run(arguments)),
-        Command::Role(arguments) => interruptible(users::role::run(arguments)),
+        Command::User(arguments) => block_on(security::users::user::run(arguments)),
+        Command::Role(arguments) => interruptible(security::users::role::run(arguments)),
         Command::Completion(arguments) => completion::run(&arguments),
     };
     match result {

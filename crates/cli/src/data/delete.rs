@@ -6,11 +6,11 @@ use clap::Args;
 use palisade::Commit;
 use serde_json::json;
 
-use super::keys::{Selection, Spelling};
 use crate::{
     Failure,
     database::{Access, Database},
     failed,
+    key_arguments::{Selection, Spelling},
     output::Output,
 };
 

@@ -12,7 +12,6 @@ use palisade::{Client, ClientError, Row, Span, Timestamp};
 
 use super::{
     formats::{csv_writer, format::Format, json::JsonRow, text},
-    keys::{Selection, Spelling},
     progress::Progress,
 };
 use crate::{
@@ -20,6 +19,7 @@ use crate::{
     database::{Access, Database},
     failed,
     file_argument::is_stream,
+    key_arguments::{Selection, Spelling},
     output::{Output, json_line, print_bytes},
 };
 

@@ -13,12 +13,13 @@ use palisade::{
 use palisade_backup::{FeedFile, FeedFileError, FeedLines};
 use serde_json::{Value, json};
 
-use super::keys::{Selection, Spelling};
 use crate::{
     Failure,
     database::{Access, Database},
     escape::{escape, strings},
-    failed, ids, lifetime,
+    failed, ids,
+    key_arguments::{Selection, Spelling},
+    lifetime,
     output::{Output, print_bytes, print_error},
 };
 

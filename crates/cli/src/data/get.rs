@@ -8,12 +8,13 @@ use std::{
 use clap::Args;
 use palisade::Versioned;
 
-use super::{formats::json::JsonRow, keys::Spelling};
+use super::formats::json::JsonRow;
 use crate::{
     Failure,
     database::{Access, Database},
     escape::{escape, is_control},
     failed,
+    key_arguments::Spelling,
     output::{Output, print_bytes, print_line},
 };
 

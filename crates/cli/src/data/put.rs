@@ -11,13 +11,14 @@ use clap::Args;
 use palisade::{Bytes, MAX_VALUE_BYTES};
 use serde_json::json;
 
-use super::keys::{Spelling, check_value};
 use crate::{
     Failure,
     database::{Access, Database},
     failed,
     file_argument::is_stream,
-    interruptible, lifetime,
+    interruptible,
+    key_arguments::{Spelling, check_value},
+    lifetime,
     output::{Output, print_error},
 };
 

@@ -6,15 +6,13 @@ use clap::Args;
 use palisade::{Client, Row};
 use serde_json::json;
 
-use super::{
-    formats::{json::JsonRow, text},
-    keys::{Selection, Spelling},
-};
+use super::formats::{json::JsonRow, text};
 use crate::{
     Failure,
     database::{Access, Database},
     escape::escape,
     failed,
+    key_arguments::{Selection, Spelling},
     output::{Output, json_line, print_bytes},
 };
 

@@ -6,12 +6,12 @@ use clap::Args;
 use palisade::{ClientError, Expiry};
 use serde_json::json;
 
-use super::keys::Spelling;
 use crate::{
     Failure,
     database::{Access, Database},
     escape::escape,
     failed,
+    key_arguments::Spelling,
     output::Output,
 };
 

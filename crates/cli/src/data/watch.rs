@@ -6,18 +6,16 @@ use clap::Args;
 use palisade::{ClientOptions, DataChange, Span, Timestamp, Watch, WatchEvent};
 use serde_json::{Value, json};
 
-use super::{
-    formats::{
-        json::{JsonRow, strings},
-        text,
-    },
-    keys::{Selection, Spelling},
+use super::formats::{
+    json::{JsonRow, strings},
+    text,
 };
 use crate::{
     Failure,
     connection::Connection,
     escape::escape,
     failed, ids,
+    key_arguments::{Selection, Spelling},
     output::{Output, json_line, print_bytes, print_error},
 };
 

@@ -6,8 +6,8 @@ use palisade::Bytes;
 use palisade_wire::is_system_key;
 
 use crate::{
-    data::keys::{check_key, check_value},
     escape::unescape,
+    key_arguments::{check_key, check_value},
 };
 
 /// Receives the warnings of a reader.

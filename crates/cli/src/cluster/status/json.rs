@@ -1,0 +1,47 @@
+//! The output of `palisade status --json`.
+
+use palisade_clock::BoundSource;
+use palisade_wire::{ClockStatus, LoadStatus, NodeId, NodeStatus, ShardStatus};
+use serde::Serialize;
+
+use crate::cluster::upgrade::Versions;
+
+#[derive(Debug, Serialize)]
+struct Node<'a> {
+    node: NodeId,
+    shards: Vec<Shard<'a>>,
+    versions: serde_json::Value,
+}
+
+#[derive(Debug, Serialize)]
+struct Shard<'a> {
+    #[serde(flatten)]
+    status: &'a ShardStatus,
+    clock: Option<&'a ClockStatus>,
+    loads: &'a [LoadStatus],
+    /// Deprecated: `clock_bound_source` in the words of release 1.
+    #[serde(rename = "clock_voucher")] // a released name
+    deprecated_source: &'static str,
+}
+
+/// Returns the status of the nodes that answer, with their versions.
+pub(crate) fn to_json(nodes: &[NodeStatus], versions: &Versions) -> String {
+    let nodes = nodes.iter().map(|NodeStatus { node, shards }| Node {
+        node: *node,
+        shards: shards.iter().map(Shard::of).collect(),
+        versions: versions.json_of(*node),
+    });
+    serde_json::to_string_pretty(&nodes.collect::<Vec<_>>()).expect("a status always encodes")
+}
+
+impl<'a> Shard<'a> {
+    fn of(status: &'a ShardStatus) -> Self {
+        let deprecated_source = match status.clock_bound_source {
+            BoundSource::Config | BoundSource::Cluster => "config",
+            BoundSource::Kernel => "kernel",
+            BoundSource::ClockBound => "clockbound",
+            BoundSource::Unknown => "nobody", // a released name
+        };
+        Self { status, clock: status.clock.as_ref(), loads: &status.loads, deprecated_source }
+    }
+}

@@ -1,0 +1,134 @@
+//! Grants as arguments, as text and as JSON.
+
+use std::{collections::BTreeSet, ffi::OsString};
+
+use clap::{ArgGroup, Args};
+use palisade::{Bytes, table_prefixes};
+use palisade_access::Grant;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Failure,
+    escape::{escape, unescape},
+    key_arguments::Spelling,
+};
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("rights").multiple(true).required(true)))]
+#[command(group(ArgGroup::new("access").multiple(true).requires("keys")))]
+#[command(group(ArgGroup::new("keys").multiple(true).requires("access")))]
+pub(super) struct GrantArguments {
+    /// Reading and watching the keys
+    #[arg(long, groups = ["rights", "access"])]
+    read: bool,
+    /// Writing and deleting the keys. It does not include reading
+    #[arg(long, groups = ["rights", "access"])]
+    write: bool,
+    /// The keys that begin with this; may be repeated
+    #[arg(long, group = "keys")]
+    prefix: Vec<OsString>,
+    /// The rows, indexes and schema of a typed table; may be repeated
+    #[arg(long, value_name = "NAME", group = "keys")]
+    table: Vec<String>,
+    /// All keys
+    #[arg(long, group = "keys", conflicts_with_all = ["prefix", "table"])]
+    all_keys: bool,
+    /// Changing nodes, ranges, users and roles
+    #[arg(long, group = "rights")]
+    administer: bool,
+    #[command(flatten)]
+    spelling: Spelling,
+}
+
+impl GrantArguments {
+    /// Returns each of the grants once.
+    pub(super) fn grants(&self) -> Result<BTreeSet<Grant>, Failure> {
+        let mut grants = BTreeSet::from_iter(self.administer.then_some(Grant::Administer));
+        for prefix in self.prefixes()? {
+            grants.extend(self.read.then(|| Grant::Read(prefix.clone())));
+            grants.extend(self.write.then_some(Grant::Write(prefix)));
+        }
+        Ok(grants)
+    }
+
+    fn prefixes(&self) -> Result<Vec<Bytes>, Failure> {
+        // An unset variable in a script would select all keys.
+        if self.prefix.iter().any(|prefix| prefix.is_empty()) {
+            return Err(Failure::Usage(
+                "--prefix is empty: give it a value, or use --all-keys".into(),
+            ));
+        }
+        if self.table.iter().any(String::is_empty) {
+            return Err(Failure::Usage("--table is empty: give it the name of a table".into()));
+        }
+        let typed = self.prefix.iter().map(|prefix| self.spelling.bytes("the prefix", prefix));
+        let of_tables = self.table.iter().flat_map(|name| table_prefixes(name));
+        typed.chain(of_tables.chain(self.all_keys.then(Bytes::new)).map(Ok)).collect()
+    }
+}
+
+/// Returns true if two grants give the same right, and share a key if they have any.
+pub(super) fn overlap(one: &Grant, other: &Grant) -> bool {
+    match (one, other) {
+        (Grant::Read(one), Grant::Read(other)) | (Grant::Write(one), Grant::Write(other)) => {
+            one.starts_with(other) || other.starts_with(one)
+        }
+        _ => one == other,
+    }
+}
+
+/// Describes grants in order. Those that together cover a typed table become one line.
+pub(super) fn describe<'a>(grants: impl IntoIterator<Item = &'a Grant>) -> Vec<String> {
+    let grants: BTreeSet<_> = grants.into_iter().collect();
+    let lines =
+        grants.iter().map(|it| describe_table(it, &grants).unwrap_or_else(|| it.to_string()));
+    let mut lines: Vec<_> = lines.collect();
+    lines.dedup();
+    lines
+}
+
+/// Describes the table of which `grant` covers a part, if `all` covers its other parts.
+fn describe_table(grant: &Grant, all: &BTreeSet<&Grant>) -> Option<String> {
+    let (verb, prefix, same_right): (_, _, fn(Bytes) -> Grant) = match grant {
+        Grant::Read(prefix) => ("read", prefix, Grant::Read),
+        Grant::Write(prefix) => ("write", prefix, Grant::Write),
+        Grant::Administer => return None,
+    };
+    let name = str::from_utf8(prefix.split(|byte| *byte == 0).next()?).ok()?;
+    let parts: Vec<_> = table_prefixes(name).into_iter().map(same_right).collect();
+    let is_whole = parts.contains(grant) && parts.iter().all(|part| all.contains(part));
+    is_whole.then(|| format!("{verb} table {name:?}"))
+}
+
+/// Grants in JSON. The prefixes are escaped, and the empty one covers all keys.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct JsonGrants {
+    read: Vec<String>,
+    write: Vec<String>,
+    administer: bool,
+}
+
+impl JsonGrants {
+    pub(super) fn of<'a>(grants: impl IntoIterator<Item = &'a Grant>) -> Self {
+        let mut json = Self::default();
+        for grant in grants {
+            match grant {
+                Grant::Read(prefix) => json.read.push(escape(prefix)),
+                Grant::Write(prefix) => json.write.push(escape(prefix)),
+                Grant::Administer => json.administer = true,
+            }
+        }
+        json
+    }
+
+    pub(super) fn parse(&self) -> Result<BTreeSet<Grant>, String> {
+        let prefix = |text: &String| match unescape(text.as_bytes()) {
+            Ok(bytes) => Ok(Bytes::from(bytes)),
+            Err(cause) => Err(format!("the prefix {text:?}: {cause}")),
+        };
+        let read = self.read.iter().map(|text| prefix(text).map(Grant::Read));
+        let write = self.write.iter().map(|text| prefix(text).map(Grant::Write));
+        read.chain(write).chain(self.administer.then_some(Ok(Grant::Administer))).collect()
+    }
+}
