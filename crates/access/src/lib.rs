@@ -9,14 +9,13 @@
 //!
 //! Left out: verifying certificates, storing the policy, and passing it between shards.
 
-mod identity;
 mod policy;
 mod rights;
 
-pub use identity::{Identity, LoginMethod};
 pub use policy::{
     ADMIN_ROLE, CLIENT_ROLE, CertificateFacts, Credential, Grant, Login, MAX_CHANGES,
     MAX_NAME_BYTES, MAX_POLICY_BYTES, Policy, PolicyCall, PolicyChange, PolicyError, PolicyLimit,
     PolicyReply, PolicyRequest, PolicyUpdate, PublicKeyHash, Role, TokenInfo, User, check_name,
+    identity::{Identity, LoginMethod},
 };
 pub use rights::{Denial, KeySet, Rights, request_kind};

@@ -8,7 +8,7 @@ use std::{
 use futures_util::TryFutureExt;
 use palisade_clock::Timestamp;
 use palisade_router::Call;
-use palisade_wire::{BytesLike, CommitProtocol, KeySpan, Outcome, SessionId, TxnId};
+use palisade_wire::{CommitProtocol, Outcome, SessionId, TxnId};
 
 use crate::{
     ClientBuilder, ClientError, ClientOptions, ClientState, InProcess,

@@ -13,6 +13,7 @@
 
 mod access;
 mod config;
+mod connections;
 mod duties;
 mod duty_reports;
 mod executor;
@@ -27,6 +28,7 @@ mod net;
 mod node;
 mod planted;
 mod process_metrics;
+mod quota;
 mod reactor;
 mod secrets;
 mod shard_command;
@@ -38,14 +40,13 @@ mod tls;
 mod versions;
 mod web;
 
-pub use access::{
-    audit::AuditError,
-    config::{AuditConfig, LimitsConfig},
-};
+pub use access::audit::AuditError;
 pub use config::{
     ClockConfig, ClockSourceConfig, Config, ConfigError, ConfigFile, DEFAULT_CLIENT_PORT,
     HttpConfig, ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig, NodeConfig,
-    PORT_DISTANCE, TlsConfig, TlsMode, new_cluster_id,
+    PORT_DISTANCE, TlsConfig, TlsMode,
+    access::{AuditConfig, LimitsConfig},
+    new_cluster_id,
 };
 pub use memory::JEMALLOC_SETTINGS;
 pub use net::network::ListenError;

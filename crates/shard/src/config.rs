@@ -9,7 +9,7 @@ use palisade_wal::WalError;
 use palisade_wire::{PeerAddress, RangeId, WireError};
 use thiserror::Error;
 
-use crate::{TestFault, throttle::log_room::LogRoom};
+use crate::{TestFault, room::log_room::LogRoom};
 
 /// Fewest entries between two comparisons of a range's replicas in production.
 pub const COMPARE_ENTRIES: u64 = 64 * 1024;

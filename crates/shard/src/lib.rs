@@ -11,12 +11,14 @@
 //! - A reply that reveals a commit leaves only after the commit's timestamp has passed.
 //! - The number of pending requests is bounded. Each is answered or rejected exactly once.
 
+mod budget;
 mod bundles;
 mod clock_health;
 mod cluster;
 mod cold_read;
 mod config;
 mod fault;
+mod full_shards;
 mod group;
 mod inspection;
 mod load;
@@ -28,10 +30,12 @@ mod protocol;
 mod range_table;
 mod recorded_bounds;
 mod recovery;
+mod registration;
 mod replay;
 mod replica;
 mod replicas;
 mod requests;
+mod room;
 mod runtime;
 mod shard;
 mod snapshot;
@@ -43,11 +47,7 @@ mod view;
 mod work;
 
 pub use clock_health::ClockReport;
-pub use cluster::{
-    lineage::{Mark, Marks, RecordedMarks},
-    policy_exchange::POLICY_TRUST_US,
-    refusal::{RefusalCause, WrongSize},
-};
+pub use cluster::policy_exchange::POLICY_TRUST_US;
 pub use cold_read::{ColdRow, ReadNow};
 pub use config::{
     COMPARE_ENTRIES, DamagedTable, IDLE_US, LogCounters, MEMORY_RETENTION_US, ShardConfig,
@@ -72,19 +72,23 @@ pub use protocol::{
     policy_messages::{NodePolicy, PolicyClaim},
     range_messages::{RangeEnvelope, RangeMessage},
 };
+pub use registration::{
+    refusal::{RefusalCause, WrongSize},
+    rollback::{Mark, Marks, RecordedMarks},
+};
 pub use replay::{Recovered, ReplayError, Replayed, record_of};
 pub use requests::inbox::Inbox;
+pub use room::{
+    log_room::{Growth, Intake, LogRoom, LogSpace, Removal},
+    thresholds::LOG_RESERVE_BYTES,
+    usage::StateSize,
+};
 pub use runtime::{LOG_AHEAD_BYTES, RecoveryError, Runtime, ShardLog};
 pub use shard::Shard;
 pub use snapshot::SNAPSHOT_PART_BYTES;
 pub use stopped::{
     Cut, Loss, LossKind, Rewriter, ShardRecord, StoppedError, StoppedLog, StoppedRange,
     decide_transactions,
-};
-pub use throttle::{
-    log_room::{Growth, Intake, LogRoom, LogSpace, Removal},
-    thresholds::LOG_RESERVE_BYTES,
-    usage::StateSize,
 };
 pub use turn::{ConnectionId, Damage, Input, Notices, ShardEffects};
 pub use view::ReplicaView;

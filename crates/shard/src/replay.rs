@@ -11,11 +11,8 @@ use thiserror::Error;
 
 use crate::{
     TestFault,
-    cluster::{
-        admission::{Admission, ShardRecord},
-        lineage::RecordedMarks,
-    },
     recorded_bounds::take_bounds,
+    registration::{Registration, ShardRecord, rollback::RecordedMarks},
 };
 
 /// The group number of the shard's own records.
@@ -175,7 +172,7 @@ impl Replayed {
     ///
     /// [`WireError`] if the shard's record can't be decoded. Not retryable.
     pub fn shape(&self) -> Result<Option<Shape>, WireError> {
-        self.shard.clone().map_or(Ok(None), Admission::shape_in)
+        self.shard.clone().map_or(Ok(None), Registration::shape_in)
     }
 
     /// Returns how far the log has come, and how far it has seen those of its peers. `None` if the
@@ -185,7 +182,7 @@ impl Replayed {
     ///
     /// [`WireError`] if the shard's record can't be decoded. Not retryable.
     pub fn marks(&self) -> Result<Option<RecordedMarks>, WireError> {
-        self.shard.clone().map_or(Ok(None), Admission::marks_in)
+        self.shard.clone().map_or(Ok(None), Registration::marks_in)
     }
 
     /// Returns what the log held. Call it after all records were visited.

@@ -25,7 +25,7 @@ use crate::{
     protocol::messages::PeerBody,
     range_table::RangeTable,
     replica::Replica,
-    throttle::usage::{Demand, MemoryUse, StateSize, Tally},
+    room::usage::{Demand, MemoryUse, StateSize, Tally},
     turn::{ShardEffects, Turn},
 };
 

@@ -31,12 +31,12 @@ use crate::{
     maintenance::space::{Files, LogOrder},
     replay::{ReplayError, Replayed, record_of},
     requests::inbox::Inbox,
-    shard::Shard,
-    throttle::{
-        limits::{fit_to_limits, log_bytes_for_ranges, log_bytes_for_state},
+    room::{
         log_room::{LogRoom, LogSpace},
         thresholds::{LOG_RESERVE_BYTES, LogReserve},
     },
+    shard::Shard,
+    throttle::limits::{fit_to_limits, log_bytes_for_ranges, log_bytes_for_state},
     turn::{Input, ShardEffects},
     work::TICK_US,
 };

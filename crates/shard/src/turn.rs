@@ -9,12 +9,12 @@ use palisade_map::MapUpdate;
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
 use palisade_storage::Disk;
 use palisade_wire::{
-    ClusterVersion, Commit, Operation, Outcome, PeerAddress, RangeId, Rejection, Request, Response,
-    ShardId,
+    ClusterVersion, Operation, Outcome, PeerAddress, RangeId, Rejection, Request, Response, ShardId,
 };
 
 use crate::{
     FeedMessage,
+    budget::Budget,
     config::{DamagedTable, StopError, UnreadableEntry},
     metrics::{Metrics, RejectionStorm, SlowRequest},
     protocol::{
@@ -22,19 +22,20 @@ use crate::{
         range_messages::{RangeEnvelope, RangeMessage},
     },
     state::Scratch,
-    throttle::{
-        allowance::Allowance,
-        full_shards::FullShards,
-        install_room::InstallRoom,
-        log_room::{Growth, LogRoom},
-        thresholds::LogReserve,
-        warm_up::WarmUp,
-    },
 };
 
 /// A client's connection to this shard. The driver chooses the number, below 2^63.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConnectionId(pub u64);
+
+impl ConnectionId {
+    /// The bit of the connections that stand for peers, which pass on the requests of clients.
+    pub(crate) const PEER: u64 = 1 << 63;
+
+    pub(crate) fn is_peer(self) -> bool {
+        self.0 & Self::PEER != 0
+    }
+}
 
 /// An input of the shard.
 #[derive(Clone, Debug)]
@@ -185,24 +186,9 @@ pub(crate) struct Turn<'a> {
     pub(crate) hlc: &'a mut Hlc,
     pub(crate) peers: &'a Peers,
     pub(crate) effects: &'a mut ShardEffects,
-    /// True if no chunk is applied, because dirty rows outrun the checkpoint in progress.
-    pub(crate) holds_chunks: bool,
-    /// The bytes of large transactions that leaders may install in this interval.
-    pub(crate) installs: &'a mut Allowance,
-    pub(crate) warm_up: &'a mut WarmUp,
-    /// Whether the state of the shard may grow, such that its log can hold it.
-    pub(crate) growth: Growth,
-    pub(crate) full_shards: &'a FullShards,
-    /// What could still be appended to the log when the turn began.
-    pub(crate) log_room: &'a LogRoom,
-    pub(crate) install_room: &'a InstallRoom,
-    pub(crate) log_reserve: LogReserve,
+    pub(crate) budget: Budget<'a>,
     pub(crate) work: &'a mut Work,
     pub(crate) disk: &'a mut Disk,
-    /// Memory that is free for more rows, in bytes.
-    pub(crate) memory_left_bytes: u64,
-    /// True if the rows take much more memory than they should.
-    pub(crate) exceeds_memory: bool,
     pub(crate) metrics: &'a mut Metrics,
     pub(crate) scratch: &'a mut Scratch,
 }
@@ -211,12 +197,6 @@ impl<'a> Turn<'a> {
     /// Returns what a replication protocol needs of the turn.
     pub(crate) fn context(&self) -> Context<'a> {
         Context { now_us: self.now.monotonic_us, peers: self.peers }
-    }
-
-    /// Checks that the log still has room for a commit, which may have waited for rows or locks
-    /// since it was admitted.
-    pub(crate) fn check_log_room(&self, commit: &Commit) -> Result<(), Rejection> {
-        self.log_room.accepts_part(commit, self.log_reserve).then_some(()).ok_or(Rejection::LogFull)
     }
 
     /// Sends a message to another range.
@@ -270,4 +250,11 @@ impl<'a> Turn<'a> {
     pub(crate) fn reject(&mut self, origin: RequestOrigin, rejection: Rejection) {
         self.reply(origin, Outcome::Rejected(rejection));
     }
+}
+
+/// Returns the last timestamp below which no commit can be ordered any more: it has certainly
+/// passed, and the ceiling covers it.
+pub(crate) fn settled_ts(now: Now, ceiling_ts: Timestamp) -> Timestamp {
+    let first_ts = Timestamp::from_physical_us(now.wall.earliest_us);
+    Timestamp::from_bits(first_ts.to_bits().saturating_sub(1)).min(ceiling_ts)
 }

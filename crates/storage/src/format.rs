@@ -38,7 +38,7 @@ use palisade_wire::{
     take_bytes,
 };
 
-use crate::memtable::{AppliedWrite, KeyBounds, LiveData, RecentWrite};
+use crate::memtable::{AppliedWrite, LiveData, WriteRef};
 
 const ROW: u8 = 3;
 const DELETED: u8 = 8;
@@ -272,25 +272,7 @@ pub(crate) fn pin_item(until_ts: Timestamp) -> Bytes {
     [&[PIN][..], &until_ts.to_bits().to_le_bytes()].concat().into()
 }
 
-/// A write of the history that borrows its bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct WriteRef<'a> {
-    pub(crate) ts: Timestamp,
-    /// True for a range tombstone from `key` to `value`.
-    pub(crate) is_span: bool,
-    pub(crate) key: &'a [u8],
-    pub(crate) value: Option<&'a [u8]>,
-}
-
 impl<'a> WriteRef<'a> {
-    pub(crate) fn key(ts: Timestamp, key: &'a [u8], value: Option<&'a Bytes>) -> Self {
-        Self { ts, is_span: false, key, value: value.map(|value| &value[..]) }
-    }
-
-    pub(crate) fn span(ts: Timestamp, (begin, end): &'a KeyBounds) -> Self {
-        Self { ts, is_span: true, key: begin, value: end.as_deref() }
-    }
-
     /// Returns the part of the write that lies within `bounds`, if there is one.
     pub(crate) fn within(self, bounds: &'a Span) -> Option<Self> {
         if !self.is_span {
@@ -348,15 +330,6 @@ impl<'a> WriteRef<'a> {
 #[inline]
 fn length_of(field: &[u8]) -> [u8; 4] {
     u32::try_from(field.len()).expect("fields are far below 4 GiB").to_le_bytes()
-}
-
-impl<'a> From<RecentWrite<'a>> for WriteRef<'a> {
-    fn from(write: RecentWrite<'a>) -> Self {
-        match write {
-            RecentWrite::Key(key, version) => Self::key(version.ts, key, version.value),
-            RecentWrite::DeletedSpan(ts, bounds) => Self::span(ts, bounds),
-        }
-    }
 }
 
 /// Appends a row: a key with its newest version, or a deleted key.

@@ -8,7 +8,7 @@ use palisade_client::{Client, ClientError};
 use tokio::time::sleep;
 
 use crate::{
-    driver::Stop,
+    Stop,
     error::Cause,
     integers,
     keys::{KEYS, Keys},

@@ -29,6 +29,7 @@ mod mix;
 mod palisade_load;
 mod palisade_store;
 mod preload;
+mod stop;
 mod store;
 mod store_load;
 mod store_session;
@@ -42,7 +43,7 @@ pub use buckets::Buckets;
 pub use connector::Connector;
 pub use driver::{
     Backlog, Kind, Latencies, Measured, Moment, Outcome, Percentiles, Progress, Scenario, Schedule,
-    Session, Stop, TimeBucket, drive,
+    Session, TimeBucket, drive,
 };
 pub use error::{Cause, LoadError};
 pub use keys::Keys;
@@ -52,6 +53,7 @@ pub use mix::{Distribution, Mix, Tuning};
 pub use palisade_load::PalisadeLoad;
 pub use palisade_store::PalisadeStore;
 pub use preload::{delete_inserted, fill, preload, preload_until, read_back};
+pub use stop::Stop;
 pub use store::{Database, Store};
 pub use store_load::StoreLoad;
 pub use workload::{LargeTransaction, RowUpdate, Workload, Ycsb};

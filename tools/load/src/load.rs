@@ -6,8 +6,9 @@ use palisade_client::Client;
 use palisade_history::Operation;
 
 use crate::{
+    Stop,
     connector::Connector,
-    driver::{Measured, Moment, Schedule, Stop},
+    driver::{Measured, Moment, Schedule},
     keys::Keys,
     mix::{Mix, Tuning},
     palisade_load::PalisadeLoad,

@@ -14,11 +14,12 @@ use palisade_history::{Action, Completion, Operation, Transaction as Recorded};
 use parking_lot::Mutex;
 
 use crate::{
+    Stop,
     appends::Lists,
     bank::Audit,
     chooser::{Chooser, NativeStep, Sequences, Step},
     connector::Connector,
-    driver::{Measured, Moment, Outcome, Scenario, Schedule, Session, Stop, drive, nanos},
+    driver::{Measured, Moment, Outcome, Scenario, Schedule, Session, drive, nanos},
     error::{Cause, LoadError, completion},
     integers,
     mix::Mix,

@@ -10,7 +10,8 @@ use palisade_client::Client;
 use palisade_history::{Action, Completion, Operation};
 
 use crate::{
-    driver::{Stop, nanos},
+    Stop,
+    driver::nanos,
     error::{Cause, LoadError},
     integers,
     keys::Keys,

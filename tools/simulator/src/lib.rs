@@ -27,6 +27,7 @@ mod copies;
 mod costs;
 mod data_limits;
 mod expiry;
+mod expiry_ending;
 mod faults;
 mod feed_owner;
 mod installation;
@@ -38,6 +39,7 @@ mod network;
 mod node;
 mod operator;
 mod pages;
+mod panics;
 mod parameters;
 mod plan_counts;
 #[cfg(feature = "planted-faults")]

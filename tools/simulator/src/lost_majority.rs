@@ -22,8 +22,9 @@ use crate::{
     FaultKind, Parameters, Trace, Violation, World,
     faults::Faults,
     invariants::named,
+    panics::catch_panic,
     parameters::stream,
-    run::{await_policy, catch_panic, heal},
+    run::{await_policy, heal},
 };
 
 const SECOND_US: u64 = 1_000_000;

@@ -1,13 +1,7 @@
 //! One run: first faults, during which nothing unsafe may happen; then none, and the cluster must
 //! work again.
 
-use std::{
-    cell::RefCell,
-    collections::BTreeSet,
-    fmt,
-    panic::{self, AssertUnwindSafe},
-    sync::Once,
-};
+use std::{collections::BTreeSet, fmt};
 
 use bytes::Bytes;
 use palisade_access::Policy;
@@ -21,11 +15,12 @@ use palisade_wire::{
 use crate::{
     CommitCounts, Parameters, PlanCounts, Trace, Violation, World,
     clients::{ClientSend, put},
-    expiry::ending::await_expiry,
+    expiry_ending::await_expiry,
     faults::Faults,
     interactive::is_among_cells,
     invariants::{Policies, RETENTION, named},
     node::Node,
+    panics::catch_panic,
     progress,
     upgrade::Administrator,
     world::FIRST_OWN_CONNECTION,
@@ -473,34 +468,6 @@ fn disagreement(world: &World) -> Option<String> {
         }
     }
     None
-}
-
-thread_local! {
-    /// The message of the last panic, while the thread runs a simulation. Otherwise `None`.
-    static LAST_PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
-}
-
-/// Runs a simulation, in which a panic is a violation.
-pub(crate) fn catch_panic<T>(run: impl FnOnce() -> Result<T, Violation>) -> Result<T, Violation> {
-    silence_panics();
-    LAST_PANIC.set(Some(String::new()));
-    let result = panic::catch_unwind(AssertUnwindSafe(run));
-    let detail = LAST_PANIC.take().unwrap_or_default();
-    result.unwrap_or(Err(Violation { invariant: "assertions hold", detail }))
-}
-
-/// Keeps the panics of simulations from being printed: a panic is the result of its run.
-fn silence_panics() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let print = panic::take_hook();
-        panic::set_hook(Box::new(move |info| {
-            LAST_PANIC.with_borrow_mut(|last| match last {
-                Some(last) => *last = info.to_string(),
-                None => print(info),
-            });
-        }));
-    });
 }
 
 impl fmt::Display for Failure {

@@ -5,6 +5,7 @@ mod change;
 mod credential;
 mod directory;
 mod error;
+pub(crate) mod identity;
 mod limits;
 mod messages;
 mod numbered;

@@ -1,11 +1,10 @@
 //! Reads of the latest values.
 
 use bytes::Bytes;
-use futures_util::TryFutureExt;
 use palisade_router::{Call, ReadMode};
-use palisade_wire::{BytesLike, KeySpan, ReadKind, check_key};
+use palisade_wire::{ReadKind, check_key};
 
-use crate::{Client, ClientError, InProcess, results::Versioned};
+use crate::{Client, ClientError, results::Versioned};
 
 impl Client {
     /// Reads the latest value of a key. Strictly serializable with operations on all keys.

@@ -6,8 +6,7 @@ use palisade_router::{Call, StoredRows, add_deadlines};
 use palisade_wire::{self as wire, BytesLike, Expiry, KeySpan, Outcome};
 
 use crate::{
-    Client, ClientError, Commit, Expected, InProcess, expiry::records::LeaseConditions,
-    results::Committed,
+    Client, ClientError, Commit, Expected, expiry::records::LeaseConditions, results::Committed,
 };
 
 impl Client {

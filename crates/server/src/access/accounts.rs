@@ -8,11 +8,13 @@ use std::{
 use palisade_wire::LoginRefusal;
 
 use super::{
-    config::{LimitsConfig, limit_of},
     login::{Claim, Login},
     places::Priority,
-    quota::{Account, Quota},
     source::Source,
+};
+use crate::{
+    config::access::{LimitsConfig, limit_of},
+    quota::{Account, Quota},
 };
 
 /// The default of `in_flight_bytes_per_user`: an eighth of a shard's room for answers.

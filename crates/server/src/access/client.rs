@@ -18,9 +18,11 @@ use super::{
     audit::{Action, AuditLog, Event, Origin},
     login::{Ending, Login},
     pending::{PendingRequest, PendingRequests},
+};
+use crate::{
+    net::outbound::Outbound,
     quota::{Charge, MIN_REQUEST_BYTES, Quota},
 };
-use crate::net::outbound::Outbound;
 
 /// The number of concurrent backups of a client whose renewals are recognized.
 const REMEMBERED_BACKUPS: usize = 16;

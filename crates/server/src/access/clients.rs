@@ -12,15 +12,17 @@ use super::{
     accounts::{Accounts, Seat},
     audit::{AuditCounts, AuditLog, Event, Origin},
     client::Client,
-    config::LimitsConfig,
     login::Login,
     places::Place,
-    quota::Usage,
 };
-use crate::net::{
-    network::Network,
-    outbound::{Outbound, QueuedBytes},
-    refusals::Side,
+use crate::{
+    config::access::LimitsConfig,
+    net::{
+        network::Network,
+        outbound::{Outbound, QueuedBytes},
+        refusals::Side,
+    },
+    quota::Usage,
 };
 
 /// Time between two reviews of all logins, in microseconds. A new policy begins one at once.

@@ -5,7 +5,8 @@
 
 use slab::Slab;
 
-use super::{audit::Action, quota::Charge};
+use super::audit::Action;
+use crate::quota::Charge;
 
 /// A request that the shard has not answered.
 #[derive(Debug)]
@@ -68,7 +69,7 @@ impl PendingRequests {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::quota::{Account, Quota, Usage};
+    use crate::quota::{Account, Quota, Usage};
 
     #[test]
     fn repeated_ids_and_missing_answers_return_their_bytes() {

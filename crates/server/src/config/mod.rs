@@ -3,6 +3,7 @@
 //! `document` turns the text as people type it into plain values, `settings` are those values,
 //! `checks` finds their problems, and `file` joins the three with the data directory.
 
+pub(crate) mod access;
 mod checks;
 mod clock;
 mod document;

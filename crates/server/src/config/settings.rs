@@ -17,7 +17,7 @@ use super::{
     tls::{HttpConfig, TlsConfig, TlsMode},
 };
 use crate::{
-    access::config::{AuditConfig, LimitsConfig},
+    config::access::{AuditConfig, LimitsConfig},
     memory::available_bytes,
     reactor::ExecutorConfig,
 };

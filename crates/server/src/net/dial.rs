@@ -24,14 +24,14 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection whose peer has proved its key.
 #[derive(Debug)]
-pub(super) struct Dialed {
-    pub(super) connection: Connection,
-    pub(super) decoder: FrameDecoder,
+pub(crate) struct Dialed {
+    pub(crate) connection: Connection,
+    pub(crate) decoder: FrameDecoder,
     /// The peer's certificate, if the connection has TLS.
-    pub(super) certificate: Option<Verified>,
-    pub(super) version: ClusterVersion,
+    pub(crate) certificate: Option<Verified>,
+    pub(crate) version: ClusterVersion,
     /// This side's proof, which must be the next frame.
-    pub(super) proof: Option<Proof>,
+    pub(crate) proof: Option<Proof>,
 }
 
 impl Dialed {
@@ -40,7 +40,7 @@ impl Dialed {
     /// # Errors
     ///
     /// The refusal of either side, or the error of a connection that broke or was too slow.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         network: &Network,
         gate: &Gate,
         (to, address): (PeerAddress, &Endpoint),
@@ -55,7 +55,7 @@ impl Dialed {
         Ok(Self { connection, decoder, certificate, version, proof })
     }
 
-    pub(super) async fn send_proof(&mut self) -> Result<(), ConnectionError> {
+    pub(crate) async fn send_proof(&mut self) -> Result<(), ConnectionError> {
         if let Some(proof) = self.proof.take() {
             self.handshake().send(FrameKind::Proof, &proof).await?;
         }
@@ -63,7 +63,7 @@ impl Dialed {
     }
 
     /// Sends the proof. Returns the refusal that follows, if any.
-    pub(super) async fn refusal_after_proof(mut self) -> Option<Refusal> {
+    pub(crate) async fn refusal_after_proof(mut self) -> Option<Refusal> {
         let asking = async {
             self.send_proof().await?;
             self.handshake().receive_as_initiator().await

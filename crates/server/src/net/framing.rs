@@ -7,8 +7,10 @@ use palisade_wire::{Frame, FrameDecoder};
 use tokio::sync::Semaphore;
 
 use super::refusals::ConnectionError;
-use crate::access::quota::{Charge, Quota, Usage};
-use crate::reactor::{Reader, sleep};
+use crate::{
+    quota::{Charge, Quota, Usage},
+    reactor::{Reader, sleep},
+};
 
 /// Frames beyond this length need room before their rest is read, in bytes.
 const LONG_FRAME_BYTES: usize = 64 * 1024;
@@ -111,7 +113,7 @@ mod tests {
     use palisade_wire::{FrameKind, write_frame};
 
     use super::*;
-    use crate::{access::quota::Account, reactor::tests};
+    use crate::{quota::Account, reactor::tests};
 
     #[test]
     fn memory_of_a_long_frame_ends_with_its_charge() {

@@ -36,7 +36,7 @@ pub(crate) struct Gate {
     /// The key with which this shard connects to its peers.
     pub(crate) own_key: Option<AccessKey>,
     /// A hello that names one of these keys may prove it at a full port.
-    pub(super) admin_keys: Vec<KeyId>,
+    pub(crate) admin_keys: Vec<KeyId>,
     pub(crate) peers: Port,
     pub(crate) clients: Port,
     tls: Option<NodeTls>,
@@ -77,11 +77,11 @@ impl Gate {
         }
     }
 
-    pub(super) fn set_peer_host(&self, node: NodeId, host: Host) {
+    pub(crate) fn set_peer_host(&self, node: NodeId, host: Host) {
         self.peer_hosts.borrow_mut().insert(node, host);
     }
 
-    pub(super) fn peer_host(&self, node: NodeId) -> Option<Host> {
+    pub(crate) fn peer_host(&self, node: NodeId) -> Option<Host> {
         self.peer_hosts.borrow().get(&node).cloned()
     }
 

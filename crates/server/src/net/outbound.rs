@@ -16,7 +16,7 @@ use bytes::BytesMut;
 use palisade_base::Signal;
 use palisade_wire::{ClusterVersion, FrameKind, OpenFrame};
 
-use crate::{access::quota::Charge, reactor::Writer};
+use crate::{quota::Charge, reactor::Writer};
 
 /// Limit on the queued bytes of a slow receiver. Further frames are refused.
 const MAX_QUEUED_BYTES: usize = 64 * 1024 * 1024;
@@ -295,7 +295,7 @@ mod tests {
     use palisade_wire::{FrameDecoder, write_frame};
 
     use super::*;
-    use crate::access::quota::{Quota, Usage};
+    use crate::quota::{Quota, Usage};
 
     fn queue(shared: QueuedBytes) -> Rc<Outbound> {
         Outbound::new(shared, Quota::default().charge(Usage::Answer, 0))

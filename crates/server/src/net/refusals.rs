@@ -51,7 +51,7 @@ impl ConnectionError {
     pub(crate) const UNEXPECTED: Self = Self::Invalid(WireError::Invalid("an unexpected frame"));
 
     /// Returns true if the other side runs, and one side does not accept the other.
-    pub(super) fn is_refusal(&self) -> bool {
+    pub(crate) fn is_refusal(&self) -> bool {
         matches!(self, Self::Refused(_) | Self::Tls(_))
     }
 

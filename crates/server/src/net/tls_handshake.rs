@@ -20,7 +20,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 const RENEWAL_SPREAD_MS: u64 = 500;
 
 /// Reads until the first bytes in `received` show their protocol.
-pub(super) async fn sniff(
+pub(crate) async fn sniff(
     reader: &mut Reader,
     received: &mut BytesMut,
 ) -> Result<Opening, ConnectionError> {
@@ -76,7 +76,7 @@ pub(super) async fn connect(
 /// Runs the `work` of a connection with a peer until its session must be replaced: this node has
 /// reloaded its files, or the peer's certificate has expired or lost its authority. That is no
 /// error, because the peer may have a new certificate. The next handshake reports a true fault.
-pub(super) async fn until_outdated(
+pub(crate) async fn until_outdated(
     certificate: Option<Verified>,
     work: impl Future<Output = Result<(), ConnectionError>>,
 ) -> Result<(), ConnectionError> {

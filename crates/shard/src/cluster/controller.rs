@@ -200,7 +200,7 @@ impl Controller {
                 ControlCommand::Recover { chunk, .. } => !chunk.is_last,
                 command => matches!(command, ControlCommand::RecoverPolicy(_)),
             };
-            if is_large && !turn.log_room.accepts_failover(turn.log_reserve) {
+            if is_large && !turn.budget.accepts_failover() {
                 return;
             }
             if control.group.propose(command.to_bytes(), turn.context()).is_err() {
@@ -359,8 +359,8 @@ pub(crate) fn check_change(
 }
 
 /// Returns true if a node may be added. If the cluster began with this one alone, its
-/// configuration must name another: see `admission`.
+/// configuration must name another: see `registration`.
 fn may_add_nodes(config: &ShardConfig, cluster: &Cluster) -> bool {
     let names_others = config.nodes.iter().any(|known| known.node != config.at.node);
-    names_others || cluster.admission().has_registrars()
+    names_others || cluster.registration().has_registrars()
 }

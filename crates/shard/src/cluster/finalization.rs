@@ -58,7 +58,7 @@ impl Cluster {
     /// Returns true if this shard must not learn from a peer that its node was added. No
     /// finalization waits for a node that is added later, so that node raises its directory first.
     pub(super) fn joins_too_early(&self, peer: NodeVersions) -> bool {
-        let waits = !self.admission.is_admitted() && !self.planted.is(TestFault::JoinEarly);
+        let waits = !self.registration.is_admitted() && !self.planted.is(TestFault::JoinEarly);
         waits && peer.directory > self.upgrade.own().directory
     }
 

@@ -9,7 +9,8 @@ use crate::{
     outbox::Outbox,
     protocol::messages::{Hello, PeerBody},
     replicas::Replicas,
-    throttle::{Throttle, log_room::Intake},
+    room::log_room::Intake,
+    throttle::Throttle,
 };
 
 /// A shard whose writes have waited for this long reports its own node as lost, in microseconds.
@@ -40,10 +41,10 @@ impl Cluster {
         let intake = if states_room { throttle.intake() } else { Intake::ALL };
         throttle.full_shards_mut().record(self.me, intake);
         for (to, heartbeat) in due {
-            let (incarnation, registered) = self.admission.introduction(to);
-            let shape_checksum = self.admission.shape_checksum();
-            let is_admitted = self.admission.is_admitted();
-            let marks = self.admission.marks_for(to);
+            let (incarnation, registered) = self.registration.introduction(to);
+            let shape_checksum = self.registration.shape_checksum();
+            let is_admitted = self.registration.is_admitted();
+            let marks = self.registration.marks_for(to);
             let has_claim = marks.is_some() && self.me.shard.0 == 0;
             let hello = Hello {
                 shape_checksum,
@@ -105,7 +106,9 @@ impl Cluster {
         now: Now,
     ) -> Option<bool> {
         match body {
-            PeerBody::Hello(hello) if hello.shape_checksum != self.admission.shape_checksum() => {
+            PeerBody::Hello(hello)
+                if hello.shape_checksum != self.registration.shape_checksum() =>
+            {
                 self.other_shape = Some(from);
                 None
             }
@@ -116,7 +119,7 @@ impl Cluster {
             }
             // The session of a sender that is not linked may be that of a copy.
             _ if !body.needs_link() => self.peers.knows(from).then_some(false),
-            _ if self.admission.is_linked(from) => self.peers.observe(from, session),
+            _ if self.registration.is_linked(from) => self.peers.observe(from, session),
             _ => None,
         }
     }
@@ -135,7 +138,7 @@ impl Cluster {
         self.spreading.receive(from, hello);
         let Heartbeat { to_session, echo_us, .. } = hello.heartbeat;
         if let Some(claim) = hello.policy
-            && to_session == self.admission.session()
+            && to_session == self.registration.session()
             && (1..=now.monotonic_us).contains(&echo_us)
         {
             self.policies.receive_claim((from, echo_us), claim, outbox, now.monotonic_us);
@@ -204,15 +207,15 @@ impl Cluster {
     /// Compares logs with the sender of a heartbeat. Returns true if the heartbeat counts.
     fn meet(&mut self, from: PeerAddress, hello: &Hello, versions: NodeVersions, now: Now) -> bool {
         // Another incarnation is another log than the one that is registered for the address.
-        let is_registered = self.admission.receive(from, hello.incarnation, hello.registered);
+        let is_registered = self.registration.receive(from, hello.incarnation, hello.registered);
         if !is_registered || !self.peers.knows(from) {
             return false;
         }
-        let meeting = self.admission.receive_marks(from, hello.marks, now.monotonic_us);
+        let meeting = self.registration.receive_marks(from, hello.marks, now.monotonic_us);
         if meeting.is_reply_due {
             self.peers.hasten_heartbeat(from);
         }
-        if self.admission.refusal().is_some() {
+        if self.registration.refusal().is_some() {
             // A copy of version 19 can record its refusal only at a later version.
             self.upgrade.receive(from.node, versions);
         }

@@ -74,7 +74,7 @@ impl Cluster {
 
     /// Fences the nodes that the log records as removed. Call it at the start.
     pub(crate) fn restore_fence(&mut self, config: &mut ShardConfig, effects: &mut ShardEffects) {
-        let mut removed = self.admission.added_nodes().to_vec();
+        let mut removed = self.registration.added_nodes().to_vec();
         removed.retain(|known| known.is_removed && !self.planted.is(TestFault::ForgetFence));
         if !removed.is_empty() {
             self.install_recorded_nodes();
@@ -85,7 +85,7 @@ impl Cluster {
     /// Adds the nodes in the record to the map, which lacks them until range 0 has sent them. The
     /// record is rewritten from the map when a node changes.
     fn install_recorded_nodes(&mut self) {
-        for node in self.admission.added_nodes() {
+        for node in self.registration.added_nodes() {
             self.ranges.install(&MapUpdate::Node(node.clone()));
         }
     }
@@ -142,7 +142,7 @@ impl Cluster {
     /// Returns the state of this shard, from which a recovery is planned.
     pub(crate) fn survey(&self, replicas: &Replicas) -> Survey {
         let mut map = self.ranges.clone();
-        let recorded = self.admission.added_nodes();
+        let recorded = self.registration.added_nodes();
         let logged = replicas.get(RangeId::CONTROL).and_then(|it| it.logged_control());
         logged.iter().for_each(|logged| map.absorb(&logged.map));
         recorded.iter().for_each(|node| map.install(&MapUpdate::Node(node.clone())));
@@ -159,11 +159,12 @@ impl Cluster {
             decided_left -= replica.decided.len();
         }
         let heard = self.peers.addresses().filter(|peer| self.peers.is_heard(*peer));
-        let is_fenced = |known: &&NodeDescriptor| known.is_removed && self.admission.is_recorded();
+        let is_fenced =
+            |known: &&NodeDescriptor| known.is_removed && self.registration.is_recorded();
         Survey {
             at: self.me,
             cluster_version: self.versions().cluster.0,
-            is_admitted: self.admission.is_admitted(),
+            is_admitted: self.registration.is_admitted(),
             heard: heard.map(|peer| peer.node).collect(),
             fenced: recorded.iter().filter(is_fenced).map(|known| known.node).collect(),
             is_recovering: self.ranges.is_recovering(),

@@ -1,18 +1,15 @@
-//! A shard's place in the cluster: the range map, its peers, its admission and the cluster version.
+//! A shard's place in the cluster: the range map, its peers and the cluster version.
 
-pub(crate) mod admission;
 mod catch_up;
 pub(crate) mod controller;
 pub(crate) mod courier;
 mod finalization;
 mod heartbeats;
 mod leaderships;
-pub(crate) mod lineage;
 mod lost_majority;
 mod map_exchange;
 mod placement;
 pub(crate) mod policy_exchange;
-pub(crate) mod refusal;
 mod siblings;
 mod upgrade;
 
@@ -34,11 +31,11 @@ use crate::{
         messages::{PeerBody, PeerMessage},
         range_messages::{Greeting, RangeEnvelope, RangeMessage},
     },
+    registration::{Registration, ShardRecord},
     replay::SHARD_RECORD,
     replicas::Replicas,
     turn::{Addressed, ShardEffects},
 };
-use admission::{Admission, ShardRecord};
 use catch_up::CatchUp;
 use courier::Courier;
 pub(crate) use leaderships::Decider;
@@ -69,7 +66,7 @@ pub(crate) struct Cluster {
     first_successor: RangeId,
     /// The ranges that have retired in this turn.
     retired: Vec<RangeId>,
-    admission: Admission,
+    registration: Registration,
     /// True from the first tick after the admission on.
     was_admitted: bool,
     /// The duration of a promise to a leader.
@@ -103,29 +100,29 @@ impl Cluster {
         if began_alone && record.is_none() && names_others {
             return Err(ShardError::LostLog);
         }
-        let mut admission = Admission::new(
+        let mut registration = Registration::new(
             record,
             config.shape.clone(),
             random.u64(..),
             registrars,
             trust_empty_log,
         )?;
-        let added = admission.added_nodes().to_vec();
+        let added = registration.added_nodes().to_vec();
         if began_alone && added.iter().any(|known| !known.is_removed) && !names_others {
             return Err(ShardError::OthersNotNamed);
         }
         config.add_nodes(&added);
-        admission.set_added_nodes(added, config);
-        if let Some((configured, recorded)) = config.shape.as_ref().zip(admission.shape()) {
+        registration.set_added_nodes(added, config);
+        if let Some((configured, recorded)) = config.shape.as_ref().zip(registration.shape()) {
             configured.check_unchanged(recorded)?;
         }
         let others = config.peers().filter_map(|(peer, exists)| exists.then_some(peer));
         let timing = config.peer_timing();
-        let mut peers = Peers::new(timing, admission.session(), others, now.monotonic_us);
-        peers.inherit_promises(admission.record_promise(timing.promise_us));
-        admission.await_peers(config.at.shard, config.own_shards(), peers.addresses());
+        let mut peers = Peers::new(timing, registration.session(), others, now.monotonic_us);
+        peers.inherit_promises(registration.record_promise(timing.promise_us));
+        registration.await_peers(config.at.shard, config.own_shards(), peers.addresses());
         if config.planted.is(TestFault::TrustOlderLog) {
-            admission.lineage_mut().trust_log();
+            registration.rollback_detector_mut().trust_log();
         }
         Ok(Self {
             me: config.at,
@@ -136,8 +133,8 @@ impl Cluster {
             journal: MapJournal::default(),
             catch_up: CatchUp::new(config.round_trip_us),
             responder: RecoveryResponder::default(),
-            upgrade: Upgrade::new(admission.version()),
-            admission,
+            upgrade: Upgrade::new(registration.version()),
+            registration,
             was_admitted: false,
             promise_us: timing.promise_us,
             peers,
@@ -162,23 +159,23 @@ impl Cluster {
         &mut self.policies
     }
 
-    pub(crate) fn admission(&self) -> &Admission {
-        &self.admission
+    pub(crate) fn registration(&self) -> &Registration {
+        &self.registration
     }
 
     /// Returns true if the shard's replicas take part in their groups.
     pub(crate) fn is_admitted(&self) -> bool {
-        self.admission.is_admitted()
+        self.registration.is_admitted()
     }
 
     /// Stops taking part until the next start, because another shard of the node is refused.
     pub(crate) fn follow_refusal(&mut self, sibling: ShardId) {
-        self.admission.follow_refusal(sibling);
+        self.registration.follow_refusal(sibling);
     }
 
     /// Records that another shard of the node has checked its log. A restart waits for all of them.
     pub(crate) fn sibling_checked(&mut self, sibling: ShardId) {
-        self.admission.lineage_mut().sibling_checked(sibling);
+        self.registration.rollback_detector_mut().sibling_checked(sibling);
     }
 
     /// Takes in the greeting of another shard of the node.
@@ -188,7 +185,7 @@ impl Cluster {
         greeting: Greeting,
         effects: &mut ShardEffects,
     ) {
-        self.siblings.receive(from, greeting, &mut self.admission, &self.ranges, effects);
+        self.siblings.receive(from, greeting, &mut self.registration, &self.ranges, effects);
     }
 
     /// Returns the peer that most recently sent another shape of the cluster.
@@ -207,7 +204,12 @@ impl Cluster {
         now: Now,
     ) -> bool {
         self.advance_admission(now);
-        self.siblings.greet_first_shard(&self.admission, &self.ranges, effects, now.monotonic_us);
+        self.siblings.greet_first_shard(
+            &self.registration,
+            &self.ranges,
+            effects,
+            now.monotonic_us,
+        );
         let earlier_slowness = self.peers.slowness();
         if is_busy {
             self.peers.record_busy(now.monotonic_us);
@@ -228,7 +230,7 @@ impl Cluster {
     fn advance_admission(&mut self, now: Now) {
         if !self.was_admitted {
             // A start waits as long before it votes.
-            if self.admission.has_become_checked(self.promise_us, now.monotonic_us) {
+            if self.registration.has_become_checked(self.promise_us, now.monotonic_us) {
                 let peers: Vec<_> = self.peers.addresses().collect();
                 peers.into_iter().for_each(|peer| self.peers.hasten_heartbeat(peer));
             }
@@ -269,15 +271,15 @@ impl Cluster {
 
     /// Writes the shard's record if it has changed.
     pub(crate) fn write_record(&mut self, outbox: &mut Outbox, effects: &mut ShardEffects) {
-        self.admission.set_version(self.upgrade.own().cluster);
-        if let Some(record) = self.admission.record(outbox.appends()) {
+        self.registration.set_version(self.upgrade.own().cluster);
+        if let Some(record) = self.registration.record(outbox.appends()) {
             outbox.append(SHARD_RECORD, record, effects);
         }
     }
 
     /// Requests that the shard's record is written again, to release the head of the log.
     pub(crate) fn rewrite_record(&mut self) {
-        self.admission.rewrite();
+        self.registration.rewrite();
     }
 
     /// Writes the shard's record if the marks of peers are due. Call it after the other writes of
@@ -290,20 +292,24 @@ impl Cluster {
         now: Now,
     ) {
         let has_writes = !effects.appends.is_empty();
-        if self.admission.lineage().is_record_due(has_writes, is_stopping, now.monotonic_us) {
-            self.admission.rewrite();
+        if self.registration.rollback_detector().is_record_due(
+            has_writes,
+            is_stopping,
+            now.monotonic_us,
+        ) {
+            self.registration.rewrite();
             self.write_record(outbox, effects);
         }
     }
 
     /// Records that the shard's first `appends` writes are durable.
     pub(crate) fn set_durable(&mut self, appends: u64) {
-        self.admission.durable(appends);
+        self.registration.durable(appends);
     }
 
     /// Records that the shard's write with the number `written`, which a group made, is durable.
     pub(crate) fn group_write_durable(&mut self, written: u64) {
-        self.admission.lineage_mut().group_write_durable(written);
+        self.registration.rollback_detector_mut().group_write_durable(written);
     }
 
     /// Finds the shard for a message that a replica has addressed to a range. For a retired range,
@@ -359,7 +365,7 @@ impl Cluster {
         let RangeEnvelope { from, from_range, to_range, redirects, .. } = envelope;
         let replica = replicas.get(to_range)?;
         let is_live = self.ranges.get(from_range).is_some();
-        if !self.admission.is_admitted() || !is_live && !self.ranges.is_retired(from_range) {
+        if !self.registration.is_admitted() || !is_live && !self.ranges.is_retired(from_range) {
             return None;
         }
         if is_live && !matches!(envelope.message, RangeMessage::Reports(_) | RangeMessage::Load(_))
@@ -389,12 +395,12 @@ impl Cluster {
         effects: &mut ShardEffects,
         now: Now,
     ) {
-        sends.retain(|(to, body)| !body.needs_link() || self.admission.is_linked(*to));
+        sends.retain(|(to, body)| !body.needs_link() || self.registration.is_linked(*to));
         if sends.is_empty() {
             return;
         }
         let sent_ts = hlc.tick(now.wall);
-        let (session, own) = (self.admission.session(), self.upgrade.own());
+        let (session, own) = (self.registration.session(), self.upgrade.own());
         let message = |(to, body): (_, PeerBody)| {
             let versions = body.needs_versions().then_some(own);
             (to, PeerMessage { session, sent_ts, versions, body })

@@ -46,7 +46,7 @@ impl Cluster {
         for descriptor in ranges.ranges().iter().chain(&successors) {
             let is_successor = descriptor.range >= self.first_successor;
             let recovered = groups.remove(&descriptor.range);
-            let departure = match self.admission.departure(descriptor.range) {
+            let departure = match self.registration.departure(descriptor.range) {
                 Some((_, false)) => {
                     // The replica was dropped. Its log may have survived that.
                     removals.extend(recovered.map(|_| descriptor.range));
@@ -87,7 +87,8 @@ impl Cluster {
             |ranges: &[RangeDescriptor]| -> Vec<_> { ranges.iter().map(|it| it.range).collect() };
         let all = |map: &RangeMap| -> BTreeSet<_> {
             let planned = map.layout().plans().iter().flat_map(Plan::ranges);
-            let here = replicas.ranges().chain(self.admission.departures().map(|(range, _)| range));
+            let here =
+                replicas.ranges().chain(self.registration.departures().map(|(range, _)| range));
             planned.chain(here).chain(ids(map.ranges())).chain(ids(self.ranges.ranges())).collect()
         };
         match update {
@@ -109,7 +110,7 @@ impl Cluster {
                 };
                 // No replica was created before the floor.
                 let at_floor =
-                    (update.number == self.admission.layout_floor()).then(|| all(&self.ranges));
+                    (update.number == self.registration.layout_floor()).then(|| all(&self.ranges));
                 let planned = plan.into_iter().flat_map(Plan::ranges);
                 planned.chain(ids(&update.ranges)).chain(at_floor.unwrap_or_default()).collect()
             }
@@ -119,7 +120,7 @@ impl Cluster {
     /// Returns false while the map of a restarted shard has ranges whose replicas have retired
     /// here. An empty replica of such a range could help an old leader to a majority.
     fn knows_retirements(&self) -> bool {
-        self.ranges.layout().number() >= self.admission.layout_floor()
+        self.ranges.layout().number() >= self.registration.layout_floor()
     }
 
     /// Returns the plan of a range if it can still succeed, and this node has a part in it.
@@ -140,7 +141,7 @@ impl Cluster {
         replicas: &Replicas,
     ) -> Option<(RangeDescriptor, Vec<(RangeId, ShardId)>)> {
         // After a restart, the range may have begun long ago, and may have moved away.
-        let is_new = !replicas.contains(range) && self.admission.departure(range).is_none();
+        let is_new = !replicas.contains(range) && self.registration.departure(range).is_none();
         let plan = self.local_plan(range).filter(|_| is_new)?;
         let successor =
             plan.successors.iter().find(|it| (it.range, it.shard) == (range, self.me.shard))?;
@@ -168,10 +169,10 @@ impl Cluster {
             return;
         }
         if let Some(departure) = departure {
-            self.admission.left(range, departure);
+            self.registration.left(range, departure);
         }
-        if self.admission.departure(range).is_some() {
-            self.admission.raise_layout_floor(self.ranges.layout().number());
+        if self.registration.departure(range).is_some() {
+            self.registration.raise_layout_floor(self.ranges.layout().number());
             // A start creates the replicas of the first map, unless they have departed.
             self.retired.extend((range >= self.first_successor).then_some(range));
         }
@@ -179,7 +180,7 @@ impl Cluster {
 
     /// Forgets the departures of retired ranges. Call it once their removals are written.
     pub(crate) fn forget_retired(&mut self) {
-        self.retired.drain(..).for_each(|range| self.admission.forget_departure(range));
+        self.retired.drain(..).for_each(|range| self.registration.forget_departure(range));
     }
 
     /// Applies the node list of the range map: connects to added nodes and forgets removed ones.
@@ -199,7 +200,7 @@ impl Cluster {
         config.add_nodes(&added);
         for (peer, exists) in config.peers() {
             // A start learns a size again that was corrected since. Promises must outlast that.
-            if exists || self.admission.has_met(peer) {
+            if exists || self.registration.has_met(peer) {
                 self.peers.add(peer);
             } else {
                 self.peers.remove(peer);
@@ -209,7 +210,7 @@ impl Cluster {
         if self.versions().cluster >= ClusterVersion::RECORDED_VERSIONS {
             added.extend(self.ranges.nodes().iter().filter(|known| known.is_removed).cloned());
         }
-        self.admission.set_added_nodes(added, config);
+        self.registration.set_added_nodes(added, config);
     }
 
     /// Returns true if a node was removed from the cluster. If it is this one, it must stop.
@@ -235,7 +236,7 @@ impl Cluster {
     /// map arrive again: earlier ones may call a replica a full member that was dropped since.
     fn may_begin(&self, descriptor: &RangeDescriptor) -> bool {
         let RangeDescriptor { range, mode, epoch, .. } = *descriptor;
-        let left_in = self.admission.departure(range).map_or(0, |(departure, _)| departure.term);
+        let left_in = self.registration.departure(range).map_or(0, |(departure, _)| departure.term);
         let is_full_copy = descriptor.full_copies().contains(&self.me);
         let is_safe = left_in <= epoch && !is_full_copy;
         mode == Mode::Chain && (is_safe || self.planted.is(TestFault::ReviveReplicas))
@@ -256,7 +257,7 @@ impl Cluster {
         {
             return None;
         }
-        let left_in = self.admission.departure(range).map_or(0, |(departure, _)| departure.term);
+        let left_in = self.registration.departure(range).map_or(0, |(departure, _)| departure.term);
         let is_wanted = |known: &&RangeDescriptor| {
             let is_latest = Generation::of(left_in) <= known.generation();
             known.mode == Mode::Raft && known.is_at(self.me) && is_latest
@@ -274,12 +275,12 @@ impl Cluster {
         now: Now,
     ) -> Box<Replica> {
         let range = descriptor.range;
-        let mut departure = self.admission.returned(range);
+        let mut departure = self.registration.returned(range);
         if self.planted.is(TestFault::ForgetDepartures) {
             departure = None;
         }
         // The log of range 0 begins with the first range map.
-        let shape = self.admission.shape().filter(|_| range == RangeId::CONTROL);
+        let shape = self.registration.shape().filter(|_| range == RangeId::CONTROL);
         let first = shape.map(|shape| shape.range_map());
         let ranges = first.as_ref().unwrap_or(&self.ranges);
         let recovery = Recovery {
@@ -310,7 +311,7 @@ impl Cluster {
         work: &mut Work,
     ) {
         replicas.drop_leaving(self.me, disk, work, |range, departure| {
-            self.admission.left(range, departure);
+            self.registration.left(range, departure);
         });
     }
 }

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use palisade_map::RangeMap;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
-use super::admission::Admission;
 use crate::{
     protocol::range_messages::{Greeting, RangeEnvelope, RangeMessage},
+    registration::Registration,
     turn::ShardEffects,
 };
 
@@ -42,7 +42,7 @@ impl Siblings {
     /// Greets shard 0 of this node, if that is due.
     pub(super) fn greet_first_shard(
         &mut self,
-        admission: &Admission,
+        registration: &Registration,
         ranges: &RangeMap,
         effects: &mut ShardEffects,
         now_us: u64,
@@ -50,10 +50,10 @@ impl Siblings {
         if now_us < self.next_greeting_us {
             return;
         }
-        let pause_us = if admission.is_admitted() { ADMITTED_US } else { JOINING_US };
+        let pause_us = if registration.is_admitted() { ADMITTED_US } else { JOINING_US };
         self.next_greeting_us = now_us + pause_us;
         if may_lack_peers(self.me.shard, ranges) {
-            self.greet(PeerAddress { shard: ShardId(0), ..self.me }, admission, ranges, effects);
+            self.greet(PeerAddress { shard: ShardId(0), ..self.me }, registration, ranges, effects);
         }
     }
 
@@ -62,12 +62,12 @@ impl Siblings {
         &mut self,
         from: PeerAddress,
         Greeting { incarnation, registered, ranges_version }: Greeting,
-        admission: &mut Admission,
+        registration: &mut Registration,
         ranges: &RangeMap,
         effects: &mut ShardEffects,
     ) {
         if self.me.shard.0 > 0 {
-            admission.receive(from, incarnation, registered);
+            registration.receive(from, incarnation, registered);
             return;
         }
         // Steps of the layout that overtake each other between the shards of a node are dropped.
@@ -77,20 +77,20 @@ impl Siblings {
             effects.installs.extend(ranges.updates());
         }
         let has_size = ranges.node(self.me.node).is_some_and(|own| own.size().is_some());
-        if has_size && admission.is_admitted() {
-            admission.receive(from, incarnation, 0);
-            self.greet(from, admission, ranges, effects);
+        if has_size && registration.is_admitted() {
+            registration.receive(from, incarnation, 0);
+            self.greet(from, registration, ranges, effects);
         }
     }
 
     fn greet(
         &self,
         to: PeerAddress,
-        admission: &Admission,
+        registration: &Registration,
         ranges: &RangeMap,
         effects: &mut ShardEffects,
     ) {
-        let (incarnation, registered) = admission.introduction(to);
+        let (incarnation, registered) = registration.introduction(to);
         let greeting = Greeting { incarnation, registered, ranges_version: ranges.version() };
         effects.relays.push(RangeEnvelope {
             from: self.me,

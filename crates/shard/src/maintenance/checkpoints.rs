@@ -6,7 +6,8 @@ use palisade_wire::RangeId;
 use crate::{
     replica::{Replica, Urgency},
     replicas::Replicas,
-    throttle::{Throttle, log_room::Growth},
+    room::log_room::Growth,
+    throttle::Throttle,
     turn::Turn,
 };
 
@@ -43,7 +44,7 @@ pub(crate) fn advance_checkpoints(
     protected_ts: Timestamp,
     turn: &mut Turn<'_>,
 ) {
-    if turn.growth == Growth::Refused {
+    if turn.budget.growth == Growth::Refused {
         // The deletes of any range may have freed slots, and a follower refuses no write.
         replicas.activate_if(|replica| {
             replica.request_for_kept_changes(turn);
@@ -57,7 +58,7 @@ pub(crate) fn advance_checkpoints(
     let mut due: Vec<_> =
         due_checkpoints(later.iter().chain(earlier), replicas, throttle, turn).collect();
     due.sort_by_key(|(urgency, _)| *urgency);
-    let limit_bytes = turn.log_reserve.checkpoint_turn_bytes();
+    let limit_bytes = turn.budget.log_reserve.checkpoint_turn_bytes();
     let mut written_bytes = 0;
     for (_, range) in due {
         let replica = &replicas[range];
@@ -66,8 +67,7 @@ pub(crate) fn advance_checkpoints(
             return;
         }
         // A checkpoint frees more log than it takes, but only later. It must not fill the log.
-        let room = turn.log_room.without(written_bytes);
-        if !room.accepts_checkpoint(replica.checkpoint_left_bytes(), turn.log_reserve) {
+        if !turn.budget.accepts_checkpoint(replica.checkpoint_left_bytes(), written_bytes) {
             continue;
         }
         let replica = replicas.select_for_checkpoint(range);
@@ -94,11 +94,12 @@ fn due_checkpoints<'a>(
     throttle: &Throttle,
     turn: &Turn<'_>,
 ) -> impl Iterator<Item = (Urgency, RangeId)> {
-    let (room, can_rewrite) = (turn.log_room, throttle.can_rewrite_head(replicas));
+    let (room, can_rewrite) = (turn.budget.log_room, throttle.can_rewrite_head(replicas));
     ranges.filter_map(move |&range| {
         let replica = &replicas[range];
         let must_wait = || {
-            room.is_slow(turn.log_reserve) && replica.log_share(turn.disk).releasable_bytes == 0
+            room.is_slow(turn.budget.log_reserve)
+                && replica.log_share(turn.disk).releasable_bytes == 0
                 || room.must_rewrite_first(replica.checkpoint_left_bytes(), replicas.state_size())
         };
         let urgency = replica.checkpoint_urgency().filter(|urgency| match urgency {

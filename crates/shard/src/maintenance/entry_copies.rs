@@ -78,14 +78,13 @@ impl EntryCopies {
         turn: &mut Turn<'_>,
     ) -> bool {
         let mut written_bytes = 0;
-        while written_bytes < turn.log_reserve.checkpoint_turn_bytes()
+        while written_bytes < turn.budget.log_reserve.checkpoint_turn_bytes()
             && (written_bytes == 0 || turn.work.is_left())
             && let Some((range, index)) = self.next_indexes.pop_first()
         {
-            let room = turn.log_room.without(written_bytes);
             let entry = replicas.get(range).and_then(|replica| replica.entry_to_copy(index));
             let entry =
-                entry.filter(|it| room.accepts_checkpoint(it.log_bytes(), turn.log_reserve));
+                entry.filter(|it| turn.budget.accepts_checkpoint(it.log_bytes(), written_bytes));
             let Some(entry) = entry.cloned() else { continue };
             written_bytes += entry.log_bytes();
             turn.work.keys(1, entry.payload.len());

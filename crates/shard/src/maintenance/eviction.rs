@@ -3,7 +3,7 @@
 use palisade_storage::{Disk, LoadedRows};
 use palisade_wire::RangeId;
 
-use crate::{replicas::Replicas, throttle::thresholds::MemoryLimits};
+use crate::{replicas::Replicas, room::thresholds::MemoryLimits};
 
 /// Keys that are looked at together to find rows that can leave the memory.
 const STEP_KEYS: usize = 128;

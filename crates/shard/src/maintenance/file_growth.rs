@@ -3,7 +3,7 @@
 use palisade_clock::Now;
 use palisade_storage::Disk;
 
-use crate::throttle::log_room::Growth;
+use crate::room::log_room::Growth;
 
 /// Time between two tries to grow an SSTable file that the disk had no room for, in microseconds.
 const FILE_RETRY_US: u64 = 1_000_000;

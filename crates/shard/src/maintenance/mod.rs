@@ -14,12 +14,8 @@ use palisade_storage::{Disk, LoadedRows};
 use palisade_wire::RangeId;
 
 use crate::{
-    config::ShardConfig,
-    protections::Protections,
-    replicas::Replicas,
-    throttle::{Throttle, thresholds::MemoryLimits},
-    turn::Turn,
-    work::TICK_US,
+    config::ShardConfig, protections::Protections, replicas::Replicas,
+    room::thresholds::MemoryLimits, throttle::Throttle, turn::Turn, work::TICK_US,
 };
 use entry_copies::EntryCopies;
 use eviction::Eviction;
@@ -74,7 +70,7 @@ impl Maintenance {
         self.scrub.advance(replicas, turn.disk, random, turn.now);
         begin_waiting_merges(replicas, turn.disk);
         self.histories.release(replicas, throttle, protections, durable_appends, turn);
-        self.growth.retry(turn.growth, turn.disk, turn.now);
+        self.growth.retry(turn.budget.growth, turn.disk, turn.now);
     }
 
     /// Writes this turn's share of the flush and of the merge in progress.

@@ -10,9 +10,9 @@ use palisade_wire::{
 };
 
 use crate::{
-    cluster::lineage::Marks,
     protocol::{policy_messages::PolicyClaim, range_messages::RangeEnvelope},
-    throttle::log_room::{Growth, Intake, Removal},
+    registration::rollback::Marks,
+    room::log_room::{Growth, Intake, Removal},
 };
 
 /// A message from one shard to another.

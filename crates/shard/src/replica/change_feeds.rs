@@ -11,10 +11,7 @@ use super::{
     Replica,
     survey::{entries_after, last_proposed_ts},
 };
-use crate::{
-    throttle::log_room::Removal,
-    turn::{RequestOrigin, Served, Turn},
-};
+use crate::turn::{RequestOrigin, Served, Turn};
 
 impl Replica {
     /// Starts an [`Operation::ChangeFeed`](palisade_wire::Operation::ChangeFeed).
@@ -43,7 +40,7 @@ impl Replica {
             return Ok(Served::Done(Outcome::ChangeFeed(Box::new(reply))));
         }
         // Acknowledging and deleting a feed release history, like deletes of keys.
-        if turn.log_room.first_removal(turn.log_reserve) > Removal::Keys {
+        if !turn.budget.accepts_deletes_of_keys() {
             return Err(Rejection::LogFull);
         }
         let retained_ts = match self.config.history_us {

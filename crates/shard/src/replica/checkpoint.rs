@@ -26,9 +26,9 @@ use crate::{
     TestFault,
     group::Group,
     protocol::messages::SnapshotMessage,
+    room::{log_room::Rewrite, usage::GROUP_OVERHEAD_BYTES},
     snapshot::{Checkpoint, Received, SnapshotInProgress},
     state::Built,
-    throttle::{log_room::Rewrite, usage::GROUP_OVERHEAD_BYTES},
     turn::Turn,
 };
 
@@ -285,7 +285,7 @@ impl Checkpoints {
     ) -> Option<Box<Checkpoint>> {
         let receivers = cx.transfers.next_receivers(&cx.member.applied.engine);
         // On a full disk, a record that does not fit would take the rest of the log, and never end.
-        let max_bytes = turn.log_room.max_checkpoint_bytes(turn.log_reserve);
+        let max_bytes = turn.budget.max_checkpoint_bytes();
         let max_record_bytes = cx.max_engine_record_bytes(max_bytes);
         let options = FlushOptions { prefers_tables: !receivers.is_empty(), max_record_bytes };
         let plan = cx.member.applied.engine.plan_flush(options, turn.now, turn.disk)?;

@@ -16,13 +16,14 @@ impl Replica {
     /// Returns true if the next entry installs a chunk for which the memory has no room, or with
     /// which the checkpoint would not fit the log.
     pub(super) fn must_hold_chunk(&self, turn: &Turn<'_>) -> bool {
-        if !turn.holds_chunks && !self.is_taking_checkpoint() {
+        if !turn.budget.holds_chunks && !self.is_taking_checkpoint() {
             return false;
         }
         let Some((txn, step)) = self.backlog.next_install() else { return false };
         let late_bytes = with_headers(self.late_rows_bytes(txn, step));
-        let max_bytes = turn.log_room.max_checkpoint_bytes(turn.log_reserve);
-        turn.holds_chunks || late_bytes > 0 && self.checkpoint_left_bytes() + late_bytes > max_bytes
+        let max_bytes = turn.budget.max_checkpoint_bytes();
+        turn.budget.holds_chunks
+            || late_bytes > 0 && self.checkpoint_left_bytes() + late_bytes > max_bytes
     }
 
     /// Returns at most how many bytes of rows a step adds to the checkpoint in progress.

@@ -55,8 +55,8 @@ use crate::{
     protections::recent_ts,
     protocol::messages::PeerBody,
     recorded_bounds::{bounds_prefix, prefix_states},
+    room::usage::{MemoryUse, Tally},
     state::{Applied, ControlState, Distributed, Effect, NotApplied, RangeState},
-    throttle::usage::{MemoryUse, Tally},
     turn::Turn,
 };
 use backlog::Backlog;
@@ -339,7 +339,7 @@ impl Replica {
             || self.transfers.is_sending()
             || self.transfers.is_receiving()
             || (has_new_writes || self.engine().uses_each_tick()) && self.engine().wants_ticks()
-            || self.engine().can_fill_memory(turn.memory_left_bytes)
+            || self.engine().can_fill_memory(turn.budget.memory_left_bytes)
             || self.group.has_surplus_entries()
             || self.leader.as_deref().is_some_and(Leader::wants_ticks)
             || self.reads.wants_ticks()

@@ -7,7 +7,7 @@ use palisade_wire::{Rejection, StageRequest};
 
 use super::{Replica, checkpoint::with_headers};
 use crate::{
-    throttle::{log_room::Growth, usage::StateSize},
+    room::{log_room::Growth, usage::StateSize},
     turn::Turn,
 };
 
@@ -27,12 +27,12 @@ impl Replica {
     ) -> Result<(), Rejection> {
         let value_bytes = request.later_bytes as usize + request.piece().map_or(0, Bytes::len);
         let value = StateSize::of([with_headers(value_bytes as u64)]);
-        if request.later_bytes > 0 && !turn.log_room.has_room_for(value) {
+        if request.later_bytes > 0 && !turn.budget.log_room.has_room_for(value) {
             return Err(Rejection::value_size(value_bytes));
         }
         let rows_bytes = Chunk::rows_bytes_of(&request.writes) + u64::from(request.later_bytes);
-        let room = turn.install_room.with_chunk(rows_bytes, self.engine().manifest_slots());
-        let growth = room.growth(turn.log_room, turn.disk);
+        let room = turn.budget.install_room.with_chunk(rows_bytes, self.engine().manifest_slots());
+        let growth = room.growth(turn.budget.log_room, turn.disk);
         if growth == Growth::Accepted {
             return Ok(());
         }

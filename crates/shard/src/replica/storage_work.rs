@@ -224,8 +224,9 @@ impl Replica {
     pub(super) fn fill_memory(&mut self, turn: &mut Turn<'_>) {
         let (range, now_us) = (self.descriptor.range, turn.now.monotonic_us);
         if !self.loads.is_loading_ahead()
-            && let Some(wanted) = self.engine().rows_for_memory(turn.memory_left_bytes, turn.disk)
-            && turn.warm_up.begin_load(range, turn.metrics.applied, now_us)
+            && let Some(wanted) =
+                self.engine().rows_for_memory(turn.budget.memory_left_bytes, turn.disk)
+            && turn.budget.warm_up.begin_load(range, turn.metrics.applied, now_us)
         {
             self.load(wanted, Waiter::Memory, turn);
         }
@@ -303,7 +304,7 @@ impl Replica {
             (Waiter::LaterEntry, Ok(rows)) => self.applied.engine.keep(&rows),
             (Waiter::Memory, Ok(rows)) => {
                 self.applied.engine.keep(&rows);
-                turn.warm_up.end_load(rows.count(), turn.now.monotonic_us);
+                turn.budget.warm_up.end_load(rows.count(), turn.now.monotonic_us);
                 self.fill_memory(turn);
             }
         }

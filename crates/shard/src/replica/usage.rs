@@ -10,7 +10,7 @@ use palisade_storage::Disk;
 use palisade_wal::Retained;
 
 use super::{Replica, checkpoint::with_headers, leader::Leader};
-use crate::throttle::{
+use crate::room::{
     log_room::Rewrite,
     usage::{Demand, GROUP_OVERHEAD_BYTES, LogShare, MemoryUse, Tally},
 };

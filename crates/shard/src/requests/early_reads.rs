@@ -9,7 +9,7 @@ use bytes::Bytes;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_wire::{Operation, ReadKind, Rejection};
 
-use crate::turn::RequestOrigin;
+use crate::turn::{RequestOrigin, settled_ts};
 
 /// Reads that may wait at one shard.
 const MAX_EARLY: usize = 16 * 1024;
@@ -103,13 +103,6 @@ impl EarlyReads {
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
-}
-
-/// Returns the last timestamp below which no commit can be ordered any more: it has certainly
-/// passed, and the ceiling covers it.
-pub(crate) fn settled_ts(now: Now, ceiling_ts: Timestamp) -> Timestamp {
-    let first_ts = Timestamp::from_physical_us(now.wall.earliest_us);
-    Timestamp::from_bits(first_ts.to_bits().saturating_sub(1)).min(ceiling_ts)
 }
 
 fn of_now(now: Now) -> ReadKind {

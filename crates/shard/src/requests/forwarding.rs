@@ -50,9 +50,6 @@ pub(super) const TIMEOUT_US: u64 = 2_000_000;
 const REPEAT_US: u64 = 100_000;
 const SLOW_LINK_BYTES_PER_US: u64 = 10;
 
-/// Marks the connections that stand for a peer. Drivers use lower numbers.
-const PEER: u64 = 1 << 63;
-
 /// Bits of an id that number the requests of a session. Those above hold the session.
 const NUMBER_BITS: u32 = 40;
 
@@ -238,7 +235,7 @@ impl Forwarding {
         if self.taken.is_empty() {
             return Vec::new();
         }
-        let of_peers = replies.extract_if(.., |(connection, _)| is_peer(*connection));
+        let of_peers = replies.extract_if(.., |(connection, _)| connection.is_peer());
         let message = |(connection, response): (_, Response)| {
             let peer = peer_of(connection);
             if let Some(taken) = self.taken.get_mut(&peer) {
@@ -250,13 +247,8 @@ impl Forwarding {
     }
 }
 
-/// Returns true if a connection stands for a peer.
-pub(crate) fn is_peer(connection: ConnectionId) -> bool {
-    connection.0 & PEER != 0
-}
-
 fn connection_of(PeerAddress { node, shard }: PeerAddress) -> ConnectionId {
-    ConnectionId(PEER | u64::from(node.0) << 16 | u64::from(shard.0))
+    ConnectionId(ConnectionId::PEER | u64::from(node.0) << 16 | u64::from(shard.0))
 }
 
 fn peer_of(ConnectionId(number): ConnectionId) -> PeerAddress {

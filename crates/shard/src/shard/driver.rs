@@ -14,14 +14,14 @@ use super::{Parts, Shard};
 use crate::{
     WrongSize,
     clock_health::ClockReport,
-    cluster::refusal::RefusalCause,
     config::{DamagedTable, LogCounters},
     maintenance::space::{Files, LogOrder},
     outbox::reuse,
     protocol::messages::PeerMessage,
+    registration::refusal::RefusalCause,
     replay::SHARD_RECORD,
     requests::drain::Drain,
-    throttle::{
+    room::{
         log_room::{LogRoom, LogSpace},
         thresholds::LogReserve,
         usage::StateSize,
@@ -88,7 +88,7 @@ impl Shard {
         space: LogSpace,
         retained: impl Iterator<Item = Retained>,
     ) -> LogRoom {
-        let record_bytes = self.cluster.admission().record_bytes();
+        let record_bytes = self.cluster.registration().record_bytes();
         let (before, durable) = (self.copied_before(space), self.outbox.durable_appends());
         self.throttle.log_room(space, retained, &self.replicas, record_bytes, before, durable)
     }
@@ -228,7 +228,7 @@ impl Shard {
     /// connections of clients once. It must also call [`Shard::follow_refusal`] on the other shards
     /// of the node.
     pub fn refusal(&self) -> Option<RefusalCause> {
-        self.cluster.admission().refusal()
+        self.cluster.registration().refusal()
     }
 
     /// Stops taking part until the next start, because another shard of the node is refused.
@@ -239,7 +239,7 @@ impl Shard {
     /// Returns true once this start has compared its log with the marks of its peers, and lacks
     /// none. The driver must then call [`Shard::sibling_checked`] on the other shards of the node.
     pub fn is_log_checked(&self) -> bool {
-        self.cluster.admission().lineage().is_log_checked()
+        self.cluster.registration().rollback_detector().is_log_checked()
     }
 
     /// Records that another shard of the node has checked its log. A restart waits for all of them.
@@ -249,7 +249,7 @@ impl Shard {
 
     /// Returns the error if the node was added with another number of shards than it has.
     pub fn wrong_size(&self) -> Option<WrongSize> {
-        self.cluster.admission().wrong_size()
+        self.cluster.registration().wrong_size()
     }
 
     /// Returns the number of shards with which the cluster was created.
@@ -276,7 +276,7 @@ impl Shard {
     /// Returns the nodes that were added to the running cluster, as far as this shard knows, and
     /// those that were removed.
     pub fn added_nodes(&self) -> &[NodeDescriptor] {
-        self.cluster.admission().added_nodes()
+        self.cluster.registration().added_nodes()
     }
 
     /// Returns the versions of this shard.

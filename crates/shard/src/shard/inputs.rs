@@ -6,7 +6,7 @@ use palisade_wire::{Operation, Outcome, Rejection, Response};
 use super::Shard;
 use crate::{
     requests::inbox::{Inbox, Taken},
-    throttle::thresholds::TURN_INPUT_BYTES,
+    room::thresholds::TURN_INPUT_BYTES,
     turn::Input,
     work::{INQUIRIES_EIGHTHS, MESSAGES_EIGHTHS, REQUESTS_EIGHTHS},
 };

@@ -4,7 +4,7 @@ use palisade_wal::WalError;
 use palisade_wire::{Duty, Lapse, Outcome, Rejection};
 
 use super::Shard;
-use crate::throttle::log_room::Growth;
+use crate::room::log_room::Growth;
 
 /// A range that has applied nothing for this long has stalled, in microseconds. That is the default
 /// time limit of a call.

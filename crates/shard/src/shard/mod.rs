@@ -26,6 +26,7 @@ use palisade_wire::{ClusterVersion, RangeId};
 
 use crate::{
     Recovered, TestFault,
+    budget::Budget,
     clock_health::ClockHealth,
     cluster::{Cluster, controller::Controller},
     config::{ShardConfig, ShardError},
@@ -40,9 +41,10 @@ use crate::{
     replay::SHARD_RECORD,
     replica::Replica,
     replicas::Replicas,
-    requests::{Requests, forwarding::is_peer},
+    requests::Requests,
+    room::{allowance::Allowance, warm_up::WarmUp},
     state::Scratch,
-    throttle::{Throttle, allowance::Allowance, warm_up::WarmUp},
+    throttle::Throttle,
     turn::{Input, ShardEffects, Turn},
 };
 
@@ -71,7 +73,7 @@ pub struct Shard {
     effects: ShardEffects,
     /// The work that this turn may still do.
     work: Work,
-    /// See [`Turn::installs`].
+    /// See [`Budget::installs`].
     installs: Allowance,
     warm_up: WarmUp,
     /// True if this turn had a tick. Only such turns write checkpoint parts.
@@ -138,7 +140,7 @@ impl Shard {
             maintenance,
             throttle,
             controller: Controller::new(&config),
-            requests: Requests::new(&config, cluster.admission().session()),
+            requests: Requests::new(&config, cluster.registration().session()),
             cluster,
             metrics: Metrics::default(),
             meter: LoadMeter::new(config.thresholds, config.random_seed, now.monotonic_us),
@@ -164,7 +166,7 @@ impl Shard {
     pub fn step(&mut self, input: Input, now: Now) {
         match input {
             Input::Request { connection, mut request } => {
-                assert!(!is_peer(connection), "{connection:?} is a number of a peer");
+                assert!(!connection.is_peer(), "{connection:?} is a number of a peer");
                 self.metrics.requests += 1;
                 self.client_request(connection, now.monotonic_us, &mut request, now);
             }
@@ -236,7 +238,7 @@ impl Shard {
 
     fn tick(&mut self, now: Now) {
         self.requests.watch_hand_over(&self.replicas, self.cluster.peers(), now);
-        if !self.cluster.admission().has_begun() {
+        if !self.cluster.registration().has_begun() {
             return;
         }
         self.ticked = true;
@@ -349,7 +351,7 @@ impl Shard {
             let (used, applied) = (self.work.used(), self.metrics.applied_work);
             let (mut turn, Parts { replicas, outbox, requests, maintenance, throttle, .. }) =
                 self.lend(now);
-            turn.holds_chunks = throttle.lags_behind_leaders(replicas, turn.disk);
+            turn.budget.holds_chunks = throttle.lags_behind_leaders(replicas, turn.disk);
             let protections = requests.protections_mut();
             let replica = replicas.end_turn(range, memory_bytes, protections, outbox, &mut turn);
             if replica.engine().is_merging() {
@@ -432,18 +434,20 @@ impl Shard {
             hlc: &mut self.hlc,
             peers: self.cluster.peers(),
             effects: &mut self.effects,
-            growth: self.throttle.growth(),
-            full_shards: self.throttle.full_shards(),
-            log_room: &self.throttle.log().room,
-            install_room: self.throttle.install_room(),
-            log_reserve: self.throttle.reserve(),
+            budget: Budget {
+                growth: self.throttle.growth(),
+                full_shards: self.throttle.full_shards(),
+                log_room: &self.throttle.log().room,
+                install_room: self.throttle.install_room(),
+                log_reserve: self.throttle.reserve(),
+                holds_chunks: false,
+                installs: &mut self.installs,
+                warm_up: &mut self.warm_up,
+                memory_left_bytes: self.maintenance.memory_left_bytes(),
+                exceeds_memory: self.maintenance.exceeds_memory(),
+            },
             work: &mut self.work,
-            holds_chunks: false,
-            installs: &mut self.installs,
-            warm_up: &mut self.warm_up,
             disk: &mut self.disk,
-            memory_left_bytes: self.maintenance.memory_left_bytes(),
-            exceeds_memory: self.maintenance.exceeds_memory(),
             metrics: &mut self.metrics,
             scratch: &mut self.scratch,
         };

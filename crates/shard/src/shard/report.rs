@@ -48,7 +48,7 @@ impl Shard {
         let disk_waits_since_us = self.throttle.disk_waits_since_us(&self.outbox);
         ShardStatus {
             at: self.config.at,
-            admission: self.cluster.admission().stage(),
+            admission: self.cluster.registration().stage(),
             log_syncs: self.throttle.log().syncs,
             log_entries: self.outbox.appends(),
             log_bytes: self.throttle.log().bytes,

@@ -51,7 +51,7 @@ impl Shard {
         mut request: Request,
         now: Now,
     ) {
-        if to_session != self.cluster.admission().session() {
+        if to_session != self.cluster.registration().session() {
             return;
         }
         // The peer may not have known the version yet.

@@ -10,7 +10,7 @@ use palisade_wire::{Generation, PeerAddress, RangeId, ShardId, Span, WireError};
 
 use crate::{
     Recovered, Replayed,
-    cluster::admission::{self, Admission},
+    registration::{self, Registration},
     replay::SHARD_RECORD,
 };
 
@@ -61,7 +61,7 @@ pub struct ShardRecord {
     pub layout_floor: u64,
     /// The ranges whose replicas were dropped, and have not returned.
     dropped: BTreeSet<RangeId>,
-    stored: admission::ShardRecord,
+    stored: registration::ShardRecord,
 }
 
 impl StoppedLog {
@@ -149,19 +149,20 @@ impl StoppedLog {
 }
 
 impl ShardRecord {
-    fn decode(stored: admission::ShardRecord) -> Result<Self, WireError> {
-        let admission = Admission::new(Some(stored.clone()), None, 0, None, false)?;
-        let (incarnation, peers, is_known) = admission.incarnations();
-        let is_dropped = |range: &RangeId| matches!(admission.departure(*range), Some((_, false)));
+    fn decode(stored: registration::ShardRecord) -> Result<Self, WireError> {
+        let registration = Registration::new(Some(stored.clone()), None, 0, None, false)?;
+        let (incarnation, peers, is_known) = registration.incarnations();
+        let is_dropped =
+            |range: &RangeId| matches!(registration.departure(*range), Some((_, false)));
         Ok(Self {
-            shape: admission.shape().cloned(),
+            shape: registration.shape().cloned(),
             incarnation,
             peers,
             is_known,
-            has_added_nodes: admission.added_nodes().iter().any(|node| !node.is_removed),
-            departures: admission.departures().collect(),
-            layout_floor: admission.layout_floor(),
-            dropped: admission.departures().map(|(range, _)| range).filter(is_dropped).collect(),
+            has_added_nodes: registration.added_nodes().iter().any(|node| !node.is_removed),
+            departures: registration.departures().collect(),
+            layout_floor: registration.layout_floor(),
+            dropped: registration.departures().map(|(range, _)| range).filter(is_dropped).collect(),
             stored,
         })
     }
@@ -173,13 +174,13 @@ impl ShardRecord {
             let (term, payload) = (self.stored.session, self.stored.payload.clone());
             return (SHARD_RECORD, Append::State { term, payload });
         }
-        let admission = Admission::new(Some(self.stored.clone()), None, 0, None, false);
-        let mut admission = admission.expect("it was decoded before");
-        self.departures.keys().for_each(|range| admission.forget_departure(*range));
+        let registration = Registration::new(Some(self.stored.clone()), None, 0, None, false);
+        let mut registration = registration.expect("it was decoded before");
+        self.departures.keys().for_each(|range| registration.forget_departure(*range));
         let retired = first.ranges().iter().filter(|it| map.get(it.range).is_none());
         for descriptor in retired.filter(|it| it.shard() == shard) {
-            admission.left(descriptor.range, Departure::default());
+            registration.left(descriptor.range, Departure::default());
         }
-        (SHARD_RECORD, admission.record(0).expect("a new session has written no record"))
+        (SHARD_RECORD, registration.record(0).expect("a new session has written no record"))
     }
 }

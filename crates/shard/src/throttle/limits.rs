@@ -4,11 +4,13 @@
 use palisade_map::RangeMap;
 use palisade_wire::PeerAddress;
 
-use super::{
-    thresholds::{CHECKPOINTS_IN_MEMORY, LogReserve},
-    usage::{GROUP_OVERHEAD_BYTES, StateSize},
+use crate::{
+    config::ShardConfig,
+    room::{
+        thresholds::{CHECKPOINTS_IN_MEMORY, LogReserve},
+        usage::{GROUP_OVERHEAD_BYTES, StateSize},
+    },
 };
-use crate::config::ShardConfig;
 
 /// Little memory does not make checkpoints smaller than this, in bytes: about one table.
 const LEAST_CHECKPOINT_BYTES: u64 = 1 << 20;

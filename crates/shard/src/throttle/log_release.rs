@@ -4,15 +4,12 @@ use palisade_storage::Disk;
 use palisade_wal::{Position, Retained};
 use palisade_wire::RangeId;
 
-use super::{
-    Throttle,
-    log_room::{LogRoom, LogSpace, Rewrite},
-    log_shares,
-};
+use super::{Throttle, log_shares};
 use crate::{
     replay::SHARD_RECORD,
     replica::{Replica, Urgency},
     replicas::Replicas,
+    room::log_room::{LogRoom, LogSpace, Rewrite},
 };
 
 impl Throttle {

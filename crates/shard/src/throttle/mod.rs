@@ -1,15 +1,8 @@
 //! Decides which writes a shard accepts, and how fast, as its log and its memory fill up.
 
-pub(crate) mod allowance;
-pub(crate) mod full_shards;
-pub(crate) mod install_room;
 pub(crate) mod limits;
 mod log_release;
-pub(crate) mod log_room;
 pub(crate) mod pacing;
-pub(crate) mod thresholds;
-pub(crate) mod usage;
-pub(crate) mod warm_up;
 mod write_stall;
 
 use std::collections::BTreeSet;
@@ -22,17 +15,19 @@ use palisade_wire::{Commit, Operation, RangeId, Rejection};
 
 use crate::{
     config::{LogCounters, ShardConfig},
+    full_shards::FullShards,
     protocol::{messages::PeerBody, range_messages::RangeMessage},
     replicas::Replicas,
+    room::{
+        allowance::Allowance,
+        install_room::InstallRoom,
+        log_room::{Growth, Intake},
+        thresholds::{LogReserve, MemoryLimits},
+        usage::{LogShare, StateSize},
+    },
     turn::RequestOrigin,
 };
-use allowance::Allowance;
-use full_shards::FullShards;
-use install_room::InstallRoom;
-use log_room::{Growth, Intake};
 use pacing::{Paced, Pacing, Verdict, Votes};
-use thresholds::{LogReserve, MemoryLimits};
-use usage::{LogShare, StateSize};
 
 /// Bytes of entries that a group takes from a message although there is no room, beyond the first
 /// entry.

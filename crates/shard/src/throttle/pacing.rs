@@ -15,8 +15,7 @@ use palisade_clock::Now;
 use palisade_txn::{PrepareRequest, Vote};
 use palisade_wire::{Commit, Operation, RangeId, TxnId};
 
-use super::allowance::Allowance;
-use crate::turn::RequestOrigin;
+use crate::{room::allowance::Allowance, turn::RequestOrigin};
 
 /// Time between two allowances, in microseconds.
 const INTERVAL_US: u64 = 10_000;

@@ -21,8 +21,8 @@
 use palisade_clock::Now;
 use palisade_storage::Disk;
 
-use super::{Throttle, log_room::Growth, pacing::Allowances};
-use crate::{outbox::Outbox, replicas::Replicas};
+use super::{Throttle, pacing::Allowances};
+use crate::{outbox::Outbox, replicas::Replicas, room::log_room::Growth};
 
 /// The room that is left is granted to commits in parts of this size, one in each tick. A byte of a
 /// commit takes about three in memory.

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::{
     disk::Disk,
-    format::{WRITE_KEY_AT, WriteRef},
+    format::WRITE_KEY_AT,
+    memtable::WriteRef,
     sst::{NoSlot, SsTableWriter, TableFormat},
 };
 

@@ -21,8 +21,7 @@ use super::{
     writes::{Period, SortedWrites},
 };
 use crate::{
-    format::WriteRef,
-    memtable::{AppliedWrite, RecentWrite},
+    memtable::{AppliedWrite, RecentWrite, WriteRef},
     read::{Answer, FoundValue, max_rows_of, page_of_writes, resume_of, span_of},
 };
 

@@ -50,9 +50,8 @@ use crate::{
     config::EngineConfig,
     disk::Slot,
     fault::StorageFault,
-    format::WriteRef,
     manifest::{Manifest, SHARED_PART},
-    memtable::Memtable,
+    memtable::{Memtable, WriteRef},
     sst::{Copies, SsTable},
 };
 use found::Found;

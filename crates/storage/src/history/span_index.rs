@@ -4,7 +4,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
-use crate::format::WriteRef;
+use crate::memtable::WriteRef;
 
 /// Range tombstones, which may overlap.
 #[derive(Debug, Default)]

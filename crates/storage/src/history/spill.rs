@@ -24,8 +24,7 @@ use super::write_log::WriteLog;
 use crate::{
     config::EngineConfig,
     fault::StorageFault,
-    format::WriteRef,
-    memtable::{Memtable, cursor::WriteCursor},
+    memtable::{Memtable, WriteRef, cursor::WriteCursor},
 };
 
 /// Memory that a write holds beside its key and value, about.

@@ -17,7 +17,7 @@ use crate::{
     config::EngineConfig,
     disk::{Disk, Ticket},
     fault::StorageFault,
-    format::WriteRef,
+    memtable::WriteRef,
     sst::{Damaged, NoSlot, SsTableIndex, UNREADABLE},
 };
 

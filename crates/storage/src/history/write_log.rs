@@ -6,7 +6,7 @@ use super::{
     large_transactions::LargeTransactions,
     writes::{SortedWrites, Writes},
 };
-use crate::{config::EngineConfig, format::WriteRef};
+use crate::{config::EngineConfig, memtable::WriteRef};
 
 /// The latest writes, divided into segments that each fill about one SSTable.
 #[derive(Debug, Default)]

@@ -11,7 +11,8 @@ use palisade_wire::Span;
 
 use super::span_index::SpanIndex;
 use crate::{
-    format::{WRITE_KEY_AT, WriteRef, open_segment_item},
+    format::{WRITE_KEY_AT, open_segment_item},
+    memtable::WriteRef,
     sst::common_prefix,
 };
 

@@ -22,3 +22,23 @@ impl AppliedWrite {
         }
     }
 }
+
+/// A write of the history that borrows its bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct WriteRef<'a> {
+    pub(crate) ts: Timestamp,
+    /// True for a range tombstone from `key` to `value`.
+    pub(crate) is_span: bool,
+    pub(crate) key: &'a [u8],
+    pub(crate) value: Option<&'a [u8]>,
+}
+
+impl<'a> WriteRef<'a> {
+    pub(crate) fn key(ts: Timestamp, key: &'a [u8], value: Option<&'a Bytes>) -> Self {
+        Self { ts, is_span: false, key, value: value.map(|value| &value[..]) }
+    }
+
+    pub(crate) fn span(ts: Timestamp, (begin, end): &'a KeyBounds) -> Self {
+        Self { ts, is_span: true, key: begin, value: end.as_deref() }
+    }
+}

@@ -2,8 +2,7 @@
 
 use palisade_clock::Timestamp;
 
-use super::{Memtable, key::Key};
-use crate::format::WriteRef;
+use super::{Memtable, WriteRef, key::Key};
 
 /// The position of a reader that copies the writes above the horizon in steps, while more arrive.
 #[derive(Debug)]

@@ -46,6 +46,7 @@ mod versions;
 mod watch;
 
 pub use applied_write::AppliedWrite;
+pub(crate) use applied_write::WriteRef;
 pub use changes::{ChangedKeys, ChangedSize, Generation};
 pub(crate) use empty_spans::FoundEmpty;
 pub use eviction::Evicted;

@@ -8,7 +8,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
 use super::{
-    Memtable, Version,
+    Memtable, Version, WriteRef,
     applied_write::AppliedWrite,
     key::{Key, KeyBounds},
     read_error::Collected,
@@ -24,6 +24,15 @@ pub enum RecentWrite<'a> {
     DeletedSpan(Timestamp, &'a KeyBounds),
     /// A key was written or deleted.
     Key(&'a [u8], Version<'a>),
+}
+
+impl<'a> From<RecentWrite<'a>> for WriteRef<'a> {
+    fn from(write: RecentWrite<'a>) -> Self {
+        match write {
+            RecentWrite::Key(key, version) => Self::key(version.ts, key, version.value),
+            RecentWrite::DeletedSpan(ts, bounds) => Self::span(ts, bounds),
+        }
+    }
 }
 
 impl RecentWrite<'_> {

@@ -15,10 +15,9 @@ use crate::{
     compaction::KEY_BYTES,
     config::EngineConfig,
     disk::{Disk, Ticket},
-    format::WriteRef,
     history::{History, HistoryUnion, Readers},
     manifest::Manifest,
-    memtable::{LiveData, Memtable, RecentWrite},
+    memtable::{LiveData, Memtable, RecentWrite, WriteRef},
     record::{StoredData, has_room_for_tables},
     sst::Damaged,
 };

@@ -13,8 +13,8 @@ use super::{
 use crate::{
     config::EngineConfig,
     disk::Disk,
-    format::{Item, RecordItem, TABLE, WriteRef},
-    memtable::{AppliedWrite, RecentWrite},
+    format::{Item, RecordItem, TABLE},
+    memtable::{AppliedWrite, RecentWrite, WriteRef},
     record::{Import, StoredData},
 };
 

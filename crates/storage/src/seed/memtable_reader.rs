@@ -6,10 +6,7 @@ use bytes::{Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
-use crate::{
-    format::WriteRef,
-    memtable::{KeyBounds, Memtable, cursor::WriteCursor},
-};
+use crate::memtable::{KeyBounds, Memtable, WriteRef, cursor::WriteCursor};
 
 /// Passing over a key or a write takes about as long as copying this many bytes.
 const KEY_BYTES: usize = 16;

@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{
     disk::{Disk, TableProgress},
-    format::{Item, Items, WriteRef},
-    memtable::{AppliedWrite, RecentWrite},
+    format::{Item, Items},
+    memtable::{AppliedWrite, RecentWrite, WriteRef},
 };
 
 const CHANGED: &str = "a released format has changed. Stored tables and running nodes depend on \

@@ -15,7 +15,8 @@ use super::{cached_index::CachedIndex, compression, index::SsTableIndex};
 use crate::{
     disk::{Disk, Overflow, Part, Slot},
     fault::StorageFault,
-    format::{EncodedRow, Item, Items, WriteRef, take_row},
+    format::{EncodedRow, Item, Items, take_row},
+    memtable::WriteRef,
 };
 
 /// Why a part that the disk can't read is damaged.

@@ -13,11 +13,10 @@ use super::{
     recorder::{SLICE, Slice},
     scenario::Scenario,
     schedule::{Moment, Progress, Schedule},
-    stop::Stop,
     window::Window,
     worker::{Shared, Times, Worker},
 };
-use crate::error::LoadError;
+use crate::{error::LoadError, stop::Stop};
 
 /// Runs a load on threads of its own, and returns once no operation is in flight. Times count from
 /// `start`. `on` is awaited just before measuring begins and just after it ends, while the load

@@ -11,7 +11,6 @@ mod pacer;
 mod recorder;
 mod scenario;
 mod schedule;
-mod stop;
 #[cfg(test)]
 mod tests;
 mod window;
@@ -23,4 +22,3 @@ pub use measured::{Backlog, Kind, Measured, TimeBucket};
 pub use scenario::{Outcome, Scenario, Session};
 pub(crate) use schedule::nanos;
 pub use schedule::{Moment, Progress, Schedule};
-pub use stop::Stop;

@@ -2,7 +2,8 @@
 
 use std::{fmt, time::Duration};
 
-use super::{latencies::Percentiles, stop::Stop};
+use super::latencies::Percentiles;
+use crate::stop::Stop;
 
 /// The parameters of a load that do not depend on its operations.
 #[derive(Clone, Debug)]

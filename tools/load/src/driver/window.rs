@@ -18,8 +18,8 @@ use super::{
     measured::{Kind, Measured},
     recorder::{Recorder, Slice},
     scenario::Outcome,
-    stop::Stop,
 };
+use crate::stop::Stop;
 
 /// Shorter gaps between writes are ignored, so that threads seldom write to shared memory.
 const GAP_RESOLUTION_NS: u64 = 100_000;

@@ -23,10 +23,9 @@ use super::{
     pacer::Pacer,
     scenario::{Scenario, Session},
     schedule::{Schedule, nanos},
-    stop::Stop,
     window::Window,
 };
-use crate::error::LoadError;
+use crate::{error::LoadError, stop::Stop};
 
 /// Maximum number of operations that an open loop has in flight. Operations that fall due beyond it
 /// wait, and the wait counts as latency.

@@ -2,7 +2,6 @@
 //! that considers itself the leader of range 0, a writer, racers, the holders of leases, and a
 //! watch.
 
-pub(crate) mod ending;
 mod holders;
 mod parameters;
 mod racer;
@@ -59,6 +58,15 @@ impl ExpiryLoad {
             model: Expiries::default(),
             deadlines: Deadlines::default(),
         }
+    }
+
+    pub(crate) fn model(&self) -> &Expiries {
+        &self.model
+    }
+
+    /// Stops the renewals of all leases.
+    pub(crate) fn abandon_leases(&mut self) {
+        self.holders.abandon_all(&mut self.model);
     }
 
     /// Returns the number of keys that have expired.

@@ -21,7 +21,7 @@ use palisade_wire::{
     TxnId,
 };
 
-use crate::{Violation, invariants::RETENTION, run::catch_panic};
+use crate::{Violation, invariants::RETENTION, panics::catch_panic};
 use calls::{Call, draw_calls};
 use machine::{Machine, RANGE};
 use model::{Answer, Change, Moment};

@@ -11,7 +11,7 @@ pub(crate) mod machine;
 use palisade_replication::Planted;
 use palisade_timekeeping::TimeFault;
 
-use crate::{Violation, parameters::stream, run::catch_panic};
+use crate::{Violation, panics::catch_panic, parameters::stream};
 use clocks::Clocks;
 
 /// Runs the clocks of a cluster under faults, then through a cold start, and then with broken

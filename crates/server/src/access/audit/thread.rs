@@ -13,7 +13,7 @@ use crossbeam::channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use thiserror::Error;
 
 use super::{file::RotatedFile, queues::AuditLog, writer::Writer};
-use crate::{Config, access::config::AuditConfig};
+use crate::{Config, config::access::AuditConfig};
 
 /// Time between two writes.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -3,7 +3,7 @@
 use palisade_storage::Disk;
 use palisade_wal::{FileSize, Position};
 
-use crate::{replica::Replica, replicas::Replicas, throttle::log_room::LogSpace};
+use crate::{replica::Replica, replicas::Replicas, room::log_room::LogSpace};
 
 /// What the runtime knows of a shard's files.
 #[derive(Clone, Copy, Debug)]

@@ -92,7 +92,7 @@ impl Host for LeaderHost<'_, '_, '_> {
                 if part.is_staged() {
                     sequencer.check_not_retiring()?;
                 }
-                turn.check_log_room(part)
+                turn.budget.check_commit(part)
             }
             Admission::Outcome { txn, undecided } => {
                 sequencer.check_outcome_room(txn, undecided, turn)

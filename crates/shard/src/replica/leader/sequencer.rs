@@ -31,8 +31,8 @@ use crate::{
         restoring::check_restored,
         succession::PlanRole,
     },
+    room::log_room::{Growth, Removal},
     state::Applied,
-    throttle::log_room::{Growth, Removal},
     turn::{RequestOrigin, Served, Turn},
 };
 
@@ -90,7 +90,7 @@ impl Sequencer<'_> {
             self.locks.table.release(owner);
         }
         can_grow?;
-        turn.check_log_room(&request.commit)?;
+        turn.budget.check_commit(&request.commit)?;
         let proposed_ts = self.next_commit_ts(turn)?;
         if let Some(owner) = owner
             && self.locks.deadline_ts(owner) <= proposed_ts
@@ -190,13 +190,17 @@ impl Sequencer<'_> {
         if commit.needs_room() {
             return self.check_growth(turn);
         }
-        let first = turn.full_shards.intake_of(self.group, turn.peers).removal;
+        let first = turn.budget.full_shards.intake_of(self.group, turn.peers).removal;
         (Removal::of(commit) >= first).then_some(()).ok_or(Rejection::LogFull)
     }
 
     /// Returns an error if the state may not grow, here or in a quorum of the group.
     pub(super) fn check_growth(&self, turn: &Turn<'_>) -> Result<(), Rejection> {
-        match turn.growth.max(turn.full_shards.intake_of(self.group, turn.peers).growth) {
+        match turn
+            .budget
+            .growth
+            .max(turn.budget.full_shards.intake_of(self.group, turn.peers).growth)
+        {
             Growth::Accepted => Ok(()),
             Growth::Later => Err(Rejection::LogFull),
             Growth::Refused => Err(Rejection::StateTooLarge),
@@ -227,9 +231,7 @@ impl Sequencer<'_> {
         turn: &mut Turn<'_>,
     ) -> Result<(), Rejection> {
         // With keys in doubt, no checkpoint makes room, and their delete waits for these locks.
-        if !self.applied.doubts.is_empty()
-            || turn.log_room.accepts_values(turn.log_reserve) && turn.installs.take(bytes.into())
-        {
+        if !self.applied.doubts.is_empty() || turn.budget.take_install(bytes.into()) {
             return Ok(());
         }
         self.checkpoints.request_for_kept_changes(&mut self.applied.engine, turn.disk);

@@ -7,8 +7,7 @@ use palisade_wire::{Operation, Outcome, ReadKind, Rejection, ScanRequest};
 use super::{Reads, answers::ReadContext, change_waits::ChangeWait, pending::Read};
 use crate::{
     TestFault,
-    requests::{early_reads::settled_ts, forwarding::is_peer},
-    turn::{RequestOrigin, Served, Turn},
+    turn::{RequestOrigin, Served, Turn, settled_ts},
 };
 
 /// Holds that one tick ends, at most.
@@ -36,7 +35,7 @@ impl Reads {
             (_, of_range) => of_range.is_none(),
         };
         // A shard that has forwarded a request gives it up after a short time.
-        let may_wait = ends_here && !is_peer(origin.connection) && !self.changes.is_full();
+        let may_wait = ends_here && !origin.connection.is_peer() && !self.changes.is_full();
         let Some(after_ts) = scan.after_ts.filter(|_| may_wait) else { return NOT_HELD };
         // The protection of the watch's versions must outlast the hold.
         let max_hold_us = max_hold_us.min(cx.member.config.max_snapshot_age_us / 2);

@@ -361,7 +361,7 @@ impl Reads {
         }
         // A read of a key finds its row there.
         let is_kept = matches!(read.read, Read::Key(_))
-            || turn.memory_left_bytes > 0
+            || turn.budget.memory_left_bytes > 0
             || cx.member.applied.engine.admits(loaded);
         if is_kept {
             cx.member.applied.engine.keep(loaded);

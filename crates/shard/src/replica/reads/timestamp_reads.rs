@@ -34,9 +34,8 @@ use super::{
 use crate::{
     TestFault,
     protocol::messages::SafeTimeMessage,
-    requests::early_reads::settled_ts,
     state::RowsAt,
-    turn::{RequestOrigin, Served, Turn},
+    turn::{RequestOrigin, Served, Turn, settled_ts},
 };
 
 /// How long a read at a follower waits for the leader's answer before it is redirected there, in

@@ -196,7 +196,7 @@ impl Intake {
         let has_entry = |it: &&mut Source| matches!(it.items.front(), Some(FeedItem::Entry(_)));
         while let Some(source) =
             self.sources.iter_mut().filter(has_entry).max_by_key(|it| it.items.bytes())
-            && turn.log_room.without(logged_bytes).accepts_peers(turn.log_reserve)
+            && turn.budget.accepts_peers(logged_bytes)
         {
             if turn.work.left() <= kept_work || unapplied >= MAX_UNAPPLIED {
                 self.is_unfinished = true;

@@ -26,13 +26,13 @@ pub(crate) struct InstallRoom {
 }
 
 impl InstallRoom {
-    pub(super) fn new(slot_bytes: u64) -> Self {
+    pub(crate) fn new(slot_bytes: u64) -> Self {
         Self { slot_bytes, demand: Demand::default(), state: StateSize::default(), is_busy: false }
     }
 
     /// Takes in the totals of the replicas, and has the file allocate the room. Returns whether
     /// that leaves room for other values.
-    pub(super) fn reserve(
+    pub(crate) fn reserve(
         &mut self,
         (demand, state): (Demand, StateSize),
         is_busy: bool,

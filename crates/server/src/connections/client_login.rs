@@ -3,10 +3,6 @@
 use palisade_tls::Verified;
 use palisade_wire::{Accepted, AccessRole, ClientHello, ClusterVersion, Offer, Refusal, Token};
 
-use super::{
-    handshake::{Gate, Handshake},
-    refusals::ConnectionError,
-};
 use crate::{
     access::{
         accounts::Seat,
@@ -14,6 +10,10 @@ use crate::{
         places::Place,
     },
     executor::Executor,
+    net::{
+        handshake::{Gate, Handshake},
+        refusals::ConnectionError,
+    },
 };
 
 /// Verifies the credential of a client, and counts its connection. Returns the version too.

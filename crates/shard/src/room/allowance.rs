@@ -12,11 +12,11 @@ impl Allowance {
         self.0 = bytes.map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX) + debt_bytes);
     }
 
-    pub(super) fn is_limited(&self) -> bool {
+    pub(crate) fn is_limited(&self) -> bool {
         self.0.is_some()
     }
 
-    pub(super) fn is_left(&self) -> bool {
+    pub(crate) fn is_left(&self) -> bool {
         self.0.is_none_or(|left_bytes| left_bytes > 0)
     }
 

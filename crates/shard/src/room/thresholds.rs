@@ -23,7 +23,7 @@ const PINNED_CHECKPOINTS: u64 = 6;
 const PINNED_LIMITS: u64 = 3;
 
 /// The memory for rows holds at least this many times `checkpoint_bytes`.
-pub(super) const CHECKPOINTS_IN_MEMORY: u64 = PINNED_LIMITS * PINNED_CHECKPOINTS;
+pub(crate) const CHECKPOINTS_IN_MEMORY: u64 = PINNED_LIMITS * PINNED_CHECKPOINTS;
 
 // As the room of the log shrinks, commits are slowed, then rejected. Followers still accept the
 // entries of admitted commits then, and a failover remains possible after that.
@@ -96,7 +96,7 @@ impl LogReserve {
     }
 
     /// Below this much room, entries and snapshot parts from peers are dropped, like lost messages.
-    pub(super) const fn peer_bytes(self) -> u64 {
+    pub(crate) const fn peer_bytes(self) -> u64 {
         self.0 / 4 * 3
     }
 
@@ -107,7 +107,7 @@ impl LogReserve {
     }
 
     /// Below this much room, even the entries that a failover needs are dropped.
-    pub(super) const fn failover_bytes(self) -> u64 {
+    pub(crate) const fn failover_bytes(self) -> u64 {
         self.0 / 4
     }
 
@@ -164,7 +164,7 @@ impl MemoryLimits {
 
     /// Returns the limits by which writes stall. With little memory, changed rows and entries may
     /// take more than all of it.
-    pub(super) fn for_write_stall(self) -> Self {
+    pub(crate) fn for_write_stall(self) -> Self {
         let limit_bytes = self.limit_bytes.max(self.pinned_bytes.saturating_mul(PINNED_LIMITS));
         Self { limit_bytes, ..self }
     }

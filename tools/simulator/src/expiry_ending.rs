@@ -10,13 +10,13 @@ const EXPIRE_US: u64 = 30_000_000;
 /// Abandons the leases of a healed cluster, and checks that everything expires.
 pub(crate) fn await_expiry(world: &mut World) -> Result<(), Violation> {
     let Some(load) = &mut world.expiry else { return Ok(()) };
-    load.holders.abandon_all(&mut load.model);
+    load.abandon_leases();
     let deadline_us = world.now_us + EXPIRE_US;
     loop {
         world.run_for(1_000_000);
         let rows = world.rows(ReadKind::Latest);
         world.violation.take().map_or(Ok(()), Err)?;
-        let model = &world.expiry.as_ref().expect("it was there above").model;
+        let model = world.expiry.as_ref().expect("it was there above").model();
         let unexpired = model.unexpired().map_or(rows, |it| Err(format!("{it} is left")));
         let checked = match unexpired {
             Ok(rows) => model.check_rows(&rows),

@@ -10,8 +10,7 @@ use std::collections::BTreeMap;
 use palisade_replication::Peers;
 use palisade_wire::PeerAddress;
 
-use super::log_room::Intake;
-use crate::group::Group;
+use crate::{group::Group, room::log_room::Intake};
 
 /// What the shards of one number have stated last. Those that take all commits have no entry.
 #[derive(Debug)]

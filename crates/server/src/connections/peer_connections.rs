@@ -17,20 +17,20 @@ use palisade_wire::{
 };
 use tokio::sync::oneshot;
 
-use super::{
-    dial::Dialed,
-    handshake::{Gate, Handshake},
-    outbound::Outbound,
-    refusals::{ConnectionError, Side},
-    sockets::prepare_for_peer,
-    tls_handshake::until_outdated,
-};
 use crate::{
     access::{
         audit::{Actor, Event},
         places::{Place, Priority},
     },
     executor::Executor,
+    net::{
+        dial::Dialed,
+        handshake::{Gate, Handshake},
+        outbound::Outbound,
+        refusals::{ConnectionError, Side},
+        sockets::prepare_for_peer,
+        tls_handshake::until_outdated,
+    },
     reactor::{Connection, sleep, spawn},
     time::Link,
 };

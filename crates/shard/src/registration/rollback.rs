@@ -15,7 +15,7 @@
 //!   would accept an idle shard of a refused copy, and then refuse the true log.
 //! - Two shards are *linked* once each has accepted the start of the other.
 //!
-//! Left out: a copy that no peer has seen surpassed. See `docs/design/admission.md`.
+//! Left out: a copy that no peer has seen surpassed. See `docs/design/registration.md`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -78,7 +78,7 @@ pub struct RecordedMarks {
 
 /// The starts of a shard's log, and the marks of its peers.
 #[derive(Debug)]
-pub(crate) struct Lineage {
+pub(crate) struct RollbackDetector {
     /// The last of its starts is the present one, with its last durable write of a group.
     marks: RecordedMarks,
     /// True if the log has a durable record with marks. Until then, none is sent or accepted.
@@ -107,7 +107,7 @@ pub(crate) struct Meeting {
     pub(crate) is_reply_due: bool,
 }
 
-impl Lineage {
+impl RollbackDetector {
     /// Begins a start. `recorded` is `None` for a new log, and for one of cluster version 19.
     pub(crate) fn new(recorded: Option<RecordedMarks>, start: Mark) -> Self {
         let is_in_use = recorded.is_some();
@@ -213,7 +213,7 @@ impl Lineage {
         let own = self.own();
         let seen = marks.and_then(|marks| marks.seen);
         let mut is_reply_due = false;
-        // A mark of another incarnation is about another log, which `admission` decides.
+        // A mark of another incarnation is about another log, which `registration` decides.
         if let Some(seen) = seen.filter(|seen| seen.incarnation == own.incarnation) {
             if self.contains(seen) || self.trusts_log {
                 let earlier = self.found.insert(from, seen);
@@ -282,7 +282,7 @@ impl Lineage {
         marks.encode(out);
     }
 
-    /// Returns at most how many bytes [`Lineage::record`] appends.
+    /// Returns at most how many bytes [`RollbackDetector::record`] appends.
     pub(crate) fn record_bytes(&self) -> usize {
         let marks = self.marks.starts.len() + self.marks.seen.len() + 2;
         marks * (MARK_BYTES + ADDRESS_BYTES)
@@ -359,14 +359,18 @@ mod tests {
 
     #[test]
     fn log_contains_its_own_marks_and_those_too_old_to_check() {
-        let mut lineage = Lineage::new(None, start(5, 5));
-        assert!(!lineage.contains(start(4, 4)), "the log has never listed that start");
+        let mut rollback_detector = RollbackDetector::new(None, start(5, 5));
+        assert!(!rollback_detector.contains(start(4, 4)), "the log has never listed that start");
         for session in 6..100 {
-            lineage = Lineage::new(Some(lineage.marks), start(session, session));
+            rollback_detector =
+                RollbackDetector::new(Some(rollback_detector.marks), start(session, session));
         }
-        assert_eq!(lineage.marks.starts.len(), MAX_STARTS);
-        assert!((5..100).all(|session| lineage.contains(start(session, session))));
-        assert!(!lineage.contains(start(90, 1)) && !lineage.contains(start(100, 100)));
-        assert!(!lineage.contains(Mark { writes: 11, ..start(90, 90) }));
+        assert_eq!(rollback_detector.marks.starts.len(), MAX_STARTS);
+        assert!((5..100).all(|session| rollback_detector.contains(start(session, session))));
+        assert!(
+            !rollback_detector.contains(start(90, 1))
+                && !rollback_detector.contains(start(100, 100))
+        );
+        assert!(!rollback_detector.contains(Mark { writes: 11, ..start(90, 90) }));
     }
 }

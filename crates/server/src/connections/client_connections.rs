@@ -6,17 +6,15 @@ use futures_lite::FutureExt;
 use palisade_shard::ConnectionId;
 use palisade_wire::{Encode, FrameDecoder, FrameKind, PeerAddress, Refusal, write_frame};
 
-use super::{
-    client_login::log_in,
-    client_requests::RequestReader,
-    handshake::{Gate, Handshake},
-    refusals::{ConnectionError, Side},
-    sockets::prepare,
-    tunnel,
-};
+use super::{client_login::log_in, client_requests::RequestReader, tunnel};
 use crate::{
     access::{audit::Event, client::Client, login::Ending, places::Place},
     executor::Executor,
+    net::{
+        handshake::{Gate, Handshake},
+        refusals::{ConnectionError, Side},
+        sockets::prepare,
+    },
     reactor::{Connection, sleep},
 };
 

@@ -27,14 +27,14 @@ use palisade_wire::{
     ClientHello, FrameDecoder, FrameKind, LoginRefusal, PeerAddress, Refusal, Welcome, decode_exact,
 };
 
-use super::{
-    handshake::{Gate, Handshake, timeout},
-    refusals::{ConnectionError, Side},
-    sockets::prepare,
-    tls_handshake::sniff,
-};
 use crate::{
     executor::Executor,
+    net::{
+        handshake::{Gate, Handshake, timeout},
+        refusals::{ConnectionError, Side},
+        sockets::prepare,
+        tls_handshake::sniff,
+    },
     reactor::{Connection, Reader, Writer},
 };
 

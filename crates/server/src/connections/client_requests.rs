@@ -14,13 +14,11 @@ use palisade_wire::{
     Response, decode_exact,
 };
 
-use super::refusals::ConnectionError;
 use crate::{
-    access::{
-        client::Client,
-        quota::{Charge, MIN_REQUEST_BYTES, Usage, claim_of},
-    },
+    access::client::Client,
     executor::Executor,
+    net::refusals::ConnectionError,
+    quota::{Charge, MIN_REQUEST_BYTES, Usage, claim_of},
     reactor::{Reader, sleep},
 };
 

@@ -4,17 +4,17 @@ use std::{rc::Rc, time::Duration};
 
 use futures_lite::{FutureExt, future::yield_now};
 
-use super::{
-    handshake::Gate,
-    refusals::{ConnectionError, Side},
-    sockets::remote_address,
-};
 use crate::{
     access::{
         audit::Event,
         places::{Place, Places},
     },
     executor::Executor,
+    net::{
+        handshake::Gate,
+        refusals::{ConnectionError, Side},
+        sockets::remote_address,
+    },
     reactor::{Connection, TcpListener, sleep, spawn},
 };
 

@@ -26,7 +26,10 @@
 //! `shard::placement`. It also holds the shape in which the cluster was created. A start with
 //! another shape would have another range map, in which existing rows are not found. Peers compare
 //! shapes before anything else. The record ends with the cluster version that the shard uses, and
-//! from version 20 on with the marks that detect an older copy of a log: see `lineage`.
+//! from version 20 on with the marks that detect an older copy of a log: see `rollback`.
+
+pub(crate) mod refusal;
+pub(crate) mod rollback;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,11 +42,11 @@ use palisade_wire::{
 };
 
 use crate::{
-    cluster::{
-        lineage::{Lineage, Mark, Marks, Meeting, RecordedMarks},
-        refusal::{RefusalCause, WrongSize},
-    },
     config::ShardConfig,
+    registration::{
+        refusal::{RefusalCause, WrongSize},
+        rollback::{Mark, Marks, Meeting, RecordedMarks, RollbackDetector},
+    },
 };
 
 /// The last record of a shard in its log.
@@ -55,9 +58,9 @@ pub(crate) struct ShardRecord {
     pub(crate) later_writes: u64,
 }
 
-/// A shard's admission record, and what its peers have confirmed.
+/// A shard's registration record, and what its peers have confirmed.
 #[derive(Debug)]
-pub(crate) struct Admission {
+pub(crate) struct Registration {
     incarnation: u64,
     session: u64,
     /// The shape in which the cluster was created; `None` for an embedded database.
@@ -88,7 +91,7 @@ pub(crate) struct Admission {
     added_nodes: Vec<NodeDescriptor>,
     /// The longest promise to a leader that any session may have given, in microseconds.
     promise_us: u64,
-    lineage: Lineage,
+    rollback_detector: RollbackDetector,
     /// True if the end of the wait for peers was announced.
     was_checked: bool,
     /// Number of this session's first write with marks.
@@ -120,7 +123,7 @@ impl EncodedShape {
     }
 }
 
-impl Admission {
+impl Registration {
     /// Creates the state for a shard, from the record in its log if there is one. `shape` is used
     /// only if there is none. `nonce` is random, and becomes the incarnation of a new log.
     pub(crate) fn new(
@@ -131,7 +134,7 @@ impl Admission {
         trust_empty_log: bool,
     ) -> Result<Self, WireError> {
         let first = Mark { incarnation: nonce.max(1), session: 1, nonce, writes: 0 };
-        let mut admission = Self {
+        let mut registration = Self {
             incarnation: first.incarnation,
             session: 1,
             version: shape.as_ref().map_or(ClusterVersion::OLDEST, |shape| shape.first_version),
@@ -147,7 +150,7 @@ impl Admission {
             wrong_size: None,
             added_nodes: Vec::new(),
             promise_us: 0,
-            lineage: Lineage::new(None, first),
+            rollback_detector: RollbackDetector::new(None, first),
             was_checked: false,
             marks_written: None,
             refused: None,
@@ -157,13 +160,14 @@ impl Admission {
             has_begun: false,
         };
         if let Some(record) = recovered {
-            admission.session = record.session + 1;
-            let marks = admission.restore(record)?;
-            let Self { incarnation, session, .. } = admission;
-            admission.lineage = Lineage::new(marks, Mark { incarnation, session, ..first });
+            registration.session = record.session + 1;
+            let marks = registration.restore(record)?;
+            let Self { incarnation, session, .. } = registration;
+            registration.rollback_detector =
+                RollbackDetector::new(marks, Mark { incarnation, session, ..first });
         }
-        admission.count_registrars();
-        Ok(admission)
+        registration.count_registrars();
+        Ok(registration)
     }
 
     /// Returns the shape in a record.
@@ -206,7 +210,7 @@ impl Admission {
         payload.put_u64_le(self.promise_us);
         self.version.encode_last(&mut payload);
         if self.version >= ClusterVersion::RECORDED_VERSIONS {
-            self.lineage.record(shard_appends + 1, &mut payload);
+            self.rollback_detector.record(shard_appends + 1, &mut payload);
             if self.layout_floor > 0 {
                 payload.put_u64_le(self.layout_floor);
             }
@@ -219,7 +223,8 @@ impl Admission {
     pub(crate) fn record_bytes(&self) -> u64 {
         let peers = self.registry.len() + self.registered_at.len();
         let nodes = self.added_nodes.len() * (32 + 4 * self.registry.len());
-        let lists = nodes + 16 * peers + 32 * self.departures.len() + self.lineage.record_bytes();
+        let lists =
+            nodes + 16 * peers + 32 * self.departures.len() + self.rollback_detector.record_bytes();
         (self.shape.as_ref().map_or(0, |it| it.bytes.len()) + lists + 128) as u64
     }
 
@@ -387,16 +392,16 @@ impl Admission {
         // With `trust_empty_log`, the shards behave as at cluster version 19.
         let has_marks = self.marks_written.is_some_and(|written| written <= shard_appends);
         if has_marks && !self.trust_empty_log {
-            self.lineage.record_durable();
+            self.rollback_detector.record_durable();
         }
     }
 
-    pub(crate) fn lineage(&self) -> &Lineage {
-        &self.lineage
+    pub(crate) fn rollback_detector(&self) -> &RollbackDetector {
+        &self.rollback_detector
     }
 
-    pub(crate) fn lineage_mut(&mut self) -> &mut Lineage {
-        &mut self.lineage
+    pub(crate) fn rollback_detector_mut(&mut self) -> &mut RollbackDetector {
+        &mut self.rollback_detector
     }
 
     /// Makes this start of the shard `own` wait for a heartbeat of each of `peers` that the log has
@@ -408,13 +413,14 @@ impl Admission {
         peers: impl Iterator<Item = PeerAddress>,
     ) {
         let siblings = (0..shards).map(ShardId).filter(|shard| *shard != own);
-        self.lineage.await_peers(peers.filter(|peer| self.registry.contains_key(peer)), siblings);
+        self.rollback_detector
+            .await_peers(peers.filter(|peer| self.registry.contains_key(peer)), siblings);
     }
 
     /// Ends the wait for peers `wait_us` after the first call. Returns true once, at its end.
     pub(crate) fn has_become_checked(&mut self, wait_us: u64, now_us: u64) -> bool {
-        self.lineage.tick(wait_us, now_us);
-        self.lineage.is_checked() && !std::mem::replace(&mut self.was_checked, true)
+        self.rollback_detector.tick(wait_us, now_us);
+        self.rollback_detector.is_checked() && !std::mem::replace(&mut self.was_checked, true)
     }
 
     /// Takes in the marks of a registered peer's heartbeat.
@@ -424,9 +430,9 @@ impl Admission {
         marks: Option<Marks>,
         now_us: u64,
     ) -> Meeting {
-        let lacked = self.lineage.lacks();
-        let meeting = self.lineage.receive(from, marks, now_us);
-        if self.lineage.lacks() != lacked {
+        let lacked = self.rollback_detector.lacks();
+        let meeting = self.rollback_detector.receive(from, marks, now_us);
+        if self.rollback_detector.lacks() != lacked {
             self.written = None;
         }
         if self.refusal().is_some() { Meeting::default() } else { meeting }
@@ -434,18 +440,18 @@ impl Admission {
 
     /// Returns the marks for a heartbeat, or `None` while the log has none.
     pub(crate) fn marks_for(&self, to: PeerAddress) -> Option<Marks> {
-        let marks = self.lineage.marks_for(to, self.refusal().is_some());
+        let marks = self.rollback_detector.marks_for(to, self.refusal().is_some());
         marks.filter(|_| !self.trust_empty_log)
     }
 
     /// Returns true if messages of groups may pass between this shard and a peer.
     pub(crate) fn is_linked(&self, peer: PeerAddress) -> bool {
-        (self.lineage.is_linked(peer) || self.trust_empty_log) && self.refusal().is_none()
+        (self.rollback_detector.is_linked(peer) || self.trust_empty_log) && self.refusal().is_none()
     }
 
     /// Returns why the shard will never take part, or `None` if it may.
     pub(crate) fn refusal(&self) -> Option<RefusalCause> {
-        match self.lineage.lacks() {
+        match self.rollback_detector.lacks() {
             Some((peer, Mark { session, writes, .. })) => {
                 Some(RefusalCause::OlderLog { peer, session, writes })
             }
@@ -509,7 +515,7 @@ impl Admission {
     /// Returns true if the shard's replicas may take part in their groups.
     pub(crate) fn is_admitted(&self) -> bool {
         let is_known = (self.is_registered || self.trust_empty_log) && self.wrong_size.is_none();
-        self.has_begun && is_known && self.refused.is_none() && self.lineage.is_checked()
+        self.has_begun && is_known && self.refused.is_none() && self.rollback_detector.is_checked()
     }
 
     fn count_registrars(&mut self) {
@@ -544,12 +550,12 @@ mod tests {
         Some(Shape::new(Bootstrap { nodes, shards: 1, ranges_per_mode: 1, only: None }))
     }
 
-    fn begun(incarnation: u64, peers: usize) -> Admission {
+    fn begun(incarnation: u64, peers: usize) -> Registration {
         let peers = Some((1..=peers as u16).map(NodeId).collect());
-        let mut admission = Admission::new(None, shape(), incarnation, peers, false).unwrap();
-        admission.record(0).expect("a start is recorded");
-        admission.durable(1);
-        admission
+        let mut registration = Registration::new(None, shape(), incarnation, peers, false).unwrap();
+        registration.record(0).expect("a start is recorded");
+        registration.durable(1);
+        registration
     }
 
     #[test]
@@ -584,7 +590,7 @@ mod tests {
         shard.receive(at(2), 100, 5);
         let Some(Append::State { term, payload }) = shard.record(1) else { panic!("changed") };
         let peers = Some(vec![NodeId(1), NodeId(2)]);
-        let again = Admission::new(
+        let again = Registration::new(
             Some(ShardRecord { session: term, payload, later_writes: 0 }),
             None,
             77,
