@@ -7,7 +7,7 @@ use palisade_base::Work;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_storage::{
     Compression, Disk, Engine, EngineConfig, FlushOptions, FlushStep, LoadedRows, Miss, StoredData,
-    TableFormat, TableProgress, TableRead, Ticket,
+    TableFormat, TableProgress, TableRead, Tick, Ticket, Ticks,
 };
 use palisade_wire::{RangeId, ScanRequest, Span};
 
@@ -64,14 +64,17 @@ impl Store {
         let before_bytes = self.disk.counters().flushed_bytes;
         let now = Now { monotonic_us: self.now_us, wall: Interval::around(self.now_us, 0) };
         let options = FlushOptions { prefers_tables: false, max_record_bytes: Some(u64::MAX) };
-        let plan = self.engine.plan_flush(options, now, &mut self.disk);
-        self.engine.begin_flush(plan.expect("the file has room"), 0);
-        while !self.engine.is_flush_durable(&mut self.disk) {
+        self.engine.begin_flush(options, 0, now, &mut self.disk).expect("the file has room");
+        let mut record = loop {
+            if let Some(record) =
+                self.engine.take_record(self.engine.last_ts(), now, &mut self.disk)
+            {
+                break record;
+            }
             let (_, step) = self.engine.advance_flush(STEP_BYTES, &mut self.disk);
             assert!(matches!(step, FlushStep::Continues | FlushStep::Written { .. }), "{step:?}");
             self.serve_disk();
-        }
-        let mut record = self.engine.take_record(self.engine.last_ts(), now, &mut self.disk);
+        };
         assert!(record.is_in_tables && self.disk.counters().flushed_bytes > before_bytes);
         while !self.engine.read_rows(&mut record.rows, |_, _| true).expect("none is on disk") {}
         self.engine.end_flush(record.rows);
@@ -83,8 +86,10 @@ impl Store {
     /// Drops the flushed rows from the memtable.
     pub(crate) fn evict(&mut self) {
         loop {
-            self.engine.tick(self.engine.last_ts(), &mut unlimited());
-            if !self.engine.uses_each_tick() {
+            let ts = self.engine.last_ts();
+            let tick = Tick { now_us: 0, readers_ts: ts, recent_ts: ts, protected_ts: ts };
+            self.engine.tick(tick, &mut self.disk, &mut unlimited());
+            if self.engine.ticks() != Ticks::Each {
                 break;
             }
         }
@@ -93,7 +98,7 @@ impl Store {
     }
 
     pub(crate) fn is_merging(&self) -> bool {
-        self.engine.is_merging()
+        self.engine.jobs().merge.is_running()
     }
 
     /// Completes the merge that the last flush began, if any. Returns the bytes that it wrote.

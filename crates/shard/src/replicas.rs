@@ -14,7 +14,9 @@ use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_map::MapUpdate;
 use palisade_replication::{Append, Departure};
-use palisade_storage::{Discarded, Disk, Evicted, LoadedRows, TableProgress};
+use palisade_storage::{
+    Discarded, Disk, Evicted, LoadedRows, Request, SlotKind, TableProgress, Ticks,
+};
 use palisade_wire::{PeerAddress, RangeId, Role};
 use smallvec::SmallVec;
 
@@ -191,7 +193,7 @@ impl Replicas {
 
     /// Returns true if the last checkpoint of any replica has left its changed rows in the log.
     pub(crate) fn have_kept_changes(&self) -> bool {
-        self.values().any(|replica| replica.engine().has_kept_changes())
+        self.values().any(|replica| replica.engine().status().has_kept_changes)
     }
 
     pub(crate) fn demand(&self) -> Demand {
@@ -364,7 +366,8 @@ impl Replicas {
         replica.counted_bytes = state_bytes;
         replica.count_in(&mut self.tally);
         replica.count_memory(&mut self.memory);
-        replica.engine_mut().set_room(memory_share_bytes, turn.disk);
+        let max_slots = turn.disk.max_slots();
+        replica.engine_mut().request(Request::SetRoom { memory_share_bytes, max_slots });
         if let Some(read_ts) = read_ts {
             // The client may read more at this timestamp.
             protections.protect(read_ts, turn.now);
@@ -372,7 +375,7 @@ impl Replicas {
         if replica.wants_ticks(turn) {
             self.active.insert(range);
             self.dozing.remove(&range);
-        } else if replica.engine().wants_ticks() {
+        } else if replica.engine().ticks() != Ticks::None {
             self.active.remove(&range);
             self.dozing.insert(range);
         } else {
@@ -479,7 +482,9 @@ impl Replicas {
         turn: &mut Turn<'_>,
     ) -> Result<(), DamagedTable> {
         for (range, replica) in self.replicas.iter_mut_from(RangeId::CONTROL) {
-            if let Some(slot) = replica.engine().last_slot().filter(|slot| *slot >= file.slots) {
+            if let Some(slot) =
+                replica.engine().slots(SlotKind::Listed).max().filter(|slot| *slot >= file.slots)
+            {
                 replica.lacks_table(slot, turn)?;
                 self.active.insert(range);
             }

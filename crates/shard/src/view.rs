@@ -96,7 +96,7 @@ impl<'a> ReplicaView<'a> {
     /// Returns the timestamp from which on the history has all versions, or `None` if there is
     /// none.
     pub fn history_ts(&self) -> Option<Timestamp> {
-        self.replica.engine().history_ts()
+        self.replica.engine().status().history_ts
     }
 
     /// Returns the number of prepared transactions whose decision is not applied here, and of

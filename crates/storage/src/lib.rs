@@ -40,8 +40,9 @@ pub use disk::{
     TableRead, TableReadId, TableWrite, Ticket,
 };
 pub use engine::{
-    Completion, Discarded, Engine, EngineMemory, FlushOptions, FlushPlan, FlushRecord, FlushStep,
-    SlotUse, Started,
+    Completion, Discarded, Engine, EngineMemory, ExportKind, Exported, FlushOptions, FlushReason,
+    FlushRecord, FlushStep, JobState, Jobs, RepairStep, Request, Sizes, SlotKind, Started, Status,
+    TableStats, Task, Tick, Ticks, retained_slots,
 };
 pub use fault::StorageFault;
 pub use format::{MAX_CHUNK_BYTES, RecordItem, SharedItem, item, put_row, row_bytes};

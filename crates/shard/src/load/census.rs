@@ -26,7 +26,7 @@ impl Census {
             if range == RangeId::CONTROL || replica.is_shadow() {
                 continue;
             }
-            let data_bytes = replica.engine().rows_bytes();
+            let data_bytes = replica.engine().sizes().rows_bytes;
             self.data_bytes += data_bytes;
             self.replicas += 1;
             if replica.group.orders_writes() {

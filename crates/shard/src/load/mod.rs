@@ -181,7 +181,7 @@ impl LoadMeter {
     pub(crate) fn status(&self, replicas: &Replicas) -> Vec<LoadStatus> {
         let status = |(range, replica): (_, &Replica)| LoadStatus {
             range,
-            data_bytes: replica.engine().rows_bytes(),
+            data_bytes: replica.engine().sizes().rows_bytes,
             requests_per_s: self.rate(range).requests,
             work_per_s: self.rate(range).work,
             hot_key: match self.patterns.get(&range) {
@@ -250,7 +250,7 @@ impl LoadMeter {
         let pattern = self.patterns.get(&range).cloned().unwrap_or_default();
         RangeLoad {
             range,
-            data_bytes: engine.rows_bytes(),
+            data_bytes: engine.sizes().rows_bytes,
             work_per_s: rate.work,
             applied_work_per_s: rate.applied_work,
             middle_key: None,

@@ -1,6 +1,7 @@
 //! Decides which replicas write parts of their checkpoints in a turn.
 
 use palisade_clock::Timestamp;
+use palisade_storage::FlushReason;
 use palisade_wire::RangeId;
 
 use crate::{
@@ -48,7 +49,7 @@ pub(crate) fn advance_checkpoints(
         // The deletes of any range may have freed slots, and a follower refuses no write.
         replicas.activate_if(|replica| {
             replica.request_for_kept_changes(turn);
-            replica.engine().is_flush_requested()
+            replica.engine().is_flush_due(FlushReason::Requested)
         });
     } else if throttle.holds_writes() {
         replicas.for_each_touched(|replica| replica.request_for_kept_changes(turn));
@@ -62,7 +63,7 @@ pub(crate) fn advance_checkpoints(
     let mut written_bytes = 0;
     for (_, range) in due {
         let replica = &replicas[range];
-        if replica.engine().is_flushing() {
+        if replica.engine().jobs().flush.is_running() {
             replicas.select_for_checkpoint(range);
             return;
         }

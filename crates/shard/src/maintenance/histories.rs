@@ -2,7 +2,7 @@
 //! present rows of any range need. Divides the limit of all histories among the ranges.
 
 use palisade_clock::{Now, Timestamp};
-use palisade_storage::{Disk, Engine};
+use palisade_storage::{Disk, Request, retained_slots};
 use palisade_wire::RangeId;
 
 use crate::{
@@ -68,11 +68,14 @@ impl Histories {
     /// Returns true once the last cut has freed its room, or has made no progress for a while.
     fn may_cut(&mut self, replicas: &Replicas, disk: &Disk, now: Now) -> bool {
         let last = self.cut_range.and_then(|range| replicas.get(range));
-        if last.is_some_and(|it| it.engine().is_shortening_history() && it.is_taking_checkpoint()) {
+        if last
+            .is_some_and(|it| it.engine().jobs().is_shortening_history && it.is_taking_checkpoint())
+        {
             self.cut_due_us = now.monotonic_us + LOOK_US;
         }
         self.cut_due_us <= now.monotonic_us
-            || last.is_some_and(|it| !it.engine().is_shortening_history() && !disk.awaits_log())
+            || last
+                .is_some_and(|it| !it.engine().jobs().is_shortening_history && !disk.awaits_log())
     }
 
     fn cut_largest(
@@ -83,8 +86,9 @@ impl Histories {
         now: Now,
     ) {
         // The last base of a history goes last, because its readers end with it.
-        let histories = replicas.iter().filter(|(_, it)| it.engine().has_earlier_tables());
-        let largest = histories.max_by_key(|(_, it)| (it.engine().has_several_bases(), weight(it)));
+        let histories = replicas.iter().filter(|(_, it)| it.engine().tables().has_earlier_tables);
+        let largest =
+            histories.max_by_key(|(_, it)| (it.engine().tables().has_several_bases, weight(it)));
         // Its checkpoint may free enough.
         if largest.is_some_and(|(_, it)| !it.is_checkpoint_durable(durable_appends)) {
             return;
@@ -92,7 +96,7 @@ impl Histories {
         self.cut_range = largest.map(|(range, _)| range);
         self.cut_due_us = now.monotonic_us + LOOK_US;
         if let Some(replica) = self.cut_range.and_then(|range| replicas.activate(range)) {
-            replica.engine_mut().shorten_history(backup_ts);
+            replica.engine_mut().request(Request::ShortenHistory { backup_ts });
         }
     }
 
@@ -110,7 +114,7 @@ impl Histories {
         }
         let visit = |replica: &mut Replica, share: Option<u64>| {
             if let Some(share) = share {
-                replica.engine_mut().limit_history(share as usize);
+                replica.engine_mut().request(Request::LimitHistory { max_tables: share as usize });
             }
             replica.request_expiry(protected_ts, now)
         };
@@ -119,8 +123,8 @@ impl Histories {
         let (mut own_tables, mut has_tables) = (0, false);
         replicas.activate_if(|replica| {
             let engine = replica.engine();
-            own_tables += engine.own_history_tables() as u64;
-            has_tables |= own_tables > 0 || engine.has_earlier_tables();
+            own_tables += engine.tables().own_history_tables as u64;
+            has_tables |= own_tables > 0 || engine.tables().has_earlier_tables;
             !has_tables && visit(replica, equal_share)
         });
         if has_tables {
@@ -144,10 +148,10 @@ fn with_shared_tables(max_slots: u64, own_tables: u64, replicas: &Replicas, disk
     if own_tables + replicas.len() as u64 * LEAST_WEIGHT <= max_slots {
         return max_slots;
     }
-    let slots = Engine::retained_slots(replicas.values().map(Replica::engine), disk).max(1);
+    let slots = retained_slots(replicas.values().map(Replica::engine), disk).max(1);
     max_slots.max(max_slots.saturating_mul(own_tables) / slots)
 }
 
 fn weight(replica: &Replica) -> u64 {
-    replica.engine().own_history_tables() as u64 + LEAST_WEIGHT
+    replica.engine().tables().own_history_tables as u64 + LEAST_WEIGHT
 }

@@ -1,7 +1,7 @@
 //! Compares all SSTables with their checksums, one after the other, within a configured time.
 
 use palisade_clock::Now;
-use palisade_storage::Disk;
+use palisade_storage::{Disk, Task};
 use palisade_wire::RangeId;
 
 use crate::replicas::Replicas;
@@ -47,10 +47,10 @@ impl Scrub {
                 (self.range, self.left) = (RangeId(0), None);
                 continue;
             };
-            if replica.engine().is_scrubbing() {
+            if replica.engine().jobs().is_scrubbing {
                 return;
             }
-            let tables = replica.engine().scrubbed_tables();
+            let tables = replica.engine().tables().scrubbed_tables;
             // The first one is drawn, like the range.
             let is_first = disk.counters().scrubbed_tables == 0 && tables > 0;
             let left = match left.filter(|_| found == range) {
@@ -58,7 +58,7 @@ impl Scrub {
                 left => left.unwrap_or(tables).min(tables),
             };
             if left > 0 {
-                replica.engine_mut().begin_scrub(left - 1, disk);
+                replica.engine_mut().start(Task::Scrub { table: left - 1 }, disk);
                 let (range, left) = (found, Some(left - 1));
                 *self = Self { range, left, since_us: now.monotonic_us, ..*self };
                 return;

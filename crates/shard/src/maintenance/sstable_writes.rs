@@ -8,7 +8,7 @@
 use std::{collections::VecDeque, mem};
 
 use palisade_base::Planted;
-use palisade_storage::{Disk, MAX_PENDING_TABLES};
+use palisade_storage::{Disk, JobState, MAX_PENDING_TABLES, Task};
 use palisade_wire::RangeId;
 
 use crate::{
@@ -91,7 +91,7 @@ impl SsTableWrites {
         let tick_bytes = throttle.reserve().checkpoint_turn_bytes();
         let by_time = tick_bytes * elapsed_us.min(TICK_US) / TICK_US;
         let replica = replicas.taking_checkpoint();
-        let is_flushing = replica.is_some_and(|replica| replica.engine().is_flushing());
+        let is_flushing = replica.is_some_and(|replica| replica.engine().jobs().flush.is_running());
         // What the disk can't take is not made up for.
         if is_flushing && turn.disk.keeps_up(MAX_PENDING_TABLES) {
             let is_urgent =
@@ -125,14 +125,15 @@ impl SsTableWrites {
         begins_sync: bool,
         is_write_stall: impl Fn() -> bool,
     ) -> Option<u64> {
-        let flush = replicas.taking_checkpoint().filter(|it| it.engine().can_flush());
+        let flush =
+            replicas.taking_checkpoint().filter(|it| it.engine().jobs().flush == JobState::Ready);
         if flush.is_some() && self.flush.is_much() && begins_sync && self.overlaps_syncs {
             return Some(0);
         }
         let merge = self.merging.front().and_then(|range| replicas.get(*range));
         let due = [
             flush.map(|_| self.flush),
-            merge.filter(|it| it.engine().can_merge()).map(|_| self.merge),
+            merge.filter(|it| it.engine().jobs().merge == JobState::Ready).map(|_| self.merge),
         ];
         let much_us = || if is_write_stall() { 0 } else { MUCH_WRITE_US };
         let due_us = |due: DueWork| if due.is_much() { much_us() } else { WRITE_US };
@@ -162,7 +163,7 @@ impl SsTableWrites {
     /// Forgets the merges that have ended. Returns true if one is left.
     fn has_merge(&mut self, replicas: &Replicas) -> bool {
         self.merging.retain(|range| {
-            replicas.get(*range).is_some_and(|replica| replica.engine().is_merging())
+            replicas.get(*range).is_some_and(|replica| replica.engine().jobs().merge.is_running())
         });
         !self.merging.is_empty()
     }
@@ -185,12 +186,12 @@ fn count_work(bytes: usize, turn: &mut Turn<'_>) {
 /// Begins the merges that have waited for the file. A checkpoint in progress counts on the free
 /// slots, so they wait for its end too.
 pub(super) fn begin_waiting_merges(replicas: &mut Replicas, disk: &mut Disk) {
-    if replicas.taking_checkpoint().is_some_and(|it| it.engine().is_flushing()) {
+    if replicas.taking_checkpoint().is_some_and(|it| it.engine().jobs().flush.is_running()) {
         return;
     }
     replicas.for_each_touched(|replica| {
         if !replica.is_taking_checkpoint() {
-            replica.engine_mut().begin_waiting_merge(disk);
+            replica.engine_mut().start(Task::WaitingMerge, disk);
         }
     });
 }

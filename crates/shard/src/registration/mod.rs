@@ -41,13 +41,9 @@ use palisade_wire::{
     ShardId, WireError,
 };
 
-use crate::{
-    config::ShardConfig,
-    registration::{
-        refusal::{RefusalCause, WrongSize},
-        rollback::{Mark, Marks, Meeting, RecordedMarks, RollbackDetector},
-    },
-};
+use crate::config::ShardConfig;
+use refusal::{RefusalCause, WrongSize};
+use rollback::{Mark, Marks, Meeting, RecordedMarks, RollbackDetector};
 
 /// The last record of a shard in its log.
 #[derive(Clone, Debug)]

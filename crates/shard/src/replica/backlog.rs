@@ -132,7 +132,8 @@ impl Backlog {
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) -> bool {
-        if member.applied.engine.is_in_memory() && !member.applied.engine.has_staged() {
+        if member.applied.engine.status().is_in_memory && !member.applied.engine.status().has_staged
+        {
             self.next_rows.clear();
             return true;
         }

@@ -2,6 +2,7 @@
 
 use palisade_clock::{Now, Timestamp};
 use palisade_map::RangeMap;
+use palisade_storage::Request;
 use palisade_txn::{ChangeFeedCommand, Command};
 use palisade_wire::{
     ChangeFeedRefusal, ChangeFeedReply, ChangeFeedRequest, ClusterVersion, Outcome, Rejection,
@@ -71,7 +72,7 @@ impl Replica {
     pub(super) fn move_hold(&mut self, now: Now) {
         if let Some(data) = self.applied.state.data().filter(|it| !it.change_feeds.is_empty()) {
             let now_ts = Timestamp::from_physical_us(now.wall.earliest_us);
-            self.applied.engine.hold_versions(data.change_feeds.held_ts(now_ts));
+            self.applied.engine.request(Request::Hold(data.change_feeds.held_ts(now_ts)));
         }
     }
 }

@@ -12,7 +12,10 @@ use std::mem;
 use palisade_clock::Timestamp;
 use palisade_map::MapUpdate;
 use palisade_replication::{After, Append, RECORD_OVERHEAD_BYTES, SnapshotPart};
-use palisade_storage::{Damaged, Disk, Engine, FlushOptions, FlushStep, StorageFault};
+use palisade_storage::{
+    Damaged, Disk, Engine, FlushOptions, FlushReason, FlushRecord, FlushStep, RepairStep, Request,
+    StorageFault,
+};
 use palisade_wal::Retained;
 
 use super::{
@@ -88,7 +91,7 @@ impl Checkpoints {
     /// Requests a checkpoint that frees changed rows, and most entries too if `with_entries`.
     pub(super) fn request_for_memory(&mut self, with_entries: bool, engine: &mut Engine) {
         self.releases_entries = with_entries;
-        engine.request_flush();
+        engine.request(Request::Flush);
     }
 
     /// Records the writes of a turn, which are the shard's writes from `written + 1` on. If they
@@ -137,18 +140,19 @@ impl Checkpoints {
         }
         let has_new = group.commit_index() >= group.first_index();
         // A replica can't join its chain before the entries that it removed are replaced on disk.
-        if engine.is_flush_requested() || group.has_removed_entries() {
+        if engine.is_flush_due(FlushReason::Requested) || group.has_removed_entries() {
             Some(Urgency::Requested)
         } else {
-            let is_due = self.schedule.has_grown(engine) || engine.has_many_changes();
+            let is_due =
+                self.schedule.has_grown(engine) || engine.is_flush_due(FlushReason::ManyChanges);
             (is_due && has_new).then_some(Urgency::HasGrown)
         }
     }
 
     /// Requests a checkpoint if that may move changed rows out of the log. Commits need that.
     pub(super) fn request_for_kept_changes(&self, engine: &mut Engine, disk: &Disk) {
-        if engine.may_flush_kept_changes(disk) && !self.is_taking() {
-            engine.request_flush();
+        if engine.is_flush_due(FlushReason::KeptChanges(disk)) && !self.is_taking() {
+            engine.request(Request::Flush);
         }
     }
 
@@ -236,7 +240,10 @@ impl Checkpoints {
         turn: &mut Turn<'_>,
     ) {
         repair.begin_repair(damaged, member, turn);
-        if member.applied.engine.stop_compacting() {
+        let engine = &mut member.applied.engine;
+        let had_flush = engine.jobs().has_flush;
+        engine.repair(RepairStep::StopCompacting);
+        if had_flush && !engine.jobs().has_flush {
             self.in_progress = None;
         }
     }
@@ -254,7 +261,7 @@ impl Checkpoints {
             // An earlier checkpoint may be there, of when the group had removed its entries.
             let is_new = cx.member.applied.index == 0 && self.schedule.written_bytes() == 0;
             if is_new && !cx.feeds && !cx.member.group.has_removed_entries() {
-                cx.member.applied.engine.withdraw_flush_request();
+                cx.member.applied.engine.request(Request::NoFlush);
                 cx.member.group.write_state(turn.context());
                 return RECORD_OVERHEAD_BYTES;
             }
@@ -262,15 +269,20 @@ impl Checkpoints {
             self.begin(checkpoint, cx.transfers);
         }
         let checkpoint = self.in_progress.take().expect("it is in progress");
+        let mut record = None;
         let is_durable = match &checkpoint.received {
             Some(received) => {
                 let fault = TestFault::Storage(StorageFault::NameUnsyncedTables);
                 cx.member.config.planted.is(fault) || turn.disk.is_durable(received.table_writes)
             }
-            None => cx.member.applied.engine.is_flush_durable(turn.disk),
+            None if checkpoint.has_head => true,
+            None => {
+                record = cx.member.applied.engine.take_record(protected_ts, turn.now, turn.disk);
+                record.is_some()
+            }
         };
         if is_durable {
-            self.advance_record(checkpoint, protected_ts, cx, turn)
+            self.advance_record(checkpoint, record, cx, turn)
         } else {
             self.in_progress = Some(checkpoint);
             0
@@ -288,11 +300,9 @@ impl Checkpoints {
         let max_bytes = turn.budget.max_checkpoint_bytes();
         let max_record_bytes = cx.max_engine_record_bytes(max_bytes);
         let options = FlushOptions { prefers_tables: !receivers.is_empty(), max_record_bytes };
-        let plan = cx.member.applied.engine.plan_flush(options, turn.now, turn.disk)?;
-        let logged_bytes = self.schedule.grown_bytes();
-        let record_bytes = cx.member.applied.engine.record_bytes() + cx.other_record_bytes;
-        self.schedule.begin(self.state_bytes(record_bytes));
-        cx.member.applied.engine.begin_flush(plan, logged_bytes);
+        let (engine, logged_bytes) = (&mut cx.member.applied.engine, self.schedule.grown_bytes());
+        let record_bytes = engine.begin_flush(options, logged_bytes, turn.now, turn.disk)?;
+        self.schedule.begin(self.state_bytes(record_bytes + cx.other_record_bytes));
         let head = cx.member.group.snapshot_head(cx.member.applied.index);
         let snapshot = SnapshotInProgress::new(&head, cx.member.state_reader());
         Some(Box::new(Checkpoint { snapshot, receivers, has_head: false, received: None }))
@@ -302,7 +312,7 @@ impl Checkpoints {
     fn advance_record(
         &mut self,
         mut checkpoint: Box<Checkpoint>,
-        protected_ts: Timestamp,
+        record: Option<FlushRecord>,
         cx: &mut CheckpointContext<'_>,
         turn: &mut Turn<'_>,
     ) -> u64 {
@@ -319,8 +329,7 @@ impl Checkpoints {
             let head = match &checkpoint.received {
                 Some(received) => received.head.clone(),
                 None => {
-                    let record =
-                        cx.member.applied.engine.take_record(protected_ts, turn.now, turn.disk);
+                    let record = record.expect("it is taken for the head");
                     self.schedule.plan_more(record.history_bytes);
                     checkpoint.snapshot.reader.add_record(record.items, record.rows);
                     cx.transfers.send_checkpoint(
@@ -383,7 +392,8 @@ impl Checkpoints {
             return 0;
         }
         let Member { applied, config, .. } = &cx.member;
-        let history_bytes = (applied.engine.history_tables() * config.tables.table_bytes) as u64;
+        let history_bytes =
+            (applied.engine.sizes().history_tables * config.tables.table_bytes) as u64;
         let sent_bytes = if has_receiver { history_bytes } else { 0 };
         // Entries must not take the memory of rows.
         let snapshot_bytes = (applied.snapshot_bytes() + sent_bytes).min(config.memory_bytes / 4);

@@ -1,7 +1,7 @@
 //! Decides when a replica's state is written to its log as a checkpoint.
 
 use palisade_replication::Append;
-use palisade_storage::Engine;
+use palisade_storage::{Engine, FlushReason};
 
 /// Why a part of a checkpoint is to be written, most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +55,8 @@ impl CheckpointSchedule {
 
     /// Returns true if the log has grown enough for a flush, and by the last checkpoint's size.
     pub(super) fn has_grown(&self, engine: &Engine) -> bool {
-        engine.reaches_flush_bytes(self.log_bytes) && self.log_bytes >= self.checkpoint_bytes
+        engine.is_flush_due(FlushReason::LogGrowth { bytes: self.log_bytes })
+            && self.log_bytes >= self.checkpoint_bytes
     }
 
     /// Returns by how many bytes the log has grown since the last checkpoint began.

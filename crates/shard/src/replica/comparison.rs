@@ -110,7 +110,7 @@ impl Comparison {
         let reading = self.reading.as_mut().filter(|_| turn.work.is_left())?;
         // The reading keeps old versions. It is given up before they take more than the data, or
         // more memory than there is.
-        if member.applied.engine.is_mostly_garbage() || turn.budget.exceeds_memory {
+        if member.applied.engine.sizes().is_mostly_garbage || turn.budget.exceeds_memory {
             self.abandon();
             return None;
         }

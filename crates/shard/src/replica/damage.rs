@@ -22,7 +22,7 @@
 
 use palisade_base::Planted;
 use palisade_replication::After;
-use palisade_storage::{Damaged, SlotUse};
+use palisade_storage::{Damaged, RepairStep, SlotKind};
 use palisade_wire::Rejection;
 
 use super::member::Member;
@@ -135,7 +135,7 @@ impl Repair {
         let earlier = self.progress.take().filter(|repair| !repair.catches_up).unwrap_or_default();
         let blocked_index = Some(entry.index);
         self.progress = Some(Progress { blocked_index, is_unreadable: true, ..earlier });
-        member.applied.engine.begin_repair();
+        member.applied.engine.repair(RepairStep::Begin);
         member.group.set_impaired(true);
         if member.has_others() {
             turn.effects.notices().damage.push(Damage::Unreadable(entry));
@@ -158,18 +158,16 @@ impl Repair {
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) {
-        match member.applied.engine.use_of(damaged.slot) {
-            SlotUse::Obsolete => {}
-            SlotUse::History if !member.has_others() => {
-                if member.applied.engine.drop_damaged_history(damaged.slot) {
-                    turn.metrics.damaged_tables += 1;
-                    turn.effects
-                        .notices()
-                        .damage
-                        .push(Damage::Found(member.damaged_table(damaged)));
-                }
-            }
-            SlotUse::Rows | SlotUse::History => self.begin_repair(damaged, member, turn),
+        let is_in = |kind| member.applied.engine.slots(kind).any(|slot| slot == damaged.slot);
+        if !is_in(SlotKind::Listed) {
+            return;
+        }
+        if member.has_others() || is_in(SlotKind::Rows) {
+            self.begin_repair(damaged, member, turn);
+        } else if !member.applied.engine.jobs().drops_damaged_history {
+            member.applied.engine.repair(RepairStep::DropHistory(damaged.slot));
+            turn.metrics.damaged_tables += 1;
+            turn.effects.notices().damage.push(Damage::Found(member.damaged_table(damaged)));
         }
     }
 
@@ -180,7 +178,7 @@ impl Repair {
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) {
-        member.applied.engine.retire(damaged.slot, turn.disk);
+        member.applied.engine.repair(RepairStep::Retire(damaged.slot, turn.disk));
         if !self.is_damaged() {
             self.mark_damaged(member.damaged_table(damaged), member, turn);
         }
@@ -214,7 +212,7 @@ impl Repair {
     ) {
         turn.metrics.damaged_tables += 1;
         turn.effects.notices().damage.push(Damage::Found(damaged));
-        member.applied.engine.begin_repair();
+        member.applied.engine.repair(RepairStep::Begin);
         self.progress = Some(Progress { slot: Some(damaged.slot), ..Progress::default() });
         member.group.set_impaired(true);
     }
@@ -234,14 +232,15 @@ impl Repair {
             lag_commands <= MAX_LAG_COMMANDS
         } else {
             // Without another replica, only a delete of all its rows ends the damage.
-            !has_others && !repair.slot.is_some_and(|slot| member.applied.engine.reads_slot(slot))
+            let mut readable = member.applied.engine.slots(SlotKind::Readable);
+            !has_others && !readable.any(|slot| Some(slot) == repair.slot)
         };
         if is_over {
             self.progress = None;
-            member.applied.engine.end_repair();
+            member.applied.engine.repair(RepairStep::End);
             member.group.set_impaired(false);
             if !has_others {
-                member.applied.engine.flush_kept_changes();
+                member.applied.engine.repair(RepairStep::FlushKeptChanges);
             }
         }
         let Some(repair) = self.progress.as_mut().filter(|repair| !repair.catches_up) else {

@@ -44,7 +44,7 @@ use palisade_clock::Timestamp;
 use palisade_control::ReplicaSurvey;
 use palisade_map::{MapUpdate, Plan, RangeDescriptor};
 use palisade_replication::{Effects, Entry, InvalidMessage, Outgoing};
-use palisade_storage::{Discarded, Disk, Engine};
+use palisade_storage::{Discarded, Disk, Engine, Tick, Ticks};
 use palisade_txn::{Commands, Prepared, Settling};
 use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, ShardId, WireError};
 
@@ -289,12 +289,13 @@ impl Replica {
         self.tick_requests(turn);
         self.tick_comparison(turn);
         self.move_hold(turn.now);
-        let readers_ts = oldest_ts.min(self.reads.protected_ts());
-        let recent_ts = recent_ts(self.config.recent_us, turn.now);
-        self.applied.engine.serve_readers((readers_ts, recent_ts), turn.disk, turn.work);
-        self.applied.engine.tick(self.oldest_ts(oldest_ts), turn.work);
-        self.applied.engine.reclaim_space(turn.now.monotonic_us, turn.disk);
-        self.applied.engine.forget_unused_spans(turn.now.monotonic_us, turn.work);
+        let tick = Tick {
+            now_us: turn.now.monotonic_us,
+            readers_ts: oldest_ts.min(self.reads.protected_ts()),
+            recent_ts: recent_ts(self.config.recent_us, turn.now),
+            protected_ts: self.protected_ts(),
+        };
+        self.applied.engine.tick(tick, turn.disk, turn.work);
         self.fill_memory(turn);
         self.continue_repair(turn);
         self.tick_snapshots(turn);
@@ -338,7 +339,7 @@ impl Replica {
             || self.comparison.wants_ticks()
             || self.transfers.is_sending()
             || self.transfers.is_receiving()
-            || (has_new_writes || self.engine().uses_each_tick()) && self.engine().wants_ticks()
+            || self.engine().ticks() >= if has_new_writes { Ticks::Few } else { Ticks::Each }
             || self.engine().can_fill_memory(turn.budget.memory_left_bytes)
             || self.group.has_surplus_entries()
             || self.leader.as_deref().is_some_and(Leader::wants_ticks)
@@ -577,7 +578,7 @@ impl Replica {
             && !self.backlog.is_held()
             && !self.backlog.is_blocked(&self.repair, &self.group);
         let has_entries =
-            can_apply || self.applied.engine.has_replaced() || self.group.has_due_writes();
+            can_apply || self.applied.engine.jobs().has_replaced || self.group.has_due_writes();
         has_entries || self.owes_reads() || self.can_decide() || self.plan_role.is_unfinished()
     }
 
@@ -714,9 +715,15 @@ impl Replica {
 
     /// Returns the lowest timestamp whose versions stay in memory. `oldest_ts` is the shard's.
     fn oldest_ts(&self, oldest_ts: Timestamp) -> Timestamp {
-        let read_ts = self.engine().memory_ts(oldest_ts.min(self.reads.protected_ts()));
+        let readers_ts = oldest_ts.min(self.reads.protected_ts());
+        readers_ts.max(self.engine().status().released_ts).min(self.protected_ts())
+    }
+
+    /// Returns the lowest timestamp at which a snapshot, checkpoint or comparison reads all rows.
+    #[inline]
+    fn protected_ts(&self) -> Timestamp {
         let snapshot_ts = self.transfers.protected_ts().min(self.checkpoints.protected_ts());
-        read_ts.min(self.comparison.protected_ts()).min(snapshot_ts)
+        snapshot_ts.min(self.comparison.protected_ts())
     }
 
     /// Returns the leader, unless another replica sequences the writes. Begins its term if that is

@@ -66,7 +66,7 @@ pub(super) fn unchecked_rows(
 ) -> Result<Vec<Wanted>, Rejection> {
     let (Applied { engine, state, doubts, .. }, commit) = (&*member.applied, &request.commit);
     let is_checked = commit.depends_on_state()
-        && (!engine.is_in_memory() || !doubts.is_empty())
+        && (!engine.status().is_in_memory || !doubts.is_empty())
         && !member.has_others()
         && member.descriptor.holds_all_of(commit)
         && state.outcome_of(request.txn).is_none();

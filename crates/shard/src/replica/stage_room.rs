@@ -31,7 +31,8 @@ impl Replica {
             return Err(Rejection::value_size(value_bytes));
         }
         let rows_bytes = Chunk::rows_bytes_of(&request.writes) + u64::from(request.later_bytes);
-        let room = turn.budget.install_room.with_chunk(rows_bytes, self.engine().manifest_slots());
+        let room =
+            turn.budget.install_room.with_chunk(rows_bytes, self.engine().tables().manifest_slots);
         let growth = room.growth(turn.budget.log_room, turn.disk);
         if growth == Growth::Accepted {
             return Ok(());

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
-use palisade_storage::{Completion, Damaged, LoadedRows, TableReadId, Ticket, Wanted};
+use palisade_storage::{
+    Completion, Damaged, FlushReason, LoadedRows, Request, TableReadId, Ticket, Wanted,
+};
 use palisade_wire::PeerAddress;
 
 use super::{
@@ -50,18 +52,19 @@ impl Replica {
     /// of a hold needs ticks. While writes come, checkpoints are due anyway.
     pub(crate) fn request_expiry(&mut self, protected_ts: Timestamp, now: Now) -> bool {
         self.move_hold(now);
-        let requests = self.engine().can_expire(protected_ts, now) && !self.is_taking_checkpoint();
+        let requests = self.engine().is_flush_due(FlushReason::Expiry { protected_ts, now })
+            && !self.is_taking_checkpoint();
         if requests {
-            self.applied.engine.request_flush();
+            self.applied.engine.request(Request::Flush);
         }
-        requests || self.engine().is_hold_changing()
+        requests || self.engine().jobs().is_hold_changing
     }
 
     /// Requests a checkpoint, unless one is being taken, or was just taken and is not among the
     /// shard's `durable` writes yet: that one will release the log.
     pub(crate) fn compact(&mut self, durable: u64) {
         if self.is_checkpoint_durable(durable) {
-            self.applied.engine.request_flush();
+            self.applied.engine.request(Request::Flush);
         }
     }
 

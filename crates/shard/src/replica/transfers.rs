@@ -20,7 +20,8 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_replication::{After, InvalidMessage, SnapshotPart};
 use palisade_storage::{
-    Damaged, Disk, Engine, ImportError, LoadedRows, RowReader, SharedItem, TableReadId, Wanted,
+    Damaged, Disk, Engine, ExportKind, Exported, ImportError, LoadedRows, Request, RowReader,
+    SharedItem, TableReadId, Wanted,
 };
 use palisade_wire::{ClusterVersion, PeerAddress, RangeId, WireError};
 
@@ -200,15 +201,18 @@ impl Transfers {
 
     /// Returns the replicas that receive a checkpoint which begins now.
     pub(super) fn next_receivers(&self, engine: &Engine) -> Vec<PeerAddress> {
-        self.waiting.keys().copied().filter(|_| engine.can_export()).collect()
+        self.waiting.keys().copied().filter(|_| engine.status().can_export).collect()
     }
 
     /// Makes the engine collect its old versions while replicas wait for a checkpoint. Returns true
     /// once that checkpoint can begin.
     fn prepare_export(&self, member: &mut Member<'_>, turn: &Turn<'_>) -> bool {
         let is_awaited = !self.waiting.is_empty() && self.sends_old_versions(turn);
-        member.applied.engine.await_export(is_awaited, turn.disk);
-        member.applied.engine.can_export()
+        member
+            .applied
+            .engine
+            .request(Request::AwaitExport(is_awaited && turn.disk.max_slots() > 0));
+        member.applied.engine.status().can_export
     }
 
     /// Returns true if receivers keep old versions even without a retention.
@@ -375,21 +379,22 @@ impl Transfers {
             return;
         }
         let to: Vec<_> = to.into_iter().filter(|to| self.can_send_to(*to)).collect();
-        let engine = &member.applied.engine;
-        let has_versions = engine.keeps_history()
-            || engine.is_held()
-            || engine.has_old_versions() && self.sends_old_versions(turn);
+        let status = member.applied.engine.status();
+        let has_old_versions = status.horizon_ts < member.applied.engine.last_ts();
+        let has_versions = status.keeps_history
+            || status.is_held
+            || has_old_versions && self.sends_old_versions(turn);
         // A damaged replica may still have all rows: in memory, or outside the damaged blocks.
-        let sends_tables = (engine.has_tables() || has_versions) && !repair.is_damaged();
+        let sends_tables = (status.has_tables || has_versions) && !repair.is_damaged();
         for to in to {
             let has_failed = self.has_tried_tables(to, turn.now.monotonic_us);
             if sends_tables && !has_failed {
                 self.send_probe(to, member, turn);
             } else {
-                if member.applied.engine.history_ts().is_some() {
+                if status.history_ts.is_some() {
                     turn.disk.count_abandoned_history();
                 }
-                self.send_rows(to, member, turn);
+                self.send_rows(to, ExportKind::Chunks, member, turn);
             }
         }
     }
@@ -415,10 +420,20 @@ impl Transfers {
     }
 
     /// Starts to send the present state, with its rows and its staged chunks.
-    fn send_rows(&mut self, to: PeerAddress, member: &mut Member<'_>, turn: &Turn<'_>) {
-        let (export, items) = member.applied.engine.export_staged();
+    fn send_rows(
+        &mut self,
+        to: PeerAddress,
+        kind: ExportKind,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Exported { kind, export, items } = member.applied.engine.export(kind, turn.disk);
+        let content = match kind {
+            ExportKind::Chunks => Content::Rows(export),
+            _ => Content::Tables(export),
+        };
         let state = present_state(items, member);
-        self.begin_transfer(to, state, Content::Rows(export), member, turn);
+        self.begin_transfer(to, state, content, member, turn);
     }
 
     /// Like [`Transfers::send_rows`], and with the history if there is one. It stands in for a
@@ -431,12 +446,8 @@ impl Transfers {
     ) {
         let is_known = turn.version >= ClusterVersion::HISTORY_BESIDE_ROWS
             && !member.config.planted.is(TestFault::RowsWithoutHistory);
-        let exported = is_known.then(|| member.applied.engine.export_history(turn.disk));
-        let Some((export, items)) = exported.flatten() else {
-            return self.send_rows(to, member, turn);
-        };
-        let state = present_state(items, member);
-        self.begin_transfer(to, state, Content::Tables(export), member, turn);
+        let kind = if is_known { ExportKind::ChunksAndHistory } else { ExportKind::Chunks };
+        self.send_rows(to, kind, member, turn);
     }
 
     /// Starts to send a state, which `reader` reads as of an index.
@@ -471,7 +482,8 @@ impl Transfers {
                 self.send_rows_and_history(to, member, turn);
                 continue;
             }
-            let (export, items) = member.applied.engine.export();
+            let Exported { export, items, .. } =
+                member.applied.engine.export(ExportKind::Record, turn.disk);
             let state = (checkpoint.snapshot.index, checkpoint.snapshot.reader.for_export(items));
             self.begin_transfer(to, state, Content::Tables(export), member, turn);
         }
@@ -492,10 +504,10 @@ impl Transfers {
         }
         if self.end_probe(to, now_us) {
             let engine = &member.applied.engine;
-            if engine.is_held() && engine.flush_would_drop_history(turn.disk) {
+            if engine.status().is_held && engine.flush_would_drop_history(turn.disk) {
                 self.send_rows_and_history(to, member, turn);
             } else if self.prepare_export(member, turn) {
-                member.applied.engine.request_flush();
+                member.applied.engine.request(Request::Flush);
             }
             return None;
         }

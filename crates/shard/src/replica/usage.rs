@@ -6,7 +6,7 @@
 use std::mem;
 
 use palisade_replication::Entry;
-use palisade_storage::Disk;
+use palisade_storage::{Disk, Sizes};
 use palisade_wal::Retained;
 
 use super::{Replica, checkpoint::with_headers, leader::Leader};
@@ -32,7 +32,8 @@ impl Replica {
 
     /// Corrects the part of this replica in the tally of all.
     pub(crate) fn count_in(&mut self, total: &mut Tally) {
-        let has_history = self.engine().keeps_history() || self.engine().history_tables() > 0;
+        let has_history =
+            self.engine().status().keeps_history || self.engine().sizes().history_tables > 0;
         let tally = Tally {
             leaderships: self.group.leads().into(),
             histories: has_history.into(),
@@ -45,18 +46,18 @@ impl Replica {
 
     fn demand(&self) -> Demand {
         let Some(state) = self.distributed() else { return Demand::default() };
-        let engine = self.engine();
-        let dirty_bytes =
-            engine.unflushed_bytes() + engine.flushing_bytes() + self.backlog.unapplied_bytes();
+        let Sizes { unflushed_bytes, flushing_bytes, dirty_chunk_bytes, .. } =
+            self.engine().sizes();
+        let dirty_bytes = unflushed_bytes + flushing_bytes + self.backlog.unapplied_bytes();
         match state.stages.rows_bytes() + state.prepared.stored_rows_bytes() {
             // So few rows stay in the log.
             0 if dirty_bytes <= self.config.tables.inline_bytes => Demand::default(),
             0 => Demand { dirty_bytes, ..Demand::default() },
             rows_bytes => Demand {
                 staging: 1,
-                row_slots: engine.manifest_slots(),
+                row_slots: self.engine().tables().manifest_slots,
                 dirty_bytes,
-                install_bytes: rows_bytes.saturating_sub(engine.dirty_chunk_bytes()),
+                install_bytes: rows_bytes.saturating_sub(dirty_chunk_bytes),
             },
         }
     }
@@ -65,7 +66,7 @@ impl Replica {
         let mut memory =
             MemoryUse { all_bytes: self.group.entries_bytes(), ..MemoryUse::default() };
         let applied_bytes = memory.all_bytes.saturating_sub(self.backlog.unapplied_bytes());
-        if applied_bytes <= self.engine().least_released_bytes() {
+        if applied_bytes <= self.engine().sizes().least_released_bytes {
             memory.fixed_bytes = applied_bytes;
         } else if self.can_release() && !self.group.has_surplus_entries() {
             memory.entries_bytes = applied_bytes;
@@ -75,7 +76,7 @@ impl Replica {
 
     /// Returns false if a checkpoint can't begin, or would leave the changes in the log.
     fn can_release(&self) -> bool {
-        self.can_take_checkpoint() && !self.engine().has_kept_changes()
+        self.can_take_checkpoint() && !self.engine().status().has_kept_changes
     }
 
     /// Returns the memory of the entries that a checkpoint can drop. A follower needs all of them
@@ -93,7 +94,7 @@ impl Replica {
     /// Returns at most how many bytes of log it takes to rewrite the state, including what the
     /// commits add that were admitted and are not applied yet.
     pub(crate) fn state_bytes(&self) -> u64 {
-        self.checkpoints.state_bytes(self.engine().record_bytes() + self.other_record_bytes())
+        self.checkpoints.state_bytes(self.engine().sizes().record_bytes + self.other_record_bytes())
     }
 
     /// Returns the bytes of the state beside the engine, and of the commits that were admitted.
@@ -113,7 +114,8 @@ impl Replica {
             Some(distributed) => (0, state.bytes() - distributed.prepared.bytes()),
             None => (state.bytes(), 0),
         };
-        let lasting_bytes = engine.record_bytes() - releasable_bytes - engine.flushing_bytes();
+        let Sizes { record_bytes, flushing_bytes, .. } = engine.sizes();
+        let lasting_bytes = record_bytes - releasable_bytes - flushing_bytes;
         LogShare {
             lasting_bytes: with_headers(lasting_bytes + map_bytes) + GROUP_OVERHEAD_BYTES,
             releasable_bytes: with_headers(releasable_bytes),
@@ -127,9 +129,11 @@ impl Replica {
         let (engine, state) = (self.engine(), &self.applied.state);
         // The record of a snapshot must fit before it replaces the state.
         let received = self.checkpoints.in_progress().and_then(|it| it.received.as_ref());
-        let received_bytes = received.map_or(0, |it| it.built.data.manifest_bytes(engine.config()));
-        let manifest_bytes = engine.manifest_bytes().max(received_bytes);
-        let rows_bytes = engine.unflushed_bytes().min(self.config.tables.inline_bytes);
+        let received_bytes = received.map_or(0, |it| {
+            it.built.data.manifest_bytes(&self.config.of_engine(self.descriptor.range))
+        });
+        let manifest_bytes = engine.tables().manifest_bytes.max(received_bytes);
+        let rows_bytes = engine.sizes().unflushed_bytes.min(self.config.tables.inline_bytes);
         let other_bytes = state.bytes() - state.distributed().map_or(0, |it| it.prepared.bytes());
         with_headers(manifest_bytes + rows_bytes + other_bytes) + GROUP_OVERHEAD_BYTES
     }

@@ -354,7 +354,7 @@ impl Shard {
             turn.budget.holds_chunks = throttle.lags_behind_leaders(replicas, turn.disk);
             let protections = requests.protections_mut();
             let replica = replicas.end_turn(range, memory_bytes, protections, outbox, &mut turn);
-            if replica.engine().is_merging() {
+            if replica.engine().jobs().merge.is_running() {
                 maintenance.queue_merge(range);
             }
             let mode = replica.group.mode();

@@ -6,7 +6,7 @@ use palisade_clock::{Interval, Now, Timestamp};
 use palisade_control::Decision;
 use palisade_map::RangeMap;
 use palisade_replication::Context;
-use palisade_storage::SlotUse;
+use palisade_storage::SlotKind;
 use palisade_wire::{
     DecisionStatus, ExecutorStatus, PeerStatus, RangeId, RangeStatus, Response, Role, ShardStatus,
     StorageStatus,
@@ -90,23 +90,26 @@ impl Shard {
     fn storage_status(&self, now: Now) -> StorageStatus {
         let (replicas, metrics) = (self.replicas.values(), &self.metrics);
         let slot_bytes = self.config.tables.table_bytes as u64;
-        let runs = replicas.clone().map(|replica| replica.engine().depth()).max();
+        let runs = replicas.clone().map(|replica| replica.engine().tables().depth).max();
         // Shadows hold the rows of their predecessors once more.
         let serving = replicas.clone().filter(|replica| !replica.is_shadow());
         let damaged = replicas.clone().filter(|replica| replica.is_damaged());
-        let history_slots: BTreeSet<_> =
-            replicas.clone().flat_map(|replica| replica.engine().history_slots()).collect();
-        let history_ts = replicas.clone().filter_map(|replica| replica.engine().history_ts()).max();
+        let history_slots: BTreeSet<_> = replicas
+            .clone()
+            .flat_map(|replica| replica.engine().slots(SlotKind::History))
+            .collect();
+        let history_ts =
+            replicas.clone().filter_map(|replica| replica.engine().status().history_ts).max();
         StorageStatus {
             history_bytes: history_slots.len() as u64 * slot_bytes,
             history_us: history_ts.map_or(0, |ts| age_us(ts, now)).min(self.config.history_us),
             shortened_histories: self.disk.counters().shortened_histories,
-            data_bytes: serving.map(|replica| replica.engine().rows_bytes()).sum(),
+            data_bytes: serving.map(|replica| replica.engine().sizes().rows_bytes).sum(),
             tables: u64::from(self.disk.used()),
             table_bytes: u64::from(self.disk.used()) * slot_bytes,
             table_limit_bytes: u64::from(self.disk.max_slots()) * slot_bytes,
             runs: runs.unwrap_or(0) as u64,
-            debt_bytes: replicas.clone().map(|replica| replica.engine().debt_bytes()).sum(),
+            debt_bytes: replicas.clone().map(|replica| replica.engine().tables().debt_bytes).sum(),
             flushed_bytes: self.disk.counters().flushed_bytes,
             table_written_bytes: self.disk.counters().written_bytes,
             table_reads: self.disk.counters().reads,
@@ -181,7 +184,9 @@ impl Shard {
     pub fn unlisted_slot(&self) -> Option<u32> {
         self.disk.held_slots().find(|slot| {
             let mut engines = self.replicas.values().map(|replica| replica.engine());
-            engines.all(|it| it.use_of(*slot) == SlotUse::Obsolete && !it.is_merging())
+            engines.all(|it| {
+                it.slots(SlotKind::Listed).all(|own| own != *slot) && !it.jobs().merge.is_running()
+            })
         })
     }
 

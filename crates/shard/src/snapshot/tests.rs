@@ -10,7 +10,7 @@ use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_replication::SnapshotPart;
 use palisade_storage::{
-    Disk, ReadTable, StoredData, TABLE_BYTES, TableFormat, TableProgress, TableRead,
+    Disk, ExportKind, ReadTable, StoredData, TABLE_BYTES, TableFormat, TableProgress, TableRead,
 };
 use palisade_wire::{MAX_ENTRY_BYTES, MAX_VALUE_BYTES, NodeId, PeerAddress, RangeId, ShardId};
 
@@ -73,7 +73,8 @@ impl Stored {
     fn transfer(mut self, record: &mut StateReader) -> Self {
         let head = SnapshotPart { index: 1, term: 1, part: 0, last: false, payload: Bytes::new() };
         let snapshot = SnapshotInProgress::new(&head, std::mem::take(record));
-        let content = Content::Tables(self.applied.engine.export().0);
+        let content =
+            Content::Tables(self.applied.engine.export(ExportKind::Record, &mut self.disk).export);
         let mut sending = Sending::new(1, head.clone(), snapshot, content, 0);
         let mut receiving = Receiving::new((config().me, 1), head.clone(), RANGE, &config(), 0);
         let mut network = VecDeque::from([SnapshotMessage::Part { stream: 1, part: head }]);

@@ -9,7 +9,8 @@ use palisade_control::ControlCommand;
 use palisade_map::{MapUpdate, RangeDescriptor, RangeMap};
 use palisade_replication::{Entry, EntryKind};
 use palisade_storage::{
-    Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, StoredData, Ticket, Wanted,
+    Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, Request, StoredData, Ticket,
+    Wanted,
 };
 use palisade_txn::{Attempt, Command, Commands, CommitCommand, Settled, Verdict};
 use palisade_wire::{Outcome, Page, RangeId, ScanRequest, Span, TxnId, crc_hasher};
@@ -140,7 +141,7 @@ impl Applied {
             (descriptor.start.clone().into(), descriptor.end.clone().map(Bytes::from));
         let first_ticket = Ticket::first(descriptor.range.0, random);
         let mut engine = Engine::open(data, Span { begin, end }, config, first_ticket);
-        engine.resume_hold(state.held_ts());
+        engine.request(Request::ResumeHold(state.held_ts()));
         Self { engine, state, index, digest, doubts: Doubts::default() }
     }
 
@@ -276,7 +277,7 @@ impl Applied {
 
     /// Returns about how many bytes a snapshot takes.
     pub(crate) fn snapshot_bytes(&self) -> u64 {
-        self.engine.rows_bytes() + self.state.bytes()
+        self.engine.sizes().rows_bytes + self.state.bytes()
     }
 
     /// Returns the highest timestamp at which nothing can change any more: below the floors of all
@@ -285,7 +286,7 @@ impl Applied {
         let floor_ts = self.state.distributed().and_then(|it| it.prepared.lowest_floor_ts());
         let last_ts = self.engine.last_ts();
         let settled_ts = floor_ts.map_or(last_ts, |floor_ts| floor_ts.previous().min(last_ts));
-        (settled_ts >= self.engine.horizon_ts()).then_some(settled_ts)
+        (settled_ts >= self.engine.status().horizon_ts).then_some(settled_ts)
     }
 
     /// Returns a page of a scan or of a watch, from the latest state or as of `as_of`.

@@ -17,7 +17,7 @@
 
 use bytes::{BufMut, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_storage::Engine;
+use palisade_storage::{Engine, Request};
 use palisade_txn::ChangeFeedCommand;
 use palisade_wire::{
     ChangeFeedPhase as Phase, ChangeFeedRecord, ChangeFeedRefusal as Refusal, ChangeFeedReply,
@@ -75,19 +75,19 @@ impl ChangeFeeds {
         if !records.is_empty() {
             self.records = records;
         }
-        engine.hold_versions(self.held_ts(Timestamp::ZERO));
+        engine.request(Request::Hold(self.held_ts(Timestamp::ZERO)));
     }
 
     /// Reduces the hold of a shadow to that of its records, at its seal.
     pub(super) fn end_inheritance(&mut self, engine: &mut Engine) {
         self.holds_all = false;
-        engine.hold_versions(self.held_ts(Timestamp::ZERO));
+        engine.request(Request::Hold(self.held_ts(Timestamp::ZERO)));
     }
 
     /// Ends all feeds, because a restore replaces the rows by writes that are no transactions.
     pub(super) fn clear(&mut self, engine: &mut Engine) {
         self.records.clear();
-        engine.hold_versions(self.held_ts(Timestamp::ZERO));
+        engine.request(Request::Hold(self.held_ts(Timestamp::ZERO)));
     }
 
     /// Raises the position of a new feed to the first one that every replica can hold. Call it
@@ -130,7 +130,7 @@ impl ChangeFeeds {
             }
             _ => self.change(step, &record, now_ts),
         };
-        engine.hold_versions(self.held_ts(now_ts));
+        engine.request(Request::Hold(self.held_ts(now_ts)));
         result.map_or_else(ChangeFeedReply::Refused, ChangeFeedReply::Position)
     }
 
@@ -145,7 +145,7 @@ impl ChangeFeeds {
     ) -> Timestamp {
         let others = self.records.iter().filter(|record| record.name != new.name);
         let kept_ts = others.filter_map(|it| held_ts(it, now_ts)).fold(retained_ts, Ord::min);
-        kept_ts.min(last_ts).max(engine.first_ts())
+        kept_ts.min(last_ts).max(engine.status().first_ts)
     }
 
     /// Adds a record unless it is there. Returns a position that is not below that of the record:
@@ -325,7 +325,7 @@ mod tests {
         let mut range = Range::with_active_feed();
         let later = ChangeFeedRecord { created_ts: ts(11), ..feed("a", 11) };
         assert_eq!(range.step(Step::Remove, later, 11), Ok(10));
-        assert!(range.0.is_empty() && !range.1.is_held());
+        assert!(range.0.is_empty() && !range.1.status().is_held);
     }
 
     #[test]

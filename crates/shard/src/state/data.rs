@@ -242,7 +242,7 @@ impl DataState {
     }
 
     pub(super) fn missing_keys(&self, engine: &Engine, payload: &Bytes) -> Vec<Bytes> {
-        if engine.is_in_memory() || BlindCommits::decode(payload, drop).is_some() {
+        if engine.status().is_in_memory || BlindCommits::decode(payload, drop).is_some() {
             return Vec::new();
         }
         if Commands::of(payload).is_batch() {
@@ -259,20 +259,19 @@ impl DataState {
             Ok(Command::Decide(decide)) => unread(&decide.request.commit),
             Ok(Command::Resolve { txn, commit_ts: Some(commit_ts) }) => {
                 // After a restart, the tables may have what later entries wrote to the same keys.
-                let is_replayed = commit_ts <= engine.restored_ts();
                 let lacks_row = |write: &&Write| match write.keeps_value() {
                     true => engine.newest(&write.key).is_none(),
-                    false => is_replayed && !engine.knows(&write.key),
+                    false => engine.lacks_row_for_replay(commit_ts, &write.key),
                 };
                 let prepared = self.distributed.prepared.get(txn);
                 let writes = prepared.iter().flat_map(|prepared| &prepared.prepare.writes.writes);
                 writes.filter(lacks_row).map(|write| write.key.clone()).collect()
             }
-            Ok(Command::InheritWrites { commit_ts, writes })
-                if commit_ts <= engine.restored_ts() =>
-            {
-                writes.keys().filter(|key| !engine.knows(key)).cloned().collect()
-            }
+            Ok(Command::InheritWrites { commit_ts, writes }) => writes
+                .keys()
+                .filter(|key| engine.lacks_row_for_replay(commit_ts, key))
+                .cloned()
+                .collect(),
             _ => Vec::new(),
         }
     }

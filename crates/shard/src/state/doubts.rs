@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, mem};
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
-use palisade_storage::Engine;
+use palisade_storage::{Engine, RepairStep};
 use palisade_txn::{Attempt, Command, CommitCommand, Decide, Verdict};
 use palisade_wire::{Commit, Outcome, Span, TxnId};
 
@@ -140,7 +140,7 @@ impl Doubts {
             }
             Command::Decide(decide) => decide.request.commit,
             Command::Resolve { txn, commit_ts: Some(commit_ts) } => {
-                missing.iter().for_each(|key| engine.assume_absent(key));
+                missing.iter().for_each(|key| engine.repair(RepairStep::AssumeAbsent(key)));
                 resolved_ts = Some(commit_ts);
                 let prepared = distributed.prepared.get(txn).filter(|it| it.floor_ts <= commit_ts);
                 // Its `Install` entries have written it, and may have lacked a chunk.
@@ -148,7 +148,7 @@ impl Doubts {
                 prepared.map(|prepared| prepared.prepare.writes.clone()).unwrap_or_default()
             }
             Command::InheritWrites { commit_ts, writes } => {
-                missing.iter().for_each(|key| engine.assume_absent(key));
+                missing.iter().for_each(|key| engine.repair(RepairStep::AssumeAbsent(key)));
                 resolved_ts = Some(commit_ts);
                 writes
             }

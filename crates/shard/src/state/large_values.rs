@@ -70,7 +70,7 @@ pub(super) fn missing_for(
 ) -> Vec<Wanted> {
     let Some(key) = &piece.key else { return Vec::new() };
     // After a restart, the tables may have a later version.
-    let lacks_row = commit_ts <= engine.restored_ts() && !engine.knows(key);
+    let lacks_row = engine.lacks_row_for_replay(commit_ts, key);
     let staged = engine.staged_ids().into_iter().filter(|id| piece.earlier.contains(id));
     let on_disk = staged.filter(|id| engine.staged(*id).is_none());
     on_disk.map(Wanted::Staged).chain(lacks_row.then(|| Wanted::key(key))).collect()

@@ -7,7 +7,7 @@ use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
 use palisade_map::{RangeDescriptor, RangeMap};
 use palisade_replication::{Entry, EntryKind, RecoveredGroup};
-use palisade_storage::{Damaged, Disk, EngineConfig, ReadTable, SalvagedSpan, TableRow, Wanted};
+use palisade_storage::{Damaged, Disk, EngineConfig, ReadTable, SalvagedSpan, TableRow};
 use palisade_wire::{RangeId, Span};
 use thiserror::Error;
 
@@ -127,7 +127,7 @@ impl StoppedRange {
 
     /// Returns about how many bytes all rows take, and those that are in no table.
     pub fn sizes(&self) -> (u64, u64) {
-        (self.applied.engine.rows_bytes(), self.applied.engine.unflushed_bytes())
+        (self.applied.engine.sizes().rows_bytes, self.applied.engine.sizes().unflushed_bytes)
     }
 
     /// Returns the rows in the order of their keys, and all losses. Reads all tables.
@@ -143,13 +143,13 @@ impl StoppedRange {
 
     /// Returns the losses of a span, and then its rows.
     fn with_losses(&self, salvaged: SalvagedSpan) -> Vec<Result<TableRow, Loss>> {
-        let (SalvagedSpan { span, rows, damage }, mut found) = (salvaged, Vec::new());
+        let (SalvagedSpan { span, rows, damage, deleted }, mut found) = (salvaged, Vec::new());
         if let Some(Damaged { slot, what }) = damage {
             let mut lost = KeySpans::default();
             // After a split, the table may have rows of the other half.
             let own = span.within(&self.descriptor.start, self.descriptor.end.as_deref());
             own.into_iter().for_each(|span| lost.add(span));
-            for (begin, end) in self.applied.engine.unflushed_range_tombstones().iter().cloned() {
+            for (begin, end) in deleted {
                 lost.remove(&Span { begin, end });
             }
             let cause = format!("the table in slot {slot} is damaged: {what}");
@@ -168,12 +168,10 @@ impl StoppedRange {
 
     fn apply(&mut self, entry: &Entry) -> Result<(), UnreadableEntry> {
         for wanted in self.applied.missing(&entry.payload) {
-            let loaded = match wanted {
-                Wanted::Staged(id) => self.applied.engine.load_staged_now(id, &self.read),
-                Wanted::Key(key) => self.applied.engine.load_now(&key, &self.read),
-                other => unreachable!("no entry needs {other:?}"),
-            };
-            self.applied.doubts.lacks_rows |= loaded.is_err();
+            match self.applied.engine.load_now(wanted, &self.read) {
+                Ok(rows) => self.applied.engine.keep(&rows),
+                Err(_) => self.applied.doubts.lacks_rows = true,
+            }
         }
         let (range, work) = (self.descriptor.range, &mut Work::new(u32::MAX));
         let scratch = &mut Scratch::default();

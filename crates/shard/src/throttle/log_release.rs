@@ -1,6 +1,6 @@
 //! Requests the checkpoints that release the head of the log, and finds the room that they make.
 
-use palisade_storage::Disk;
+use palisade_storage::{Disk, Request};
 use palisade_wal::{Position, Retained};
 use palisade_wire::RangeId;
 
@@ -133,7 +133,7 @@ impl Throttle {
         let is_busy = last.is_some_and(|it| it.checkpoint_urgency() == Some(Urgency::InProgress));
         if !is_busy && !self.must_rewrite_before(range, replicas) {
             let replica = replicas.activate(range).expect("it was just found");
-            replica.engine_mut().request_smaller_record();
+            replica.engine_mut().request(Request::SmallerRecord);
         }
     }
 

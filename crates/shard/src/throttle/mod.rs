@@ -169,13 +169,16 @@ impl Throttle {
 
     /// Returns true if the state almost fills the configured log, and one history is much of it.
     pub(crate) fn history_fills_log(&self, replicas: &Replicas, disk: &Disk) -> bool {
-        let largest = replicas.values().max_by_key(|replica| replica.engine().history_tables());
-        largest.filter(|replica| replica.engine().has_earlier_tables()).is_some_and(|replica| {
-            let state = lasting_state(replicas, disk);
-            let is_much = 4 * replica.engine().history_record_bytes() > state.total_bytes;
-            let usable_bytes = self.reserve.usable_bytes(self.log.first_limit_bytes);
-            is_much && state.grown_bytes() >= usable_bytes / 8 * 7
-        })
+        let largest =
+            replicas.values().max_by_key(|replica| replica.engine().sizes().history_tables);
+        largest.filter(|replica| replica.engine().tables().has_earlier_tables).is_some_and(
+            |replica| {
+                let state = lasting_state(replicas, disk);
+                let is_much = 4 * replica.engine().sizes().history_record_bytes > state.total_bytes;
+                let usable_bytes = self.reserve.usable_bytes(self.log.first_limit_bytes);
+                is_much && state.grown_bytes() >= usable_bytes / 8 * 7
+            },
+        )
     }
 
     /// Returns true if commits are slowed, or soon will be, because checkpoints release too little

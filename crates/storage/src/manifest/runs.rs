@@ -394,11 +394,6 @@ impl Manifest {
         changed
     }
 
-    /// Returns true if a slot holds one of these SSTables.
-    pub(crate) fn has_slot(&self, number: u32) -> bool {
-        self.tables().any(|table| table.slot.includes(number))
-    }
-
     /// Removes all SSTables and returns their slots.
     pub(crate) fn take(&mut self) -> Vec<Arc<Slot>> {
         std::mem::take(self).tables().map(|table| table.slot.clone()).collect()

@@ -234,7 +234,7 @@ impl Memtable {
     ///
     /// The writes of one timestamp may come in several steps, with any other calls between them.
     /// They need no loaded row, also below the horizon, unless an SSTable may have a later version
-    /// of the key: see [`Engine::restored_ts`](crate::Engine::restored_ts). The write has no effect
+    /// of the key: see [the engine](crate::Engine::lacks_row_for_replay). The write has no effect
     /// if that version is in memory.
     ///
     /// # Panics

@@ -37,7 +37,8 @@ impl LoadedRows {
         Self { chunks: Vec::from_iter(chunk.map(|chunk| (id, chunk))), ..Self::default() }
     }
 
-    pub(crate) fn chunks(&self) -> &[(u64, Bytes)] {
+    /// Returns the staged chunks among them, each with its id.
+    pub fn chunks(&self) -> &[(u64, Bytes)] {
         &self.chunks
     }
 

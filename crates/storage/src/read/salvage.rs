@@ -16,7 +16,7 @@ use palisade_wire::Span;
 use super::load::LatestRow;
 use crate::{
     manifest::{Manifest, Run},
-    memtable::TableRow,
+    memtable::{KeyBounds, TableRow},
     sst::{Damaged, SsTable, SsTableIndex, UNREADABLE},
 };
 
@@ -31,6 +31,8 @@ pub struct SalvagedSpan {
     pub rows: Vec<TableRow>,
     /// Set if other rows may be lost.
     pub damage: Option<Damaged>,
+    /// With damage, the range tombstones since the last flush. No row is lost within them.
+    pub deleted: Vec<KeyBounds>,
 }
 
 /// Iterates over consecutive spans, which cover all keys.
@@ -87,7 +89,7 @@ impl Iterator for SalvagedSpans<'_> {
         }
         let rows = latest.into_iter().filter_map(|(key, row)| row.map(|(ts, it)| (key, ts, it)));
         self.next.clone_from(&span.end);
-        Some(SalvagedSpan { span, rows: rows.collect(), damage })
+        Some(SalvagedSpan { span, rows: rows.collect(), damage, deleted: Vec::new() })
     }
 }
 

@@ -70,7 +70,7 @@ impl Import {
     }
 
     /// Makes the record list the imported history also without a retention, because the engine is
-    /// going to have a [hold](crate::Engine::resume_hold).
+    /// going to have a [hold](crate::Request::Hold).
     pub fn hold_history(&mut self) {
         self.has_retention = true;
     }

@@ -119,10 +119,6 @@ impl Staged {
         self.places.range(places_of(id)).map(|(_, number)| &self.tables[number].table)
     }
 
-    pub(crate) fn has_slot(&self, number: u32) -> bool {
-        self.tables().any(|table| table.slot.number() == number)
-    }
-
     pub(crate) fn begin_load(&self, id: u64) -> ChunkLoad {
         match self.get(id) {
             Some(chunk) => ChunkLoad::of_content(id, chunk),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
-use palisade_storage::{EngineConfig, LiveData, Memtable, TableFormat};
+use palisade_storage::{EngineConfig, LiveData, Memtable, Request, TableFormat};
 use palisade_wire::{Row, ScanRequest, Span};
 
 use crate::{
@@ -44,9 +44,9 @@ fn all_puts(owner: &mut Owner, max_rows: u32) -> Vec<Row> {
 /// Lets the horizon pass all writes, and moves them to SSTables.
 fn age(owner: &mut Owner) {
     owner.now_us += 1_000_000;
-    owner.engine.request_flush();
+    owner.engine.request(Request::Flush);
     (0..2_000).for_each(|_| owner.step(1 << 20));
-    assert_eq!(owner.engine.horizon_ts(), owner.engine.last_ts());
+    assert_eq!(owner.engine.status().horizon_ts, owner.engine.last_ts());
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_storage::{Answer, EngineConfig, Query};
+use palisade_storage::{Answer, EngineConfig, FlushReason, Query, Request};
 use palisade_wire::{ScanRequest, Span};
 
 use crate::{
@@ -64,11 +64,11 @@ fn idle_snapshot_holds_disk_instead_of_memory_until_it_ends() {
     let most_bytes = write(owner, 0..60_000, &[2; 1_000]);
     assert!(most_bytes < 16 * MIB, "{most_bytes} bytes of memory");
     assert_eq!(round_at(owner, at_ts), Some(1));
-    assert_eq!(owner.engine.history_record_bytes(), 0);
+    assert_eq!(owner.engine.sizes().history_record_bytes, 0);
     let used = owner.disk().used();
     owner.snapshots.clear();
     settle(owner, 200);
-    assert!(!owner.engine.keeps_history() && owner.disk().used() + 50 < used);
+    assert!(!owner.engine.status().keeps_history && owner.disk().used() + 50 < used);
     assert_eq!(round_at(owner, at_ts), None);
 }
 
@@ -95,7 +95,7 @@ fn rows_that_are_deleted_beside_a_snapshot_leave_the_memory() {
 #[test]
 fn spill_does_not_revive_rows_of_a_deleted_span() {
     // No flush seals the open segment.
-    let mut config = *owner(0).engine.config();
+    let mut config = owner(0).config;
     config.format.inline_bytes = MIB;
     let owner = &mut Owner::on(Drive::with_slots(SLOTS), all_keys(), config, 1);
     let commit = |owner: &mut Owner, keys: Range<u32>, bytes, deleted| {
@@ -119,7 +119,7 @@ fn spill_does_not_revive_rows_of_a_deleted_span() {
     write(owner, 120_000..126_000, &[2; 1_000]);
     owner.now_us += 1_000_000;
     settle(owner, 500);
-    assert!(at_ts < owner.engine.horizon_ts());
+    assert!(at_ts < owner.engine.status().horizon_ts);
     assert_eq!(owner.scan(scan_of(all_keys(), 1_000), at_ts).map(|rows| rows.len()), Some(12_000));
     for key in (0..90_000).step_by(999).map(key) {
         let answer = owner.read(Query::Key(key, at_ts));
@@ -133,12 +133,12 @@ fn imported_versions_wait_for_their_reader_and_end_with_it() {
     overwrite(owner, 0..1);
     let at_ts = open_snapshot(owner);
     write(owner, 0..50, b"later");
-    assert!(!owner.engine.keeps_history());
+    assert!(!owner.engine.status().keeps_history);
     owner.copies_itself = true;
     while owner.copies_itself {
         settle(owner, 1);
     }
-    assert_eq!(owner.engine.history_record_bytes(), 0);
+    assert_eq!(owner.engine.sizes().history_record_bytes, 0);
     for (snapshots, round) in [(vec![], Some(0)), (vec![at_ts], Some(0)), (vec![], None)] {
         owner.snapshots = snapshots;
         for _ in 0..4 {
@@ -159,12 +159,17 @@ fn imported_bases_do_not_expire_before_their_reader_is_known() {
     while owner.copies_itself {
         settle(owner, 1);
     }
-    assert!(owner.engine.has_several_bases());
+    assert!(owner.engine.tables().has_several_bases);
     owner.snapshots.clear();
     for _ in 0..3 {
         owner.now_us += 1_000_000;
-        assert!(!owner.engine.can_expire(Timestamp::MAX, owner.now()));
-        owner.engine.request_flush();
+        assert!(
+            !owner.engine.is_flush_due(FlushReason::Expiry {
+                protected_ts: Timestamp::MAX,
+                now: owner.now()
+            })
+        );
+        owner.engine.request(Request::Flush);
         settle(owner, 100);
     }
     owner.snapshots.push(at_ts);
@@ -176,12 +181,12 @@ fn history_ends_beside_a_reader_that_keeps_up() {
     let owner = &mut owner(0);
     open_snapshot(owner);
     overwrite(owner, 0..4);
-    assert!(owner.engine.keeps_history());
+    assert!(owner.engine.status().keeps_history);
     for _ in 0..200 {
         owner.snapshots = vec![owner.engine.last_ts().saturating_sub_us(50_000)];
         write(owner, 0..50, b"little");
     }
-    assert!(!owner.engine.keeps_history());
+    assert!(!owner.engine.status().keeps_history);
 }
 
 #[test]
@@ -202,16 +207,16 @@ fn few_writes_beside_an_idle_snapshot_take_no_more_slots() {
 #[test]
 fn limit_shortens_the_retention_but_spares_an_open_snapshot() {
     let owner = &mut owner(u64::MAX);
-    owner.engine.limit_history(40);
+    owner.engine.request(Request::LimitHistory { max_tables: 40 });
     overwrite(owner, 0..2);
     let at_ts = open_snapshot(owner);
     overwrite(owner, 2..25);
-    assert!(owner.engine.own_history_tables() > 80);
+    assert!(owner.engine.tables().own_history_tables > 80);
     assert_eq!(round_at(owner, at_ts), Some(1));
     let later_ts = owner.engine.last_ts();
     owner.snapshots.clear();
     overwrite(owner, 25..27);
-    assert!(owner.engine.own_history_tables() <= 40 && owner.disk().used() < 60);
+    assert!(owner.engine.tables().own_history_tables <= 40 && owner.disk().used() < 60);
     assert_eq!((round_at(owner, at_ts), round_at(owner, later_ts)), (None, Some(24)));
 }
 
@@ -225,7 +230,7 @@ fn oldest_snapshot_outlasts_a_history_that_gives_way() {
     overwrite(owner, 10..30);
     let used = owner.disk().used();
     for _ in 0..4 {
-        owner.engine.shorten_history(None);
+        owner.engine.request(Request::ShortenHistory { backup_ts: None });
         settle(owner, 500);
     }
     assert!(owner.disk().used() < used / 4 * 3, "{} of {used} slots", owner.disk().used());
@@ -237,7 +242,7 @@ fn oldest_snapshot_outlasts_a_history_that_gives_way() {
 fn scanned_bytes(rows: u32, (deleted, stride): (u32, u32)) -> u64 {
     let owner = &mut owner(0);
     write(owner, 0..rows, &[1; 100]);
-    owner.engine.request_flush();
+    owner.engine.request(Request::Flush);
     settle(owner, 500);
     for first in (0..rows).step_by(stride as usize) {
         let deleted = Some(Span { begin: key(first), end: Some(key(first + deleted)) });
@@ -247,7 +252,7 @@ fn scanned_bytes(rows: u32, (deleted, stride): (u32, u32)) -> u64 {
     let at_ts = open_snapshot(owner);
     write(owner, rows..rows + 6_000, &[2; 1_000]);
     settle(owner, 2_000);
-    assert!(at_ts < owner.engine.horizon_ts());
+    assert!(at_ts < owner.engine.status().horizon_ts);
     owner.read_bytes = 0;
     let found = owner.scan(scan_of(Span { begin: key(0), end: Some(key(rows)) }, 200), at_ts);
     assert_eq!(found.unwrap().len() as u32, rows / stride * (stride - deleted));

@@ -9,9 +9,10 @@ use bytes::{Bytes, BytesMut};
 use palisade_base::Work;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_storage::{
-    Answer, Completion, Discarded, Disk, Engine, EngineConfig, Export, FlushOptions, FlushStep,
-    Import, LoadedRows, Miss, Query, RecordDecoder, RecordItem, RowReader, Started, StoredData,
-    TableRead, TableReadId, Ticket, Wanted, put_row,
+    Answer, Completion, Discarded, Disk, Engine, EngineConfig, Export, ExportKind, Exported,
+    FlushOptions, FlushReason, FlushRecord, FlushStep, Import, LoadedRows, Miss, Query,
+    RecordDecoder, RecordItem, Request, RowReader, Started, StoredData, TableRead, TableReadId,
+    Tick, Ticket, Wanted, put_row,
 };
 use palisade_wire::{RangeId, Row, ScanRequest, Span};
 
@@ -42,6 +43,7 @@ struct Record {
 
 pub(crate) struct Owner {
     pub(crate) engine: Engine,
+    pub(crate) config: EngineConfig,
     pub(crate) bounds: Span,
     pub(crate) drive: SharedDrive,
     pub(crate) random: fastrand::Rng,
@@ -82,6 +84,7 @@ impl Owner {
         let (data, number) = (StoredData::empty(&config), drive.borrow().engines);
         Self {
             engine: Engine::open(data, bounds.clone(), config, Ticket::first(number, 0)),
+            config,
             bounds,
             drive,
             random: fastrand::Rng::with_seed(seed),
@@ -101,7 +104,7 @@ impl Owner {
 
     /// Returns an empty engine with the same clock and the same readers.
     pub(crate) fn successor(&mut self, bounds: Span, drive: SharedDrive) -> Self {
-        let empty = Self::on(drive, bounds, *self.engine.config(), self.random.u64(..));
+        let empty = Self::on(drive, bounds, self.config, self.random.u64(..));
         Self { now_us: self.now_us, snapshots: self.snapshots.clone(), ..empty }
     }
 
@@ -162,15 +165,16 @@ impl Owner {
         writes.retain(|(key, _)| self.bounds.holds(key));
         let deleted = deleted.and_then(|span| self.clip(&span));
         for (key, _) in writes.iter().filter(|_| self.log.len() < self.merged_transactions) {
-            if ts <= self.engine.restored_ts() && !self.engine.knows(key) {
-                self.engine.load_now(key, &self.drive.borrow().reader()).unwrap();
+            if self.engine.lacks_row_for_replay(ts, key) {
+                let row = self.engine.load_now(Wanted::key(key), &self.drive.borrow().reader());
+                self.engine.keep(&row.unwrap());
             }
         }
         self.engine.raise(ts);
         let steps = 3 * writes.len() + 5;
         writes.into_iter().for_each(|(key, value)| self.engine.write(ts, &key, value));
         deleted.into_iter().for_each(|span| self.engine.delete_span(ts, span));
-        self.engine.collect(self.engine.memory_ts(self.readers_ts()), steps);
+        self.engine.collect(self.readers_ts().max(self.engine.status().released_ts), steps);
         self.engine.end_writes();
         self.log.push(transaction);
     }
@@ -194,25 +198,28 @@ impl Owner {
 
     pub(crate) fn tick(&mut self, bytes: usize) {
         let (readers_ts, now) = (self.readers_ts(), self.now());
-        self.engine.set_room(16 * self.engine.config().flush_bytes, &self.drive.borrow().disk);
-        let for_spill = &mut Work::new(bytes as u32 / 128);
-        self.engine.serve_readers(
-            (readers_ts, self.recent_ts()),
-            &self.drive.borrow().disk,
-            for_spill,
+        let (memory_share_bytes, max_slots) =
+            (16 * self.config.flush_bytes, self.disk().max_slots());
+        self.engine.request(Request::SetRoom { memory_share_bytes, max_slots });
+        let (now_us, recent_ts) = (self.now_us, self.recent_ts());
+        let tick = Tick { now_us, readers_ts, recent_ts, protected_ts: Timestamp::MAX };
+        self.engine.tick(
+            tick,
+            &mut self.drive.borrow_mut().disk,
+            &mut Work::new((bytes as u32 / 128).max(1)),
         );
-        self.engine.tick(self.engine.memory_ts(readers_ts), &mut work());
-        self.engine.reclaim_space(self.now_us, &mut self.drive.borrow_mut().disk);
         self.engine.drop_replaced(&mut work());
-        if self.flushing.is_none() && self.engine.can_expire(readers_ts, now) {
-            self.engine.request_flush();
+        if self.flushing.is_none()
+            && self.engine.is_flush_due(FlushReason::Expiry { protected_ts: readers_ts, now })
+        {
+            self.engine.request(Request::Flush);
         }
     }
 
     /// Carries out a read, and returns what [`Disk::end_read`] does.
     fn content(&mut self, read: TableRead) -> Option<(TableReadId, Option<Bytes>)> {
         let TableRead { id, slot, offset, bytes, .. } = read;
-        assert!((offset + bytes) as usize <= self.engine.config().format.table_bytes);
+        assert!((offset + bytes) as usize <= self.config.format.table_bytes);
         self.read_bytes += u64::from(bytes);
         let content = self.drive.borrow().reader()(slot, offset..offset + bytes);
         self.drive.borrow_mut().disk.end_read(id, content)
@@ -234,37 +241,38 @@ impl Owner {
     }
 
     fn advance_flush(&mut self, bytes: usize) {
-        self.engine.await_export(self.copies_itself, &self.drive.borrow().disk);
+        let is_awaited = self.copies_itself && self.disk().max_slots() > 0;
+        self.engine.request(Request::AwaitExport(is_awaited));
         if self.flushing.is_none() {
-            let is_due = self.engine.is_flush_requested()
-                || self.engine.unflushed_bytes() > self.engine.flush_bytes();
-            let has_file = self.disk().max_slots() > 0;
-            let is_exported = self.copies_itself && has_file && self.engine.can_export();
+            let bytes = self.engine.sizes().unflushed_bytes.saturating_sub(1);
+            let is_due = self.engine.is_flush_due(FlushReason::Requested)
+                || self.engine.is_flush_due(FlushReason::LogGrowth { bytes });
+            let is_exported = is_awaited && self.engine.status().can_export;
             let options =
                 FlushOptions { prefers_tables: is_exported, max_record_bytes: Some(u64::MAX) };
             if is_due
-                && let Some(plan) =
-                    self.engine.plan_flush(options, self.now(), &mut self.drive.borrow_mut().disk)
+                && self
+                    .engine
+                    .begin_flush(options, 0, self.now(), &mut self.drive.borrow_mut().disk)
+                    .is_some()
             {
-                self.engine.begin_flush(plan, 0);
                 let (transactions, last_ts) = (self.log.len(), self.engine.last_ts());
                 self.flushing =
                     Some(Record { transactions, last_ts, is_exported, ..Record::default() });
             }
-        } else if self.engine.is_flush_durable(&mut self.drive.borrow_mut().disk) {
-            self.end_flush();
+        } else if let Some(record) = self.take_record() {
+            self.end_flush(record);
         } else {
             let (_, step) = self.engine.advance_flush(bytes, &mut self.drive.borrow_mut().disk);
             assert!(matches!(step, FlushStep::Continues | FlushStep::Written { .. }), "{step:?}");
         }
     }
 
-    fn end_flush(&mut self) {
-        let mut record = self.engine.take_record(
-            self.readers_ts(),
-            self.now(),
-            &mut self.drive.borrow_mut().disk,
-        );
+    fn take_record(&mut self) -> Option<FlushRecord> {
+        self.engine.take_record(self.readers_ts(), self.now(), &mut self.drive.borrow_mut().disk)
+    }
+
+    fn end_flush(&mut self, mut record: FlushRecord) {
         let mut items = BytesMut::new();
         record.items.iter().for_each(|item| item.put(&mut items));
         let mut take = |key: &[u8], row: Option<(Timestamp, &Bytes)>| {
@@ -272,7 +280,8 @@ impl Owner {
             true
         };
         while !self.engine.read_rows(&mut record.rows, &mut take).unwrap() {}
-        let (export, export_items) = self.engine.export();
+        let Exported { export, items: export_items, .. } =
+            self.engine.export(ExportKind::Record, &mut self.drive.borrow_mut().disk);
         self.engine.end_flush(record.rows);
         let mut logged = Record { items: items.clone().freeze(), ..self.flushing.take().unwrap() };
         if logged.is_exported && record.is_in_tables && logged.transactions == self.log.len() {
@@ -287,7 +296,7 @@ impl Owner {
 
     /// Replaces the data by an import of its export. Returns the items of the new record.
     fn replace_by_copy(&mut self, mut export: Export, items: Bytes, last_ts: Timestamp) -> Bytes {
-        let mut import = Import::new(self.engine.config());
+        let mut import = Import::new(&self.config);
         let others = mem::take(self.drive.borrow_mut().reads_of(self.number));
         while export.read_next(&mut self.drive.borrow_mut().disk) {}
         let reads = mem::replace(self.drive.borrow_mut().reads_of(self.number), others).into_iter();
@@ -308,14 +317,14 @@ impl Owner {
 
     /// Only a retention keeps old versions in a record.
     fn lose_snapshots(&mut self) {
-        if self.engine.config().history_us == 0 {
+        if self.config.history_us == 0 {
             self.snapshots.clear();
         }
     }
 
     /// Opens the last durable record after a crash, and applies the transactions after it.
     pub(crate) fn reopen(&mut self) {
-        let config = *self.engine.config();
+        let config = self.config;
         self.records.retain(|record| record.number <= self.drive.borrow().durable_records);
         let (data, transactions) = match self.records.last() {
             Some(&Record { transactions, last_ts, .. }) => {

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_storage::{
-    Answer, Compression, EngineConfig, Query, SeedError, StorageFault, TableFormat,
+    Answer, Compression, EngineConfig, Query, Request, SeedError, SlotKind, StorageFault,
+    TableFormat, Task,
 };
 use palisade_wire::{Row, ScanRequest, Span};
 
@@ -211,7 +212,7 @@ impl Run {
             .choice(owner.snapshots.iter().copied())
             .filter(|_| owner.random.u8(..3) > 0);
         let at_ts = snapshot.unwrap_or(Timestamp::MAX);
-        self.history_reads += usize::from(at_ts < owner.engine.horizon_ts());
+        self.history_reads += usize::from(at_ts < owner.engine.status().horizon_ts);
         let answered = match owner.random.u8(..5) {
             0 if snapshot.is_some() => self.check_changes(at_ts),
             1 | 2 => self.check_scan(at_ts),
@@ -294,7 +295,12 @@ impl Run {
                 for owner in self.owners.iter_mut().filter(|owner| owner.is_on(drive)) {
                     owner.now_us += 1_000;
                     owner.step(8_000);
-                    listed.extend(owner.engine.row_slots().chain(owner.engine.history_slots()));
+                    listed.extend(
+                        owner
+                            .engine
+                            .slots(SlotKind::Rows)
+                            .chain(owner.engine.slots(SlotKind::History)),
+                    );
                 }
                 drive.borrow_mut().sync_log();
                 drive.borrow().disk.used() as usize == listed.len()
@@ -355,7 +361,7 @@ impl Run {
 
     fn crash(&mut self) {
         self.succession = None;
-        let block_bytes = self.owner().engine.config().format.block_bytes;
+        let block_bytes = self.owner().config.format.block_bytes;
         self.drives.iter().for_each(|it| it.borrow_mut().crash(block_bytes, &mut self.random));
         self.owners.iter_mut().for_each(Owner::reopen);
     }
@@ -376,11 +382,11 @@ impl Run {
                 kept.retain(|_| self.random.bool());
                 self.all().for_each(|it| it.snapshots.retain(|ts| kept.contains(ts)));
             }
-            28..34 => owner.engine.request_flush(),
-            34..36 => owner.engine.request_compaction(),
+            28..34 => owner.engine.request(Request::Flush),
+            34..36 => owner.engine.request(Request::Compaction),
             36..40 => {
                 let disk = &mut owner.drive.borrow_mut().disk;
-                owner.engine.begin_relocation(disk.used(), disk);
+                owner.engine.start(Task::Relocation { kept_slots: disk.used() }, disk);
             }
             40..60 => self.prepare_or_resolve(),
             60..65 => self.check_all_rows(),

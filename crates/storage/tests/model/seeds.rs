@@ -6,8 +6,8 @@ use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::{
-    Disk, Engine, EngineConfig, RecordDecoder, RecordError, SeedError, SeedPart, SeedTarget,
-    TableFormat,
+    Disk, EngineConfig, RecordDecoder, RecordError, RepairStep, Request, SeedError, SeedPart,
+    SeedTarget, SlotKind, TableFormat, Task, retained_slots,
 };
 use palisade_wire::{Row, Span};
 
@@ -45,7 +45,7 @@ fn put(owner: &mut Owner, key: Bytes, value_bytes: usize) {
 /// Flushes, and lets reads change to the new SSTables.
 fn settle(owner: &mut Owner) {
     owner.now_us += 1_000_000;
-    owner.engine.request_flush();
+    owner.engine.request(Request::Flush);
     (0..2_000).for_each(|_| owner.step(400_000));
 }
 
@@ -86,16 +86,16 @@ fn assert_about(found: u64, expected: u64) {
 #[test]
 fn split_on_one_disk_neither_reads_nor_writes_an_sstable() {
     let old = large(u64::MAX);
-    let (before, rows_bytes) = (old.disk().counters(), old.engine.rows_bytes());
+    let (before, rows_bytes) = (old.disk().counters(), old.engine.sizes().rows_bytes);
     let (tables, segments) =
-        (old.engine.row_slots().count() as u64, old.engine.history_tables() as u64);
+        (old.engine.slots(SlotKind::Rows).count() as u64, old.engine.sizes().history_tables as u64);
     let upper = split(old, ROWS / 4, None).remove(1);
     for (new, quarters) in split(upper, ROWS / 2, None).iter().zip([1, 2]) {
         let after = new.disk().counters();
         assert_eq!((after.written_bytes, after.reads), (before.written_bytes, before.reads));
-        assert_about(new.engine.rows_bytes(), rows_bytes * quarters / 4);
-        assert_about(new.engine.row_slots().count() as u64, tables * quarters / 4);
-        assert_about(new.engine.history_tables() as u64, segments * quarters / 4);
+        assert_about(new.engine.sizes().rows_bytes, rows_bytes * quarters / 4);
+        assert_about(new.engine.slots(SlotKind::Rows).count() as u64, tables * quarters / 4);
+        assert_about(new.engine.sizes().history_tables as u64, segments * quarters / 4);
     }
 }
 
@@ -111,7 +111,12 @@ fn another_disk_receives_only_the_sstables_of_its_keys() {
 #[test]
 fn compaction_ends_the_sharing_of_sstables() {
     let mut new = split(large(0), ROWS / 2, None);
-    let shares = |new: &[Owner]| new[0].engine.row_slots().any(|it| new[1].engine.reads_slot(it));
+    let shares = |new: &[Owner]| {
+        new[0]
+            .engine
+            .slots(SlotKind::Rows)
+            .any(|it| new[1].engine.slots(SlotKind::Readable).any(|own| own == it))
+    };
     assert!(shares(&new));
     (0..ROWS / 4).for_each(|number| put(&mut new[0], key(number), 100));
     settle(&mut new[0]);
@@ -128,9 +133,14 @@ fn shared_sstable_is_relocated_once() {
     new.iter_mut().for_each(settle);
     let used = new[0].disk().used();
     for owner in &mut new {
-        assert!(owner.engine.begin_relocation(used, &mut owner.drive.borrow_mut().disk) > 0);
+        assert!(
+            owner
+                .engine
+                .start(Task::Relocation { kept_slots: used }, &mut owner.drive.borrow_mut().disk)
+                > 0
+        );
         settle(owner);
-        assert!(owner.engine.last_slot() < Some(used));
+        assert!(owner.engine.slots(SlotKind::Listed).max() < Some(used));
     }
     assert_eq!(new[0].disk().used(), used);
     let rows = new.iter_mut().flat_map(|it| it.scan(scan_of(all_keys(), 500), at_ts).unwrap());
@@ -147,11 +157,11 @@ fn base_after_a_merge_revives_no_deleted_version() {
     old[1].commit(Transaction { ts, writes: vec![(key(1), None)], deleted: None });
     let new = &mut prepare(&mut old, vec![(all_keys(), drive)]).unwrap().succeed(old)[0];
     // A low limit makes each flush a base.
-    new.engine.limit_history(0);
+    new.engine.request(Request::LimitHistory { max_tables: 0 });
     settle(new);
     put(new, key(2), 1);
     settle(new);
-    assert!(new.engine.history_ts() == Some(ts) && ts < new.engine.horizon_ts());
+    assert!(new.engine.status().history_ts == Some(ts) && ts < new.engine.status().horizon_ts);
     assert_eq!(new.scan(scan_of(Span::key(&key(1)), 1), ts), Some(Vec::new()));
 }
 
@@ -179,7 +189,7 @@ fn split_key_halves_the_bytes_in_memory_and_in_sstables() {
         // The first quarter of the rows has half of the bytes.
         (0..ROWS).for_each(|it| put(&mut owner, key(it), if it < ROWS / 4 { 358 } else { 100 }));
         settle(&mut owner);
-        assert_eq!(owner.engine.is_in_memory(), slots == 0);
+        assert_eq!(owner.engine.status().is_in_memory, slots == 0);
         let found = owner.engine.split_key().unwrap();
         assert!((key(900)..key(1_200)).contains(&found), "{found:?}");
         let found = split(owner, ROWS / 2, None)[1].engine.split_key().unwrap();
@@ -216,7 +226,7 @@ fn full_file_fails_a_move_or_a_merge_and_keeps_no_slot() {
 fn damaged_sstable_fails_a_copy_or_a_rewrite() {
     for is_copied in [false, true] {
         let mut old = split(large(0), ROWS / 2, None);
-        let slot = old[1].engine.row_slots().nth(3).unwrap();
+        let slot = old[1].engine.slots(SlotKind::Rows).nth(3).unwrap();
         old[1].drive.borrow().file.lock().insert(slot, vec![0; TABLE_BYTES].into());
         old[1].expected_damage = Some(slot);
         let drive = if is_copied { Drive::with_slots(SLOTS) } else { old[0].drive.clone() };
@@ -241,19 +251,19 @@ fn pinned_halves(history_us: u64, shortened: usize) -> (Vec<Owner>, Timestamp, V
         owner.now_us += 1_000_000;
         for _ in 0..3 {
             // A low limit makes each flush a base.
-            owner.engine.limit_history(1);
+            owner.engine.request(Request::LimitHistory { max_tables: 1 });
             // With so many bytes, the horizon passes the reader.
             (0..90).for_each(|number| put(owner, key(first + number % 9 * 20), 12_000));
             settle(owner);
         }
-        owner.engine.limit_history(1);
+        owner.engine.request(Request::LimitHistory { max_tables: 1 });
         (0..4).for_each(|number| put(owner, key(first + number), 12_000));
         settle(owner);
-        while owner.engine.history_ts().unwrap() <= at_ts {
-            owner.engine.shorten_history(None);
+        while owner.engine.status().history_ts.unwrap() <= at_ts {
+            owner.engine.request(Request::ShortenHistory { backup_ts: None });
             settle(owner);
         }
-        assert!(at_ts < owner.engine.horizon_ts());
+        assert!(at_ts < owner.engine.status().horizon_ts);
     }
     (new, at_ts, rows)
 }
@@ -306,38 +316,46 @@ fn exported_pin_waits_for_its_reader_and_ends_with_it() {
 #[test]
 fn shared_rows_do_not_hide_retained_slots() {
     let old = large(u64::MAX);
-    let before = Engine::retained_slots([&old.engine].into_iter(), &old.disk());
+    let before = retained_slots([&old.engine].into_iter(), &old.disk());
     let mut new = split(old, ROWS / 2, None);
     new.iter_mut().for_each(settle);
-    assert!(before > 0 && new[0].engine.row_slots().any(|it| new[1].engine.reads_slot(it)));
-    assert_eq!(Engine::retained_slots(new.iter().map(|it| &it.engine), &new[0].disk()), before);
+    assert!(
+        before > 0
+            && new[0]
+                .engine
+                .slots(SlotKind::Rows)
+                .any(|it| new[1].engine.slots(SlotKind::Readable).any(|own| own == it))
+    );
+    assert_eq!(retained_slots(new.iter().map(|it| &it.engine), &new[0].disk()), before);
 }
 
 #[test]
 fn buffered_writes_of_a_seed_count_as_memory() {
     let mut old = filled(empty(0, Drive::with_slots(0)), 1);
     let mut new = old.successor(all_keys(), old.drive.clone()).engine;
-    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
+    old.engine
+        .request(Request::BeginFeed(&[SeedTarget { bounds: all_keys(), shares_tables: true }]));
     settle(&mut old);
-    new.begin_seeding(1);
+    new.request(Request::BeginSeeding { sources: 1 });
     let disk = &mut old.drive.borrow_mut().disk;
     while let Ok(SeedPart::Part(part)) = old.engine.next_seed_part(0, disk) {
-        assert_eq!(new.add_seed_part(0, part, disk), Ok(true));
+        assert_eq!(new.add_seed_part(0, SeedPart::Part(part), disk), Ok(true));
     }
-    assert_about(new.memory(0).all_bytes, old.engine.rows_bytes());
-    new.end_seed(0);
+    assert_about(new.memory(0).all_bytes, old.engine.sizes().rows_bytes);
+    new.add_seed_part(0, SeedPart::End, disk).unwrap();
     assert_eq!(new.advance_seeding(disk, &mut Work::new(0)), Ok(false));
-    assert_about(new.memory(0).all_bytes, old.engine.rows_bytes());
+    assert_about(new.memory(0).all_bytes, old.engine.sizes().rows_bytes);
 }
 
 #[test]
 fn abandoned_flush_fails_the_feed() {
     let mut old = large(0);
-    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
-    while !old.engine.is_feeding() {
+    old.engine
+        .request(Request::BeginFeed(&[SeedTarget { bounds: all_keys(), shares_tables: true }]));
+    while !old.engine.jobs().is_feeding {
         old.step(1_000);
     }
-    assert!(old.engine.stop_compacting());
+    old.engine.repair(RepairStep::StopCompacting);
     let part = old.engine.next_seed_part(0, &mut old.drive.borrow_mut().disk);
     assert_eq!(part, Err(SeedError::FlushDamaged));
 }
@@ -345,8 +363,9 @@ fn abandoned_flush_fails_the_feed() {
 #[test]
 fn incomplete_misplaced_or_released_seed_is_refused() {
     let mut old = large(0);
-    let (drive, config, mut parts) = (old.drive.clone(), *old.engine.config(), Vec::new());
-    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
+    let (drive, config, mut parts) = (old.drive.clone(), old.config, Vec::new());
+    old.engine
+        .request(Request::BeginFeed(&[SeedTarget { bounds: all_keys(), shares_tables: true }]));
     settle(&mut old);
     while let Ok(SeedPart::Part(it)) = old.engine.next_seed_part(0, &mut drive.borrow_mut().disk) {
         parts.push(it);
@@ -354,9 +373,11 @@ fn incomplete_misplaced_or_released_seed_is_refused() {
     let seed = |parts: &[Bytes], bounds| {
         let mut engine = Owner::on(drive.clone(), bounds, config, 1).engine;
         let disk = &mut drive.borrow_mut().disk;
-        engine.begin_seeding(1);
-        parts.iter().for_each(|part| drop(engine.add_seed_part(0, part.clone(), disk)));
-        engine.end_seed(0);
+        engine.request(Request::BeginSeeding { sources: 1 });
+        parts
+            .iter()
+            .for_each(|part| drop(engine.add_seed_part(0, SeedPart::Part(part.clone()), disk)));
+        engine.add_seed_part(0, SeedPart::End, disk).unwrap();
         engine.advance_seeding(disk, &mut Work::new(u32::MAX)).map_err(|it| it.to_string())
     };
     assert_eq!(seed(&parts, all_keys()), Ok(true));

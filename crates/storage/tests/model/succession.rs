@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use palisade_base::Work;
-use palisade_storage::{AppliedWrite, SeedError, SeedPart, SeedTarget};
+use palisade_storage::{AppliedWrite, Request, SeedError, SeedPart, SeedTarget};
 use palisade_wire::Span;
 
 use crate::{
@@ -34,21 +34,23 @@ impl Succession {
     pub(crate) fn begin(predecessors: &mut [Owner], targets: Vec<(Span, SharedDrive)>) -> Self {
         let successor = |(bounds, drive)| predecessors[0].successor(bounds, drive);
         let mut successors: Vec<_> = targets.into_iter().map(successor).collect();
-        successors.iter_mut().for_each(|it| it.engine.begin_seeding(predecessors.len()));
+        successors.iter_mut().for_each(|it| {
+            it.engine.request(Request::BeginSeeding { sources: predecessors.len() })
+        });
         let mut links = Vec::new();
         for (source, old) in predecessors.iter_mut().enumerate() {
             let targets = successors.iter().map(|new| SeedTarget {
                 bounds: new.bounds.clone(),
                 shares_tables: new.is_on(&old.drive),
             });
-            old.engine.begin_feed(targets.collect());
+            old.engine.request(Request::BeginFeed(&Vec::from_iter(targets)));
             links.extend((0..successors.len()).map(|target| Link {
                 source,
                 target,
                 ..Link::default()
             }));
         }
-        let step_bytes = 4 * predecessors[0].engine.config().format.table_bytes;
+        let step_bytes = 4 * predecessors[0].config.format.table_bytes;
         Self { successors, links, step_bytes }
     }
 
@@ -64,7 +66,7 @@ impl Succession {
         if new.has_durable_record() {
             link.fed.pop_front().into_iter().for_each(|it| new.commit(it));
         } else if new.engine.advance_seeding(&mut new.drive.borrow_mut().disk, work)? {
-            new.engine.request_flush();
+            new.engine.request(Request::Flush);
         }
         for (source, old) in predecessors.iter_mut().enumerate() {
             let fed = old.engine.take_fed_writes();
@@ -75,7 +77,7 @@ impl Succession {
                 has_ended &= link.has_ended;
             }
             if has_ended {
-                old.engine.release_seed();
+                old.engine.request(Request::ReleaseSeed);
             }
         }
         Ok(self.successors.iter().all(Owner::has_durable_record)
@@ -98,7 +100,7 @@ impl Succession {
     }
 
     pub(crate) fn cancel(self, predecessors: &mut [Owner]) {
-        predecessors.iter_mut().for_each(|old| old.engine.end_feed());
+        predecessors.iter_mut().for_each(|old| old.engine.request(Request::EndFeed));
         self.successors.into_iter().for_each(Owner::close);
     }
 }
@@ -107,16 +109,17 @@ impl Link {
     fn carry_part(&mut self, old: &mut Owner, new: &mut Owner) -> Result<(), SeedError> {
         if let Some(part) = self.part.clone() {
             let disk = &mut new.drive.borrow_mut().disk;
-            if new.engine.add_seed_part(self.source, part, disk)? {
+            if new.engine.add_seed_part(self.source, SeedPart::Part(part), disk)? {
                 self.part = None;
             }
             return Ok(());
         }
-        match old.engine.next_seed_part(self.target, &mut old.drive.borrow_mut().disk)? {
+        let next = old.engine.next_seed_part(self.target, &mut old.drive.borrow_mut().disk)?;
+        match next {
             SeedPart::Wait => {}
             SeedPart::Part(part) => self.part = Some(part),
             SeedPart::End => {
-                new.engine.end_seed(self.source);
+                new.engine.add_seed_part(self.source, next, &mut new.drive.borrow_mut().disk)?;
                 self.has_ended = true;
             }
         }

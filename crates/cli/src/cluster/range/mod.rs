@@ -13,22 +13,17 @@ use palisade_client::{NodeId, RangeId, ShardId};
 
 use crate::{
     Failure,
-    cluster::{
-        moves::move_replica,
-        range::{
-            changes::{merge, set_automatic, set_head, set_shard, set_span_mode, split},
-            list::list,
-            mode_switch::set_mode,
-            replicas,
-            transfer::transfer,
-        },
-    },
+    cluster::moves::move_replica,
     connection::Connection,
     ids,
     key_arguments::{Selection, Spelling},
     modes::ModeArgument,
     output::Output,
 };
+use changes::{merge, set_automatic, set_head, set_shard, set_span_mode, split};
+use list::list;
+use mode_switch::set_mode;
+use transfer::transfer;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {

@@ -16,13 +16,14 @@ use palisade_wire::{
 use crate::{
     Failure,
     cluster::{
-        status::{json::to_json, summary::summary},
         survey::{Survey, check_health},
         upgrade::Versions,
     },
     connection::Connection,
     output::print_line,
 };
+use json::to_json;
+use summary::summary;
 
 /// Changes of the range map that are printed, at most.
 const MAX_DECISIONS: usize = 10;

@@ -1,6 +1,6 @@
 //! Decides which files the log keeps.
 
-use palisade_storage::Disk;
+use palisade_storage::{Disk, Request};
 use palisade_wal::{FileSize, Position};
 
 use crate::{replica::Replica, replicas::Replicas, room::log_room::LogSpace};
@@ -58,7 +58,7 @@ pub(super) fn flush_dirty_rows(least_bytes: u64, replicas: &mut Replicas, disk: 
         replicas.activate_if(|replica| {
             let is_due = flushable_bytes(replica, disk) > 0;
             if is_due {
-                replica.engine_mut().request_smaller_record();
+                replica.engine_mut().request(Request::SmallerRecord);
             }
             is_due
         });
@@ -71,6 +71,6 @@ pub(super) fn dirty_bytes(replicas: &Replicas, disk: &Disk) -> u64 {
 }
 
 fn flushable_bytes(replica: &Replica, disk: &Disk) -> u64 {
-    let is_ready = replica.engine().can_compact() && !replica.is_taking_checkpoint();
+    let is_ready = replica.engine().status().can_compact && !replica.is_taking_checkpoint();
     if is_ready { replica.log_share(disk).releasable_bytes } else { 0 }
 }

@@ -4,7 +4,7 @@
 //! - A request is served by a compaction that begins after it. All that wait share the next one.
 //! - Each compaction ends, also if the disk hangs or a replica can take no checkpoint.
 
-use palisade_storage::{Disk, Engine};
+use palisade_storage::{Disk, Request, retained_slots};
 use palisade_wal::Position;
 use palisade_wire::{CompactionProgress, CompactionState, Outcome, Rejection, Response};
 
@@ -151,7 +151,7 @@ impl RequestedCompactions {
 impl Compaction {
     fn begin(replicas: &mut Replicas, now_us: u64) -> Self {
         replicas.activate_if(|replica| {
-            replica.engine_mut().request_compaction();
+            replica.engine_mut().request(Request::Compaction);
             true
         });
         Self { stage: Stage::Compacting, since_us: now_us, progress: 0, is_complete: true }
@@ -165,13 +165,13 @@ impl Compaction {
         disk: &mut Disk,
         now_us: u64,
     ) -> bool {
-        let is_compacting = |it: &Replica| it.engine().is_compaction_requested() && can_compact(it);
+        let is_compacting = |it: &Replica| it.engine().jobs().is_compacting && can_compact(it);
         let is_done = match &mut self.stage {
             Stage::ReleasingLog(position) => files.space.first >= *position,
             Stage::Compacting => !replicas.values().any(is_compacting),
             Stage::Settling => {
                 let is_pending =
-                    |it: &Replica| it.engine().reads_earlier_tables() || it.wants_checkpoint();
+                    |it: &Replica| it.engine().jobs().reads_earlier_tables || it.wants_checkpoint();
                 !replicas.values().any(is_pending) && !disk.awaits_log()
                     || now_us - self.since_us >= SETTLE_US
             }
@@ -204,16 +204,16 @@ impl Compaction {
             true => CompactionState::Complete,
             false => CompactionState::Incomplete,
         };
-        let retained_slots = Engine::retained_slots(replicas.values().map(Replica::engine), disk);
+        let slots = retained_slots(replicas.values().map(Replica::engine), disk);
         let slot_bytes = files.sstables.bytes / u64::from(disk.file_slots().max(1));
-        let retained_bytes = retained_slots * slot_bytes;
+        let retained_bytes = slots * slot_bytes;
         CompactionProgress { state, retained_bytes, ..running(ticket, files) }
     }
 }
 
 /// Returns false for a replica that is damaged, is being replaced, or lacks room.
 fn can_compact(replica: &Replica) -> bool {
-    replica.can_take_checkpoint() && replica.engine().can_compact()
+    replica.can_take_checkpoint() && replica.engine().status().can_compact
 }
 
 fn running(ticket: u64, files: &Files) -> CompactionProgress {

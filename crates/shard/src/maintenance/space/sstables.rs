@@ -1,6 +1,6 @@
 //! Empties the end of the SSTable file, one range after the other, and truncates it.
 
-use palisade_storage::Disk;
+use palisade_storage::{Disk, JobState, Task};
 use palisade_wire::RangeId;
 
 use crate::{replica::Replica, replicas::Replicas};
@@ -27,19 +27,24 @@ impl Truncation {
     /// Takes the next step. Returns true once the truncation is ordered.
     pub(super) fn advance(&mut self, replicas: &mut Replicas, disk: &mut Disk) -> bool {
         // A snapshot may never arrive, and requests the slots for each of its parts itself.
-        let needs_slots = |it: &Replica| it.engine().is_flushing() || it.engine().merge_waits();
+        let needs_slots = |it: &Replica| {
+            it.engine().jobs().flush.is_running()
+                || it.engine().jobs().merge == JobState::LacksSlots
+        };
         if replicas.values().any(needs_slots) || disk.is_growing() || disk.awaits_log() {
             return false;
         }
         let needed_slots = disk.least_slots().saturating_add(self.spare_slots);
         self.kept_slots = self.kept_slots.min(needed_slots);
         while let Some((range, replica)) = replicas.first_from(self.range) {
-            let is_moving = replica.engine().is_relocating() && replica.can_take_checkpoint();
+            let is_moving = replica.engine().jobs().is_relocating && replica.can_take_checkpoint();
             if is_moving || replica.is_taking_checkpoint() {
                 return false;
             }
             let tables = match self.left_tables > 0 && replica.can_take_checkpoint() {
-                true => replica.engine_mut().begin_relocation(self.kept_slots, disk),
+                true => replica
+                    .engine_mut()
+                    .start(Task::Relocation { kept_slots: self.kept_slots }, disk),
                 false => 0,
             };
             if tables > 0 {

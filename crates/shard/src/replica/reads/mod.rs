@@ -103,7 +103,7 @@ impl Reads {
     /// Returns true if the state has the entry, timestamp or write for which a read waits.
     pub(super) fn is_any_ready(&self, applied: &Applied) -> bool {
         self.pending.is_any_ready(applied.index, self.safe_ts(applied))
-            || applied.engine.has_woken()
+            || applied.engine.jobs().has_woken
     }
 
     /// Returns the lowest timestamp read at in this turn, or [`Timestamp::MAX`].

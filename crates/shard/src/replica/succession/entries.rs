@@ -101,6 +101,6 @@ mod tests {
         for (_, key, value) in &rows[1..] {
             assert_eq!(shadow.engine.newest(key.as_bytes()).unwrap().value.unwrap(), value);
         }
-        assert!(!shadow.engine.has_staged());
+        assert!(!shadow.engine.status().has_staged);
     }
 }

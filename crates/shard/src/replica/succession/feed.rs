@@ -12,7 +12,7 @@ use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
 use palisade_control::{FeedProgress, Finding, RangeReport, ShardReport};
 use palisade_map::{Plan, PlanFailure};
-use palisade_storage::{AppliedWrite, Engine, SeedPart, SeedTarget};
+use palisade_storage::{AppliedWrite, Engine, Request, SeedPart, SeedTarget};
 use palisade_txn::{Command, OutcomePieces};
 use palisade_wire::{MAX_ENTRY_BYTES, MAX_VALUE_BYTES, RangeId, ShardId, Span};
 
@@ -123,7 +123,7 @@ impl Feed {
             bounds: it.bounds.clone(),
             shares_tables: it.at.1 == member.config.me.shard,
         });
-        member.applied.engine.begin_feed(targets.collect());
+        member.applied.engine.request(Request::BeginFeed(&Vec::from_iter(targets)));
         Ok(())
     }
 
@@ -150,12 +150,12 @@ impl Feed {
             _ if is_damaged || !member.applied.doubts.were_none() => {
                 self.fail(PlanFailure::Damaged, engine);
             }
-            None if engine.is_feeding() => {
+            None if engine.jobs().is_feeding => {
                 self.position = index.saturating_sub(deferred_entries(member.applied));
                 self.indexes = Some((self.position, index));
             }
             None => {}
-            Some((_, fed_index)) if fed_index == index && engine.is_feeding() => {}
+            Some((_, fed_index)) if fed_index == index && engine.jobs().is_feeding => {}
             Some(_) => self.fail(PlanFailure::Interrupted, engine),
         }
     }
@@ -223,7 +223,7 @@ impl Feed {
                 if target.window.acknowledge(taken, now_us)
                     && self.targets.iter().all(Target::is_seeded)
                 {
-                    engine.release_seed();
+                    engine.request(Request::ReleaseSeed);
                 }
             }
             FeedMessage::Sealed(index) => {
@@ -285,12 +285,7 @@ impl Feed {
         let seed_entries = self.indexes.map(|(seed_index, _)| count(seed_index)).transpose()?;
         let passes_hold = passes_hold(member);
         for (number, target) in self.targets.iter_mut().enumerate() {
-            target.fill_window(
-                number,
-                (seed_entries, passes_hold),
-                &mut member.applied.engine,
-                turn,
-            )?;
+            target.fill_window(number, (seed_entries, passes_hold), member, turn)?;
             if let Some(message) = target.window.next_message(now_us) {
                 turn.send_feed((member.descriptor.range, member.config.me), target.at, message);
             }
@@ -324,7 +319,7 @@ impl Feed {
     fn fail(&mut self, failure: PlanFailure, engine: &mut Engine) {
         (self.failure, self.indexes, self.ending) = (Some(failure), None, None);
         self.targets.clear();
-        engine.end_feed();
+        engine.request(Request::EndFeed);
     }
 
     fn follow_closely(&self) -> bool {
@@ -392,9 +387,10 @@ impl Target {
         &mut self,
         number: usize,
         (seed_entries, passes_hold): (Option<u64>, bool),
-        engine: &mut Engine,
+        member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<(), PlanFailure> {
+        let (engine, table_bytes) = (&mut member.applied.engine, member.config.tables.table_bytes);
         // One part in a turn, because each step of a commit waits for a turn on some node. The
         // shadow's answer causes the next turn.
         if self.seed_items.is_none() && self.window.has_room() && turn.work.is_left() {
@@ -402,7 +398,7 @@ impl Target {
                 SeedPart::Wait => {}
                 SeedPart::Part(part) => {
                     // A short part may have passed over many foreign keys.
-                    turn.work.keys(1, part.len().max(engine.config().format.table_bytes / 4));
+                    turn.work.keys(1, part.len().max(table_bytes / 4));
                     self.window.push(FeedItem::Seed(part));
                 }
                 SeedPart::End => {

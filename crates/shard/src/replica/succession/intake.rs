@@ -10,7 +10,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_map::{PlanFailure, SHADOW_TERM};
 use palisade_replication::EntryKind;
-use palisade_storage::{Damaged, Engine, SeedError};
+use palisade_storage::{Damaged, Engine, FlushReason, Request, SeedError, SeedPart};
 use palisade_txn::Commands;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
@@ -72,7 +72,7 @@ enum Stage {
 
 impl Intake {
     pub(super) fn begin(predecessors: &[(RangeId, ShardId)], engine: &mut Engine) -> Self {
-        engine.begin_seeding(predecessors.len());
+        engine.request(Request::BeginSeeding { sources: predecessors.len() });
         let source =
             |&at| Source { at, items: ItemQueue::default(), seed_entries: None, answered: None };
         let sources = predecessors.iter().map(source).collect();
@@ -129,7 +129,7 @@ impl Intake {
         }
         if self.stage == Stage::Recording
             && !takes_checkpoint
-            && !member.applied.engine.is_flush_requested()
+            && !member.applied.engine.is_flush_due(FlushReason::Requested)
         {
             self.stage = Stage::Following;
         }
@@ -160,13 +160,17 @@ impl Intake {
             while turn.work.is_left() {
                 match source.items.front() {
                     Some(FeedItem::Seed(part))
-                        if applied.engine.add_seed_part(number, part.clone(), turn.disk)? =>
+                        if applied.engine.add_seed_part(
+                            number,
+                            SeedPart::Part(part.clone()),
+                            turn.disk,
+                        )? =>
                     {
                         turn.work.keys(1, part.len());
                     }
                     Some(FeedItem::Hold) => applied.inherit_hold(),
                     Some(&FeedItem::SeedEnd(entries)) => {
-                        applied.engine.end_seed(number);
+                        applied.engine.add_seed_part(number, SeedPart::End, turn.disk)?;
                         source.seed_entries = Some(entries);
                     }
                     _ => break,
@@ -175,7 +179,7 @@ impl Intake {
             }
         }
         if applied.engine.advance_seeding(turn.disk, turn.work)? {
-            applied.engine.request_flush();
+            applied.engine.request(Request::Flush);
             // Index 0 stands for a replica without data.
             let entries =
                 self.sources.iter().map(|it| it.seed_entries.expect("its seed has ended"));

@@ -8,7 +8,7 @@ mod stream;
 
 use palisade_clock::Now;
 use palisade_map::{Plan, PlanFailure};
-use palisade_storage::Engine;
+use palisade_storage::{Engine, Request};
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
 use self::{feed::Feed, intake::Intake};
@@ -55,7 +55,7 @@ impl PlanRole {
     /// Feeds the successors of `plan`, and those of no other.
     pub(super) fn feed(&mut self, plan: Option<&Plan>, member: &mut Member<'_>, now: Now) {
         if matches!(self, Self::Predecessor(feed) if plan.map(Plan::id) != Some(feed.plan())) {
-            member.applied.engine.end_feed();
+            member.applied.engine.request(Request::EndFeed);
             *self = Self::None;
         }
         if let Some(plan) = plan.filter(|_| self.is_none()) {

@@ -1,6 +1,6 @@
 //! A range whose rows fit into its record.
 
-use palisade_storage::{EngineConfig, TableFormat};
+use palisade_storage::{EngineConfig, Request, TableFormat};
 
 use super::{Owner, Transaction, all_keys, key};
 use crate::drive::{Drive, SLOTS};
@@ -16,8 +16,8 @@ fn flush_after_many_deletes_keeps_no_changes() {
         let writes = (0..100).map(|number| (key(number), value.clone())).collect();
         let ts = owner.next_ts();
         owner.commit(Transaction { ts, writes, deleted: None });
-        owner.engine.request_flush();
+        owner.engine.request(Request::Flush);
         (0..600).for_each(|_| owner.step(1 << 20));
     }
-    assert!(!owner.engine.has_tables() && !owner.engine.has_kept_changes());
+    assert!(!owner.engine.status().has_tables && !owner.engine.status().has_kept_changes);
 }

@@ -4,8 +4,9 @@ use std::{collections::BTreeMap, slice};
 
 use bytes::{Bytes, BytesMut};
 use palisade_storage::{
-    Completion, Compression, EngineConfig, Import, MAX_CHUNK_BYTES, SlotUse, Started, TableFormat,
-    Wanted, item, put_row,
+    Completion, Compression, EngineConfig, ExportKind, Exported, FlushReason, Import,
+    MAX_CHUNK_BYTES, RepairStep, Request, SlotKind, Started, TableFormat, Task, Wanted, item,
+    put_row,
 };
 
 use super::{Owner, Transaction, all_keys, items_of, key};
@@ -48,12 +49,12 @@ fn settle(owner: &mut Owner) {
 }
 
 fn flush(owner: &mut Owner) {
-    owner.engine.request_flush();
+    owner.engine.request(Request::Flush);
     settle(owner);
 }
 
 fn crash(owner: &mut Owner) {
-    owner.drive.borrow_mut().crash(owner.engine.config().format.block_bytes, &mut owner.random);
+    owner.drive.borrow_mut().crash(owner.config.format.block_bytes, &mut owner.random);
     owner.reopen();
 }
 
@@ -65,15 +66,17 @@ fn load(owner: &mut Owner, id: u64) -> Option<Bytes> {
 
 fn all_chunks(owner: &Owner) -> Chunks {
     let read = owner.drive.borrow().reader();
-    let chunk = |id| (id, owner.engine.read_chunk(id, &read).unwrap().unwrap());
+    let chunk = |id| owner.engine.load_now(Wanted::Staged(id), &read).unwrap().chunks()[0].clone();
     owner.engine.staged_ids().into_iter().map(chunk).collect()
 }
 
 fn assert_no_slot_leaks(owner: &mut Owner) {
     all_chunks(owner).into_keys().for_each(|id| owner.engine.unstage(id));
     (0..2).for_each(|_| settle(owner));
-    assert!(!owner.engine.has_staged() && !owner.engine.is_flush_requested());
-    assert_eq!(owner.disk().used() as usize, owner.engine.row_slots().count());
+    assert!(
+        !owner.engine.status().has_staged && !owner.engine.is_flush_due(FlushReason::Requested)
+    );
+    assert_eq!(owner.disk().used() as usize, owner.engine.slots(SlotKind::Rows).count());
 }
 
 #[test]
@@ -121,10 +124,13 @@ fn chunks_count_as_dirty_until_they_fill_slots() {
     let sizes = |owner: &Owner| {
         let (engine, memory) = (&owner.engine, owner.engine.memory(0));
         let releasable_bytes = engine.releasable_bytes(&owner.disk());
-        [memory.all_bytes, memory.changed_bytes, engine.record_bytes(), releasable_bytes]
+        [memory.all_bytes, memory.changed_bytes, engine.sizes().record_bytes, releasable_bytes]
     };
-    assert!(sizes(owner).iter().all(|bytes| *bytes > 5_000_000) && owner.engine.has_many_changes());
-    assert_eq!(owner.engine.rows_bytes(), 0);
+    assert!(
+        sizes(owner).iter().all(|bytes| *bytes > 5_000_000)
+            && owner.engine.is_flush_due(FlushReason::ManyChanges)
+    );
+    assert_eq!(owner.engine.sizes().rows_bytes, 0);
     settle(owner);
     assert!(sizes(owner).iter().all(|bytes| *bytes < 10_000), "{:?}", sizes(owner));
     assert_eq!((owner.disk().used(), owner.engine.staged(3)), (5, None));
@@ -142,13 +148,13 @@ fn full_file_leaves_chunks_in_the_record() {
     let used = owner.disk().used();
     chunks.extend(stage(owner, 3..30, 500));
     settle(owner);
-    assert!(used > 0 && owner.disk().used() == used && owner.engine.has_kept_changes());
+    assert!(used > 0 && owner.disk().used() == used && owner.engine.status().has_kept_changes);
     crash(owner);
     assert_eq!(all_chunks(owner), chunks);
     settle(owner);
     (3..30).for_each(|id| owner.engine.unstage(id));
     settle(owner);
-    assert!(!owner.engine.has_kept_changes());
+    assert!(!owner.engine.status().has_kept_changes);
     assert_no_slot_leaks(owner);
 }
 
@@ -160,9 +166,11 @@ fn abandoned_flush_leaves_its_chunks_to_the_next() {
     while owner.disk().last_write() == 0 {
         owner.step(100);
     }
-    assert!(owner.engine.stop_compacting() && owner.disk().used() == 0);
+    assert!(owner.engine.jobs().has_flush);
+    owner.engine.repair(RepairStep::StopCompacting);
+    assert!(!owner.engine.jobs().has_flush && owner.disk().used() == 0);
     owner.flushing = None;
-    owner.engine.end_repair();
+    owner.engine.repair(RepairStep::End);
     settle(owner);
     crash(owner);
     assert_eq!(all_chunks(owner), chunks);
@@ -192,7 +200,9 @@ fn import_of_rows_takes_chunks_and_writes_most_to_slots() {
     let mut chunks = stage(owner, 0..9, 500);
     settle(owner);
     chunks.extend(stage(owner, 9..20, 150));
-    let ((export, items), mut bytes) = (owner.engine.export_staged(), BytesMut::new());
+    let Exported { export, items, .. } =
+        owner.engine.export(ExportKind::Chunks, &mut owner.drive.borrow_mut().disk);
+    let mut bytes = BytesMut::new();
     items.iter().for_each(|item| item.put(&mut bytes));
     let ts = owner.next_ts();
     put_row(&mut bytes, b"key", Some((ts, &"value".into())));
@@ -207,8 +217,7 @@ fn import_of_rows_takes_chunks_and_writes_most_to_slots() {
 #[test]
 fn import_refuses_chunks_out_of_order() {
     let owner = owner(tiny(), SLOTS, 1);
-    let (mut import, disk) =
-        (Import::new(owner.engine.config()), &mut owner.drive.borrow_mut().disk);
+    let (mut import, disk) = (Import::new(&owner.config), &mut owner.drive.borrow_mut().disk);
     let mut add = || import.add(items_of(item(33, &[1; 500])).next().unwrap(), disk).is_ok();
     assert_eq!([add(), add()], [true, false]);
 }
@@ -220,15 +229,18 @@ fn damage_fails_a_scrub_and_the_load_of_a_chunk_that_is_still_staged() {
     settle(owner);
     owner.drive.borrow().file.lock().insert(0, vec![0; 400].into());
     owner.expected_damage = Some(0);
-    for number in 0..owner.engine.scrubbed_tables() {
-        owner.engine.begin_scrub(number, &mut owner.drive.borrow_mut().disk);
-        while owner.engine.is_scrubbing() {
+    for number in 0..owner.engine.tables().scrubbed_tables {
+        owner.engine.start(Task::Scrub { table: number }, &mut owner.drive.borrow_mut().disk);
+        while owner.engine.jobs().is_scrubbing {
             owner.step(100);
         }
     }
-    assert_eq!((owner.expected_damage, owner.engine.use_of(0)), (None, SlotUse::Rows));
+    assert_eq!(owner.expected_damage, None);
+    assert!(owner.engine.slots(SlotKind::Rows).any(|slot| slot == 0));
     let read = owner.drive.borrow().reader();
-    assert_eq!([0, 8].map(|id| owner.engine.load_staged_now(id, &read).is_ok()), [false, true]);
+    let [damaged, intact] = [0, 8].map(|id| owner.engine.load_now(Wanted::Staged(id), &read));
+    assert!(damaged.is_err());
+    owner.engine.keep(&intact.unwrap());
     assert_eq!(owner.engine.staged(8), Some(chunk(8, 500)));
     for is_dropped in [false, true] {
         let started =
@@ -249,15 +261,21 @@ fn chunks_are_relocated_but_not_inherited() {
     (0..17).for_each(|id| old.engine.unstage(id));
     settle(&mut old);
     let used = old.disk().used();
-    assert!(old.engine.begin_relocation(used, &mut old.drive.borrow_mut().disk) > 0);
+    assert!(
+        old.engine.start(Task::Relocation { kept_slots: used }, &mut old.drive.borrow_mut().disk)
+            > 0
+    );
     settle(&mut old);
     crash(&mut old);
-    assert_eq!((old.engine.last_slot(), all_chunks(&old)), (Some(used - 1), chunks));
+    assert_eq!(
+        (old.engine.slots(SlotKind::Listed).max(), all_chunks(&old)),
+        (Some(used - 1), chunks)
+    );
 
     let targets = vec![(all_keys(), old.drive.clone())];
     let mut succession = Succession::begin(slice::from_mut(&mut old), targets);
     while !succession.step(slice::from_mut(&mut old)).unwrap() {}
     let new = &mut succession.succeed(vec![old])[0];
-    assert!(!new.engine.has_staged());
+    assert!(!new.engine.status().has_staged);
     assert_no_slot_leaks(new);
 }

@@ -5,7 +5,7 @@ use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_wire::{MAX_PAGE_BYTES, Page, ScanRequest};
 
-use super::Engine;
+use super::Store;
 use crate::{
     memtable::{FoundEmpty, ReadError, Seen},
     read::{
@@ -54,14 +54,8 @@ impl Rest<'_> {
     }
 }
 
-impl Engine {
-    /// Returns a page of a span within the bounds, from the latest state or as of `as_of`. `loaded`
-    /// are the rows that were loaded for it. It ends early if many loads have not found a row.
-    ///
-    /// # Errors
-    ///
-    /// [`Miss`].
-    pub fn scan(
+impl Store {
+    pub(in crate::engine) fn scan(
         &self,
         scan: &ScanRequest,
         as_of: Option<Timestamp>,
@@ -187,12 +181,15 @@ mod tests {
     use palisade_wire::{RangeId, Span};
 
     use super::*;
-    use crate::{Disk, EngineConfig, FlushOptions, StoredData, TableFormat, TableProgress, Ticket};
+    use crate::{
+        Disk, Engine, EngineConfig, FlushOptions, SlotKind, StoredData, TableFormat, TableProgress,
+        Tick, Ticket,
+    };
 
     const ALL: Range<u32> = 0..u32::MAX;
 
     /// An engine with its file. Each transaction takes a microsecond.
-    struct Store {
+    struct Fixture {
         engine: Engine,
         disk: Disk,
         file: BTreeMap<u32, Bytes>,
@@ -217,7 +214,7 @@ mod tests {
         Timestamp::from_physical_us(us)
     }
 
-    impl Store {
+    impl Fixture {
         fn new(table_bytes: usize) -> Self {
             let format = TableFormat { table_bytes, block_bytes: 256, ..TableFormat::default() };
             let config = EngineConfig { format, ..EngineConfig::default() };
@@ -290,25 +287,32 @@ mod tests {
             self.run_disk();
             let now = Now { monotonic_us: 0, wall: Interval::around(self.now_us, 0) };
             let options = FlushOptions { prefers_tables: true, max_record_bytes: Some(u64::MAX) };
-            let plan = self.engine.plan_flush(options, now, &mut self.disk).unwrap();
-            self.engine.begin_flush(plan, 0);
-            while !self.engine.is_flush_durable(&mut self.disk) {
+            self.engine.begin_flush(options, 0, now, &mut self.disk).unwrap();
+            let record = loop {
+                if let Some(record) = self.engine.take_record(Timestamp::MAX, now, &mut self.disk) {
+                    break record;
+                }
                 self.engine.advance_flush(1 << 20, &mut self.disk);
                 self.run_disk();
-            }
-            let record = self.engine.take_record(Timestamp::MAX, now, &mut self.disk);
+            };
             self.engine.end_flush(record.rows);
+        }
+
+        fn tick(&mut self, ts: Timestamp) {
+            let tick =
+                Tick { now_us: 0, readers_ts: Timestamp::MAX, recent_ts: ts, protected_ts: ts };
+            self.engine.tick(tick, &mut self.disk, &mut Work::new(1));
         }
 
         /// Leaves all rows and tombstones only in SSTables.
         fn make_cold(&mut self) {
             self.flush();
             for _ in 0..2 {
-                self.engine.tick(Timestamp::MAX, &mut Work::new(1));
+                self.tick(Timestamp::MAX);
                 self.engine.collect(Timestamp::MAX, usize::MAX);
                 self.engine.evict(usize::MAX);
             }
-            assert!(self.engine.memtable.is_empty());
+            assert!(self.engine.store.memtable.is_empty());
         }
 
         /// Returns the first `limit` keys of a span. Loaded rows stay out of memory.
@@ -372,7 +376,7 @@ mod tests {
 
     /// Takes jobs from a queue, ten at a time. Returns the highest work of a scan, also of one that
     /// lags by two transactions.
-    fn consume(store: &mut Store, jobs: u32, backward: bool, delete: Delete) -> i64 {
+    fn consume(store: &mut Fixture, jobs: u32, backward: bool, delete: Delete) -> i64 {
         let mut most = 0;
         for _ in 0..jobs / 10 {
             let (head, cost) = store.head(backward);
@@ -396,7 +400,7 @@ mod tests {
         for backward in [false, true] {
             for delete in [Delete::Keys, Delete::Span, Delete::AllPassed] {
                 let [few, many] = [1_000, 10_000]
-                    .map(|jobs| consume(&mut Store::with_rows(jobs), jobs, backward, delete));
+                    .map(|jobs| consume(&mut Fixture::with_rows(jobs), jobs, backward, delete));
                 assert!(2 * many <= 3 * few, "{delete:?}, {backward}: {few}, then {many}");
             }
         }
@@ -405,7 +409,7 @@ mod tests {
     #[test]
     fn old_snapshot_skips_the_jobs_that_were_done_before_it() {
         for (backward, first) in [(false, 15_000), (true, 9_999)] {
-            let mut store = Store::with_rows(25_000);
+            let mut store = Fixture::with_rows(25_000);
             consume(&mut store, 15_000, backward, Delete::Keys);
             let snapshot_us = store.now_us;
             let [_, (head, cost)] = [(); 2].map(|()| {
@@ -418,7 +422,7 @@ mod tests {
 
     #[test]
     fn tombstones_behind_a_row_are_skipped() {
-        let mut store = Store::with_rows(10_000);
+        let mut store = Fixture::with_rows(10_000);
         store.write(1..9_998, false);
         for backward in [false, true] {
             let [_, (rows, cost)] = [(); 2].map(|()| store.scan(ALL, backward, 1_000, 2));
@@ -428,7 +432,7 @@ mod tests {
 
     #[test]
     fn stack_skips_its_tombstones_after_many_pushes() {
-        let mut store = Store::with_rows(10_000);
+        let mut store = Fixture::with_rows(10_000);
         consume(&mut store, 9_990, true, Delete::Keys);
         (10_000..15_000).for_each(|job| store.write(job..job + 1, true));
         let most = consume(&mut store, 5_010, true, Delete::Keys);
@@ -440,8 +444,8 @@ mod tests {
         for (backward, deleted, first) in
             [(false, 30_000..35_000, 35_000), (true, 35_000..40_000, 34_999)]
         {
-            let head = |store: &Store| store.scan(30_000..40_000, backward, 10, store.now_us);
-            let mut store = Store::with_rows(40_000);
+            let head = |store: &Fixture| store.scan(30_000..40_000, backward, 10, store.now_us);
+            let mut store = Fixture::with_rows(40_000);
             store.make_cold();
             let [_, (_, new)] = [(); 2].map(|()| head(&store));
             store.write(deleted, false);
@@ -456,7 +460,7 @@ mod tests {
     #[test]
     fn small_range_tombstones_in_sstables_add_few_loads() {
         for rows in [4_000, 40_000] {
-            let mut store = Store::with_rows(rows);
+            let mut store = Fixture::with_rows(rows);
             store.make_cold();
             let (_, before) = store.scan(ALL, false, rows, store.now_us);
             (0..rows).step_by(20).for_each(|first| store.delete_span(first..first + 5));
@@ -473,7 +477,7 @@ mod tests {
     #[test]
     fn blocks_below_a_long_range_tombstone_are_not_read() {
         for backward in [false, true] {
-            let mut store = Store::with_rows(10_000);
+            let mut store = Fixture::with_rows(10_000);
             store.make_cold();
             store.delete_span(5..9_995);
             store.make_cold();
@@ -485,9 +489,9 @@ mod tests {
 
     #[test]
     fn unreadable_block_fails_no_scan_once_its_rows_are_deleted() {
-        let mut store = Store::with_rows(10_000);
+        let mut store = Fixture::with_rows(10_000);
         store.make_cold();
-        let offset = store.engine.manifest.tables().next().unwrap().extent.data_bytes / 2;
+        let offset = store.engine.store.manifest.tables().next().unwrap().extent.data_bytes / 2;
         store.unreadable = (0, offset..offset + 1);
         store.delete_span(4_950..4_960);
         store.make_cold();
@@ -503,10 +507,10 @@ mod tests {
 
     #[test]
     fn unreadable_index_fails_no_scan_once_its_rows_are_deleted() {
-        let mut store = Store::new(4_096);
+        let mut store = Fixture::new(4_096);
         (0..2_000).step_by(2).for_each(|even| store.write(even..even + 1, true));
         store.make_cold();
-        let table = store.engine.manifest.tables().nth(5).unwrap().clone();
+        let table = store.engine.store.manifest.tables().nth(5).unwrap().clone();
         let [first, last] = [&table.first_key, &table.last_key]
             .map(|key| u32::from_be_bytes(key[..].try_into().unwrap()));
         // A flush drops only the SSTables that its own range tombstones cover.
@@ -514,7 +518,10 @@ mod tests {
             store.delete_span(part);
             store.make_cold();
         }
-        assert!(store.engine.reads_slot(table.slot.number()) && table.index.get().is_none());
+        assert!(
+            store.engine.slots(SlotKind::Readable).any(|own| own == table.slot.number())
+                && table.index.get().is_none()
+        );
         store.unreadable = (table.slot.number(), ALL);
         assert_eq!(store.load(first - 1..2_000), Some(()), "it begins between two SSTables");
         assert_eq!(store.scan(first - 1..2_000, false, 1, store.now_us).0, [last + 2]);
@@ -525,7 +532,7 @@ mod tests {
     fn scans_among_many_deletes_match_a_model() {
         const KEYS: u32 = 600;
         for seed in 0..40 {
-            let (mut random, mut store) = (Rng::with_seed(seed), Store::new(4_096));
+            let (mut random, mut store) = (Rng::with_seed(seed), Fixture::new(4_096));
             // The keys that have a value, at each timestamp.
             let (mut states, mut horizon_us) = (vec![[false; KEYS as usize]], 0);
             let mut written_us = [0; KEYS as usize];
@@ -553,9 +560,11 @@ mod tests {
                 horizon_us = horizon_us.max(store.now_us.saturating_sub(random.u64(seed..99)));
                 match random.u8(..8) {
                     0 => store.flush(),
-                    1 => store.engine.tick(ts(horizon_us), &mut Work::new(1)),
+                    1 => store.tick(ts(horizon_us)),
                     2 | 3 if seed % 4 > 0 => drop(store.engine.evict(KEYS as usize)),
-                    4 if !store.engine.is_in_memory() => store.load(span(&mut random)).unwrap(),
+                    4 if !store.engine.status().is_in_memory => {
+                        store.load(span(&mut random)).unwrap()
+                    }
                     _ => store.engine.collect(ts(horizon_us), random.usize(..200)),
                 }
                 for at_us in [store.now_us, random.u64(horizon_us..=store.now_us), horizon_us] {

@@ -4,7 +4,7 @@ use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_wire::{Page, ScanRequest, Span};
 
-use super::Engine;
+use super::Store;
 use crate::{
     NextWrite,
     read::{Miss, page_of_writes, resume_of, span_of},
@@ -13,11 +13,8 @@ use crate::{
 /// Finding a span among the followed ones takes about as long as reading this many keys.
 const LOOKUP_KEYS: usize = 4;
 
-impl Engine {
-    /// Follows the writes of a span within the bounds, for some seconds and for as long as it
-    /// has waiters. Returns its first write after `after_ts`, or `None` if the followed spans fill
-    /// their 32 MiB. The span is kept, so it should share no larger buffer.
-    pub fn follow(
+impl Store {
+    pub(in crate::engine) fn follow(
         &mut self,
         span: &Span,
         after_ts: Timestamp,
@@ -28,55 +25,21 @@ impl Engine {
         self.watched.follow(span, after_ts, || self.memtable.unwritten_since(span, work), now_us)
     }
 
-    /// Keeps following the span of a scan for some seconds, if it is followed.
-    pub fn keep_following(&mut self, scan: &ScanRequest) {
+    pub(in crate::engine) fn keep_following(&mut self, scan: &ScanRequest) {
         if let Some(span) = self.watched_part(scan) {
             self.watched.renew(&span);
         }
     }
 
-    /// Makes [`Engine::next_woken`] return a number once the span is written.
-    ///
-    /// # Panics
-    ///
-    /// If the span is not [followed](Engine::follow).
-    pub fn add_waiter(&mut self, span: &Span, waiter: u64) {
-        self.watched.add_waiter(span, waiter);
-    }
-
-    /// Removes a waiter from its span. If it was woken, [`Engine::next_woken`] still returns it.
-    pub fn remove_waiter(&mut self, span: &Span, waiter: u64) {
-        self.watched.remove_waiter(span, waiter);
-    }
-
-    /// Returns true if [`Engine::next_woken`] returns a waiter.
-    #[inline]
-    pub fn has_woken(&self) -> bool {
-        self.watched.has_woken()
-    }
-
-    /// Removes a waiter whose span was written, or may have been.
-    #[inline]
-    pub fn next_woken(&mut self) -> Option<u64> {
-        self.watched.next_woken()
-    }
-
     /// Stops following the spans that are no longer used, while work is left.
-    pub fn forget_unused_spans(&mut self, now_us: u64, work: &mut Work) {
+    pub(in crate::engine) fn forget_unused_spans(&mut self, now_us: u64, work: &mut Work) {
         // At least one step, or an overloaded shard would never free the memory.
         while self.watched.forget_unused(now_us) && work.is_left() {
             work.keys(LOOKUP_KEYS, 0);
         }
     }
 
-    /// Returns a page of the writes above `after_ts` and up to `at_ts` in the span of a scan. See
-    /// [`ScanRequest::after_ts`] for where it ends. In a followed span, it skips the time before
-    /// the first write.
-    ///
-    /// # Errors
-    ///
-    /// [`Miss::Collected`].
-    pub fn changes(
+    pub(in crate::engine) fn changes(
         &self,
         scan: &ScanRequest,
         (after_ts, at_ts): (Timestamp, Timestamp),
@@ -128,7 +91,7 @@ impl Engine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{EngineConfig, StoredData, Ticket};
+    use crate::{Engine, EngineConfig, StoredData, Ticket};
 
     const OTHER_WRITES: u64 = 10_000;
 
