@@ -4,7 +4,7 @@
 use std::{cell::LazyCell, hint::black_box, ops::Range, time::Duration};
 
 use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};
-use palisade::{BlockingClient, ClientOptions, Commit, StorageOptions};
+use palisade::{BlockingClient, Commit, StorageOptions};
 use tempfile::TempDir;
 
 /// Rows that one commit writes.
@@ -30,7 +30,7 @@ fn delete_keys(commit: Commit, rows: Range<usize>) -> Commit {
 }
 
 fn delete_span(commit: Commit, rows: Range<usize>) -> Commit {
-    commit.delete_span(key(rows.start)..key(rows.end))
+    commit.clear_span(key(rows.start)..key(rows.end))
 }
 
 fn key(row: usize) -> String {
@@ -46,7 +46,7 @@ struct Database {
 impl Database {
     fn open(directory: TempDir, storage: StorageOptions) -> Self {
         let path = directory.path().join("db");
-        let client = palisade::open_directory(path, storage, ClientOptions::default());
+        let client = palisade::DatabaseBuilder::new().storage(storage).open_directory(path);
         Self { client: client.expect("the directory is usable").into(), directory }
     }
 

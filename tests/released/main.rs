@@ -10,6 +10,7 @@ mod format_2;
 mod golden;
 mod names;
 mod node_process;
+#[expect(deprecated, reason = "the releases have no other names")]
 mod programs;
 mod stored;
 #[path = "../support/mod.rs"]

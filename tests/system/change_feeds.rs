@@ -121,7 +121,7 @@ fn program_reads_a_feed_over_a_restart_and_restores_a_point_in_time() {
         let good_ts = client.commit(commit).await.unwrap().commit_ts.to_string();
         let good = succeed(&cluster, &["scan"]).await;
         succeed(&cluster, &append).await;
-        client.commit(palisade::Commit::new().delete_span(..)).await.unwrap();
+        client.commit(palisade::Commit::new().clear_span(..)).await.unwrap();
 
         kill_all(&mut cluster, 3);
         start_all(&mut cluster, 3);

@@ -74,7 +74,7 @@ async fn indexes(db: &Client) {
     let errors: Vec<_> = tasks.join_all().await.into_iter().filter_map(Result::err).collect();
     let (table, index) = ("seats".into(), Some("guest".into()));
     assert_eq!(errors, vec![ClientError::DuplicateKey { table, index, key: "5000".into() }; 7]);
-    let mut rows = seats.all().await.unwrap();
+    let mut rows = seats.rows(..).all().await.unwrap();
     rows.sort_by_key(|(_, guest)| *guest);
     assert_eq!(seats.rows(GUEST.range(..)).all().await.unwrap(), rows);
     seats.drop_table().await.unwrap();
@@ -112,7 +112,7 @@ async fn schema_and_row_share_a_round_trip(db: &Client) {
 
 /// Takes jobs from a typed table, in transactions that the caller ends.
 fn blocking_calls(db: &BlockingClient) {
-    let jobs: Table<(String, i32), u64, _> = Table::new(db, "jobs");
+    let jobs: Table<(String, i32), u64, _> = Table::unchecked(db, "jobs");
     for number in [1, -1] {
         jobs.put(("mail", number), &7).unwrap();
     }
@@ -126,7 +126,7 @@ fn blocking_calls(db: &BlockingClient) {
     let (first, second) = (take(), take());
     first.rollback();
     second.commit().unwrap();
-    assert_eq!(jobs.all().unwrap(), [(("mail".to_owned(), -1), 7)]);
+    assert_eq!(jobs.rows(..).all().unwrap(), [(("mail".to_owned(), -1), 7)]);
 
     let ((), committed) = db.run_committed(|tx| tx.put(key("stamp"), "1")).unwrap();
     let found = db.snapshot().get_many([key("stamp")]).unwrap().remove(0);
@@ -228,16 +228,16 @@ async fn spans(db: &Client) {
     assert_eq!(db.scan_prefix(key("s/")).all().await.unwrap().len(), 18);
     let before = db.snapshot();
     let rows = before.scan_prefix(key("s/")).all().await.unwrap();
-    let deleted = db.delete_span(begin("1")..begin("15")).await.unwrap();
+    let deleted = db.clear_span(begin("1")..begin("15")).await.unwrap();
     assert_eq!((rows.len(), before.scan_prefix(key("s/")).all().await), (18, Ok(rows)));
     assert_eq!(db.scan_prefix(key("s/")).all().await.unwrap().len(), 13);
     assert_eq!(value(db, "s/12").await, None);
     // What the same commit writes stays.
-    let replace = Commit::new().delete_span(Prefix(key("s/"))).put(key("s/12"), "new");
+    let replace = Commit::new().clear_span(Prefix(key("s/"))).put(key("s/12"), "new");
     assert!(db.commit(replace).await.unwrap().commit_ts > deleted.commit_ts);
     let left = db.snapshot().scan_prefix(key("s/")).all().await.unwrap();
     assert_eq!((left.len(), value(db, "s/12").await), (1, Some("new".into())));
-    let empty = db.delete_span(begin("5")..begin("5")).await;
+    let empty = db.clear_span(begin("5")..begin("5")).await;
     assert!(matches!(empty, Err(ClientError::Rejected(Rejection::CommitSize { .. }))), "{empty:?}");
 }
 
@@ -256,7 +256,7 @@ async fn spans_over_ranges(db: &Client) {
         for _ in 0..20 {
             db.commit(fill()).await.unwrap();
             let delete = firsts.iter().fold(Commit::new(), |commit, first| {
-                commit.delete_span(name(*first, 0)..=name(*first, 39))
+                commit.clear_span(name(*first, 0)..=name(*first, 39))
             });
             db.commit(delete).await.unwrap();
         }
@@ -272,7 +272,7 @@ async fn spans_over_ranges(db: &Client) {
     futures_lite::future::zip(write, read).await;
     // One span over two ranges, on a condition.
     db.commit(fill().put([0xff, b'd'], "last")).await.unwrap();
-    let delete = Commit::new().delete_span([0x90, b'd', 0]..[0xff, b'd', 0]);
+    let delete = Commit::new().clear_span([0x90, b'd', 0]..[0xff, b'd', 0]);
     let failed = db.commit(delete.clone().expect([0x10, b'd', 1], Expected::Absent)).await;
     assert_eq!(failed, Err(ClientError::ConditionFailed { condition: 0 }));
     assert_eq!(count().await, 160);
@@ -321,7 +321,7 @@ async fn rows(db: &Client) {
     assert_eq!(own.await.unwrap(), names);
     let exactly = key(&name(3))..=key(&name(5));
     assert_eq!(db.scan(exactly).all().await.unwrap().len(), 3);
-    db.delete_span(key("r/")..key("r0")).await.unwrap();
+    db.clear_span(key("r/")..key("r0")).await.unwrap();
     assert_eq!(scan().all().await.unwrap(), []);
 }
 
@@ -400,7 +400,7 @@ async fn watches(db: &Client) {
             let commit_ts = if round % 2 == 0 {
                 db.delete(keys[1]).await.unwrap().commit_ts
             } else {
-                db.delete_span(keys[1]..[0x50, b'x']).await.unwrap().commit_ts
+                db.clear_span(keys[1]..[0x50, b'x']).await.unwrap().commit_ts
             };
             expected.push((commit_ts, keys[1].to_vec(), None));
         }
@@ -463,9 +463,11 @@ fn database_with_several_shards_passes_common_suite_and_reopens() {
     run(async {
         let split_keys = ["\x01d\x05", "m", "z"].map(Bytes::from).to_vec();
         let storage = StorageOptions { split_keys, ..Default::default() };
-        suite(&palisade::open_memory(storage.clone(), Default::default()).unwrap()).await;
+        suite(&palisade::DatabaseBuilder::new().storage(storage.clone()).open_memory().unwrap())
+            .await;
         let dir = tempfile::tempdir().unwrap();
-        let open = |storage| palisade::open_directory(dir.path(), storage, Default::default());
+        let open =
+            |storage| palisade::DatabaseBuilder::new().storage(storage).open_directory(dir.path());
         let db = open(storage).unwrap();
         suite(&db).await;
         drop(db);

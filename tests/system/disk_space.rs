@@ -40,7 +40,7 @@ async fn load_and_delete(client: &Client, bytes: u64, delete: Delete) -> u64 {
     let end = rows - rows / 10;
     for prefix in 0..PREFIXES {
         if let Delete::BySpan = delete {
-            client.delete_span(key(prefix, 0)..key(prefix, end)).await.unwrap();
+            client.clear_span(key(prefix, 0)..key(prefix, end)).await.unwrap();
             continue;
         }
         for first in (0..end).step_by(500) {

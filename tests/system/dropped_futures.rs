@@ -31,7 +31,10 @@ fn in_each_database(test: impl AsyncFn(&Client)) {
     run(async move {
         let dir = tempfile::tempdir().unwrap();
         let storage = StorageOptions { split_keys: vec!["m".into()], ..Default::default() };
-        test(&palisade::open_directory(dir.path(), storage, Default::default()).unwrap()).await;
+        test(
+            &palisade::DatabaseBuilder::new().storage(storage).open_directory(dir.path()).unwrap(),
+        )
+        .await;
         let mut cluster = Cluster::start(options()).unwrap();
         test(&cluster.wait_until_serving().await.unwrap()).await;
     });

@@ -14,8 +14,8 @@ use std::{
 };
 
 use palisade::{
-    Backend, BlockingClient, BlockingTransaction, Bytes, Client, ClientError, ClientOptions,
-    Commit, Compression, EmbeddedError, Error, StorageOptions, Transaction,
+    Backend, BlockingClient, BlockingTransaction, Bytes, Client, ClientError, Commit, Compression,
+    EmbeddedError, Error, StorageOptions, Transaction,
 };
 use palisade_wal::{DataDir, Owner};
 
@@ -33,7 +33,7 @@ fn open(path: &Path) -> Client {
 /// Opens a database with a shard for each part of the key space.
 fn open_split(path: &Path, split_keys: Vec<Bytes>) -> Client {
     let storage = StorageOptions { split_keys, ..Default::default() };
-    palisade::open_directory(path, storage, ClientOptions::default()).unwrap()
+    palisade::DatabaseBuilder::new().storage(storage).open_directory(path).unwrap()
 }
 
 /// Starts this program again, to run the calling test with `INSIDE` set to a directory.
@@ -66,7 +66,8 @@ fn embedded_threads_and_futures_lose_no_updates() {
     let dir = tempfile::tempdir().unwrap();
     for backend in [Backend::Direct, Backend::Mapped] {
         let storage = StorageOptions { log_backend: backend, ..Default::default() };
-        let db = palisade::open_directory(dir.path(), storage, ClientOptions::default()).unwrap();
+        let db =
+            palisade::DatabaseBuilder::new().storage(storage).open_directory(dir.path()).unwrap();
         let blocking = BlockingClient::from(db.clone());
         let before = count(&blocking);
         thread::scope(|scope| {
@@ -221,7 +222,8 @@ fn embedded_snapshot_at_earlier_timestamp_stays_readable() {
     for split_keys in [vec![], vec!["other".into()]] {
         let storage = StorageOptions { split_keys, ..Default::default() };
         let stays_readable = || {
-            let db = palisade::open_memory(storage.clone(), Default::default()).unwrap();
+            let db =
+                palisade::DatabaseBuilder::new().storage(storage.clone()).open_memory().unwrap();
             read_at_earlier_timestamp(&db.into()).is_ok()
         };
         // A busy machine may run the first read too late.
@@ -270,7 +272,8 @@ fn embedded_acknowledged_writes_survive_kills() {
     const WRITERS: usize = 4;
     const KILLS_OF_DIRECTORY: u64 = 25;
     if let Some(dir) = env::var_os(INSIDE) {
-        let db = palisade::open_directory(dir, StorageOptions::default(), ClientOptions::default());
+        let db =
+            palisade::DatabaseBuilder::new().storage(StorageOptions::default()).open_directory(dir);
         write_until_killed(&db.unwrap().into(), WRITERS);
     }
     let kills = env::var("PALISADE_KILLS").map_or(6_u64, |kills| kills.parse().unwrap());
@@ -364,7 +367,8 @@ fn kill_and_wait(mut child: Child) {
 
 /// Returns why a directory can't be opened.
 fn error(path: &Path) -> String {
-    let opened = palisade::open_directory(path, StorageOptions::default(), Default::default());
+    let opened =
+        palisade::DatabaseBuilder::new().storage(StorageOptions::default()).open_directory(path);
     match opened.unwrap_err() {
         Error::Embedded(error @ (EmbeddedError::DataDir(_) | EmbeddedError::Wal(_))) => {
             error.to_string()
@@ -454,7 +458,7 @@ fn embedded_database_reads_rows_of_each_compression() {
         let open = |compression| {
             let memory_limit_bytes = 4 << 20;
             let storage = StorageOptions { compression, memory_limit_bytes, ..Default::default() };
-            let db = palisade::open_directory(dir.path(), storage, ClientOptions::default());
+            let db = palisade::DatabaseBuilder::new().storage(storage).open_directory(dir.path());
             BlockingClient::from(db.unwrap())
         };
         let db = open(compression);
@@ -496,7 +500,7 @@ fn embedded_database_on_full_disk_refuses_writes_and_serves_reads() {
     }
     let db = db.with_timeout(Duration::from_secs(10));
     mount("remount,size=400m", dir);
-    db.delete_span(..).unwrap();
+    db.clear_span(..).unwrap();
     for key in 0_u32..8 {
         db.put(key.to_be_bytes(), vec![2; 256 * 1024]).unwrap();
     }

@@ -247,7 +247,7 @@ fn ranges_split_by_size_and_merge_once_they_are_empty() {
         [b"a/", b"z/"].iter().all(|it| database.get(*it, ReadKind::Latest, true).is_some())
     });
     assert_filled(&db);
-    db.delete_span(..).unwrap();
+    db.clear_span(..).unwrap();
     wait_until(|| shards(&db).len() == 1);
 }
 

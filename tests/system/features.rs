@@ -5,8 +5,8 @@ use std::{convert::Infallible, path::Path, time::Duration};
 
 use futures_lite::future::block_on;
 use palisade::{
-    Arithmetic, BlockingClient, ChangeFeedOptions, ChangeFeedState, ClientError, ClientOptions,
-    Commit, Expiry, Index, Prefix, Rejection, StorageOptions, Table,
+    Arithmetic, BlockingClient, ChangeFeedOptions, ChangeFeedState, ClientError, Commit, Expiry,
+    Index, Prefix, Rejection, StorageOptions, Table,
     mergeable::{Replica, Update},
     recipes::{
         election::Election,
@@ -119,7 +119,7 @@ fn index(db: &BlockingClient) -> Finish {
         open(db).delete(7).unwrap();
         assert_eq!(open(db).rows(AGE.range(30..40)).all().unwrap(), [(8, 34)]);
         assert_eq!(open(db).drop_index("age"), Ok(true));
-        Table::<u64, u8, _>::new(db, "users").drop_table().unwrap();
+        Table::<u64, u8, _>::unchecked(db, "users").drop_table().unwrap();
     })
 }
 
@@ -209,7 +209,7 @@ fn check(db: &BlockingClient, event: Event, happen: impl FnOnce() -> BlockingCli
 fn open(dir: &Path) -> BlockingClient {
     let (log_limit_bytes, data_limit_bytes) = (0, 16 * MIB);
     let storage = StorageOptions { log_limit_bytes, data_limit_bytes, ..StorageOptions::default() };
-    let db = palisade::open_directory(dir, storage, ClientOptions::default()).unwrap();
+    let db = palisade::DatabaseBuilder::new().storage(storage).open_directory(dir).unwrap();
     BlockingClient::from(db).with_timeout(HOUR / 30)
 }
 
@@ -231,7 +231,7 @@ fn fill(db: &BlockingClient) -> BlockingClient {
 fn empty(db: &BlockingClient) {
     assert!(db.scan(Prefix("user/")).limit(1).all().unwrap().len() == 1);
     db.delete("user/0/photo").unwrap();
-    db.delete_span(Prefix("user/")).unwrap();
+    db.clear_span(Prefix("user/")).unwrap();
     wait_until(|| db.put("user/42", "Ann").is_ok());
 }
 

@@ -154,7 +154,7 @@ fn fill(kind: &str) -> f64 {
     cluster.start_node(0).unwrap();
     let db = connect(&mut cluster);
     assert_eq!(db.scan(..key(rows)).map(Result::unwrap).count(), rows, "{kind}");
-    db.delete_span(key(0)..key(rows / 2)).unwrap();
+    db.clear_span(key(0)..key(rows / 2)).unwrap();
     assert!(
         (0..100).any(|_| db
             .commit(five(rows))

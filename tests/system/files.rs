@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade::{BlockingClient, ClientError, ClientOptions, Commit, Rejection, StorageOptions};
+use palisade::{BlockingClient, ClientError, Commit, Rejection, StorageOptions};
 use palisade_cluster::{Cluster, ClusterError, ClusterOptions};
 
 use crate::support::{options, run};
@@ -76,7 +76,7 @@ fn open(dir: &Path) -> Result<BlockingClient, String> {
         vec!["m".into()]
     };
     let storage = StorageOptions { split_keys, ..Default::default() };
-    let opened = palisade::open_directory(dir, storage, ClientOptions::default());
+    let opened = palisade::DatabaseBuilder::new().storage(storage).open_directory(dir);
     Ok(BlockingClient::from(opened.map_err(|error| error.to_string())?).with_timeout(PATIENCE))
 }
 

@@ -62,7 +62,7 @@ impl Batch {
 
     /// Returns a commit that replaces all users by these rows.
     fn commit(self) -> Commit {
-        let deleted = Commit::new().delete_span("user/".."user0");
+        let deleted = Commit::new().clear_span("user/".."user0");
         self.sorted().fold(deleted, |all, (key, value)| all.put(key, value))
     }
 

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade::{BlockingClient, Bytes, ClientError, ClientOptions, Commit, StorageOptions};
+use palisade::{BlockingClient, Bytes, ClientError, Commit, StorageOptions};
 use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
 
 use crate::support::{options, run};
@@ -83,7 +83,7 @@ impl Load {
         let delete = |commit: Commit, key: &Vec<u8>| {
             let begin = [key, &value[..value.len() / 2]].concat();
             let end = [&begin[..], b"end"].concat();
-            commit.delete_span(begin..end)
+            commit.clear_span(begin..end)
         };
         let commit = match self.writes {
             Writes::LockedPairs => {
@@ -152,7 +152,8 @@ fn split(shards: u64) -> StorageOptions {
 fn check_embedded(storage: &StorageOptions, writes: Writes, value_bytes: u64, total_mib: u64) {
     let dir = tempfile::tempdir().unwrap();
     let open = || {
-        let db = palisade::open_directory(dir.path(), storage.clone(), ClientOptions::default());
+        let db =
+            palisade::DatabaseBuilder::new().storage(storage.clone()).open_directory(dir.path());
         BlockingClient::from(db.unwrap()).with_timeout(STOPPED)
     };
     let ranges = storage.split_keys.len() as u64 + 1;
@@ -299,7 +300,8 @@ fn longest_keys_do_not_fill_the_least_log() {
     let dir = tempfile::tempdir().unwrap();
     let storage = StorageOptions { log_limit_bytes: 0, ..split(1) };
     for commits in [0..3_000, 3_000..3_100u32] {
-        let db = palisade::open_directory(dir.path(), storage.clone(), ClientOptions::default());
+        let db =
+            palisade::DatabaseBuilder::new().storage(storage.clone()).open_directory(dir.path());
         let db = BlockingClient::from(db.unwrap()).with_timeout(STOPPED);
         for number in commits {
             // Each row takes a table of its own.

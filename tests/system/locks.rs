@@ -250,7 +250,7 @@ fn locks_command_forwards_signals_and_leaves_the_queue_at_one() {
 fn locks_command_does_not_outlive_its_lock_or_its_holder() {
     let database = Database::start(1);
     let (holder, _) = database.hold("5s", &format!("trap 'echo terminated' TERM; {STUBBORN}"));
-    database.db.delete_span(Prefix("a\0")).unwrap();
+    database.db.clear_span(Prefix("a\0")).unwrap();
     assert_eq!(holder.finish(), (Some(76), "terminated".to_owned()));
 
     let (holder, grandchild) = database.hold("2s", STUBBORN);

@@ -173,6 +173,7 @@ fn reference_has_each_error() {
     for (file, name) in [
         ("client/src/error.rs", "ClientError"),
         ("client/src/frozen/rejection.rs", "Rejection"),
+        ("client/src/error_kind.rs", "ErrorKind"),
         ("palisade/src/error.rs", "Error"),
     ] {
         let code = read(format!("crates/{file}"));

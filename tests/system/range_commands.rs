@@ -126,7 +126,7 @@ fn ranges_split_spread_and_merge_by_themselves() {
             text(&palisade(&cluster, &["status"]).await).contains("the hot key \"user/500\"")
         })
         .await;
-        client.delete_span("user/010"..).await.unwrap();
+        client.clear_span("user/010"..).await.unwrap();
         wait_until(&cluster, async || ranges().await.len() == 1).await;
         assert!(client.get("user/009").await.unwrap().is_some());
     });

@@ -335,7 +335,7 @@ fn backup_and_restore_go_on_across_splits_and_merges() {
         let created = amid_changes(&admin, "user/5", create(&client, &[], &paths[0], &[])).await;
         assert_eq!(created.unwrap().rows, 2_500);
 
-        let damage = Commit::new().delete_span("user/1"..).put("user/0000", "1").put("z", "1");
+        let damage = Commit::new().clear_span("user/1"..).put("user/0000", "1").put("z", "1");
         client.commit(damage).await.unwrap();
         amid_changes(&admin, "user/5", restore(&client, &paths, &[], true)).await.unwrap();
         assert!(rows(&admin).await == expected, "the rows differ from those of the backup");

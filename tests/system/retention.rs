@@ -8,7 +8,7 @@ use std::{
 };
 
 use palisade::{DatabaseBuilder, EncryptionKey, StorageOptions};
-use palisade_client::{Client, ClientError, ClientOptions, Commit, DataChange, Timestamp};
+use palisade_client::{Client, ClientError, Commit, DataChange, Timestamp};
 use palisade_cluster::{Cluster, ClusterOptions};
 
 use crate::support::{kill_all, options, pause, run, start_all};
@@ -89,7 +89,7 @@ fn embedded_database_keeps_versions_while_its_retention_is_set() {
         let open = |retention_s| {
             let encryption_keys = vec![EncryptionKey::from_bytes([1; 32])];
             let storage = StorageOptions { retention_s, encryption_keys, ..Default::default() };
-            palisade::open_directory(dir.path(), storage, ClientOptions::default()).unwrap()
+            DatabaseBuilder::new().storage(storage).open_directory(dir.path()).unwrap()
         };
         let client = open(86_400);
         // More than lies between two checkpoints.

@@ -145,7 +145,7 @@ fn commits_scans_and_watches_cover_1024_ranges() {
         cluster.start_node(0).unwrap();
         let rows = client.scan(..).backward().all().await.unwrap();
         assert!(rows.iter().rev().map(|row| &row.key).eq(&keys));
-        client.commit(Commit::new().delete_span(..).put("last", "value")).await.unwrap();
+        client.commit(Commit::new().clear_span(..).put("last", "value")).await.unwrap();
         assert_eq!(client.scan(..).all().await.unwrap().len(), 1);
     });
 }

@@ -7,7 +7,7 @@
 
 use std::{env, time::Duration};
 
-use palisade::{ClientOptions, StorageOptions};
+use palisade::StorageOptions;
 use palisade_client::{Client, Mode};
 use palisade_cluster::Cluster;
 use palisade_history::check_appends;
@@ -55,8 +55,10 @@ fn embedded_transactions_over_shards_are_strictly_serializable() {
         let split_keys = [0x40, 0x80, 0xc0].map(|first: u8| vec![first].into()).to_vec();
         let storage = StorageOptions { split_keys, ..Default::default() };
         let dir = tempfile::tempdir().unwrap();
-        let in_memory = palisade::open_memory(storage.clone(), ClientOptions::default()).unwrap();
-        let in_directory = palisade::open_directory(dir.path(), storage, ClientOptions::default());
+        let in_memory =
+            palisade::DatabaseBuilder::new().storage(storage.clone()).open_memory().unwrap();
+        let in_directory =
+            palisade::DatabaseBuilder::new().storage(storage).open_directory(dir.path());
         for client in [in_memory, in_directory.unwrap()] {
             let length = Duration::from_secs(3);
             let disturb = async {};

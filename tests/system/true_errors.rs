@@ -26,12 +26,12 @@ fn span_may_begin_or_end_at_the_zero_byte() {
     assert_eq!(count(db.scan(..[0]).all()), 0);
     assert_eq!(db.run(|tx| tx.scan_prefix([0]).all()).unwrap().len(), 2);
     let mut watch = db.watch(Prefix([0])).unwrap();
-    db.commit(Commit::new().delete_span(..[0]).put([0, 8], "value")).unwrap();
+    db.commit(Commit::new().clear_span(..[0]).put([0, 8], "value")).unwrap();
     assert_eq!(watch.next_changes().unwrap().len(), 1);
-    db.delete_span([0]..[1]).unwrap();
+    db.clear_span([0]..[1]).unwrap();
     assert_eq!(count(db.scan(..).all()), 1);
     db.put([0], "value").unwrap();
-    db.commit(Commit::new().delete_span(Prefix([0]))).unwrap();
+    db.commit(Commit::new().clear_span(Prefix([0]))).unwrap();
     assert_eq!(count(db.scan(..).all()), 1);
 }
 
@@ -46,11 +46,11 @@ fn span_may_cross_a_split_key_that_is_the_zero_byte() {
     for (end, left) in [("a", 2), ("n", 1)] {
         fill();
         let mut watch = db.watch(..).unwrap();
-        db.delete_span(..end).unwrap();
+        db.clear_span(..end).unwrap();
         assert!(!watch.next_changes().unwrap().is_empty());
         assert_eq!(db.scan(..).all().unwrap().len(), left);
         fill();
-        db.commit(Commit::new().expect("z", Expected::Value("1".into())).delete_span("\0"..end))
+        db.commit(Commit::new().expect("z", Expected::Value("1".into())).clear_span("\0"..end))
             .unwrap();
         assert_eq!(db.run(|tx| tx.scan(..).all()).unwrap().len(), left);
     }
@@ -75,9 +75,8 @@ fn commit_over_too_many_ranges_names_the_ranges() {
         let mut cluster = Cluster::start(alone).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         let keys = (0..=u16::MAX / 2).step_by(60).map(u16::to_be_bytes);
-        let spread =
-            keys.fold(Commit::new().delete_span([128]..), |all, key| all.put(key, "value"));
-        for result in [client.commit(spread).await, client.delete_span(..).await] {
+        let spread = keys.fold(Commit::new().clear_span([128]..), |all, key| all.put(key, "value"));
+        for result in [client.commit(spread).await, client.clear_span(..).await] {
             let error = result.unwrap_err();
             assert!(error.to_string().contains("more than 1024 ranges"), "{error}");
             // Programs split a commit that fails with this variant.

@@ -58,7 +58,7 @@ mod state;
 
 use std::{io, path::PathBuf};
 
-use palisade_client::{Bytes, ClientError, Timestamp};
+use palisade_client::{Bytes, ClientError, ErrorKind, Timestamp};
 use thiserror::Error;
 
 pub use create::{create, create_from_rows, create_stream};
@@ -143,6 +143,18 @@ pub enum BackupError {
 }
 
 impl BackupError {
+    /// Returns the kind of the error. With any kind, a restore may have written some rows.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Client(error) => error.kind(),
+            Self::Io { .. } => ErrorKind::System,
+            Self::Damaged { .. } => ErrorKind::InvalidData,
+            Self::WrongOrder { .. } | Self::NotEncrypted { .. } => ErrorKind::InvalidInput,
+            Self::WrongKey { .. } => ErrorKind::PermissionDenied,
+            Self::NotEmpty | Self::Differs { .. } => ErrorKind::FailedPrecondition,
+        }
+    }
+
     pub(crate) fn io(action: &'static str, path: &std::path::Path) -> impl Fn(io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self::Io { action, path: path.clone(), source }

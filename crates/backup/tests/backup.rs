@@ -137,7 +137,7 @@ fn refuse_damage(keys: &[EncryptionKey]) {
                 Err(BackupError::WrongKey { .. }) if !keys.is_empty() => {}
                 Ok(_) if keys.is_empty() => {
                     assert!(content(&other).await == content(&client).await);
-                    other.delete_span(..).await.unwrap();
+                    other.clear_span(..).await.unwrap();
                 }
                 refused => panic!("{refused:?}"),
             }

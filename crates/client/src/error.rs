@@ -12,16 +12,15 @@ use crate::{Refusal, Rejection, TlsFailure};
 
 /// An error of a call.
 ///
-/// [`ClientError::is_retryable`] and [`ClientError::is_outcome_unknown`] decide what a caller may
-/// do next. A read changes nothing, with any error.
+/// [`ClientError::kind`] decides what a caller may do next. A read changes nothing, with any error.
 ///
 /// # Examples
 ///
 /// ```
 /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
 /// match client.put("key", "value").await {
-///     Err(error) if error.is_outcome_unknown() => println!("it may still commit: {error}"),
-///     Err(error) if error.is_retryable() => println!("nothing was changed, try again: {error}"),
+///     Err(error) if error.kind() == ErrorKind::UnknownOutcome => println!("it may still commit"),
+///     Err(error) if error.kind() == ErrorKind::Unavailable => println!("try again: {error}"),
 ///     result => println!("written at {}", result?.commit_ts),
 /// }
 /// # Ok::<(), Error>(()) }).unwrap();
@@ -67,7 +66,7 @@ pub enum ClientError {
     },
     /// The transaction has lost its locks: to an older transaction, after a change of leader, or
     /// because no renewal arrived in time. Nothing was written, and nothing will be.
-    /// [`Client::run`](crate::Client::run) runs it again. Retryable as a new transaction.
+    /// [`Client::transact`](crate::Client::transact) runs it again. Retryable as a new transaction.
     #[error(
         "the transaction has lost its locks (to an older one, with a leader, or for lack of a \
          renewal), and did nothing: run it again"

@@ -50,6 +50,7 @@ mod client;
 mod connect;
 mod entropy;
 mod error;
+mod error_kind;
 mod expiry;
 mod fork;
 mod frozen;
@@ -89,6 +90,7 @@ pub use client::Client;
 #[doc(hidden)]
 pub use entropy::fresh_session;
 pub use error::{Cause, ClientError};
+pub use error_kind::ErrorKind;
 pub use expiry::lease::Lease;
 pub use frozen::{
     Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,

@@ -2,7 +2,7 @@
 
 use std::{io, path::PathBuf};
 
-use palisade_client::{Cause, ClientError};
+use palisade_client::{Cause, ClientError, ErrorKind};
 use palisade_shard::{RecoveryError, ReplayError, ShardError};
 use palisade_wal::{DataDirError, WalError};
 use thiserror::Error;
@@ -72,6 +72,30 @@ pub enum OpenError {
 }
 
 impl OpenError {
+    /// Returns the kind of the error. See [`ErrorKind`] for an example.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::DataDir(DataDirError::InUse { .. }) => ErrorKind::Unavailable,
+            Self::DataDir(DataDirError::WrongKey { .. }) => ErrorKind::PermissionDenied,
+            Self::Wal(WalError::Full { .. }) => ErrorKind::StorageFull,
+            Self::DataDir(DataDirError::Foreign { .. } | DataDirError::NotEncrypted { .. })
+            | Self::SplitKeys(_)
+            | Self::InvalidShards { .. }
+            | Self::ShardsChanged { .. } => ErrorKind::InvalidInput,
+            Self::DataDir(DataDirError::Damaged { .. })
+            | Self::Wal(
+                WalError::Corrupt { .. } | WalError::Foreign { .. } | WalError::NotAuthentic { .. },
+            )
+            | Self::Replay(_)
+            | Self::Shard(_) => ErrorKind::InvalidData,
+            Self::DataDir(_)
+            | Self::Wal(_)
+            | Self::Thread(_)
+            | Self::Client(_)
+            | Self::Migration { .. } => ErrorKind::System,
+        }
+    }
+
     /// Returns true if opening may succeed later: another process has the directory open.
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::DataDir(DataDirError::InUse { .. }))

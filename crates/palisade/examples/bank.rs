@@ -22,7 +22,7 @@ pub(crate) fn main() -> Result<(), Error> {
         });
         threads.into_iter().try_for_each(|thread| thread.join().expect("no transfer panics"))
     })?;
-    let balances = accounts.all()?;
+    let balances = accounts.rows(..).all()?;
     println!("{balances:?}");
     assert_eq!(balances.iter().map(|(_, balance)| balance).sum::<u64>(), 300);
     Ok(())
@@ -35,7 +35,7 @@ fn transfer(
     (from, to, amount): (&str, &str, u64),
 ) -> Result<(), ClientError> {
     // Transfers may lock their accounts in any order: one that loses its locks runs again.
-    db.run(|tx| {
+    db.transact(|tx| {
         let source = accounts.get_for_update(tx, from)?.unwrap_or(0);
         let target = accounts.get_for_update(tx, to)?.unwrap_or(0);
         let moved = amount.min(source);

@@ -36,7 +36,7 @@ pub(crate) fn main() -> Result<(), Error> {
         }
         Ok::<_, ClientError>(())
     })?;
-    assert_eq!(Results::open(&db, "results")?.all()?.len(), JOBS as usize);
+    assert_eq!(Results::open(&db, "results")?.rows(..).all()?.len(), JOBS as usize);
     Ok(())
 }
 
@@ -45,7 +45,7 @@ fn work(db: &BlockingClient, worker: u32) -> Result<u32, ClientError> {
     let (jobs, results) = (Jobs::open(db, "jobs")?, Results::open(db, "results")?);
     let mut done = 0;
     loop {
-        let was_there = db.run(|tx| {
+        let was_there = db.transact(|tx| {
             let Some((job, letter)) = jobs.rows_skip_locked(tx, ..).first()? else {
                 return Ok(false);
             };

@@ -15,7 +15,7 @@ fn main() -> Result<(), Error> {
 pub(crate) fn visit(directory: &str) -> Result<u64, Error> {
     let db = palisade::open_blocking(&format!("file:{directory}"))?;
     let visits: Table<String, u64, _> = Table::open(&db, "visits")?;
-    db.run(|tx| {
+    db.transact(|tx| {
         let count = visits.get_for_update(tx, "home")?.unwrap_or(0) + 1;
         visits.put_in(tx, "home", &count)?;
         Ok(count)

@@ -21,7 +21,7 @@ pub(crate) fn main() -> Result<(), Box<dyn Error>> {
 
     // The customer submits order 2 twice.
     for (order, price) in [(1, 25), (2, 40), (2, 40), (3, 10)] {
-        shop.run(|tx| {
+        shop.transact(|tx| {
             if outbox.add_in(tx, format!("order/{order}/placed"), price.to_string())? {
                 tx.put(format!("order/{order}"), "placed")?;
             }
@@ -46,7 +46,7 @@ pub(crate) fn main() -> Result<(), Box<dyn Error>> {
 /// Handles an event in the billing service.
 fn bill(db: &BlockingClient, event: &Event) -> Result<(), Box<dyn Error>> {
     let (inbox, price) = (Inbox::new(db, "inbox")?, str::from_utf8(&event.payload)?.parse()?);
-    let is_new = db.run(|tx| {
+    let is_new = db.transact(|tx| {
         let is_new = inbox.accept_in(tx, event.key.clone())?;
         if is_new {
             tx.add("revenue", price)?;

@@ -15,7 +15,7 @@ pub(crate) fn main() -> Result<(), Error> {
         measured.put(("roof", 1_700_000_000 + 60 * minute), &(31.0 - minute as f64 / 10.0))?;
     }
 
-    let cellar = measured.scan(("cellar",))?;
+    let cellar = measured.rows(Prefix(("cellar",))).all()?;
     let sum: f64 = cellar.iter().map(|(_, degrees)| degrees).sum();
     println!("the cellar has {:.1} degrees on average", sum / cellar.len() as f64);
     assert_eq!(cellar.len(), 60);

@@ -12,7 +12,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use palisade::{Client, ClientError, Table};
+use palisade::{Client, ClientError, ErrorKind, Table};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -63,10 +63,10 @@ impl From<ClientError> for Failure {
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        let status = match &self.0 {
+        let status = match self.0.kind() {
             // The visit may have been counted. To count it again would be wrong.
-            error if error.is_outcome_unknown() => StatusCode::GATEWAY_TIMEOUT,
-            error if error.is_retryable() => StatusCode::SERVICE_UNAVAILABLE,
+            ErrorKind::UnknownOutcome => StatusCode::GATEWAY_TIMEOUT,
+            ErrorKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         (status, self.0.to_string()).into_response()

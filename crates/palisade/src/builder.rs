@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
+#[cfg(feature = "embedded")]
+use palisade_client::BytesLike;
 use palisade_client::{AccessKey, ClientBuilder, ClientOptions, CommitProtocol};
 #[cfg(feature = "remote")]
 use palisade_client::{TlsOptions, Token};
 #[cfg(feature = "embedded")]
-use palisade_embedded::{RetentionOptions, ShardOptions, StorageOptions};
+use palisade_embedded::{
+    Compression, EncryptionKey, RetentionOptions, ShardOptions, StorageOptions,
+};
 
-/// Opens any kind of database with options. It has all options of [`ClientOptions`] and of
-/// `StorageOptions`, and those of later releases. The defaults are the same, except that a snapshot
-/// of a new directory stays readable for an hour.
+/// Opens any kind of database with options. Each method keeps the defaults of the other options.
 ///
 /// A database ignores the options of other kinds, so one builder serves for all addresses.
 ///
@@ -19,11 +21,11 @@ use palisade_embedded::{RetentionOptions, ShardOptions, StorageOptions};
 /// ```
 /// use std::time::Duration;
 ///
-/// use palisade::{DatabaseBuilder, StorageOptions};
+/// use palisade::DatabaseBuilder;
 ///
 /// let db = DatabaseBuilder::new()
 ///     .timeout(Duration::from_secs(3))
-///     .storage(StorageOptions { retention_s: 60, ..Default::default() })
+///     .retention_s(60)
 ///     .open_blocking("mem:")?;
 /// db.put("key", "value")?;
 /// # Ok::<(), palisade::Error>(())
@@ -33,7 +35,10 @@ use palisade_embedded::{RetentionOptions, ShardOptions, StorageOptions};
 pub struct DatabaseBuilder {
     pub(crate) client: ClientBuilder,
     #[cfg(feature = "embedded")]
-    storage: Option<StorageOptions>,
+    storage: StorageOptions,
+    /// The age of snapshots that [`Self::storage`] has set.
+    #[cfg(feature = "embedded")]
+    storage_age_s: Option<u64>,
     #[cfg(feature = "embedded")]
     retention: RetentionOptions,
     #[cfg(feature = "embedded")]
@@ -98,25 +103,88 @@ impl DatabaseBuilder {
         self
     }
 
-    /// Sets how a database in this process is stored. In memory, only `split_keys`,
-    /// `max_snapshot_age_s` and `retention_s` apply.
+    /// Limits the memory for the rows of a database in a directory, in bytes: 1 GiB by default.
+    /// Rows beyond it are read from disk. The process takes more: see `docs/reference/limits.md`.
+    #[cfg(feature = "embedded")]
+    pub fn memory_limit_bytes(mut self, limit_bytes: u64) -> Self {
+        self.storage.memory_limit_bytes = limit_bytes;
+        self
+    }
+
+    /// Limits the file that holds the data of a directory, in bytes. Soon after the limit is
+    /// reached, writes fail with [`StorageFull`](crate::ErrorKind::StorageFull).
     ///
-    /// [`StorageOptions::default`] limits snapshots to 60 seconds, also in a new directory.
+    /// The default is 7/8 of the disk, or 64 GiB if release 3 or an earlier one created the
+    /// directory.
+    #[cfg(feature = "embedded")]
+    pub fn data_limit_bytes(mut self, limit_bytes: u64) -> Self {
+        self.storage.data_limit_bytes = limit_bytes;
+        self.retention.has_data_limit = true;
+        self
+    }
+
+    /// Limits the log of a directory, in bytes: 1 GiB by default, and at least 80 MiB for each
+    /// shard. The log holds only what was written last.
+    #[cfg(feature = "embedded")]
+    pub fn log_limit_bytes(mut self, limit_bytes: u64) -> Self {
+        self.storage.log_limit_bytes = limit_bytes;
+        self
+    }
+
+    /// Sets how the rows of a directory are compressed once they have left the log: not at all by
+    /// default. It may change with each open.
+    #[cfg(feature = "embedded")]
+    pub fn compression(mut self, compression: Compression) -> Self {
+        self.storage.compression = compression;
+        self
+    }
+
+    /// Encrypts a new directory with the first key. An existing one opens with any of them, and
+    /// needs the first one from then on. A directory that was created without a key can't be
+    /// encrypted later. The split keys are never encrypted.
+    #[cfg(feature = "embedded")]
+    pub fn encryption_keys(mut self, keys: impl IntoIterator<Item = EncryptionKey>) -> Self {
+        self.storage.encryption_keys = keys.into_iter().collect();
+        self
+    }
+
+    /// Sets how long the replaced versions of a database in this process can be read and watched,
+    /// in seconds: 1 by default. With more, a directory keeps them over restarts, which takes up to
+    /// four times the bytes written in that time.
+    #[cfg(feature = "embedded")]
+    pub fn retention_s(mut self, retention_s: u64) -> Self {
+        self.storage.retention_s = retention_s;
+        self
+    }
+
+    /// Splits a new database in this process at up to 63 ascending keys. Each part has a
+    /// [shard](Self::shards) of its own. A later open must give the same keys or none.
+    #[cfg(feature = "embedded")]
+    pub fn split_keys(mut self, keys: impl IntoIterator<Item = impl BytesLike>) -> Self {
+        self.storage.split_keys = keys.into_iter().map(BytesLike::into_bytes_like).collect();
+        self
+    }
+
+    /// Replaces the options from [`Self::memory_limit_bytes`] to [`Self::split_keys`] at once.
+    /// Prefer those methods: the defaults of `StorageOptions` limit snapshots to 60 seconds and the
+    /// data to 64 GiB, also in a new directory.
     #[cfg(feature = "embedded")]
     pub fn storage(mut self, storage: StorageOptions) -> Self {
-        self.storage = Some(storage);
+        (self.storage_age_s, self.retention.has_data_limit) =
+            (Some(storage.max_snapshot_age_s), true);
+        self.storage = storage;
         self
     }
 
     /// Sets the number of shards of a new database in this process, from 1 to 64. Each has its own
     /// log and two threads, and writes of different shards run at the same time. The shards share
-    /// the limits of [`StorageOptions`] equally.
+    /// the limits on memory, data and log equally.
     ///
     /// In a database that is created with a `count` above 1, ranges split, change their shard and
     /// merge by themselves. A commit over several ranges takes longer than one within a range.
     ///
     /// By default there is one shard, whose range never splits, or one for each part between
-    /// [`StorageOptions::split_keys`]. Those ranges change by themselves only after
+    /// [`Self::split_keys`]. Those ranges change by themselves only after
     /// [`set_automatic_ranges`](crate::Client::set_automatic_ranges), even if a later open has
     /// this option.
     ///
@@ -137,7 +205,7 @@ impl DatabaseBuilder {
     }
 
     /// Sets how long an open snapshot of a database in this process stays readable, in seconds.
-    /// It replaces [`StorageOptions::max_snapshot_age_s`]. Without either, the age is an hour in a
+    /// By default, the age is an hour in a
     /// directory. It is 60 seconds in memory, and if release 1 or 2 created the directory.
     ///
     /// # Examples
@@ -156,17 +224,17 @@ impl DatabaseBuilder {
     /// shards share the limit equally. Above it the oldest versions are dropped, unless an open
     /// snapshot or watch needs them.
     ///
-    /// It applies if [`StorageOptions::retention_s`] is above 1. The default is no limit.
+    /// It applies if [`Self::retention_s`] is above 1. The default is no limit.
     ///
     /// # Examples
     ///
     /// ```
-    /// use palisade::{DatabaseBuilder, StorageOptions};
+    /// use palisade::DatabaseBuilder;
     ///
     /// # let directory = tempfile::tempdir().unwrap();
     /// // The versions of a day, as far as they fit 4 GiB.
     /// let db = DatabaseBuilder::new()
-    ///     .storage(StorageOptions { retention_s: 86_400, ..Default::default() })
+    ///     .retention_s(86_400)
     ///     .history_limit_bytes(4 << 30)
     ///     .open_directory(&directory)?;
     /// # Ok::<(), palisade::Error>(())
@@ -180,12 +248,10 @@ impl DatabaseBuilder {
     /// Returns the options of a database in this process. Both have the age of snapshots, if set.
     #[cfg(feature = "embedded")]
     pub(crate) fn embedded_options(&self) -> (StorageOptions, RetentionOptions) {
-        let in_storage_s = self.storage.as_ref().map(|storage| storage.max_snapshot_age_s);
-        let max_snapshot_age_s = self.retention.max_snapshot_age_s.or(in_storage_s);
-        let mut storage = self.storage.clone().unwrap_or_default();
+        let max_snapshot_age_s = self.retention.max_snapshot_age_s.or(self.storage_age_s);
+        let mut storage = self.storage.clone();
         storage.max_snapshot_age_s = max_snapshot_age_s.unwrap_or(storage.max_snapshot_age_s);
-        let has_data_limit = self.storage.is_some();
-        (storage, RetentionOptions { max_snapshot_age_s, has_data_limit, ..self.retention })
+        (storage, RetentionOptions { max_snapshot_age_s, ..self.retention })
     }
 }
 
@@ -200,7 +266,9 @@ impl From<ClientBuilder> for DatabaseBuilder {
         Self {
             client,
             #[cfg(feature = "embedded")]
-            storage: None,
+            storage: StorageOptions::default(),
+            #[cfg(feature = "embedded")]
+            storage_age_s: None,
             #[cfg(feature = "embedded")]
             retention: RetentionOptions::default(),
             #[cfg(feature = "embedded")]
@@ -214,10 +282,38 @@ mod tests {
     use super::*;
 
     #[test]
+    fn each_storage_option_has_a_method() {
+        let key = EncryptionKey::random().unwrap();
+        let builder = DatabaseBuilder::new()
+            .split_keys(["m"])
+            .log_limit_bytes(1)
+            .memory_limit_bytes(2)
+            .compression(Compression::Lz4)
+            .encryption_keys([key.clone()])
+            .max_snapshot_age_s(3)
+            .retention_s(4);
+        assert!(!builder.embedded_options().1.has_data_limit);
+        let (storage, retention) = builder.data_limit_bytes(5).embedded_options();
+        let expected = StorageOptions {
+            split_keys: vec!["m".into()],
+            log_limit_bytes: 1,
+            memory_limit_bytes: 2,
+            compression: Compression::Lz4,
+            encryption_keys: vec![key],
+            max_snapshot_age_s: 3,
+            retention_s: 4,
+            data_limit_bytes: 5,
+            log_backend: storage.log_backend,
+        };
+        assert_eq!((storage, retention.has_data_limit), (expected, true));
+    }
+
+    #[test]
     fn default_age_of_a_directory_applies_only_if_none_is_given() {
         let minute = || StorageOptions { max_snapshot_age_s: 60, ..StorageOptions::default() };
         for (builder, in_memory_s, in_directory_s) in [
             (DatabaseBuilder::new(), 60, None),
+            (DatabaseBuilder::new().memory_limit_bytes(1 << 20), 60, None),
             (DatabaseBuilder::new().storage(minute()), 60, Some(60)),
             (DatabaseBuilder::new().max_snapshot_age_s(7).storage(minute()), 7, Some(7)),
         ] {

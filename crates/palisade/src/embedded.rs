@@ -7,26 +7,9 @@ use palisade_embedded::{Database, RetentionOptions, StorageOptions};
 
 use crate::{DatabaseBuilder, Error};
 
-/// Opens the database in a directory, like [`open_with`](crate::open_with) with `file:DIRECTORY`,
-/// and with options for its storage. Reads the log in the calling thread.
-///
-/// # Errors
-///
-/// [`Error::Embedded`]: the directory or its log cannot be used. No data was changed. Retryable
-/// if another process has the directory open, once that process has ended.
-///
-/// # Examples
-///
-/// ```
-/// use palisade::{BlockingClient, ClientOptions, StorageOptions};
-///
-/// # let directory = tempfile::tempdir().unwrap();
-/// # let directory = directory.path().join("db");
-/// let storage = StorageOptions { log_limit_bytes: 1 << 30, ..Default::default() };
-/// let db = palisade::open_directory(&directory, storage, ClientOptions::default())?;
-/// BlockingClient::from(db).put("key", "value")?;
-/// # Ok::<(), palisade::Error>(())
-/// ```
+/// Opens the database in a directory, with options for its storage and its calls.
+#[deprecated = "use `DatabaseBuilder`"]
+#[doc(hidden)]
 pub fn open_directory(
     directory: impl AsRef<Path>,
     storage: StorageOptions,
@@ -35,34 +18,21 @@ pub fn open_directory(
     DatabaseBuilder::from(options).storage(storage).open_directory(directory)
 }
 
-/// Opens a new database in memory, like [`open_with`](crate::open_with) with `mem:`, and with
-/// options for its storage. Only `split_keys`, `max_snapshot_age_s` and `retention_s` apply.
-///
-/// # Errors
-///
-/// [`Error::Embedded`]: the split keys are invalid, or a thread cannot be started.
-///
-/// # Examples
-///
-/// ```
-/// use palisade::{BlockingClient, ClientOptions, Commit, StorageOptions};
-///
-/// // Two shards: one for the keys below "m", and one for the others.
-/// let storage = StorageOptions { split_keys: vec!["m".into()], ..Default::default() };
-/// let db = BlockingClient::from(palisade::open_memory(storage, ClientOptions::default())?);
-/// db.commit(Commit::new().put("apple", "1").put("pear", "2"))?;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
+/// Opens a new database in memory, with options for its storage and its calls.
+#[deprecated = "use `DatabaseBuilder`"]
+#[doc(hidden)]
 pub fn open_memory(storage: StorageOptions, options: ClientOptions) -> Result<Client, Error> {
     DatabaseBuilder::from(options).storage(storage).open_memory()
 }
 
 impl DatabaseBuilder {
-    /// Opens the database in a directory, like [`open_directory`].
+    /// Opens the database in a directory, like `file:DIRECTORY`, for any path. Reads the log in the
+    /// calling thread.
     ///
     /// # Errors
     ///
-    /// As for [`open_directory`].
+    /// [`Error::Embedded`]: the directory or its log cannot be used. No data was changed. Retryable
+    /// if another process has the directory open, once that process has ended.
     ///
     /// # Examples
     ///
@@ -78,11 +48,11 @@ impl DatabaseBuilder {
         self.embed(|state| Database::open(directory, &storage, retention, self.shards, state))
     }
 
-    /// Opens a new database in memory, like [`open_memory`].
+    /// Opens a new database in memory, like `mem:`.
     ///
     /// # Errors
     ///
-    /// As for [`open_memory`].
+    /// [`Error::Embedded`]: the split keys are invalid, or a thread cannot be started.
     ///
     /// # Examples
     ///

@@ -1,8 +1,12 @@
 //! The errors of a program that uses a database.
 
-use palisade_client::{ChangeFeedError, ClientError};
+use palisade_client::{ChangeFeedError, ClientError, ErrorKind};
 use thiserror::Error;
 
+#[cfg(feature = "backup")]
+use crate::backup::{BackupError, FeedFileError};
+#[cfg(feature = "mergeable")]
+use crate::mergeable;
 #[cfg(feature = "recipes")]
 use crate::recipes::RecipeError;
 
@@ -16,7 +20,7 @@ use crate::recipes::RecipeError;
 ///     db.put("visited", "yes")?;
 ///     Ok(())
 /// }
-/// assert!(!visit("no address").unwrap_err().is_retryable());
+/// assert_eq!(visit("no address").unwrap_err().kind(), palisade::ErrorKind::InvalidInput);
 /// ```
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -63,6 +67,50 @@ pub enum Error {
     #[cfg(feature = "recipes")]
     #[error(transparent)]
     Recipe(RecipeError),
+    /// A backup or a restore has failed. A failed call converts to [`Error::Client`] instead.
+    #[cfg(feature = "backup")]
+    #[error(transparent)]
+    Backup(BackupError),
+    /// A feed file can't be written or applied. A failed call converts to [`Error::Client`]
+    /// instead.
+    #[cfg(feature = "backup")]
+    #[error(transparent)]
+    FeedFile(FeedFileError),
+    /// Mergeable data can't be used. A failed call converts to [`Error::Client`] instead.
+    #[cfg(feature = "mergeable")]
+    #[error(transparent)]
+    Mergeable(mergeable::Error),
+}
+
+#[cfg(feature = "backup")]
+impl From<BackupError> for Error {
+    fn from(error: BackupError) -> Self {
+        match error {
+            BackupError::Client(error) => Self::Client(error),
+            other => Self::Backup(other),
+        }
+    }
+}
+
+#[cfg(feature = "backup")]
+impl From<FeedFileError> for Error {
+    fn from(error: FeedFileError) -> Self {
+        match error {
+            FeedFileError::Feed(error) => error.into(),
+            FeedFileError::Backup(error) => error.into(),
+            other => Self::FeedFile(other),
+        }
+    }
+}
+
+#[cfg(feature = "mergeable")]
+impl From<mergeable::Error> for Error {
+    fn from(error: mergeable::Error) -> Self {
+        match error {
+            mergeable::Error::Client(error) => Self::Client(error),
+            other => Self::Mergeable(other),
+        }
+    }
 }
 
 impl From<ChangeFeedError> for Error {
@@ -85,6 +133,26 @@ impl From<RecipeError> for Error {
 }
 
 impl Error {
+    /// Returns the kind of the error. See [`ErrorKind`] for an example.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Address { .. } | Self::Feature { .. } => ErrorKind::InvalidInput,
+            Self::Name { .. } => ErrorKind::Unavailable,
+            Self::Client(error) => error.kind(),
+            Self::ChangeFeed(error) => error.kind(),
+            #[cfg(feature = "embedded")]
+            Self::Embedded(error) => error.kind(),
+            #[cfg(feature = "recipes")]
+            Self::Recipe(error) => error.kind(),
+            #[cfg(feature = "backup")]
+            Self::Backup(error) => error.kind(),
+            #[cfg(feature = "backup")]
+            Self::FeedFile(error) => error.kind(),
+            #[cfg(feature = "mergeable")]
+            Self::Mergeable(error) => error.kind(),
+        }
+    }
+
     /// Returns true if the same call may succeed later. For a change, check
     /// [`Error::is_outcome_unknown`] first.
     ///
@@ -103,6 +171,10 @@ impl Error {
             Self::Client(error) => error.is_retryable(),
             #[cfg(feature = "recipes")]
             Self::Recipe(error) => error.is_retryable(),
+            #[cfg(feature = "backup")]
+            Self::Backup(_) | Self::FeedFile(_) => self.kind() == ErrorKind::Unavailable,
+            #[cfg(feature = "mergeable")]
+            Self::Mergeable(error) => error.is_retryable(),
         }
     }
 
@@ -115,6 +187,6 @@ impl Error {
     /// assert!(error.is_outcome_unknown());
     /// ```
     pub fn is_outcome_unknown(&self) -> bool {
-        matches!(self, Self::Client(error) if error.is_outcome_unknown())
+        self.kind() == ErrorKind::UnknownOutcome
     }
 }

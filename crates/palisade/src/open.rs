@@ -10,8 +10,8 @@ use crate::{DatabaseBuilder, Error};
 /// Opens a database by its address:
 ///
 /// - `mem:` is new and empty, and is lost when its last client is dropped.
-/// - `file:DIRECTORY` is stored in a directory, which is created if it does not exist. One process
-///   at a time can open it. The log is read in the calling thread.
+/// - `file:DIRECTORY` is stored in a directory, which must be empty or missing for a new database.
+///   One process at a time can open it. The log is read in the calling thread.
 /// - `palisade://HOST:PORT,HOST:PORT` is a cluster. At least one of the nodes must answer within 10
 ///   seconds. One forwarded port or a load balancer is enough. Names are resolved first in the
 ///   calling thread, and again in the background for each reconnection.
@@ -19,10 +19,10 @@ use crate::{DatabaseBuilder, Error};
 /// A database in this process:
 ///
 /// - It has one range and one shard, unless `DatabaseBuilder::shards` or
-///   `StorageOptions::split_keys` asks for more. Without a directory, all data is in memory.
+///   `split_keys` asks for more. Without a directory, all data is in memory.
 /// - With a directory, a commit waits for a sync. A blocking call may run that sync for other
 ///   callers, and can then exceed its time limit.
-/// - `open_directory` and `open_memory` take the options of its storage. Rows beyond
+/// - [`DatabaseBuilder`] takes the options of its storage. Rows beyond
 ///   `memory_limit_bytes` are read from disk. Writes fail with `StateTooLarge` soon after the data
 ///   has reached its limit there.
 /// - After a failed sync it stops, and calls fail with
@@ -51,7 +51,7 @@ use crate::{DatabaseBuilder, Error};
 /// let db = palisade::open("mem:").await?;
 /// db.put("visits", "1").await?;
 /// let visits = db
-///     .run(async |tx| {
+///     .transact(async |tx| {
 ///         let before = tx.get_for_update("visits").await?;
 ///         tx.put("visits", "2")?;
 ///         Ok::<_, ClientError>(before)
@@ -61,29 +61,12 @@ use crate::{DatabaseBuilder, Error};
 /// # Ok::<(), palisade::Error>(()) }).unwrap();
 /// ```
 pub async fn open(address: &str) -> Result<Client, Error> {
-    open_with(address, ClientOptions::default()).await
+    DatabaseBuilder::new().open(address).await
 }
 
-/// Opens a database like [`open`], with options for its calls. `timeout` also limits connecting. A
-/// database in this process ignores `cluster_id`, `key` and `commit_protocol`.
-/// [`DatabaseBuilder`] has all options.
-///
-/// # Errors
-///
-/// As for [`open`].
-///
-/// # Examples
-///
-/// ```
-/// # futures_lite::future::block_on(async {
-/// use std::time::Duration;
-///
-/// let timeout = Duration::from_secs(3);
-/// let options = palisade::ClientOptions { timeout, ..Default::default() };
-/// let db = palisade::open_with("mem:", options).await?;
-/// assert_eq!(db.get("key").await?, None);
-/// # Ok::<(), palisade::Error>(()) }).unwrap();
-/// ```
+/// Opens a database like [`open`], with options for its calls.
+#[deprecated = "use `DatabaseBuilder`"]
+#[doc(hidden)]
 pub async fn open_with(address: &str, options: ClientOptions) -> Result<Client, Error> {
     DatabaseBuilder::from(options).open(address).await
 }
@@ -103,23 +86,12 @@ pub async fn open_with(address: &str, options: ClientOptions) -> Result<Client, 
 /// # Ok::<(), palisade::Error>(())
 /// ```
 pub fn open_blocking(address: &str) -> Result<BlockingClient, Error> {
-    open_blocking_with(address, ClientOptions::default())
+    DatabaseBuilder::new().open_blocking(address)
 }
 
-/// Opens a database like [`open_with`], for calls that block the calling thread.
-///
-/// # Errors
-///
-/// As for [`open`].
-///
-/// # Examples
-///
-/// ```
-/// let options = palisade::ClientOptions::default();
-/// let db = palisade::open_blocking_with("mem:", options)?;
-/// assert_eq!(db.get("key")?, None);
-/// # Ok::<(), palisade::Error>(())
-/// ```
+/// Opens a database like [`open_blocking`], with options for its calls.
+#[deprecated = "use `DatabaseBuilder`"]
+#[doc(hidden)]
 pub fn open_blocking_with(address: &str, options: ClientOptions) -> Result<BlockingClient, Error> {
     DatabaseBuilder::from(options).open_blocking(address)
 }

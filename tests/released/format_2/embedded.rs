@@ -8,8 +8,8 @@ use std::{
 };
 
 use palisade::{
-    BlockingClient, ClientError, ClientOptions, Commit, DataDirError, EmbeddedError, EncryptionKey,
-    Error, Expected, Row, StorageOptions,
+    BlockingClient, ClientError, Commit, DataDirError, EmbeddedError, EncryptionKey, Error,
+    Expected, Row, StorageOptions,
 };
 use tempfile::TempDir;
 
@@ -23,7 +23,7 @@ fn fixture() -> (TempDir, PathBuf, Acknowledged) {
 }
 
 fn open(path: &Path, storage: StorageOptions) -> Result<BlockingClient, Error> {
-    palisade::open_directory(path, storage, ClientOptions::default()).map(BlockingClient::from)
+    palisade::DatabaseBuilder::new().storage(storage).open_directory(path).map(BlockingClient::from)
 }
 
 fn rows(db: &BlockingClient) -> Vec<Row> {

@@ -3,7 +3,7 @@
 //! One differs: `in_memory.rs` of `0650e8c` calls `BlockingTransaction::scan_prefix`, which has the
 //! signature of `0dc50e9`. The copy adds `.all()` to that call, and its `main` is visible here.
 
-#[expect(dead_code, deprecated, reason = "the examples that read their arguments are only built")]
+#[expect(dead_code, reason = "the examples that read their arguments are only built")]
 #[path = "release_0650e8c/examples"]
 #[rustfmt::skip]
 mod of_0650e8c {

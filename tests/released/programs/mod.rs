@@ -5,9 +5,7 @@
 
 mod builders;
 mod examples;
-#[expect(deprecated, reason = "the release has no other names")]
 mod release_0650e8c;
-#[expect(deprecated, reason = "the release has no other names")]
 mod release_0dc50e9;
 mod release_9781076;
 

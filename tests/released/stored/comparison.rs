@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeSet, mem};
 
-use palisade::{Bytes, Client, Commit, DataChange, Row, Snapshot, Table, Timestamp, Versioned};
+use palisade::{
+    Bytes, Client, Commit, DataChange, Prefix, Row, Snapshot, Table, Timestamp, Versioned,
+};
 
 use super::{
     TIMEOUT,
@@ -77,18 +79,18 @@ fn assert_same_row(
 
 /// Reads the typed tables that each fixture has, with every kind of key.
 pub(super) async fn compare_typed_tables(client: &Client) {
-    let visits: Table<(String, u32), u64> = Table::new(client, "visits");
+    let visits: Table<(String, u32), u64> = Table::unchecked(client, "visits");
     let of_ann = [(("ann".to_owned(), 1), 70), (("ann".to_owned(), 256), 45)];
-    assert_eq!(visits.scan(("ann",)).await.unwrap(), of_ann);
+    assert_eq!(visits.rows(Prefix(("ann",))).all().await.unwrap(), of_ann);
     assert_eq!(visits.get(("bob", 1)).await.unwrap(), Some(30));
 
     type Mixed = (bool, i64, f64, Option<u8>, [u8; 2], Bytes);
-    let mixed: Table<Mixed, String> = Table::new(client, "mixed");
+    let mixed: Table<Mixed, String> = Table::unchecked(client, "mixed");
     let rows = [
         ((false, -2, -0.5, None, [0, 255], Bytes::from_static(b"a\0b")), "low".to_owned()),
         ((true, 7, 1e9, Some(3), [1, 2], Bytes::new()), "high".to_owned()),
     ];
-    assert_eq!(mixed.all().await.unwrap(), rows);
+    assert_eq!(mixed.rows(..).all().await.unwrap(), rows);
     for (key, value) in rows {
         assert_eq!(mixed.get(key).await.unwrap(), Some(value));
     }
@@ -157,7 +159,7 @@ async fn commit(client: &Client, writes: Vec<Write>, acknowledged: &mut Acknowle
     let commit = writes.iter().cloned().fold(Commit::new(), |commit, write| match write {
         Write::Put(key, value) => commit.put(key, value),
         Write::Delete(key) => commit.delete(key),
-        Write::DeleteSpan(span) => commit.delete_span(span),
+        Write::DeleteSpan(span) => commit.clear_span(span),
     });
     let commit_ts = client.commit(commit).await.unwrap().commit_ts;
     assert!(commit_ts > acknowledged.last_ts());

@@ -20,7 +20,10 @@ fn open(fixture: &Fixture, retention_s: u64) -> palisade::Client {
     let encryption_keys = fixture.keys.clone();
     let storage = StorageOptions { retention_s, encryption_keys, ..StorageOptions::default() };
     let options = ClientOptions { timeout: TIMEOUT, ..ClientOptions::default() };
-    palisade::open_directory(fixture.path("data"), storage, options).unwrap()
+    palisade::DatabaseBuilder::from(options)
+        .storage(storage)
+        .open_directory(fixture.path("data"))
+        .unwrap()
 }
 
 /// Opens a fixture, compares it, writes to it, and opens it again.
@@ -97,7 +100,10 @@ fn directory_is_raised_only_by_an_open_that_succeeds() {
     let (tables, aside) = (fixture.path("data/shard-000/tables"), fixture.path("tables"));
     fs::rename(&tables, &aside).unwrap();
     let storage = StorageOptions { retention_s: RETENTION_S, ..StorageOptions::default() };
-    palisade::open_directory(fixture.path("data"), storage, ClientOptions::default()).unwrap_err();
+    palisade::DatabaseBuilder::new()
+        .storage(storage)
+        .open_directory(fixture.path("data"))
+        .unwrap_err();
     assert!(has_format(9));
     fs::rename(&aside, &tables).unwrap();
     run(compare(&open(&fixture, RETENTION_S), &fixture.acknowledged));

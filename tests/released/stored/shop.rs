@@ -86,7 +86,7 @@ fn indexes_find_rows(db: &BlockingClient) {
     let hits = Table::<Visit, Hits, _>::open(db, "shop/hits").unwrap();
     let age = Duration::new(7, 8);
     let visit = ('é', age, Reverse(SystemTime::UNIX_EPOCH + age), IpAddr::from([192, 0, 2, 1]));
-    assert_eq!(hits.all().unwrap(), [(visit, Hits(300, "/".into()))]);
+    assert_eq!(hits.rows(..).all().unwrap(), [(visit, Hits(300, "/".into()))]);
     assert!(hits.get(visit).unwrap().is_some());
 }
 

@@ -37,7 +37,7 @@ pub(super) async fn have_their_rights(admin: &Client, fixture: &Fixture) {
     assert_eq!(web.set_automatic_ranges(true).await.err(), denied);
 
     let ada = log_in(certificate("user-ada")).await.unwrap();
-    let row = Table::<u64, String>::new(&ada, "shop/users").key(1);
+    let row = Table::<u64, String>::unchecked(&ada, "shop/users").key(1);
     assert!(ada.get(&row).await.unwrap().is_some());
     assert_eq!(ada.delete(&row).await.err(), denied);
     assert_eq!(ada.get("shop/cart").await.err(), denied);

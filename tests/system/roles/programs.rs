@@ -20,12 +20,12 @@ fn many_keys() -> impl Iterator<Item = String> {
 /// Leaves the rows `m/1` and `m/9`.
 pub(super) async fn write_blindly(writer: &Client) {
     writer.commit(puts(many_keys())).await.unwrap();
-    writer.delete_span(Prefix("m/")).await.unwrap();
+    writer.clear_span(Prefix("m/")).await.unwrap();
     writer.commit(puts(["m/1", "m/2", "m/9"])).await.unwrap();
     writer.transact(async |tx| tx.delete("m/2")).await.unwrap();
     assert_refused(writer.get("m/1").await);
     assert_refused(writer.insert("m/1", "value").await);
-    assert_refused(writer.delete_span("m/"..).await);
+    assert_refused(writer.clear_span("m/"..).await);
 }
 
 pub(super) async fn read(reader: &Client) {
@@ -81,7 +81,7 @@ pub(super) async fn watch(reader: &Client, admin: &Client) {
     assert_refused(reader.watch("m/"..).await);
     reader.watch("m/1".."m/1").await.unwrap();
     let mut watch = reader.watch(Prefix("m/")).await.unwrap();
-    admin.commit(puts(["k/secret"]).delete_span("l/secret".."n/secret")).await.unwrap();
+    admin.commit(puts(["k/secret"]).clear_span("l/secret".."n/secret")).await.unwrap();
     let events = watch.next_changes().await.unwrap();
     let changes: Vec<_> = events.into_iter().map(|event| event.change).collect();
     let deleted = |begin: &'static str, end: &'static str| {

@@ -273,7 +273,7 @@ async fn delete_by_range(
     let (starts, ends) =
         ([&span.start].into_iter().chain(bounds), bounds.iter().chain([&span.end]));
     for (start, end) in starts.zip(ends).filter(|(start, end)| start < end) {
-        client.delete_span(start.clone()..end.clone()).await?;
+        client.clear_span(start.clone()..end.clone()).await?;
     }
     Ok(())
 }

@@ -53,7 +53,7 @@ impl Clusters {
         let testbed = self.0.get_mut(&step.side).expect("each side of a stage has a cluster");
         if trial.phase == Phase::Transfers {
             // The audit would take the rows of earlier runs for accounts.
-            testbed.client().delete_span(Buckets::USER.span(0, 1)).await?;
+            testbed.client().clear_span(Buckets::USER.span(0, 1)).await?;
         }
         let keys = testbed.prepare(trial).await?;
         let ranges = replicated_ranges(testbed.client(), &keys, scenario.replicas).await?;

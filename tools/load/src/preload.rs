@@ -76,7 +76,7 @@ pub async fn delete_inserted(client: &Client, keys: &Keys) -> Result<(), LoadErr
     for span in (keys.count()..).take(keys.ranges()).map(|key| keys.span_from(key)) {
         let page = client.scan(span.clone()).limit(1).next_page().await;
         if page.map_err(LoadError::Preload)?.is_some() {
-            client.delete_span(span).await.map_err(LoadError::Preload)?;
+            client.clear_span(span).await.map_err(LoadError::Preload)?;
         }
     }
     Ok(())

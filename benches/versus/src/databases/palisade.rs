@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_lite::future::block_on;
 use futures_util::future::try_join_all;
 use palisade::{
-    BlockingClient, BlockingTransaction, ClientError, ClientOptions, Commit, Compression,
+    BlockingClient, BlockingTransaction, ClientError, Commit, Compression,
     EncryptionKey, StorageOptions,
 };
 
@@ -47,7 +47,7 @@ pub(crate) fn open_with_history(
 }
 
 fn open_with(path: &Path, storage: StorageOptions) -> anyhow::Result<Box<dyn Database>> {
-    let client = palisade::open_directory(path, storage, ClientOptions::default())?;
+    let client = palisade::DatabaseBuilder::new().storage(storage).open_directory(path)?;
     Ok(Box::new(BlockingClient::from(client)))
 }
 

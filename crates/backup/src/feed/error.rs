@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use palisade_client::{ChangeFeedError, Timestamp};
+use palisade_client::{ChangeFeedError, ErrorKind, Timestamp};
 use thiserror::Error;
 
 use crate::BackupError;
@@ -101,4 +101,23 @@ pub enum FeedFileError {
     /// A file can't be read or written, or the restore has failed.
     #[error(transparent)]
     Backup(#[from] BackupError),
+}
+
+impl FeedFileError {
+    /// Returns the kind of the error. See [`ErrorKind`] for an example.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Feed(error) => error.kind(),
+            Self::Backup(error) => error.kind(),
+            Self::InUse { .. } => ErrorKind::Unavailable,
+            Self::Damaged { .. } => ErrorKind::InvalidData,
+            Self::Overtaken { .. } => ErrorKind::FailedPrecondition,
+            Self::OtherFeed { .. }
+            | Self::PartOfKeys { .. }
+            | Self::OtherDatabase { .. }
+            | Self::Gap { .. }
+            | Self::BeforeBackup { .. }
+            | Self::BeyondFeed { .. } => ErrorKind::InvalidInput,
+        }
+    }
 }

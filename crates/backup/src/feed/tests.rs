@@ -73,8 +73,8 @@ fn random_commit(random: &mut fastrand::Rng) -> Commit {
     bounds.sort();
     let [begin, end] = bounds;
     let commit = match random.u8(0..12) {
-        0 => Commit::new().delete_span(begin..),
-        1 | 2 if begin < end => Commit::new().delete_span(begin..end),
+        0 => Commit::new().clear_span(begin..),
+        1 | 2 if begin < end => Commit::new().clear_span(begin..end),
         _ => Commit::new(),
     };
     written.into_iter().fold(commit, |commit, key| match random.u8(0..4) {
@@ -133,7 +133,7 @@ fn restore_keeps_exactly_the_current_expiries() {
         client.expire("later", hour).await.unwrap();
         client.put_expiring("new", "1", hour).await.unwrap();
         client.put_expiring("new, replaced", "1", hour).await.unwrap();
-        client.commit(Commit::new().delete_span(Prefix("span/"))).await.unwrap();
+        client.commit(Commit::new().clear_span(Prefix("span/"))).await.unwrap();
         for key in ["replaced", "new, replaced", "span/again"] {
             source.put(key).await;
         }

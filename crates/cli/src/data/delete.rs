@@ -42,8 +42,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let commit = match key {
         Some(key) => Commit::new().delete(spelling.key(&key)?),
-        None if all => Commit::new().delete_span(..),
-        None => Commit::new().delete_span(selection.span(spelling)?.bounds()),
+        None if all => Commit::new().clear_span(..),
+        None => Commit::new().clear_span(selection.span(spelling)?.bounds()),
     };
     let committed =
         database.with(Access::Delete, async |client| client.commit(commit).await.map_err(failed));

@@ -82,7 +82,7 @@ impl Client {
     ///
     /// ```
     /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
-    /// client.delete_span("events/2024".."events/2025").await?;
+    /// client.clear_span("events/2024".."events/2025").await?;
     /// let compaction = client.compact().await?;
     /// println!("{} of {} bytes are left", compaction.after_bytes(), compaction.before_bytes());
     /// # Ok::<(), Error>(()) }).unwrap();

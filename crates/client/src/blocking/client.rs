@@ -162,6 +162,9 @@ impl BlockingClient {
             value: impl BytesLike,
         ) -> Result<Committed, ClientError>;
         async fn delete(&self, key: impl BytesLike) -> Result<Committed, ClientError>;
+        async fn clear_span(&self, span: impl KeySpan) -> Result<Committed, ClientError>;
+        #[deprecated = "use `clear_span`"]
+        #[expect(deprecated, reason = "the asynchronous form is deprecated too")]
         async fn delete_span(&self, span: impl KeySpan) -> Result<Committed, ClientError>;
         async fn add(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError>;
         async fn min(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError>;

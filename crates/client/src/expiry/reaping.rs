@@ -100,7 +100,7 @@ impl InternalClient<'_> {
             match or(answer, pause).await {
                 Some((_, Err(error))) if is_final(&error) => return Err(error),
                 Some((id, result)) => {
-                    reaper.answered(id, result.map_err(|it| for_reaper(&it)), now_us())
+                    reaper.answered(id, result.map_err(|it| for_reaper(&it)), now_us());
                 }
                 None => {}
             }

@@ -109,13 +109,20 @@ impl Commit {
     /// Adds a delete of all keys of a span, however many there are. It takes effect before the
     /// writes. A span that can hold no key adds nothing.
     #[must_use]
-    pub fn delete_span(mut self, span: impl KeySpan) -> Self {
+    pub fn clear_span(mut self, span: impl KeySpan) -> Self {
         let (begin, end) = span.into_bounds();
         self.add_deleted_span(Span { begin, end });
         self
     }
 
-    /// Adds a span like [`Commit::delete_span`].
+    /// Another name of [`Commit::clear_span`].
+    #[deprecated = "use `clear_span`"]
+    #[must_use]
+    pub fn delete_span(self, span: impl KeySpan) -> Self {
+        self.clear_span(span)
+    }
+
+    /// Adds a span like [`Commit::clear_span`].
     pub fn add_deleted_span(&mut self, span: Span) {
         self.rest.add_deleted_span(span.without_zero_bounds());
     }
@@ -298,7 +305,7 @@ mod tests {
             .compute("f", Arithmetic::Add(3))
             .compute("g", Arithmetic::Min(4))
             .compute("h", Arithmetic::Max(5))
-            .delete_span("x".."y");
+            .clear_span("x".."y");
         let expected = wire::Commit::new()
             .expect("a", wire::Expected::Absent)
             .expect("b", wire::Expected::Value("1".into()))

@@ -107,12 +107,12 @@ impl Client {
     }
 
     /// Deletes all keys of a span at one timestamp, however many there are. A commit can also
-    /// delete spans together with other writes: see [`Commit::delete_span`].
+    /// delete spans together with other writes: see [`Commit::clear_span`].
     ///
     /// Takes as long as the delete of one key, or as a transaction over several ranges if the span
     /// lies in more than one. It may lie in 64. The servers free memory and disk later.
     ///
-    /// [`Transaction::delete_span`](crate::Transaction::delete_span) returns how many keys it has
+    /// [`Transaction::clear_span`](crate::Transaction::clear_span) returns how many keys it has
     /// deleted.
     ///
     /// # Errors
@@ -126,12 +126,22 @@ impl Client {
     ///
     /// ```
     /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
-    /// client.delete_span("users/a".."users/b").await?;
-    /// client.delete_span(Prefix("sessions/")).await?;
+    /// client.clear_span("users/a".."users/b").await?;
+    /// client.clear_span(Prefix("sessions/")).await?;
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
-    pub async fn delete_span(&self, span: impl KeySpan) -> Result<Committed, ClientError> {
+    pub async fn clear_span(&self, span: impl KeySpan) -> Result<Committed, ClientError> {
         self.commit_internal(wire::Commit::new().delete_span(span)).await
+    }
+
+    /// Another name of [`Client::clear_span`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::clear_span`].
+    #[deprecated = "use `clear_span`"]
+    pub async fn delete_span(&self, span: impl KeySpan) -> Result<Committed, ClientError> {
+        self.clear_span(span).await
     }
 
     /// Commits several writes atomically, if all conditions hold. If several writes have the same

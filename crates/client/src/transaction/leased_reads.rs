@@ -28,10 +28,10 @@ impl Transaction {
     /// # Errors
     ///
     /// As for [`Transaction::get`]. The commit fails with [`ClientError::Aborted`] if the key has
-    /// changed, or if the lease ends while the commit is in flight. [`Client::run`] then runs the
-    /// transaction again, with a lock.
+    /// changed, or if the lease ends while the commit is in flight. [`Client::transact`] then runs
+    /// the transaction again, with a lock.
     ///
-    /// [`Client::run`]: crate::Client::run
+    /// [`Client::transact`]: crate::Client::transact
     ///
     /// # Examples
     ///

@@ -38,16 +38,16 @@ use write_buffer::{NOT_INTEGER, WriteBuffer};
 /// The reason of a deadline that has passed between two calls.
 const TIME_USED_UP: &str = "all calls of a transaction share this limit, and it had passed";
 
-/// A transaction that was begun by [`Client::begin`], or one try of [`Client::run`].
+/// A transaction that was begun by [`Client::begin`], or one try of [`Client::transact`].
 ///
 /// Keys that it reads are locked until it ends, and so are the gaps between the keys of a scan. Its
 /// own reads see its writes at once; other clients see them after the commit. Its keys may lie in
 /// any ranges. Its writes are buffered in memory: at most 1,048,576 writes with 288 MiB of keys and
 /// values, and [`MAX_COMMIT_PARTS`](crate::MAX_COMMIT_PARTS) deleted spans.
 ///
-/// All calls of all tries share the deadline of [`Client::run`]. The client renews the locks until
-/// then, also while the caller blocks its thread. Only a client of `Client::connect_local` needs
-/// that thread for the renewals, and may lose its locks if the thread blocks for 2 seconds.
+/// All calls of all tries share the deadline of [`Client::transact`]. The client renews the locks
+/// until then, also while the caller blocks its thread. Only a client of `Client::connect_local`
+/// needs that thread for the renewals, and may lose its locks if the thread blocks for 2 seconds.
 /// With the default [time limit](crate::ClientOptions::timeout), a large commit continues beyond
 /// that deadline while it makes progress.
 #[derive(Debug)]
@@ -143,7 +143,7 @@ impl Transaction {
     /// transaction does not commit.
     ///
     /// - [`ClientError::Aborted`]: the locks are lost. Retryable as a new transaction, which
-    ///   [`Client::run`] starts.
+    ///   [`Client::transact`] starts.
     /// - [`ClientError::Deadline`]: no answer in time, or others hold the locks for too long.
     ///   Retryable as a new transaction.
     /// - [`ClientError::NotInteger`]: see [`Transaction::add`]. Not retryable, unless that write is
@@ -365,9 +365,9 @@ impl Transaction {
     /// of exactly 10 s is the [default](crate::ClientOptions::timeout), which lets a large commit
     /// pass both deadlines while it makes progress.
     ///
-    /// A call that runs out of time fails with [`ClientError::Deadline`], and [`Client::run`] does
-    /// not retry. After such a read, the transaction does not commit, because the read may still
-    /// wait in its range. For the commit, the error states whether the outcome is unknown. To
+    /// A call that runs out of time fails with [`ClientError::Deadline`], and [`Client::transact`]
+    /// does not retry. After such a read, the transaction does not commit, because the read may
+    /// still wait in its range. For the commit, the error states whether the outcome is unknown. To
     /// continue without a locked key, use [`Transaction::try_get_for_update`].
     ///
     /// # Examples

@@ -19,8 +19,8 @@ impl Transaction {
     ///
     /// The transaction stays strictly serializable. If that commit fails, as it may in a failover,
     /// this one fails with [`ClientError::Aborted`], or with an error that the value has caused,
-    /// such as a forbidden key. [`Client::run`] runs the body again in both cases, so its result
-    /// never stems from such a value.
+    /// such as a forbidden key. [`Client::transact`] runs the body again in both cases, so its
+    /// result never stems from such a value.
     ///
     /// **Until the transaction has committed, the value is no fact.** Do not act on it, and do not
     /// expect a read outside of the transaction to see it. Later reads of the transaction may
@@ -29,7 +29,7 @@ impl Transaction {
     /// Reads wait as usual before cluster version 21, for values above 4 KiB or with an expiry, and
     /// behind commits that cover several ranges, compute, or have read nothing.
     ///
-    /// [`Client::run`]: crate::Client::run
+    /// [`Client::transact`]: crate::Client::transact
     ///
     /// # Examples
     ///
@@ -40,7 +40,7 @@ impl Transaction {
     ///     let before = tx.get_for_update("visits").await?.unwrap_or_default();
     ///     tx.put("visits", "*".repeat(before.len() + 1))
     /// };
-    /// client.run(visit).await?;
+    /// client.transact(visit).await?;
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn allow_speculative_reads(&mut self) {

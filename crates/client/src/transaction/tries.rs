@@ -41,7 +41,7 @@ impl Client {
     /// ```
     /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let visits = client
-    ///     .run(async |tx: &mut Transaction| {
+    ///     .transact(async |tx| {
     ///         let before = tx.get_for_update("visits").await?;
     ///         let visits = before.map_or(0, |before| before.len()) + 1;
     ///         tx.put("visits", "*".repeat(visits))?;
@@ -51,57 +51,8 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     ///
-    /// In a task that may move between threads, `body` must own what it uses. The body of
-    /// [`Client::transact`] may borrow there.
-    pub async fn run<T, E: From<ClientError>>(
-        &self,
-        body: impl AsyncFnMut(&mut Transaction) -> Result<T, E>,
-    ) -> Result<T, E> {
-        self.run_committed(body).await.map(|(value, _)| value)
-    }
-
-    /// Runs a transaction as [`Client::run`] does, and also returns its commit, with the timestamp.
-    /// There is no commit if `body` has neither read nor written anything.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::run`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
-    /// let put = async |tx: &mut Transaction| tx.put("key", "value");
-    /// let ((), committed) = client.run_committed(put).await?;
-    /// assert_eq!(client.get("key").await?.unwrap().version_ts, committed.unwrap().commit_ts);
-    /// # Ok::<(), Error>(()) }).unwrap();
-    /// ```
-    pub async fn run_committed<T, E: From<ClientError>>(
-        &self,
-        mut body: impl AsyncFnMut(&mut Transaction) -> Result<T, E>,
-    ) -> Result<(T, Option<Committed>), E> {
-        let mut tries = Tries::new(self.clone());
-        loop {
-            let mut transaction = tries.begin();
-            let result = body(&mut transaction).await;
-            if let Some(result) = tries.end(transaction, result).await {
-                return result;
-            }
-        }
-    }
-
-    /// Runs a transaction as [`Client::run`] does, with a clone of `body` for each try. So `body`
-    /// may borrow and consume variables, but not change those outside of it.
-    ///
-    /// The future can be spawned on a multi-threaded executor even if `body` borrows. For
-    /// [`Client::run`], the compiler rejects that: "implementation of `Send` is not general
-    /// enough".
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::run`].
-    ///
-    /// # Examples
+    /// Each try has a clone of `body`, which may borrow and consume variables, also in a spawned
+    /// task. A body that changes variables outside of it needs [`Client::run`].
     ///
     /// ```
     /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
@@ -118,18 +69,19 @@ impl Client {
         self.transact_committed(body).await.map(|(value, _)| value)
     }
 
-    /// Runs a transaction as [`Client::transact`] does, and also returns its commit, as
-    /// [`Client::run_committed`] does.
+    /// Runs a transaction as [`Client::transact`] does, and also returns its commit, with the
+    /// timestamp. There is no commit if `body` has neither read nor written anything.
     ///
     /// # Errors
     ///
-    /// As for [`Client::run`].
+    /// As for [`Client::transact`].
     ///
     /// # Examples
     ///
     /// ```
     /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
-    /// let ((), committed) = client.transact_committed(async |tx| tx.put("key", "value")).await?;
+    /// let put = async |tx: &mut Transaction| tx.put("key", "value");
+    /// let ((), committed) = client.transact_committed(put).await?;
     /// assert_eq!(client.get("key").await?.unwrap().version_ts, committed.unwrap().commit_ts);
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
@@ -149,10 +101,56 @@ impl Client {
         }
     }
 
+    /// Runs a transaction as [`Client::transact`] does, with a body that may change variables
+    /// outside of it.
+    ///
+    /// In a task that may move between threads, `body` must own what it uses. Otherwise the
+    /// compiler reports "implementation of `Send` is not general enough".
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::transact`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// let mut tries = 0;
+    /// client.run(async |tx| { tries += 1; tx.put("key", "value") }).await?;
+    /// assert_eq!(tries, 1);
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn run<T, E: From<ClientError>>(
+        &self,
+        body: impl AsyncFnMut(&mut Transaction) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.run_committed(body).await.map(|(value, _)| value)
+    }
+
+    /// Runs a transaction as [`Client::run`] does, and also returns its commit, as
+    /// [`Client::transact_committed`] does.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::transact`].
+    pub async fn run_committed<T, E: From<ClientError>>(
+        &self,
+        mut body: impl AsyncFnMut(&mut Transaction) -> Result<T, E>,
+    ) -> Result<(T, Option<Committed>), E> {
+        let mut tries = Tries::new(self.clone());
+        loop {
+            let mut transaction = tries.begin();
+            let result = body(&mut transaction).await;
+            if let Some(result) = tries.end(transaction, result).await {
+                return result;
+            }
+        }
+    }
+
     /// Begins a transaction that the caller ends, with [`Transaction::commit`] or
     /// [`Transaction::rollback`]. If it loses its locks, its calls fail with
     /// [`ClientError::Aborted`], and the caller must begin another one, preferably with
-    /// [`Client::begin_with_priority`]. [`Client::run`] does that.
+    /// [`Client::begin_with_priority`]. [`Client::transact`] does that.
     ///
     /// All calls of the transaction end by the client's time limit from now. The client renews its
     /// locks until then. Waits for nothing.

@@ -44,7 +44,8 @@ impl BlockingDatabase {
     ///
     /// As for [`Database::open`].
     pub fn open_with(address: &str, options: ClientOptions) -> Result<Self, OpenError> {
-        let client = crate::open_blocking_with(address, options).map_err(OpenError::of)?;
+        let client =
+            crate::DatabaseBuilder::from(options).open_blocking(address).map_err(OpenError::of)?;
         Ok(Self { client })
     }
 

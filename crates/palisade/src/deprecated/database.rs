@@ -43,7 +43,8 @@ impl Database {
     ///
     /// As for [`Database::open`].
     pub async fn open_with(address: &str, options: ClientOptions) -> Result<Self, OpenError> {
-        let client = crate::open_with(address, options).await.map_err(OpenError::of)?;
+        let client =
+            crate::DatabaseBuilder::from(options).open(address).await.map_err(OpenError::of)?;
         Ok(Self { client })
     }
 

@@ -42,9 +42,7 @@ impl OpenError {
             crate::Error::Name { name, source } => Self::Name { name, source },
             crate::Error::Embedded(error) => Self::Embedded(error),
             crate::Error::Client(error) => Self::Client(error),
-            crate::Error::ChangeFeed(error) => unreachable!("opening reads no feed: {error}"),
-            #[cfg(feature = "recipes")]
-            crate::Error::Recipe(error) => unreachable!("opening runs no recipe: {error}"),
+            other => unreachable!("opening does not fail with this: {other}"),
         }
     }
 }

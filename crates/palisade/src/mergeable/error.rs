@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use palisade_client::{Bytes, ClientError};
+use palisade_client::{Bytes, ClientError, ErrorKind};
 use thiserror::Error;
 
 /// An error of a replica or a quorum.
@@ -86,6 +86,23 @@ pub enum WriteOutcome {
 }
 
 impl Error {
+    /// Returns the kind of the error. See [`ErrorKind`] for an example.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Client(error) => error.kind(),
+            _ if self.is_outcome_unknown() => ErrorKind::UnknownOutcome,
+            Self::NoQuorum { failures, .. } if !self.is_retryable() => {
+                failures.first().map_or(ErrorKind::FailedPrecondition, |(_, error)| error.kind())
+            }
+            Self::NoQuorum { .. } | Self::Displaced => ErrorKind::Unavailable,
+            Self::InvalidArgument(_) | Self::TooLarge { .. } | Self::SameReplica => {
+                ErrorKind::InvalidInput
+            }
+            Self::Overflow { .. } => ErrorKind::FailedPrecondition,
+            Self::InvalidRow { .. } => ErrorKind::InvalidData,
+        }
+    }
+
     /// Returns true if the same call may succeed later. For an update, check
     /// [`Error::is_outcome_unknown`] first.
     pub fn is_retryable(&self) -> bool {

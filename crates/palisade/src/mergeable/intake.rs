@@ -112,7 +112,7 @@ async fn claim(store: &Store) -> Result<Stage, Error> {
     let commit = match earlier {
         Some(earlier) => commit
             .expect(&layout.stage, Expected::Value(earlier.encode()))
-            .delete_span(earlier.area(layout).all()),
+            .clear_span(earlier.area(layout).all()),
         None => commit.expect(&layout.stage, Expected::Absent),
     };
     commit_unless_displaced(store, commit).await?;

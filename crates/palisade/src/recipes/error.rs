@@ -1,6 +1,6 @@
 //! The errors of all recipes.
 
-use palisade_client::{Bytes, ClientError};
+use palisade_client::{Bytes, ClientError, ErrorKind};
 use thiserror::Error;
 
 /// Why a call of a recipe has failed. It converts to [`Error`](crate::Error).
@@ -72,6 +72,20 @@ pub enum RecipeError {
 }
 
 impl RecipeError {
+    /// Returns the kind of the error. See [`ErrorKind`] for an example.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Client(error) => error.kind(),
+            Self::InvalidArgument { .. } => ErrorKind::InvalidInput,
+            Self::InvalidRow { .. } => ErrorKind::InvalidData,
+            Self::Lost
+            | Self::StaleReceipt
+            | Self::SagaNotFound { .. }
+            | Self::SagaUnfinished { .. }
+            | Self::SagaChanged { .. } => ErrorKind::FailedPrecondition,
+        }
+    }
+
     /// Returns true if the same call may succeed later. For a change, check
     /// [`RecipeError::is_outcome_unknown`] first.
     pub fn is_retryable(&self) -> bool {

@@ -179,7 +179,8 @@ mod tests {
 
     #[test]
     fn entry_that_commits_behind_a_pass_ends_the_wait() -> Result<(), RecipeError> {
-        let client = crate::open_memory(Default::default(), Default::default()).unwrap();
+        let client =
+            crate::DatabaseBuilder::new().storage(Default::default()).open_memory().unwrap();
         let schedule = Schedule::new("due/".into());
         let key = |id: &[u8]| schedule.key(Timestamp::ZERO, id);
         block_on(async {

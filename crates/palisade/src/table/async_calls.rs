@@ -16,7 +16,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     /// ```
     /// # futures_lite::future::block_on(async {
     /// let db = palisade::open("mem:").await?;
-    /// let names: palisade::Table<u64, String> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String> = palisade::Table::open(&db, "names").await?;
     /// assert_eq!(names.get(7).await?, None);
     /// # Ok::<(), palisade::Error>(()) }).unwrap();
     /// ```
@@ -37,7 +37,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     /// ```
     /// # futures_lite::future::block_on(async {
     /// let db = palisade::open("mem:").await?;
-    /// let names: palisade::Table<u64, String> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String> = palisade::Table::open(&db, "names").await?;
     /// names.put(7, "ann").await?;
     /// # Ok::<(), palisade::Error>(()) }).unwrap();
     /// ```
@@ -61,7 +61,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     /// ```
     /// # futures_lite::future::block_on(async {
     /// let db = palisade::open("mem:").await?;
-    /// let names: palisade::Table<u64, String> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String> = palisade::Table::open(&db, "names").await?;
     /// names.delete(7).await?;
     /// # Ok::<(), palisade::Error>(()) }).unwrap();
     /// ```
@@ -253,17 +253,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     /// # Errors
     ///
     /// As for [`Scan::all`](crate::Scan::all) and [`Table::row`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # futures_lite::future::block_on(async {
-    /// let db = palisade::open("mem:").await?;
-    /// let visits: palisade::Table<(String, u32), u64> = palisade::Table::new(&db, "visits");
-    /// visits.put(("ann", 1), &70).await?;
-    /// assert_eq!(visits.scan(("ann",)).await?.len(), 1);
-    /// # Ok::<(), palisade::Error>(()) }).unwrap();
-    /// ```
+    #[deprecated = "use `rows(Prefix(first)).all()`"]
     pub async fn scan(&self, first: impl PrefixFor<K>) -> Result<Vec<(K, V)>, ClientError> {
         let rows = self.database.scan(self.starting_with(first)).all().await?;
         rows.into_iter().map(|row| self.row(row)).collect()
@@ -274,16 +264,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     /// # Errors
     ///
     /// As for [`Scan::all`](crate::Scan::all) and [`Table::row`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # futures_lite::future::block_on(async {
-    /// let db = palisade::open("mem:").await?;
-    /// let names: palisade::Table<u64, String> = palisade::Table::new(&db, "names");
-    /// assert_eq!(names.all().await?, []);
-    /// # Ok::<(), palisade::Error>(()) }).unwrap();
-    /// ```
+    #[deprecated = "use `rows(..).all()`"]
     pub async fn all(&self) -> Result<Vec<(K, V)>, ClientError> {
         let rows = self.database.scan(Prefix(self.layout.row_prefix())).all().await?;
         rows.into_iter().map(|row| self.row(row)).collect()

@@ -17,7 +17,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     ///
     /// ```
     /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String, _> = palisade::Table::open(&db, "names")?;
     /// assert_eq!(names.get(7)?, None);
     /// # Ok::<(), palisade::Error>(())
     /// ```
@@ -37,7 +37,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     ///
     /// ```
     /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String, _> = palisade::Table::open(&db, "names")?;
     /// names.put(7, "ann")?;
     /// # Ok::<(), palisade::Error>(())
     /// ```
@@ -60,7 +60,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     ///
     /// ```
     /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String, _> = palisade::Table::open(&db, "names")?;
     /// names.delete(7)?;
     /// # Ok::<(), palisade::Error>(())
     /// ```
@@ -130,7 +130,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
     /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
-    /// let nails = db.run(|tx| stock.get_in(tx, "nails"))?;
+    /// let nails = db.transact(|tx| stock.get_in(tx, "nails"))?;
     /// # Ok::<(), Error>(())
     /// ```
     pub fn get_in(
@@ -156,7 +156,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
     /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
-    /// db.run(|tx| {
+    /// db.transact(|tx| {
     ///     let nails = stock.get_for_update(tx, "nails")?.unwrap_or(0);
     ///     stock.put_in(tx, "nails", &(nails + 30))
     /// })?;
@@ -185,7 +185,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
     /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
-    /// db.run(|tx| stock.put_in(tx, "nails", &100))?;
+    /// db.transact(|tx| stock.put_in(tx, "nails", &100))?;
     /// # Ok::<(), Error>(())
     /// ```
     pub fn put_in(
@@ -211,7 +211,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
     /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
-    /// db.run(|tx| stock.insert_in(tx, "nails", &100))?;
+    /// db.transact(|tx| stock.insert_in(tx, "nails", &100))?;
     /// # Ok::<(), Error>(())
     /// ```
     pub fn insert_in(
@@ -236,7 +236,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
     /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
-    /// db.run(|tx| stock.delete_in(tx, "nails"))?;
+    /// db.transact(|tx| stock.delete_in(tx, "nails"))?;
     /// # Ok::<(), Error>(())
     /// ```
     pub fn delete_in(
@@ -252,16 +252,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     /// # Errors
     ///
     /// As for [`Scan::all`](crate::Scan::all) and [`Table::row`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// let db = palisade::open_blocking("mem:")?;
-    /// let visits: palisade::Table<(String, u32), u64, _> = palisade::Table::new(&db, "visits");
-    /// visits.put(("ann", 1), &70)?;
-    /// assert_eq!(visits.scan(("ann",))?.len(), 1);
-    /// # Ok::<(), palisade::Error>(())
-    /// ```
+    #[deprecated = "use `rows(Prefix(first)).all()`"]
     pub fn scan(&self, first: impl PrefixFor<K>) -> Result<Vec<(K, V)>, ClientError> {
         let rows = self.database.scan(self.starting_with(first)).all()?;
         rows.into_iter().map(|row| self.row(row)).collect()
@@ -272,15 +263,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     /// # Errors
     ///
     /// As for [`Scan::all`](crate::Scan::all) and [`Table::row`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
-    /// assert_eq!(names.all()?, []);
-    /// # Ok::<(), palisade::Error>(())
-    /// ```
+    #[deprecated = "use `rows(..).all()`"]
     pub fn all(&self) -> Result<Vec<(K, V)>, ClientError> {
         let rows = self.database.scan(Prefix(self.layout.row_prefix())).all()?;
         rows.into_iter().map(|row| self.row(row)).collect()

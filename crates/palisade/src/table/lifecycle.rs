@@ -133,7 +133,7 @@ impl<K, V, D: TableClient> Table<K, V, D> {
     /// write any more. A program that still declares the index builds it again when it next opens
     /// the table.
     ///
-    /// It also works on a table from [`Table::new`], so it needs no declaration of the index.
+    /// It also works on a table from [`Table::unchecked`], so it needs no declaration of the index.
     ///
     /// # Errors
     ///
@@ -144,7 +144,7 @@ impl<K, V, D: TableClient> Table<K, V, D> {
     ///
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
-    /// Table::<String, u32, _>::new(&db, "stock").drop_index("amount")?;
+    /// Table::<String, u32, _>::unchecked(&db, "stock").drop_index("amount")?;
     /// # Ok::<(), Error>(())
     /// ```
     pub fn drop_index(self, name: &str) -> D::Output<bool> {
@@ -191,14 +191,14 @@ impl<K, V, D: TableClient> Table<K, V, D> {
     /// # Ok::<(), Error>(())
     /// ```
     pub fn drop_table(self) -> D::Output<()> {
-        let rows = Commit::new().delete_span(Prefix(self.layout.row_prefix()));
+        let rows = Commit::new().clear_span(Prefix(self.layout.row_prefix()));
         self.drop_schema_with(rows)
     }
 
     fn drop_schema_with(self, writes: Commit) -> D::Output<()> {
         let Self { database, layout, .. } = self;
         let commit = writes.delete(layout.schema_key()).delete(layout.build_key());
-        let commit = commit.delete_span(Prefix(layout.indexes_prefix()));
+        let commit = commit.clear_span(Prefix(layout.indexes_prefix()));
         D::output(async move { database.async_client().commit(commit).await.map(drop) })
     }
 }

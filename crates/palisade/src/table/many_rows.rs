@@ -10,6 +10,29 @@ use palisade_client::{
 use super::{Key, KeyLike, Table, Value, writer::RowChange};
 
 impl<K: Key, V: Value> Table<K, V, Client> {
+    /// Reads any number of rows at one timestamp, like [`Client::get_many`]. Returns the values in
+    /// the order of the keys.
+    ///
+    /// # Errors
+    ///
+    /// As for `get_at`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; futures_lite::future::block_on(async { let db = open("mem:").await?;
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock").await?;
+    /// stock.put("nails", &100).await?;
+    /// assert_eq!(stock.get_many(["nails", "bolts"]).await?, [Some(100), None]);
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn get_many(
+        &self,
+        keys: impl IntoIterator<Item = impl KeyLike<K>>,
+    ) -> Result<Vec<Option<V>>, ClientError> {
+        self.get_many_at(&self.database.snapshot(), keys).await
+    }
+
     /// Reads any number of rows as `get_at` does, with the round trips of [`Snapshot::get_many`].
     /// Returns the values in the order of the keys.
     ///
@@ -21,7 +44,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     ///
     /// ```
     /// # use palisade::*; futures_lite::future::block_on(async { let db = open("mem:").await?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock").await?;
     /// assert_eq!(stock.get_many_at(&db.snapshot(), ["nails", "bolts"]).await?, [None, None]);
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
@@ -46,7 +69,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     ///
     /// ```
     /// # use palisade::*; futures_lite::future::block_on(async { let db = open("mem:").await?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock").await?;
     /// # let mut tx = db.begin();
     /// assert_eq!(stock.get_many_in(&mut tx, ["nails", "bolts"]).await?, [None, None]);
     /// # Ok::<(), Error>(()) }).unwrap();
@@ -72,7 +95,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     ///
     /// ```
     /// # use palisade::*; futures_lite::future::block_on(async { let db = open("mem:").await?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock").await?;
     /// # let mut tx = db.begin();
     /// assert_eq!(stock.get_many_for_update(&mut tx, ["nails", "bolts"]).await?, [None, None]);
     /// # Ok::<(), Error>(()) }).unwrap();
@@ -98,7 +121,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     ///
     /// ```
     /// # use palisade::*; futures_lite::future::block_on(async { let db = open("mem:").await?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock").await?;
     /// # let mut tx = db.begin();
     /// stock.put_many_in(&mut tx, [("nails", 100), ("bolts", 20)]).await?;
     /// # Ok::<(), Error>(()) }).unwrap();
@@ -123,7 +146,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     ///
     /// ```
     /// # use palisade::*; futures_lite::future::block_on(async { let db = open("mem:").await?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock").await?;
     /// # let mut tx = db.begin();
     /// stock.insert_many_in(&mut tx, [("nails", 100), ("bolts", 20)]).await?;
     /// # Ok::<(), Error>(()) }).unwrap();
@@ -139,6 +162,29 @@ impl<K: Key, V: Value> Table<K, V, Client> {
 }
 
 impl<K: Key, V: Value> Table<K, V, BlockingClient> {
+    /// Reads any number of rows at one timestamp, like [`Client::get_many`]. Returns the values in
+    /// the order of the keys.
+    ///
+    /// # Errors
+    ///
+    /// As for `get_at`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let db = open_blocking("mem:")?;
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
+    /// stock.put("nails", &100)?;
+    /// assert_eq!(stock.get_many(["nails", "bolts"])?, [Some(100), None]);
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn get_many(
+        &self,
+        keys: impl IntoIterator<Item = impl KeyLike<K>>,
+    ) -> Result<Vec<Option<V>>, ClientError> {
+        self.get_many_at(&self.database.snapshot(), keys)
+    }
+
     /// Reads any number of rows as `get_at` does, with the round trips of [`Snapshot::get_many`].
     /// Returns the values in the order of the keys.
     ///
@@ -150,7 +196,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     ///
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
     /// assert_eq!(stock.get_many_at(&db.snapshot(), ["nails", "bolts"])?, [None, None]);
     /// # Ok::<(), Error>(())
     /// ```
@@ -175,7 +221,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     ///
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
     /// # let mut tx = db.begin();
     /// assert_eq!(stock.get_many_in(&mut tx, ["nails", "bolts"])?, [None, None]);
     /// # Ok::<(), Error>(())
@@ -201,7 +247,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     ///
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
     /// # let mut tx = db.begin();
     /// assert_eq!(stock.get_many_for_update(&mut tx, ["nails", "bolts"])?, [None, None]);
     /// # Ok::<(), Error>(())
@@ -227,7 +273,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     ///
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
     /// # let mut tx = db.begin();
     /// stock.put_many_in(&mut tx, [("nails", 100), ("bolts", 20)])?;
     /// # Ok::<(), Error>(())
@@ -252,7 +298,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     ///
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
-    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
     /// # let mut tx = db.begin();
     /// stock.insert_many_in(&mut tx, [("nails", 100), ("bolts", 20)])?;
     /// # Ok::<(), Error>(())

@@ -65,6 +65,7 @@ pub use value::{Value, ValueFor};
 /// | by itself | in a transaction | in a snapshot |
 /// | --- | --- | --- |
 /// | `get` | `get_in`, `get_for_update` | `get_at` |
+/// | `get_many` | `get_many_in`, `get_many_for_update` | `get_many_at` |
 /// | `put`, `insert`, `delete` | `put_in`, `insert_in`, `delete_in` | |
 /// | `rows` | `rows_in`, `rows_for_update`, `rows_skip_locked` | `rows_at` |
 ///
@@ -85,7 +86,7 @@ pub use value::{Value, ValueFor};
 /// let db = palisade::open_blocking("mem:")?;
 /// let visits: Table<(String, u32), u64, _> = Table::open(&db, "visits")?;
 /// visits.put(("bob", 1), &30)?;
-/// db.run(|tx| visits.put_in(tx, ("ann", 1), &70))?;
+/// db.transact(|tx| visits.put_in(tx, ("ann", 1), &70))?;
 /// assert_eq!(visits.get(("bob", 1))?, Some(30));
 /// assert_eq!(visits.rows(Prefix(("ann",))).all()?, [(("ann".into(), 1), 70)]);
 /// # Ok::<(), palisade::Error>(())
@@ -96,7 +97,7 @@ pub use value::{Value, ValueFor};
 /// ```compile_fail,E0277
 /// # let db = palisade::open_blocking("mem:")?;
 /// let visits: palisade::Table<(String, u32), u64, _> = palisade::Table::open(&db, "visits")?;
-/// db.run(|tx| visits.put_in(tx, ("ann", 1), &70_i32))?;
+/// db.transact(|tx| visits.put_in(tx, ("ann", 1), &70_i32))?;
 /// # Ok::<(), palisade::Error>(())
 /// ```
 pub struct Table<K, V, D = Client> {
@@ -106,7 +107,7 @@ pub struct Table<K, V, D = Client> {
 }
 
 impl<K: Key, V: Value, D: Clone> Table<K, V, D> {
-    /// Returns a table without a call. The same name always stands for the same table.
+    /// Returns a table without a call, for instance to drop one whose types are unknown.
     ///
     /// Unlike [`Table::open`], it records and checks no types, and its writes maintain no index. Do
     /// not write a table that has indexes through it.
@@ -114,14 +115,20 @@ impl<K: Key, V: Value, D: Clone> Table<K, V, D> {
     /// # Examples
     ///
     /// ```
-    /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
-    /// # Ok::<(), palisade::Error>(())
+    /// # use palisade::*; let db = open_blocking("mem:")?;
+    /// Table::<u64, Bytes, _>::unchecked(&db, "names").drop_table()?;
+    /// # Ok::<(), Error>(())
     /// ```
-    pub fn new(database: &D, name: &str) -> Self {
+    pub fn unchecked(database: &D, name: &str) -> Self {
         let layout = Arc::new(Layout::new(name));
         let writer = Arc::new(Writer::unchecked(layout.clone()));
         Self { database: database.clone(), layout, writer }
+    }
+
+    /// Another name of [`Table::unchecked`].
+    #[deprecated = "use `Table::open`, which checks the types, or else `Table::unchecked`"]
+    pub fn new(database: &D, name: &str) -> Self {
+        Self::unchecked(database, name)
     }
 }
 
@@ -160,7 +167,7 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     ///
     /// ```
     /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String, _> = palisade::Table::open(&db, "names")?;
     /// names.put(7, "ann")?;
     /// for row in db.scan(names.span(5..)).limit(10) {
     ///     assert_eq!(names.row(row?)?, (7, "ann".to_owned()));
@@ -182,9 +189,9 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     ///
     /// ```
     /// let db = palisade::open_blocking("mem:")?;
-    /// let visits: palisade::Table<(String, u32), u64, _> = palisade::Table::new(&db, "visits");
+    /// let visits: palisade::Table<(String, u32), u64, _> = palisade::Table::open(&db, "visits")?;
     /// visits.put(("ann", 1), &70)?;
-    /// db.delete_span(visits.starting_with(("ann",)))?;
+    /// db.clear_span(visits.starting_with(("ann",)))?;
     /// assert_eq!(visits.get(("ann", 1))?, None);
     /// # Ok::<(), palisade::Error>(())
     /// ```
@@ -208,7 +215,7 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     ///
     /// ```
     /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String, _> = palisade::Table::open(&db, "names")?;
     /// names.put(7, "ann")?;
     /// let newest = db.snapshot().scan(names.span::<u64>(..)).backward().limit(1).next();
     /// assert_eq!(names.row(newest.unwrap()?)?.0, 7);
@@ -228,9 +235,9 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     ///
     /// ```
     /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String, _> = palisade::Table::open(&db, "names")?;
     /// names.put(7, "ann")?;
-    /// let mut pairs = db.run(|tx| tx.scan(names.span(5..)).all())?;
+    /// let mut pairs = db.transact(|tx| tx.scan(names.span(5..)).all())?;
     /// assert_eq!(names.pair(pairs.remove(0))?, (7, "ann".to_owned()));
     /// # Ok::<(), palisade::Error>(())
     /// ```
@@ -248,7 +255,7 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     ///
     /// ```
     /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
+    /// let names: palisade::Table<u64, String, _> = palisade::Table::open(&db, "names")?;
     /// assert_eq!(names.value(Some("ann".into()))?.as_deref(), Some("ann"));
     /// # Ok::<(), palisade::Error>(())
     /// ```

@@ -57,7 +57,7 @@ impl<K: Key, V: Value, D: TableClient> Table<K, V, D> {
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
     /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
-    /// let items = db.run(|tx| stock.rows_in(tx, "a".."n").all())?;
+    /// let items = db.transact(|tx| stock.rows_in(tx, "a".."n").all())?;
     /// # Ok::<(), Error>(())
     /// ```
     pub fn rows_in<'a>(
@@ -75,7 +75,7 @@ impl<K: Key, V: Value, D: TableClient> Table<K, V, D> {
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
     /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
-    /// db.run(|tx| {
+    /// db.transact(|tx| {
     ///     let items = stock.rows_for_update(tx, ..).limit(100).all()?;
     ///     items.iter().try_for_each(|(item, amount)| stock.put_in(tx, item, &(amount + 1)))
     /// })?;
@@ -98,7 +98,7 @@ impl<K: Key, V: Value, D: TableClient> Table<K, V, D> {
     /// ```
     /// # use palisade::*; let db = open_blocking("mem:")?;
     /// # let stock: Table<String, u32, _> = Table::open(&db, "stock")?;
-    /// db.run(|tx| match stock.rows_skip_locked(tx, ..).first()? {
+    /// db.transact(|tx| match stock.rows_skip_locked(tx, ..).first()? {
     ///     Some((item, _)) => stock.delete_in(tx, item),
     ///     None => Ok(()),
     /// })?;

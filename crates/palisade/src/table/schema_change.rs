@@ -141,7 +141,7 @@ fn check_declaration<K, V>(layout: &Layout, indexes: &[Indexer<K, V>]) -> Result
             return Err(layout.mismatch(format!("two indexes have the name {name:?}")));
         }
         // An index whose entries can't be deleted must not be recorded.
-        if Commit::new().delete_span(Prefix(layout.index_prefix(name))).check().is_err() {
+        if Commit::new().clear_span(Prefix(layout.index_prefix(name))).check().is_err() {
             return Err(layout.mismatch(format!("the name of index {at} is too long for a key")));
         }
     }

@@ -32,7 +32,7 @@ use palisade_client::{Bytes, Cause};
 /// }
 ///
 /// let db = palisade::open_blocking("mem:")?;
-/// let places: palisade::Table<String, Point, _> = palisade::Table::new(&db, "places");
+/// let places: palisade::Table<String, Point, _> = palisade::Table::open(&db, "places")?;
 /// places.put(&"home", &Point(3, 4))?;
 /// assert_eq!(places.get(&"home")?.unwrap().1, 4);
 /// # Ok::<(), palisade::Error>(())

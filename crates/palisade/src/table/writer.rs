@@ -45,7 +45,7 @@ impl RowChange {
 /// The writes of one table.
 pub(super) struct Writer<K, V> {
     layout: Arc<Layout>,
-    /// The bytes of the declared schema. `None` for `Table::new`, which checks nothing.
+    /// The bytes of the declared schema. `None` for `Table::unchecked`, which checks nothing.
     schema: Option<Bytes>,
     indexes: Vec<Indexer<K, V>>,
     /// True if index entries may expire.

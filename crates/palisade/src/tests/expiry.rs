@@ -58,7 +58,7 @@ fn later_write_removes_the_expiry() {
     db.commit(all.iter().fold(Commit::new(), |it, key| it.put_expiring(*key, integer(1), lease)))
         .unwrap();
     db.add("added", 1).unwrap();
-    db.delete_span(Prefix("deleted")).unwrap();
+    db.clear_span(Prefix("deleted")).unwrap();
     db.put("deleted", "again").unwrap();
     db.expire("longer", HOUR).unwrap();
     db.expire("moved", db.grant_lease(HOUR).unwrap()).unwrap();
@@ -160,7 +160,7 @@ fn scans_and_watches_pass_over_system_keys() {
     tx.rollback();
 
     let mut watch = db.watch(..).unwrap();
-    db.delete_span("q"..).unwrap();
+    db.clear_span("q"..).unwrap();
     let everything = DataChange::DeleteSpan(Span { begin: "q".into(), end: None });
     let changes: Vec<_> = watch.next_changes().unwrap().into_iter().map(|it| it.change).collect();
     assert_eq!(changes, [everything]);

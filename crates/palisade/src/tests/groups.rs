@@ -82,7 +82,7 @@ fn follower_reports_a_foreign_row_and_continues_once_it_is_gone() {
         assert!(matches!(watch.next_changes().await, Err(RecipeError::InvalidRow { .. })));
         assert!(matches!(group.members().await, Err(RecipeError::InvalidRow { .. })));
         db.delete("g\0mm").await.unwrap();
-        let (changes, deleted) = tokio::join!(watch.next_changes(), db.delete_span(Prefix("g")));
+        let (changes, deleted) = tokio::join!(watch.next_changes(), db.clear_span(Prefix("g")));
         deleted.unwrap();
         assert_eq!(changes.unwrap(), [MemberChange::Left { id: "a".into() }]);
     });

@@ -212,7 +212,7 @@ fn deleting_the_keys_frees_the_lock_and_fails_its_waiters() {
         let contest = Contest::new(&db).await;
         let guard = contest.acquire().await;
         let waiter = contest.enqueue(&contest.lease, 2).await;
-        db.delete_span(Prefix("a\0")).await.unwrap();
+        db.clear_span(Prefix("a\0")).await.unwrap();
         guard.lost().await.unwrap();
         assert_eq!(waiter.await.unwrap().unwrap_err(), RecipeError::Lost);
         assert!(contest.lock.try_acquire(contest.lease).await.unwrap().is_some());

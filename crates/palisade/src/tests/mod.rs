@@ -1,7 +1,9 @@
 //! Tests of transactions, on databases in memory with several ranges.
 
+mod blocking;
 mod calls;
 mod deadlines;
+mod errors;
 mod expiry;
 #[cfg(feature = "recipes")]
 mod groups;
@@ -19,7 +21,7 @@ use crate::{BlockingClient, Bytes, Client, StorageOptions};
 /// Returns both clients of a database whose ranges are split at "h" and "p".
 fn database() -> (BlockingClient, Client) {
     let storage = StorageOptions { split_keys: vec!["h".into(), "p".into()], ..Default::default() };
-    let client = crate::open_memory(storage, Default::default()).unwrap();
+    let client = crate::DatabaseBuilder::new().storage(storage).open_memory().unwrap();
     (client.clone().into(), client)
 }
 

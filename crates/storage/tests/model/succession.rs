@@ -35,7 +35,7 @@ impl Succession {
         let successor = |(bounds, drive)| predecessors[0].successor(bounds, drive);
         let mut successors: Vec<_> = targets.into_iter().map(successor).collect();
         successors.iter_mut().for_each(|it| {
-            it.engine.request(Request::BeginSeeding { sources: predecessors.len() })
+            it.engine.request(Request::BeginSeeding { sources: predecessors.len() });
         });
         let mut links = Vec::new();
         for (source, old) in predecessors.iter_mut().enumerate() {

@@ -91,7 +91,7 @@ impl Script {
                 0 => {
                     self.live_rows.retain(|row| !(low - 1..=low).contains(row));
                     let span = Span { begin: key(low - 1), end: Some(key(low + 1)) };
-                    (DataChange::DeleteSpan(span), commit.delete_span(key(low - 1)..key(low + 1)))
+                    (DataChange::DeleteSpan(span), commit.clear_span(key(low - 1)..key(low + 1)))
                 }
                 1 | 2 if self.live_rows.remove(&low) => {
                     (DataChange::Delete { key: key(low) }, commit.delete(key(low)))

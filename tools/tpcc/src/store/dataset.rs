@@ -102,7 +102,7 @@ impl Dataset {
     ///
     /// [`TpccError::Client`].
     pub async fn cleanup(&self, client: &Client) -> Result<(), TpccError> {
-        client.delete_span(Prefix(self.root.as_str())).await?;
+        client.clear_span(Prefix(self.root.as_str())).await?;
         Ok(())
     }
 
@@ -115,6 +115,6 @@ impl Dataset {
     }
 
     fn record(&self, client: &Client) -> Table<Id, Population> {
-        Table::new(client, &format!("{}population", self.root))
+        Table::unchecked(client, &format!("{}population", self.root))
     }
 }

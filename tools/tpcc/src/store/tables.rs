@@ -60,21 +60,21 @@ impl Tables {
     async fn open(client: &Client, prefix: &str) -> Result<Self, ClientError> {
         let name = |table: &str| format!("{prefix}{table}");
         Ok(Self {
-            warehouse: Table::new(client, &name("w")),
-            warehouse_ytd: Table::new(client, &name("w_ytd")),
-            districts: Table::new(client, &name("d")),
-            district_ytd: Table::new(client, &name("d_ytd")),
-            next_order: Table::new(client, &name("d_next")),
+            warehouse: Table::unchecked(client, &name("w")),
+            warehouse_ytd: Table::unchecked(client, &name("w_ytd")),
+            districts: Table::unchecked(client, &name("d")),
+            district_ytd: Table::unchecked(client, &name("d_ytd")),
+            next_order: Table::unchecked(client, &name("d_next")),
             customers: Table::open_with(client, &name("c"), &[&BY_NAME]).await?,
-            accounts: Table::new(client, &name("c_account")),
-            customer_data: Table::new(client, &name("c_data")),
-            history: Table::new(client, &name("h")),
+            accounts: Table::unchecked(client, &name("c_account")),
+            customer_data: Table::unchecked(client, &name("c_data")),
+            history: Table::unchecked(client, &name("h")),
             orders: Table::open_with(client, &name("o"), &[&BY_CUSTOMER]).await?,
-            new_orders: Table::new(client, &name("no")),
-            order_lines: Table::new(client, &name("ol")),
-            items: Table::new(client, &name("i")),
-            stock: Table::new(client, &name("s")),
-            stock_info: Table::new(client, &name("s_info")),
+            new_orders: Table::unchecked(client, &name("no")),
+            order_lines: Table::unchecked(client, &name("ol")),
+            items: Table::unchecked(client, &name("i")),
+            stock: Table::unchecked(client, &name("s")),
+            stock_info: Table::unchecked(client, &name("s_info")),
         })
     }
 }

@@ -28,7 +28,12 @@ fn database() -> BlockingClient {
 fn split_database() -> BlockingClient {
     let split_keys = vec!["app\0h".into(), "app\0s".into(), "app\0t".into()];
     let storage = StorageOptions { split_keys, ..Default::default() };
-    crate::open_memory(storage, Default::default()).unwrap().with_timeout(PATIENCE).into()
+    crate::DatabaseBuilder::new()
+        .storage(storage)
+        .open_memory()
+        .unwrap()
+        .with_timeout(PATIENCE)
+        .into()
 }
 
 fn replica_in(database: &BlockingClient) -> TestReplica {

@@ -22,7 +22,7 @@ use crate::{
 /// let db = palisade::open_blocking("mem:")?;
 /// let inbox = Inbox::new(&db, "billing/inbox")?;
 /// for _delivery in 0..3 {
-///     db.run(|tx| {
+///     db.transact(|tx| {
 ///         if inbox.accept_in(tx, "order/7")? {
 ///             tx.add("billing/revenue", 25)?;
 ///         }

@@ -41,7 +41,7 @@ use store::Store;
 ///
 /// let db = palisade::open_blocking("mem:")?;
 /// let outbox = Outbox::new(&db, "shop/events")?;
-/// db.run(|tx| {
+/// db.transact(|tx| {
 ///     tx.put("shop/order/7", "paid")?;
 ///     outbox.add_in(tx, "order/7/paid", "ann has paid 25")
 /// })?;

@@ -26,7 +26,7 @@ use crate::recipes::{
 /// - An *external* one runs at least once. It passes [`StepContext::idempotency_key`] to the system
 ///   that it calls.
 /// - One in a *transaction* commits exactly once, together with the progress of the saga. As in
-///   [`Client::run`], it may run several times, and an error rolls its writes back.
+///   [`Client::transact`], it may run several times, and an error rolls its writes back.
 #[must_use]
 pub struct SagaBuilder<C = Client> {
     db: C,

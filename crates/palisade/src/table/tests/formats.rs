@@ -53,7 +53,7 @@ fn serde_error_names_key_and_cause() -> Outcome {
     assert_refused(users.get(("a\n", 7)), message);
     assert_refused(db.run(|tx| users.get_in(tx, ("a\n", 7))), message);
     assert_refused(users.rows(..).all(), message);
-    assert!(users.all().unwrap_err().source().unwrap().is::<serde_json::Error>());
+    assert!(users.rows(..).all().unwrap_err().source().unwrap().is::<serde_json::Error>());
     Ok(())
 }
 
@@ -67,7 +67,7 @@ fn value_that_json_cannot_hold_is_refused() -> Outcome {
     let table: Blocking<u8, (u8, Option<Odd>)> = Table::open(&database(), "odd")?;
     assert_refused(table.put(1, &(0, Some(Odd(f64::NAN, [].into())))), "can't be read back");
     assert_refused(table.put(1, &(0, Some(Odd(0.0, [((1, 2), 3)].into())))), "must be a string");
-    assert!(table.all()?.is_empty());
+    assert!(table.rows(..).all()?.is_empty());
     Ok(())
 }
 

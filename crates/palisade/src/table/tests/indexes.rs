@@ -44,7 +44,7 @@ proptest! {
                 model = next;
             }
             let mut rows: Vec<_> = model.clone().into_iter().collect();
-            prop_assert_eq!(&users.all()?, &rows);
+            prop_assert_eq!(&users.rows(..).all()?, &rows);
             rows.sort_by_key(|(_, user)| user.age);
             prop_assert_eq!(&users.rows(AGE.range(..)).all()?, &rows);
             rows.sort_by_key(|(_, user)| user.email.clone());
@@ -67,7 +67,7 @@ fn one_of_concurrent_unique_inserts_succeeds() -> Outcome {
             |first| scope.spawn(move || (first..first + 25).filter(|id| insert(*id)).count());
         [0, 100, 200, 300].map(start).into_iter().map(|thread| thread.join().unwrap()).sum()
     });
-    assert_eq!((inserted, users.all()?.len(), entries(&db)), (25, 25, 50));
+    assert_eq!((inserted, users.rows(..).all()?.len(), entries(&db)), (25, 25, 50));
     Ok(())
 }
 
@@ -93,7 +93,7 @@ fn transaction_that_loses_unique_key_runs_again_and_sees_it() -> Outcome {
 #[test]
 fn insert_refuses_existing_row() -> Outcome {
     let db = database();
-    for users in [Table::new(&db, "new"), Table::open(&db, "opened")?, indexed_users(&db)?] {
+    for users in [Table::unchecked(&db, "new"), Table::open(&db, "opened")?, indexed_users(&db)?] {
         users.insert(1, &user("ann", 1))?;
         assert_refused(users.insert(1, &user("bob", 2)), "has the key 1");
         assert_refused(db.run(|tx| users.insert_in(tx, 1, &user("bob", 2))), "has the key 1");
@@ -140,7 +140,7 @@ fn entries_of_untyped_deletes_are_ignored() -> Outcome {
     for (id, email) in [(1, "ann"), (2, "bob"), (3, "eve")] {
         users.put(id, &user(email, 1))?;
     }
-    db.delete_span(users.span(1..))?;
+    db.clear_span(users.span(1..))?;
     for (id, email) in [(3, "eve"), (2, "ann"), (4, "bob")] {
         users.put(id, &user(email, 2))?;
     }

@@ -45,7 +45,7 @@ fn database() -> BlockingClient {
 fn split_database() -> BlockingClient {
     let split_keys = ["users\0\x01\0\x04", "users\0\x03email"].map(Bytes::from).to_vec();
     let storage = StorageOptions { split_keys, ..Default::default() };
-    crate::open_memory(storage, Default::default()).unwrap().into()
+    crate::DatabaseBuilder::new().storage(storage).open_memory().unwrap().into()
 }
 
 fn indexed_users(db: &BlockingClient) -> Result<Users, ClientError> {

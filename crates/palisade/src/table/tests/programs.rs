@@ -56,16 +56,16 @@ async fn typed_calls_that_borrow_can_be_spawned() {
 #[test]
 fn whole_table_is_paged_without_annotation() -> Outcome {
     let db = database();
-    let names: Table<u64, String, _> = Table::new(&db, "names");
+    let names: Table<u64, String, _> = Table::unchecked(&db, "names");
     db.run(|tx| (0..12).try_for_each(|id| names.put_in(tx, id, "ann")))?;
-    assert_eq!(names.rows(..).limit(10).all()?, names.all()?[..10]);
+    assert_eq!(names.rows(..).limit(10).all()?, names.rows(..).all()?[..10]);
     Ok(())
 }
 
 #[test]
 fn row_of_untyped_transaction_scan_is_decoded() -> Outcome {
     let db = database();
-    let names: Table<u64, String, _> = Table::new(&db, "names");
+    let names: Table<u64, String, _> = Table::unchecked(&db, "names");
     names.put(4, "ann")?;
     names.put(5, "bob")?;
     let mut rows = db.run(|tx| tx.scan(names.span(5..)).all())?;
@@ -85,7 +85,7 @@ fn argument_of_row_is_inferred() -> Outcome {
     }
 
     let db = database();
-    let names: Table<u64, String, _> = Table::new(&db, "names");
+    let names: Table<u64, String, _> = Table::unchecked(&db, "names");
     names.put(4, "ann")?;
     let cached = Cached(db.scan(names.span(4..)).all()?.remove(0));
     assert_eq!(names.row(cached.into())?, (4, "ann".into()));
@@ -95,7 +95,7 @@ fn argument_of_row_is_inferred() -> Outcome {
 #[test]
 fn common_types_are_keys_and_values() -> Outcome {
     fn round_trip<V: Value + Debug + PartialEq>(db: &BlockingClient, value: V) -> Outcome {
-        let table: Table<u64, V, _> = Table::new(db, "values");
+        let table: Table<u64, V, _> = Table::unchecked(db, "values");
         table.put(1, &value)?;
         assert_eq!(table.get(1)?, Some(value));
         Ok(())
@@ -105,7 +105,7 @@ fn common_types_are_keys_and_values() -> Outcome {
     round_trip(&db, ("ann".to_owned(), 7_u32))?;
     round_trip(&db, [7_u8; 16])?;
     round_trip(&db, serde_json::json!({ "floats": [1.0715660391465826e-75, 0.1] }))?;
-    let blobs: Table<Vec<u8>, String, _> = Table::new(&db, "blobs");
+    let blobs: Table<Vec<u8>, String, _> = Table::unchecked(&db, "blobs");
     blobs.put(vec![0, 255], "ann")?;
     assert_eq!(blobs.get(b"\0\xff")?.as_deref(), Some("ann"));
     assert_eq!(blobs.rows(vec![0]..vec![1]).all()?, [(vec![0, 255], "ann".into())]);
@@ -128,8 +128,9 @@ fn released_forms_keep_their_inferred_types() {
     }
     fn sendable(_: impl Send) {}
 
-    let table: Table<u8, Local> = Table::new(database().inner(), "local");
+    let table: Table<u8, Local> = Table::unchecked(database().inner(), "local");
     generic::<&u8>(&table, ..);
+    #[expect(deprecated, reason = "released programs may spawn it")]
     sendable((table.get(1), table.delete(1), table.all()));
     let (vector, mut bytes) = (b"a".to_vec(), Vec::new());
     vector.encode(&mut bytes);

@@ -46,9 +46,9 @@ fn types_and_indexes_are_checked_after_restart() -> Outcome {
 #[test]
 fn types_are_not_recorded_against_existing_rows() -> Outcome {
     let db = database();
-    Blocking::<u8, u64>::new(&db, "t").put(1, &7)?;
+    Blocking::<u8, u64>::unchecked(&db, "t").put(1, &7)?;
     assert_refused(Blocking::<u8, u32>::open(&db, "t"), "a row of another type");
-    assert_eq!(Blocking::<u8, u64>::open(&db, "t")?.all()?, [(1, 7)]);
+    assert_eq!(Blocking::<u8, u64>::open(&db, "t")?.rows(..).all()?, [(1, 7)]);
     Ok(())
 }
 
@@ -174,7 +174,7 @@ fn reads_of_transactions_accept_new_indexes_and_refuse_new_types() -> Outcome {
 #[track_caller]
 fn assert_exact_entries(db: &BlockingClient, indexes: &[&dyn AnyIndex<u16, User>]) {
     let fresh = database();
-    let rows = Users::new(db, "users").all().unwrap();
+    let rows = Users::unchecked(db, "users").rows(..).all().unwrap();
     let users = Users::open_with(&fresh, "users", indexes).unwrap();
     fresh.run(|tx| users.put_many_in(tx, rows.iter().map(|(id, user)| (*id, user)))).unwrap();
     let stored = |db: &BlockingClient| {
@@ -210,7 +210,7 @@ fn build_follows_the_writes_between_its_steps() -> Outcome {
         build_in_steps(&db, &[&EMAIL, &AGE], |_| {
             steps += 1;
             if seed == 5 && steps == 2 {
-                db.delete_span(earlier.key(5)..earlier.key(99))?;
+                db.clear_span(earlier.key(5)..earlier.key(99))?;
             }
             for _ in 0..random.u32(1..400) {
                 let [one, other] = [(); 2].map(|()| random.u16(..ROWS + 99));
@@ -349,7 +349,7 @@ fn failed_build_leaves_table_as_it_was() -> Outcome {
 fn build_keeps_large_entries_within_commit_size() -> Outcome {
     const WIDE: Index<[u8; 4_000], u16, ()> = Index::new("wide", |_, ()| [7; 4_000]);
     let db = database();
-    let table = Blocking::<u16, ()>::new(&db, "users");
+    let table = Blocking::<u16, ()>::unchecked(&db, "users");
     db.run(|tx| (0..300).try_for_each(|id| table.put_in(tx, id, &())))?;
     Table::open_with(&db, "users", &[&WIDE])?;
     assert_eq!(entries(&db), 300);
@@ -371,7 +371,7 @@ fn drops_remove_their_keys_and_stop_writers() -> Outcome {
 
     users.clone().drop_schema()?;
     assert_refused(users.delete(1), "open it again");
-    assert_eq!((users.all()?.len(), entries(&db)), (1, 0));
+    assert_eq!((users.rows(..).all()?.len(), entries(&db)), (1, 0));
 
     indexed_users(&db)?.drop_table()?;
     assert_eq!(db.scan(..).all()?, neighbor);

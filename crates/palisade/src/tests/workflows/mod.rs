@@ -24,7 +24,7 @@ fn database() -> BlockingClient {
     let split_keys = ["a\0ok", "a\0qq", "a\0qt", "a\0st"].map(Into::into).into();
     let storage = crate::StorageOptions { split_keys, ..Default::default() };
     let options = crate::ClientOptions { timeout: LONG, ..Default::default() };
-    crate::open_memory(storage, options).unwrap().into()
+    crate::DatabaseBuilder::from(options).storage(storage).open_memory().unwrap().into()
 }
 
 /// Returns the integer in a key, or 0.

@@ -156,7 +156,7 @@ impl Run {
         for _ in 0..10 {
             let (id, is_granted) = self.start();
             self.settle();
-            let expected = (!is_granted).then(|| RouterError::Rejected(Rejection::NotPermitted));
+            let expected = (!is_granted).then_some(RouterError::Rejected(Rejection::NotPermitted));
             assert_eq!(self.results[&id].clone().err(), expected);
         }
         self.check_effects()

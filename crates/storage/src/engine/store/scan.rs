@@ -563,7 +563,7 @@ mod tests {
                     1 => store.tick(ts(horizon_us)),
                     2 | 3 if seed % 4 > 0 => drop(store.engine.evict(KEYS as usize)),
                     4 if !store.engine.status().is_in_memory => {
-                        store.load(span(&mut random)).unwrap()
+                        store.load(span(&mut random)).unwrap();
                     }
                     _ => store.engine.collect(ts(horizon_us), random.usize(..200)),
                 }
