@@ -132,7 +132,7 @@ fn store(criterion: &mut Criterion) {
         assert!(black_box(store.newest(&key(number))).is_some_and(|found| found.value.is_some()));
     });
     // All keys exist by then, also if a filter has left the writes out.
-    let at_ts = store.horizon_ts().max(Timestamp::from_physical_us(KEYS));
+    let at_ts = store.watermark_ts().max(Timestamp::from_physical_us(KEYS));
     measure(criterion, "store/a read of the past", 1, |number| {
         assert!(black_box(store.get(&key(number), at_ts)).is_ok_and(|found| found.is_some()));
     });

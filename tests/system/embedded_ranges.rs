@@ -242,7 +242,7 @@ fn ranges_split_by_size_and_merge_once_they_are_empty() {
     let (database, db) = with_thresholds(Thresholds { split_bytes: 4 << 20, ..Default::default() });
     fill(&db);
     wait_until(|| shards(&db).contains(&1));
-    // No successor needs a write before it answers immediate reads.
+    // No child needs a write before it answers immediate reads.
     wait_until(|| {
         [b"a/", b"z/"].iter().all(|it| database.get(*it, ReadKind::Latest, true).is_some())
     });

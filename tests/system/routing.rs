@@ -9,7 +9,7 @@ use std::{
 use bytes::BytesMut;
 use palisade_client::{Client, ClientError, ClientOptions, Commit, Expected, Rejection};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
-use palisade_map::{Change, MAP_PAGE_BYTES, Predecessor, RangeMap};
+use palisade_map::{Change, MAP_PAGE_BYTES, Parent, RangeMap};
 use palisade_wire::{
     ClientHello, Encode, Frame, FrameDecoder, FrameKind, Operation, Refusal, Request, ShardId,
     decode_exact, write_frame,
@@ -24,8 +24,8 @@ async fn split_or_merge(admin: &Client) {
     let fetch = async || admin.internal().fetch_topology().await.unwrap().ranges;
     let change = |map: &RangeMap| {
         let ends = [b"a", b"z"].map(|key| map.find(key));
-        let ranges = ends.map(|it| Predecessor { range: it.range, version: it.version });
-        let (Predecessor { range, version }, shard) = (ranges[0], ShardId(0));
+        let ranges = ends.map(|it| Parent { range: it.range, version: it.version });
+        let (Parent { range, version }, shard) = (ranges[0], ShardId(0));
         if ranges[0] != ranges[1] {
             return Change::Merge { ranges, shard };
         }

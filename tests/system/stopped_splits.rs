@@ -8,7 +8,7 @@ use std::{
 
 use palisade::{Client, Commit};
 use palisade_cluster::{Cluster, ClusterOptions};
-use palisade_map::{Change, Predecessor};
+use palisade_map::{Change, Parent};
 use palisade_wire::ShardId;
 
 use crate::support::{
@@ -40,8 +40,8 @@ async fn reshape(client: &Client, key: &[u8], shards: Option<[u16; 2]>) {
             return;
         }
         let both = [map.find_before(Some(key)), map.find(key)];
-        let ranges = both.map(|it| Predecessor { range: it.range, version: it.version });
-        let Predecessor { range, version } = ranges[1];
+        let ranges = both.map(|it| Parent { range: it.range, version: it.version });
+        let Parent { range, version } = ranges[1];
         let change = match shards.map(|shards| shards.map(ShardId)) {
             Some(shards) => {
                 Change::Split { range, version, key: key.to_vec(), shards, is_chosen: true }
@@ -56,7 +56,7 @@ async fn reshape(client: &Client, key: &[u8], shards: Option<[u16; 2]>) {
 }
 
 #[test]
-fn backup_of_a_killed_cluster_has_the_rows_of_all_successors() {
+fn backup_of_a_killed_cluster_has_the_rows_of_all_children() {
     run(async {
         let (mut cluster, client) = start(3).await;
         reshape(&client, b"\xc0", Some([1, 0])).await;
@@ -87,12 +87,12 @@ async fn split_node() -> (Cluster, Rows) {
 }
 
 #[test]
-fn repair_finds_successors_without_range_0() {
+fn repair_finds_children_without_range_0() {
     repair_without_shard(0, "from \"\" below \"m\"");
 }
 
 #[test]
-fn repair_reports_successors_whose_shard_is_lost() {
+fn repair_reports_children_whose_shard_is_lost() {
     repair_without_shard(1, "from \"m\" below \"\\xc0\"");
 }
 

@@ -22,11 +22,11 @@ pub use placement::{
     Balance, HeadBalance, KeyPattern, LEADERSHIP_PATIENCE_US, LoadReport, Planner, PlannerFault,
     Proposal, REPORTED_RANGES, RangeLoad, RequestSample, ResizeFault, Thresholds,
 };
-pub use plan_progress::{FeedProgress, PlanProgress};
+pub use plan_progress::{CatchUpProgress, PlanProgress};
 pub use recovery::{
     Assembly, Chunk, Holding, Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery,
     RecoveryCall, RecoveryError, RecoveryPlan, RecoveryRequest, RecoveryResponder, RecoveryStep,
-    Remnant, ReplicaSurvey, Survey, continuing_ranges,
+    ReplicaSurvey, Survey, SurvivingReplica, continuing_ranges,
 };
 pub use repair::{Finding, RangeReport, Repairs, ShardReport};
 pub use usage::RangeUsage;

@@ -1,4 +1,4 @@
-//! Takes the plans of splits and merges to their end, by what their predecessors report.
+//! Takes the plans of splits and merges to their end, by what their parents report.
 //!
 //! Only the leader of the control plane's range keeps this state. Reports are repeated, so a new
 //! leader continues where the last one stopped.
@@ -14,7 +14,7 @@ use crate::Reason;
 /// A plan fails if one of its replicas does not report for this long, in microseconds.
 const SILENCE_US: u64 = 3_000_000;
 
-/// A plan fails if its predecessors take this long to drain and to seal, in microseconds. Sealed
+/// A plan fails if its parents take this long to drain and to seal, in microseconds. Sealed
 /// ranges serve nothing meanwhile.
 const SEALING_US: u64 = 600_000;
 
@@ -24,20 +24,20 @@ const ROUND_TRIPS: u64 = 12;
 /// Interval between two proposals of the same change, in microseconds.
 const PROPOSAL_US: u64 = 100_000;
 
-/// How far the shadows have come that one replica of a predecessor feeds.
+/// How far the pending children of one replica of a parent have caught up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FeedProgress {
+pub enum CatchUpProgress {
     /// They lack data.
     Copying,
-    /// They follow the predecessor closely.
+    /// They follow the parent closely.
     Following,
-    /// They durably hold everything up to a seal of the predecessor.
+    /// They durably hold everything up to a seal of the parent.
     Sealed {
         /// The index and the term of that seal.
         seal: (u64, u64),
-        /// The index of the shadows' own seal.
-        shadow_index: u64,
-        /// True if this replica knows that no leader can replace the predecessor's seal.
+        /// The index of the pending children' own seal.
+        child_index: u64,
+        /// True if this replica knows that no leader can replace the parent's seal.
         is_final: bool,
         /// True at the leader or the head.
         leads: bool,
@@ -58,8 +58,8 @@ pub struct PlanProgress {
 struct Reports {
     /// Whether the plan was sealing at the last look, and since when it has been in that stage.
     stage: Option<(bool, u64)>,
-    /// The last report of each predecessor on each node, with its arrival time.
-    feeds: BTreeMap<(RangeId, NodeId), (u64, FeedProgress)>,
+    /// The last report of each parent on each node, with its arrival time.
+    streams: BTreeMap<(RangeId, NodeId), (u64, CatchUpProgress)>,
     /// The last proposal, with its time.
     proposed: Option<(Change, u64)>,
 }
@@ -70,16 +70,16 @@ impl PlanProgress {
         Self { round_trip_us, ..Self::default() }
     }
 
-    /// Takes in what the replica of a predecessor on a node reports about a plan. Returns true
+    /// Takes in what the replica of a parent on a node reports about a plan. Returns true
     /// unless it repeats the last report.
     pub fn report(
         &mut self,
         plan: RangeId,
         from: (RangeId, NodeId),
-        progress: FeedProgress,
+        progress: CatchUpProgress,
         now_us: u64,
     ) -> bool {
-        let last = self.plans.entry(plan).or_default().feeds.insert(from, (now_us, progress));
+        let last = self.plans.entry(plan).or_default().streams.insert(from, (now_us, progress));
         last.is_none_or(|(_, last)| last != progress)
     }
 
@@ -123,16 +123,16 @@ impl Reports {
         }
         self.stage.take_if(|(is_sealing, _)| *is_sealing != plan.is_sealing);
         let (_, since_us) = *self.stage.get_or_insert((plan.is_sealing, now_us));
-        let mut feeds = Vec::new();
-        for known in plan.predecessors.iter().filter_map(|it| map.get(it.range)) {
+        let mut streams = Vec::new();
+        for known in plan.parents.iter().filter_map(|it| map.get(it.range)) {
             for node in known.members.iter().map(|member| member.node) {
-                let last = self.feeds.get(&(known.range, node)).copied();
-                match last.unwrap_or((since_us, FeedProgress::Copying)) {
-                    (_, FeedProgress::Failed(failure)) => return Err(failure),
+                let last = self.streams.get(&(known.range, node)).copied();
+                match last.unwrap_or((since_us, CatchUpProgress::Copying)) {
+                    (_, CatchUpProgress::Failed(failure)) => return Err(failure),
                     (at_us, progress)
                         if is_live(node) && now_us < at_us + SILENCE_US + slack_us =>
                     {
-                        feeds.push((known.range, node, progress));
+                        streams.push((known.range, node, progress));
                     }
                     _ => return Err(PlanFailure::Late),
                 }
@@ -140,10 +140,10 @@ impl Reports {
         }
         if !plan.is_sealing {
             let all_follow =
-                feeds.iter().all(|(.., progress)| *progress == FeedProgress::Following);
+                streams.iter().all(|(.., progress)| *progress == CatchUpProgress::Following);
             return Ok(all_follow.then_some(Change::SealPlan(plan.id())));
         }
-        match succession(plan, &feeds) {
+        match completion(plan, &streams) {
             None if since_us + SEALING_US + slack_us <= now_us => Err(PlanFailure::Late),
             change => Ok(change),
         }
@@ -157,15 +157,15 @@ impl Reports {
     }
 }
 
-/// Returns the change that completes a plan, if all its feeds have ended at final seals.
-fn succession(plan: &Plan, feeds: &[(RangeId, NodeId, FeedProgress)]) -> Option<Change> {
+/// Returns the change that completes a plan, if all its catch-up streams have ended at final seals.
+fn completion(plan: &Plan, streams: &[(RangeId, NodeId, CatchUpProgress)]) -> Option<Change> {
     let (mut seals, mut seal_index, mut leader) = (BTreeMap::new(), None, None);
-    for &(range, node, progress) in feeds {
-        let FeedProgress::Sealed { seal, shadow_index, is_final, leads } = progress else {
+    for &(range, node, progress) in streams {
+        let CatchUpProgress::Sealed { seal, child_index, is_final, leads } = progress else {
             return None;
         };
         let (first_seal, is_any_final) = seals.entry(range).or_insert((seal, false));
-        if *first_seal != seal || *seal_index.get_or_insert(shadow_index) != shadow_index {
+        if *first_seal != seal || *seal_index.get_or_insert(child_index) != child_index {
             return None;
         }
         *is_any_final |= is_final;
@@ -185,7 +185,7 @@ mod tests {
     const PLAN: RangeId = RangeId(3);
 
     /// Returns the decision about a sealing plan, `after_us` after its three replicas reported.
-    fn decision(reports: [FeedProgress; 3], after_us: u64) -> Option<Change> {
+    fn decision(reports: [CatchUpProgress; 3], after_us: u64) -> Option<Change> {
         let nodes = (0..3).map(NodeId).collect();
         let mut map = Bootstrap { nodes, shards: 2, ranges_per_mode: 1, only: None }.range_map();
         map.apply(&Change::ChangeShard { range: RangeId(1), version: 1, shard: ShardId(1) })
@@ -201,9 +201,9 @@ mod tests {
 
     #[test]
     fn plan_succeeds_only_if_all_replicas_end_at_one_final_seal() {
-        let sealed = |term, is_final| FeedProgress::Sealed {
+        let sealed = |term, is_final| CatchUpProgress::Sealed {
             seal: (7, term),
-            shadow_index: 11,
+            child_index: 11,
             is_final,
             leads: true,
         };
@@ -213,12 +213,12 @@ mod tests {
         for reports in [
             [follower; 3],
             [leader, follower, sealed(1, false)],
-            [leader, follower, FeedProgress::Following],
+            [leader, follower, CatchUpProgress::Following],
         ] {
             assert_eq!(decision(reports, 0), None);
             assert_eq!(decision(reports, SEALING_US), Some(Change::CancelPlan(PLAN)));
         }
-        let failed = FeedProgress::Failed(PlanFailure::Undecided);
+        let failed = CatchUpProgress::Failed(PlanFailure::Undecided);
         assert_eq!(decision([leader, follower, failed], 0), Some(Change::CancelPlan(PLAN)));
     }
 }

@@ -17,7 +17,7 @@ use palisade_wire::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{FeedProgress, Reason};
+use crate::{CatchUpProgress, Reason};
 
 /// How long reports of missing members are gathered, in microseconds. One network round trip is
 /// added. Heartbeats of different members cease at different times.
@@ -92,8 +92,8 @@ pub enum Finding {
     IsPlaced,
     /// The log of the range is sealed, and another mode can continue it so.
     IsSealed(Origin),
-    /// The replica feeds the successors of the plan with this id. From cluster version 20 on.
-    Feeds(RangeId, FeedProgress),
+    /// The replica streams to the children of the plan with this id. From cluster version 20 on.
+    CatchUp(RangeId, CatchUpProgress),
 }
 
 /// The ranges that are to be changed, as the leader of the control plane's range knows them.

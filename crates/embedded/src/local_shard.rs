@@ -264,7 +264,7 @@ impl LocalShard {
 
     /// Keeps rows in memory that a caller has read from tables.
     pub(crate) fn keep(&mut self, first: FirstKey<'_>, rows: &LoadedRows) {
-        // A successor ignores the rows of its predecessor: they are of another manifest.
+        // A child ignores the rows of its parent: they are of another manifest.
         let range = self.range_of(first);
         self.runtime.shard_mut().keep(range, rows);
     }

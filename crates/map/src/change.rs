@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::{
-    LayoutStep, MapUpdate, NodeLocation, Placement, Predecessor, RangeDescriptor, RangeMap,
+    LayoutStep, MapUpdate, NodeLocation, Parent, Placement, RangeDescriptor, RangeMap,
     ReplicaSetting,
 };
 
@@ -124,7 +124,7 @@ pub enum Change {
     /// Plans to merge two neighbours that have the same mode and the same nodes.
     Merge {
         /// The lower and the upper range, in their present versions.
-        ranges: [Predecessor; 2],
+        ranges: [Parent; 2],
         /// The shard of the merged range.
         shard: ShardId,
     },
@@ -149,18 +149,18 @@ pub enum Change {
     },
     /// Switches automatic splits, merges and moves by load on or off.
     SetAutomatic(bool),
-    /// Makes the predecessors of the plan with this id seal their logs.
+    /// Makes the parents of the plan with this id seal their logs.
     SealPlan(RangeId),
-    /// Replaces the sealed predecessors of a plan by its successors.
+    /// Replaces the sealed parents of a plan by its children.
     Succeed {
         /// The id of the plan.
         plan: RangeId,
-        /// The index of the seal that all shadows hold durably.
+        /// The index of the seal that all pending children hold durably.
         seal_index: u64,
-        /// The node that leads the first successor at first.
+        /// The node that leads the first child at first.
         leader: NodeId,
     },
-    /// Ends the plan with this id. Its predecessors continue.
+    /// Ends the plan with this id. Its parents continue.
     CancelPlan(RangeId),
     /// Sets a number of replicas. An administrator must have split at the bounds of a span.
     SetReplicas(ReplicaSetting),
@@ -293,14 +293,14 @@ impl RangeMap {
                     .ok_or(InvalidChange::Done);
             }
             Change::Split { range, version, ref key, shards, is_chosen } => {
-                return self.split(Predecessor { range, version }, key, shards, is_chosen);
+                return self.split(Parent { range, version }, key, shards, is_chosen);
             }
             Change::Merge { ranges, shard } => return self.merge(ranges, shard),
             Change::ChangeShard { range, version, shard } => {
-                return self.change_shard(Predecessor { range, version }, shard);
+                return self.change_shard(Parent { range, version }, shard);
             }
             Change::SetHead { range, version, head } => {
-                return self.set_head(Predecessor { range, version }, head);
+                return self.set_head(Parent { range, version }, head);
             }
             Change::SetAutomatic(is_on) => {
                 return Ok(self.step(LayoutStep::Automatic(is_on), Vec::new()));

@@ -77,9 +77,9 @@ impl RangeDescriptor {
         }
     }
 
-    /// Returns the descriptor of a successor's replica before the range map has the range. Its
+    /// Returns the descriptor of a child's replica before the range map has the range. Its
     /// first generation is a Raft group that never elects.
-    pub fn of_shadow(range: RangeId, bounds: &Span, at: PeerAddress) -> Self {
+    pub fn of_pending_child(range: RangeId, bounds: &Span, at: PeerAddress) -> Self {
         Self::first((range, Mode::Raft), keys_of(bounds), vec![at])
     }
 

@@ -10,7 +10,7 @@ use palisade_wire::{Mode, NodeId, PeerAddress, RangeId, ShardId, Span};
 use thiserror::Error;
 
 use crate::{
-    Change, InvalidReplicas, Placement, Predecessor, RangeDescriptor, RangeMap, ReplicaSetting,
+    Change, InvalidReplicas, Parent, Placement, RangeDescriptor, RangeMap, ReplicaSetting,
     ReplicaTargets,
 };
 
@@ -106,7 +106,7 @@ pub fn merge_or_move(map: &RangeMap, stays: &RangeDescriptor, joins: &RangeDescr
     let is_shared = |at: &PeerAddress| joins.members.iter().any(|other| other.node == at.node);
     if stays.members.len() == joins.members.len() && stays.members.iter().all(is_shared) {
         let in_order = if stays.start < joins.start { [stays, joins] } else { [joins, stays] };
-        let ranges = in_order.map(|it| Predecessor { range: it.range, version: it.version });
+        let ranges = in_order.map(|it| Parent { range: it.range, version: it.version });
         return Change::Merge { ranges, shard: stays.shard() };
     }
     let RangeDescriptor { range, version, .. } = *joins;

@@ -74,9 +74,9 @@ impl From<EncodedPolicy> for Policy {
 pub enum LayoutStep {
     /// A plan begins.
     Planned(Plan),
-    /// The predecessors of a plan are to seal their logs.
+    /// The parents of a plan are to seal their logs.
     Sealing(RangeId),
-    /// The successors of a plan replace its predecessors.
+    /// The children of a plan replace its parents.
     Succeeded(RangeId),
     /// A plan has failed.
     Cancelled(RangeId),
@@ -143,7 +143,7 @@ impl Layout {
         &self.plans
     }
 
-    /// Returns the plan in which a range is a predecessor or a successor.
+    /// Returns the plan in which a range is a parent or a child.
     pub fn plan_of(&self, range: RangeId) -> Option<&Plan> {
         self.plans.iter().find(|plan| plan.ranges().any(|other| other == range))
     }
@@ -228,14 +228,14 @@ impl Layout {
         self.number += 1;
         match *step {
             LayoutStep::Planned(ref plan) => {
-                self.next_id.0 += plan.successors.len() as u32;
+                self.next_id.0 += plan.children.len() as u32;
                 self.plans.push(plan.clone());
             }
             LayoutStep::Sealing(id) => {
                 let at = self.position(id);
                 self.plans[at].is_sealing = true;
                 self.plans[at]
-                    .predecessors
+                    .parents
                     .iter_mut()
                     .for_each(|it| it.version = it.version.saturating_add(1));
             }
@@ -246,7 +246,7 @@ impl Layout {
             LayoutStep::Cancelled(id) => {
                 let plan = self.plans.remove(self.position(id));
                 if plan.is_sealing {
-                    self.resuming.extend(plan.predecessors.iter().map(|it| (it.range, None)));
+                    self.resuming.extend(plan.parents.iter().map(|it| (it.range, None)));
                 }
             }
             LayoutStep::Reordering(range, head) => drop(self.resuming.insert(range, Some(head))),
@@ -265,7 +265,7 @@ impl Layout {
 
     /// Remembers the key of a split that was chosen, and forgets the one that a merge has removed.
     fn update_chosen_keys(&mut self, plan: &Plan) {
-        match &plan.successors[..] {
+        match &plan.children[..] {
             [_, upper] if plan.is_chosen => drop(self.chosen_keys.insert(upper.start.clone())),
             [only] => {
                 let above =

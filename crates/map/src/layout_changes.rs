@@ -5,21 +5,21 @@ use std::collections::BTreeSet;
 use palisade_wire::{MAX_KEY_BYTES, Mode, NodeId, PeerAddress, RangeId, ShardId};
 
 use crate::{
-    InvalidChange, LayoutStep, LayoutUpdate, MAX_RANGES, MapUpdate, Plan, Predecessor,
-    RangeDescriptor, RangeMap, ReplicaSetting, Successor,
+    Child, InvalidChange, LayoutStep, LayoutUpdate, MAX_RANGES, MapUpdate, Parent, Plan,
+    RangeDescriptor, RangeMap, ReplicaSetting,
 };
 
 type Applied = Result<MapUpdate, InvalidChange>;
 
 impl RangeMap {
-    /// Returns true if no predecessor of a plan has changed since it was made.
+    /// Returns true if no parent of a plan has changed since it was made.
     pub fn is_current(&self, plan: &Plan) -> bool {
-        plan.predecessors.iter().all(|it| self.in_version(it.range, it.version).is_ok())
+        plan.parents.iter().all(|it| self.in_version(it.range, it.version).is_ok())
     }
 
     pub(crate) fn split(
         &mut self,
-        range: Predecessor,
+        range: Parent,
         key: &[u8],
         shards: [ShardId; 2],
         is_chosen: bool,
@@ -30,7 +30,7 @@ impl RangeMap {
             return Err(InvalidChange::InvalidKey);
         }
         if known.start != key {
-            let splits = self.layout().plans().iter().filter(|plan| plan.successors.len() > 1);
+            let splits = self.layout().plans().iter().filter(|plan| plan.children.len() > 1);
             if self.ranges()[1..].len() + splits.count() >= MAX_RANGES {
                 return Err(InvalidChange::TooManyRanges);
             }
@@ -44,7 +44,7 @@ impl RangeMap {
         }
     }
 
-    pub(crate) fn merge(&mut self, ranges: [Predecessor; 2], shard: ShardId) -> Applied {
+    pub(crate) fn merge(&mut self, ranges: [Parent; 2], shard: ShardId) -> Applied {
         let (lower, upper) = (self.at_rest(ranges[0])?, self.at_rest(ranges[1])?);
         let nodes =
             |it: &RangeDescriptor| it.members.iter().map(|at| at.node).collect::<BTreeSet<_>>();
@@ -68,7 +68,7 @@ impl RangeMap {
         self.plan(&ranges, &[(lower.start.clone(), shard)], false)
     }
 
-    pub(crate) fn change_shard(&mut self, range: Predecessor, shard: ShardId) -> Applied {
+    pub(crate) fn change_shard(&mut self, range: Parent, shard: ShardId) -> Applied {
         let known = self.at_rest(range)?;
         if known.shard() == shard {
             return Err(InvalidChange::Done);
@@ -76,7 +76,7 @@ impl RangeMap {
         self.plan(&[range], &[(known.start.clone(), shard)], false)
     }
 
-    pub(crate) fn set_head(&mut self, range: Predecessor, head: NodeId) -> Applied {
+    pub(crate) fn set_head(&mut self, range: Parent, head: NodeId) -> Applied {
         let chain = self.at_rest(range)?;
         match chain.members.iter().position(|member| member.node == head) {
             _ if chain.mode != Mode::Chain => Err(InvalidChange::OtherMode),
@@ -92,8 +92,8 @@ impl RangeMap {
     pub(crate) fn set_replicas(&mut self, setting: &ReplicaSetting) -> Applied {
         let layout = self.layout();
         let stays_split = |key: &[u8]| {
-            let mut successors = layout.plans().iter().flat_map(|plan| &plan.successors);
-            layout.is_chosen(key) && !successors.any(|it| it.start != key && it.bounds().holds(key))
+            let mut children = layout.plans().iter().flat_map(|plan| &plan.children);
+            layout.is_chosen(key) && !children.any(|it| it.start != key && it.bounds().holds(key))
         };
         let (start, end) = setting.keys();
         if start.len().max(end.map_or(0, <[u8]>::len)) > MAX_KEY_BYTES {
@@ -110,14 +110,14 @@ impl RangeMap {
         Ok(self.step(LayoutStep::Replicas(setting.clone()), Vec::new()))
     }
 
-    /// Records a plan whose successors begin at the keys of `parts`, on their shards.
+    /// Records a plan whose children begin at the keys of `parts`, on their shards.
     fn plan(
         &mut self,
-        predecessors: &[Predecessor],
+        parents: &[Parent],
         parts: &[(Vec<u8>, ShardId)],
         is_chosen: bool,
     ) -> Applied {
-        let known = predecessors.iter().map(|it| self.at_rest(*it).cloned());
+        let known = parents.iter().map(|it| self.at_rest(*it).cloned());
         let known: Vec<_> = known.collect::<Result<_, _>>()?;
         if !known.iter().all(RangeDescriptor::has_generations_for_plan) {
             return Err(InvalidChange::NoGenerations);
@@ -130,10 +130,10 @@ impl RangeMap {
         let ends = ends.chain(known.last().map(|last| last.end.clone()));
         let ids = (0..).map(|number| RangeId(self.layout().next_id().0.saturating_add(number)));
         let parts = parts.iter().cloned().zip(ends).zip(ids);
-        let successors =
-            parts.map(|(((start, shard), end), range)| Successor { range, shard, start, end });
-        let (predecessors, successors) = (predecessors.to_vec(), successors.collect());
-        let plan = Plan { predecessors, successors, is_chosen, is_sealing: false };
+        let children =
+            parts.map(|(((start, shard), end), range)| Child { range, shard, start, end });
+        let (parents, children) = (parents.to_vec(), children.collect());
+        let plan = Plan { parents, children, is_chosen, is_sealing: false };
         if !self.layout().admits(&plan) {
             return Err(InvalidChange::NotNow);
         }
@@ -141,17 +141,17 @@ impl RangeMap {
     }
 
     pub(crate) fn seal_plan(&mut self, id: RangeId) -> Applied {
-        let (_, predecessors) = self.current_plan(id, false)?;
-        Ok(self.step(LayoutStep::Sealing(id), predecessors.into_iter().map(switching).collect()))
+        let (_, parents) = self.current_plan(id, false)?;
+        Ok(self.step(LayoutStep::Sealing(id), parents.into_iter().map(switching).collect()))
     }
 
     pub(crate) fn succeed(&mut self, id: RangeId, seal_index: u64, leader: NodeId) -> Applied {
-        let (plan, predecessors) = self.current_plan(id, true)?;
-        let mut merged = predecessors[0].clone();
-        predecessors[1..].iter().for_each(|it| merged.placement.add_learners_of(&it.placement));
+        let (plan, parents) = self.current_plan(id, true)?;
+        let mut merged = parents[0].clone();
+        parents[1..].iter().for_each(|it| merged.placement.add_learners_of(&it.placement));
         // The second half of a split begins at the next node, which spreads the leaderships.
-        let first = predecessors[0].members.iter().position(|member| member.node == leader);
-        let numbered = plan.successors.iter().zip(first.unwrap_or(0)..);
+        let first = parents[0].members.iter().position(|member| member.node == leader);
+        let numbered = plan.children.iter().zip(first.unwrap_or(0)..);
         let begun = numbered.map(|(it, first)| it.begun(&merged, first, seal_index));
         Ok(self.step(LayoutStep::Succeeded(id), begun.collect()))
     }
@@ -161,7 +161,7 @@ impl RangeMap {
         Ok(self.step(LayoutStep::Cancelled(id), Vec::new()))
     }
 
-    /// Returns a plan that is in a stage, with its predecessors.
+    /// Returns a plan that is in a stage, with its parents.
     fn current_plan(
         &self,
         id: RangeId,
@@ -169,14 +169,14 @@ impl RangeMap {
     ) -> Result<(&Plan, Vec<&RangeDescriptor>), InvalidChange> {
         let plan = self.layout().plan(id).filter(|plan| plan.is_sealing == is_sealing);
         let plan = plan.ok_or(InvalidChange::Done)?;
-        let known = plan.predecessors.iter().map(|it| self.in_version(it.range, it.version));
+        let known = plan.parents.iter().map(|it| self.in_version(it.range, it.version));
         Ok((plan, known.collect::<Result<_, _>>()?))
     }
 
     /// Returns a range that can be sealed: it has all replicas, and no change is in progress.
     fn at_rest(
         &self,
-        Predecessor { range, version }: Predecessor,
+        Parent { range, version }: Parent,
     ) -> Result<&RangeDescriptor, InvalidChange> {
         let known = self.in_version(range, version)?;
         if range == RangeId::CONTROL {
@@ -226,7 +226,7 @@ mod tests {
     fn merge(map: &RangeMap, key: &[u8]) -> Change {
         let both = [map.find_before(Some(key)), map.find(key)];
         Change::Merge {
-            ranges: both.map(|it| Predecessor { range: it.range, version: it.version }),
+            ranges: both.map(|it| Parent { range: it.range, version: it.version }),
             shard: ShardId(0),
         }
     }

@@ -50,7 +50,7 @@ pub use health::Health;
 pub use layout::{Layout, LayoutStep, LayoutUpdate, MAX_PLANS};
 pub use node::{MAX_SHARDS, NodeDescriptor, NodeLocation, NodeSize};
 pub use placement::Placement;
-pub use plan::{Plan, PlanFailure, Predecessor, SHADOW_TERM, Successor};
+pub use plan::{Child, PENDING_CHILD_TERM, Parent, Plan, PlanFailure};
 pub use range_map::RangeMap;
 pub use replica_count::{InvalidReplicas, REPLICAS, ReplicaCount};
 pub use replica_settings::{ReplicaSetting, ReplicaSettings};

@@ -21,8 +21,8 @@ impl RangeMap {
     pub fn pending_change(&self, known: &RangeDescriptor) -> Option<&'static str> {
         match self.layout().plan_of(known.range) {
             _ if self.changes_mode(known) => Some("changes its mode"),
-            Some(plan) if plan.successors.len() > 1 => Some("splits"),
-            Some(plan) if plan.predecessors.len() > 1 => Some("merges"),
+            Some(plan) if plan.children.len() > 1 => Some("splits"),
+            Some(plan) if plan.parents.len() > 1 => Some("merges"),
             Some(_) => Some("changes its shard"),
             None => known.is_switching.then_some("resumes"),
         }

@@ -2,7 +2,7 @@
 
 use palisade_wire::{Generation, Mode, Origin, PeerAddress, RangeId, ShardId, Span, WireError};
 
-use crate::{MapUpdate, RangeDescriptor, RangeMap, Successor, descriptor::keys_of};
+use crate::{Child, MapUpdate, RangeDescriptor, RangeMap, descriptor::keys_of};
 
 /// A recovery sets versions to their generation times `2^VERSION_SHIFT`. That is above the versions
 /// which only the lost nodes and their clients know.
@@ -47,7 +47,7 @@ impl RangeDescriptor {
     }
 
     /// Returns true if the range may seal its log for another head or mode. That ends earlier than
-    /// plans do, whose successors begin with all generations.
+    /// plans do, whose children begin with all generations.
     pub fn has_generations_to_switch(&self) -> bool {
         self.resumes_within_quarters(2)
     }
@@ -76,7 +76,7 @@ impl RangeDescriptor {
     /// Returns a [stand-in](Self::stand_in) on the shards of a number.
     pub fn stand_in_on(&self, shard: ShardId, range: RangeId, bounds: &Span) -> Self {
         let (start, end) = keys_of(bounds);
-        Successor { range, shard, start, end }.begun(self, 0, 0)
+        Child { range, shard, start, end }.begun(self, 0, 0)
     }
 
     /// Returns the descriptor of a halted replica: a Raft group without members, in the generation

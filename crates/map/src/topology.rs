@@ -38,7 +38,7 @@ impl RangeMap {
     /// Returns true while no range of the cluster's first map is retired. A client of version 19
     /// follows only such a map, and no view.
     pub fn has_first_ranges(&self) -> bool {
-        // A successor's id is above the position of every range of the first map.
+        // A child's id is above the position of every range of the first map.
         !self.is_view() && self.ranges().iter().zip(0..).all(|(known, at)| known.range.0 == at)
     }
 

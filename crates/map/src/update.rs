@@ -91,7 +91,7 @@ impl RangeMap {
             LayoutStep::Planned(ref plan) => self.fits(plan) && layout.admits(plan),
             LayoutStep::Sealing(id) | LayoutStep::Cancelled(id) => layout.plan(id).is_some(),
             LayoutStep::Succeeded(id) => layout.plan(id).is_some_and(|plan| {
-                let planned = plan.successors.iter().map(|it| (it.range, &it.start, &it.end));
+                let planned = plan.children.iter().map(|it| (it.range, &it.start, &it.end));
                 planned.eq(update.ranges.iter().map(|it| (it.range, &it.start, &it.end)))
             }),
             LayoutStep::Reordering(..)
@@ -157,7 +157,7 @@ impl RangeMap {
         match update.step {
             LayoutStep::Succeeded(id) => {
                 let plan = self.layout().plan(id).expect("the plan exists");
-                self.retire(&plan.predecessors.clone(), &update.ranges);
+                self.retire(&plan.parents.clone(), &update.ranges);
             }
             _ => self.install_ranges(&update.ranges),
         }

@@ -85,7 +85,7 @@ impl Directory {
     /// Checks that a map has all splits and merges that have taken effect here.
     pub(crate) fn check_not_ahead_of(&self, map: &RangeMap) -> Result<(), SalvageError> {
         let has_later_range = |StoppedShard { log, .. }: &StoppedShard| {
-            let ranges = log.successors().map(|(range, _)| range);
+            let ranges = log.children().map(|(range, _)| range);
             let later = ranges.filter(|it| map.get(*it).is_none() && !map.is_retired(*it));
             let mut terms = later.filter_map(|range| Some(log.group(range)?.last_entry().0));
             terms.any(|term| Generation::of(term) > Generation::default())

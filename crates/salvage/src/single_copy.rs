@@ -1,11 +1,11 @@
 //! Reads the ranges of a single copy whose layout has changed.
 //!
 //! With whole logs, range 0 names the ranges. Otherwise it may have lost splits and merges, or a
-//! successor may have lost its records, so the ranges follow from the replicas that are left.
+//! child may have lost its records, so the ranges follow from the replicas that are left.
 
 use std::collections::BTreeMap;
 
-use palisade_control::{Holding, Remnant, continuing_ranges};
+use palisade_control::{Holding, SurvivingReplica, continuing_ranges};
 use palisade_map::{RangeDescriptor, RangeMap};
 use palisade_replication::RecoveredGroup;
 use palisade_shard::{Cut, StoppedRange};
@@ -18,8 +18,8 @@ const SKIPPED: u32 = 1 << 20;
 
 /// Returns true if a directory shows any step of the layout. `map` is that of its range 0.
 pub(crate) fn has_layout(directory: &Directory, map: &RangeMap) -> bool {
-    let mut successors = directory.shards.iter().flat_map(|shard| shard.log.successors());
-    map.layout().number().max(directory.layout_floor()) > 0 || successors.next().is_some()
+    let mut children = directory.shards.iter().flat_map(|shard| shard.log.children());
+    map.layout().number().max(directory.layout_floor()) > 0 || children.next().is_some()
 }
 
 /// Returns range 0 and all other ranges. Range 0 has a map of these ranges, without plans.
@@ -28,8 +28,8 @@ pub(crate) fn read_ranges(
     map: &RangeMap,
     first: &RangeMap,
 ) -> Result<Vec<StoppedRange>, SalvageError> {
-    let successors = directory.shards.iter().flat_map(|shard| shard.log.successors());
-    let highest = successors.map(|(range, _)| range).fold(map.layout().next_id(), RangeId::max);
+    let children = directory.shards.iter().flat_map(|shard| shard.log.children());
+    let highest = children.map(|(range, _)| range).fold(map.layout().next_id(), RangeId::max);
     let copy =
         SingleCopy { directory, map, first, first_new: RangeId(highest.0.saturating_add(SKIPPED)) };
     let mut ranges = vec![directory.range(&map.ranges()[0], first)?];
@@ -65,14 +65,14 @@ impl SingleCopy<'_> {
 
     /// Returns the ranges that continue after the damage `flaw` of some log.
     fn remaining_ranges(&self, flaw: &str) -> Result<Vec<StoppedRange>, SalvageError> {
-        let (mut found, mut remnants) = (BTreeMap::new(), Vec::new());
+        let (mut found, mut surviving_replicas) = (BTreeMap::new(), Vec::new());
         for descriptor in self.replicas() {
             let (log, range) = (&self.directory.shard_of(&descriptor).log, descriptor.range);
             let holding = log.holding(range, self.first);
             if holding > Holding::Nothing {
                 // The keys of a sealed range may have continued in the damaged log.
                 let read = self.read(&descriptor, flaw, log.is_sealed(range))?;
-                remnants.push(Remnant {
+                surviving_replicas.push(SurvivingReplica {
                     range,
                     bounds: descriptor.bounds(),
                     holding,
@@ -81,7 +81,7 @@ impl SingleCopy<'_> {
                 found.insert(range, read);
             }
         }
-        let parts = continuing_ranges(remnants, self.map).into_iter().zip(0..);
+        let parts = continuing_ranges(surviving_replicas, self.map).into_iter().zip(0..);
         let ranges = parts.map(|((bounds, range), number)| {
             let known = self.map.find(&bounds.begin);
             match range {
@@ -103,11 +103,11 @@ impl SingleCopy<'_> {
         let mut all: BTreeMap<_, _> = mapped.map(|it| (it.range, it.clone())).collect();
         for (stopped, shard) in self.directory.shards.iter().zip((0..).map(ShardId)) {
             let at = PeerAddress { shard, ..self.map.ranges()[0].members[0] };
-            for (range, bounds) in stopped.log.successors() {
+            for (range, bounds) in stopped.log.children() {
                 let (term, _) = stopped.log.group(range).map_or((0, 0), RecoveredGroup::last_entry);
-                let mut shadow = RangeDescriptor::of_shadow(range, bounds, at);
-                shadow.mode = shadow.mode_in(Generation::of(term));
-                all.entry(range).or_insert_with(|| shadow.stand_in(range, bounds));
+                let mut pending_child = RangeDescriptor::of_pending_child(range, bounds, at);
+                pending_child.mode = pending_child.mode_in(Generation::of(term));
+                all.entry(range).or_insert_with(|| pending_child.stand_in(range, bounds));
             }
         }
         all.into_values().collect()

@@ -94,23 +94,23 @@ pub enum TestFault {
     SurveyOnlyCommitted,
     /// A restart forgets which nodes were removed.
     ForgetFence,
-    /// A shadow does not receive the last write of each commit.
-    ShadowMissesWrite,
-    /// Successors do not inherit the outcomes of commits.
+    /// A pending child does not receive the last write of each commit.
+    PendingChildMissesWrite,
+    /// Children do not inherit the outcomes of commits.
     SucceedWithoutOutcomes,
     /// A range retires although it has prepared transactions.
     RetirePrepared,
     /// A range retires although participants may lack its decisions.
     RetireDecided,
-    /// A shadow acknowledges its seal before that is durable.
-    UnsyncedShadow,
-    /// A merged range continues from the lower timestamp of its predecessors' seals.
+    /// A pending child acknowledges its seal before that is durable.
+    UnsyncedPendingChild,
+    /// A merged range continues from the lower timestamp of its parents' seals.
     LowerSeal,
-    /// The sealed predecessors of a cancelled plan do not resume.
+    /// The sealed parents of a cancelled plan do not resume.
     NoResumption,
     /// A restart forgets which replicas have retired.
     ReviveRetired,
-    /// A sealed shadow founds its group before range 0 has decided the plan.
+    /// A sealed pending child founds its group before range 0 has decided the plan.
     EarlyFounder,
     /// A coordinator's part that comes last commits although its conditions are false.
     UncheckedLastPart,
@@ -136,8 +136,8 @@ pub enum TestFault {
     InheritedPolicyTrust,
     /// Snapshots and checkpoints leave out the change feeds.
     ForgetChangeFeeds,
-    /// A shadow does not hold its history before it has the records of the change feeds.
-    ShadowWithoutHold,
+    /// A pending child does not hold its history before it has the records of the change feeds.
+    PendingChildWithoutHold,
     /// The record of a received snapshot leaves out the history that change feeds hold.
     ReceiveWithoutHold,
     /// A replica that can't take a checkpoint for a snapshot sends its rows without the history.
@@ -150,7 +150,7 @@ pub enum TestFault {
     InheritOneOfBatch,
     /// Messages between ranges are bundled before the cluster has that version.
     EarlyBundles,
-    /// A shadow receives the writes of a batch with one timestamp.
+    /// A pending child receives the writes of a batch with one timestamp.
     MergeFedBatches,
     /// A commit without locks takes effect after its deadline.
     LateUnlockedCommits,
@@ -162,7 +162,7 @@ pub enum TestFault {
     ForgetReadLeases,
     /// Snapshots and checkpoints leave out the read leases.
     SnapshotWithoutReadLeases,
-    /// Successors do not inherit the read leases.
+    /// Children do not inherit the read leases.
     SucceedWithoutReadLeases,
     /// A read lease is granted although a writer holds the lock of its key, or waits for it.
     LeaseDespiteWriters,

@@ -64,7 +64,7 @@ pub use palisade_storage::{
 };
 pub use palisade_txn::TxnFault;
 pub use protocol::{
-    feed_messages::{FeedItem, FeedMessage},
+    catch_up_messages::{CatchUpItem, CatchUpMessage},
     messages::{
         Hello, PeerBody, PeerMessage, ResponsePiece, SafeTimeMessage, SnapshotMessage, StateSum,
         SumOf,

@@ -27,7 +27,7 @@ pub(crate) struct Recovery<'a> {
     /// True if the replica may have been there when the cluster was created.
     pub(crate) is_first: bool,
     /// True if the first map lacks the range.
-    pub(crate) is_successor: bool,
+    pub(crate) is_child: bool,
 }
 
 impl Recovery<'_> {
@@ -43,7 +43,7 @@ impl Recovery<'_> {
         random: &mut fastrand::Rng,
         now_us: u64,
     ) -> Result<Box<Replica>, ShardError> {
-        let Self { descriptor, ranges, recovered, departure, is_first, is_successor } = self;
+        let Self { descriptor, ranges, recovered, departure, is_first, is_child } = self;
         let mut recovered = recovered.unwrap_or_default();
         let is_control = descriptor.range == RangeId::CONTROL;
         let of_engine = config.of_engine(descriptor.range);
@@ -54,7 +54,7 @@ impl Recovery<'_> {
         };
         if let RangeState::Data(data) = &mut built.state {
             let generation = descriptor.generation().max(recovered.generation());
-            data.is_shadow |= is_successor && generation == Generation::default();
+            data.is_pending_child |= is_child && generation == Generation::default();
         }
         let mut logged_ts = built.last_ts;
         if !is_control {
@@ -74,7 +74,7 @@ impl Recovery<'_> {
             first_stream,
             first_token,
             logged_ts,
-            is_successor,
+            is_child,
         };
         Ok(Box::new(Replica::new(start, config)))
     }

@@ -1,7 +1,7 @@
 //! The replicas of a shard: which of them run in a turn, and their totals of log and memory.
 //!
 //! Invariants:
-//! - Each range in `touched`, `active`, `dozing`, `unticked` and `unfinished` has a replica.
+//! - Each range in `touched`, `active`, `quiescent`, `unticked` and `unfinished` has a replica.
 //! - The totals are the sums of the replicas' `counted_bytes`, `counted_memory` and `tally`.
 
 use std::{
@@ -34,8 +34,8 @@ use crate::{
 /// A tick reaches this many replicas, so that heartbeats and requests do not wait for all of them.
 const TICKED_REPLICAS: usize = 512;
 
-/// A tick also reaches this many dozing replicas.
-const TICKED_DOZERS: usize = 32;
+/// A tick also reaches this many quiescent replicas.
+const TICKED_QUIESCENT: usize = 32;
 
 /// Candidates in one round of ticks, if there are more than one tick reaches.
 const RETRIED_ELECTIONS: usize = 64;
@@ -48,9 +48,9 @@ pub(crate) struct Replicas {
     /// Replicas that need each tick.
     active: BTreeSet<RangeId>,
     /// Replicas of which only the engine needs ticks. Those in neither set cost nothing.
-    dozing: BTreeSet<RangeId>,
-    /// The dozing replica that was ticked last.
-    last_dozer: RangeId,
+    quiescent: BTreeSet<RangeId>,
+    /// The quiescent replica that was ticked last.
+    last_quiescent: RangeId,
     /// Replicas that the current round of ticks has not reached.
     unticked: BTreeSet<RangeId>,
     /// The last candidate in a round that left out others.
@@ -112,8 +112,8 @@ impl Replicas {
             replicas: RangeTable::new(replicas),
             touched: Touched::default(),
             active: BTreeSet::new(),
-            dozing: BTreeSet::new(),
-            last_dozer: RangeId::CONTROL,
+            quiescent: BTreeSet::new(),
+            last_quiescent: RangeId::CONTROL,
             unticked: BTreeSet::new(),
             last_candidate: RangeId::CONTROL,
             wakes_all: false,
@@ -263,7 +263,7 @@ impl Replicas {
 
     /// Returns the number of replicas that need ticks, also those that need only some.
     pub(crate) fn count_ticked(&self) -> usize {
-        self.active.len() + self.dozing.len()
+        self.active.len() + self.quiescent.len()
     }
 
     /// Returns the replicas that need each tick.
@@ -289,9 +289,9 @@ impl Replicas {
         }
         let ticked = iter::from_fn(|| self.unticked.pop_first()).take(TICKED_REPLICAS);
         ticked.for_each(|range| self.touched.insert(range));
-        for range in round_robin(&self.dozing, self.last_dozer).take(TICKED_DOZERS) {
+        for range in round_robin(&self.quiescent, self.last_quiescent).take(TICKED_QUIESCENT) {
             self.touched.insert(range);
-            self.last_dozer = range;
+            self.last_quiescent = range;
         }
         for range in [RangeId::CONTROL, self.last_checkpoint] {
             if wakes_all || self.active.contains(&range) {
@@ -374,13 +374,13 @@ impl Replicas {
         }
         if replica.wants_ticks(turn) {
             self.active.insert(range);
-            self.dozing.remove(&range);
+            self.quiescent.remove(&range);
         } else if replica.engine().ticks() != Ticks::None {
             self.active.remove(&range);
-            self.dozing.insert(range);
+            self.quiescent.insert(range);
         } else {
             self.active.remove(&range);
-            self.dozing.remove(&range);
+            self.quiescent.remove(&range);
             replica.group.shrink_effects();
         }
         outbox.collect(range, replica.group.last_unsynced(), turn);
@@ -533,8 +533,8 @@ impl Replicas {
         let replica = self.replicas.remove(range)?;
         let departure = replica.group.departure();
         self.touched.0.retain(|other| *other != range);
-        let Self { active, dozing, unticked, unfinished, .. } = self;
-        for ranges in [active, dozing, unticked, unfinished] {
+        let Self { active, quiescent, unticked, unfinished, .. } = self;
+        for ranges in [active, quiescent, unticked, unfinished] {
             ranges.remove(&range);
         }
         self.state.replace(replica.counted_bytes, 0);

@@ -13,7 +13,7 @@ use palisade_wire::{
 };
 
 use crate::{
-    FeedMessage,
+    CatchUpMessage,
     budget::Budget,
     config::{DamagedTable, StopError, UnreadableEntry},
     metrics::{Metrics, RejectionStorm, SlowRequest},
@@ -210,14 +210,14 @@ impl<'a> Turn<'a> {
         self.effects.addressed.push_back(Addressed { from_range, to_range, tries, message });
     }
 
-    /// Sends a message of a feed to the replica of a range on a shard of this node.
-    pub(crate) fn send_feed(
+    /// Sends a message of a catch-up stream to the replica of a range on a shard of this node.
+    pub(crate) fn send_catch_up(
         &mut self,
         (from_range, from): (RangeId, PeerAddress),
         (to_range, shard): (RangeId, ShardId),
-        message: FeedMessage,
+        message: CatchUpMessage,
     ) {
-        let (to, message) = (PeerAddress { shard, ..from }, RangeMessage::Feed(message));
+        let (to, message) = (PeerAddress { shard, ..from }, RangeMessage::CatchUp(message));
         self.effects.relays.push(RangeEnvelope::new((from, from_range), (to, to_range), message));
     }
 

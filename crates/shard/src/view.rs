@@ -27,10 +27,10 @@ impl<'a> ReplicaView<'a> {
         self.replica.descriptor.bounds()
     }
 
-    /// Returns true in a successor that has not applied all that it inherits. Its entries and its
+    /// Returns true in a child that has not applied all that it inherits. Its entries and its
     /// digest may differ from those on other nodes.
-    pub fn is_shadow(&self) -> bool {
-        self.replica.is_shadow()
+    pub fn is_pending_child(&self) -> bool {
+        self.replica.is_pending_child()
     }
 
     /// Returns the replication mode of the replica.

@@ -31,16 +31,16 @@ pub enum StorageFault {
     /// A record names the SSTables of the last two runs in the wrong order.
     SwapRuns,
     /// After a restart, reads below the timestamp of the flush are answered from its rows.
-    ForgetHorizon,
+    ForgetWatermark,
     /// A flush leaves out the writes of the history that are in no SSTable.
     ForgetOpenSegment,
     /// Reads of the history miss deletes of spans.
     IgnorePastSpans,
-    /// A history for old readers lacks the keys that changed between its base and the horizon.
+    /// A history for old readers lacks the keys that changed between its base and the GC watermark.
     SpillWithoutChanges,
     /// A history for old readers lacks the range tombstones of that time.
     SpillWithoutSpans,
-    /// The manifest of a successor shows the rows outside its bounds.
+    /// The manifest of a child shows the rows outside its bounds.
     KeepForeignRows,
     /// Reads of an inherited history return the writes outside the bounds.
     ReadForeignHistory,

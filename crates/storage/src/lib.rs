@@ -17,6 +17,7 @@
 //! Left out: the write-ahead log. After a restart, the owner decodes the last record, and applies
 //! the later writes again.
 
+mod clone;
 mod compaction;
 mod config;
 mod disk;
@@ -28,11 +29,11 @@ mod manifest;
 mod memtable;
 mod read;
 mod record;
-mod seed;
 mod sst;
 mod staged;
 mod watched;
 
+pub use clone::{CloneError, ClonePart, CloneTarget};
 pub use compaction::{Activity, Pace};
 pub use config::EngineConfig;
 pub use disk::{
@@ -60,6 +61,5 @@ pub use record::{
     BulkRows, BulkWriter, Export, Import, ImportError, RecordDecoder, RecordError, StoredData,
     StoredTable,
 };
-pub use seed::{SeedError, SeedPart, SeedTarget};
 pub use sst::{Compression, Damaged, INLINE_BYTES, NoSlot, TABLE_BYTES, TableFormat};
 pub use watched::NextWrite;

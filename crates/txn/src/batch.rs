@@ -2,7 +2,7 @@
 //!
 //! An entry has a fixed cost in the log, in messages and in the protocol, which exceeds that of a
 //! small put. So a leader proposes consecutive commands of one [kind](BatchKind) as one entry. A
-//! shadow inherits their writes as one entry too.
+//! pending child inherits their writes as one entry too.
 //!
 //! ```text
 //! batch     u64::MAX │ highest timestamp: u64 │ tag: u8 │ count: u16 │ command │ command │ …

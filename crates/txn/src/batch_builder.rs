@@ -57,7 +57,7 @@ impl<'a> Batchable<'a> {
     }
 
     /// Describes the `Resolve` that commits a part with these writes. They count as its own, as
-    /// it applies them, and passes them to the shadows of a split.
+    /// it applies them, and passes them to the pending children of a split.
     #[inline]
     pub fn resolve(writes: &'a Commit) -> Option<Self> {
         Self::part(BatchKind::Resolve, writes.bytes(), writes, &[])

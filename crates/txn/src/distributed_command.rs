@@ -92,7 +92,7 @@ pub enum Command {
     Forget(Vec<TxnId>),
     /// Begins or ends a restore of the range.
     MarkRestore(RestoreMark),
-    /// Applies writes of a predecessor to a range that has not begun. From cluster version 20 on.
+    /// Applies writes of a parent to a range that has not begun. From cluster version 20 on.
     InheritWrites {
         /// The timestamp of the writes. It may be below that of earlier entries.
         commit_ts: Timestamp,

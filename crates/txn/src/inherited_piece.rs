@@ -1,4 +1,4 @@
-//! A large value on its way from a predecessor to a shadow, in several entries.
+//! A large value on its way from a parent to a pending child, in several entries.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use palisade_wire::{
     Decode, Encode, MAX_CHUNKS, MAX_PIECE_BYTES, ROW_HEADER_BYTES, Reader, WireError, check_key,
 };
 
-/// A piece of a large value. The shadow stages each one, and writes the value with the last.
+/// A piece of a large value. The pending child stages each one, and writes the value with the last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InheritedPiece {
     /// The ids under which the earlier pieces are staged. Their end is the id of this one.

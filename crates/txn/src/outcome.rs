@@ -353,7 +353,7 @@ impl OutcomeTable {
         Ok(())
     }
 
-    /// Adds the session in a piece of a predecessor's table. If another predecessor has the session
+    /// Adds the session in a piece of a parent's table. If another parent has the session
     /// too, the result has the outcomes of both, and does not depend on their order.
     ///
     /// # Errors
@@ -371,7 +371,7 @@ impl OutcomeTable {
     }
 
     /// Returns true if each session that has not expired at `now_ts` has at most 32,768 outcomes.
-    /// Two such tables can be [inherited](OutcomeTable::inherit) by one successor.
+    /// Two such tables can be [inherited](OutcomeTable::inherit) by one child.
     pub fn can_unite(&self, now_ts: Timestamp) -> bool {
         let fits = |outcomes| outcomes <= MAX_OUTCOMES / 2;
         fits(self.entries)
@@ -667,23 +667,23 @@ mod tests {
     }
 
     #[test]
-    fn successor_unites_the_outcomes_of_a_session_in_any_order() {
+    fn child_unites_the_outcomes_of_a_session_in_any_order() {
         let (mut lower, mut upper) = (OutcomeTable::new(), OutcomeTable::new());
         record(&mut lower, txn(1, 1), 0, 10);
         record(&mut lower, txn(1, 3), 0, 30);
         record(&mut upper, txn(1, 2), 2, 20);
         upper.record(&attempt(txn(1, 3), 2, EXPIRES_US), Settled::Aborted);
-        let pieces = [[&lower, &upper], [&upper, &lower]].map(|predecessors| {
-            let mut successor = OutcomeTable::new();
-            for piece in predecessors.into_iter().flat_map(OutcomeTable::to_pieces) {
-                successor.inherit(piece).unwrap();
+        let pieces = [[&lower, &upper], [&upper, &lower]].map(|parents| {
+            let mut child = OutcomeTable::new();
+            for piece in parents.into_iter().flat_map(OutcomeTable::to_pieces) {
+                child.inherit(piece).unwrap();
             }
             for sequence in 1..=3 {
-                assert_eq!(look_up(&successor, txn(1, sequence), 40), committed(sequence * 10));
+                assert_eq!(look_up(&child, txn(1, sequence), 40), committed(sequence * 10));
             }
-            let pieces: Vec<_> = successor.to_pieces().collect();
-            successor.forget_expired(ts(EXPIRES_US + 1));
-            assert_eq!(successor.pieces_bytes(), 0);
+            let pieces: Vec<_> = child.to_pieces().collect();
+            child.forget_expired(ts(EXPIRES_US + 1));
+            assert_eq!(child.pieces_bytes(), 0);
             pieces
         });
         assert_eq!(pieces[0], pieces[1]);

@@ -223,7 +223,7 @@ impl PreparedTable {
     }
 
     /// Records that a prepared transaction was evaluated with rows that may be wrong.
-    pub fn doubt(&mut self, txn: TxnId) {
+    pub fn poison(&mut self, txn: TxnId) {
         self.transactions.entry(txn).and_modify(|(it, _)| it.evaluation = Evaluation::Unknown);
     }
 

@@ -9,12 +9,12 @@ use palisade_access::{
 };
 use palisade_clock::{BoundSource, Timestamp};
 use palisade_control::{
-    Chunk, ControlCommand, Decision, FeedProgress, Finding, Holding, KeyPattern, LoadReport,
+    CatchUpProgress, Chunk, ControlCommand, Decision, Finding, Holding, KeyPattern, LoadReport,
     PreparedPart, RangeLoad, RangeReport, Reason, RecoveryRequest, ReplicaSurvey, ShardReport,
     Survey,
 };
 use palisade_map::{
-    Bootstrap, Change, Host, MapUpdate, NodeLocation, NodeSize, PlanFailure, Predecessor,
+    Bootstrap, Change, Host, MapUpdate, NodeLocation, NodeSize, Parent, PlanFailure,
     RangeDescriptor, RangeMap, ReplicaCount, ReplicaSetting, Shape,
 };
 use palisade_wire::{
@@ -101,7 +101,7 @@ fn decisions_keep_their_bytes() {
     let named = NodeLocation { host, client_port: 7_000, peer_port: 7_100, size: None };
     let size = Some(NodeSize { shards: 4, founder_shards: 2 });
     let (key, shards) = (b"key".into(), [shard, ShardId(4)]);
-    let ranges = [Predecessor { range, version }, Predecessor { range: RangeId(8), version: 13 }];
+    let ranges = [Parent { range, version }, Parent { range: RangeId(8), version: 13 }];
     let changes = [
         Change::AddNode { node: NODE, location: named.clone() },
         Change::AddNode { node: NODE, location: NodeLocation { size, ..named } },
@@ -142,10 +142,11 @@ fn decisions_keep_their_bytes() {
 #[test]
 fn reports_keep_their_bytes() {
     let sealed =
-        FeedProgress::Sealed { seal: (1, 2), shadow_index: 3, is_final: true, leads: false };
-    let failed = FeedProgress::Failed(PlanFailure::Late);
-    let ranges = [FeedProgress::Copying, FeedProgress::Following, sealed, failed]
-        .map(|it| RangeReport { range: RANGE, epoch: 11, finding: Finding::Feeds(RangeId(8), it) });
+        CatchUpProgress::Sealed { seal: (1, 2), child_index: 3, is_final: true, leads: false };
+    let failed = CatchUpProgress::Failed(PlanFailure::Late);
+    let ranges = [CatchUpProgress::Copying, CatchUpProgress::Following, sealed, failed].map(|it| {
+        RangeReport { range: RANGE, epoch: 11, finding: Finding::CatchUp(RangeId(8), it) }
+    });
     let report = ShardReport { ranges: ranges.into(), lost: vec![] };
     assert_frozen("report-20", &[report], ShardReport::to_bytes, ShardReport::from_bytes);
 

@@ -32,7 +32,7 @@ impl PlanCounter {
             return;
         }
         for plan in self.latest.plans().iter().filter(|plan| layout.plan(plan.id()).is_none()) {
-            match (plan.predecessors.len(), plan.successors.len()) {
+            match (plan.parents.len(), plan.children.len()) {
                 _ if map.get(plan.id()).is_none() => counts.cancelled += 1,
                 (1, 1) => counts.shard_changes += 1,
                 (1, _) => counts.splits += 1,

@@ -410,7 +410,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("switch-without-prepared", "", 6, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
-    fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
+    fault("pending-child-misses-write", "", 0, |p| {
+        plans(p, TestFault::PendingChildMissesWrite, &[])
+    }),
     fault("merge-fed-batches", "", 1, |p| {
         plans(p, TestFault::MergeFedBatches, &[]);
         (p.transaction_percent, p.read_percent, p.callers, p.think_us) = (0, 20, 16, 1_000);
@@ -419,8 +421,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
     fault("retire-prepared", "", 18, |p| plans(p, TestFault::RetirePrepared, &[])),
-    fault("unsynced-shadow", "shadows are durable", 1, |p| {
-        plans(p, TestFault::UnsyncedShadow, &[FaultKind::SlowDisk]);
+    fault("unsynced-pending-child", "pending children are durable", 1, |p| {
+        plans(p, TestFault::UnsyncedPendingChild, &[FaultKind::SlowDisk]);
     }),
     fault("revive-retired", "a retired replica", 1, |p| {
         plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
@@ -430,7 +432,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_plain_splits(p.seed) };
         plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
-    fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
+    fault("lower-seal", "children continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
     fault("settle-inherited", "", 3, |p| retries(p, RouterFault::SettleInherited)),
     fault("drop-retired-tokens", TRANSACTIONS, 7, |p| {

@@ -205,8 +205,9 @@ fn check_retention(world: &World) -> Result<(), Violation> {
         let now = world.nodes[usize::from(at.node.0)].now(world.now_us);
         let oldest_ts =
             Timestamp::from_physical_us(now.wall.latest_us).saturating_sub_us(history_us);
-        let mut views =
-            shard.views().filter(|view| view.range() != RangeId::CONTROL && !view.is_shadow());
+        let mut views = shard
+            .views()
+            .filter(|view| view.range() != RangeId::CONTROL && !view.is_pending_child());
         if let Some(view) = views.find(|view| view.history_ts().is_none_or(|ts| ts > oldest_ts)) {
             let detail = format!("{} at {at} begins at {:?}", view.range(), view.history_ts());
             return Err(Violation { invariant: RETENTION, detail });
@@ -348,7 +349,7 @@ impl Probes {
             let operation = if probe.written {
                 Operation::Get { range, key, kind: ReadKind::LatestOfKey }
             } else {
-                // A successor has the outcomes of its predecessors' probes.
+                // A child has the outcomes of its parents' probes.
                 let sequence = if world.ranges.get(range).is_some() { 1 } else { range.0.into() };
                 let txn = TxnId { session: SessionId(u64::MAX), sequence };
                 let value = Bytes::from_static(&[0; 8]);
@@ -372,7 +373,8 @@ fn can_work(world: &World, range: RangeId) -> bool {
         return !chain.full_copies().iter().all(is_lost);
     }
     let views = world.shards().filter(|(at, _)| !is_lost(at));
-    let mut views = views.filter_map(|(_, shard)| shard.view(range).filter(|it| !it.is_shadow()));
+    let mut views =
+        views.filter_map(|(_, shard)| shard.view(range).filter(|it| !it.is_pending_child()));
     // An uncommitted configuration may have to be committed before the next one, so all count.
     views.all(|view| {
         let decides = |half: &Vec<PeerAddress>| {
@@ -456,7 +458,7 @@ fn disagreement(world: &World) -> Option<String> {
             let (commit_index, digest) = (view.commit_index(), view.digest());
             let same = (commit_index, digest) == (latest.commit_index(), latest.digest());
             let settled = commit_index == view.last_index() || view.mode() == Mode::Raft;
-            if !same || !settled || !view.is_ready() || view.is_shadow() {
+            if !same || !settled || !view.is_ready() || view.is_pending_child() {
                 return Some(format!(
                     "{range}: {at} is {:?} at {commit_index} of {}, ready {}, while others are at {}",
                     view.role(),

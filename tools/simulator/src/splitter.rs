@@ -1,6 +1,6 @@
 //! The operator who splits and merges ranges, and changes their shards and heads.
 
-use palisade_map::{Change, Placement, Predecessor, RangeDescriptor};
+use palisade_map::{Change, Parent, Placement, RangeDescriptor};
 use palisade_wire::{ClusterVersion, Mode, Operation, PeerAddress, RangeId, ShardId};
 
 use crate::{Parameters, World, cold_rows::draw_cold_key, parameters::stream};
@@ -100,7 +100,7 @@ fn step_to_merge(lower: &RangeDescriptor, upper: &RangeDescriptor, shard: ShardI
     } else if placed(lower) != placed(upper) {
         Change::Place { range, version, placement: placed(lower) }
     } else {
-        let ranges = [lower, upper].map(|it| Predecessor { range: it.range, version: it.version });
+        let ranges = [lower, upper].map(|it| Parent { range: it.range, version: it.version });
         Change::Merge { ranges, shard }
     }
 }

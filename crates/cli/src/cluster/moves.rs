@@ -124,7 +124,7 @@ pub(crate) struct Changed {
 }
 
 impl Changed {
-    /// Returns the range, or its first successor once it has retired. `None` if the map predates
+    /// Returns the range, or its first child once it has retired. `None` if the map predates
     /// the change.
     pub(crate) fn find_in<'a>(&self, map: &'a RangeMap) -> Option<&'a RangeDescriptor> {
         if map.is_retired(self.range) {

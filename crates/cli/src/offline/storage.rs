@@ -121,10 +121,10 @@ fn read_ranges(directory: &Directory, number: u16) -> Result<Vec<StoredRange>, F
     let mut ranges = stored_ranges(shard.log.recovered()).map_err(failed)?;
     let Some(first) = directory.first_map().map_err(failed)? else { return Ok(ranges) };
     let at = PeerAddress { node: NodeId(directory.owner.node), shard: ShardId(number) };
-    let describe = |(range, bounds)| (range, RangeDescriptor::of_shadow(range, bounds, at));
-    let successors: BTreeMap<_, _> = shard.log.successors().map(describe).collect();
+    let describe = |(range, bounds)| (range, RangeDescriptor::of_pending_child(range, bounds, at));
+    let children: BTreeMap<_, _> = shard.log.children().map(describe).collect();
     for stored in &mut ranges {
-        if let Some(descriptor) = first.get(stored.range).or(successors.get(&stored.range)) {
+        if let Some(descriptor) = first.get(stored.range).or(children.get(&stored.range)) {
             let range = directory.range(descriptor, &first).map_err(failed)?;
             (stored.data_bytes, stored.changed_bytes) = range.sizes();
         }

@@ -89,7 +89,7 @@ impl Restore {
         self.mark(RestoreMark { ended_ts, ..self.begun }).await
     }
 
-    /// Marks all keys. Successors inherit a mark, and a merge keeps the higher one, so the keys of
+    /// Marks all keys. Children inherit a mark, and a merge keeps the higher one, so the keys of
     /// a marked range stay marked.
     async fn mark(&self, mark: RestoreMark) -> Result<(), ClientError> {
         let mut unmarked = vec![(Vec::new(), None::<Vec<u8>>)];
@@ -115,7 +115,7 @@ impl Restore {
         Err(ClientError::Deadline { after: begun_at.elapsed(), reason, outcome_unknown: true })
     }
 
-    /// Marks a range. Returns false if it is retired; the client knows its successors then.
+    /// Marks a range. Returns false if it is retired; the client knows its children then.
     async fn mark_range(&self, range: RangeId, mark: RestoreMark) -> Result<bool, ClientError> {
         match self.client.call(Call::MarkRestore { range, mark }).await {
             Ok(Outcome::ControlDone) => Ok(true),

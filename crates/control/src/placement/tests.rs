@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use palisade_map::{
-    Bootstrap, Change, Goal, InvalidChange, InvalidGoal, InvalidReplicas, Predecessor, RangeMap,
+    Bootstrap, Change, Goal, InvalidChange, InvalidGoal, InvalidReplicas, Parent, RangeMap,
     ReplicaCount, ReplicaSetting, ReplicaSettings, Shape,
     testing::{complete, map_of, placement},
 };
@@ -257,7 +257,7 @@ fn merge_waits_for_a_range_that_has_yet_to_grow() {
 
 fn merge_of_the_first_two(map: &RangeMap) -> Change {
     let pair = [1, 2].map(|at| &map.ranges()[at]);
-    let ranges = pair.map(|it| Predecessor { range: it.range, version: it.version });
+    let ranges = pair.map(|it| Parent { range: it.range, version: it.version });
     Change::Merge { ranges, shard: ShardId(0) }
 }
 

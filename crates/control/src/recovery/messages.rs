@@ -10,7 +10,7 @@ use palisade_map::{
 use palisade_wire::{Generation, NodeId, PeerAddress, RangeId, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
-use super::remnants::Holding;
+use super::surviving_replicas::Holding;
 
 /// A request of a recovery to one shard. Each may be repeated. From cluster version 20 on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

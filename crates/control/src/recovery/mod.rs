@@ -14,12 +14,12 @@ mod exchange;
 mod messages;
 mod plan;
 mod ranges;
-mod remnants;
 mod rounds;
+mod surviving_replicas;
 
 pub use chunks::{Assembly, Chunk};
 pub use exchange::{RecoveryCall, RecoveryResponder, RecoveryStep};
 pub use messages::{PreparedPart, RecoveryRequest, ReplicaSurvey, Survey};
 pub use plan::{Loss, RangePlan, RecoveryError, RecoveryPlan};
-pub use remnants::{Holding, Remnant, continuing_ranges};
 pub use rounds::{RECOVERY_PAUSE_US, Recovery};
+pub use surviving_replicas::{Holding, SurvivingReplica, continuing_ranges};

@@ -13,7 +13,7 @@ use thiserror::Error;
 use super::{
     messages::{PreparedPart, ReplicaSurvey, Survey},
     ranges::{Holder, Survivors},
-    remnants::Holding,
+    surviving_replicas::Holding,
 };
 
 /// Generations that a recovery skips: the lost nodes may have begun some that no survivor knows.
@@ -232,8 +232,8 @@ fn merged_map(surveys: &[Survey]) -> Result<RangeMap, RecoveryError> {
 ///
 /// The best one holds every entry that another has applied, or their states would diverge. Then the
 /// rule of Raft's elections decides. But a chain's full copy beats a longer log of an earlier
-/// epoch, whose further entries the chain has dropped. A shadow comes after all replicas that have
-/// begun: its entries are its own, and can't be compared with theirs.
+/// epoch, whose further entries the chain has dropped. A pending child comes after all replicas
+/// that have begun: its entries are its own, and can't be compared with theirs.
 fn ranked<'a>(
     known: &RangeDescriptor,
     is_mapped: bool,

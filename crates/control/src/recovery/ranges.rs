@@ -7,7 +7,7 @@ use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
 use super::{
     messages::{ReplicaSurvey, Survey},
-    remnants::{Holding, Remnant, continuing_ranges},
+    surviving_replicas::{Holding, SurvivingReplica, continuing_ranges},
 };
 
 /// A surviving replica with its address.
@@ -44,14 +44,14 @@ impl<'a> Survivors<'a> {
     /// known. New ranges get ids from `first_new` on. `map` is the latest surviving map.
     pub(super) fn ranges(&self, map: &RangeMap, first_new: RangeId) -> Vec<RangeDescriptor> {
         let known = |range| map.get(range).cloned().or_else(|| self.unmapped(range, map));
-        let remnants = self.holders.iter().filter_map(|(&range, holders)| {
+        let surviving_replicas = self.holders.iter().filter_map(|(&range, holders)| {
             let (holding, last_ts) =
                 holders.iter().map(|(_, it)| (it.holding, it.last_ts)).max()?;
-            Some(Remnant { range, bounds: known(range)?.bounds(), holding, last_ts })
+            Some(SurvivingReplica { range, bounds: known(range)?.bounds(), holding, last_ts })
         });
         let has_shard = |range: &RangeDescriptor| self.node_with(range.shard()).is_some();
         let (mut ranges, mut next_id) = (vec![map.ranges()[0].clone()], first_new);
-        for (bounds, range) in continuing_ranges(remnants.collect(), map) {
+        for (bounds, range) in continuing_ranges(surviving_replicas.collect(), map) {
             ranges.push(range.and_then(known).filter(has_shard).unwrap_or_else(|| {
                 let lost = map.find(&bounds.begin);
                 let shard = if has_shard(lost) { lost.shard() } else { ShardId(0) };

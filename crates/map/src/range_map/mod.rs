@@ -12,7 +12,7 @@ use palisade_base::abbreviate;
 use palisade_wire::{NodeId, RangeId, WireError, decode_cold};
 
 use crate::{
-    Layout, NodeDescriptor, NodeLocation, Plan, Predecessor, RangeDescriptor, ViewId, VisibleKeys,
+    Layout, NodeDescriptor, NodeLocation, Parent, Plan, RangeDescriptor, ViewId, VisibleKeys,
     version::FIRST_EPOCH,
 };
 
@@ -139,7 +139,7 @@ impl RangeMap {
 
     /// Returns true if a range was replaced by others, or was planned and will never begin. False
     /// for an id that only later maps know. False in a map from before a recovery, which may
-    /// continue a range whose successors are lost.
+    /// continue a range whose children are lost.
     pub fn is_retired(&self, range: RangeId) -> bool {
         range < self.layout.next_id()
             && self.get(range).is_none()
@@ -246,30 +246,30 @@ impl RangeMap {
         plan.fits(|range| self.get(range), self.is_view())
     }
 
-    /// Replaces the predecessors of a plan by its successors.
-    pub(crate) fn retire(&mut self, predecessors: &[Predecessor], successors: &[RangeDescriptor]) {
-        let Some(view) = &mut self.view else { return self.splice(successors) };
-        let (hidden, listed): (Vec<_>, Vec<_>) = successors.iter().cloned().partition(is_hidden);
+    /// Replaces the parents of a plan by its children.
+    pub(crate) fn retire(&mut self, parents: &[Parent], children: &[RangeDescriptor]) {
+        let Some(view) = &mut self.view else { return self.splice(children) };
+        let (hidden, listed): (Vec<_>, Vec<_>) = children.iter().cloned().partition(is_hidden);
         self.range_changes += changes_of(&hidden);
         view.hidden.extend(hidden.into_iter().map(|it| (it.range, it)));
-        for predecessor in predecessors {
-            self.range_changes -= changes_of(&view.hidden.remove(&predecessor.range));
+        for parent in parents {
+            self.range_changes -= changes_of(&view.hidden.remove(&parent.range));
         }
         self.splice(&listed);
     }
 
     /// Replaces neighbouring ranges by others that hold the same keys.
-    fn splice(&mut self, successors: &[RangeDescriptor]) {
-        let Some((first, last)) = successors.first().zip(successors.last()) else { return };
+    fn splice(&mut self, children: &[RangeDescriptor]) {
+        let Some((first, last)) = children.first().zip(children.last()) else { return };
         let replaced = self.indexes_of(&first.start, last.end.as_deref());
-        self.range_changes += changes_of(successors);
+        self.range_changes += changes_of(children);
         self.range_changes -= changes_of(&self.ranges[replaced.clone()]);
-        self.start_bytes += start_bytes_of(successors);
+        self.start_bytes += start_bytes_of(children);
         self.start_bytes -= start_bytes_of(&self.ranges[replaced.clone()]);
-        for retired in self.ranges.splice(replaced, successors.iter().cloned()) {
+        for retired in self.ranges.splice(replaced, children.iter().cloned()) {
             self.starts.remove(&retired.range);
         }
-        self.starts.extend(successors.iter().map(|known| (known.range, known.start.clone())));
+        self.starts.extend(children.iter().map(|known| (known.range, known.start.clone())));
     }
 
     /// Returns the range that holds a key.

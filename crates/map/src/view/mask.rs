@@ -3,8 +3,8 @@
 use palisade_wire::RangeId;
 
 use crate::{
-    Layout, LayoutStep, LayoutUpdate, MapUpdate, Plan, RangeDescriptor, RangeMap, ReplicaSetting,
-    ReplicaSettings, Successor, visible_keys::VisibleKeys,
+    Child, Layout, LayoutStep, LayoutUpdate, MapUpdate, Plan, RangeDescriptor, RangeMap,
+    ReplicaSetting, ReplicaSettings, visible_keys::VisibleKeys,
 };
 
 /// A step that changes only the number of a layout, because range 0 is never sealed.
@@ -83,9 +83,9 @@ fn mask_step(step: &mut LayoutStep, keys: &VisibleKeys) {
 }
 
 fn mask_plan(plan: &mut Plan, keys: &VisibleKeys) {
-    let Plan { successors, is_chosen, predecessors: _, is_sealing: _ } = plan;
-    *is_chosen &= successors.last().is_some_and(|upper| keys.holds(&upper.start));
-    for Successor { start, end, range: _, shard: _ } in successors {
+    let Plan { children, is_chosen, parents: _, is_sealing: _ } = plan;
+    *is_chosen &= children.last().is_some_and(|upper| keys.holds(&upper.start));
+    for Child { start, end, range: _, shard: _ } in children {
         keys.mask_span(start, end);
     }
 }

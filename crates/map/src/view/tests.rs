@@ -9,7 +9,7 @@ use palisade_wire::{
 
 use super::{mask::view_of, *};
 use crate::{
-    Change, Fetched, MapFetch, MapJournal, Predecessor, RangeDescriptor, RangeMap, ReplicaSetting,
+    Change, Fetched, MapFetch, MapJournal, Parent, RangeDescriptor, RangeMap, ReplicaSetting,
     Topology, TopologyPart, VisibleKeys, testing::map_of,
 };
 
@@ -108,7 +108,7 @@ impl Source {
             }
             _ => {
                 let pair = [self.map.find_before(Some(&known.start)), known];
-                let ranges = pair.map(|it| Predecessor { range: it.range, version: it.version });
+                let ranges = pair.map(|it| Parent { range: it.range, version: it.version });
                 Change::Merge { ranges, shard }
             }
         }

@@ -6,7 +6,7 @@
 pub enum RouterFault {
     /// A commit that may have run in a retired range is renamed, and cut by the new map.
     CutRetriesAgain,
-    /// Later commits settle the outcome that a successor has inherited for a pending one.
+    /// Later commits settle the outcome that a child has inherited for a pending one.
     SettleInherited,
     /// A transaction commits without its locks in retired ranges.
     DropRetiredTokens,

@@ -461,7 +461,7 @@ impl Router {
     fn dispatch(&mut self, request_id: u64, range: Option<RangeId>) {
         let Some(pending) = self.requests.get_mut(request_id) else { return };
         if mem::replace(&mut pending.tried_range, range) != range {
-            // Tries are counted for each range: a successor begins with short pauses.
+            // Tries are counted for each range: a child begins with short pauses.
             pending.tries = 0;
             pending.collected_at.clear();
         }

@@ -4,16 +4,16 @@
 //! | --- | --- |
 //! | a read | goes to the range that holds its key |
 //! | a read or a new commit with a token of that range | aborts: the locks have ended |
-//! | a commit that may have run | asks a successor for the outcome |
+//! | a commit that may have run | asks a child for the outcome |
 //! | a commit that has not run | is renamed and cut again, or aborts if it has locks |
 //! | a release or a renewal of locks | succeeds |
-//! | a chunk of a large commit | ends, and its keys are staged again in the successors |
+//! | a chunk of a large commit | ends, and its keys are staged again in the children |
 //! | a restore mark, a step of a change feed, a transfer | fails, and its caller chooses again |
 //!
 //! Invariants:
 //! - A commit keeps its id and its parts while it may have run. Other parts would have another
 //!   fingerprint, and turn a success into `IdReused`.
-//! - No commit settles the outcome that a successor has inherited for a pending commit.
+//! - No commit settles the outcome that a child has inherited for a pending commit.
 //! - Routes and windows exist only for ranges of the map.
 //!
 //! A try that is in flight is left to its answer, which usually shows that it had no effect.
@@ -122,7 +122,7 @@ impl Pending {
             return match named.staged_key.as_deref().or(any_key(commit)).filter(|_| may_have_run) {
                 Some(_) if routes.is_live(named.cut.range) => Next::Send(Some(named.cut.range)),
                 Some(key) if routes.knows_range_of(key) => Next::Send(Some(routes.range_of(key))),
-                // Any range but a successor would reply that the commit never ran.
+                // Any range but a child would reply that the commit never ran.
                 Some(_) => Next::End(Err(RouterError::Rejected(Rejection::Unknown))),
                 None if locks.is_some() => Next::Abort,
                 None => Next::Rename,

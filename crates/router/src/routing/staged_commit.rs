@@ -3,7 +3,7 @@
 //! Invariants:
 //! - Under one id, each number of a chunk in a range has one content.
 //! - The commit is sent only after the ranges have acknowledged all of its chunks.
-//! - A range that retires loses its chunks. Only those are staged again, in its successors.
+//! - A range that retires loses its chunks. Only those are staged again, in its children.
 
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -142,7 +142,7 @@ impl Controller {
             for report in ranges {
                 let now_us = turn.now.monotonic_us;
                 match report.finding {
-                    Finding::Feeds(plan, progress) => {
+                    Finding::CatchUp(plan, progress) => {
                         has_progress |=
                             self.plans.report(plan, (report.range, from.node), progress, now_us);
                     }

@@ -33,7 +33,7 @@ impl Cluster {
     pub(crate) fn check_recovery(&self, request: &[u8]) -> Result<RecoveryRequest, Rejection> {
         let is_foreign = |empty: &RangeDescriptor| {
             let is_new = || {
-                (self.first_successor..SHARD_RECORD).contains(&empty.range)
+                (self.first_child..SHARD_RECORD).contains(&empty.range)
                     && !empty.bounds().is_empty()
             };
             let known = self.ranges.get(empty.range);

@@ -63,7 +63,7 @@ pub(crate) struct Cluster {
     catch_up: CatchUp,
     responder: RecoveryResponder,
     /// The lowest id that the cluster's first map lacks.
-    first_successor: RangeId,
+    first_child: RangeId,
     /// The ranges that have retired in this turn.
     retired: Vec<RangeId>,
     registration: Registration,
@@ -126,7 +126,7 @@ impl Cluster {
         }
         Ok(Self {
             me: config.at,
-            first_successor: ranges.layout().next_id(),
+            first_child: ranges.layout().next_id(),
             retired: Vec::new(),
             ranges_version: ranges.version(),
             ranges,

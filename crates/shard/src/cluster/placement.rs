@@ -39,12 +39,12 @@ impl Cluster {
         now: Now,
     ) -> Result<Replicas, ShardError> {
         let (mut replicas, mut removals, ranges) = (BTreeMap::new(), Vec::new(), &self.ranges);
-        let successors = bounds.range(self.first_successor..);
-        let successors: Vec<_> = successors
-            .map(|(range, bounds)| RangeDescriptor::of_shadow(*range, bounds, self.me))
+        let children = bounds.range(self.first_child..);
+        let children: Vec<_> = children
+            .map(|(range, bounds)| RangeDescriptor::of_pending_child(*range, bounds, self.me))
             .collect();
-        for descriptor in ranges.ranges().iter().chain(&successors) {
-            let is_successor = descriptor.range >= self.first_successor;
+        for descriptor in ranges.ranges().iter().chain(&children) {
+            let is_child = descriptor.range >= self.first_child;
             let recovered = groups.remove(&descriptor.range);
             let departure = match self.registration.departure(descriptor.range) {
                 Some((_, false)) => {
@@ -56,10 +56,10 @@ impl Cluster {
             };
             // Replicas that were added later have written something. Others are created on request.
             let is_first =
-                !is_successor && departure.is_none() && descriptor.members.contains(&config.at);
+                !is_child && departure.is_none() && descriptor.members.contains(&config.at);
             if is_first || recovered.is_some() {
                 let recovery =
-                    Recovery { descriptor, ranges, recovered, departure, is_first, is_successor };
+                    Recovery { descriptor, ranges, recovered, departure, is_first, is_child };
                 let (of_replicas, now_us) = (config.of_replicas(), now.monotonic_us);
                 let replica = recovery.replica(of_replicas, disk, random, now_us)?;
                 replicas.insert(descriptor.range, replica);
@@ -127,15 +127,15 @@ impl Cluster {
     pub(crate) fn local_plan(&self, range: RangeId) -> Option<&Plan> {
         let plan =
             self.ranges.layout().plan_of(range).filter(|plan| self.ranges.is_current(plan))?;
-        let members = &self.ranges.get(plan.predecessors[0].range)?.members;
+        let members = &self.ranges.get(plan.parents[0].range)?.members;
         (self.knows_retirements()
             && !self.ranges.is_recovering()
             && members.iter().any(|at| at.node == self.me.node))
         .then_some(plan)
     }
 
-    /// Returns the descriptor and the predecessors of a planned range that needs a shadow here.
-    pub(crate) fn wanted_shadow(
+    /// Returns the descriptor and the parents of a planned range that needs a pending child here.
+    pub(crate) fn wanted_pending_child(
         &self,
         range: RangeId,
         replicas: &Replicas,
@@ -143,20 +143,22 @@ impl Cluster {
         // After a restart, the range may have begun long ago, and may have moved away.
         let is_new = !replicas.contains(range) && self.registration.departure(range).is_none();
         let plan = self.local_plan(range).filter(|_| is_new)?;
-        let successor =
-            plan.successors.iter().find(|it| (it.range, it.shard) == (range, self.me.shard))?;
-        let predecessors = plan.predecessors.iter().filter_map(|it| self.ranges.get(it.range));
-        let descriptor = RangeDescriptor::of_shadow(range, &successor.bounds(), self.me);
-        Some((descriptor, predecessors.map(|it| (it.range, it.shard())).collect()))
+        let child =
+            plan.children.iter().find(|it| (it.range, it.shard) == (range, self.me.shard))?;
+        let parents = plan.parents.iter().filter_map(|it| self.ranges.get(it.range));
+        let descriptor = RangeDescriptor::of_pending_child(range, &child.bounds(), self.me);
+        Some((descriptor, parents.map(|it| (it.range, it.shard())).collect()))
     }
 
-    /// Returns the descriptor with which [`TestFault::EarlyFounder`] lets a sealed shadow begin.
-    pub(crate) fn early_founder(&self, shadow: &Replica) -> Option<RangeDescriptor> {
-        if !self.planted.is(TestFault::EarlyFounder) || !shadow.is_shadow() {
+    /// Returns the descriptor with which [`TestFault::EarlyFounder`] lets a sealed pending child
+    /// begin.
+    pub(crate) fn early_founder(&self, pending_child: &Replica) -> Option<RangeDescriptor> {
+        if !self.planted.is(TestFault::EarlyFounder) || !pending_child.is_pending_child() {
             return None;
         }
-        let range = shadow.descriptor.range;
-        let (plan, seal_index) = (self.local_plan(range)?.id(), shadow.group.held_seal()?.index);
+        let range = pending_child.descriptor.range;
+        let (plan, seal_index) =
+            (self.local_plan(range)?.id(), pending_child.group.held_seal()?.index);
         let mut decided = self.ranges.clone();
         decided.apply(&Change::Succeed { plan, seal_index, leader: NodeId(0) }).ok()?;
         decided.get(range).cloned()
@@ -174,7 +176,7 @@ impl Cluster {
         if self.registration.departure(range).is_some() {
             self.registration.raise_layout_floor(self.ranges.layout().number());
             // A start creates the replicas of the first map, unless they have departed.
-            self.retired.extend((range >= self.first_successor).then_some(range));
+            self.retired.extend((range >= self.first_child).then_some(range));
         }
     }
 
@@ -289,15 +291,15 @@ impl Cluster {
             recovered: None,
             departure,
             is_first: false,
-            is_successor: range >= self.first_successor,
+            is_child: range >= self.first_child,
         };
         let (config, now_us) = (config.of_replicas(), now.monotonic_us);
         let replica = recovery.replica(config, disk, random, now_us);
         let mut replica = replica.expect("nothing recovered, nothing to misread");
         // Without its epoch, a member of a chain would begin in the first one after a restart.
         let cx = Context { now_us: now.monotonic_us, peers: &self.peers };
-        // A shadow writes nothing before its first checkpoint: it could not release the log.
-        if !replica.is_shadow() {
+        // A pending child writes nothing before its first checkpoint: it could not release the log.
+        if !replica.is_pending_child() {
             replica.group.write_state(cx);
         }
         replica

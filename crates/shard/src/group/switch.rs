@@ -32,23 +32,24 @@ impl Group {
         self.entry(index)
     }
 
-    /// Lets the log of a shadow begin after an index.
+    /// Lets the log of a pending child begin after an index.
     pub(crate) fn begin_after(&mut self, index: u64, term: u64) {
-        self.of_shadow().protocol.begin_after(index, term);
+        self.of_pending_child().protocol.begin_after(index, term);
     }
 
-    /// Appends an entry of a kind and a term to the log of a shadow.
+    /// Appends an entry of a kind and a term to the log of a pending child.
     pub(crate) fn append_alone(
         &mut self,
         entry: (EntryKind, u64),
         payload: Bytes,
         cx: Context<'_>,
     ) {
-        self.of_shadow().call(cx, |it, effects| it.append_alone(entry, payload, cx, effects));
+        self.of_pending_child()
+            .call(cx, |it, effects| it.append_alone(entry, payload, cx, effects));
     }
 
-    fn of_shadow(&mut self) -> &mut Running<Raft> {
-        let Self::Raft(running) = self else { unreachable!("a shadow is a Raft replica") };
+    fn of_pending_child(&mut self) -> &mut Running<Raft> {
+        let Self::Raft(running) = self else { unreachable!("a pending child is a Raft replica") };
         running
     }
 

@@ -4,7 +4,7 @@ use palisade_wire::RangeId;
 
 use crate::replicas::Replicas;
 
-/// The replicas with keys, as of their last turns. Shadows are left out.
+/// The replicas with keys, as of their last turns. Pending children are left out.
 #[derive(Debug, Default)]
 pub(super) struct Census {
     /// [`Replicas::runs`] when it was taken.
@@ -23,7 +23,7 @@ impl Census {
         }
         *self = Self { runs: replicas.runs(), ..Self::default() };
         for (range, replica) in replicas.iter() {
-            if range == RangeId::CONTROL || replica.is_shadow() {
+            if range == RangeId::CONTROL || replica.is_pending_child() {
                 continue;
             }
             let data_bytes = replica.engine().sizes().rows_bytes;

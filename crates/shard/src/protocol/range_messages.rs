@@ -11,7 +11,7 @@ use palisade_wire::{
     Decode, Encode, Evaluation, NodeId, PeerAddress, RangeId, Reader, ShardId, WireError,
 };
 
-use super::{feed_messages::FeedMessage, policy_messages::NodePolicy};
+use super::{catch_up_messages::CatchUpMessage, policy_messages::NodePolicy};
 
 /// Limit on the envelopes in one message between shards.
 pub(crate) const MAX_BUNDLED: usize = 64;
@@ -56,8 +56,8 @@ pub enum RangeMessage {
     /// To the control plane's range: what a shard has found out about its ranges, as encoded by
     /// [`ShardReport::to_bytes`](palisade_control::ShardReport::to_bytes).
     Reports(Bytes),
-    /// Between a predecessor and a shadow on the same node. It has no encoding.
-    Feed(FeedMessage),
+    /// Between a parent and a pending child on the same node. It has no encoding.
+    CatchUp(CatchUpMessage),
     /// Between shard 0 and another shard of the same node. It has no encoding.
     Greeting(Greeting),
     /// From shard 0 to another shard of the same node. It has no encoding.
@@ -159,7 +159,7 @@ impl Encode for RangeEnvelope {
                 out.put_u8(13);
                 to.encode(out);
             }
-            RangeMessage::Feed(_) | RangeMessage::Greeting(_) | RangeMessage::Policy(_) => {
+            RangeMessage::CatchUp(_) | RangeMessage::Greeting(_) | RangeMessage::Policy(_) => {
                 unreachable!("this message never leaves its node")
             }
             RangeMessage::Reports(reports) => {

@@ -143,7 +143,7 @@ impl Backlog {
             let missing = member.applied.missing(&entry.payload);
             // A damaged row must not keep the other commands of a batch from theirs.
             let failed = mem::take(&mut self.failed_loads);
-            if missing.is_empty() || member.applied.doubts.lacks_rows && missing.len() <= failed {
+            if missing.is_empty() || member.applied.poisoned.lacks_rows && missing.len() <= failed {
                 self.next_rows.clear();
                 return true;
             }

@@ -61,8 +61,8 @@ pub(super) struct CheckpointContext<'a> {
     pub(super) other_record_bytes: u64,
     /// Memory of the entries that a checkpoint can drop.
     pub(super) entries_bytes: u64,
-    /// True if shadows wait for a flush, even of an empty range.
-    pub(super) feeds: bool,
+    /// True if pending children wait for a flush, even of an empty range.
+    pub(super) is_parent: bool,
 }
 
 impl Checkpoints {
@@ -260,7 +260,7 @@ impl Checkpoints {
         if !self.is_taking() {
             // An earlier checkpoint may be there, of when the group had removed its entries.
             let is_new = cx.member.applied.index == 0 && self.schedule.written_bytes() == 0;
-            if is_new && !cx.feeds && !cx.member.group.has_removed_entries() {
+            if is_new && !cx.is_parent && !cx.member.group.has_removed_entries() {
                 cx.member.applied.engine.request(Request::NoFlush);
                 cx.member.group.write_state(turn.context());
                 return RECORD_OVERHEAD_BYTES;

@@ -84,7 +84,7 @@ impl Comparison {
     /// Begins to compute a checksum if the last applied entry is one after which all replicas do.
     pub(super) fn compare_if_due(&mut self, version: ClusterVersion, member: &Member<'_>) {
         let (index, state) = (member.applied.index, &*member.applied);
-        if index.is_multiple_of(member.config.compare_entries) && !state.state.is_shadow() {
+        if index.is_multiple_of(member.config.compare_entries) && !state.state.is_pending_child() {
             let entries = state.snapshot_bytes() / BYTES_PER_ENTRY;
             let interval = entries.next_power_of_two().max(member.config.compare_entries);
             self.is_due |= index.is_multiple_of(interval);

@@ -100,7 +100,7 @@ impl Repair {
         if member.has_others() {
             self.progress.as_mut().expect("it was begun").blocked_index = index;
         } else {
-            member.applied.doubts.lacks_rows = true;
+            member.applied.poisoned.lacks_rows = true;
         }
     }
 

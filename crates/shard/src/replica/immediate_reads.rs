@@ -96,11 +96,11 @@ impl Replica {
 
     /// Returns true if this replica sequences the writes for certain, has applied all entries that
     /// it knows to be committed, no transaction over several ranges is undecided, and no key has
-    /// been in doubt.
+    /// been poisoned.
     fn is_settled(&self, cx: Context<'_>) -> bool {
         self.group.is_leased(cx)
             && self.backlog.committed().is_empty()
-            && self.applied.doubts.were_none()
+            && self.applied.poisoned.were_none()
             && self.distributed().is_some_and(|state| state.prepared.is_empty())
     }
 }

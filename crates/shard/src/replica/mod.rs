@@ -26,13 +26,13 @@ mod loading;
 mod member;
 mod pending_writes;
 mod proposals;
+mod range_change;
 mod reads;
 mod requests;
 mod restoring;
 mod row_checks;
 mod stage_room;
 mod storage_work;
-mod succession;
 mod survey;
 mod transfers;
 mod usage;
@@ -49,7 +49,7 @@ use palisade_txn::{Commands, Prepared, Settling};
 use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, ShardId, WireError};
 
 use crate::{
-    FeedMessage,
+    CatchUpMessage,
     config::{ReplicaConfig, UnreadableEntry},
     group::Group,
     protections::recent_ts,
@@ -63,13 +63,13 @@ use backlog::Backlog;
 use checkpoint::Checkpoints;
 use comparison::Comparison;
 use damage::Repair;
-use leader::{Leader, LeaderContext, Leading, Succession};
+use leader::{Leader, LeaderContext, Leading, TermCounters};
 use loading::Loads;
 use member::Member;
 use proposals::Proposals;
+use range_change::PlanRole;
 use reads::{Reads, answers::ReadContext};
 use row_checks::CheckedCommits;
-use succession::PlanRole;
 use survey::{logged_control, survey};
 use transfers::Transfers;
 
@@ -91,7 +91,7 @@ pub(crate) struct Replica {
     /// Set from the first request of a term in which this replica sequences the writes.
     leader: Option<Box<Leader>>,
     /// The counters with which the last term has ended.
-    succession: Succession,
+    term_counters: TermCounters,
     reads: Reads,
     loads: Loads,
     checked_commits: CheckedCommits,
@@ -136,7 +136,7 @@ pub(crate) struct Start {
     pub(crate) first_token: u64,
     pub(crate) logged_ts: Timestamp,
     /// False for a range of the first map.
-    pub(crate) is_successor: bool,
+    pub(crate) is_child: bool,
 }
 
 /// The components of a replica, borrowed separately, so that one can be lent to another.
@@ -170,7 +170,7 @@ impl Replica {
         let Start { descriptor, group, applied, schedule, .. } = start;
         let Start { first_stream, first_token, logged_ts, unapplied_bytes, .. } = start;
         let (range, recovered_index) = (descriptor.range, group.last_index());
-        let state_prefix = start.is_successor.then(|| bounds_prefix(&descriptor.bounds()));
+        let state_prefix = start.is_child.then(|| bounds_prefix(&descriptor.bounds()));
         Self {
             descriptor,
             group,
@@ -180,7 +180,7 @@ impl Replica {
             backlog: Backlog::new(unapplied_bytes),
             proposals: Proposals::default(),
             leader: None,
-            succession: Succession::new(first_token),
+            term_counters: TermCounters::new(first_token),
             reads: Reads::default(),
             loads: Loads::default(),
             checked_commits: CheckedCommits::default(),
@@ -221,9 +221,9 @@ impl Replica {
         self.applied.state.control()
     }
 
-    /// Returns true in a successor that has not applied all that it inherits.
-    pub(crate) fn is_shadow(&self) -> bool {
-        self.applied.state.is_shadow()
+    /// Returns true in a child that has not applied all that it inherits.
+    pub(crate) fn is_pending_child(&self) -> bool {
+        self.applied.state.is_pending_child()
     }
 
     /// Returns a digest of all applied entries, in order.
@@ -357,7 +357,7 @@ impl Replica {
             if !self.switch_mode(turn) {
                 self.group.install(descriptor, turn.context());
             }
-            if let Some(early) = self.plan_role.end_shadow() {
+            if let Some(early) = self.plan_role.end_pending_child() {
                 // The keys are not served until the group has a leader, so nothing waits for a
                 // tick.
                 self.group.tick(turn.context());
@@ -386,24 +386,24 @@ impl Replica {
         self.group.durable(appends, turn.context()) || !self.plan_role.is_none()
     }
 
-    /// Makes a new replica the shadow that some predecessors on this node feed.
-    pub(crate) fn begin_shadow(&mut self, predecessors: &[(RangeId, ShardId)]) {
-        self.plan_role = PlanRole::shadow(predecessors, &mut self.applied.engine);
+    /// Makes a new replica the pending child of some parents on this node.
+    pub(crate) fn begin_pending_child(&mut self, parents: &[(RangeId, ShardId)]) {
+        self.plan_role = PlanRole::pending_child(parents, &mut self.applied.engine);
     }
 
-    /// Feeds the successors of a plan, or stops feeding.
-    pub(crate) fn feed(&mut self, plan: Option<&Plan>, turn: &Turn<'_>) {
+    /// Streams to the children of a plan, or stops streaming.
+    pub(crate) fn stream_to_children(&mut self, plan: Option<&Plan>, turn: &Turn<'_>) {
         // After a restart, the log may be ahead of the map.
         let plan = plan.filter(|_| self.group.is_current(self.descriptor.epoch));
         let Parts { mut member, plan_role, .. } = self.parts();
-        plan_role.feed(plan, &mut member, turn.now);
+        plan_role.stream_to_children(plan, &mut member, turn.now);
     }
 
-    /// Handles a message of a predecessor or of a shadow on this node.
-    pub(crate) fn receive_feed(
+    /// Handles a message of a parent or of a pending child on this node.
+    pub(crate) fn receive_catch_up(
         &mut self,
         from: (RangeId, ShardId),
-        message: FeedMessage,
+        message: CatchUpMessage,
         turn: &mut Turn<'_>,
     ) {
         let Parts { mut member, plan_role, repair, .. } = self.parts();
@@ -424,7 +424,7 @@ impl Replica {
     /// Seals the log if the range is to retire or to switch, and this replica sequences the writes.
     fn seal_if_due(&mut self, turn: &mut Turn<'_>) {
         let is_due = self.descriptor.is_switching && self.group.is_current(self.descriptor.epoch);
-        let drains = self.plan_role.feeds();
+        let drains = self.plan_role.is_parent();
         if is_due
             && self.lead(turn).is_ok_and(|mut it| (!drains || it.drain(turn)) && it.seal(turn))
         {
@@ -451,8 +451,8 @@ impl Replica {
     /// A halted replica is in a Raft generation without members. It keeps its whole log, also over
     /// a restart, and ignores messages of earlier generations. It resumes as after a mode switch.
     pub(crate) fn halt(&mut self, halted: &RangeDescriptor, turn: &mut Turn<'_>) {
-        self.feed(None, turn);
-        self.plan_role.end_shadow();
+        self.stream_to_children(None, turn);
+        self.plan_role.end_pending_child();
         if self.group.switch(halted, self.config, turn.context()) {
             self.end_transfers();
         }
@@ -741,13 +741,13 @@ impl Replica {
         if !self.group.orders_writes() {
             return Err(Rejection::NotServing { hint: self.group.leader() });
         }
-        if self.is_shadow() {
+        if self.is_pending_child() {
             return Err(Rejection::NotServing { hint: None });
         }
         self.stop_leading(turn);
-        let succession = self.succession;
+        let term_counters = self.term_counters;
         let (leader, cx) = self.parts().for_leader();
-        *leader = Some(Leader::begin(succession, cx, turn));
+        *leader = Some(Leader::begin(term_counters, cx, turn));
         Ok(())
     }
 
@@ -760,7 +760,7 @@ impl Replica {
 
     fn stop_leading(&mut self, turn: &mut Turn<'_>) {
         if let Some(leader) = self.leader.take() {
-            self.succession = leader.end(turn);
+            self.term_counters = leader.end(turn);
         }
     }
 

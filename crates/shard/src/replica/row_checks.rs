@@ -2,7 +2,7 @@
 //!
 //! The rows that a commit reads are loaded before it is ordered. If one is damaged, the commit is
 //! refused and the log has no entry that can't be applied. For entries that are in the log already,
-//! see `state::doubts`.
+//! see `state::poisoned_keys`.
 
 use std::collections::BTreeMap;
 
@@ -59,21 +59,21 @@ impl CheckedCommits {
 ///
 /// # Errors
 ///
-/// [`Rejection::Damaged`] if the commit depends on a key that is in doubt.
+/// [`Rejection::Damaged`] if the commit depends on a key that is poisoned.
 pub(super) fn unchecked_rows(
     request: &CommitRequest,
     member: &Member<'_>,
 ) -> Result<Vec<Wanted>, Rejection> {
-    let (Applied { engine, state, doubts, .. }, commit) = (&*member.applied, &request.commit);
+    let (Applied { engine, state, poisoned, .. }, commit) = (&*member.applied, &request.commit);
     let is_checked = commit.depends_on_state()
-        && (!engine.status().is_in_memory || !doubts.is_empty())
+        && (!engine.status().is_in_memory || !poisoned.is_empty())
         && !member.has_others()
         && member.descriptor.holds_all_of(commit)
         && state.outcome_of(request.txn).is_none();
     if !is_checked {
         return Ok(Vec::new());
     }
-    if doubts.decide(commit) {
+    if poisoned.decide(commit) {
         return Err(Rejection::Damaged);
     }
     let missing = commit.keys_read().filter(|key| engine.newest(key).is_none());

@@ -28,14 +28,14 @@ impl Replica {
         self.checkpoints.urgency(self.can_take_checkpoint(), &self.group, self.engine())
     }
 
-    /// Returns false while a snapshot is to replace the state, or while keys are in doubt: only the
+    /// Returns false while a snapshot is to replace the state, or while keys are poisoned: only the
     /// entries show that.
     pub(crate) fn can_take_checkpoint(&self) -> bool {
-        let is_unseeded = self.applied.index == 0 && self.is_shadow();
+        let is_before_clone = self.applied.index == 0 && self.is_pending_child();
         !self.transfers.is_receiving()
-            && !is_unseeded
+            && !is_before_clone
             && !self.repair.awaits_snapshot(&self.group)
-            && self.applied.doubts.is_empty()
+            && self.applied.poisoned.is_empty()
     }
 
     /// Returns true if a checkpoint is in progress.
@@ -87,7 +87,7 @@ impl Replica {
         }
         let (other_record_bytes, entries_bytes) =
             (self.other_record_bytes(), self.counted_memory.entries_bytes);
-        let feeds = self.plan_role.feeds();
+        let is_parent = self.plan_role.is_parent();
         let Parts { member, checkpoints, transfers, repair, comparison, map_updates, .. } =
             self.parts();
         let mut cx = CheckpointContext {
@@ -98,7 +98,7 @@ impl Replica {
             map_updates,
             other_record_bytes,
             entries_bytes,
-            feeds,
+            is_parent,
         };
         checkpoints.write_next(protected_ts, &mut cx, turn)
     }
@@ -126,7 +126,7 @@ impl Replica {
         message: SnapshotMessage,
         turn: &mut Turn<'_>,
     ) {
-        if self.is_shadow() && self.group.is_current(0) {
+        if self.is_pending_child() && self.group.is_current(0) {
             // The group has begun elsewhere. The sender repeats its parts.
             return;
         }

@@ -52,7 +52,7 @@ pub(super) fn survey(
         is_halted: group.is_halted(),
         is_damaged,
         committed,
-        holding: Holding::of(last, applied.state.is_shadow(), is_sealed),
+        holding: Holding::of(last, applied.state.is_pending_child(), is_sealed),
         uncommitted,
         electorates: group.electorates(),
         ..ReplicaSurvey::default()

@@ -373,14 +373,14 @@ impl Transfers {
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) {
-        // The receiver would serve the keys in doubt. The entries that a shadow lacks are only
-        // here.
-        if !member.applied.doubts.is_empty() || member.applied.state.is_shadow() {
+        // The receiver would serve the poisoned keys. The entries that a pending child lacks are
+        // only here.
+        if !member.applied.poisoned.is_empty() || member.applied.state.is_pending_child() {
             return;
         }
         let to: Vec<_> = to.into_iter().filter(|to| self.can_send_to(*to)).collect();
         let status = member.applied.engine.status();
-        let has_old_versions = status.horizon_ts < member.applied.engine.last_ts();
+        let has_old_versions = status.watermark_ts < member.applied.engine.last_ts();
         let has_versions = status.keeps_history
             || status.is_held
             || has_old_versions && self.sends_old_versions(turn);

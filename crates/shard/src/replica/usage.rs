@@ -161,7 +161,7 @@ impl Replica {
     /// The shard's first `durable` writes are durable.
     pub(crate) fn rewrites(&self, retained: Retained, durable: u64, rewrites: &mut Vec<Rewrite>) {
         let is_stalled =
-            self.repair.awaits_snapshot(&self.group) || !self.applied.doubts.is_empty();
+            self.repair.awaits_snapshot(&self.group) || !self.applied.poisoned.is_empty();
         self.checkpoints.rewrites(retained, durable, self.state_bytes(), is_stalled, rewrites);
     }
 }

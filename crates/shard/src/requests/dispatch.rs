@@ -126,5 +126,5 @@ pub(crate) fn dispatch(
 
 fn serving(replicas: &mut Replicas, range: RangeId) -> Result<&mut Replica, Rejection> {
     let replica = replicas.touch(range).ok_or(Rejection::NotHere)?;
-    if replica.is_shadow() { Err(Rejection::NotServing { hint: None }) } else { Ok(replica) }
+    if replica.is_pending_child() { Err(Rejection::NotServing { hint: None }) } else { Ok(replica) }
 }

@@ -215,7 +215,7 @@ impl Shard {
         if let Some(descriptor) = cluster.ranges().get(range) {
             if let Some(replica) = replicas.touch(range) {
                 replica.install(descriptor, &mut turn);
-                replica.feed(cluster.local_plan(range), &turn);
+                replica.stream_to_children(cluster.local_plan(range), &turn);
             }
             if cluster.follow_placement(descriptor, replicas) {
                 let descriptor = descriptor.clone();
@@ -224,9 +224,11 @@ impl Shard {
         } else if cluster.ranges().is_retired(range) {
             self.with_replica(range, now, Replica::retire);
             self.cluster.retire(range, self.replicas.remove(range, &mut self.disk));
-        } else if let Some((descriptor, predecessors)) = cluster.wanted_shadow(range, replicas) {
+        } else if let Some((descriptor, parents)) = cluster.wanted_pending_child(range, replicas) {
             self.add_replica(&descriptor, now);
-            self.with_replica(range, now, |shadow, _| shadow.begin_shadow(&predecessors));
+            self.with_replica(range, now, |pending_child, _| {
+                pending_child.begin_pending_child(&parents)
+            });
         }
     }
 

@@ -178,10 +178,10 @@ impl Shard {
             self.node_policy = next;
             return;
         }
-        if let RangeMessage::Feed(message) = envelope.message {
+        if let RangeMessage::CatchUp(message) = envelope.message {
             let from = (envelope.from_range, envelope.from.shard);
             self.with_replica(envelope.to_range, now, |it, turn| {
-                it.receive_feed(from, message, turn);
+                it.receive_catch_up(from, message, turn);
             });
             return;
         }
@@ -217,7 +217,7 @@ impl Shard {
                 }
             }
             RangeMessage::Txn(message) => self.deliver((from_range, to_range), message, now),
-            RangeMessage::Greeting(_) | RangeMessage::Policy(_) | RangeMessage::Feed(_) => {
+            RangeMessage::Greeting(_) | RangeMessage::Policy(_) | RangeMessage::CatchUp(_) => {
                 unreachable!("it was handled above")
             }
         }

@@ -91,8 +91,8 @@ impl Shard {
         let (replicas, metrics) = (self.replicas.values(), &self.metrics);
         let slot_bytes = self.config.tables.table_bytes as u64;
         let runs = replicas.clone().map(|replica| replica.engine().tables().depth).max();
-        // Shadows hold the rows of their predecessors once more.
-        let serving = replicas.clone().filter(|replica| !replica.is_shadow());
+        // Pending children hold the rows of their parents once more.
+        let serving = replicas.clone().filter(|replica| !replica.is_pending_child());
         let damaged = replicas.clone().filter(|replica| replica.is_damaged());
         let history_slots: BTreeSet<_> = replicas
             .clone()

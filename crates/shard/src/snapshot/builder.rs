@@ -130,7 +130,7 @@ impl StateBuilder {
                 self.data.distributed.prepared.restore(piece, &mut self.data.distributed.stages)?;
             }
             (StateItem::Decided(piece), false) => self.data.distributed.restore_decided(piece)?,
-            (StateItem::Shadow, false) => self.data.is_shadow = true,
+            (StateItem::PendingChild, false) => self.data.is_pending_child = true,
             (StateItem::Restore(mark), false) => self.data.restore = mark,
             (StateItem::ChangeFeeds(feeds), false) => self.data.change_feeds = feeds,
             (StateItem::ReadLeases(leases), false) => self.data.read_leases = leases,

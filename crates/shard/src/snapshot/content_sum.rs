@@ -8,8 +8,7 @@ use std::{mem, net::IpAddr};
 
 use palisade_clock::Timestamp;
 use palisade_map::{
-    Host, NodeDescriptor, NodeLocation, Placement, Plan, Predecessor, RangeDescriptor, RangeMap,
-    Successor,
+    Child, Host, NodeDescriptor, NodeLocation, Parent, Placement, Plan, RangeDescriptor, RangeMap,
 };
 use palisade_storage::{Engine, LoadedRows, RowReader, Wanted, row_bytes};
 use palisade_txn::{
@@ -236,13 +235,10 @@ fn add_layout(sum: &mut Fingerprint, map: &RangeMap) {
             add_span(sum, &span.begin, span.end.as_deref());
         }
     }
-    for Plan { predecessors, successors, is_chosen, is_sealing } in layout.plans() {
+    for Plan { parents, children, is_chosen, is_sealing } in layout.plans() {
         sum.add_numbers(PLAN, [*is_chosen, *is_sealing].map(u64::from));
-        add_list(
-            sum,
-            predecessors.iter().map(|Predecessor { range, version }| [range.0.into(), *version]),
-        );
-        for Successor { range, shard, start, end } in successors {
+        add_list(sum, parents.iter().map(|Parent { range, version }| [range.0.into(), *version]));
+        for Child { range, shard, start, end } in children {
             sum.add_numbers(FIELD, [range.0.into(), shard.0.into()]);
             add_span(sum, start, end.as_deref());
         }

@@ -49,7 +49,7 @@ const CHANGE_FEEDS: u8 = 60;
 const READ_LEASES: u8 = 62;
 const CLUSTER_VERSION: u8 = 21;
 pub(crate) const POLICY: u8 = 54;
-pub(crate) const SHADOW: u8 = 40;
+pub(crate) const PENDING_CHILD: u8 = 40;
 
 /// An item of a snapshot or a checkpoint.
 #[derive(Debug)]
@@ -75,7 +75,7 @@ pub(crate) enum StateItem {
     Restore(RestoreMark),
     ChangeFeeds(ChangeFeeds),
     ReadLeases(ReadLeases),
-    Shadow,
+    PendingChild,
     ClusterVersion(ClusterVersion),
 }
 
@@ -99,7 +99,7 @@ fn take_item(part: &mut Bytes) -> Result<Item, WireError> {
         RANGE_MAP => StateItem::RangeMap(reader.bytes()?),
         RECOVERED => StateItem::Recovered(Chunk::from_bytes(&reader.bytes()?)?),
         POLICY => StateItem::Policy(reader.payload()?),
-        SHADOW => StateItem::Shadow,
+        PENDING_CHILD => StateItem::PendingChild,
         RESTORE => StateItem::Restore(RestoreMark::decode(reader)?),
         CHANGE_FEEDS => StateItem::ChangeFeeds(ChangeFeeds::decode(reader)?),
         READ_LEASES => StateItem::ReadLeases(ReadLeases::decode(reader)?),

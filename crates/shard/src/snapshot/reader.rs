@@ -19,7 +19,7 @@ use palisade_wire::{Encode, RestoreMark};
 use super::{
     fragments::Fragmenter,
     items::{
-        DECIDED, OUTCOMES, POLICY, PREPARED, RECOVERED, SHADOW, STAGED, change_feeds_item,
+        DECIDED, OUTCOMES, PENDING_CHILD, POLICY, PREPARED, RECOVERED, STAGED, change_feeds_item,
         first_items, map_items, read_leases_item, restore_item, version_item,
     },
 };
@@ -57,9 +57,9 @@ impl StateReader {
                     restore,
                     change_feeds,
                     read_leases,
-                    is_shadow,
+                    is_pending_child,
                 } = &**data;
-                items.extend(is_shadow.then(|| Bytes::from_static(&[SHADOW])));
+                items.extend(is_pending_child.then(|| Bytes::from_static(&[PENDING_CHILD])));
                 items.extend((*restore != RestoreMark::NONE).then(|| restore_item(*restore)));
                 if !planted.is(TestFault::ForgetChangeFeeds) {
                     items.extend(change_feeds_item(change_feeds));
@@ -90,7 +90,7 @@ impl StateReader {
         Self { outcomes: pieces, ..Self::of_items(items, part_bytes) }
     }
 
-    /// Adds all rows as of a timestamp, which must not be below the horizon.
+    /// Adds all rows as of a timestamp, which must not be below the GC watermark.
     pub(crate) fn with_rows_at(self, at_ts: Timestamp) -> Self {
         Self { rows: RowReader::all(at_ts), ..self }
     }

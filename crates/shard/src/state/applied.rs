@@ -19,8 +19,8 @@ use super::{
     control::ControlState,
     data::{DataState, EntryContext},
     distributed::Distributed,
-    doubts::Doubts,
     effect::{Effect, NotApplied},
+    poisoned_keys::PoisonedKeys,
     scratch::Scratch,
     writes::prefetch_evaluated,
 };
@@ -43,7 +43,7 @@ pub(crate) struct Applied {
     pub(crate) index: u64,
     /// Digest of every entry applied so far, in order.
     pub(crate) digest: u32,
-    pub(crate) doubts: Doubts,
+    pub(crate) poisoned: PoisonedKeys,
 }
 
 /// A state that was rebuilt from all parts of a snapshot.
@@ -97,9 +97,9 @@ impl RangeState {
         self.control().map(|control| control.map.updates()).unwrap_or_default()
     }
 
-    /// See [`DataState::is_shadow`].
-    pub(crate) fn is_shadow(&self) -> bool {
-        self.data().is_some_and(|data| data.is_shadow)
+    /// See [`DataState::is_pending_child`].
+    pub(crate) fn is_pending_child(&self) -> bool {
+        self.data().is_some_and(|data| data.is_pending_child)
     }
 
     /// Returns the timestamp from which on the rows are whole, or `None` during a restore.
@@ -142,17 +142,17 @@ impl Applied {
         let first_ticket = Ticket::first(descriptor.range.0, random);
         let mut engine = Engine::open(data, Span { begin, end }, config, first_ticket);
         engine.request(Request::ResumeHold(state.held_ts()));
-        Self { engine, state, index, digest, doubts: Doubts::default() }
+        Self { engine, state, index, digest, poisoned: PoisonedKeys::default() }
     }
 
     /// Replaces the state by a received one, which is in the log.
     pub(crate) fn replace(&mut self, built: Built, disk: &mut Disk) {
         self.engine.replace(built.data, built.state.held_ts(), disk);
         (self.state, self.index, self.digest) = (built.state, built.index, built.digest);
-        self.doubts = Doubts::default();
+        self.poisoned = PoisonedKeys::default();
     }
 
-    /// Makes a shadow hold all versions until its seal.
+    /// Makes a pending child hold all versions until its seal.
     pub(crate) fn inherit_hold(&mut self) {
         if let RangeState::Data(data) = &mut self.state {
             data.change_feeds.inherit(Vec::new(), &mut self.engine);
@@ -199,7 +199,7 @@ impl Applied {
                 Command::decode_all(payload, spare, commands)?;
                 prefetch_evaluated(&self.engine, commands);
                 let mut cx = EntryContext { index, payload, planted, work, spare, garbage: 0 };
-                let state = (&mut **data, &mut self.engine, &mut self.doubts);
+                let state = (&mut **data, &mut self.engine, &mut self.poisoned);
                 let is_step = matches!(commands[0], Command::Prepare(_) | Command::Resolve { .. });
                 let wanted = (!(is_step && *skips_steps)).then_some(effects);
                 applied = apply_each(state, commands, &mut cx, wanted);
@@ -219,7 +219,7 @@ impl Applied {
             }
             (EntryKind::Members, _) => effects.push(Effect::done()),
             (EntryKind::Seal, RangeState::Data(data)) => {
-                if mem::take(&mut data.is_shadow) {
+                if mem::take(&mut data.is_pending_child) {
                     // The entries so far differ from node to node.
                     self.digest = 0;
                     data.change_feeds.end_inheritance(&mut self.engine);
@@ -247,7 +247,7 @@ impl Applied {
     ) -> Option<usize> {
         let RangeState::Data(data) = &mut self.state else { return None };
         let is_next_command = entry.index == self.index + 1 && entry.kind == EntryKind::Command;
-        if !is_next_command || self.doubts.lacks_rows || !self.doubts.is_empty() {
+        if !is_next_command || self.poisoned.lacks_rows || !self.poisoned.is_empty() {
             return None;
         }
         let Entry { index, term, ref payload, .. } = *entry;
@@ -286,7 +286,7 @@ impl Applied {
         let floor_ts = self.state.distributed().and_then(|it| it.prepared.lowest_floor_ts());
         let last_ts = self.engine.last_ts();
         let settled_ts = floor_ts.map_or(last_ts, |floor_ts| floor_ts.previous().min(last_ts));
-        (settled_ts >= self.engine.status().horizon_ts).then_some(settled_ts)
+        (settled_ts >= self.engine.status().watermark_ts).then_some(settled_ts)
     }
 
     /// Returns a page of a scan or of a watch, from the latest state or as of `as_of`.
@@ -313,12 +313,12 @@ impl Applied {
 /// Returns the error of the last one that was not applied.
 #[inline]
 fn apply_each(
-    (data, engine, doubts): (&mut DataState, &mut Engine, &mut Doubts),
+    (data, engine, poisoned): (&mut DataState, &mut Engine, &mut PoisonedKeys),
     commands: &mut Vec<Command>,
     cx: &mut EntryContext<'_>,
     mut effects: Option<&mut Vec<Effect>>,
 ) -> Result<(), NotApplied> {
-    let (has_doubts, entry, mut result) = (doubts.begin_entry(), cx.payload, Ok(()));
+    let (may_be_poisoned, entry, mut result) = (poisoned.begin_entry(), cx.payload, Ok(()));
     let mut unused = Effect::done();
     for (encoded, command) in Commands::of(entry).zip(commands.iter_mut()) {
         let effect = effects.as_mut().map_or(&mut unused, |effects| {
@@ -327,13 +327,13 @@ fn apply_each(
         });
         let (payload, command) =
             (|| entry.slice_ref(encoded.payload), (command, encoded.fingerprint));
-        // An earlier command may have raised the first doubt.
-        let applied = if has_doubts || !doubts.is_empty() {
+        // An earlier command may have poisoned the first key.
+        let applied = if may_be_poisoned || !poisoned.is_empty() {
             let apply = |data: &mut DataState, engine: &mut Engine| {
                 let mut effect = Effect::done();
                 data.apply(engine, command, cx, &mut effect).map(|()| effect)
             };
-            doubts.apply((data, engine), &payload(), apply).map(|doubted| *effect = doubted)
+            poisoned.apply((data, engine), &payload(), apply).map(|it| *effect = it)
         } else {
             data.apply(engine, command, cx, effect)
         };
@@ -341,7 +341,7 @@ fn apply_each(
         if applied.is_err() {
             (result, *effect) = (applied, Effect::of_skipped(&payload()));
         }
-        doubts.add_lost(effect);
+        poisoned.add_lost(effect);
     }
     commands.clear();
     result
@@ -362,7 +362,7 @@ impl Applied {
     pub(crate) fn in_memory(state: RangeState, data: StoredData, digest: u32) -> Self {
         let all_keys = Span { begin: Bytes::new(), end: None };
         let engine = Engine::open(data, all_keys, EngineConfig::default(), Ticket::default());
-        Self { engine, state, index: 0, digest, doubts: Doubts::default() }
+        Self { engine, state, index: 0, digest, poisoned: PoisonedKeys::default() }
     }
 
     /// Applies a command as the next entry.

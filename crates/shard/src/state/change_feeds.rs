@@ -36,7 +36,7 @@ const RECORD_BYTES: usize = 30;
 pub(crate) struct ChangeFeeds {
     /// In the order of their names, which differ.
     records: Vec<ChangeFeedRecord>,
-    /// True in a shadow whose predecessors have records. It holds all versions until its seal.
+    /// True in a pending child whose parents have records. It holds all versions until its seal.
     holds_all: bool,
 }
 
@@ -69,7 +69,7 @@ impl ChangeFeeds {
         ChangeFeedReply::Records(self.records.iter().filter(is_within).cloned().collect(), now_ts)
     }
 
-    /// Makes a shadow hold all versions. `records` replace its own, if there are any.
+    /// Makes a pending child hold all versions. `records` replace its own, if there are any.
     pub(crate) fn inherit(&mut self, records: Vec<ChangeFeedRecord>, engine: &mut Engine) {
         self.holds_all = true;
         if !records.is_empty() {
@@ -78,7 +78,7 @@ impl ChangeFeeds {
         engine.request(Request::Hold(self.held_ts(Timestamp::ZERO)));
     }
 
-    /// Reduces the hold of a shadow to that of its records, at its seal.
+    /// Reduces the hold of a pending child to that of its records, at its seal.
     pub(super) fn end_inheritance(&mut self, engine: &mut Engine) {
         self.holds_all = false;
         engine.request(Request::Hold(self.held_ts(Timestamp::ZERO)));

@@ -34,8 +34,8 @@ pub(crate) struct DataState {
     pub(crate) restore: RestoreMark,
     pub(crate) change_feeds: ChangeFeeds,
     pub(crate) read_leases: ReadLeases,
-    /// True in a successor until it has applied all that it inherits. It serves nothing until then.
-    pub(crate) is_shadow: bool,
+    /// True in a child until it has applied all that it inherits. It serves nothing until then.
+    pub(crate) is_pending_child: bool,
 }
 
 impl Default for DataState {
@@ -46,7 +46,7 @@ impl Default for DataState {
             restore: RestoreMark::NONE,
             change_feeds: ChangeFeeds::default(),
             read_leases: ReadLeases::default(),
-            is_shadow: false,
+            is_pending_child: false,
         }
     }
 }
@@ -100,7 +100,8 @@ impl DataState {
         command: Command,
         cx: &mut EntryContext<'_>,
     ) -> Result<Effect, NotApplied> {
-        let Self { outcomes, distributed, restore, change_feeds, read_leases, is_shadow } = self;
+        let Self { outcomes, distributed, restore, change_feeds, read_leases, is_pending_child } =
+            self;
         let EntryContext { index, payload, planted, ref mut work, ref mut garbage, .. } = *cx;
         let payload_bytes = payload.len();
         let parts = Parts { engine, outcomes, distributed, garbage, planted };
@@ -122,8 +123,8 @@ impl DataState {
                 return parts.install(txn, commit_ts, step, work);
             }
             Command::MarkRestore(mark) => {
-                // A shadow inherits the mark of an earlier restore.
-                if restore.begun_ts < mark.begun_ts && !*is_shadow {
+                // A pending child inherits the mark of an earlier restore.
+                if restore.begun_ts < mark.begun_ts && !*is_pending_child {
                     change_feeds.clear(engine);
                 }
                 *restore = mark.max(*restore);
@@ -147,7 +148,7 @@ impl DataState {
             | Command::InheritChangeFeeds(_)
             | Command::InheritOutcomes(_)
             | Command::InheritPiece(..)
-                if !*is_shadow =>
+                if !*is_pending_child =>
             {
                 return Err(NotApplied::Contradiction("a range inherits after it has begun"));
             }
@@ -233,7 +234,7 @@ impl DataState {
             let missing = chunks.filter(|chunk| engine.staged(chunk.index).is_none());
             return missing.map(|chunk| Wanted::Staged(chunk.index)).collect();
         }
-        if self.is_shadow
+        if self.is_pending_child
             && let Some(Command::InheritPiece(commit_ts, piece)) = Command::of_distributed(payload)
         {
             return large_values::missing_for(engine, commit_ts, &piece);

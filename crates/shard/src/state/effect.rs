@@ -16,7 +16,7 @@ pub(crate) struct Effect {
     pub(crate) changed: Option<Box<(MapUpdate, Decision)>>,
     /// What a distributed transaction needs next.
     pub(crate) settling: Option<Settling>,
-    /// Committed writes that can't be applied, because stored data is lost: see `doubts`.
+    /// Committed writes that can't be applied, because stored data is lost: see `poisoned_keys`.
     pub(crate) lost: Option<Box<(Timestamp, Vec<Span>)>>,
 }
 
@@ -27,7 +27,7 @@ impl Effect {
     }
 
     /// Returns the effect of a command that is skipped, because it
-    /// [contradicts](NotApplied::Contradiction) the state or is in doubt. The leader of a
+    /// [contradicts](NotApplied::Contradiction) the state or is poisoned. The leader of a
     /// transaction over several ranges must not wait for it.
     pub(super) fn of_skipped(payload: &Bytes) -> Self {
         let settling = Command::of_distributed(payload).as_ref().and_then(Settling::without_effect);

@@ -1,4 +1,4 @@
-//! Joins the pieces of a large value: those that a client has staged, or those that a shadow
+//! Joins the pieces of a large value: those that a client has staged, or those that a pending child
 //! inherits. The engine gets the whole value in one write.
 
 use bytes::Bytes;

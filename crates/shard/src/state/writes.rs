@@ -130,7 +130,7 @@ fn write_with_header(engine: &mut Engine, commit_ts: Timestamp, key: &[u8], valu
     engine.write(commit_ts, key, value.stored().map(|value| header.join(&value)));
 }
 
-/// Like [`write`], for the writes of a predecessor, whose values have their stored form.
+/// Like [`write`], for the writes of a parent, whose values have their stored form.
 pub(super) fn write_inherited(
     engine: &mut Engine,
     commit_ts: Timestamp,

@@ -99,8 +99,9 @@ impl StoppedLog {
         self.groups.get(&range)
     }
 
-    /// Returns the ranges that the first map lacks, with their keys. Shadows are among them.
-    pub fn successors(&self) -> impl Iterator<Item = (RangeId, &Span)> {
+    /// Returns the ranges that the first map lacks, with their keys. Pending children are among
+    /// them.
+    pub fn children(&self) -> impl Iterator<Item = (RangeId, &Span)> {
         self.bounds.iter().map(|(range, bounds)| (*range, bounds))
     }
 

@@ -24,7 +24,7 @@ pub struct StoppedRange {
     pub(super) applied: Applied,
     read: ReadTable,
     /// True if the first map lacks the range.
-    pub(super) is_successor: bool,
+    pub(super) is_child: bool,
     /// True if the log may have had later entries.
     pub(super) is_cut: bool,
     /// The losses that follow from the log.
@@ -84,8 +84,8 @@ impl StoppedRange {
         };
         let applied = Applied::open(built, descriptor, config, 0);
         let (descriptor, is_cut) = (descriptor.clone(), cut.is_some());
-        let is_successor = first.get(range).is_none();
-        let mut this = Self { descriptor, is_successor, applied, read, is_cut, losses: Vec::new() };
+        let is_child = first.get(range).is_none();
+        let mut this = Self { descriptor, is_child, applied, read, is_cut, losses: Vec::new() };
         group.entries.iter().try_for_each(|entry| this.apply(entry))?;
         if let Some(Cut { cause, is_foreign }) = cut.filter(|_| range != RangeId::CONTROL) {
             let kind = match this.last_ts() {
@@ -132,12 +132,12 @@ impl StoppedRange {
 
     /// Returns the rows in the order of their keys, and all losses. Reads all tables.
     pub fn rows(&self) -> impl Iterator<Item = Result<TableRow, Loss>> {
-        let in_doubt = self.applied.doubts.spans().map(|(span, ts)| {
+        let poisoned = self.applied.poisoned.spans().map(|(span, ts)| {
             let cause = "a commit that writes them depends on a lost row".to_owned();
             Loss { span, kind: LossKind::CommitsAfter(ts), cause }
         });
         let spans = self.applied.engine.salvage(&self.read);
-        let losses = self.losses.iter().cloned().chain(in_doubt).map(Err);
+        let losses = self.losses.iter().cloned().chain(poisoned).map(Err);
         losses.chain(spans.flat_map(|span| self.with_losses(span)))
     }
 
@@ -170,7 +170,7 @@ impl StoppedRange {
         for wanted in self.applied.missing(&entry.payload) {
             match self.applied.engine.load_now(wanted, &self.read) {
                 Ok(rows) => self.applied.engine.keep(&rows),
-                Err(_) => self.applied.doubts.lacks_rows = true,
+                Err(_) => self.applied.poisoned.lacks_rows = true,
             }
         }
         let (range, work) = (self.descriptor.range, &mut Work::new(u32::MAX));

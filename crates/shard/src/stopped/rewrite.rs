@@ -64,7 +64,7 @@ impl Rewriter {
                 let seal_index = it.origin.as_ref().map_or(0, |origin| origin.index);
                 let mut log =
                     log_of_single_member((it.mode, it.epoch), seal_index, it.members[0], parts);
-                if range.is_successor {
+                if range.is_child {
                     prefix_states(&bounds_prefix(&it.bounds()), &mut log);
                 }
                 return Ok(log);

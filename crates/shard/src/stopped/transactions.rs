@@ -76,7 +76,9 @@ fn decision(ranges: &Ranges<'_>, part: &Prepared) -> Decision {
         return Decision::Commit(installed.commit_ts);
     }
     let without = |id: &RangeId| match ranges.get(id) {
-        Some(range) if range.is_cut || range.applied.doubts.hide_outcome_of(txn, part.floor_ts) => {
+        Some(range)
+            if range.is_cut || range.applied.poisoned.hide_outcome_of(txn, part.floor_ts) =>
+        {
             Decision::Unknown
         }
         // A range retires without transactions, but it may also be lost as a whole.

@@ -49,7 +49,7 @@ fn commit_that_reads_a_damaged_row_fails_and_changes_nothing() {
 }
 
 #[test]
-fn logged_commit_that_reads_a_damaged_row_leaves_only_its_writes_in_doubt() {
+fn logged_commit_that_reads_a_damaged_row_leaves_only_its_writes_poisoned() {
     let (mut alone, damaged, slot) = cold();
     let expected = Expected::Value(alone.get(damaged).unwrap());
     retry(|| {
@@ -74,7 +74,7 @@ fn logged_commit_that_reads_a_damaged_row_leaves_only_its_writes_in_doubt() {
 }
 
 #[test]
-fn batch_ends_the_doubts_about_its_keys() {
+fn batch_ends_the_poisoning_of_its_keys() {
     let (mut alone, damaged, slot) = cold();
     let expected = Expected::Value(alone.get(damaged).unwrap());
     let puts = |commit: Commit| (1..=3).fold(commit, |all, number| all.put(key(number), "new"));
@@ -93,7 +93,7 @@ fn batch_ends_the_doubts_about_its_keys() {
 }
 
 #[test]
-fn retry_of_a_commit_in_doubt_does_not_run_again() {
+fn retry_of_a_poisoned_commit_does_not_run_again() {
     let (mut alone, damaged, slot) = cold();
     let expected = Expected::Value(alone.get(damaged).unwrap());
     let request = CommitRequest {
@@ -114,7 +114,7 @@ fn retry_of_a_commit_in_doubt_does_not_run_again() {
 }
 
 #[test]
-fn snapshot_does_not_return_the_stale_value_of_a_key_in_doubt() {
+fn snapshot_does_not_return_the_stale_value_of_a_poisoned_key() {
     let (mut alone, damaged, slot) = cold();
     // This row is in memory after the restart.
     retry(|| alone.commit(Commit::new().put(key(1), "old")));

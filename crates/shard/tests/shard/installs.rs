@@ -215,7 +215,7 @@ fn checkpoint_takes_in_no_installed_row_that_exceeds_the_log() {
 }
 
 #[test]
-fn install_ends_the_doubt_about_the_keys_of_a_lost_chunk() {
+fn install_ends_the_poisoning_of_the_keys_of_a_lost_chunk() {
     let (mut alone, mut lost) = (shard(MemoryTables::new(1_000), LIMIT_BYTES), Large::new(1, 1));
     lost.stage_rows(&mut alone, 8).unwrap();
     alone.run_for(SECOND_US);

@@ -8,7 +8,7 @@ use palisade_clock::Timestamp;
 #[derive(Clone, Copy, Debug)]
 pub struct Status {
     /// The lowest timestamp that the memtable serves.
-    pub horizon_ts: Timestamp,
+    pub watermark_ts: Timestamp,
     /// The history serves the readers below this, so the memtable need not.
     pub released_ts: Timestamp,
     /// The timestamp from which on the history has all versions, or `None` if there is none.
@@ -57,9 +57,10 @@ pub struct Jobs {
     pub drops_damaged_history: bool,
     /// True while the beginning or the end of a hold needs ticks.
     pub is_hold_changing: bool,
-    /// True from the beginning of the seed's flush to the end of the feed. The seed has the writes
-    /// before that flush, and [`Engine::take_fed_writes`] returns the later ones.
-    pub is_feeding: bool,
+    /// True from the beginning of the clone's flush to the end of the catch-up stream. The clone
+    /// has the writes before that flush, and [`Engine::take_streamed_writes`] returns the later
+    /// ones.
+    pub is_streaming: bool,
     /// True while reads use the SSTables of an earlier flush, and so keep their slots.
     pub reads_earlier_tables: bool,
     /// True if [`Engine::drop_replaced`] has something to do.
@@ -157,7 +158,7 @@ pub struct TableStats {
 /// The memory of an engine, in bytes, about.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EngineMemory {
-    /// The memtable, the history, the staged chunks and the seeds.
+    /// The memtable, the history, the staged chunks and the clones.
     pub all_bytes: u64,
     /// Changed rows and chunks that the flush in progress has not written yet.
     pub flushing_bytes: u64,

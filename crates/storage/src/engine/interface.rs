@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{
     MAX_PREFETCHED_KEYS, NextWrite,
+    clone::{CatchUp, CloneError, ClonePart},
     config::EngineConfig,
     disk::{Disk, TableReadId, Ticket},
     fault::StorageFault,
@@ -29,7 +30,6 @@ use crate::{
         SalvagedSpan, Wanted,
     },
     record::StoredData,
-    seed::{Feed, SeedError, SeedPart},
     sst::Damaged,
 };
 
@@ -45,7 +45,7 @@ impl Engine {
         first_ticket: Ticket,
     ) -> Self {
         let StoredData { mut memtable, manifest, history, staged } = data;
-        if config.planted.is(StorageFault::ForgetHorizon) {
+        if config.planted.is(StorageFault::ForgetWatermark) {
             let last_ts = memtable.last_ts();
             memtable.restored(Timestamp::ZERO);
             memtable.raise(last_ts);
@@ -84,7 +84,7 @@ impl Engine {
 
     /// Drops the data. The slots stay in use until [`Disk::free_closed_after`].
     pub fn close(mut self, disk: &mut Disk, discarded: &mut Discarded) {
-        self.discard_seeding();
+        self.discard_cloning();
         self.store.obsolete.extend(self.store.manifest.take());
         self.store.obsolete.extend(self.retention.history.clear());
         self.store.obsolete.extend(self.store.staged.clear());
@@ -123,9 +123,9 @@ impl Engine {
     #[inline]
     pub fn write(&mut self, ts: Timestamp, key: &[u8], value: Option<Bytes>) {
         self.record_key(ts, key, value.as_deref());
-        if self.cloner.is_feeding() {
+        if self.cloner.is_streaming() {
             let key = Bytes::copy_from_slice(key);
-            self.cloner.feed.add_write(AppliedWrite::Key(ts, key, value.clone()));
+            self.cloner.catch_up.add_write(AppliedWrite::Key(ts, key, value.clone()));
         }
         self.store.memtable.write_at(ts, key, value);
     }
@@ -138,7 +138,7 @@ impl Engine {
     /// As [`Memtable::write_at`](crate::Memtable::write_at).
     #[inline]
     pub fn write_copy(&mut self, ts: Timestamp, key: &[u8], value: &[u8], hint: KeyHint) {
-        if self.cloner.is_feeding() {
+        if self.cloner.is_streaming() {
             return self.write(ts, key, Some(Bytes::copy_from_slice(value)));
         }
         self.record_key(ts, key, Some(value));
@@ -154,8 +154,8 @@ impl Engine {
             }
             let bounds = (span.begin, span.end);
             self.record(WriteRef::span(ts, &bounds));
-            if self.cloner.is_feeding() {
-                self.cloner.feed.add_write(AppliedWrite::DeletedSpan(ts, bounds.clone()));
+            if self.cloner.is_streaming() {
+                self.cloner.catch_up.add_write(AppliedWrite::DeletedSpan(ts, bounds.clone()));
             }
             self.store.memtable.delete_span_at(ts, bounds);
         }
@@ -168,7 +168,8 @@ impl Engine {
     }
 
     /// Keeps opaque bytes until [`Engine::unstage`], in place of any others with this id. They are
-    /// as durable as a write and are part of an export, but no read sees them and no seed has them.
+    /// as durable as a write and are part of an export, but no read sees them and no clone has
+    /// them.
     ///
     /// ```
     /// # use palisade_storage::{Engine, EngineConfig, StoredData, Ticket};
@@ -285,8 +286,8 @@ impl Engine {
         self.store.changes(scan, (after_ts, at_ts), work)
     }
 
-    /// Begins a read below the horizon. Returns `None` if the history does not have its versions.
-    /// All writes of its keys up to its timestamp must have ended.
+    /// Begins a read below the GC watermark. Returns `None` if the history does not have its
+    /// versions. All writes of its keys up to its timestamp must have ended.
     pub fn read_history(
         &mut self,
         query: Query,
@@ -305,7 +306,7 @@ impl Engine {
     ///
     /// # Panics
     ///
-    /// If the horizon has passed [`RowReader::protected_ts`].
+    /// If the GC watermark has passed [`RowReader::protected_ts`].
     pub fn read_rows(
         &self,
         reader: &mut RowReader,
@@ -484,7 +485,7 @@ impl Engine {
     /// 3. [`Engine::end_flush`], and [`Engine::free_obsolete_after`].
     ///
     /// Returns `None` if the flush must wait until the file grows, until deletes have made its
-    /// record small enough, for a seed, or for the history of a hold.
+    /// record small enough, for a clone, or for the history of a hold.
     ///
     /// # Panics
     ///
@@ -554,7 +555,7 @@ impl Engine {
             is_shortening_history: self.retention.is_shortening_history(),
             drops_damaged_history: self.retention.drops_damaged_history(),
             is_hold_changing: self.retention.is_hold_changing(),
-            is_feeding: self.cloner.is_feeding(),
+            is_streaming: self.cloner.is_streaming(),
             reads_earlier_tables: self.store.readable.has_later(),
             has_replaced: !self.replaced.0.is_empty(),
             has_woken: self.store.watched.has_woken(),
@@ -588,13 +589,13 @@ impl Engine {
             Request::ShortenHistory { backup_ts } => {
                 self.retention.shorten_history(&mut self.store, backup_ts);
             }
-            Request::BeginFeed(targets) => {
-                self.cloner.begin_feed(&mut self.store, &self.retention, targets.to_vec());
+            Request::BeginCatchUp(targets) => {
+                self.cloner.begin_catch_up(&mut self.store, &self.retention, targets.to_vec());
             }
-            Request::ReleaseSeed => self.cloner.feed.release(),
-            Request::EndFeed => self.cloner.feed = Feed::default(),
-            Request::BeginSeeding { sources } => {
-                self.cloner.begin_seeding(&mut self.store, sources);
+            Request::ReleaseClone => self.cloner.catch_up.release(),
+            Request::EndCatchUp => self.cloner.catch_up = CatchUp::default(),
+            Request::BeginCloning { sources } => {
+                self.cloner.begin_cloning(&mut self.store, sources);
             }
         }
     }
@@ -634,8 +635,8 @@ impl Engine {
     pub fn tick(&mut self, tick: Tick, disk: &mut Disk, work: &mut Work) {
         let Tick { now_us, readers_ts, recent_ts, protected_ts } = tick;
         let busy = Busy {
-            defers_hold: self.flusher.is_in_progress() || self.cloner.is_seeding(),
-            flushes_seed: self.cloner.feed.flushing().is_some(),
+            defers_hold: self.flusher.is_in_progress() || self.cloner.is_cloning(),
+            flushes_clone: self.cloner.catch_up.flushing().is_some(),
         };
         if self.retention.serve_readers(&mut self.store, (readers_ts, recent_ts), busy, disk, work)
         {
@@ -648,7 +649,7 @@ impl Engine {
             // Range tombstones become garbage, key by key.
             work.keys(before.abs_diff(self.store.memtable.garbage()), 0);
         }
-        if !self.retention.history.is_spilling() && !self.cloner.feed.reads_memtable() {
+        if !self.retention.history.is_spilling() && !self.cloner.catch_up.reads_memtable() {
             self.store.renew_readable_tables();
         }
         self.retention.history.await_readers(self.retention.readers.are_awaited());
@@ -658,12 +659,15 @@ impl Engine {
         self.store.forget_unused_spans(now_us, work);
     }
 
-    /// Raises the horizon towards `oldest_ts`, and drops up to `max_steps` versions below it.
+    /// Raises the GC watermark towards `oldest_ts`, and drops up to `max_steps` versions below it.
     #[inline]
     pub fn collect(&mut self, oldest_ts: Timestamp, max_steps: usize) {
-        let horizon_ts = self.retention.limit_horizon(oldest_ts).min(self.flusher.protected_ts());
-        self.has_due_garbage =
-            self.store.memtable.collect(horizon_ts.min(self.cloner.feed.protected_ts()), max_steps);
+        let watermark_ts =
+            self.retention.limit_watermark(oldest_ts).min(self.flusher.protected_ts());
+        self.has_due_garbage = self
+            .store
+            .memtable
+            .collect(watermark_ts.min(self.cloner.catch_up.protected_ts()), max_steps);
     }
 
     /// Drops rows from memory that are in SSTables. Looks at `max_keys` keys at most.
@@ -733,60 +737,65 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// [`SeedError`], for all targets, and also after [`Request::ReleaseSeed`].
-    pub fn next_seed_part(
+    /// [`CloneError`], for all targets, and also after [`Request::ReleaseClone`].
+    pub fn next_clone_part(
         &mut self,
         target: usize,
         disk: &mut Disk,
-    ) -> Result<SeedPart, SeedError> {
-        self.cloner.feed.next_part(target, &self.store.memtable, disk)
+    ) -> Result<ClonePart, CloneError> {
+        self.cloner.catch_up.next_part(target, &self.store.memtable, disk)
     }
 
-    /// Returns the fed writes since the last call, for all targets, in the order of their calls.
-    pub fn take_fed_writes(&mut self) -> Vec<AppliedWrite> {
-        self.cloner.feed.take_writes()
+    /// Returns the streamed writes since the last call, for all targets, in the order of their
+    /// calls.
+    pub fn take_streamed_writes(&mut self) -> Vec<AppliedWrite> {
+        self.cloner.catch_up.take_writes()
     }
 
-    /// Takes the next part of a seed. Returns false for the copy of an SSTable that must wait for
+    /// Takes the next part of a clone. Returns false for the copy of an SSTable that must wait for
     /// the disk: offer it again later.
     ///
     /// # Errors
     ///
-    /// [`SeedError`]. Later calls return it too.
-    pub fn add_seed_part(
+    /// [`CloneError`]. Later calls return it too.
+    pub fn add_clone_part(
         &mut self,
         source: usize,
-        part: SeedPart,
+        part: ClonePart,
         disk: &mut Disk,
-    ) -> Result<bool, SeedError> {
-        self.cloner.add_seed_part(source, part, disk)
+    ) -> Result<bool, CloneError> {
+        self.cloner.add_clone_part(source, part, disk)
     }
 
-    /// Builds the data of the seeds while work is left, once all have ended. Returns true if the
+    /// Builds the data of the clones while work is left, once all have ended. Returns true if the
     /// engine has the data, and its SSTables are durable. Only the next flush records them.
     ///
     /// # Errors
     ///
-    /// [`SeedError`]. Later calls return it too.
+    /// [`CloneError`]. Later calls return it too.
     ///
     /// # Examples
     ///
     /// ```
     /// # use palisade_base::Work;
-    /// # use palisade_storage::{Disk, Engine, Request, SeedError, SeedPart};
-    /// /// Does one turn's work after `BeginFeed` and `BeginSeeding`, with shared SSTables.
-    /// fn step(old: &mut Engine, new: &mut Engine, disk: &mut Disk) -> Result<bool, SeedError> {
-    ///     let part = old.next_seed_part(0, disk)?;
-    ///     let has_ended = part == SeedPart::End;
-    ///     assert!(new.add_seed_part(0, part, disk)?);
+    /// # use palisade_storage::{Disk, Engine, Request, CloneError, ClonePart};
+    /// /// Does one turn's work after `BeginCatchUp` and `BeginCloning`, with shared SSTables.
+    /// fn step(old: &mut Engine, new: &mut Engine, disk: &mut Disk) -> Result<bool, CloneError> {
+    ///     let part = old.next_clone_part(0, disk)?;
+    ///     let has_ended = part == ClonePart::End;
+    ///     assert!(new.add_clone_part(0, part, disk)?);
     ///     if has_ended {
-    ///         old.request(Request::ReleaseSeed);
+    ///         old.request(Request::ReleaseClone);
     ///     }
-    ///     new.advance_seeding(disk, &mut Work::new(5_000))
+    ///     new.advance_cloning(disk, &mut Work::new(5_000))
     /// }
     /// ```
-    pub fn advance_seeding(&mut self, disk: &mut Disk, work: &mut Work) -> Result<bool, SeedError> {
-        if !self.cloner.is_seeding() {
+    pub fn advance_cloning(
+        &mut self,
+        disk: &mut Disk,
+        work: &mut Work,
+    ) -> Result<bool, CloneError> {
+        if !self.cloner.is_cloning() {
             return Ok(true);
         }
         let Some(data) = self.cloner.build_data(&mut self.retention, disk, work)? else {
@@ -795,7 +804,7 @@ impl Engine {
         // An empty memtable need not be dropped in steps.
         drop(self.install(data));
         // A volatile history stays as long as a reader is below this.
-        self.retention.readers.release(self.store.horizon_ts());
+        self.retention.readers.release(self.store.watermark_ts());
         Ok(true)
     }
 
@@ -805,7 +814,7 @@ impl Engine {
     #[inline(always)]
     pub fn status(&self) -> Status {
         Status {
-            horizon_ts: self.store.horizon_ts(),
+            watermark_ts: self.store.watermark_ts(),
             released_ts: self.retention.readers.released_ts(),
             history_ts: self.retention.history_ts(&self.store),
             first_ts: self.retention.first_ts(&self.store),

@@ -26,11 +26,11 @@ use palisade_base::Work;
 use palisade_clock::Timestamp;
 
 use crate::{
+    clone::CloneError,
     disk::Disk,
     fault::StorageFault,
     memtable::{Memtable, WriteRef},
     record::StoredData,
-    seed::SeedError,
 };
 use cloner::Cloner;
 use compactor::Compactor;
@@ -126,13 +126,13 @@ impl Engine {
         self.retention.replace_history(&mut self.store, history);
         self.flusher.forget_counted_rows();
         self.compactor.reset();
-        self.cloner.feed.fail(SeedError::Replaced);
-        self.discard_seeding();
+        self.cloner.catch_up.fail(CloneError::Replaced);
+        self.discard_cloning();
         replaced
     }
 
-    fn discard_seeding(&mut self) {
-        self.replaced.0.extend(self.cloner.cancel_seeding());
+    fn discard_cloning(&mut self) {
+        self.replaced.0.extend(self.cloner.cancel_cloning());
     }
 
     #[inline]
@@ -159,7 +159,7 @@ impl Engine {
             || self.retention.is_hold_changing()
             || !self.retention.history.pinned_tables().is_empty()
             || self.compactor.merge_waits()
-            || self.cloner.feed.awaits_cut()
+            || self.cloner.catch_up.awaits_cut()
             || self.compactor.has_space_work(&self.store, &self.retention)
             || !self.store.watched.is_empty()
     }

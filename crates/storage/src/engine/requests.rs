@@ -4,7 +4,7 @@ use palisade_clock::{Now, Timestamp};
 
 #[cfg(doc)]
 use crate::Engine;
-use crate::{disk::Disk, format::SharedItem, record::Export, seed::SeedTarget};
+use crate::{clone::CloneTarget, disk::Disk, format::SharedItem, record::Export};
 
 /// A change of what an engine keeps or does next. None needs the disk, or has a result.
 #[derive(Clone, Copy, Debug)]
@@ -42,20 +42,20 @@ pub enum Request<'a> {
         /// The state at this timestamp, or else that of the oldest reader, is dropped last.
         backup_ts: Option<Timestamp>,
     },
-    /// Begins to feed successors, in place of any earlier ones, and requests a flush for that.
-    /// Call [`Engine::next_seed_part`] for each target, up to its end.
+    /// Begins a catch-up stream to children, in place of any earlier ones, and requests a flush for
+    /// that. Call [`Engine::next_clone_part`] for each target, up to its end.
     ///
-    /// Garbage collection waits for the first parts of all targets, which a successor always takes
+    /// Garbage collection waits for the first parts of all targets, which a child always takes
     /// at once. Panics if a target has no key of this engine.
-    BeginFeed(&'a [SeedTarget]),
-    /// Releases the SSTables of the seeds. All successors must have taken all parts.
-    ReleaseSeed,
-    /// Drops the seeds and the fed writes, at any stage.
-    EndFeed,
-    /// Prepares an empty engine for seeds. It begins no flush and must take no write until
-    /// [`Engine::advance_seeding`] returns true.
-    BeginSeeding {
-        /// The number of predecessors. They are numbered in the order of their keys.
+    BeginCatchUp(&'a [CloneTarget]),
+    /// Releases the SSTables of the clones. All children must have taken all parts.
+    ReleaseClone,
+    /// Drops the clones and the streamed writes, at any stage.
+    EndCatchUp,
+    /// Prepares an empty engine for clones. It begins no flush and must take no write until
+    /// [`Engine::advance_cloning`] returns true.
+    BeginCloning {
+        /// The number of parents. They are numbered in the order of their keys.
         sources: usize,
     },
 }

@@ -1,4 +1,4 @@
-//! Passes a history on to the successors of its engine, and its pin to other replicas.
+//! Passes a history on to the children of its engine, and its pin to other replicas.
 
 use std::{collections::VecDeque, ops::RangeInclusive, sync::Arc};
 
@@ -22,7 +22,7 @@ impl History {
     /// `bounds`. The others keep their foreign keys, so reads must stay within the bounds.
     ///
     /// A pin becomes the first base and its segments. Writes are missing after those, so the
-    /// successor must call [`History::pin_first_base`].
+    /// child must call [`History::pin_first_base`].
     pub(crate) fn within(&self, bounds: &Span, flush: &HistoryFlush) -> Self {
         let mut bases = VecDeque::new();
         let pinned = self.pin.iter().map(|pin| &pin.base);

@@ -160,14 +160,14 @@ impl History {
         history
     }
 
-    /// Returns a volatile history that reaches back to the horizon once its spill has ended.
+    /// Returns a volatile history that reaches back to the GC watermark once its spill has ended.
     /// `readable` is the manifest that reads use.
     pub(crate) fn for_readers(
         memtable: &Memtable,
         readable: &Manifest,
         config: &EngineConfig,
     ) -> Self {
-        let base = Base::new(memtable.horizon_ts(), 0, readable.clone(), None);
+        let base = Base::new(memtable.watermark_ts(), 0, readable.clone(), None);
         let bases = VecDeque::from([Base { rows_ts: memtable.tables_ts(), ..base }]);
         let mut history = Self { bases, is_volatile: true, ..Self::default() };
         history.spill = Some(Spill::begin(memtable, &mut history.log, config));

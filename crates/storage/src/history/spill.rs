@@ -1,20 +1,20 @@
 //! Moves the versions that only old readers need from the memtable to the history.
 //!
-//! A reader holds back the horizon, so every later write stays in memory. Once these writes exceed
-//! a budget, the horizon passes the reader, and the history serves it. An engine without a history
-//! first creates one that reaches back to the horizon:
+//! A reader holds back the GC watermark, so every later write stays in memory. Once these writes
+//! exceed a budget, the GC watermark passes the reader, and the history serves it. An engine
+//! without a history first creates one that reaches back to the GC watermark:
 //!
 //! ```text
-//!          last readable flush        horizon                 last write
+//!          last readable flush      GC watermark              last write
 //! time  ───────────┼─────────────────────┼─────────────────────────┼──────────▶
 //!                 base     1. each changed key,     2. all writes      3. writes as
-//!                             as of the horizon        in their order     they come
+//!                             at the watermark         in their order     they come
 //! ```
 //!
 //! Invariants, until step 2 ends:
-//! - Neither the horizon nor the readable manifest changes.
-//! - Each write above the horizon reaches the history once. The outcome of a prepared transaction
-//!   may lie below the position of step 2, and is then added as it comes.
+//! - Neither the GC watermark nor the readable manifest changes.
+//! - Each write above the GC watermark reaches the history once. The outcome of a prepared
+//!   transaction may lie below the position of step 2, and is then added as it comes.
 
 use std::{collections::VecDeque, mem};
 
@@ -59,7 +59,7 @@ enum Renewals {
 pub(crate) struct Readers {
     /// No reader is below this, as of the last tick.
     oldest_ts: Timestamp,
-    /// The horizon may rise to this, although readers are below it.
+    /// The GC watermark may rise to this, although readers are below it.
     released_ts: Timestamp,
     /// The memory of all writes so far, and of those that no reader holds, in bytes.
     written_bytes: u64,
@@ -131,12 +131,12 @@ impl Readers {
         !matches!(self.renewals, Renewals::Complete)
     }
 
-    /// Returns true if the horizon may have passed a reader.
+    /// Returns true if the GC watermark may have passed a reader.
     pub(crate) fn are_passed(&self) -> bool {
         self.oldest_ts < self.released_ts
     }
 
-    /// Lets the horizon rise to a timestamp.
+    /// Lets the GC watermark rise to a timestamp.
     pub(crate) fn release(&mut self, ts: Timestamp) {
         self.released_ts = self.released_ts.max(ts);
     }
@@ -154,14 +154,14 @@ pub(crate) struct Spill {
 }
 
 impl Spill {
-    /// Begins to fill `log` from the horizon on.
+    /// Begins to fill `log` from the GC watermark on.
     pub(super) fn begin(memtable: &Memtable, log: &mut WriteLog, config: &EngineConfig) -> Self {
         if !config.planted.is(StorageFault::SpillWithoutSpans) {
-            memtable.spans_at_horizon().for_each(|(ts, it)| log.add(WriteRef::span(ts, it)));
+            memtable.spans_at_watermark().for_each(|(ts, it)| log.add(WriteRef::span(ts, it)));
         }
         log.end_transaction(config);
         let next_key = (!config.planted.is(StorageFault::SpillWithoutChanges)).then_some(0);
-        Self { next_key, cursor: WriteCursor::at_horizon(memtable), due_bytes: 0 }
+        Self { next_key, cursor: WriteCursor::at_watermark(memtable), due_bytes: 0 }
     }
 
     /// Returns true if the spill is going to copy a new write.
@@ -190,7 +190,7 @@ impl Spill {
                 return false;
             }
             // A read from a later base skips the segment with the range tombstones.
-            cost += match memtable.visible_change_at_horizon(number) {
+            cost += match memtable.visible_change_at_watermark(number) {
                 Some((key, version)) => copy(WriteRef::key(version.ts, key, version.value)),
                 None => PASSED_KEY_BYTES,
             };

@@ -53,9 +53,9 @@ impl ReadableManifests {
     }
 
     /// Changes to the next SSTables if no read can be below them. Returns what they have.
-    pub(crate) fn advance(&mut self, horizon_ts: Timestamp) -> Option<WrittenChanges> {
+    pub(crate) fn advance(&mut self, watermark_ts: Timestamp) -> Option<WrittenChanges> {
         let Later { written, tables } =
-            self.later.pop_front_if(|later| later.written.at_ts <= horizon_ts)?;
+            self.later.pop_front_if(|later| later.written.at_ts <= watermark_ts)?;
         self.current = tables;
         Some(written)
     }

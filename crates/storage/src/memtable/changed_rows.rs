@@ -45,7 +45,7 @@ impl Memtable {
     /// are no more rows.
     ///
     /// # Errors
-    /// [`Collected`] if `at_ts` is below the horizon. Not retryable.
+    /// [`Collected`] if `at_ts` is below the GC watermark. Not retryable.
     ///
     /// # Panics
     /// Panics if not all keys are sorted.

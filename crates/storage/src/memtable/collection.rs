@@ -7,16 +7,16 @@ use palisade_clock::Timestamp;
 use super::{Memtable, Tables, slots::Slot};
 
 impl Memtable {
-    /// Raises the horizon to `horizon_ts`, but not above the last transaction: the next one may be
-    /// older than the caller expects, and reads at the horizon must not change. Then drops at most
-    /// `max_writes` versions and tombstones that no read can see. Returns true if more can be
-    /// dropped.
-    pub fn collect(&mut self, horizon_ts: Timestamp, max_writes: usize) -> bool {
-        self.horizon_ts = self.horizon_ts.max(horizon_ts.min(self.last_ts));
+    /// Raises the GC watermark to `watermark_ts`, but not above the last transaction: the next one
+    /// may be older than the caller expects, and reads at the GC watermark must not change. Then
+    /// drops at most `max_writes` versions and tombstones that no read can see. Returns true if
+    /// more can be dropped.
+    pub fn collect(&mut self, watermark_ts: Timestamp, max_writes: usize) -> bool {
+        self.watermark_ts = self.watermark_ts.max(watermark_ts.min(self.last_ts));
         for _ in 0..max_writes {
             // Versions first: the version that a delete replaced is due no later than the delete.
-            let has_dropped_recent = self.recent.collect(self.horizon_ts);
-            let collected = self.replaced.collect(self.horizon_ts)
+            let has_dropped_recent = self.recent.collect(self.watermark_ts);
+            let collected = self.replaced.collect(self.watermark_ts)
                 || self.collect_absent()
                 || self.collect_deleted()
                 || self.collect_range_tombstone();
@@ -25,13 +25,13 @@ impl Memtable {
             }
         }
         let is_due = |deletes: &VecDeque<(Timestamp, _)>| {
-            deletes.front().is_some_and(|(ts, _)| *ts <= self.horizon_ts)
+            deletes.front().is_some_and(|(ts, _)| *ts <= self.watermark_ts)
         };
-        let has_due = self.replaced.is_due(self.horizon_ts)
+        let has_due = self.replaced.is_due(self.watermark_ts)
             || is_due(&self.written_deletes)
             || is_due(&self.deleted) && !self.has_unwritten_deletes();
-        let has_others = !self.absent.is_empty() || self.has_range_tombstones(self.horizon_ts);
-        has_due || self.recent.are_due(self.horizon_ts) || has_others
+        let has_others = !self.absent.is_empty() || self.has_range_tombstones(self.watermark_ts);
+        has_due || self.recent.are_due(self.watermark_ts) || has_others
     }
 
     /// Removes the oldest absent key, unless it was written since. Returns false if there is none.
@@ -45,10 +45,10 @@ impl Memtable {
         true
     }
 
-    /// Takes the oldest tombstone if it is at or below the horizon, and removes its key if that was
-    /// not written since. Returns true if it took a tombstone.
+    /// Takes the oldest tombstone if it is at or below the GC watermark, and removes its key if
+    /// that was not written since. Returns true if it took a tombstone.
     fn collect_deleted(&mut self) -> bool {
-        let is_due = |(ts, _): &mut (Timestamp, _)| *ts <= self.horizon_ts;
+        let is_due = |(ts, _): &mut (Timestamp, _)| *ts <= self.watermark_ts;
         let mut due = self.written_deletes.pop_front_if(is_due);
         if due.is_none() && !self.has_unwritten_deletes() {
             due = self.deleted.pop_front_if(is_due);

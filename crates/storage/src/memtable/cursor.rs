@@ -1,10 +1,11 @@
-//! Copies the writes above the horizon in steps.
+//! Copies the writes above the GC watermark in steps.
 
 use palisade_clock::Timestamp;
 
 use super::{Memtable, WriteRef, key::Key};
 
-/// The position of a reader that copies the writes above the horizon in steps, while more arrive.
+/// The position of a reader that copies the writes above the GC watermark in steps, while more
+/// arrive.
 #[derive(Debug)]
 pub(crate) struct WriteCursor {
     /// The writes below this timestamp were passed.
@@ -14,9 +15,9 @@ pub(crate) struct WriteCursor {
 }
 
 impl WriteCursor {
-    /// Returns the position before all writes above the horizon.
-    pub(crate) fn at_horizon(memtable: &Memtable) -> Self {
-        Self { ts: memtable.horizon_ts.next(), key: None }
+    /// Returns the position before all writes above the GC watermark.
+    pub(crate) fn at_watermark(memtable: &Memtable) -> Self {
+        Self { ts: memtable.watermark_ts.next(), key: None }
     }
 
     /// Returns true if a write lies before the position, so that no later step copies it.
@@ -28,7 +29,7 @@ impl WriteCursor {
     /// `max_cost`. Returns true after the last write, which ends the use of the cursor.
     ///
     /// # Panics
-    /// Panics if the horizon has passed the position.
+    /// Panics if the GC watermark has passed the position.
     pub(crate) fn advance(
         &mut self,
         memtable: &Memtable,
@@ -36,7 +37,10 @@ impl WriteCursor {
         max_cost: usize,
         mut copy: impl FnMut(WriteRef<'_>) -> usize,
     ) -> bool {
-        assert!(memtable.horizon_ts < self.ts, "the horizon has passed writes that are copied");
+        assert!(
+            memtable.watermark_ts < self.ts,
+            "the GC watermark has passed writes that are copied"
+        );
         let spans_ts = if self.key.is_some() { self.ts.next() } else { self.ts };
         let writes =
             memtable.writes_from(spans_ts, (self.ts, self.key.clone().unwrap_or_default()));
@@ -70,7 +74,7 @@ mod tests {
         memtable.delete_span_at(ts, ("a".into(), Some("m".into())));
         memtable.delete_span_at(ts, ("m".into(), None));
         memtable.write(b"z", Some("value".into()));
-        let (mut cursor, mut steps) = (WriteCursor::at_horizon(&memtable), Vec::new());
+        let (mut cursor, mut steps) = (WriteCursor::at_watermark(&memtable), Vec::new());
         for key in ["b", "d", "c", "e"] {
             let mut copied = String::new();
             if cursor.has_passed(WriteRef::key(ts, key.as_bytes(), None)) {

@@ -99,7 +99,7 @@ impl Memtable {
     pub(super) fn collect_range_tombstone(&mut self) -> bool {
         let Some((next, end)) = self.range_tombstones.to_sweep() else {
             let written = self.range_tombstones_written();
-            return self.range_tombstones.advance(written, self.last_ts, self.horizon_ts);
+            return self.range_tombstones.advance(written, self.last_ts, self.watermark_ts);
         };
         let found = self.keys.range(next, end.as_deref(), &self.slots).next();
         let Some(id) = found else {
@@ -112,9 +112,9 @@ impl Memtable {
         true
     }
 
-    /// Returns true if [`Memtable::collect`] can work on a range tombstone while the horizon is at
-    /// `horizon_ts`.
-    pub(super) fn has_range_tombstones(&self, horizon_ts: Timestamp) -> bool {
-        self.range_tombstones.can_advance(self.range_tombstones_written(), horizon_ts)
+    /// Returns true if [`Memtable::collect`] can work on a range tombstone while the GC watermark
+    /// is at `watermark_ts`.
+    pub(super) fn has_range_tombstones(&self, watermark_ts: Timestamp) -> bool {
+        self.range_tombstones.can_advance(self.range_tombstones_written(), watermark_ts)
     }
 }

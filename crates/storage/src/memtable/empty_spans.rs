@@ -57,7 +57,7 @@ struct EmptySpan {
     since_ts: Timestamp,
     /// The lowest `since_ts` of the spans that were joined into this one.
     first_ts: Timestamp,
-    /// True if an old snapshot needs `since_ts`, which then rises only up to the horizon.
+    /// True if an old snapshot needs `since_ts`, which then rises only up to the GC watermark.
     is_pinned: bool,
     /// Number of the last addition that has extended this span or its neighbours.
     addition: u64,
@@ -105,14 +105,14 @@ impl EmptySpans {
         Some(Bytes::copy_from_slice(&first.begin))
     }
 
-    /// Adds a span. No read is below `horizon_ts`, and no write is above `last_ts`.
-    pub(crate) fn add(&self, found: FoundEmpty<'_>, horizon_ts: Timestamp, last_ts: Timestamp) {
+    /// Adds a span. No read is below `watermark_ts`, and no write is above `last_ts`.
+    pub(crate) fn add(&self, found: FoundEmpty<'_>, watermark_ts: Timestamp, last_ts: Timestamp) {
         if found.end.is_some_and(|end| end <= found.begin) {
             return;
         }
         let mut spans = self.spans.write();
         let at = spans.insert(FoundEmpty { since_ts: found.since_ts.min(last_ts), ..found });
-        spans.join_around(at, horizon_ts, last_ts);
+        spans.join_around(at, watermark_ts, last_ts);
         spans.limit();
         self.has_any.store(true, Ordering::Relaxed);
     }
@@ -180,7 +180,7 @@ impl Spans {
     }
 
     /// Joins what is old enough in the stretch of the span that was just added.
-    fn join_around(&mut self, added: usize, horizon_ts: Timestamp, last_ts: Timestamp) {
+    fn join_around(&mut self, added: usize, watermark_ts: Timestamp, last_ts: Timestamp) {
         let stretch = self.stretch_around(added);
         let pinned_ts = self.list[added].is_pinned.then_some(self.list[added].since_ts);
         for span in &mut self.list[stretch.clone()] {
@@ -192,7 +192,7 @@ impl Spans {
         while let [span, next, ..] = &mut self.list[at..]
             && span.touches(next)
         {
-            if span.try_join(next, horizon_ts, last_ts) {
+            if span.try_join(next, watermark_ts, last_ts) {
                 self.list.remove(at + 1);
             } else {
                 at += 1;
@@ -236,13 +236,13 @@ impl EmptySpan {
     }
 
     /// Extends the span over the next one, unless earlier reads would lose much by that.
-    fn try_join(&mut self, next: &Self, horizon_ts: Timestamp, last_ts: Timestamp) -> bool {
+    fn try_join(&mut self, next: &Self, watermark_ts: Timestamp, last_ts: Timestamp) -> bool {
         let first_ts = self.first_ts.min(next.first_ts);
         let since_ts = self.since_ts.max(next.since_ts);
         let is_pinned = self.is_pinned || next.is_pinned;
         let period = since_ts.to_bits() - first_ts.to_bits();
         let is_old = period / PERIOD_PER_AGE < last_ts.to_bits() - since_ts.to_bits();
-        let is_free = since_ts <= horizon_ts || self.since_ts == next.since_ts;
+        let is_free = since_ts <= watermark_ts || self.since_ts == next.since_ts;
         let joins = is_free || is_old && !is_pinned;
         if joins {
             self.end.clone_from(&next.end);

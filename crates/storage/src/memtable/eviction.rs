@@ -70,6 +70,6 @@ impl Memtable {
 
     /// Returns true if reads find the newest version in an SSTable, and need no earlier one.
     fn is_evictable(&self, slot: &Slot) -> bool {
-        self.is_written(slot) && slot.newest.0 <= self.horizon_ts
+        self.is_written(slot) && slot.newest.0 <= self.watermark_ts
     }
 }

@@ -342,7 +342,7 @@ mod tests {
                 self.writing = Some((written, rows));
                 return;
             };
-            if written.at_ts > self.memtable.horizon_ts() {
+            if written.at_ts > self.memtable.watermark_ts() {
                 self.writing = Some((written, rows));
             } else {
                 (self.tables, self.has_tables) = (rows, true);
@@ -463,12 +463,12 @@ mod tests {
     impl Tiered {
         /// Deletes a span, except for what was written at the same time. The transaction may have
         /// been prepared earlier.
-        fn delete_span(&mut self, now: u64, horizon: u64, random: &mut fastrand::Rng) {
+        fn delete_span(&mut self, now: u64, watermark: u64, random: &mut fastrand::Rng) {
             let begin = random.u8(0..KEYS);
             let end = random.u8(begin + 1..=KEYS);
             let writes = self.versions.keys().filter(|(key, _)| (begin..end).contains(key));
             let last = writes.map(|(_, us)| *us).max().unwrap_or_default();
-            let us = random.u64(last.max(horizon).min(now - 1) + 1..=now);
+            let us = random.u64(last.max(watermark).min(now - 1) + 1..=now);
             let end_key = (end < KEYS).then(|| Bytes::from(vec![end]));
             for key in begin..end {
                 self.versions.entry((key, us)).or_insert(None);
@@ -527,7 +527,7 @@ mod tests {
                 writing: None,
                 range_tombstones: Vec::new(),
             };
-            let mut horizon = 0;
+            let mut watermark = 0;
             for us in 1..120 {
                 at.memtable.begin(ts(us));
                 for _ in 0..random.usize(0..3) {
@@ -537,23 +537,23 @@ mod tests {
                     at.memtable.write(&[key], written);
                 }
                 if random.u8(0..8) == 0 {
-                    at.delete_span(us, horizon, &mut random);
+                    at.delete_span(us, watermark, &mut random);
                 }
-                horizon = horizon.max(us - random.u64(0..us.min(20)));
-                at.memtable.collect(ts(horizon), random.usize(0..6));
+                watermark = watermark.max(us - random.u64(0..us.min(20)));
+                at.memtable.collect(ts(watermark), random.usize(0..6));
                 if random.u8(0..4) == 0 {
                     at.checkpoint();
                 }
                 evicted += at.memtable.evict(random.usize(0..10)).keys;
                 if random.u8(0..60) == 0 {
                     at.restart(us);
-                    horizon = us;
+                    watermark = us;
                 }
-                let read_at = random.u64(horizon..=us);
+                let read_at = random.u64(watermark..=us);
                 let key = random.u8(0..KEYS);
                 let expected = at.expected(key, read_at);
                 assert_eq!(at.get(key, read_at), expected, "round {round}: {key} at {read_at}");
-                let after = random.u64(horizon..=us);
+                let after = random.u64(watermark..=us);
                 assert_eq!(at.written_after(after), at.values_after(after), "round {round}");
                 if random.u8(0..8) == 0 {
                     let backward = random.bool();

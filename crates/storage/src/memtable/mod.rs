@@ -3,11 +3,11 @@
 //!
 //! Invariants:
 //! - The versions of a key are ordered by timestamp. No version is written below an existing one.
-//! - A read at or above the horizon returns the newest version at its timestamp. A read below the
-//!   horizon is refused, because the version that it needs may have been collected.
+//! - A read at or above the GC watermark returns the newest version at its timestamp. A read below
+//!   the GC watermark is refused, because the version that it needs may have been collected.
 //! - A row that has changed since the SSTables were written is in memory. A row that may be in an
 //!   SSTable is never taken for absent: the read fails, and the caller loads the row.
-//! - Garbage collection drops only versions that no read at or above the horizon can see, and
+//! - Garbage collection drops only versions that no read at or above the GC watermark can see, and
 //!   eventually drops all of them.
 //!
 //! The memtable does not depend on logs or replication: everything applied to it is committed.
@@ -104,7 +104,7 @@ pub struct Memtable {
     range_tombstones: RangeTombstones,
     empty_spans: EmptySpans,
     last_ts: Timestamp,
-    horizon_ts: Timestamp,
+    watermark_ts: Timestamp,
     /// The last transaction of the checkpoint or snapshot that was restored, or zero.
     restored_ts: Timestamp,
     /// The rows in memory.
@@ -144,7 +144,7 @@ impl Default for Memtable {
             range_tombstones: RangeTombstones::default(),
             empty_spans: EmptySpans::default(),
             last_ts: Timestamp::ZERO,
-            horizon_ts: Timestamp::ZERO,
+            watermark_ts: Timestamp::ZERO,
             restored_ts: Timestamp::ZERO,
             live: LiveData::default(),
             changes: Changes::default(),
@@ -186,8 +186,8 @@ impl Memtable {
     }
 
     /// Returns the lowest timestamp that can be read.
-    pub fn horizon_ts(&self) -> Timestamp {
-        self.horizon_ts
+    pub fn watermark_ts(&self) -> Timestamp {
+        self.watermark_ts
     }
 
     /// Returns the number of keys in memory, including deleted ones that were not collected yet.
@@ -233,12 +233,12 @@ impl Memtable {
     /// have kept other writes from the key.
     ///
     /// The writes of one timestamp may come in several steps, with any other calls between them.
-    /// They need no loaded row, also below the horizon, unless an SSTable may have a later version
-    /// of the key: see [the engine](crate::Engine::lacks_row_for_replay). The write has no effect
-    /// if that version is in memory.
+    /// They need no loaded row, also below the GC watermark, unless an SSTable may have a later
+    /// version of the key: see [the engine](crate::Engine::lacks_row_for_replay). The write has no
+    /// effect if that version is in memory.
     ///
     /// # Panics
-    /// Panics if the key has a version above `ts`, unless `ts` lies below the horizon.
+    /// Panics if the key has a version above `ts`, unless `ts` lies below the GC watermark.
     pub fn write_at(&mut self, ts: Timestamp, key: &[u8], value: Option<Bytes>) {
         self.write_found(ts, key, self.find(self.index.hash(key), key), value);
     }
@@ -275,7 +275,7 @@ impl Memtable {
         };
         let slot = &mut self.slots[id];
         if slot.newest.0 > ts {
-            assert!(ts <= self.horizon_ts, "a version was written below one that is there");
+            assert!(ts <= self.watermark_ts, "a version was written below one that is there");
             return;
         }
         let before_bytes = slot.newest.1.as_ref().map_or(0, Bytes::len);
@@ -292,10 +292,10 @@ impl Memtable {
         self.replace(id, (ts, value));
     }
 
-    /// Lists a write for watches, which read only above the horizon.
+    /// Lists a write for watches, which read only above the GC watermark.
     #[inline]
     fn add_recent(&mut self, ts: Timestamp, key: &[u8], id: SlotId) {
-        if ts > self.horizon_ts {
+        if ts > self.watermark_ts {
             self.recent.push(ts, key, id);
         }
     }
@@ -385,7 +385,7 @@ mod tests {
         /// and value. The keys are in order, and can be read from either end.
         ///
         /// # Errors
-        /// [`Collected`] if `at_ts` is below the horizon. Retryable at a later timestamp.
+        /// [`Collected`] if `at_ts` is below the GC watermark. Retryable at a later timestamp.
         pub fn scan(
             &self,
             span: impl RangeBounds<[u8]>,
@@ -462,18 +462,19 @@ mod tests {
     }
 
     #[test]
-    fn read_below_horizon_is_refused() {
+    fn read_below_watermark_is_refused() {
         let mut memtable = Memtable::new();
         memtable.begin(ts(5));
         memtable.write(b"a", Some("1".into()));
         memtable.collect(ts(4), 10);
-        let refused = Collected { at_ts: ts(3), horizon_ts: ts(4) };
+        let refused = Collected { at_ts: ts(3), watermark_ts: ts(4) };
         assert_eq!(memtable.get(b"a", ts(3)), Err(refused.into()));
         assert_eq!(memtable.scan(.., ts(3)).err(), Some(refused));
         assert_eq!(value(&memtable, b"a", 4), None);
-        // The horizon stops at the last transaction: the next one may have any later timestamp.
+        // The GC watermark stops at the last transaction: the next one may have any later
+        // timestamp.
         memtable.collect(ts(9), 10);
-        assert_eq!(memtable.horizon_ts(), ts(5));
+        assert_eq!(memtable.watermark_ts(), ts(5));
         memtable.begin(ts(6));
     }
 
@@ -515,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn tombstone_is_collected_once_below_horizon() {
+    fn tombstone_is_collected_once_below_watermark() {
         let mut memtable = Memtable::new();
         for (us, written) in [(5, Some("1".into())), (6, None)] {
             memtable.begin(ts(us));
@@ -580,12 +581,12 @@ mod tests {
     /// Compares reads with the model, over snapshots, collections of any size, deletes, and spans
     /// of any shape.
     #[test]
-    fn collection_preserves_reads_at_or_above_horizon() {
+    fn collection_preserves_reads_at_or_above_watermark() {
         const KEYS: u8 = 5;
         let mut random = fastrand::Rng::with_seed(3);
         for round in 0..300 {
             let (mut memtable, mut model) = (Memtable::new(), Model::new());
-            let mut horizon = 0;
+            let mut watermark = 0;
             for us in 1..80 {
                 memtable.begin(ts(us));
                 for _ in 0..random.usize(1..3) {
@@ -594,15 +595,15 @@ mod tests {
                     model.insert((key, us), value.clone());
                     memtable.write(&[key], value.map(Bytes::from));
                 }
-                horizon = horizon.max(us - random.u64(0..us.min(20)));
-                memtable.collect(ts(horizon), random.usize(0..4));
+                watermark = watermark.max(us - random.u64(0..us.min(20)));
+                memtable.collect(ts(watermark), random.usize(0..4));
                 if random.u8(0..30) == 0 {
                     memtable = copy(&memtable);
-                    horizon = us;
+                    watermark = us;
                 }
             }
-            while memtable.collect(ts(horizon), 1) {}
-            for at in horizon..80 {
+            while memtable.collect(ts(watermark), 1) {}
+            for at in watermark..80 {
                 for key in 0..KEYS {
                     let expected = seen_in(&model, key, at);
                     assert_eq!(
@@ -625,16 +626,16 @@ mod tests {
                 backward.reverse();
                 assert_eq!(backward, expected);
             }
-            // Everything that can be collected was. Each key keeps the version seen at the horizon
-            // and all later ones. A delete seen at the horizon is kept only if there is a later
-            // version.
+            // Everything that can be collected was. Each key keeps the version seen at the GC
+            // watermark and all later ones. A delete seen at the GC watermark is kept only if there
+            // is a later version.
             let needed = (0..KEYS).map(|key| {
-                let later = model.range((key, horizon + 1)..=(key, u64::MAX)).count();
-                let at_horizon = match seen_in(&model, key, horizon) {
+                let later = model.range((key, watermark + 1)..=(key, u64::MAX)).count();
+                let at_watermark = match seen_in(&model, key, watermark) {
                     Some(_) => 1,
                     None => usize::from(later > 0),
                 };
-                later + at_horizon
+                later + at_watermark
             });
             let kept = memtable.replaced.len() + memtable.len();
             assert!(kept <= needed.sum(), "round {round}: too much is kept");

@@ -37,7 +37,7 @@ impl Memtable {
     /// be only in an SSTable.
     ///
     /// # Errors
-    /// [`ReadError`], if `at_ts` is below the horizon, or if the first row may be only in an
+    /// [`ReadError`], if `at_ts` is below the GC watermark, or if the first row may be only in an
     /// SSTable. Retryable.
     pub fn page<'a>(
         &'a self,
@@ -128,7 +128,7 @@ impl Memtable {
     /// They stay out of memory.
     ///
     /// # Errors
-    /// [`Collected`] if `at_ts` is below the horizon. Retryable at a later timestamp.
+    /// [`Collected`] if `at_ts` is below the GC watermark. Retryable at a later timestamp.
     pub fn page_with(
         &self,
         span: (&[u8], Option<&[u8]>),

@@ -28,10 +28,10 @@ const MAX_STEP_PIECES: usize = 64;
 pub(crate) struct RangeTombstones {
     /// The last delete of each key.
     last: LastDeletes,
-    /// The last one at or below the horizon.
-    before_horizon: LastDeletes,
-    /// The range tombstones above the horizon, about in the order of their timestamps.
-    above_horizon: RecentDeletes,
+    /// The last one at or below the GC watermark.
+    before_watermark: LastDeletes,
+    /// The range tombstones above the GC watermark, about in the order of their timestamps.
+    above_watermark: RecentDeletes,
     /// The range tombstones whose spans the next sweep goes over.
     waiting: VecDeque<RangeTombstone>,
     /// The range tombstones of the sweep in progress, and the spans that are left, the first one
@@ -80,17 +80,18 @@ impl RangeTombstones {
     /// Adds a span that is not empty. Spans with the same timestamp must not overlap.
     pub(crate) fn add(&mut self, ts: Timestamp, bounds: KeyBounds, changed_in: Generation) {
         self.last.add(ts, &bounds);
-        self.above_horizon.push(ts, bounds.clone());
+        self.above_watermark.push(ts, bounds.clone());
         self.waiting.push_back(RangeTombstone { ts, bounds, changed_in });
     }
 
-    /// Returns when a key was deleted last, up to `at_ts`, which must not be below the horizon.
+    /// Returns when a key was deleted last, up to `at_ts`, which must not be below the GC
+    /// watermark.
     pub(crate) fn last_delete(&self, key: &[u8], at_ts: Timestamp) -> Option<Timestamp> {
         let last = self.last.of(key)?;
         if last <= at_ts {
             return Some(last);
         }
-        self.above_horizon.last_delete(key, at_ts).max(self.before_horizon.of(key))
+        self.above_watermark.last_delete(key, at_ts).max(self.before_watermark.of(key))
     }
 
     /// Returns true if a range tombstone holds one of the keys from `first` to `last`.
@@ -147,12 +148,12 @@ impl RangeTombstones {
 
     /// Takes the next step towards the end of a span when nothing is to be swept. `written` is the
     /// last generation whose deletes the SSTables have, or `None` if there are no SSTables. Returns
-    /// false if there is nothing to do before the horizon or `written` is higher.
+    /// false if there is nothing to do before the GC watermark or `written` is higher.
     pub(crate) fn advance(
         &mut self,
         written: Option<Generation>,
         last_ts: Timestamp,
-        horizon_ts: Timestamp,
+        watermark_ts: Timestamp,
     ) -> bool {
         if self.are_unswept() {
             self.swept.append(&mut self.sweeping);
@@ -162,8 +163,8 @@ impl RangeTombstones {
             self.to_sweep.reverse();
             return true;
         }
-        if let Some((ts, bounds)) = self.above_horizon.pop_due(horizon_ts) {
-            self.before_horizon.add(ts, &bounds);
+        if let Some((ts, bounds)) = self.above_watermark.pop_due(watermark_ts) {
+            self.before_watermark.add(ts, &bounds);
             return true;
         }
         let is_known =
@@ -172,21 +173,21 @@ impl RangeTombstones {
             self.ending.push_back((last_ts, span));
             return true;
         }
-        let ended = self.ending.pop_front_if(|(last_ts, _)| *last_ts <= horizon_ts);
+        let ended = self.ending.pop_front_if(|(last_ts, _)| *last_ts <= watermark_ts);
         let Some((_, RangeTombstone { ts, bounds, .. })) = ended else { return false };
         self.last.remove(ts, &bounds);
-        self.before_horizon.remove(ts, &bounds);
+        self.before_watermark.remove(ts, &bounds);
         true
     }
 
     /// Returns true if there is a span to sweep, or [`RangeTombstones::advance`] has something to
     /// do.
-    pub(crate) fn can_advance(&self, written: Option<Generation>, horizon_ts: Timestamp) -> bool {
+    pub(crate) fn can_advance(&self, written: Option<Generation>, watermark_ts: Timestamp) -> bool {
         let is_known = |span: &RangeTombstone| written.is_none_or(|last| span.changed_in <= last);
         self.are_unswept()
-            || self.above_horizon.is_due(horizon_ts)
+            || self.above_watermark.is_due(watermark_ts)
             || self.swept.front().is_some_and(is_known)
-            || self.ending.front().is_some_and(|(last_ts, _)| *last_ts <= horizon_ts)
+            || self.ending.front().is_some_and(|(last_ts, _)| *last_ts <= watermark_ts)
     }
 }
 
@@ -205,7 +206,7 @@ mod tests {
         let mut random = fastrand::Rng::with_seed(3);
         for _ in 0..400 {
             let (mut spans, mut model) = (RangeTombstones::default(), VecDeque::new());
-            let mut horizon = 0;
+            let mut watermark = 0;
             for us in 1..40 {
                 let mut begin = random.u8(0..KEYS);
                 while random.u8(0..3) > 0 && begin <= KEYS {
@@ -215,16 +216,16 @@ mod tests {
                     model.push_back((begin, end, us));
                     begin = end + random.u8(0..2);
                 }
-                horizon = random.u64(horizon..=us);
+                watermark = random.u64(watermark..=us);
                 for _ in 0..random.u8(0..20) {
                     while spans.to_sweep().is_some() {
                         spans.set_swept(None);
                     }
                     let ended = spans.ending.front().map(|(last_ts, _)| *last_ts);
                     let count = spans.ending.len();
-                    spans.advance(None, ts(us), ts(horizon));
+                    spans.advance(None, ts(us), ts(watermark));
                     if spans.ending.len() < count {
-                        assert!(ended.unwrap() <= ts(horizon));
+                        assert!(ended.unwrap() <= ts(watermark));
                         model.pop_front();
                     }
                 }
@@ -235,7 +236,7 @@ mod tests {
                     model.iter().filter(holds).map(|(.., us)| *us)
                 };
                 for key in 0..=KEYS {
-                    let at = random.u64(horizon..45);
+                    let at = random.u64(watermark..45);
                     let last = deletes(key).filter(|us| *us <= at).max();
                     assert_eq!(spans.last_delete(&[key], ts(at)), last.map(ts));
                     let up_to = random.u8(key..=KEYS);

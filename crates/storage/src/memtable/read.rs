@@ -12,8 +12,8 @@ use super::{
 
 impl Memtable {
     /// Returns the newest version of a key. If the key was never written, or its delete was
-    /// collected, returns a delete at the horizon: the real delete can't be later. Returns `None`
-    /// if the row may be in an SSTable.
+    /// collected, returns a delete at the GC watermark: the real delete can't be later. Returns
+    /// `None` if the row may be in an SSTable.
     pub fn newest(&self, key: &[u8]) -> Option<Version<'_>> {
         match self.slot(key) {
             Some(slot) => {
@@ -29,7 +29,7 @@ impl Memtable {
     /// version may be a delete.
     ///
     /// # Errors
-    /// [`ReadError`], if `at_ts` is below the horizon, or if the row may be in an SSTable.
+    /// [`ReadError`], if `at_ts` is below the GC watermark, or if the row may be in an SSTable.
     /// Retryable.
     pub fn get(&self, key: &[u8], at_ts: Timestamp) -> Result<Option<Version<'_>>, ReadError> {
         self.check(at_ts)?;
@@ -71,13 +71,13 @@ impl Memtable {
 
     /// A delete without a timestamp is known from an SSTable, or from its absence there.
     pub(super) fn version<'a>(&self, (ts, value): &'a Dated) -> Version<'a> {
-        let ts = if *ts == Timestamp::ZERO { self.horizon_ts } else { *ts };
+        let ts = if *ts == Timestamp::ZERO { self.watermark_ts } else { *ts };
         Version { ts, value: value.as_ref() }
     }
 
     pub(super) fn check(&self, at_ts: Timestamp) -> Result<(), Collected> {
-        if at_ts < self.horizon_ts {
-            return Err(Collected { at_ts, horizon_ts: self.horizon_ts });
+        if at_ts < self.watermark_ts {
+            return Err(Collected { at_ts, watermark_ts: self.watermark_ts });
         }
         Ok(())
     }

@@ -3,21 +3,21 @@
 use palisade_clock::Timestamp;
 use thiserror::Error;
 
-/// A read was below the horizon: the versions that it needs may have been collected. Retryable at a
-/// later timestamp.
+/// A read was below the GC watermark: the versions that it needs may have been collected. Retryable
+/// at a later timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("a read at {at_ts} is below {horizon_ts}, from where on versions are kept")]
+#[error("a read at {at_ts} is below {watermark_ts}, from where on versions are kept")]
 pub struct Collected {
     /// Timestamp of the read.
     pub at_ts: Timestamp,
     /// The lowest timestamp that can be read.
-    pub horizon_ts: Timestamp,
+    pub watermark_ts: Timestamp,
 }
 
 /// Why the memtable can't answer a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ReadError {
-    /// The read was below the horizon. Retryable at a later timestamp.
+    /// The read was below the GC watermark. Retryable at a later timestamp.
     #[error(transparent)]
     Collected(#[from] Collected),
     /// A row may be in an SSTable, and is not in memory. Retryable once it was loaded.

@@ -49,14 +49,14 @@ impl RecentDeletes {
         }
     }
 
-    /// Returns true if the first delete is at or below the horizon.
-    pub(crate) fn is_due(&self, horizon_ts: Timestamp) -> bool {
-        self.deletes.front().is_some_and(|(ts, _)| *ts <= horizon_ts)
+    /// Returns true if the first delete is at or below the GC watermark.
+    pub(crate) fn is_due(&self, watermark_ts: Timestamp) -> bool {
+        self.deletes.front().is_some_and(|(ts, _)| *ts <= watermark_ts)
     }
 
-    /// Removes the first delete if it is at or below the horizon.
-    pub(crate) fn pop_due(&mut self, horizon_ts: Timestamp) -> Option<(Timestamp, KeyBounds)> {
-        if !self.is_due(horizon_ts) {
+    /// Removes the first delete if it is at or below the GC watermark.
+    pub(crate) fn pop_due(&mut self, watermark_ts: Timestamp) -> Option<(Timestamp, KeyBounds)> {
+        if !self.is_due(watermark_ts) {
             return None;
         }
         for (groups, size) in self.groups.iter_mut().zip(GROUP_SIZES) {
@@ -138,8 +138,8 @@ mod tests {
             let keys = first..first + random.u64(1..=most);
             deletes.push(ts(us), bounds(&keys));
             model.push_back((us, keys));
-            let horizon_us = if number < 300 { 2 * number + 90 } else { number / 2 };
-            while let Some((popped_ts, _)) = deletes.pop_due(ts(horizon_us)) {
+            let watermark_us = if number < 300 { 2 * number + 90 } else { number / 2 };
+            while let Some((popped_ts, _)) = deletes.pop_due(ts(watermark_us)) {
                 assert_eq!(popped_ts, ts(model.pop_front().unwrap().0));
             }
             if number % 3 == 0 {

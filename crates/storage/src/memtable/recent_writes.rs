@@ -1,4 +1,4 @@
-//! The writes above the horizon, in the order of their timestamps. Watches read them.
+//! The writes above the GC watermark, in the order of their timestamps. Watches read them.
 //!
 //! Without this list, a watch would look at all keys of its span to find the few that have changed.
 
@@ -15,7 +15,7 @@ use super::{
 /// Writes of one timestamp that a reader must sort, at most.
 const MAX_UNSORTED: usize = 1024;
 
-/// All writes above the horizon. A write may be listed more than once.
+/// All writes above the GC watermark. A write may be listed more than once.
 #[derive(Debug, Default)]
 pub(crate) struct RecentWrites {
     /// Those that came nearly in order, up to [`MAX_UNSORTED`] of a timestamp.
@@ -65,28 +65,28 @@ impl RecentWrites {
         self.add_other(ts);
     }
 
-    /// Returns true if some writes are at or below the horizon.
-    pub(crate) fn are_due(&self, horizon_ts: Timestamp) -> bool {
+    /// Returns true if some writes are at or below the GC watermark.
+    pub(crate) fn are_due(&self, watermark_ts: Timestamp) -> bool {
         let in_order = self.in_order.front().map(|(ts, _)| *ts);
-        in_order.into_iter().chain(self.first_other_ts).any(|ts| ts <= horizon_ts)
+        in_order.into_iter().chain(self.first_other_ts).any(|ts| ts <= watermark_ts)
     }
 
-    /// Drops up to two writes at or below the horizon. Returns true if there were any.
+    /// Drops up to two writes at or below the GC watermark. Returns true if there were any.
     #[inline(always)]
-    pub(crate) fn collect(&mut self, horizon_ts: Timestamp) -> bool {
-        let in_order = self.in_order.pop_front_if(|(ts, _)| *ts <= horizon_ts).is_some();
-        if self.first_other_ts.is_none_or(|first_ts| first_ts > horizon_ts) {
+    pub(crate) fn collect(&mut self, watermark_ts: Timestamp) -> bool {
+        let in_order = self.in_order.pop_front_if(|(ts, _)| *ts <= watermark_ts).is_some();
+        if self.first_other_ts.is_none_or(|first_ts| first_ts > watermark_ts) {
             return in_order;
         }
-        self.collect_other(horizon_ts, in_order)
+        self.collect_other(watermark_ts, in_order)
     }
 
     /// Drops a due write of `sorted`. Drops a span instead, unless another write `was_dropped`.
     #[inline(never)]
-    fn collect_other(&mut self, horizon_ts: Timestamp, was_dropped: bool) -> bool {
-        let sorted = self.sorted.first_entry().filter(|first| first.key().0 <= horizon_ts);
+    fn collect_other(&mut self, watermark_ts: Timestamp, was_dropped: bool) -> bool {
+        let sorted = self.sorted.first_entry().filter(|first| first.key().0 <= watermark_ts);
         let sorted = sorted.map(|first| first.remove()).is_some();
-        let span = self.spans.first_entry().filter(|first| first.key().0 <= horizon_ts);
+        let span = self.spans.first_entry().filter(|first| first.key().0 <= watermark_ts);
         let is_any = was_dropped || sorted || span.map(|first| first.remove()).is_some();
         let sorted = self.sorted.first_key_value().map(|((ts, _), _)| *ts);
         let span = self.spans.first_key_value().map(|((ts, _), _)| *ts);
@@ -169,9 +169,9 @@ mod tests {
             memtable.write_at(write.0, &write.1, Some("".into()));
             expected.insert(write);
             if now_us % 50 == 0 {
-                let horizon_ts = ts(now_us - 700);
-                assert!(!memtable.collect(horizon_ts, usize::MAX));
-                expected.retain(|(write_ts, _)| *write_ts > horizon_ts);
+                let watermark_ts = ts(now_us - 700);
+                assert!(!memtable.collect(watermark_ts, usize::MAX));
+                expected.retain(|(write_ts, _)| *write_ts > watermark_ts);
                 let Memtable { recent, slots, .. } = &memtable;
                 let listed = recent.keys_from((Timestamp::ZERO, Key::new()), slots);
                 assert!(listed.map(|(ts, id)| (ts, slots[id].key.to_vec())).eq(expected.clone()));

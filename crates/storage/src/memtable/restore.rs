@@ -35,10 +35,10 @@ impl Memtable {
         self.restored_ts
     }
 
-    /// Ends a restore: sets the last transaction and the horizon to `last_ts`. Call this after
+    /// Ends a restore: sets the last transaction and the GC watermark to `last_ts`. Call this after
     /// every key of the snapshot was restored.
     pub fn restored(&mut self, last_ts: Timestamp) {
-        (self.last_ts, self.horizon_ts, self.restored_ts) = (last_ts, last_ts, last_ts);
+        (self.last_ts, self.watermark_ts, self.restored_ts) = (last_ts, last_ts, last_ts);
         if let Some(tables) = &mut self.tables {
             tables.written.get_or_insert_default().at_ts = last_ts;
         }

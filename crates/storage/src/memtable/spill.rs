@@ -1,4 +1,4 @@
-//! Lists how the state at the horizon differs from the SSTables that reads use.
+//! Lists how the state at the GC watermark differs from the SSTables that reads use.
 
 use palisade_clock::Timestamp;
 
@@ -10,9 +10,9 @@ impl Memtable {
         self.replaced.added_bytes()
     }
 
-    /// Returns range tombstones up to the horizon. They include all that the SSTables lack.
-    pub(crate) fn spans_at_horizon(&self) -> impl Iterator<Item = (Timestamp, &KeyBounds)> {
-        self.range_tombstones.iter().filter(|(ts, _)| *ts <= self.horizon_ts)
+    /// Returns range tombstones up to the GC watermark. They include all that the SSTables lack.
+    pub(crate) fn spans_at_watermark(&self) -> impl Iterator<Item = (Timestamp, &KeyBounds)> {
+        self.range_tombstones.iter().filter(|(ts, _)| *ts <= self.watermark_ts)
     }
 
     /// Returns a number above those of all keys. A key keeps its number while it is in memory.
@@ -20,15 +20,15 @@ impl Memtable {
         self.slots.len() as u64
     }
 
-    /// Returns the key with a number and its version at the horizon, if the SSTables may lack that.
-    /// A tombstone whose timestamp is unknown has the timestamp zero.
-    pub(crate) fn change_at_horizon(&self, number: u64) -> Option<(&[u8], Version<'_>)> {
+    /// Returns the key with a number and its version at the GC watermark, if the SSTables may lack
+    /// that. A tombstone whose timestamp is unknown has the timestamp zero.
+    pub(crate) fn change_at_watermark(&self, number: u64) -> Option<(&[u8], Version<'_>)> {
         let slot = self.slots.get(self.slots.id(number)?)?;
         if self.tables.is_some() && self.is_written(slot) {
             return None;
         }
-        let newest = Some(&slot.newest).filter(|(ts, _)| *ts <= self.horizon_ts);
-        let (ts, value) = newest.or_else(|| self.replaced.at(slot.previous, self.horizon_ts))?;
+        let newest = Some(&slot.newest).filter(|(ts, _)| *ts <= self.watermark_ts);
+        let (ts, value) = newest.or_else(|| self.replaced.at(slot.previous, self.watermark_ts))?;
         Some((&slot.key, Version { ts: *ts, value: value.as_ref() }))
     }
 }

@@ -6,7 +6,7 @@
 //! a little longer than needed. So all of them are in one sequence: added at the end, dropped at
 //! the front. Each version links to the previous version of its key. A link to a dropped version
 //! needs no update: the version that holds the link replaced the dropped one at or below the
-//! horizon, and no read goes back further.
+//! GC watermark, and no read goes back further.
 //!
 //! A read of a key that is written often would follow thousands of links. So the versions of a key
 //! form runs, and each version also links to the last version of the previous run.
@@ -167,19 +167,19 @@ impl ReplacedVersions {
         }
     }
 
-    /// Drops the first version if no read at or above the horizon can see it. Returns true if it
-    /// was dropped.
-    pub(crate) fn collect(&mut self, horizon_ts: Timestamp) -> bool {
-        let is_due = self.is_due(horizon_ts);
+    /// Drops the first version if no read at or above the GC watermark can see it. Returns true if
+    /// it was dropped.
+    pub(crate) fn collect(&mut self, watermark_ts: Timestamp) -> bool {
+        let is_due = self.is_due(watermark_ts);
         if is_due {
             self.drop_first();
         }
         is_due
     }
 
-    /// Returns true if no read at or above the horizon can see the first version.
-    pub(crate) fn is_due(&self, horizon_ts: Timestamp) -> bool {
-        self.past.front().is_some_and(|first| first.replaced_ts <= horizon_ts)
+    /// Returns true if no read at or above the GC watermark can see the first version.
+    pub(crate) fn is_due(&self, watermark_ts: Timestamp) -> bool {
+        self.past.front().is_some_and(|first| first.replaced_ts <= watermark_ts)
     }
 
     /// Drops the first version, whether or not it is still visible.
@@ -233,16 +233,16 @@ mod tests {
                 cold = history.push((ts(us - 99), None), ts(us + 1), cold);
             }
         }
-        for horizon in 0..=VERSIONS {
-            while history.collect(ts(horizon)) {}
-            for at in [horizon, horizon + 1, horizon + 30, horizon + 200, VERSIONS] {
+        for watermark in 0..=VERSIONS {
+            while history.collect(ts(watermark)) {}
+            for at in [watermark, watermark + 1, watermark + 30, watermark + 200, VERSIONS] {
                 let found = history.at(hot, ts(at)).map(|(found, _)| found.physical_us());
                 let expected = at.min(VERSIONS);
-                assert_eq!(found, (expected > 0).then_some(expected), "{at} from {horizon} on");
+                assert_eq!(found, (expected > 0).then_some(expected), "{at} from {watermark} on");
                 // Each of its versions was replaced a hundred microseconds later.
                 let found = history.at(cold, ts(at)).map(|(found, _)| found.physical_us());
                 let expected = (at > 0).then(|| (at.min(VERSIONS) - 1) / 100 * 100 + 1);
-                assert_eq!(found, expected, "{at} from {horizon} on");
+                assert_eq!(found, expected, "{at} from {watermark} on");
             }
         }
     }

@@ -57,16 +57,16 @@ impl<'a> From<&'a AppliedWrite> for RecentWrite<'a> {
 
 impl Memtable {
     /// Returns a timestamp above which a span has no write. For a span with few keys in memory,
-    /// that is its last write or the horizon, however many other keys were written.
+    /// that is its last write or the GC watermark, however many other keys were written.
     pub(crate) fn unwritten_since(&self, span: &Span, work: &mut Work) -> Timestamp {
         let keys = self.keys.range(&span.begin, span.end.as_deref(), &self.slots);
         let of_keys = keys.map(|id| self.slots[id].newest.0);
-        let of_spans = self.recent.spans_from(self.horizon_ts).map(|(ts, (begin, end))| {
+        let of_spans = self.recent.spans_from(self.watermark_ts).map(|(ts, (begin, end))| {
             if span.within(begin, end.as_deref()).is_some() { ts } else { Timestamp::ZERO }
         });
         let (mut writes, mut examined) = (of_keys.chain(of_spans), 0);
         let first = writes.by_ref().take(MAX_EXAMINED).inspect(|_| examined += 1);
-        let since_ts = first.fold(self.horizon_ts, Timestamp::max);
+        let since_ts = first.fold(self.watermark_ts, Timestamp::max);
         work.keys(examined, 0);
         if writes.next().is_some() { self.last_ts } else { since_ts.min(self.last_ts) }
     }
@@ -77,7 +77,7 @@ impl Memtable {
     /// directly follows `after_ts`.
     ///
     /// # Errors
-    /// [`Collected`] if `after_ts` is below the horizon. Not retryable.
+    /// [`Collected`] if `after_ts` is below the GC watermark. Not retryable.
     pub fn writes_after(
         &self,
         after_ts: Timestamp,
@@ -100,7 +100,8 @@ impl Memtable {
             let is_newest = slot.newest.0 == ts;
             let past = || self.replaced.at(slot.previous, ts).filter(|found| found.0 == ts);
             let found = if is_newest { Some(&slot.newest) } else { past() };
-            let value: Option<&Bytes> = found.expect("versions above the horizon stay").1.as_ref();
+            let value: Option<&Bytes> =
+                found.expect("versions above the GC watermark stay").1.as_ref();
             RecentWrite::Key(&slot.key, Version { ts, value })
         });
         let mut next_key = keys.next();

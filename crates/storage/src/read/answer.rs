@@ -27,7 +27,7 @@ pub enum Answer {
 /// Why the memtable can't answer a read.
 #[derive(Debug)]
 pub enum Miss {
-    /// The timestamp is below the horizon. The history may have the versions.
+    /// The timestamp is below the GC watermark. The history may have the versions.
     Collected,
     /// Rows must be loaded first. Retry with them.
     Rows {

@@ -127,7 +127,7 @@ impl LoadedRows {
 ///
 /// # Errors
 ///
-/// [`ReadError`], if `at_ts` is below the horizon, or if the next row must still be loaded.
+/// [`ReadError`], if `at_ts` is below the GC watermark, or if the next row must still be loaded.
 pub(crate) fn page_with_loaded(
     memtable: &Memtable,
     loaded: &[Loaded],

@@ -34,7 +34,7 @@ enum RowsLeft {
 }
 
 impl RowReader {
-    /// Returns a reader of all rows at a timestamp, which must not be below the horizon.
+    /// Returns a reader of all rows at a timestamp, which must not be below the GC watermark.
     pub fn all(at_ts: Timestamp) -> Self {
         Self { at_ts, left: RowsLeft::From(Bytes::new(), LoadedRows::default()) }
     }
@@ -43,7 +43,8 @@ impl RowReader {
         Self { at_ts, left: RowsLeft::Changed(keys) }
     }
 
-    /// Returns the timestamp that the horizon must not pass. [`Timestamp::MAX`] if there is none.
+    /// Returns the timestamp that the GC watermark must not pass. [`Timestamp::MAX`] if there is
+    /// none.
     pub fn protected_ts(&self) -> Timestamp {
         if matches!(self.left, RowsLeft::None) { Timestamp::MAX } else { self.at_ts }
     }

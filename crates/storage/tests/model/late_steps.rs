@@ -41,19 +41,19 @@ fn all_puts(owner: &mut Owner, max_rows: u32) -> Vec<Row> {
     rows
 }
 
-/// Lets the horizon pass all writes, and moves them to SSTables.
+/// Lets the GC watermark pass all writes, and moves them to SSTables.
 fn age(owner: &mut Owner) {
     owner.now_us += 1_000_000;
     owner.engine.request(Request::Flush);
     (0..2_000).for_each(|_| owner.step(1 << 20));
-    assert_eq!(owner.engine.status().horizon_ts, owner.engine.last_ts());
+    assert_eq!(owner.engine.status().watermark_ts, owner.engine.last_ts());
 }
 
 #[test]
 fn page_from_memory_examines_few_writes_of_a_large_transaction() {
     let mut owner = owner_with(EngineConfig::default());
     let ts = owner.next_ts();
-    // The successor of a merge may receive the upper half first.
+    // The child of a merge may receive the upper half first.
     owner.commit(puts(ts, (10_000..20_000).chain(0..10_000), 1));
     assert!(all_puts(&mut owner, 1_000).into_iter().map(|row| row.key).eq((0..20_000).map(key)));
     let mut limit = Work::new(0);

@@ -119,7 +119,7 @@ fn spill_does_not_revive_rows_of_a_deleted_span() {
     write(owner, 120_000..126_000, &[2; 1_000]);
     owner.now_us += 1_000_000;
     settle(owner, 500);
-    assert!(at_ts < owner.engine.status().horizon_ts);
+    assert!(at_ts < owner.engine.status().watermark_ts);
     assert_eq!(owner.scan(scan_of(all_keys(), 1_000), at_ts).map(|rows| rows.len()), Some(12_000));
     for key in (0..90_000).step_by(999).map(key) {
         let answer = owner.read(Query::Key(key, at_ts));
@@ -252,7 +252,7 @@ fn scanned_bytes(rows: u32, (deleted, stride): (u32, u32)) -> u64 {
     let at_ts = open_snapshot(owner);
     write(owner, rows..rows + 6_000, &[2; 1_000]);
     settle(owner, 2_000);
-    assert!(at_ts < owner.engine.status().horizon_ts);
+    assert!(at_ts < owner.engine.status().watermark_ts);
     owner.read_bytes = 0;
     let found = owner.scan(scan_of(Span { begin: key(0), end: Some(key(rows)) }, 200), at_ts);
     assert_eq!(found.unwrap().len() as u32, rows / stride * (stride - deleted));

@@ -59,7 +59,7 @@ pub(crate) struct Owner {
     number: u32,
     completion: Option<Completion>,
     log: Vec<Transaction>,
-    /// Number of its first transactions that the two predecessors of a merge have fed.
+    /// Number of its first transactions that the two parents of a merge have streamed.
     merged_transactions: usize,
     /// The record of the flush in progress, and the logged ones.
     flushing: Option<Record>,
@@ -103,7 +103,7 @@ impl Owner {
     }
 
     /// Returns an empty engine with the same clock and the same readers.
-    pub(crate) fn successor(&mut self, bounds: Span, drive: SharedDrive) -> Self {
+    pub(crate) fn child(&mut self, bounds: Span, drive: SharedDrive) -> Self {
         let empty = Self::on(drive, bounds, self.config, self.random.u64(..));
         Self { now_us: self.now_us, snapshots: self.snapshots.clone(), ..empty }
     }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_storage::{
-    Answer, Compression, EngineConfig, Query, Request, SeedError, SlotKind, StorageFault,
+    Answer, CloneError, Compression, EngineConfig, Query, Request, SlotKind, StorageFault,
     TableFormat, Task,
 };
 use palisade_wire::{Row, ScanRequest, Span};
@@ -19,7 +19,7 @@ use palisade_wire::{Row, ScanRequest, Span};
 use crate::{
     drive::{Drive, SLOTS, SharedDrive},
     owner::{Owner, Transaction, all_keys, key, scan_of},
-    succession::{Succession, halves},
+    range_change::{RangeChange, halves},
     watching::read_round,
 };
 
@@ -41,8 +41,8 @@ struct Run {
     /// In the order of their keys, and the index of the one that this step uses.
     owners: Vec<Owner>,
     chosen: usize,
-    /// With the indexes of its predecessors.
-    succession: Option<(Succession, Range<usize>)>,
+    /// With the indexes of its parents.
+    range_change: Option<(RangeChange, Range<usize>)>,
     keys: u32,
     /// The size of a slot, if some values are to be about as large or larger.
     large_bytes: Option<usize>,
@@ -53,7 +53,7 @@ struct Run {
     prepared: Option<(Span, Timestamp)>,
     /// The steps that are left if it is a large transaction, the next one last.
     steps: Vec<Transaction>,
-    /// Number of reads below the horizon.
+    /// Number of reads below the GC watermark.
     history_reads: usize,
     merges: usize,
 }
@@ -76,7 +76,7 @@ impl Run {
         Self {
             owners: vec![Owner::on(drives[0].clone(), all_keys(), config, random.u64(..))],
             chosen: 0,
-            succession: None,
+            range_change: None,
             large_bytes: (seed % 5 == 4).then_some(format.table_bytes),
             keys: 10 << random.u8(0..7),
             random,
@@ -94,9 +94,9 @@ impl Run {
         &mut self.owners[self.chosen]
     }
 
-    /// Returns the engines that serve, and their successors.
+    /// Returns the engines that serve, and their children.
     fn all(&mut self) -> impl Iterator<Item = &mut Owner> {
-        self.owners.iter_mut().chain(self.succession.iter_mut().flat_map(|it| &mut it.0.successors))
+        self.owners.iter_mut().chain(self.range_change.iter_mut().flat_map(|it| &mut it.0.children))
     }
 
     fn next_ts(&mut self) -> Timestamp {
@@ -212,7 +212,7 @@ impl Run {
             .choice(owner.snapshots.iter().copied())
             .filter(|_| owner.random.u8(..3) > 0);
         let at_ts = snapshot.unwrap_or(Timestamp::MAX);
-        self.history_reads += usize::from(at_ts < owner.engine.status().horizon_ts);
+        self.history_reads += usize::from(at_ts < owner.engine.status().watermark_ts);
         let answered = match owner.random.u8(..5) {
             0 if snapshot.is_some() => self.check_changes(at_ts),
             1 | 2 => self.check_scan(at_ts),
@@ -287,7 +287,7 @@ impl Run {
 
     /// Checks that only the slots stay in use that the engines list, once they are left alone.
     fn check_slots(&mut self) {
-        self.cancel_succession();
+        self.cancel_range_change();
         self.all().for_each(|owner| owner.snapshots.clear());
         for drive in &self.drives {
             let is_exact = |_| {
@@ -309,7 +309,7 @@ impl Run {
         }
     }
 
-    fn begin_succession(&mut self) {
+    fn begin_range_change(&mut self) {
         let (first, mut bounds) = (self.chosen, self.owner().bounds.clone());
         let next = self.owners.get(first + 1).filter(|_| self.random.u8(..3) > 0);
         let indexes = first..first + 1 + usize::from(next.is_some());
@@ -325,42 +325,42 @@ impl Run {
         let spans = split_key.map_or(vec![bounds.clone()], |key| halves(bounds, key).into());
         let mut drive = || self.drives[usize::from(self.random.u8(..4) == 0)].clone();
         let targets = spans.into_iter().map(|span| (span, drive())).collect();
-        let succession = Succession::begin(&mut self.owners[indexes.clone()], targets);
-        self.succession = Some((succession, indexes));
+        let range_change = RangeChange::begin(&mut self.owners[indexes.clone()], targets);
+        self.range_change = Some((range_change, indexes));
     }
 
-    fn advance_succession(&mut self) {
-        let Some((succession, indexes)) = &mut self.succession else { return };
-        match succession.step(&mut self.owners[indexes.clone()]) {
+    fn advance_range_change(&mut self) {
+        let Some((range_change, indexes)) = &mut self.range_change else { return };
+        match range_change.step(&mut self.owners[indexes.clone()]) {
             Ok(false) => {}
             Ok(true) => {
-                let (succession, indexes) = self.succession.take().unwrap();
+                let (range_change, indexes) = self.range_change.take().unwrap();
                 self.merges += indexes.len() - 1;
-                let successors = succession.succeed(self.owners.drain(indexes.clone()).collect());
-                self.owners.splice(indexes.start..indexes.start, successors);
+                let children = range_change.succeed(self.owners.drain(indexes.clone()).collect());
+                self.owners.splice(indexes.start..indexes.start, children);
             }
-            Err(SeedError::Replaced) => self.cancel_succession(),
+            Err(CloneError::Replaced) => self.cancel_range_change(),
             Err(error) => panic!("{error}"),
         }
     }
 
-    fn cancel_succession(&mut self) {
-        if let Some((succession, indexes)) = self.succession.take() {
-            succession.cancel(&mut self.owners[indexes]);
+    fn cancel_range_change(&mut self) {
+        if let Some((range_change, indexes)) = self.range_change.take() {
+            range_change.cancel(&mut self.owners[indexes]);
         }
     }
 
     fn change_layout(&mut self) {
         match self.random.u32(..1_000) {
-            0..40 if self.succession.is_none() => self.begin_succession(),
-            0..2 => self.cancel_succession(),
-            2..400 => (0..self.random.u8(..)).for_each(|_| self.advance_succession()),
-            _ => self.advance_succession(),
+            0..40 if self.range_change.is_none() => self.begin_range_change(),
+            0..2 => self.cancel_range_change(),
+            2..400 => (0..self.random.u8(..)).for_each(|_| self.advance_range_change()),
+            _ => self.advance_range_change(),
         }
     }
 
     fn crash(&mut self) {
-        self.succession = None;
+        self.range_change = None;
         let block_bytes = self.owner().config.format.block_bytes;
         self.drives.iter().for_each(|it| it.borrow_mut().crash(block_bytes, &mut self.random));
         self.owners.iter_mut().for_each(Owner::reopen);
@@ -398,7 +398,7 @@ impl Run {
     }
 }
 
-/// Returns the numbers of reads below the horizon, and of merges.
+/// Returns the numbers of reads below the GC watermark, and of merges.
 fn run(seed: u64, layout: Layout, planted: Planted<StorageFault>) -> (usize, usize) {
     let mut run = Run::new(seed, layout, planted);
     for _ in 0..STEPS {
@@ -463,18 +463,18 @@ fn model_finds_planted_faults() {
 }
 
 #[test]
-fn successors_agree_with_the_model() {
+fn children_agree_with_the_model() {
     check_seeds(0..45, Layout::Changing);
 }
 
 #[test]
 #[ignore = "nightly"]
-fn successors_agree_with_the_model_for_many_seeds() {
+fn children_agree_with_the_model_for_many_seeds() {
     check_seeds(45..3_000, Layout::Changing);
 }
 
 #[test]
-fn model_finds_planted_faults_of_successors() {
+fn model_finds_planted_faults_of_children() {
     use StorageFault::*;
     let faults = [KeepForeignRows, ReadForeignHistory, MergeForeignWrites, CountOneOwner];
     check_faults(&faults, Layout::Changing);

@@ -1,4 +1,4 @@
-//! A successor has the rows of its predecessors within its bounds, and no others.
+//! A child has the rows of its parents within its bounds, and no others.
 //!
 //! Callers overwrite their keys so often that a lost write may go unseen. These rows are written
 //! once, deleted at most once, and read at the end of the run.
@@ -19,7 +19,7 @@ pub(crate) struct InheritedRows {
 }
 
 impl InheritedRows {
-    pub(crate) const NAME: &'static str = "a successor has the rows of its predecessors";
+    pub(crate) const NAME: &'static str = "a child has the rows of its parents";
 
     /// Returns the keys that have a value.
     pub(crate) fn keys(&self) -> Vec<Bytes> {

@@ -1,4 +1,5 @@
-//! Without faults every plan ends, and leaves no retired replica, no shadow and no slot behind.
+//! Without faults every plan ends, and leaves no retired replica, no pending child and no slot
+//! behind.
 //!
 //! No false alarm: this must hold only at some time before the cluster's deadline to heal.
 
@@ -24,8 +25,8 @@ impl Leftovers {
             let range = view.range();
             let descriptor =
                 map.get(range).ok_or_else(|| format!("{at} keeps the retired {range}"))?;
-            if view.is_shadow() && descriptor.members.contains(&at) {
-                return Err(format!("{range} is still a shadow at {at}"));
+            if view.is_pending_child() && descriptor.members.contains(&at) {
+                return Err(format!("{range} is still a pending child at {at}"));
             }
         }
         let leaked = shard.unlisted_slot();

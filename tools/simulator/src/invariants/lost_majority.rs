@@ -15,7 +15,7 @@ impl Invariants {
         self.after_loss(node);
         self.fenced.insert(node);
         self.policies.forget_trusted();
-        // A range may continue if its successors have begun only on lost nodes.
+        // A range may continue if its children have begun only on lost nodes.
         self.owners = OneRangePerKey::default();
     }
 

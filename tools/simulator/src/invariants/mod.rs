@@ -7,7 +7,7 @@ mod commit_forms;
 mod counters;
 mod deadlines;
 mod durability;
-mod durable_shadows;
+mod durable_children;
 mod election_safety;
 mod expiry;
 mod external_consistency;
@@ -51,7 +51,7 @@ pub(crate) use commit_forms::CommitForms;
 pub(crate) use counters::Counter;
 pub(crate) use deadlines::{Deadlines, EXACT_KEYS, Sighting};
 use durability::Durability;
-use durable_shadows::DurableShadows;
+use durable_children::DurableChildren;
 use election_safety::ElectionSafety;
 pub(crate) use expiry::{EXPIRING_PREFIX, Expiries, Holding};
 pub(crate) use external_consistency::ExternalConsistency;
@@ -109,9 +109,9 @@ pub(crate) struct Invariants {
     /// The nodes that a recovery has removed. They are not checked.
     pub(crate) fenced: BTreeSet<NodeId>,
     /// The lowest id that is not in the first map.
-    first_successor: RangeId,
+    first_child: RangeId,
     owners: OneRangePerKey,
-    shadows: DurableShadows,
+    pending_children: DurableChildren,
     seals: SealOrder,
     retired: RetiredReplicas,
     elections: ElectionSafety,
@@ -134,9 +134,9 @@ impl Invariants {
             committed: BTreeMap::new(),
             lost: BTreeSet::new(),
             fenced: BTreeSet::new(),
-            first_successor: parameters.shape().range_map().layout().next_id(),
+            first_child: parameters.shape().range_map().layout().next_id(),
             owners: OneRangePerKey::default(),
-            shadows: DurableShadows::default(),
+            pending_children: DurableChildren::default(),
             seals: SealOrder::default(),
             retired: RetiredReplicas::default(),
             elections: ElectionSafety::default(),
@@ -176,8 +176,11 @@ impl Invariants {
             }
         }
         for view in shard.views() {
-            if view.range() >= self.first_successor {
-                named(DurableShadows::NAME, self.shadows.check(at, &view, shard.range_map()))?;
+            if view.range() >= self.first_child {
+                named(
+                    DurableChildren::NAME,
+                    self.pending_children.check(at, &view, shard.range_map()),
+                )?;
             }
             self.look_at(at, &view)?;
             if shard.is_leased(view.range(), now) {
@@ -214,7 +217,7 @@ impl Invariants {
             let range = view.range();
             let committed = self.committed.entry(range).or_default();
             let mut log = Log::new();
-            log.refresh(&view, committed, range >= self.first_successor);
+            log.refresh(&view, committed, range >= self.first_child);
             let before = self.seen.entry(range).or_default();
             if let Some(known) = before.get_mut(&at) {
                 // A replica that has left its chain does not know which entries are committed, and
@@ -232,7 +235,7 @@ impl Invariants {
 
     /// Records that a node has crashed: its replicas keep the entries known to be durable.
     pub(crate) fn after_crash(&mut self, node: NodeId) {
-        self.shadows.forget(node);
+        self.pending_children.forget(node);
         if !self.fenced.is_empty() {
             self.policies.forget_trusted();
         }
@@ -256,8 +259,8 @@ impl Invariants {
 
     fn look_at(&mut self, at: PeerAddress, view: &ReplicaView<'_>) -> Result<(), Violation> {
         let range = view.range();
-        let is_successor = range >= self.first_successor;
-        if is_local(view.term(), is_successor) {
+        let is_child = range >= self.first_child;
+        if is_local(view.term(), is_child) {
             return Ok(());
         }
         let replicas = self.seen.entry(range).or_default();
@@ -269,7 +272,7 @@ impl Invariants {
         let committed = self.committed.entry(range).or_default();
         let mut log = before.as_mut().map_or_else(Log::new, |b| std::mem::take(&mut b.log));
         let before = before.as_ref();
-        let fresh = log.refresh(view, committed, is_successor);
+        let fresh = log.refresh(view, committed, is_child);
         let next = view.entry(view.commit_index() + 1);
         let seen = Observation {
             at,
@@ -284,7 +287,7 @@ impl Invariants {
             applied_index: view.applied_index(),
             durable_index: view.durable_index(),
             digest: view.digest(),
-            is_shadow: view.is_shadow(),
+            is_pending_child: view.is_pending_child(),
             electorates: view.electorates(),
             log,
             fresh,
@@ -304,7 +307,7 @@ impl Invariants {
             let dropped_in = self.dropped.get(&(range, voter));
             self.lost.contains(&voter.node) || dropped_in.is_some_and(|term| seen.term <= *term)
         };
-        if !seen.log.mark(seen.commit_index).is_some_and(|(term, _)| is_local(term, is_successor)) {
+        if !seen.log.mark(seen.commit_index).is_some_and(|(term, _)| is_local(term, is_child)) {
             let durable = Durability.check(before, &seen, committed, may_have_held, others);
             named(Durability::NAME, durable)?;
         }

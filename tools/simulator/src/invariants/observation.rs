@@ -39,7 +39,7 @@ pub(crate) struct Observation {
     pub(crate) durable_index: u64,
     pub(crate) digest: u32,
     /// True while the applied state is not the inherited one, and may differ between replicas.
-    pub(crate) is_shadow: bool,
+    pub(crate) is_pending_child: bool,
     /// The sets of voters that each need a majority, or the members of the chain, as this replica
     /// knows them.
     pub(crate) electorates: Vec<Vec<PeerAddress>>,
@@ -86,7 +86,7 @@ impl Log {
         &mut self,
         view: &ReplicaView<'_>,
         committed: &Committed,
-        is_successor: bool,
+        is_child: bool,
     ) -> (u64, u64) {
         let (first, last) = (view.first_index(), view.last_index());
         if first > self.last() + 1 || first <= self.base {
@@ -102,7 +102,7 @@ impl Log {
             Some(((_, sum), _)) => *sum,
             None => None,
         };
-        let common = |term| if is_local(term, is_successor) { 0 } else { term };
+        let common = |term| if is_local(term, is_child) { 0 } else { term };
         let term_of = |index| view.entry(index).map(|entry| common(entry.term));
         let mut same = self.last().min(last);
         while same > self.base && self.mark(same).map(|(term, _)| term) != term_of(same) {
@@ -118,7 +118,7 @@ impl Log {
                 hasher.update(&entry.payload);
                 hasher.finalize()
             });
-            if is_local(entry.term, is_successor) {
+            if is_local(entry.term, is_child) {
                 sum = Some(0);
             }
             self.marks.push_back((common(entry.term), sum));
@@ -127,9 +127,9 @@ impl Log {
     }
 }
 
-/// Returns true for the terms of a shadow. Each node derives their entries for itself.
-pub(crate) fn is_local(term: u64, is_successor: bool) -> bool {
-    is_successor && Generation::of(term) == Generation::default()
+/// Returns true for the terms of a pending child. Each node derives their entries for itself.
+pub(crate) fn is_local(term: u64, is_child: bool) -> bool {
+    is_child && Generation::of(term) == Generation::default()
 }
 
 /// Returns true if two marks can belong to the same entry.
@@ -154,7 +154,7 @@ pub(crate) fn observed(node: u16, log: Log) -> Observation {
         applied_index: 0,
         durable_index: log.last(),
         digest: 0,
-        is_shadow: false,
+        is_pending_child: false,
         electorates: vec![(0..3).map(at).collect()],
         fresh: (1, log.last()),
         log,

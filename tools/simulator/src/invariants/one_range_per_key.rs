@@ -1,7 +1,7 @@
 //! At most one range sequences a key. Once a range has had a leader or head, no range with a lower
 //! id and a common key commits another command, or holds a lease.
 //!
-//! No false alarm: successors begin after every member of their predecessors has applied all
+//! No false alarm: children begin after every member of their parents has applied all
 //! commands, and holds the seal. A sealed replica may still lead, but it has no lease.
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ pub(crate) struct OneRangePerKey {
     /// The bounds of the ranges that have had a leader or head.
     begun: BTreeMap<RangeId, Span>,
     /// For each of them that has lost keys, a range that took some.
-    successors: BTreeMap<RangeId, RangeId>,
+    children: BTreeMap<RangeId, RangeId>,
     /// The highest commit index of each range.
     commit_indexes: BTreeMap<RangeId, u64>,
 }
@@ -31,7 +31,7 @@ impl OneRangePerKey {
         let bounds = bounds();
         let overlaps = |other: &Span| other.within(&bounds.begin, bounds.end.as_deref()).is_some();
         for (other, _) in self.begun.iter().filter(|(_, other)| overlaps(other)) {
-            self.successors.entry(range.min(*other)).or_insert(range.max(*other));
+            self.children.entry(range.min(*other)).or_insert(range.max(*other));
         }
         self.begun.insert(range, bounds);
     }
@@ -53,8 +53,8 @@ impl OneRangePerKey {
 
     /// Checks a replica that does what only the range of its keys may do.
     pub(crate) fn check(&self, range: RangeId, at: PeerAddress, act: &str) -> Result<(), String> {
-        match self.successors.get(&range) {
-            Some(successor) => Err(format!("{range}: {at} {act} after {successor} has begun")),
+        match self.children.get(&range) {
+            Some(child) => Err(format!("{range}: {at} {act} after {child} has begun")),
             None => Ok(()),
         }
     }
@@ -65,7 +65,7 @@ mod tests {
     use super::{super::observation::*, *};
 
     #[test]
-    fn range_that_acts_after_its_successor_is_detected() {
+    fn range_that_acts_after_its_child_is_detected() {
         let mut invariant = OneRangePerKey::default();
         for (range, begin, end) in [(1, "a", "m"), (3, "f", "m"), (2, "m", "z")] {
             invariant.note(RangeId(range), || Span { begin: begin.into(), end: Some(end.into()) });

@@ -1,5 +1,5 @@
-//! A successor continues at or above the timestamps of all its predecessors' seals. Reads and
-//! promises of the predecessors reach up to those.
+//! A child continues at or above the timestamps of all its parents' seals. Reads and
+//! promises of the parents reach up to those.
 //!
 //! No false alarm: a later leader may replace a seal, so only plans that succeed are judged.
 
@@ -13,22 +13,23 @@ use super::observation::is_local;
 
 #[derive(Debug, Default)]
 pub(crate) struct SealOrder {
-    /// The shadows whose seal is below that of a predecessor on their shard, with that predecessor.
+    /// The pending children whose seal is below that of a parent on their shard, with that parent.
     too_low: BTreeMap<(PeerAddress, RangeId), RangeId>,
 }
 
 impl SealOrder {
-    pub(crate) const NAME: &'static str = "successors continue above all seals";
+    pub(crate) const NAME: &'static str = "children continue above all seals";
 
     pub(crate) fn check(&mut self, at: PeerAddress, shard: &Shard) -> Result<(), String> {
         let map = shard.range_map();
-        let is_shadow = |range: &_| shard.view(*range).is_some_and(|it| is_local(it.term(), true));
+        let is_pending_child =
+            |range: &_| shard.view(*range).is_some_and(|it| is_local(it.term(), true));
         for plan in map.layout().plans() {
-            for range in plan.successors.iter().map(|it| it.range).filter(is_shadow) {
+            for range in plan.children.iter().map(|it| it.range).filter(is_pending_child) {
                 let Some(own) = seal_bits(shard, range) else { continue };
-                let predecessors = plan.predecessors.iter().map(|it| it.range);
-                let higher = predecessors.filter(|it| seal_bits(shard, *it) > Some(own));
-                self.too_low.extend(higher.map(|predecessor| ((at, range), predecessor)));
+                let parents = plan.parents.iter().map(|it| it.range);
+                let higher = parents.filter(|it| seal_bits(shard, *it) > Some(own));
+                self.too_low.extend(higher.map(|parent| ((at, range), parent)));
             }
         }
         match self.too_low.iter().find(|((_, range), _)| map.get(*range).is_some()) {

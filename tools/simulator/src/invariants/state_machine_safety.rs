@@ -40,7 +40,7 @@ impl StateMachineSafety {
                 ));
             }
         }
-        if seen.is_shadow {
+        if seen.is_pending_child {
             return Ok(());
         }
         let (known, by) = *self.digests.entry((*range, *applied_index)).or_insert((*digest, *at));

@@ -149,7 +149,7 @@ fn batched_transactions_survive_a_crash_after_any_record() {
 }
 
 #[test]
-fn successors_inherit_each_transaction_of_a_batch_with_its_timestamp() {
+fn children_inherit_each_transaction_of_a_batch_with_its_timestamp() {
     for mode in MODES {
         let mut world = cluster(mode);
         let all_keys: Vec<_> = (0..=u8::MAX).map(|number| keys(&world, number)).collect();

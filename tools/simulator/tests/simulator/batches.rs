@@ -112,7 +112,7 @@ fn batch_takes_effect_once_after_a_crash_at_each_record() {
 }
 
 #[test]
-fn successors_inherit_each_commit_of_a_batch_with_its_timestamp() {
+fn children_inherit_each_commit_of_a_batch_with_its_timestamp() {
     for (mode, kind) in MODES.into_iter().flat_map(|it| [(it, Kind::Split), (it, Kind::SplitApart)])
     {
         let mut world = filled(parameters(mode));
@@ -137,7 +137,7 @@ fn successors_inherit_each_commit_of_a_batch_with_its_timestamp() {
                 (*ts, put.commit.writes[0].value.bytes())
             );
         }
-        // The successors replay what they have inherited.
+        // The children replay what they have inherited.
         let before = rows(&mut world, ReadKind::Latest);
         (0..3).for_each(|node| world.crash(node));
         (0..3).for_each(|node| world.start(node));

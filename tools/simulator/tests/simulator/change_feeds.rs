@@ -297,7 +297,7 @@ fn reader_gets_all_transactions_in_many_runs() {
 
 /// The request for the plan is acknowledged long before its seeds are complete.
 #[test]
-fn feed_that_is_created_during_a_plan_reaches_the_successors() {
+fn feed_that_is_created_during_a_plan_reaches_the_children() {
     for (seed, delay_us) in (0..).zip([0, 2_000, 10_000, 40_000]) {
         let mut script = Script::start(parameters(seed, 3, 2));
         for kind in [Kind::SplitApart, Kind::Merge] {
@@ -434,7 +434,7 @@ fn check_detects_a_hold_that_is_lost() {
         stay_away_during_moves(with(TestFault::ReceiveWithoutHold, 4, 1)),
         move_from_full_files(with(TestFault::RowsWithoutHistory, 4, 1), false),
         move_from_full_files(with(TestFault::RowsWithoutHistory, 4, 1), true),
-        stay_away_during_plans(with(TestFault::ShadowWithoutHold, 3, 2), 0),
+        stay_away_during_plans(with(TestFault::PendingChildWithoutHold, 3, 2), 0),
         stay_away_during_plans(with(TestFault::Storage(StorageFault::ExpireHeldVersions), 3, 2), 0),
     ];
     assert!(matches!(results[0], Err(ChangeFeedError::NotFound { .. })), "{results:?}");

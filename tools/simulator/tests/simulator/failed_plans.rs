@@ -40,7 +40,7 @@ fn damage_that_a_merge_finds_is_repaired() {
     holds(world);
 }
 
-/// A changed row stalls the flush of the predecessor. Without one, the shadow's copies stall.
+/// A changed row stalls the flush of the parent. Without one, the pending child's copies stall.
 #[test]
 #[ignore = "nightly"]
 fn plan_without_progress_is_cancelled_after_two_minutes() {

@@ -29,7 +29,7 @@ fn backup_outlives_the_move_of_all_replicas_and_a_merge() {
         let backup = Protection::Backup { at_ts };
         renew(&mut world, backup);
         commit(&mut world, Commit::new().delete(key(0)).put(key(MIDDLE), "later"));
-        // The log of a successor begins with a checkpoint, so new replicas need snapshots.
+        // The log of a child begins with a checkpoint, so new replicas need snapshots.
         carry_out(&mut world, Kind::Split);
         settle(&mut world);
         for row in [0, MIDDLE] {

@@ -132,7 +132,7 @@ fn recovery_commits_a_map_that_exceeds_a_frame() {
 
 /// The survivor restarts with the first map, and holds only the upper half of a split.
 #[test]
-fn recovery_without_range_0_finds_successors_and_reports_the_keys_between() {
+fn recovery_without_range_0_finds_children_and_reports_the_keys_between() {
     for mode in [Mode::Raft, Mode::Chain] {
         let mut world = filled(Parameters { nodes: 4, shards: 1, ..plans::parameters(mode) });
         carry_out(&mut world, Kind::Split);

@@ -126,7 +126,7 @@ fn lease_outlasts_a_restart_from_a_checkpoint() {
 }
 
 #[test]
-fn successors_inherit_the_lease() {
+fn children_inherit_the_lease() {
     for kinds in [&[Kind::SplitApart][..], &[Kind::ChangeShard], &[Kind::Split, Kind::Merge]] {
         let plans = |world: &mut World| {
             for kind in kinds {

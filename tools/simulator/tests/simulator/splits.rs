@@ -64,7 +64,7 @@ fn snapshot_outlives_its_range() {
 
 /// The verdict compares the changes that the watch has returned with those of the other callers.
 #[test]
-fn watch_continues_in_the_successors() {
+fn watch_continues_in_the_children() {
     for mode in MODES {
         let mut world = filled(Parameters { callers: 4, ..parameters(mode) });
         world.watch_steadily();
@@ -79,7 +79,7 @@ fn watch_continues_in_the_successors() {
 }
 
 #[test]
-fn every_successor_knows_the_outcome_of_a_commit() {
+fn every_child_knows_the_outcome_of_a_commit() {
     for mode in MODES {
         let mut world = filled(parameters(mode));
         for kind in PLANS {
@@ -102,7 +102,8 @@ fn split_on_one_shard_copies_no_table() {
     for mode in MODES {
         let written_bytes = |kind| {
             let mut world = filled(parameters(mode));
-            // A plan makes all replicas flush. Tables are shared once the horizon has passed them.
+            // A plan makes all replicas flush. Tables are shared once the GC watermark has passed
+            // them.
             carry_out(&mut world, Kind::ChangeShard);
             world.run_for(3 * SECOND_US);
             let before = world.table_written_bytes();
@@ -213,7 +214,7 @@ fn survives_crash(mode: Mode, kind: Kind, record: usize, victims: Victims) -> bo
         carry_out(&mut world, Kind::Split);
         settle(&mut world);
     }
-    let (before, predecessor) = (rows(&mut world, ReadKind::Latest), world.range_of(&key(MIDDLE)));
+    let (before, parent) = (rows(&mut world, ReadKind::Latest), world.range_of(&key(MIDDLE)));
     world.crash_after_record(record, victims);
     request(&mut world, kind);
     settle(&mut world);
@@ -223,7 +224,7 @@ fn survives_crash(mode: Mode, kind: Kind, record: usize, victims: Victims) -> bo
     world.run_for(3 * SECOND_US);
     settle(&mut world);
     assert_eq!(rows(&mut world, ReadKind::Latest), before);
-    if !world.latest_ranges().is_retired(predecessor) {
+    if !world.latest_ranges().is_retired(parent) {
         carry_out(&mut world, kind);
         assert_eq!(rows(&mut world, ReadKind::Latest), before);
     }

@@ -94,7 +94,7 @@ impl Watched {
         })
     }
 
-    /// Carries out a plan while the watch waits, and lets it find the successors.
+    /// Carries out a plan while the watch waits, and lets it find the children.
     fn carry_out(&mut self, kind: Kind) {
         carry_out(&mut self.world, kind);
         settle(&mut self.world);

@@ -136,7 +136,7 @@ impl Records<'_> {
         self.change_each(step, feed, own).await
     }
 
-    /// Carries out a step until all selected ranges of one map have it. Successors inherit it. A
+    /// Carries out a step until all selected ranges of one map have it. Children inherit it. A
     /// removal reaches the first range last, so the feed stays listed until it is complete.
     async fn change_each(
         self,

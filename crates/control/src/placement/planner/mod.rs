@@ -86,12 +86,12 @@ impl Planner {
         self.next_look_us.get_or_insert(now_us + self.thresholds.report_us);
     }
 
-    /// Passes the past of predecessors on to their successors. Call it at each step of a plan: that
+    /// Passes the past of parents on to their children. Call it at each step of a plan: that
     /// of a small range ends between two looks.
     pub fn follow_plans(&mut self, map: &RangeMap) {
         for plan in map.layout().plans() {
             self.records.inherit(plan);
-            let tied = plan.predecessors.iter().filter(|it| self.affinity.is_tied(it.range));
+            let tied = plan.parents.iter().filter(|it| self.affinity.is_tied(it.range));
             let starts: Vec<_> = tied.filter_map(|it| Some(&map.get(it.range)?.start)).collect();
             if let [one, other] = starts[..] {
                 self.records.seams.insert(plan.id(), one.max(other).clone());

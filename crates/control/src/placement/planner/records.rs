@@ -157,9 +157,9 @@ impl Records {
         }
         self.follow_moves(map, is_usable, now_us);
         for plan in map.layout().plans() {
-            for known in plan.predecessors.iter().filter_map(|it| map.get(it.range)) {
+            for known in plan.parents.iter().filter_map(|it| map.get(it.range)) {
                 self.mark_range(known.range, now_us);
-                let numbers = plan.successors.iter().map(|it| it.shard).chain([known.shard()]);
+                let numbers = plan.children.iter().map(|it| it.shard).chain([known.shard()]);
                 for at in numbers.flat_map(|shard| known.members_on(shard)) {
                     self.shards.entry(at).and_modify(|record| {
                         (record.has_plan, record.changed_us) = (true, Some(now_us));
@@ -184,13 +184,13 @@ impl Records {
         }
     }
 
-    /// Gives the only successor of a plan the past of its predecessors. So a merged range may merge
+    /// Gives the only child of a plan the past of its parents. So a merged range may merge
     /// again at once, and a range that keeps changing its shard rests ever longer. Marks the parts
     /// of a range that should have stayed whole.
     pub(super) fn inherit(&mut self, plan: &Plan) {
-        let records = plan.predecessors.iter().map(|it| self.ranges.get(&it.range).copied());
-        let seam = plan.predecessors.iter().find_map(|it| self.seams.get(&it.range)).cloned();
-        let inherited = match (&records.collect::<Vec<_>>()[..], plan.successors.len()) {
+        let records = plan.parents.iter().map(|it| self.ranges.get(&it.range).copied());
+        let seam = plan.parents.iter().find_map(|it| self.seams.get(&it.range)).cloned();
+        let inherited = match (&records.collect::<Vec<_>>()[..], plan.children.len()) {
             ([Some(only)], 1) => *only,
             ([Some(lower), Some(upper)], 1) => RangeRecord {
                 data_bytes: (lower.data_bytes + upper.data_bytes).min(MAX_COUNT),
@@ -209,7 +209,7 @@ impl Records {
                     parted_us,
                     ..RangeRecord::default()
                 };
-                return self.ranges.extend(plan.successors.iter().map(|it| (it.range, part)));
+                return self.ranges.extend(plan.children.iter().map(|it| (it.range, part)));
             }
             _ => return,
         };

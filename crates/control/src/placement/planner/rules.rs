@@ -96,7 +96,7 @@ impl<'a> Rules<'a> {
     ) -> Self {
         let range_count =
             map.layout().plans().iter().fold(map.ranges().len() - 1, |count, plan| {
-                count + plan.successors.len() - plan.predecessors.len()
+                count + plan.children.len() - plan.parents.len()
             });
         let moves = Moves::new(leader, map, records, affinity, thresholds);
         Self { leader, map, records, affinity, thresholds, moves, range_count, planted, now_us }

@@ -1,9 +1,7 @@
 //! A model of a cluster whose ranges split and merge, and whose nodes check the rights of one user.
 
 use palisade_access::{KeySet, Rights};
-use palisade_map::{
-    MapJournal, MapUpdate, Predecessor, RangeMap, TopologyPart, UserView, ViewCopies,
-};
+use palisade_map::{MapJournal, MapUpdate, Parent, RangeMap, TopologyPart, UserView, ViewCopies};
 use palisade_wire::{Basis, Write};
 
 use super::*;
@@ -57,8 +55,8 @@ impl Model {
     /// Splits at a key, or merges the two ranges that meet there.
     pub(super) fn toggle_bound(&mut self, key: &[u8]) {
         let ranges = [self.map.find_before(Some(key)), self.map.find(key)];
-        let ranges = ranges.map(|it| Predecessor { range: it.range, version: it.version });
-        let (Predecessor { range, version }, shard) = (ranges[0], ShardId(0));
+        let ranges = ranges.map(|it| Parent { range: it.range, version: it.version });
+        let (Parent { range, version }, shard) = (ranges[0], ShardId(0));
         let change = if ranges[0] == ranges[1] {
             Change::Split { range, version, key: key.into(), shards: [shard; 2], is_chosen: false }
         } else {
@@ -71,8 +69,8 @@ impl Model {
         }
         let inherited: BTreeMap<_, _> =
             ranges.iter().filter_map(|it| self.outcomes.remove(&it.range)).flatten().collect();
-        let successors = (plan.0..self.map.layout().next_id().0).map(RangeId);
-        self.outcomes.extend(successors.map(|range| (range, inherited.clone())));
+        let children = (plan.0..self.map.layout().next_id().0).map(RangeId);
+        self.outcomes.extend(children.map(|range| (range, inherited.clone())));
     }
 
     pub(super) fn serve(&mut self, at: PeerAddress, request: &Request) -> Outcome {

@@ -1,6 +1,6 @@
 //! Calls whose ranges split and merge.
 
-use palisade_map::{Predecessor, RangeMap};
+use palisade_map::{Parent, RangeMap};
 use palisade_wire::{Expected, LockToken, RestoreMark};
 
 use super::*;
@@ -37,7 +37,7 @@ impl Cluster {
     fn merge(&mut self) -> Vec<RouterEffect> {
         let mut later = self.router.topology().clone();
         let ranges = [1, 2].map(|at| &later.ranges.ranges()[at]);
-        let ranges = ranges.map(|it| Predecessor { range: it.range, version: it.version });
+        let ranges = ranges.map(|it| Parent { range: it.range, version: it.version });
         carry_out(&mut later.ranges, Change::Merge { ranges, shard: ShardId(0) });
         self.step(RouterInput::Found(Box::new(later)))
     }
@@ -130,7 +130,7 @@ fn commit_that_has_not_run_is_renamed_and_cut_again() {
 }
 
 #[test]
-fn commit_that_may_have_run_gets_its_outcome_from_a_successor() {
+fn commit_that_may_have_run_gets_its_outcome_from_a_child() {
     let finding = || {
         let mut cluster = Cluster::new(Mode::Raft);
         let (to, first) = sent(cluster.start(commit(Commit::new().delete_span("n".."p"), None)));

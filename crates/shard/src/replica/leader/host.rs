@@ -78,7 +78,7 @@ impl Host for LeaderHost<'_, '_, '_> {
     }
 
     fn may_have_lost_outcome(&self, txn: TxnId) -> bool {
-        self.sequencer.applied.doubts.hide_outcome_of(txn, self.turn.hlc.last())
+        self.sequencer.applied.poisoned.hide_outcome_of(txn, self.turn.hlc.last())
     }
 
     #[inline(always)]

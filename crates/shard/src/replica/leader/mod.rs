@@ -8,7 +8,7 @@
 //!
 //! Invariants:
 //! - A [`Leader`] lives for one term, so no lock or vote in its memory outlives that.
-//! - Lock tokens and commit timestamps keep rising from term to term: see [`Succession`].
+//! - Lock tokens and commit timestamps keep rising from term to term: see [`TermCounters`].
 
 mod commit_timestamps;
 mod commits;
@@ -33,12 +33,12 @@ use super::{
     loading::Loads,
     member::Member,
     proposals::Proposals,
+    range_change::PlanRole,
     reads::{
         Reads,
         pending::{Confirmation, Level, PendingRead, Read},
     },
     restoring::find_unapplied_mark,
-    succession::PlanRole,
     survey::{commands_after, entries_after, last_proposed_ts},
 };
 use crate::{
@@ -76,7 +76,7 @@ pub(super) struct Leader {
 
 /// The counters that a term passes to the next one at the same replica.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Succession {
+pub(super) struct TermCounters {
     next_token: u64,
     /// Later commits get timestamps above this one. It may be in no entry.
     last_ts: Timestamp,
@@ -100,7 +100,7 @@ pub(super) struct Leading<'a> {
     sequencer: Sequencer<'a>,
 }
 
-impl Succession {
+impl TermCounters {
     /// Returns the counters for the first term. `first_token` is random: see [`LockTable::new`].
     pub(super) fn new(first_token: u64) -> Self {
         Self { next_token: first_token, last_ts: Timestamp::ZERO }
@@ -110,14 +110,14 @@ impl Succession {
 impl Leader {
     /// Begins the group's present term, and takes over the prepared transactions and their locks.
     pub(super) fn begin(
-        succession: Succession,
+        term_counters: TermCounters,
         cx: LeaderContext<'_>,
         turn: &mut Turn<'_>,
     ) -> Box<Self> {
         let Member { descriptor, config, group, applied, .. } = &cx.member;
-        let mut locks = LockTable::new(descriptor.range, succession.next_token);
+        let mut locks = LockTable::new(descriptor.range, term_counters.next_token);
         locks.begin_term(group.term());
-        let last_ts = succession.last_ts.max(last_ordered_ts(applied, group));
+        let last_ts = term_counters.last_ts.max(last_ordered_ts(applied, group));
         let mut leader = Box::new(Self {
             term: group.term(),
             locks: Locks::new(locks, config.planted.and_then(TestFault::of_txn)),
@@ -143,7 +143,7 @@ impl Leader {
     }
 
     /// Ends the term: drops all locks, and rejects the requests that wait for locks or votes.
-    pub(super) fn end(self, turn: &mut Turn<'_>) -> Succession {
+    pub(super) fn end(self, turn: &mut Turn<'_>) -> TermCounters {
         let (next_token, waiters) = self.locks.end_term();
         let clients = waiters.filter_map(|waiter| match waiter {
             Waiter::Read(read) => Some(read.origin),
@@ -151,7 +151,7 @@ impl Leader {
         });
         clients.for_each(|client| turn.reject(client, Rejection::NotServing { hint: None }));
         self.two_phase.end_term().for_each(|(client, rejection)| turn.reject(client, rejection));
-        Succession { next_token, last_ts: self.commit_timestamps.last_ts() }
+        TermCounters { next_token, last_ts: self.commit_timestamps.last_ts() }
     }
 
     #[inline]

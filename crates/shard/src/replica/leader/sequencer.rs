@@ -24,12 +24,12 @@ use crate::{
         damage::Repair,
         loading::Loads,
         proposals::{Proposals, refused},
+        range_change::PlanRole,
         reads::{
             Reads,
             pending::{Confirmation, PendingRead},
         },
         restoring::check_restored,
-        succession::PlanRole,
     },
     room::log_room::{Growth, Removal},
     state::Applied,
@@ -230,8 +230,8 @@ impl Sequencer<'_> {
         bytes: u32,
         turn: &mut Turn<'_>,
     ) -> Result<(), Rejection> {
-        // With keys in doubt, no checkpoint makes room, and their delete waits for these locks.
-        if !self.applied.doubts.is_empty() || turn.budget.take_install(bytes.into()) {
+        // With poisoned keys, no checkpoint makes room, and their delete waits for these locks.
+        if !self.applied.poisoned.is_empty() || turn.budget.take_install(bytes.into()) {
             return Ok(());
         }
         self.checkpoints.request_for_kept_changes(&mut self.applied.engine, turn.disk);

@@ -180,14 +180,14 @@ impl ReadContext<'_> {
         }
     }
 
-    /// Returns true if the answer to a read may lack a write that is in doubt.
-    pub(super) fn reads_doubtful_key(
+    /// Returns true if the answer to a read may lack a write that is poisoned.
+    pub(super) fn reads_poisoned_key(
         &self,
         (read, level): (&Read, &Level),
         answer: Option<&Outcome>,
     ) -> bool {
-        let doubts = &self.member.applied.doubts;
-        if doubts.were_none() {
+        let poisoned = &self.member.applied.poisoned;
+        if poisoned.were_none() {
             return false;
         }
         let at_ts = match level {
@@ -195,7 +195,7 @@ impl ReadContext<'_> {
             Level::Latest | Level::Locked(_) | Level::Leased => None,
         };
         let scan = match read {
-            Read::Key(key) => return doubts.affect(&Span::key(key), at_ts),
+            Read::Key(key) => return poisoned.affect(&Span::key(key), at_ts),
             Read::Span(scan) => scan,
         };
         let mut span = span_of(scan);
@@ -209,7 +209,7 @@ impl ReadContext<'_> {
             None => return false,
             Some(_) => {}
         }
-        doubts.affect(&span, scan.after_ts.or(at_ts))
+        poisoned.affect(&span, scan.after_ts.or(at_ts))
     }
 
     pub(super) fn check_restored(

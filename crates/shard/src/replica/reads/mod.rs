@@ -300,7 +300,7 @@ impl Reads {
                 return Ok(None);
             }
         }
-        if cx.reads_doubtful_key((read, level), outcome.as_ref().ok()) {
+        if cx.reads_poisoned_key((read, level), outcome.as_ref().ok()) {
             return Ok(Some(Outcome::Rejected(Rejection::Damaged)));
         }
         outcome.map(Some)

@@ -18,6 +18,7 @@ use super::{
 #[cfg(doc)]
 use crate::Engine;
 use crate::{
+    clone::CloneError,
     compaction::{Flush, FlushBacklog, Flushed, Progress, RowsPlan, Slice, Stop},
     disk::Disk,
     fault::StorageFault,
@@ -27,7 +28,6 @@ use crate::{
     memtable::{LiveData, WrittenChanges},
     read::{LoadedRows, RowReader, Wanted},
     record::Export,
-    seed::SeedError,
     sst::Damaged,
     staged::{ChunkWriter, flush::ChunkFlush},
 };
@@ -126,7 +126,7 @@ struct CurrentFlush {
     record: FlushRecord,
     /// The items of a volatile history, once the record is taken. `None` if no export awaits them.
     export_items: Option<Vec<SharedItem>>,
-    /// The horizon must not pass this, because rows are left to read.
+    /// The GC watermark must not pass this, because rows are left to read.
     protected_ts: Timestamp,
     /// The timestamp at which its record reads rows. `None` if all rows go to SSTables.
     record_rows_ts: Option<Timestamp>,
@@ -160,7 +160,7 @@ impl Flusher {
         self.is_flushing() && !(self.loads > 0 && rows.is_some_and(|it| it.lacks_rows()))
     }
 
-    /// Returns the timestamp that the horizon must not pass.
+    /// Returns the timestamp that the GC watermark must not pass.
     #[inline]
     pub(super) fn protected_ts(&self) -> Timestamp {
         self.current.as_ref().map_or(Timestamp::MAX, |flush| flush.protected_ts)
@@ -240,8 +240,8 @@ impl Flusher {
             RowsPlan::Wait => unreachable!("a flush that waits has no plan"),
         };
         self.withdraw_flush_request(cx.store);
-        if cx.cloner.can_cut_feed(cx.retention) {
-            cx.cloner.feed.cut(at_ts);
+        if cx.cloner.can_cut_catch_up(cx.retention) {
+            cx.cloner.catch_up.cut(at_ts);
         }
         self.current = Some(Box::new(CurrentFlush {
             history,
@@ -292,7 +292,7 @@ impl Flusher {
             Ok(Progress { bytes, is_done: true }) => {
                 let step = match rows.finish(disk) {
                     Ok(flushed) => self.add_run(cx.store, cx.compactor, flushed, disk),
-                    Err(_) => self.abandon_flush(cx.store, cx.cloner, SeedError::FlushLacksRoom),
+                    Err(_) => self.abandon_flush(cx.store, cx.cloner, CloneError::FlushLacksRoom),
                 };
                 return (bytes, step);
             }
@@ -300,7 +300,7 @@ impl Flusher {
             Ok(Progress { bytes, .. }) => (bytes, rows.rows_ahead(readable)),
             Err(Stop::Wants(wanted)) => (0, (self.loads == 0).then_some(wanted)),
             Err(Stop::NoSlot) => {
-                return (0, self.abandon_flush(cx.store, cx.cloner, SeedError::FlushLacksRoom));
+                return (0, self.abandon_flush(cx.store, cx.cloner, CloneError::FlushLacksRoom));
             }
         };
         flush.backlog.done_bytes += bytes as u64;
@@ -402,18 +402,18 @@ impl Flusher {
         FlushStep::Written { record_bytes: flush.taken_bytes + other_bytes }
     }
 
-    /// Leaves the changes to the next flush. A seed that waits for this one fails with `error`.
+    /// Leaves the changes to the next flush. A clone that waits for this one fails with `error`.
     fn abandon_flush(
         &mut self,
         store: &mut Store,
         cloner: &mut Cloner,
-        error: SeedError,
+        error: CloneError,
     ) -> FlushStep {
-        if matches!(error, SeedError::FlushLacksRoom) {
+        if matches!(error, CloneError::FlushLacksRoom) {
             self.exhausted_slots = Some(self.planned_slots);
         }
-        if cloner.feed.flushing().is_some() {
-            cloner.feed.fail(error);
+        if cloner.catch_up.flushing().is_some() {
+            cloner.catch_up.fail(error);
         }
         let CurrentFlush { rows, chunks, .. } = *self.current.take().expect("it is in progress");
         chunks.abandon(&mut store.staged);
@@ -426,7 +426,7 @@ impl Flusher {
         store.health = Health::CanNotCompact;
         let rows = self.current.as_ref().and_then(|flush| flush.rows.as_ref());
         if rows.is_some_and(|rows| !rows.is_finished()) {
-            self.abandon_flush(store, cloner, SeedError::FlushDamaged);
+            self.abandon_flush(store, cloner, CloneError::FlushDamaged);
         }
     }
 
@@ -467,7 +467,7 @@ impl Flusher {
                 );
             }
         }
-        cx.cloner.begin_seeds(cx.store, cx.retention, history.as_ref(), disk);
+        cx.cloner.begin_clones(cx.store, cx.retention, history.as_ref(), disk);
         Some(record)
     }
 

@@ -130,7 +130,7 @@ impl Flusher {
         disk: &mut Disk,
     ) -> Option<FlushPlan> {
         assert!(self.current.is_none(), "a flush begins during another");
-        if cx.cloner.is_seeding() {
+        if cx.cloner.is_cloning() {
             return None;
         }
         cx.retention.follow_hold(cx.store, disk);
@@ -152,7 +152,7 @@ impl Flusher {
         }
         // The memtable would forget how it differs from the SSTables that reads use.
         let drops_tables = rows == RowsPlan::Record && !cx.store.readable.current().is_empty();
-        if drops_tables && cx.cloner.feed.reads_memtable() {
+        if drops_tables && cx.cloner.catch_up.reads_memtable() {
             return None;
         }
         let is_much = cx.store.changed_bytes() > cx.store.config.format.inline_bytes;

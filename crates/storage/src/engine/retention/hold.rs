@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! hold set ── spill ── durable: each record lists the history ── hold ends ── volatile ── dropped
-//! └─ the horizon stays below the hold, and no flush begins ─┘
+//! └─ the watermark stays below the hold; no flush begins ───┘
 //! ```
 //!
 //! Invariant: a record of a state with a hold lists a history that reaches back to the beginning of
@@ -39,7 +39,7 @@ impl Retention {
         self.is_held() != self.hold.is_durable
     }
 
-    /// Takes the next step towards a history that matches the hold. Neither a flush nor a seeding
+    /// Takes the next step towards a history that matches the hold. Neither a flush nor a cloning
     /// may be in progress: they would not match it any more.
     pub(in crate::engine) fn follow_hold(&mut self, store: &mut Store, disk: &Disk) {
         if !self.is_hold_changing() || disk.max_slots() == 0 {
@@ -64,7 +64,7 @@ impl Retention {
             && !store.config.planted.is(StorageFault::FlushBeforeHold)
     }
 
-    /// Replaces the history by one that reaches back to the horizon.
+    /// Replaces the history by one that reaches back to the GC watermark.
     pub(super) fn begin_spill(&mut self, store: &mut Store) {
         store.obsolete.extend(self.history.clear());
         *self.history =

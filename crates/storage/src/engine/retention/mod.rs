@@ -18,7 +18,7 @@ use crate::{
     sst::SsTable,
 };
 
-/// The versions below the horizon, and the reasons to keep them.
+/// The versions below the GC watermark, and the reasons to keep them.
 #[derive(Debug)]
 pub(super) struct Retention {
     pub(super) history: Box<History>,
@@ -33,10 +33,10 @@ pub(super) struct Retention {
 /// The work in progress beside which a history must not change.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Busy {
-    /// True during a flush or a seeding.
+    /// True during a flush or a cloning.
     pub(super) defers_hold: bool,
-    /// True during the flush for a seed.
-    pub(super) flushes_seed: bool,
+    /// True during the flush for a clone.
+    pub(super) flushes_clone: bool,
 }
 
 /// The hold of an engine.
@@ -118,11 +118,11 @@ impl Retention {
         }
     }
 
-    /// Lowers a horizon such that the memtable keeps what the history has not taken yet.
+    /// Lowers a GC watermark such that the memtable keeps what the history has not taken yet.
     #[inline]
-    pub(super) fn limit_horizon(&self, horizon_ts: Timestamp) -> Timestamp {
-        let horizon_ts = if self.history.is_spilling() { Timestamp::ZERO } else { horizon_ts };
-        if self.hold.is_starting() { self.hold.limit(horizon_ts) } else { horizon_ts }
+    pub(super) fn limit_watermark(&self, watermark_ts: Timestamp) -> Timestamp {
+        let watermark_ts = if self.history.is_spilling() { Timestamp::ZERO } else { watermark_ts };
+        if self.hold.is_starting() { self.hold.limit(watermark_ts) } else { watermark_ts }
     }
 
     #[inline]
@@ -142,7 +142,7 @@ impl Retention {
 
     #[inline]
     pub(super) fn first_ts(&self, store: &Store) -> Timestamp {
-        self.history_ts(store).map_or(store.horizon_ts(), |ts| ts.min(store.horizon_ts()))
+        self.history_ts(store).map_or(store.watermark_ts(), |ts| ts.min(store.watermark_ts()))
     }
 
     #[inline]

@@ -34,8 +34,8 @@ impl Retention {
         self.history.release_pin(readers_ts);
         let are_known = self.readers.are_known(recent_ts);
         if !are_known && self.history.is_volatile() {
-            // The horizon does not wait for unknown readers.
-            self.readers.release(store.horizon_ts());
+            // The GC watermark does not wait for unknown readers.
+            self.readers.release(store.watermark_ts());
         }
         let is_needed =
             !are_known || self.readers.are_passed() || self.awaits_export || self.is_held();
@@ -46,8 +46,8 @@ impl Retention {
             self.advance_spill(store, bytes);
         } else if hold_much && self.keeps_history(store) {
             self.readers.release(recent_ts.min(store.last_ts()));
-        } else if (hold_much || !self.can_export(store)) && !busy.flushes_seed {
-            // A seed could not inherit a history that begins during its flush.
+        } else if (hold_much || !self.can_export(store)) && !busy.flushes_clone {
+            // A clone could not inherit a history that begins during its flush.
             self.begin_spill(store);
         } else if self.history.is_volatile() && !is_needed {
             self.end_volatile_history();

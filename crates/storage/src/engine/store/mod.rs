@@ -10,6 +10,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
 use crate::{
+    clone::KeySample,
     config::EngineConfig,
     disk::{Disk, Slot, Ticket},
     fault::StorageFault,
@@ -17,7 +18,6 @@ use crate::{
     manifest::{Manifest, ReadableManifests},
     memtable::Memtable,
     record::Export,
-    seed::KeySample,
     staged::Staged,
     watched::WatchedSpans,
 };
@@ -122,8 +122,8 @@ impl Store {
     }
 
     #[inline]
-    pub(super) fn horizon_ts(&self) -> Timestamp {
-        self.memtable.horizon_ts()
+    pub(super) fn watermark_ts(&self) -> Timestamp {
+        self.memtable.watermark_ts()
     }
 
     #[inline]
@@ -149,7 +149,7 @@ impl Store {
     /// Returns true if the memtable serves reads below the last transaction.
     #[inline]
     pub(super) fn has_old_versions(&self) -> bool {
-        self.horizon_ts() < self.last_ts()
+        self.watermark_ts() < self.last_ts()
     }
 
     #[inline]
@@ -168,9 +168,9 @@ impl Store {
     /// Changes to a later manifest once no read can be below its timestamp.
     pub(super) fn renew_readable_tables(&mut self) {
         let is_early = self.config.planted.is(StorageFault::ReadTablesEarly);
-        let horizon_ts =
-            if is_early { self.memtable.last_ts() } else { self.memtable.horizon_ts() };
-        while let Some(written) = self.readable.advance(horizon_ts) {
+        let watermark_ts =
+            if is_early { self.memtable.last_ts() } else { self.memtable.watermark_ts() };
+        while let Some(written) = self.readable.advance(watermark_ts) {
             self.memtable.set_written(written);
             if self.readable.current().is_empty() {
                 self.memtable.set_tables_empty();

@@ -51,11 +51,11 @@ impl Store {
         key: &[u8],
         at_ts: Option<Timestamp>,
     ) -> Option<ColdKey> {
-        let is_collected = at_ts.is_some_and(|at_ts| at_ts < self.horizon_ts());
+        let is_collected = at_ts.is_some_and(|at_ts| at_ts < self.watermark_ts());
         if is_collected || self.memtable.is_deleted(key, Timestamp::ZERO, Timestamp::MAX) {
             return None;
         }
-        let absent_ts = if at_ts.is_some() { Timestamp::ZERO } else { self.horizon_ts() };
+        let absent_ts = if at_ts.is_some() { Timestamp::ZERO } else { self.watermark_ts() };
         Some(ColdKey { load: self.new_load(Wanted::key(key)), absent_ts })
     }
 

@@ -69,7 +69,7 @@ impl Store {
         let max_rows = max_rows_of(scan);
         let (mut rows, mut bytes) = (PackedRows::new(max_rows), 0);
         let at_ts = as_of.unwrap_or(Timestamp::MAX);
-        if at_ts < memtable.horizon_ts() {
+        if at_ts < memtable.watermark_ts() {
             return Err(Miss::Collected);
         }
         let backward = scan.backward;
@@ -158,7 +158,7 @@ impl Store {
             let (begin, end) = if rest.backward { (bound, end) } else { (begin, Some(bound)) };
             let found =
                 FoundEmpty { begin, end, since_ts: at_ts, is_costly: tombstones.is_costly() };
-            self.memtable.empty_spans().add(found, self.horizon_ts(), self.last_ts());
+            self.memtable.empty_spans().add(found, self.watermark_ts(), self.last_ts());
         }
         rest.advance(bound.or(next));
     }
@@ -355,7 +355,7 @@ mod tests {
                         };
                         self.engine.cold_span(wanted).carry_out(read, &mut loaded).unwrap();
                     }
-                    Err(Miss::Collected) => panic!("{at_us} is below the horizon"),
+                    Err(Miss::Collected) => panic!("{at_us} is below the GC watermark"),
                 }
             }
             (found, Cost { work: i64::from(u32::MAX) - work.left(), ..cost })
@@ -534,7 +534,7 @@ mod tests {
         for seed in 0..40 {
             let (mut random, mut store) = (Rng::with_seed(seed), Fixture::new(4_096));
             // The keys that have a value, at each timestamp.
-            let (mut states, mut horizon_us) = (vec![[false; KEYS as usize]], 0);
+            let (mut states, mut watermark_us) = (vec![[false; KEYS as usize]], 0);
             let mut written_us = [0; KEYS as usize];
             let span = |random: &mut Rng| {
                 let (first, most) = (random.u32(..KEYS), [1, 8, 80, KEYS][random.usize(..4)]);
@@ -547,7 +547,7 @@ mod tests {
                 states.push(states[states.len() - 1]);
                 // The outcome of a prepared transaction is applied after later ones of other keys.
                 let locked_us =
-                    written_us[indexes.clone()].iter().fold(horizon_us, |a, b| a.max(*b));
+                    written_us[indexes.clone()].iter().fold(watermark_us, |a, b| a.max(*b));
                 let first_us = if random.bool() { locked_us + 1 } else { store.now_us };
                 let us = random.u64(first_us..=store.now_us);
                 written_us[indexes.clone()].fill(us);
@@ -557,17 +557,17 @@ mod tests {
                 } else {
                     store.write_at(ts(us), keys, kind == 0);
                 }
-                horizon_us = horizon_us.max(store.now_us.saturating_sub(random.u64(seed..99)));
+                watermark_us = watermark_us.max(store.now_us.saturating_sub(random.u64(seed..99)));
                 match random.u8(..8) {
                     0 => store.flush(),
-                    1 => store.tick(ts(horizon_us)),
+                    1 => store.tick(ts(watermark_us)),
                     2 | 3 if seed % 4 > 0 => drop(store.engine.evict(KEYS as usize)),
                     4 if !store.engine.status().is_in_memory => {
                         store.load(span(&mut random)).unwrap();
                     }
-                    _ => store.engine.collect(ts(horizon_us), random.usize(..200)),
+                    _ => store.engine.collect(ts(watermark_us), random.usize(..200)),
                 }
-                for at_us in [store.now_us, random.u64(horizon_us..=store.now_us), horizon_us] {
+                for at_us in [store.now_us, random.u64(watermark_us..=store.now_us), watermark_us] {
                     let keys = if random.bool() { ALL } else { span(&mut random) };
                     let (backward, limit) = (random.bool(), 1 << random.u32(..10));
                     let has_value = |key: &u32| states[at_us as usize][*key as usize];

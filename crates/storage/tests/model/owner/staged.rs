@@ -12,7 +12,7 @@ use palisade_storage::{
 use super::{Owner, Transaction, all_keys, items_of, key};
 use crate::{
     drive::{Drive, SLOTS},
-    succession::Succession,
+    range_change::RangeChange,
 };
 
 type Chunks = BTreeMap<u64, Bytes>;
@@ -273,9 +273,9 @@ fn chunks_are_relocated_but_not_inherited() {
     );
 
     let targets = vec![(all_keys(), old.drive.clone())];
-    let mut succession = Succession::begin(slice::from_mut(&mut old), targets);
-    while !succession.step(slice::from_mut(&mut old)).unwrap() {}
-    let new = &mut succession.succeed(vec![old])[0];
+    let mut range_change = RangeChange::begin(slice::from_mut(&mut old), targets);
+    while !range_change.step(slice::from_mut(&mut old)).unwrap() {}
+    let new = &mut range_change.succeed(vec![old])[0];
     assert!(!new.engine.status().has_staged);
     assert_no_slot_leaks(new);
 }

@@ -1,7 +1,7 @@
 //! Scripts of splits, merges and changes of shard.
 
 use bytes::Bytes;
-use palisade_map::{Change, Predecessor};
+use palisade_map::{Change, Parent};
 use palisade_shard::{ConnectionId, TableFormat};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{
@@ -81,8 +81,8 @@ pub(crate) fn request(world: &mut World, kind: Kind) -> bool {
 pub(crate) fn send(world: &mut World, kind: Kind) -> ConnectionId {
     let control = world.await_leader(RangeId::CONTROL);
     let both = [MIDDLE - 1, MIDDLE].map(|row| world.latest_ranges().find(&key(row)));
-    let ranges = both.map(|it| Predecessor { range: it.range, version: it.version });
-    let (Predecessor { range, version }, shard) = (ranges[1], both[1].members[0].shard);
+    let ranges = both.map(|it| Parent { range: it.range, version: it.version });
+    let (Parent { range, version }, shard) = (ranges[1], both[1].members[0].shard);
     let split =
         |shards| Change::Split { range, version, key: key(MIDDLE).into(), shards, is_chosen: true };
     let other = ShardId(1 - shard.0);

@@ -6,15 +6,15 @@ use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::{
-    Disk, EngineConfig, RecordDecoder, RecordError, RepairStep, Request, SeedError, SeedPart,
-    SeedTarget, SlotKind, TableFormat, Task, retained_slots,
+    CloneError, ClonePart, CloneTarget, Disk, EngineConfig, RecordDecoder, RecordError, RepairStep,
+    Request, SlotKind, TableFormat, Task, retained_slots,
 };
 use palisade_wire::{Row, Span};
 
 use crate::{
     drive::{Drive, SLOTS, SharedDrive},
     owner::{Owner, Transaction, all_keys, key, scan_of},
-    succession::{Succession, halves},
+    range_change::{RangeChange, halves},
 };
 
 const ROWS: u32 = 4_000;
@@ -60,15 +60,18 @@ fn large(history_us: u64) -> Owner {
     filled(empty(history_us, Drive::with_slots(SLOTS)), 1)
 }
 
-/// Runs a succession until the successors are ready. Cancels it after an error.
-fn prepare(old: &mut [Owner], targets: Vec<(Span, SharedDrive)>) -> Result<Succession, SeedError> {
-    let mut succession = Succession::begin(old, targets);
-    let result = (0..100_000).map(|_| succession.step(old)).find(|it| *it != Ok(false));
-    if let Err(error) = result.expect("the succession stands still") {
-        succession.cancel(old);
+/// Runs a range change until the children are ready. Cancels it after an error.
+fn prepare(
+    old: &mut [Owner],
+    targets: Vec<(Span, SharedDrive)>,
+) -> Result<RangeChange, CloneError> {
+    let mut range_change = RangeChange::begin(old, targets);
+    let result = (0..100_000).map(|_| range_change.step(old)).find(|it| *it != Ok(false));
+    if let Err(error) = result.expect("the range change stands still") {
+        range_change.cancel(old);
         return Err(error);
     }
-    Ok(succession)
+    Ok(range_change)
 }
 
 /// Splits at the key with a number. The upper part goes to `upper_drive`, or stays.
@@ -161,7 +164,7 @@ fn base_after_a_merge_revives_no_deleted_version() {
     settle(new);
     put(new, key(2), 1);
     settle(new);
-    assert!(new.engine.status().history_ts == Some(ts) && ts < new.engine.status().horizon_ts);
+    assert!(new.engine.status().history_ts == Some(ts) && ts < new.engine.status().watermark_ts);
     assert_eq!(new.scan(scan_of(Span::key(&key(1)), 1), ts), Some(Vec::new()));
 }
 
@@ -217,7 +220,7 @@ fn full_file_fails_a_move_or_a_merge_and_keeps_no_slot() {
     for (mut old, slots) in [(vec![large(0)], 20), (split(large(0), ROWS / 2, None), 50)] {
         let drive = Drive::with_slots(slots);
         let error = prepare(&mut old, vec![(all_keys(), drive.clone())]).err();
-        assert_eq!((error, drive.borrow().disk.used()), (Some(SeedError::Full), 0));
+        assert_eq!((error, drive.borrow().disk.used()), (Some(CloneError::Full), 0));
         assert_eq!(old.iter_mut().flat_map(Owner::all_rows).count() as u32, ROWS);
     }
 }
@@ -231,7 +234,7 @@ fn damaged_sstable_fails_a_copy_or_a_rewrite() {
         old[1].expected_damage = Some(slot);
         let drive = if is_copied { Drive::with_slots(SLOTS) } else { old[0].drive.clone() };
         let error = prepare(&mut old, vec![(all_keys(), drive)]).err();
-        assert!(matches!(error, Some(SeedError::Damaged(it)) if it.slot == slot), "{error:?}");
+        assert!(matches!(error, Some(CloneError::Damaged(it)) if it.slot == slot), "{error:?}");
         assert_eq!(old[1].expected_damage.is_none(), is_copied, "the owner of a copy repairs it");
     }
 }
@@ -252,7 +255,7 @@ fn pinned_halves(history_us: u64, shortened: usize) -> (Vec<Owner>, Timestamp, V
         for _ in 0..3 {
             // A low limit makes each flush a base.
             owner.engine.request(Request::LimitHistory { max_tables: 1 });
-            // With so many bytes, the horizon passes the reader.
+            // With so many bytes, the GC watermark passes the reader.
             (0..90).for_each(|number| put(owner, key(first + number % 9 * 20), 12_000));
             settle(owner);
         }
@@ -263,7 +266,7 @@ fn pinned_halves(history_us: u64, shortened: usize) -> (Vec<Owner>, Timestamp, V
             owner.engine.request(Request::ShortenHistory { backup_ts: None });
             settle(owner);
         }
-        assert!(at_ts < owner.engine.status().horizon_ts);
+        assert!(at_ts < owner.engine.status().watermark_ts);
     }
     (new, at_ts, rows)
 }
@@ -330,60 +333,61 @@ fn shared_rows_do_not_hide_retained_slots() {
 }
 
 #[test]
-fn buffered_writes_of_a_seed_count_as_memory() {
+fn buffered_writes_of_a_clone_count_as_memory() {
     let mut old = filled(empty(0, Drive::with_slots(0)), 1);
-    let mut new = old.successor(all_keys(), old.drive.clone()).engine;
+    let mut new = old.child(all_keys(), old.drive.clone()).engine;
     old.engine
-        .request(Request::BeginFeed(&[SeedTarget { bounds: all_keys(), shares_tables: true }]));
+        .request(Request::BeginCatchUp(&[CloneTarget { bounds: all_keys(), shares_tables: true }]));
     settle(&mut old);
-    new.request(Request::BeginSeeding { sources: 1 });
+    new.request(Request::BeginCloning { sources: 1 });
     let disk = &mut old.drive.borrow_mut().disk;
-    while let Ok(SeedPart::Part(part)) = old.engine.next_seed_part(0, disk) {
-        assert_eq!(new.add_seed_part(0, SeedPart::Part(part), disk), Ok(true));
+    while let Ok(ClonePart::Part(part)) = old.engine.next_clone_part(0, disk) {
+        assert_eq!(new.add_clone_part(0, ClonePart::Part(part), disk), Ok(true));
     }
     assert_about(new.memory(0).all_bytes, old.engine.sizes().rows_bytes);
-    new.add_seed_part(0, SeedPart::End, disk).unwrap();
-    assert_eq!(new.advance_seeding(disk, &mut Work::new(0)), Ok(false));
+    new.add_clone_part(0, ClonePart::End, disk).unwrap();
+    assert_eq!(new.advance_cloning(disk, &mut Work::new(0)), Ok(false));
     assert_about(new.memory(0).all_bytes, old.engine.sizes().rows_bytes);
 }
 
 #[test]
-fn abandoned_flush_fails_the_feed() {
+fn abandoned_flush_fails_the_catch_up() {
     let mut old = large(0);
     old.engine
-        .request(Request::BeginFeed(&[SeedTarget { bounds: all_keys(), shares_tables: true }]));
-    while !old.engine.jobs().is_feeding {
+        .request(Request::BeginCatchUp(&[CloneTarget { bounds: all_keys(), shares_tables: true }]));
+    while !old.engine.jobs().is_streaming {
         old.step(1_000);
     }
     old.engine.repair(RepairStep::StopCompacting);
-    let part = old.engine.next_seed_part(0, &mut old.drive.borrow_mut().disk);
-    assert_eq!(part, Err(SeedError::FlushDamaged));
+    let part = old.engine.next_clone_part(0, &mut old.drive.borrow_mut().disk);
+    assert_eq!(part, Err(CloneError::FlushDamaged));
 }
 
 #[test]
-fn incomplete_misplaced_or_released_seed_is_refused() {
+fn incomplete_misplaced_or_released_clone_is_refused() {
     let mut old = large(0);
     let (drive, config, mut parts) = (old.drive.clone(), old.config, Vec::new());
     old.engine
-        .request(Request::BeginFeed(&[SeedTarget { bounds: all_keys(), shares_tables: true }]));
+        .request(Request::BeginCatchUp(&[CloneTarget { bounds: all_keys(), shares_tables: true }]));
     settle(&mut old);
-    while let Ok(SeedPart::Part(it)) = old.engine.next_seed_part(0, &mut drive.borrow_mut().disk) {
+    while let Ok(ClonePart::Part(it)) = old.engine.next_clone_part(0, &mut drive.borrow_mut().disk)
+    {
         parts.push(it);
     }
-    let seed = |parts: &[Bytes], bounds| {
+    let clone = |parts: &[Bytes], bounds| {
         let mut engine = Owner::on(drive.clone(), bounds, config, 1).engine;
         let disk = &mut drive.borrow_mut().disk;
-        engine.request(Request::BeginSeeding { sources: 1 });
+        engine.request(Request::BeginCloning { sources: 1 });
         parts
             .iter()
-            .for_each(|part| drop(engine.add_seed_part(0, SeedPart::Part(part.clone()), disk)));
-        engine.add_seed_part(0, SeedPart::End, disk).unwrap();
-        engine.advance_seeding(disk, &mut Work::new(u32::MAX)).map_err(|it| it.to_string())
+            .for_each(|part| drop(engine.add_clone_part(0, ClonePart::Part(part.clone()), disk)));
+        engine.add_clone_part(0, ClonePart::End, disk).unwrap();
+        engine.advance_cloning(disk, &mut Work::new(u32::MAX)).map_err(|it| it.to_string())
     };
-    assert_eq!(seed(&parts, all_keys()), Ok(true));
-    assert!(seed(&parts[1..], all_keys()).unwrap_err().contains("the first part is missing"));
-    assert!(seed(&parts[..2], all_keys()).unwrap_err().contains("the last part is missing"));
-    assert!(seed(&parts, Span::key(b"k")).unwrap_err().contains("not those of the new range"));
+    assert_eq!(clone(&parts, all_keys()), Ok(true));
+    assert!(clone(&parts[1..], all_keys()).unwrap_err().contains("the first part is missing"));
+    assert!(clone(&parts[..2], all_keys()).unwrap_err().contains("the last part is missing"));
+    assert!(clone(&parts, Span::key(b"k")).unwrap_err().contains("not those of the new range"));
     old.close();
-    assert!(seed(&parts, all_keys()).unwrap_err().contains("a shared table was released"));
+    assert!(clone(&parts, all_keys()).unwrap_err().contains("a shared table was released"));
 }

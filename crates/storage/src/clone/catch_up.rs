@@ -1,4 +1,4 @@
-//! The state of a predecessor: its seeds, and the writes after them.
+//! The state of a parent: its clones, and the writes after them.
 
 use std::{mem, sync::Arc};
 
@@ -6,10 +6,10 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 
 use super::{
-    error::SeedError,
+    error::CloneError,
     memtable_reader::Cut,
-    outgoing::{OutgoingSeed, SeedTarget},
-    part::SeedPart,
+    outgoing::{CloneTarget, OutgoingClone},
+    part::ClonePart,
 };
 use crate::{
     disk::{Disk, TableReadId},
@@ -17,9 +17,9 @@ use crate::{
     sst::{Damaged, SsTable},
 };
 
-/// The feed of an engine. The default is that of an engine without successors.
+/// The catch-up stream of an engine. The default is that of an engine without children.
 #[derive(Debug, Default)]
-pub(crate) struct Feed {
+pub(crate) struct CatchUp {
     stage: Stage,
     cut: Cut,
     /// The SSTables that parts in flight may list, also after a failure.
@@ -32,17 +32,17 @@ pub(crate) struct Feed {
 enum Stage {
     #[default]
     Off,
-    Requested(Vec<SeedTarget>),
+    Requested(Vec<CloneTarget>),
     /// The flush that began at the cut has no record yet.
-    Flushing(Vec<SeedTarget>),
-    /// One seed for each target.
-    Sending(Vec<OutgoingSeed>),
+    Flushing(Vec<CloneTarget>),
+    /// One clone for each target.
+    Sending(Vec<OutgoingClone>),
     Released,
-    Failed(SeedError),
+    Failed(CloneError),
 }
 
-impl Feed {
-    pub(crate) fn new(targets: Vec<SeedTarget>) -> Self {
+impl CatchUp {
+    pub(crate) fn new(targets: Vec<CloneTarget>) -> Self {
         Self { stage: Stage::Requested(targets), ..Self::default() }
     }
 
@@ -63,23 +63,23 @@ impl Feed {
     }
 
     /// Returns the targets and the timestamp of the cut, until its flush has a record.
-    pub(crate) fn flushing(&self) -> Option<(&[SeedTarget], Timestamp)> {
+    pub(crate) fn flushing(&self) -> Option<(&[CloneTarget], Timestamp)> {
         let Stage::Flushing(targets) = &self.stage else { return None };
         Some((targets, self.cut.last_ts))
     }
 
-    pub(crate) fn send(&mut self, seeds: Vec<OutgoingSeed>) {
-        self.shared = seeds.iter().flat_map(OutgoingSeed::shared).cloned().collect();
-        self.stage = Stage::Sending(seeds);
+    pub(crate) fn send(&mut self, clones: Vec<OutgoingClone>) {
+        self.shared = clones.iter().flat_map(OutgoingClone::shared).cloned().collect();
+        self.stage = Stage::Sending(clones);
     }
 
-    /// Returns true while the horizon and the readable manifest must not change.
+    /// Returns true while the GC watermark and the readable manifest must not change.
     #[inline]
     pub(crate) fn reads_memtable(&self) -> bool {
-        self.seeds().iter().any(OutgoingSeed::reads_memtable)
+        self.clones().iter().any(OutgoingClone::reads_memtable)
     }
 
-    /// Returns the timestamp above which the horizon must not rise.
+    /// Returns the timestamp above which the GC watermark must not rise.
     #[inline]
     pub(crate) fn protected_ts(&self) -> Timestamp {
         match self.stage {
@@ -90,14 +90,14 @@ impl Feed {
     }
 
     #[inline]
-    fn seeds(&self) -> &[OutgoingSeed] {
-        if let Stage::Sending(seeds) = &self.stage { seeds } else { &[] }
+    fn clones(&self) -> &[OutgoingClone] {
+        if let Stage::Sending(clones) = &self.stage { clones } else { &[] }
     }
 
     /// Adds a write after the cut.
     pub(crate) fn add_write(&mut self, write: AppliedWrite) {
         if self.flushing().is_some() || self.reads_memtable() {
-            self.cut.add_fed(RecentWrite::from(&write).into());
+            self.cut.add_streamed(RecentWrite::from(&write).into());
         }
         self.writes.push(write);
     }
@@ -111,29 +111,29 @@ impl Feed {
         target: usize,
         memtable: &Memtable,
         disk: &mut Disk,
-    ) -> Result<SeedPart, SeedError> {
+    ) -> Result<ClonePart, CloneError> {
         match &mut self.stage {
-            Stage::Off => Err(SeedError::NotInProgress),
-            Stage::Requested(_) | Stage::Flushing(_) => Ok(SeedPart::Wait),
-            Stage::Sending(seeds) => {
-                let seed = seeds.get_mut(target).ok_or(SeedError::NotInProgress)?;
-                Ok(seed.next_part(memtable, &self.cut, disk))
+            Stage::Off => Err(CloneError::NotInProgress),
+            Stage::Requested(_) | Stage::Flushing(_) => Ok(ClonePart::Wait),
+            Stage::Sending(clones) => {
+                let clone = clones.get_mut(target).ok_or(CloneError::NotInProgress)?;
+                Ok(clone.next_part(memtable, &self.cut, disk))
             }
-            Stage::Released => Ok(SeedPart::End),
+            Stage::Released => Ok(ClonePart::End),
             Stage::Failed(error) => Err(error.clone()),
         }
     }
 
     pub(crate) fn has_requested(&self, id: TableReadId) -> bool {
-        self.seeds().iter().any(|seed| seed.has_requested(id))
+        self.clones().iter().any(|clone| clone.has_requested(id))
     }
 
     /// Takes in an SSTable that was read, or `None` if the disk can't read it. Damage fails all
-    /// seeds.
+    /// clones.
     pub(crate) fn read(&mut self, id: TableReadId, read: Option<Bytes>) -> Result<(), Damaged> {
-        let Stage::Sending(seeds) = &mut self.stage else { return Ok(()) };
-        let Some(seed) = seeds.iter_mut().find(|it| it.has_requested(id)) else { return Ok(()) };
-        seed.read(id, read).inspect_err(|damaged| self.fail(SeedError::Damaged(*damaged)))
+        let Stage::Sending(clones) = &mut self.stage else { return Ok(()) };
+        let Some(clone) = clones.iter_mut().find(|it| it.has_requested(id)) else { return Ok(()) };
+        clone.read(id, read).inspect_err(|damaged| self.fail(CloneError::Damaged(*damaged)))
     }
 
     pub(crate) fn release(&mut self) {
@@ -143,8 +143,8 @@ impl Feed {
         }
     }
 
-    /// Drops the seeds. Before the cut, none depends on the data, so the feed goes on.
-    pub(crate) fn fail(&mut self, error: SeedError) {
+    /// Drops the clones. Before the cut, none depends on the data, so the catch-up stream goes on.
+    pub(crate) fn fail(&mut self, error: CloneError) {
         if matches!(self.stage, Stage::Flushing(_) | Stage::Sending(_) | Stage::Released) {
             self.stage = Stage::Failed(error);
         }

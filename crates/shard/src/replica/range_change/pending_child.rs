@@ -1,16 +1,16 @@
-//! Builds a shadow from the feeds of its predecessors.
+//! Builds a pending child from the catch-up streams of its parents.
 //!
 //! Invariants:
-//! - The log has no entry before the checkpoint of the seeds.
-//! - A seal is acknowledged only once it is durable. The predecessors may be dropped from then on.
+//! - The log has no entry before the checkpoint of the clones.
+//! - A seal is acknowledged only once it is durable. The parents may be dropped from then on.
 
 use std::mem;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_map::{PlanFailure, SHADOW_TERM};
+use palisade_map::{PENDING_CHILD_TERM, PlanFailure};
 use palisade_replication::EntryKind;
-use palisade_storage::{Damaged, Engine, FlushReason, Request, SeedError, SeedPart};
+use palisade_storage::{CloneError, ClonePart, Damaged, Engine, FlushReason, Request};
 use palisade_txn::Commands;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
@@ -19,20 +19,20 @@ use super::{
     stream::ItemQueue,
 };
 use crate::{
-    FeedItem, FeedMessage, PeerBody, TestFault,
+    CatchUpItem, CatchUpMessage, PeerBody, TestFault,
     replica::{member::Member, survey::commands_after},
     turn::Turn,
 };
 
-/// A shadow takes no entry while this many commands in its log are not applied.
+/// A pending child takes no entry while this many commands in its log are not applied.
 const MAX_UNAPPLIED: usize = 1024;
 
 /// Messages of the group that wait for this replica to begin, at most.
 const MAX_EARLY_MESSAGES: usize = 16;
 
-/// The feeds of a shadow. It is lost with a restart, which fails the plan.
+/// The catch-up streams of a pending child. It is lost with a restart, which fails the plan.
 #[derive(Debug)]
-pub(crate) struct Intake {
+pub(crate) struct PendingChild {
     /// In the order of their keys.
     sources: Vec<Source>,
     stage: Stage,
@@ -49,16 +49,16 @@ pub(crate) struct Intake {
 struct Source {
     at: (RangeId, ShardId),
     items: ItemQueue,
-    /// Entries of its present generation in its seed, once that is complete.
-    seed_entries: Option<u64>,
+    /// Entries of its present generation in its clone, once that is complete.
+    clone_entries: Option<u64>,
     /// The last answer, unless items have arrived since.
-    answered: Option<FeedMessage>,
+    answered: Option<CatchUpMessage>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The engine takes in the seeds.
-    Seeding,
+    /// The engine takes in the clones.
+    Cloning,
     /// The first checkpoint is written.
     Recording,
     /// Items become entries.
@@ -66,19 +66,19 @@ enum Stage {
     /// The log ends with a seal.
     Sealed,
     Failed(PlanFailure),
-    /// Failed at an SSTable, which a predecessor may share and must then repair.
+    /// Failed at an SSTable, which a parent may share and must then repair.
     Damaged(Damaged),
 }
 
-impl Intake {
-    pub(super) fn begin(predecessors: &[(RangeId, ShardId)], engine: &mut Engine) -> Self {
-        engine.request(Request::BeginSeeding { sources: predecessors.len() });
+impl PendingChild {
+    pub(super) fn begin(parents: &[(RangeId, ShardId)], engine: &mut Engine) -> Self {
+        engine.request(Request::BeginCloning { sources: parents.len() });
         let source =
-            |&at| Source { at, items: ItemQueue::default(), seed_entries: None, answered: None };
-        let sources = predecessors.iter().map(source).collect();
+            |&at| Source { at, items: ItemQueue::default(), clone_entries: None, answered: None };
+        let sources = parents.iter().map(source).collect();
         Self {
             sources,
-            stage: Stage::Seeding,
+            stage: Stage::Cloning,
             is_unfinished: false,
             stalled_since_us: None,
             early: Vec::new(),
@@ -89,7 +89,7 @@ impl Intake {
         self.is_unfinished
     }
 
-    pub(super) fn receive(&mut self, from: RangeId, first: u64, items: Vec<FeedItem>) {
+    pub(super) fn receive(&mut self, from: RangeId, first: u64, items: Vec<CatchUpItem>) {
         if let Some(source) = self.sources.iter_mut().find(|source| source.at.0 == from) {
             source.items.receive(first, items);
             source.answered = None;
@@ -119,11 +119,11 @@ impl Intake {
     ) {
         self.is_unfinished = false;
         let work_left = turn.work.left();
-        if self.stage == Stage::Seeding
-            && let Err(error) = self.take_seeds(member, turn)
+        if self.stage == Stage::Cloning
+            && let Err(error) = self.take_clones(member, turn)
         {
             self.stage = match error {
-                SeedError::Damaged(damaged) => Stage::Damaged(damaged),
+                CloneError::Damaged(damaged) => Stage::Damaged(damaged),
                 error => Stage::Failed(failure_of(&error)),
             };
         }
@@ -150,39 +150,39 @@ impl Intake {
         }
     }
 
-    fn take_seeds(
+    fn take_clones(
         &mut self,
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
-    ) -> Result<(), SeedError> {
+    ) -> Result<(), CloneError> {
         let applied = &mut *member.applied;
         for (number, source) in self.sources.iter_mut().enumerate() {
             while turn.work.is_left() {
                 match source.items.front() {
-                    Some(FeedItem::Seed(part))
-                        if applied.engine.add_seed_part(
+                    Some(CatchUpItem::Clone(part))
+                        if applied.engine.add_clone_part(
                             number,
-                            SeedPart::Part(part.clone()),
+                            ClonePart::Part(part.clone()),
                             turn.disk,
                         )? =>
                     {
                         turn.work.keys(1, part.len());
                     }
-                    Some(FeedItem::Hold) => applied.inherit_hold(),
-                    Some(&FeedItem::SeedEnd(entries)) => {
-                        applied.engine.add_seed_part(number, SeedPart::End, turn.disk)?;
-                        source.seed_entries = Some(entries);
+                    Some(CatchUpItem::Hold) => applied.inherit_hold(),
+                    Some(&CatchUpItem::CloneEnd(entries)) => {
+                        applied.engine.add_clone_part(number, ClonePart::End, turn.disk)?;
+                        source.clone_entries = Some(entries);
                     }
                     _ => break,
                 }
                 source.items.pop();
             }
         }
-        if applied.engine.advance_seeding(turn.disk, turn.work)? {
+        if applied.engine.advance_cloning(turn.disk, turn.work)? {
             applied.engine.request(Request::Flush);
             // Index 0 stands for a replica without data.
             let entries =
-                self.sources.iter().map(|it| it.seed_entries.expect("its seed has ended"));
+                self.sources.iter().map(|it| it.clone_entries.expect("its clone has ended"));
             member.applied.index = entries.sum::<u64>() + 1;
             member.group.begin_after(member.applied.index, member.config.me.node.0.into());
             self.stage = Stage::Recording;
@@ -197,7 +197,7 @@ impl Intake {
         // The other half is for applying them.
         let kept_work = turn.work.left() / 2;
         let mut unapplied = commands_after(member.group, member.applied.index);
-        let has_entry = |it: &&mut Source| matches!(it.items.front(), Some(FeedItem::Entry(_)));
+        let has_entry = |it: &&mut Source| matches!(it.items.front(), Some(CatchUpItem::Entry(_)));
         while let Some(source) =
             self.sources.iter_mut().filter(has_entry).max_by_key(|it| it.items.bytes())
             && turn.budget.accepts_peers(logged_bytes)
@@ -209,7 +209,7 @@ impl Intake {
             let item = source.items.pop().expect("it was looked at just now");
             logged_bytes += item.bytes();
             turn.work.input(item.bytes());
-            if let FeedItem::Entry(payload) = item {
+            if let CatchUpItem::Entry(payload) = item {
                 unapplied += Commands::of(&payload).count_left();
                 member.group.append_alone(
                     (EntryKind::Command, member.group.term()),
@@ -220,22 +220,26 @@ impl Intake {
         }
     }
 
-    /// Seals the log above the ends of all feeds. Those stay unacknowledged, so they are repeated
-    /// until the predecessors know of the seal.
+    /// Seals the log above the ends of all catch-up streams. Those stay unacknowledged, so they are
+    /// repeated until the parents know of the seal.
     fn seal_if_complete(&mut self, member: &mut Member<'_>, turn: &Turn<'_>) {
         let takes_lower = member.config.planted.is(TestFault::LowerSeal);
         let highest = self.sources.iter().try_fold(Timestamp::ZERO, |ts, source| {
             match source.items.front() {
-                Some(FeedItem::End(end_ts)) if takes_lower && ts > Timestamp::ZERO => {
+                Some(CatchUpItem::End(end_ts)) if takes_lower && ts > Timestamp::ZERO => {
                     Some(ts.min(*end_ts))
                 }
-                Some(FeedItem::End(end_ts)) => Some(ts.max(*end_ts)),
+                Some(CatchUpItem::End(end_ts)) => Some(ts.max(*end_ts)),
                 _ => None,
             }
         });
         if let Some(seal_ts) = highest {
             let payload = Bytes::copy_from_slice(&seal_ts.to_bits().to_le_bytes());
-            member.group.append_alone((EntryKind::Seal, SHADOW_TERM), payload, turn.context());
+            member.group.append_alone(
+                (EntryKind::Seal, PENDING_CHILD_TERM),
+                payload,
+                turn.context(),
+            );
             self.stage = Stage::Sealed;
         }
     }
@@ -243,16 +247,16 @@ impl Intake {
     fn answer(&mut self, member: &Member<'_>, turn: &mut Turn<'_>) {
         let last_index = member.group.last_index();
         let is_durable = member.group.durable_index() == last_index
-            || member.config.planted.is(TestFault::UnsyncedShadow);
+            || member.config.planted.is(TestFault::UnsyncedPendingChild);
         for source in &mut self.sources {
             let answer = match self.stage {
-                Stage::Failed(failure) => FeedMessage::Failed(failure),
-                Stage::Damaged(damaged) => FeedMessage::Damaged(damaged),
-                Stage::Sealed if is_durable => FeedMessage::Sealed(last_index),
-                _ => FeedMessage::Taken(source.items.popped()),
+                Stage::Failed(failure) => CatchUpMessage::Failed(failure),
+                Stage::Damaged(damaged) => CatchUpMessage::Damaged(damaged),
+                Stage::Sealed if is_durable => CatchUpMessage::Sealed(last_index),
+                _ => CatchUpMessage::Taken(source.items.popped()),
             };
             if source.answered.replace(answer.clone()).as_ref() != Some(&answer) {
-                turn.send_feed((member.descriptor.range, member.config.me), source.at, answer);
+                turn.send_catch_up((member.descriptor.range, member.config.me), source.at, answer);
             }
         }
     }

@@ -1,7 +1,7 @@
-//! Builds the data of a successor from complete seeds, in steps.
+//! Builds the data of a child from complete clones, in steps.
 //!
-//! One seed brings its manifest and its history along. Those of several seeds are rewritten. The
-//! writes of all seeds then fill one memtable.
+//! One clone brings its manifest and its history along. Those of several clones are rewritten. The
+//! writes of all clones then fill one memtable.
 
 use std::{cmp::Reverse, mem, ops::RangeInclusive, sync::Arc};
 
@@ -10,7 +10,7 @@ use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_wire::{Span, WireError};
 
-use super::{error::SeedError, incoming::SeedWrites, rewrite::Rewrite};
+use super::{error::CloneError, incoming::CloneWrites, rewrite::Rewrite};
 use crate::{
     compaction::KEY_BYTES,
     config::EngineConfig,
@@ -25,18 +25,18 @@ use crate::{
 /// Adding a write to the memtable takes about as long as copying this many bytes, and its own.
 const WRITE_BYTES: usize = 3 * KEY_BYTES;
 
-/// The data of a successor, and the work that is left in the order of the fields.
+/// The data of a child, and the work that is left in the order of the fields.
 #[derive(Debug)]
 pub(super) struct Assembly {
     rows: Option<Rewrite>,
     /// The bases, the oldest first, and the segments of a history that is rewritten.
     history: Option<(Vec<Rewrite>, HistoryUnion)>,
-    writes: Vec<SeedWrites>,
+    writes: Vec<CloneWrites>,
     data: StoredData,
-    horizon_ts: Timestamp,
+    watermark_ts: Timestamp,
     last_ts: Timestamp,
     live: LiveData,
-    /// The disk's first this many writes include the SSTables of the seeds, and all of `data`.
+    /// The disk's first this many writes include the SSTables of the clones, and all of `data`.
     input_writes: u64,
     output_writes: u64,
     config: EngineConfig,
@@ -44,28 +44,28 @@ pub(super) struct Assembly {
 }
 
 impl Assembly {
-    /// Begins with seeds in the order of their keys, which must be exactly those of `bounds`.
+    /// Begins with clones in the order of their keys, which must be exactly those of `bounds`.
     pub(super) fn new(
-        seeds: Vec<(StoredData, SeedWrites)>,
+        clones: Vec<(StoredData, CloneWrites)>,
         bounds: &Span,
         config: EngineConfig,
         ticket: Ticket,
         disk: &Disk,
-    ) -> Result<Self, SeedError> {
-        let heads = seeds.iter().map(|(_, writes)| &writes.head);
+    ) -> Result<Self, CloneError> {
+        let heads = clones.iter().map(|(_, writes)| &writes.head);
         let begins = heads.clone().map(|it| Some(&it.bounds.begin)).chain([bounds.end.as_ref()]);
         let ends = heads.clone().map(|it| it.bounds.end.as_ref());
         if !begins.eq([Some(&bounds.begin)].into_iter().chain(ends)) {
-            return Err(SeedError::Invalid("its keys are not those of the new range"));
+            return Err(CloneError::Invalid("its keys are not those of the new range"));
         }
-        let is_merge = seeds.len() > 1;
+        let is_merge = clones.len() > 1;
         let mut assembly = Self {
             rows: is_merge
-                .then(|| Rewrite::new(seeds.iter().map(rows_of).collect(), config.format)),
-            history: is_merge.then(|| merged_history(&seeds, config)).flatten(),
+                .then(|| Rewrite::new(clones.iter().map(rows_of).collect(), config.format)),
+            history: is_merge.then(|| merged_history(&clones, config)).flatten(),
             writes: Vec::new(),
             data: StoredData::default(),
-            horizon_ts: heads.clone().map(|it| it.horizon_ts).max().unwrap_or_default(),
+            watermark_ts: heads.clone().map(|it| it.watermark_ts).max().unwrap_or_default(),
             last_ts: heads.clone().map(|it| it.last_ts).max().unwrap_or_default(),
             live: heads.map(|it| it.live).fold(LiveData::default(), LiveData::with),
             input_writes: disk.last_write(),
@@ -73,7 +73,7 @@ impl Assembly {
             config,
             ticket,
         };
-        for (data, writes) in seeds {
+        for (data, writes) in clones {
             assembly.writes.push(writes);
             if !is_merge {
                 assembly.set_manifest(data.manifest);
@@ -90,7 +90,7 @@ impl Assembly {
         readers: &mut Readers,
         disk: &mut Disk,
         work: &mut Work,
-    ) -> Result<Option<StoredData>, SeedError> {
+    ) -> Result<Option<StoredData>, CloneError> {
         if !disk.is_durable(self.input_writes) {
             return Ok(None);
         }
@@ -109,7 +109,7 @@ impl Assembly {
         max_bytes: usize,
         readers: &mut Readers,
         disk: &mut Disk,
-    ) -> Result<Option<usize>, SeedError> {
+    ) -> Result<Option<usize>, CloneError> {
         let (ticket, format) = (self.ticket, self.config.format);
         if let Some(rewrite) = self.unfinished_rewrite() {
             let has_room = has_room_for_tables(rewrite.max_value_bytes(), format, disk)?;
@@ -142,18 +142,18 @@ impl Assembly {
 
     /// Adds the next write to the memtable, and returns the cost.
     fn apply_write(&mut self, readers: &mut Readers) -> Result<usize, WireError> {
-        let seed = self.writes.last_mut().expect("writes are left");
-        let Some(write) = seed.take()? else {
+        let clone = self.writes.last_mut().expect("writes are left");
+        let Some(write) = clone.take()? else {
             self.writes.pop();
             return Ok(0);
         };
         let write = RecentWrite::from(&write);
-        self.data.memtable.inherit(write, seed.head.horizon_ts);
+        self.data.memtable.inherit(write, clone.head.watermark_ts);
         let write = WriteRef::from(write);
-        if let Some((_, union)) = self.history.as_mut().filter(|_| !seed.are_in_history) {
+        if let Some((_, union)) = self.history.as_mut().filter(|_| !clone.are_in_history) {
             union.add(write);
         }
-        if write.ts > self.horizon_ts {
+        if write.ts > self.watermark_ts {
             readers.count(write);
         }
         Ok(WRITE_BYTES + write.bytes())
@@ -169,7 +169,7 @@ impl Assembly {
 
     fn finish(&mut self) -> StoredData {
         let mut data = mem::take(&mut self.data);
-        data.memtable.end_inheritance(self.horizon_ts, self.last_ts, self.live);
+        data.memtable.end_inheritance(self.watermark_ts, self.last_ts, self.live);
         if let Some((bases, union)) = self.history.take() {
             let rows = bases.iter().map(|base| base.output().expect("it was rewritten").clone());
             *data.history = History::from_union(union, rows);
@@ -181,7 +181,7 @@ impl Assembly {
     }
 
     pub(super) fn memory_bytes(&self) -> u64 {
-        let buffered_bytes: u64 = self.writes.iter().map(SeedWrites::memory_bytes).sum();
+        let buffered_bytes: u64 = self.writes.iter().map(CloneWrites::memory_bytes).sum();
         buffered_bytes + self.data.memtable.memory_bytes()
     }
 
@@ -190,47 +190,47 @@ impl Assembly {
     }
 }
 
-fn rows_of((data, writes): &(StoredData, SeedWrites)) -> (Arc<Manifest>, Span) {
+fn rows_of((data, writes): &(StoredData, CloneWrites)) -> (Arc<Manifest>, Span) {
     (Arc::new(data.manifest.clone()), writes.head.bounds.clone())
 }
 
-/// Plans a history from the first timestamp that all seeds serve, unless none of them has one. The
-/// manifest and the writes of a seed without a history become its base and its segments.
+/// Plans a history from the first timestamp that all clones serve, unless none of them has one. The
+/// manifest and the writes of a clone without a history become its base and its segments.
 fn merged_history(
-    seeds: &[(StoredData, SeedWrites)],
+    clones: &[(StoredData, CloneWrites)],
     config: EngineConfig,
 ) -> Option<(Vec<Rewrite>, HistoryUnion)> {
-    if !seeds.iter().any(|(_, writes)| writes.are_in_history) {
+    if !clones.iter().any(|(_, writes)| writes.are_in_history) {
         return None;
     }
-    let first_ts = seeds.iter().map(first_ts_of).max()?;
-    let pinned = merged_pin(seeds).filter(|pinned| *pinned.start() < first_ts);
+    let first_ts = clones.iter().map(first_ts_of).max()?;
+    let pinned = merged_pin(clones).filter(|pinned| *pinned.start() < first_ts);
     let mut union = HistoryUnion::new(first_ts, pinned, config);
-    seeds.iter().for_each(|(data, it)| data.history.add_to(&mut union, &it.head.bounds));
+    clones.iter().for_each(|(data, it)| data.history.add_to(&mut union, &it.head.bounds));
     let rewrite = |at_ts| {
-        let bases = seeds.iter().map(|seed| {
-            let (rows, bounds) = rows_of(seed);
-            (seed.0.history.base_rows(at_ts).unwrap_or(rows), bounds)
+        let bases = clones.iter().map(|clone| {
+            let (rows, bounds) = rows_of(clone);
+            (clone.0.history.base_rows(at_ts).unwrap_or(rows), bounds)
         });
         Rewrite::new(bases.collect(), config.format)
     };
     Some((union.bases().map(|(at_ts, _)| rewrite(at_ts)).collect(), union))
 }
 
-/// Returns the timestamp from which on a seed has all versions.
-fn first_ts_of((data, writes): &(StoredData, SeedWrites)) -> Timestamp {
-    data.history_ts().unwrap_or(writes.head.horizon_ts)
+/// Returns the timestamp from which on a clone has all versions.
+fn first_ts_of((data, writes): &(StoredData, CloneWrites)) -> Timestamp {
+    data.history_ts().unwrap_or(writes.head.watermark_ts)
 }
 
-/// Returns the timestamps of a pin that all seeds serve, by a pin of their own or otherwise. Of
+/// Returns the timestamps of a pin that all clones serve, by a pin of their own or otherwise. Of
 /// several pins, it prefers the latest: only a backup is pinned in place of an older reader.
-fn merged_pin(seeds: &[(StoredData, SeedWrites)]) -> Option<RangeInclusive<Timestamp>> {
-    let served_by = |wanted: RangeInclusive<Timestamp>, seed: &(StoredData, SeedWrites)| {
+fn merged_pin(clones: &[(StoredData, CloneWrites)]) -> Option<RangeInclusive<Timestamp>> {
+    let served_by = |wanted: RangeInclusive<Timestamp>, clone: &(StoredData, CloneWrites)| {
         let served =
-            [first_ts_of(seed)..=Timestamp::MAX].into_iter().chain(seed.0.history.pinned());
+            [first_ts_of(clone)..=Timestamp::MAX].into_iter().chain(clone.0.history.pinned());
         let common = served.map(|it| *it.start().max(wanted.start())..=*it.end().min(wanted.end()));
         common.filter(|it| !it.is_empty()).max_by_key(|it| (*it.end(), Reverse(*it.start())))
     };
-    let pins = seeds.iter().filter_map(|(data, _)| data.history.pinned());
-    pins.filter_map(|pin| seeds.iter().try_fold(pin, served_by)).max_by_key(|pin| *pin.end())
+    let pins = clones.iter().filter_map(|(data, _)| data.history.pinned());
+    pins.filter_map(|pin| clones.iter().try_fold(pin, served_by)).max_by_key(|pin| *pin.end())
 }

@@ -1,4 +1,4 @@
-//! Produces the parts of the seed for one successor.
+//! Produces the parts of the clone for one child.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -9,7 +9,7 @@ use palisade_wire::Span;
 use super::{
     key_sample::KeySample,
     memtable_reader::{Cut, MemtableReader},
-    part::{Head, LAST, SeedPart, WRITES},
+    part::{ClonePart, Head, LAST, WRITES},
 };
 use crate::{
     config::EngineConfig,
@@ -29,17 +29,17 @@ const TABLE_PART: usize = 4;
 /// SSTables that are being read or wait to be taken, at most.
 const TABLES_AHEAD: usize = 2;
 
-/// A successor of an engine.
+/// A child of an engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SeedTarget {
-    /// Its keys. They must overlap those of the predecessor.
+pub struct CloneTarget {
+    /// Its keys. They must overlap those of the parent.
     pub bounds: Span,
     /// True if it has the same [`Disk`]. Otherwise its SSTables are copied.
     pub shares_tables: bool,
 }
 
-/// A predecessor at the end of the flush that began at its cut.
-pub(crate) struct SeedSource<'a> {
+/// A parent at the end of the flush that began at its cut.
+pub(crate) struct CloneSource<'a> {
     pub(crate) config: &'a EngineConfig,
     pub(crate) bounds: &'a Span,
     pub(crate) last_ts: Timestamp,
@@ -49,10 +49,10 @@ pub(crate) struct SeedSource<'a> {
     pub(crate) sample: KeySample,
 }
 
-/// The rest of a seed, in the order of the fields. The memtable comes early, because garbage
+/// The rest of a clone, in the order of the fields. The memtable comes early, because garbage
 /// collection waits for it.
 #[derive(Debug)]
-pub(crate) struct OutgoingSeed {
+pub(crate) struct OutgoingClone {
     ready: VecDeque<Bytes>,
     memtable: Option<MemtableReader>,
     copied: Export,
@@ -62,16 +62,16 @@ pub(crate) struct OutgoingSeed {
     part_bytes: usize,
 }
 
-impl OutgoingSeed {
+impl OutgoingClone {
     pub(crate) fn new(
-        source: &SeedSource<'_>,
-        target: &SeedTarget,
+        source: &CloneSource<'_>,
+        target: &CloneTarget,
         ticket: Ticket,
         disk: &mut Disk,
     ) -> Self {
-        let SeedSource { config, last_ts, memtable, readable, .. } = *source;
+        let CloneSource { config, last_ts, memtable, readable, .. } = *source;
         let bounds = source.bounds.within(&target.bounds.begin, target.bounds.end.as_deref());
-        let bounds = bounds.expect("a successor overlaps its predecessor");
+        let bounds = bounds.expect("a child overlaps its parent");
         let manifest = match config.planted.is(StorageFault::KeepForeignRows) {
             true => readable.clone(),
             false => readable.clipped(&bounds),
@@ -84,11 +84,11 @@ impl OutgoingSeed {
             items.extend(history.to_all_items().into_iter().map(SharedItem::from));
             tables.extend_from_slice(history.tables());
         }
-        let (shares_tables, horizon_ts) = (target.shares_tables, memtable.horizon_ts());
+        let (shares_tables, watermark_ts) = (target.shares_tables, memtable.watermark_ts());
         let (shared, copied) = if shares_tables { (tables, vec![]) } else { (vec![], tables) };
         shared.iter().for_each(|table| table.share(disk));
         let pinned_ts = source.history.and_then(|(history, _)| Some(*history.pinned()?.end()));
-        let head = Head { bounds, shares_tables, horizon_ts, last_ts, live, pinned_ts };
+        let head = Head { bounds, shares_tables, watermark_ts, last_ts, live, pinned_ts };
         Self {
             ready: VecDeque::from([head.to_part()]),
             memtable: Some(MemtableReader::new(memtable, head.bounds)),
@@ -100,7 +100,7 @@ impl OutgoingSeed {
         }
     }
 
-    /// Returns the SSTables that must stay alive until the successor has taken all parts.
+    /// Returns the SSTables that must stay alive until the child has taken all parts.
     pub(super) fn shared(&self) -> &[Arc<SsTable>] {
         &self.shared
     }
@@ -114,20 +114,20 @@ impl OutgoingSeed {
         memtable: &Memtable,
         cut: &Cut,
         disk: &mut Disk,
-    ) -> SeedPart {
+    ) -> ClonePart {
         let ready = self.ready.pop_front().or_else(|| self.next_writes(memtable, cut));
         while !self.reads_memtable()
             && self.ready.len() + self.copied.pending_reads() < TABLES_AHEAD
             && self.copied.read_next(disk)
         {}
         match ready {
-            Some(part) => SeedPart::Part(part),
-            None if self.copied.pending_reads() > 0 => SeedPart::Wait,
-            None if !self.items.is_empty() => SeedPart::Part(self.next_items()),
-            None if self.has_ended => SeedPart::End,
+            Some(part) => ClonePart::Part(part),
+            None if self.copied.pending_reads() > 0 => ClonePart::Wait,
+            None if !self.items.is_empty() => ClonePart::Part(self.next_items()),
+            None if self.has_ended => ClonePart::End,
             None => {
                 self.has_ended = true;
-                SeedPart::Part(Bytes::from_static(&[LAST]))
+                ClonePart::Part(Bytes::from_static(&[LAST]))
             }
         }
     }

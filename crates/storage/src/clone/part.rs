@@ -1,4 +1,4 @@
-//! The parts of a seed. They never leave the process, so their format has no version.
+//! The parts of a clone. They never leave the process, so their format has no version.
 //!
 //! | first byte | content | number |
 //! | --- | --- | --- |
@@ -17,9 +17,9 @@ pub(super) const HEAD: u8 = 0xf0;
 pub(super) const WRITES: u8 = 0xf1;
 pub(super) const LAST: u8 = 0xf2;
 
-/// The result of [`Engine::next_seed_part`](crate::Engine::next_seed_part).
+/// The result of [`Engine::next_clone_part`](crate::Engine::next_clone_part).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SeedPart {
+pub enum ClonePart {
     /// The next part waits for the flush or for a disk read.
     Wait,
     /// The next part. It has at most about one SSTable, or the writes of one timestamp.
@@ -28,14 +28,14 @@ pub enum SeedPart {
     End,
 }
 
-/// Describes a seed.
+/// Describes a clone.
 #[derive(Clone, Debug)]
 pub(super) struct Head {
-    /// The keys that both the predecessor and the successor have.
+    /// The keys that both the parent and the child have.
     pub(super) bounds: Span,
     pub(super) shares_tables: bool,
-    pub(super) horizon_ts: Timestamp,
-    /// The timestamp of the last transaction before the cut. Not below `horizon_ts`.
+    pub(super) watermark_ts: Timestamp,
+    /// The timestamp of the last transaction before the cut. Not below `watermark_ts`.
     pub(super) last_ts: Timestamp,
     /// The rows within the bounds, about.
     pub(super) live: LiveData,
@@ -50,7 +50,7 @@ impl Head {
         out.put_u8(self.bounds.end.is_some().into());
         self.bounds.end.iter().for_each(|end| end.encode(&mut out));
         let LiveData { keys, bytes } = self.live;
-        for number in [self.horizon_ts.to_bits(), self.last_ts.to_bits(), keys, bytes] {
+        for number in [self.watermark_ts.to_bits(), self.last_ts.to_bits(), keys, bytes] {
             out.put_u64_le(number);
         }
         out.put_u8(self.pinned_ts.is_some().into());
@@ -65,13 +65,13 @@ impl Head {
         }
         let (shares_tables, begin) = (reader.bool()?, reader.bytes()?);
         let end = if reader.bool()? { Some(reader.bytes()?) } else { None };
-        let [horizon_ts, last_ts] = [reader.u64()?, reader.u64()?].map(Timestamp::from_bits);
+        let [watermark_ts, last_ts] = [reader.u64()?, reader.u64()?].map(Timestamp::from_bits);
         let live = LiveData { keys: reader.u64()?, bytes: reader.u64()? };
         let pinned_ts = reader.bool()?.then(|| reader.u64()).transpose()?.map(Timestamp::from_bits);
         Ok(Self {
             bounds: Span { begin, end },
             shares_tables,
-            horizon_ts,
+            watermark_ts,
             last_ts,
             live,
             pinned_ts,

@@ -1,11 +1,12 @@
-//! Turns the writes of a predecessor into the entries of a shadow.
+//! Turns the writes of a parent into the entries of a pending child.
 //!
 //! A large value exceeds an entry. Its `Install` steps are *deferred* until the last one writes the
-//! value. Then each step gives the shadow one piece, also if the seed was taken after that step.
+//! value. Then each step gives the pending child one piece, also if the clone was taken after that
+//! step.
 //!
 //! ```text
-//! predecessor   Install 1 ─ put ─ Install 2 ─ Install 3
-//! shadow                    put'              piece ─ piece ─ last piece
+//! parent        Install 1 ─ put ─ Install 2 ─ Install 3
+//! pending child             put'              piece ─ piece ─ last piece
 //! ```
 
 use std::ops::Range;
@@ -23,8 +24,8 @@ pub(super) fn deferred_entries(applied: &Applied) -> u64 {
     prepared.map_or(0, |it| it.iter().map(Prepared::deferred_steps).sum::<usize>() as u64)
 }
 
-/// Returns the payloads at some positions in the feed of `range`. They have those writes of one
-/// entry that lie within some bounds.
+/// Returns the payloads at some positions in the catch-up stream of `range`. They have those writes
+/// of one entry that lie within some bounds.
 pub(super) fn entries_of(
     applied: &[AppliedWrite],
     bounds: &Span,
@@ -34,7 +35,7 @@ pub(super) fn entries_of(
     match (applied, positions.end - positions.start) {
         (_, 1) => vec![entry_of(applied, bounds)],
         ([AppliedWrite::Key(ts, key, Some(value))], count) if bounds.holds(key) => {
-            // The predecessors of a merge must use different ids.
+            // The parents of a merge must use different ids.
             let first_id = u64::from(range.0) << 32 | (positions.start % (1 << 31));
             let pieces = InheritedPiece::cut(key, value, first_id..first_id + count);
             pieces.map(|piece| Command::InheritPiece(*ts, piece).to_payload()).collect()
@@ -84,23 +85,25 @@ mod tests {
     use crate::state::{DataState, RangeState};
 
     #[test]
-    fn shadow_joins_the_interleaved_pieces_of_two_predecessors() {
+    fn pending_child_joins_the_interleaved_pieces_of_two_parents() {
         let (ts, bounds) = (Timestamp::from_physical_us(1), Span { begin: "b".into(), end: None });
         let rows = [(1, "a", "foreign"), (2, "b", "the lower value"), (3, "c", "higher one")];
-        let feeds = rows.map(|(range, key, value)| {
+        let streams = rows.map(|(range, key, value)| {
             let write = AppliedWrite::Key(ts, key.into(), Some(value.into()));
             entries_of(&[write], &bounds, RangeId(range), 7..11)
         });
-        assert_eq!(feeds[0], [""; 4]);
-        let state =
-            RangeState::Data(Box::new(DataState { is_shadow: true, ..DataState::default() }));
-        let mut shadow = Applied::in_memory(state, StoredData::default(), 0);
-        for entry in (0..4).flat_map(|at| [&feeds[1][at], &feeds[2][at]]) {
-            shadow.apply_command(entry.clone(), Timestamp::ZERO);
+        assert_eq!(streams[0], [""; 4]);
+        let state = RangeState::Data(Box::new(DataState {
+            is_pending_child: true,
+            ..DataState::default()
+        }));
+        let mut pending_child = Applied::in_memory(state, StoredData::default(), 0);
+        for entry in (0..4).flat_map(|at| [&streams[1][at], &streams[2][at]]) {
+            pending_child.apply_command(entry.clone(), Timestamp::ZERO);
         }
         for (_, key, value) in &rows[1..] {
-            assert_eq!(shadow.engine.newest(key.as_bytes()).unwrap().value.unwrap(), value);
+            assert_eq!(pending_child.engine.newest(key.as_bytes()).unwrap().value.unwrap(), value);
         }
-        assert!(!shadow.engine.status().has_staged);
+        assert!(!pending_child.engine.status().has_staged);
     }
 }

@@ -1,4 +1,4 @@
-//! Receives the parts of one seed.
+//! Receives the parts of one clone.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::WireError;
 
 use super::{
-    error::SeedError,
+    error::CloneError,
     part::{Head, LAST, WRITES},
 };
 use crate::{
@@ -18,9 +18,9 @@ use crate::{
     record::{Import, StoredData},
 };
 
-/// A seed, as far as it has arrived.
+/// A clone, as far as it has arrived.
 #[derive(Debug)]
-pub(super) struct IncomingSeed {
+pub(super) struct IncomingClone {
     head: Option<Head>,
     writes: VecDeque<Bytes>,
     import: Import,
@@ -29,32 +29,33 @@ pub(super) struct IncomingSeed {
     pub(super) has_ended: bool,
 }
 
-/// The writes of a seed that are left to apply: those up to the horizon, then the others in order.
+/// The writes of a clone that are left to apply: those up to the GC watermark, then the others in
+/// order.
 #[derive(Debug)]
-pub(super) struct SeedWrites {
+pub(super) struct CloneWrites {
     pub(super) head: Head,
-    /// True if the history of the seed has these writes.
+    /// True if the history of the clone has these writes.
     pub(super) are_in_history: bool,
     /// No part is empty.
     parts: VecDeque<Bytes>,
     taken_ts: Timestamp,
 }
 
-impl IncomingSeed {
+impl IncomingClone {
     pub(super) fn new(config: &EngineConfig) -> Self {
         let (writes, import) = (VecDeque::new(), Import::new(config));
         Self { head: None, writes, import, has_last_part: false, has_ended: false }
     }
 
     /// Takes the next part. Returns false if it must wait for the disk.
-    pub(super) fn add(&mut self, mut part: Bytes, disk: &mut Disk) -> Result<bool, SeedError> {
+    pub(super) fn add(&mut self, mut part: Bytes, disk: &mut Disk) -> Result<bool, CloneError> {
         let Some(head) = &self.head else {
             self.head = Some(Head::from_part(part)?);
             return Ok(true);
         };
         match part[..] {
             _ if self.has_last_part => {
-                return Err(SeedError::Invalid("a part follows the last one"));
+                return Err(CloneError::Invalid("a part follows the last one"));
             }
             [LAST] => self.has_last_part = true,
             [WRITES] => {}
@@ -79,19 +80,19 @@ impl IncomingSeed {
     }
 
     /// Returns the manifest with the history, and the writes that the manifest lacks.
-    pub(super) fn finish(self, disk: &mut Disk) -> Result<(StoredData, SeedWrites), SeedError> {
+    pub(super) fn finish(self, disk: &mut Disk) -> Result<(StoredData, CloneWrites), CloneError> {
         let head = self.head.filter(|_| self.has_last_part);
-        let head = head.ok_or(SeedError::Invalid("the last part is missing"))?;
+        let head = head.ok_or(CloneError::Invalid("the last part is missing"))?;
         let (mut data, _) = self.import.finish(head.last_ts, disk)?;
         if let Some(until_ts) = head.pinned_ts {
             data.history.pin_first_base(until_ts);
         }
         let (are_in_history, taken_ts) = (data.history_ts().is_some(), Timestamp::ZERO);
-        Ok((data, SeedWrites { head, are_in_history, parts: self.writes, taken_ts }))
+        Ok((data, CloneWrites { head, are_in_history, parts: self.writes, taken_ts }))
     }
 }
 
-impl SeedWrites {
+impl CloneWrites {
     /// Returns the size of the writes that are left.
     pub(super) fn memory_bytes(&self) -> u64 {
         self.parts.iter().map(|part| part.len() as u64).sum()
@@ -104,7 +105,7 @@ impl SeedWrites {
             return Err(WireError::Invalid("an item among the writes is no write"));
         };
         self.parts.pop_front_if(|part| part.is_empty());
-        let ts = write.ts().max(self.head.horizon_ts);
+        let ts = write.ts().max(self.head.watermark_ts);
         let borrowed = WriteRef::from(RecentWrite::from(&write));
         let is_within = borrowed.within(&self.head.bounds) == Some(borrowed);
         if !is_within || !(self.taken_ts..=self.head.last_ts).contains(&ts) {

@@ -1,13 +1,13 @@
 //! Applies entries whose outcome depends on rows that are lost.
 //!
 //! A commit with a condition on a damaged row may have been acknowledged before the damage. Its
-//! writes can be neither applied nor dropped. So the keys that it writes are *in doubt* until a
-//! later commit overwrites or deletes them. A commit that reads a key in doubt is in doubt too.
+//! writes can be neither applied nor dropped. So the keys that it writes are *poisoned* until a
+//! later commit overwrites or deletes them. A commit that reads a poisoned key is poisoned too.
 //!
 //! ```text
-//! if a = 1, put b     a is damaged       in doubt: b
-//! if b = 2, put c                        in doubt: b, c
-//! put b                                  in doubt: c
+//! if a = 1, put b     a is damaged       poisoned: b
+//! if b = 2, put c                        poisoned: b, c
+//! put b                                  poisoned: c
 //! ```
 
 use std::{collections::BTreeMap, mem};
@@ -28,58 +28,58 @@ use super::{
 
 /// The keys of a range that may lack a write.
 #[derive(Debug, Default)]
-pub(crate) struct Doubts {
+pub(crate) struct PoisonedKeys {
     /// True if the rows that the next entry still lacks can't be read.
     pub(crate) lacks_rows: bool,
     keys: KeySpans,
-    /// The commits in doubt until they expire. No outcome keeps their retries from running.
+    /// The poisoned commits until they expire. No outcome keeps their retries from running.
     commits: BTreeMap<TxnId, Timestamp>,
-    /// All keys that have been in doubt. Their versions below `changed_ts` may be wrong.
+    /// All keys that have been poisoned. Their versions below `changed_ts` may be wrong.
     earlier_keys: KeySpans,
     changed_ts: Timestamp,
-    /// The timestamp of the first write in doubt.
+    /// The timestamp of the first poisoned write.
     first_ts: Option<Timestamp>,
 }
 
-impl Doubts {
-    /// Returns true if no key is in doubt, and no commit in doubt can be retried.
+impl PoisonedKeys {
+    /// Returns true if no key is poisoned, and no poisoned commit can be retried.
     pub(crate) fn is_empty(&self) -> bool {
         self.keys.is_empty() && self.commits.is_empty()
     }
 
-    /// Returns true if a read of a span depends on a write in doubt. It reads the latest versions,
+    /// Returns true if a read of a span depends on a poisoned write. It reads the latest versions,
     /// or those from a timestamp on.
     pub(crate) fn affect(&self, span: &Span, from_ts: Option<Timestamp>) -> bool {
         let is_early = from_ts.is_some_and(|from_ts| from_ts < self.changed_ts);
         if is_early { self.earlier_keys.overlaps(span) } else { self.keys.overlaps(span) }
     }
 
-    /// Returns true if no key has ever been in doubt.
+    /// Returns true if no key has ever been poisoned.
     pub(crate) fn were_none(&self) -> bool {
         self.first_ts.is_none()
     }
 
-    /// Returns true if the outcome of a commit depends on a key in doubt.
+    /// Returns true if the outcome of a commit depends on a poisoned key.
     pub(crate) fn decide(&self, commit: &Commit) -> bool {
         !self.is_empty() && commit.keys_read().any(|key| self.keys.overlaps(&Span::key(key)))
     }
 
-    /// Returns true if a commit is in doubt, and has not expired at `now_ts`.
+    /// Returns true if a commit is poisoned, and has not expired at `now_ts`.
     pub(crate) fn hide_outcome_of(&self, txn: TxnId, now_ts: Timestamp) -> bool {
         self.commits.get(&txn).is_some_and(|expires_ts| *expires_ts >= now_ts)
     }
 
-    /// Returns the spans in doubt, each with a timestamp up to which it has all writes.
+    /// Returns the poisoned spans, each with a timestamp up to which it has all writes.
     pub(crate) fn spans(&self) -> impl Iterator<Item = (Span, Timestamp)> {
         self.keys.iter().map(|span| (span, self.first_ts.unwrap_or_default().previous()))
     }
 
-    /// Begins the next entry. Returns false if no doubt can concern it.
+    /// Begins the next entry. Returns false if no poisoned key can concern it.
     pub(crate) fn begin_entry(&mut self) -> bool {
         mem::take(&mut self.lacks_rows) || !self.is_empty()
     }
 
-    /// Puts the writes in doubt that an applied command has lost.
+    /// Poisons the writes that an applied command has lost.
     #[inline]
     pub(crate) fn add_lost(&mut self, effect: &mut Effect) {
         if let Some((commit_ts, spans)) = effect.lost.take().map(|lost| *lost) {
@@ -87,7 +87,7 @@ impl Doubts {
         }
     }
 
-    /// Applies a command of that entry with `apply`, unless its outcome is in doubt.
+    /// Applies a command of that entry with `apply`, unless its outcome is poisoned.
     ///
     /// # Errors
     ///
@@ -128,7 +128,7 @@ impl Doubts {
             }
             Command::Prepare(prepare) if self.decide(&prepare.writes) => {
                 return apply(state, engine)
-                    .inspect(|_| state.distributed.prepared.doubt(prepare.txn));
+                    .inspect(|_| state.distributed.prepared.poison(prepare.txn));
             }
             Command::Install { txn, commit_ts, step } => {
                 resolved_ts = Some(commit_ts);

@@ -1,4 +1,4 @@
-//! Why a seed fails.
+//! Why a clone fails.
 
 use palisade_wire::WireError;
 use thiserror::Error;
@@ -8,34 +8,34 @@ use crate::{
     sst::{Damaged, NoSlot},
 };
 
-/// Why a seed has failed. The predecessor keeps all of its data. End the feed and close the
-/// successor; a retry needs new ones.
+/// Why a clone has failed. The parent keeps all of its data. End the catch-up stream and close the
+/// child; a retry needs new ones.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-pub enum SeedError {
-    /// The successor's file can't grow.
+pub enum CloneError {
+    /// The child's file can't grow.
     #[error("the file of the SSTables has no room for the new range")]
     Full,
     /// An SSTable that must be copied or rewritten is damaged.
     #[error("the SSTable in slot {} is damaged: {}", .0.slot, .0.what)]
     Damaged(Damaged),
-    /// The predecessor's flush has found no free slot.
-    #[error("the flush for the seed was abandoned, because the file of the SSTables is full")]
+    /// The parent's flush has found no free slot.
+    #[error("the flush for the clone was abandoned, because the file of the SSTables is full")]
     FlushLacksRoom,
-    /// The predecessor's flush has needed a damaged row.
-    #[error("the flush for the seed was abandoned, because an SSTable is damaged")]
+    /// The parent's flush has needed a damaged row.
+    #[error("the flush for the clone was abandoned, because an SSTable is damaged")]
     FlushDamaged,
-    /// The predecessor has installed an import.
-    #[error("the data of the seed was replaced by a snapshot")]
+    /// The parent has installed an import.
+    #[error("the data of the clone was replaced by a snapshot")]
     Replaced,
     /// The engine has no such target or source, or no longer has it.
-    #[error("the seed is not in progress")]
+    #[error("the clone is not in progress")]
     NotInProgress,
     /// A part is malformed, missing or out of order, or lists an SSTable that was released.
-    #[error("the seed is invalid: {0}")]
+    #[error("the clone is invalid: {0}")]
     Invalid(&'static str),
 }
 
-impl From<WireError> for SeedError {
+impl From<WireError> for CloneError {
     fn from(error: WireError) -> Self {
         // Its own message blames a peer.
         match error {
@@ -45,19 +45,19 @@ impl From<WireError> for SeedError {
     }
 }
 
-impl From<Damaged> for SeedError {
+impl From<Damaged> for CloneError {
     fn from(damaged: Damaged) -> Self {
         Self::Damaged(damaged)
     }
 }
 
-impl From<NoSlot> for SeedError {
+impl From<NoSlot> for CloneError {
     fn from(NoSlot: NoSlot) -> Self {
         Self::Full
     }
 }
 
-impl From<ImportError> for SeedError {
+impl From<ImportError> for CloneError {
     fn from(error: ImportError) -> Self {
         match error {
             ImportError::Invalid(error) => error.into(),

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_wire::Span;
 
-use super::error::SeedError;
+use super::error::CloneError;
 use crate::{
     compaction::KEY_BYTES,
     disk::{Disk, Ticket},
@@ -60,7 +60,7 @@ impl Rewrite {
         max_bytes: usize,
         ticket: Ticket,
         disk: &mut Disk,
-    ) -> Result<Option<usize>, SeedError> {
+    ) -> Result<Option<usize>, CloneError> {
         if self.rows.len() == 0 && !self.inputs.is_empty() {
             return Ok(self.load_rows(ticket, disk)?);
         }

@@ -1,4 +1,4 @@
-//! Reads the versions of a seed that the readable manifest lacks, while writes go on.
+//! Reads the versions of a clone that the readable manifest lacks, while writes go on.
 
 use std::collections::BTreeSet;
 
@@ -19,17 +19,17 @@ const SEARCH_BYTES: usize = 4_096;
 /// A step of any size has room for this many searches.
 const MIN_SEARCHES: usize = 16;
 
-/// Divides the writes of a seed from the fed ones.
+/// Divides the writes of a clone from the streamed ones.
 #[derive(Debug, Default)]
 pub(super) struct Cut {
-    /// No write of the seed is above this.
+    /// No write of the clone is above this.
     pub(super) last_ts: Timestamp,
-    /// The fed writes that are not above it either: outcomes of prepared transactions.
+    /// The streamed writes that are not above it either: outcomes of prepared transactions.
     late: BTreeSet<(Timestamp, bool, Bytes)>,
 }
 
 impl Cut {
-    pub(super) fn add_fed(&mut self, WriteRef { ts, is_span, key, .. }: WriteRef<'_>) {
+    pub(super) fn add_streamed(&mut self, WriteRef { ts, is_span, key, .. }: WriteRef<'_>) {
         if ts <= self.last_ts {
             self.late.insert((ts, is_span, Bytes::copy_from_slice(key)));
         }
@@ -40,23 +40,24 @@ impl Cut {
     }
 }
 
-/// The position of a seed in the memtable.
+/// The position of a clone in the memtable.
 #[derive(Debug)]
 pub(super) struct MemtableReader {
     bounds: Span,
-    /// The range tombstones up to the horizon that are left.
+    /// The range tombstones up to the GC watermark that are left.
     spans: Vec<(Timestamp, KeyBounds)>,
-    /// The number of the next key whose version at the horizon is read, and of all keys at first.
+    /// The number of the next key whose version at the GC watermark is read, and of all keys at
+    /// first.
     next_key: u64,
     keys: u64,
-    /// The position among the writes above the horizon.
+    /// The position among the writes above the GC watermark.
     cursor: WriteCursor,
 }
 
 impl MemtableReader {
     pub(super) fn new(memtable: &Memtable, bounds: Span) -> Self {
         let spans = memtable.unwritten_spans().map(|(ts, span)| (ts, span.clone())).collect();
-        let (keys, cursor) = (memtable.key_numbers(), WriteCursor::at_horizon(memtable));
+        let (keys, cursor) = (memtable.key_numbers(), WriteCursor::at_watermark(memtable));
         Self { bounds, spans, next_key: 0, keys, cursor }
     }
 
@@ -79,7 +80,7 @@ impl MemtableReader {
             cost += if cut.is_late(write) { WRITE_BYTES } else { put(write) };
         }
         while cost < max_bytes && self.next_key < self.keys {
-            cost += match memtable.visible_change_at_horizon(self.next_key) {
+            cost += match memtable.visible_change_at_watermark(self.next_key) {
                 Some((key, version)) => put(WriteRef::key(version.ts, key, version.value)),
                 None => KEY_BYTES,
             };

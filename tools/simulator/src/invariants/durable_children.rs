@@ -1,8 +1,8 @@
-//! A successor enters the range map only once all its shadows are durable. Its predecessors are
+//! A child enters the range map only once all its pending children are durable. Its parents are
 //! dropped then.
 //!
-//! No false alarm: a shadow writes no entry after its seal, and range 0 waits for the durable seals
-//! of all nodes.
+//! No false alarm: a pending child writes no entry after its seal, and range 0 waits for the
+//! durable seals of all nodes.
 
 use std::collections::BTreeMap;
 
@@ -13,15 +13,15 @@ use palisade_wire::{NodeId, PeerAddress, RangeId};
 use super::observation::is_local;
 
 #[derive(Debug, Default)]
-pub(crate) struct DurableShadows {
-    /// The last index of each shadow whose log was not durable after its last turn.
+pub(crate) struct DurableChildren {
+    /// The last index of each pending child whose log was not durable after its last turn.
     unsynced: BTreeMap<(PeerAddress, RangeId), u64>,
 }
 
-impl DurableShadows {
-    pub(crate) const NAME: &'static str = "shadows are durable before they succeed";
+impl DurableChildren {
+    pub(crate) const NAME: &'static str = "pending children are durable before they succeed";
 
-    /// Checks a replica of a successor against the map of its shard.
+    /// Checks a replica of a child against the map of its shard.
     pub(crate) fn check(
         &mut self,
         at: PeerAddress,
@@ -43,7 +43,7 @@ impl DurableShadows {
         Ok(())
     }
 
-    /// Forgets the shadows of a node that has crashed.
+    /// Forgets the pending children of a node that has crashed.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.unsynced.retain(|(at, _), _| at.node != node);
     }

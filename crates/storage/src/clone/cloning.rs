@@ -1,4 +1,4 @@
-//! The state of a successor until it has the data of its seeds.
+//! The state of a child until it has the data of its clones.
 
 use std::mem;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_base::Work;
 use palisade_wire::Span;
 
-use super::{assembly::Assembly, error::SeedError, incoming::IncomingSeed};
+use super::{assembly::Assembly, error::CloneError, incoming::IncomingClone};
 use crate::{
     config::EngineConfig,
     disk::{Disk, TableReadId, Ticket},
@@ -15,54 +15,54 @@ use crate::{
     record::StoredData,
 };
 
-/// The seeds of an engine. After an error, all calls return that error.
+/// The clones of an engine. After an error, all calls return that error.
 #[derive(Debug)]
-pub(crate) struct Seeding {
+pub(crate) struct Cloning {
     /// Empty once the assembly has begun.
-    incoming: Vec<IncomingSeed>,
+    incoming: Vec<IncomingClone>,
     assembly: Option<Assembly>,
-    health: Result<(), SeedError>,
+    health: Result<(), CloneError>,
     bounds: Span,
     config: EngineConfig,
     ticket: Ticket,
 }
 
-impl Seeding {
+impl Cloning {
     pub(crate) fn new(sources: usize, bounds: Span, config: EngineConfig, ticket: Ticket) -> Self {
-        let incoming = (0..sources).map(|_| IncomingSeed::new(&config)).collect();
+        let incoming = (0..sources).map(|_| IncomingClone::new(&config)).collect();
         Self { incoming, assembly: None, health: Ok(()), bounds, config, ticket }
     }
 
-    /// Takes the next part of a seed. Returns false if it must wait for the disk.
+    /// Takes the next part of a clone. Returns false if it must wait for the disk.
     pub(crate) fn add(
         &mut self,
         source: usize,
         part: Bytes,
         disk: &mut Disk,
-    ) -> Result<bool, SeedError> {
+    ) -> Result<bool, CloneError> {
         self.unless_failed(|this| {
-            this.incoming.get_mut(source).ok_or(SeedError::NotInProgress)?.add(part, disk)
+            this.incoming.get_mut(source).ok_or(CloneError::NotInProgress)?.add(part, disk)
         })
     }
 
     pub(crate) fn end(&mut self, source: usize) {
-        if let Some(seed) = self.incoming.get_mut(source) {
-            seed.has_ended = true;
+        if let Some(clone) = self.incoming.get_mut(source) {
+            clone.has_ended = true;
         }
     }
 
-    /// Continues like [`Assembly::advance`], once all seeds have ended.
+    /// Continues like [`Assembly::advance`], once all clones have ended.
     pub(crate) fn advance(
         &mut self,
         readers: &mut Readers,
         disk: &mut Disk,
         work: &mut Work,
-    ) -> Result<Option<StoredData>, SeedError> {
+    ) -> Result<Option<StoredData>, CloneError> {
         self.unless_failed(|Self { incoming, assembly, bounds, config, ticket, .. }| {
-            if assembly.is_none() && incoming.iter().all(|seed| seed.has_ended) {
-                let seeds = mem::take(incoming).into_iter().map(|seed| seed.finish(disk));
-                let seeds = seeds.collect::<Result<_, _>>()?;
-                *assembly = Some(Assembly::new(seeds, bounds, *config, *ticket, disk)?);
+            if assembly.is_none() && incoming.iter().all(|clone| clone.has_ended) {
+                let clones = mem::take(incoming).into_iter().map(|clone| clone.finish(disk));
+                let clones = clones.collect::<Result<_, _>>()?;
+                *assembly = Some(Assembly::new(clones, bounds, *config, *ticket, disk)?);
             }
             assembly.as_mut().map_or(Ok(None), |it| it.advance(readers, disk, work))
         })
@@ -70,8 +70,8 @@ impl Seeding {
 
     fn unless_failed<T>(
         &mut self,
-        step: impl FnOnce(&mut Self) -> Result<T, SeedError>,
-    ) -> Result<T, SeedError> {
+        step: impl FnOnce(&mut Self) -> Result<T, CloneError>,
+    ) -> Result<T, CloneError> {
         self.health.clone()?;
         step(self).inspect_err(|error| self.health = Err(error.clone()))
     }
@@ -83,13 +83,13 @@ impl Seeding {
     /// Takes in a part that was read, or `None` if the disk can't read it.
     pub(crate) fn read(&mut self, id: TableReadId, read: Option<Bytes>) {
         if let (Some(assembly), Ok(())) = (&mut self.assembly, &self.health) {
-            self.health = assembly.read(id.table, read).map_err(SeedError::Damaged);
+            self.health = assembly.read(id.table, read).map_err(CloneError::Damaged);
         }
     }
 
     /// Returns the memory of the buffered writes and of the memtable that they fill, in bytes.
     pub(crate) fn memory_bytes(&self) -> u64 {
-        let incoming = self.incoming.iter().map(IncomingSeed::memory_bytes);
+        let incoming = self.incoming.iter().map(IncomingClone::memory_bytes);
         incoming.chain(self.assembly.as_ref().map(Assembly::memory_bytes)).sum()
     }
 
