@@ -46,13 +46,11 @@ use crate::{
     tables::NodeTables,
     time::ShardClock,
     versions::SharedVersions,
+    warnings::Warnings,
 };
 
 /// How long the replies of a drained shard are sent at most, in microseconds.
 const SEND_REPLIES_US: u64 = 1_000_000;
-
-/// Time between two warnings of a disk that stays full, in microseconds.
-const REPEAT_FAILURE_US: u64 = 60_000_000;
 
 /// State that the tasks of a shard's executor share. Nothing is borrowed across an await.
 pub(crate) struct Executor {
@@ -71,9 +69,7 @@ pub(crate) struct Executor {
     /// Raised when a record was appended to the log.
     pub(crate) appended: Signal,
     runtime: RefCell<Runtime<Log, NodeTables>>,
-    siblings: Vec<Sender<ShardCommand>>,
-    /// Changes that a sibling's mailbox had no room for; sent again in the next turn.
-    unsent: RefCell<Vec<(usize, MapUpdate)>>,
+    siblings: Siblings,
     refusals: Refusals,
     /// Of the node's duties. Only the first shard receives it.
     progress: RefCell<Progress>,
@@ -81,20 +77,20 @@ pub(crate) struct Executor {
     started_us: u64,
     /// When the shard was first seen to have drained.
     drained_us: Cell<Option<u64>>,
-    reported_refusal: Cell<bool>,
-    /// True once all other shards of the node have received the refusal of this one.
-    shared_refusal: Cell<bool>,
-    /// True once they all know that this shard has checked its log.
-    shared_check: Cell<bool>,
-    reported_removal: Cell<bool>,
-    reported_other_shape: Cell<bool>,
-    reported_size: Cell<Option<WrongSize>>,
+    warnings: Warnings,
     /// The latest version of each added node. Updates may arrive in any order.
     node_versions: RefCell<BTreeMap<NodeId, u64>>,
-    /// When a failure to prepare a segment is logged again, on the monotonic clock.
-    report_failure_us: Cell<u64>,
-    /// When a slow request was last reported, and how many were not since.
-    reported_slow: Cell<(u64, u64)>,
+}
+
+/// The other shards of the node, and what they have not received yet.
+struct Siblings {
+    mailboxes: Vec<Sender<ShardCommand>>,
+    /// Changes that a sibling's mailbox had no room for; sent again in the next turn.
+    unsent: RefCell<Vec<(usize, MapUpdate)>>,
+    /// True once all other shards of the node have received the refusal of this one.
+    know_refusal: Cell<bool>,
+    /// True once they all know that this shard has checked its log.
+    know_check: Cell<bool>,
 }
 
 impl Executor {
@@ -124,20 +120,17 @@ impl Executor {
             partial_of_peers: PartialFrames::default(),
             appended: Signal::default(),
             runtime: RefCell::new(runtime),
-            siblings,
-            unsent: RefCell::default(),
+            siblings: Siblings {
+                mailboxes: siblings,
+                unsent: RefCell::default(),
+                know_refusal: Cell::new(false),
+                know_check: Cell::new(false),
+            },
             refusals: Refusals::new(at),
             progress: RefCell::default(),
             started_us,
             drained_us: Cell::new(None),
-            reported_refusal: Cell::new(false),
-            shared_refusal: Cell::new(false),
-            shared_check: Cell::new(false),
-            reported_removal: Cell::new(false),
-            reported_other_shape: Cell::new(false),
-            report_failure_us: Cell::new(0),
-            reported_slow: Cell::new((0, 0)),
-            reported_size: Cell::new(None),
+            warnings: Warnings::new(at),
             node_versions: RefCell::default(),
         });
         added.iter().for_each(|node| executor.add_peer(node));
@@ -198,51 +191,32 @@ impl Executor {
         self.clock.take_from(shard, now);
         if let Some(cause) = shard.refusal() {
             self.spread_refusal(cause);
-        } else if !self.shared_check.get() && shard.is_log_checked() {
-            self.shared_check.set(self.notify_siblings(ShardCommand::SiblingChecked));
+        } else if !self.siblings.know_check.get() && shard.is_log_checked() {
+            self.siblings.know_check.set(self.notify_siblings(ShardCommand::SiblingChecked));
         }
-        let is_first = self.at.shard.0 == 0;
-        if is_first && shard.is_removed(self.at.node) && !self.reported_removal.replace(true) {
-            tracing::warn!("{}: this node was removed from the cluster, shutting down", self.at);
+        if self.at.shard.0 == 0 && shard.is_removed(self.at.node) && self.warnings.removal() {
             // SIGTERM starts the planned shutdown. `raise` fails only for an invalid signal.
             let _ = signal_hook::low_level::raise(signal_hook::consts::SIGTERM);
         }
-        if is_first
-            && self.reported_size.replace(shard.wrong_size()) != shard.wrong_size()
-            && let Some(error) = shard.wrong_size()
-        {
-            tracing::error!("{}: {error}", self.at);
-        }
-        if let Some(peer) = shard.peer_of_other_shape()
-            && !self.reported_other_shape.replace(true)
-        {
-            tracing::error!(
-                "{}: {peer} was started with other node numbers, shards, first ranges, replicas or \
-                 mode than this node, or one of both has created a cluster of its own with a newer \
-                 program: the two ignore each other. Compare their configurations. Empty the data \
-                 directory of a node that has never taken part, and start it while the others run",
-                self.at
-            );
-        }
+        self.warnings.check_shape(shard);
         effects
     }
 
     /// Logs why the shard is refused, and closes the connections of its clients, which send their
     /// pending requests elsewhere. Stops the other shards of the node.
     fn spread_refusal(&self, cause: RefusalCause) {
-        if !self.reported_refusal.replace(true) {
-            tracing::error!("{}: {cause}", self.at);
+        if self.warnings.refusal(cause) {
             self.clients.borrow().close_all();
         }
-        if !self.shared_refusal.get() && !matches!(cause, RefusalCause::Sibling(_)) {
-            self.shared_refusal.set(self.notify_siblings(ShardCommand::FollowRefusal));
+        if !self.siblings.know_refusal.get() && !matches!(cause, RefusalCause::Sibling(_)) {
+            self.siblings.know_refusal.set(self.notify_siblings(ShardCommand::FollowRefusal));
         }
     }
 
     /// Sends a command about this shard to the others of the node. Returns false if a mailbox is
     /// full, so that the next turn must repeat it.
     fn notify_siblings(&self, command: fn(ShardId) -> ShardCommand) -> bool {
-        self.siblings.iter().all(|to| to.try_send(command(self.at.shard)).is_ok())
+        self.siblings.mailboxes.iter().all(|to| to.try_send(command(self.at.shard)).is_ok())
     }
 
     /// Records that another shard of the node has checked its log.
@@ -260,11 +234,8 @@ impl Executor {
         let Some(prepared) = self.runtime.borrow_mut().maintain(now_us) else { return };
         // A log that shrinks needs a sync without an append.
         self.appended.raise();
-        if let Err(error) = prepared
-            && now_us >= self.report_failure_us.get()
-        {
-            self.report_failure_us.set(now_us + REPEAT_FAILURE_US);
-            tracing::warn!("{}: {error}; writes are refused before the log is full", self.at);
+        if let Err(error) = prepared {
+            self.warnings.failed_preparation(&error, now_us);
         }
     }
 
@@ -280,8 +251,8 @@ impl Executor {
         relays.into_iter().for_each(|envelope| self.relay(envelope));
         for descriptor in installs {
             self.install(descriptor.clone());
-            let all = (0..self.siblings.len()).map(|at| (at, descriptor.clone()));
-            self.unsent.borrow_mut().extend(all);
+            let all = (0..self.siblings.mailboxes.len()).map(|at| (at, descriptor.clone()));
+            self.siblings.unsent.borrow_mut().extend(all);
         }
         self.send_installs();
     }
@@ -328,7 +299,7 @@ impl Executor {
                 self.at
             );
         }
-        self.report_slow(&slow);
+        self.warnings.slow_requests(&slow, || self.now_us());
         if let Some(RejectionStorm { rejections, during_us, reason }) = storm {
             let seconds = during_us / 1_000_000;
             tracing::warn!(
@@ -505,7 +476,7 @@ impl Executor {
             return self.inbox.push(Input::Relayed(envelope));
         }
         // The siblings are in order, without this shard.
-        if let Some(sibling) = self.siblings.get(to - usize::from(to > own)) {
+        if let Some(sibling) = self.siblings.mailboxes.get(to - usize::from(to > own)) {
             let _ = sibling.try_send(ShardCommand::Relay(envelope));
         }
     }
@@ -513,8 +484,9 @@ impl Executor {
     /// Sends changes of the map to the other shards, in order. Those that find a full mailbox are
     /// sent again in the next turn.
     fn send_installs(&self) {
-        send_in_order(&mut self.unsent.borrow_mut(), |sibling, update| {
-            let sent = self.siblings[sibling].try_send(ShardCommand::Install(update.clone()));
+        send_in_order(&mut self.siblings.unsent.borrow_mut(), |sibling, update| {
+            let sent =
+                self.siblings.mailboxes[sibling].try_send(ShardCommand::Install(update.clone()));
             !sent.is_err_and(|error| error.is_retryable())
         });
     }
@@ -545,35 +517,6 @@ impl Executor {
 
     pub(crate) fn sync_failed(&self) {
         self.runtime.borrow_mut().log_mut().sync_failed();
-    }
-
-    /// Logs requests that took long, at most one a second.
-    fn report_slow(&self, slow: &[SlowRequest]) {
-        let Some(request) = slow.first() else { return };
-        let (reported_us, others) = self.reported_slow.get();
-        let now_us = self.now_us();
-        if now_us < reported_us + SLOW_US {
-            return self.reported_slow.set((reported_us, others + slow.len() as u64));
-        }
-        self.reported_slow.set((now_us, 0));
-        let others = others + slow.len() as u64 - 1;
-        let what = match *request {
-            SlowRequest::Commit { range, ordered_after_us, done_after_us } => format!(
-                "a commit in {range} took {} ms: {} ms in the queue, for locks and for room in the log, \
-                 {} ms to replicate",
-                done_after_us / 1_000,
-                ordered_after_us / 1_000,
-                done_after_us.saturating_sub(ordered_after_us) / 1_000
-            ),
-            SlowRequest::Read { range, done_after_us } => {
-                format!("a read in {range} took {} ms", done_after_us / 1_000)
-            }
-            SlowRequest::Rejected { rejection, done_after_us } => {
-                format!("a request was rejected after {} ms: {rejection}", done_after_us / 1_000)
-            }
-        };
-        let at = self.at;
-        tracing::warn!("{at}: {what}; {others} more slow requests since the last report");
     }
 
     /// Returns what an operator sees of the shard.

@@ -38,6 +38,7 @@ mod tables;
 mod time;
 mod tls;
 mod versions;
+mod warnings;
 mod web;
 
 pub use access::audit::AuditError;

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - Each range in `touched`, `active`, `quiescent`, `unticked` and `unfinished` has a replica.
-//! - The totals are the sums of the replicas' `counted_bytes`, `counted_memory` and `tally`.
+//! - The totals are the sums of the replicas' `counted`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -104,11 +104,11 @@ impl Replicas {
     ) -> Self {
         let mut tally = Tally::default();
         for replica in replicas.values_mut() {
-            replica.counted_bytes = replica.state_bytes();
+            replica.counted.state_bytes = replica.state_bytes();
             replica.count_in(&mut tally);
         }
         Self {
-            state: StateSize::of(replicas.values().map(|replica| replica.counted_bytes)),
+            state: StateSize::of(replicas.values().map(|replica| replica.counted.state_bytes)),
             replicas: RangeTable::new(replicas),
             touched: Touched::default(),
             active: BTreeSet::new(),
@@ -277,6 +277,10 @@ impl Replicas {
     /// A round over many replicas takes several ticks. Each of them also reaches range 0, and the
     /// checkpoint in progress, beside which no other may begin.
     pub(crate) fn tick(&mut self, wakes_all: bool, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
+        debug_assert!(
+            self.active.iter().chain(&self.quiescent).all(|range| self.get(*range).is_some()),
+            "a range without a replica gets ticks"
+        );
         self.wakes_all |= wakes_all;
         if self.unticked.is_empty() {
             self.unticked = match mem::take(&mut self.wakes_all) {
@@ -362,8 +366,8 @@ impl Replicas {
             self.may_take_checkpoint = replica.is_taking_checkpoint();
         }
         let state_bytes = replica.state_bytes();
-        self.state.replace(replica.counted_bytes, state_bytes);
-        replica.counted_bytes = state_bytes;
+        self.state.replace(replica.counted.state_bytes, state_bytes);
+        replica.counted.state_bytes = state_bytes;
         replica.count_in(&mut self.tally);
         replica.count_memory(&mut self.memory);
         let max_slots = turn.disk.max_slots();
@@ -435,7 +439,17 @@ impl Replicas {
 
     /// Finds the largest replica, which may have become smaller.
     pub(crate) fn measure_largest(&mut self) {
-        let bytes = self.values().map(|replica| replica.counted_bytes);
+        debug_assert_eq!(
+            self.values().map(|replica| replica.counted.memory.all_bytes).sum::<u64>(),
+            self.memory.all_bytes,
+            "the total differs from the memory of the replicas"
+        );
+        debug_assert_eq!(
+            self.values().map(|replica| replica.counted.tally.leaderships).sum::<u32>(),
+            self.tally.leaderships,
+            "the total differs from the leaderships of the replicas"
+        );
+        let bytes = self.values().map(|replica| replica.counted.state_bytes);
         self.state.largest_bytes = bytes.max().unwrap_or_default();
     }
 
@@ -537,9 +551,9 @@ impl Replicas {
         for ranges in [active, quiescent, unticked, unfinished] {
             ranges.remove(&range);
         }
-        self.state.replace(replica.counted_bytes, 0);
-        self.memory.replace(replica.counted_memory, MemoryUse::default());
-        self.tally.replace(replica.tally, Tally::default());
+        self.state.replace(replica.counted.state_bytes, 0);
+        self.memory.replace(replica.counted.memory, MemoryUse::default());
+        self.tally.replace(replica.counted.tally, Tally::default());
         self.removals.push(range);
         replica.close(disk, &mut self.dropped);
         self.runs += 1;

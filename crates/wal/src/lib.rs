@@ -56,6 +56,7 @@ mod recovery;
 mod retention;
 mod salvage;
 mod segment;
+mod segment_pool;
 mod slot_layout;
 mod spare;
 mod sync_plan;

@@ -1,10 +1,6 @@
 //! The log: appends records, plans syncs, and reuses or removes segments.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    path::{Path, PathBuf},
-    sync::Weak,
-};
+use std::{collections::VecDeque, path::Path, sync::Weak};
 
 use palisade_encryption::{Cipher, TRAILER_BYTES};
 
@@ -13,12 +9,12 @@ use crate::{
     encrypted_records::{RecordDecryptor, RecordEncryptor},
     manifest::LogMark,
     monitor::ShardMonitor,
-    open::{End, Live, Opened, add_path, open_directory, refuse_if_missing},
+    open::{End, Live, Opened, open_directory, refuse_if_missing},
     options::PAGE_BYTES,
     record::{MAX_PAYLOAD_BYTES, Place, RECORD_HEADER_BYTES, encode, record_bytes},
     retention::{Note, Retained, Retention},
     segment::{Filling, SEGMENT_HEADER_BYTES, Segment, SegmentStart, in_memory, segment_position},
-    spare::{Order, SpareSegments},
+    segment_pool::SegmentPool,
 };
 
 /// Capacity that an empty queue of notes may keep.
@@ -31,15 +27,6 @@ struct Sealed {
     end: Position,
     /// Records appended up to its end, since the log was opened.
     appends: u64,
-}
-
-/// The source of the segment that is being prepared: a new file or an old one.
-#[derive(Debug)]
-enum Preparing {
-    New(PathBuf),
-    Old(PathBuf),
-    /// A new file that is not needed yet, so that the disk can't be full when it is.
-    Reserve(PathBuf),
 }
 
 /// The progress of [`Log::shrink`].
@@ -57,7 +44,6 @@ struct Shrinking {
 #[derive(Debug)]
 pub struct Log {
     options: LogOptions,
-    dir: PathBuf,
     /// `None` if the log is not encrypted.
     encryptor: Option<Box<RecordEncryptor>>,
     /// The segments of the log in order, the active one included.
@@ -83,26 +69,10 @@ pub struct Log {
     claimed: u64,
     /// The same for headers that are not durable yet, each with the position that makes it durable.
     claims: VecDeque<(Position, u64)>,
-    /// Files to reuse.
-    idle: Vec<PathBuf>,
-    /// Prepared segments, to be started next.
-    blanks: VecDeque<Segment>,
-    spares: SpareSegments,
-    /// The source of the segment that is being prepared, if any.
-    preparing: Option<Preparing>,
-    /// Why the last preparation failed, until this is returned to a caller.
-    failure: Option<WalError>,
-    /// The same for a file that is only to be kept.
-    reserve_failure: Option<WalError>,
-    /// True if the last preparation failed.
-    has_failed: bool,
+    pool: SegmentPool,
     /// Number of files to keep beyond those of the log, for [`Log::reserve`].
     reserved_files: u64,
-    /// The files that exist or are ordered, except those that are being removed.
-    paths: BTreeSet<PathBuf>,
     shrinking: Shrinking,
-    /// No file is created beyond this number. A log whose limit was lowered may have more.
-    max_slots: u64,
     poisoned: bool,
     /// `None` for a log outside of a [`DataDir`].
     monitor: Option<ShardMonitor>,
@@ -176,25 +146,20 @@ impl Log {
         let decryptor = RecordDecryptor::new(cipher, options.shard);
         let durable = monitor.as_ref().map(ShardMonitor::log_mark).unwrap_or_default();
         let opened = open_directory(dir, &options, durable, decryptor, progress, visit)?;
-        let Opened { end, mut live, released, claimed, mut idle, mut paths, retention } = opened;
+        let Opened { end, mut live, released, claimed, idle, paths, retention } = opened;
         if let Some(monitor) = &monitor {
             for path in live.iter().chain(&released).map(|live| &live.path).chain(&idle) {
                 monitor.watch(path, Weak::new(), Some(options.segment_bytes));
             }
             end.iter().for_each(|end| end.active.watch(monitor, &options));
         }
-        let spares = SpareSegments::start(dir, &options, monitor.clone())?;
+        let mut pool = SegmentPool::new(dir, &options, monitor.clone(), paths, idle)?;
         let end = match end {
             Some(end) => end,
             None => {
                 let filling =
                     if options.waits_for_ahead { Filling::Written } else { Filling::Allocated };
-                let order = idle.pop().map_or_else(
-                    || Order::Create(add_path(dir, &mut paths), filling),
-                    Order::Recycle,
-                );
-                spares.order(order);
-                let mut active = spares.take()?;
+                let mut active = pool.take_first(filling)?;
                 let start = SegmentStart { sequence: 0, previous_crc: 0, first_needed: 0 };
                 active.start(&options, start);
                 active.sync_header()?;
@@ -211,7 +176,6 @@ impl Log {
         let base = segment_position(end.sequence, options.segment_bytes);
         let mut log = Self {
             options,
-            dir: dir.to_owned(),
             encryptor,
             live,
             sealing: VecDeque::new(),
@@ -227,28 +191,15 @@ impl Log {
             released,
             claimed,
             claims: VecDeque::new(),
-            idle,
-            blanks: VecDeque::new(),
-            spares,
-            preparing: None,
-            failure: None,
-            reserve_failure: None,
-            has_failed: false,
+            pool,
             reserved_files: 0,
-            paths,
             shrinking: Shrinking::default(),
-            max_slots: options.max_segments(),
             poisoned: false,
             monitor,
         };
         log.release();
         if log.options.waits_for_ahead {
-            log.keep_spare();
-        }
-        while let Some(preparing) = log.preparing.take() {
-            // Waits, so that a full disk is noticed before the first record.
-            let prepared = log.spares.take();
-            log.take_in(preparing, prepared);
+            log.pool.fill();
         }
         Ok(log)
     }
@@ -273,7 +224,7 @@ impl Log {
             return Err(WalError::Poisoned);
         }
         self.monitor.as_ref().map_or(Ok(()), ShardMonitor::check)?;
-        self.take_in_spare();
+        self.pool.take_in_spare();
         let bytes = record_bytes(record.payload.len() + self.trailer_bytes());
         if !self.fits(bytes) {
             self.start_next_segment()?;
@@ -376,7 +327,7 @@ impl Log {
         self.durable = up_to;
         self.active.tail.release(in_memory(up_to.saturating_sub(self.base())));
         while let Some(sealed) = self.sealing.pop_front_if(|sealed| sealed.end <= up_to) {
-            self.spares.order(Order::Close(sealed.segment));
+            self.pool.close(sealed.segment);
         }
         let mut last = None;
         while let Some((end, note)) = self.unsynced.pop_front_if(|(end, _)| end.position <= up_to) {
@@ -405,21 +356,23 @@ impl Log {
     /// full.
     pub fn left_bytes(&self) -> u64 {
         if self.needs_last_spare() {
-            return self.bytes_with(self.blanks.len() as u64);
+            return self.bytes_with(self.pool.prepared_files());
         }
-        self.bytes_with((self.spare_files() + self.released.len() as u64).saturating_sub(1))
+        self.bytes_with((self.pool.spare_files() + self.released.len() as u64).saturating_sub(1))
     }
 
     /// Returns true if a full disk has left the log with two files. It then fills both, and amends
     /// a header to reuse one.
     fn needs_last_spare(&self) -> bool {
-        self.has_failed && self.live.len() as u64 + self.free_files() <= 2 && self.may_shrink()
+        self.pool.has_failed()
+            && self.live.len() as u64 + self.free_files() <= 2
+            && self.may_shrink()
     }
 
     /// Returns the bytes that can be appended to files that exist, if [`Log::left_bytes`] also
     /// counts on files that are still to be created. The disk may have no room for those.
     pub fn allocated_bytes(&self) -> Option<u64> {
-        let reused = u64::from(matches!(self.preparing, Some(Preparing::Old(_))));
+        let reused = u64::from(self.pool.is_recycling());
         let bytes = self.bytes_with(self.free_files() + reused);
         (bytes < self.left_bytes()).then_some(bytes)
     }
@@ -432,7 +385,7 @@ impl Log {
 
     /// Returns the number of files that hold nothing needed, and are not being prepared.
     fn free_files(&self) -> u64 {
-        (self.blanks.len() + self.idle.len() + self.released.len()) as u64
+        self.pool.free_files() + self.released.len() as u64
     }
 
     /// Returns the number of segments from the first needed one to the active one.
@@ -460,7 +413,7 @@ impl Log {
     pub fn raise_limit(&mut self, bytes: u64) {
         let bytes = bytes.next_multiple_of(self.options.segment_bytes);
         self.options.limit_bytes = self.options.limit_bytes.max(bytes);
-        self.max_slots = self.max_slots.max(self.options.max_segments());
+        self.pool.allow_files(self.options.max_segments());
     }
 
     /// Allows as many files as it takes to append `bytes`, also beyond the limit.
@@ -468,14 +421,14 @@ impl Log {
         let usable = self.options.segment_bytes - SEGMENT_HEADER_BYTES as u64;
         let files = bytes.saturating_sub(self.bytes_with(0)).div_ceil(usable);
         // The last spare file does not count as left.
-        self.max_slots = self.max_slots.max(self.live.len() as u64 + files + 1);
+        self.pool.allow_files(self.live.len() as u64 + files + 1);
     }
 
     /// Returns true if the groups that pin the oldest segment should rewrite their state.
     /// `state_bytes` is what rewriting the state of all groups takes.
     pub fn is_long(&self, state_bytes: u64) -> bool {
         let live = self.live.len();
-        let capacity = live as u64 + self.released.len() as u64 + self.spare_files();
+        let capacity = live as u64 + self.released.len() as u64 + self.pool.spare_files();
         self.options.length_rule(capacity).is_long(live, state_bytes)
     }
 
@@ -499,18 +452,14 @@ impl Log {
     /// Returns the size of all files. [`Log::prepare`] takes in the end of a removal.
     pub fn size(&self) -> FileSize {
         let Shrinking { kept_files, removals, .. } = self.shrinking;
-        let bytes = (self.files() + removals) * self.options.segment_bytes;
+        let bytes = (self.pool.files() + removals) * self.options.segment_bytes;
         FileSize { bytes, is_shrinking: kept_files.is_some() || removals > 0 }
     }
 
     /// Returns true from the order to prepare or remove a file until [`Log::prepare`] has taken in
     /// the result.
     pub fn is_busy(&self) -> bool {
-        self.preparing.is_some() || self.shrinking.removals > 0
-    }
-
-    fn files(&self) -> u64 {
-        self.paths.len() as u64
+        self.pool.is_preparing() || self.shrinking.removals > 0
     }
 
     fn may_shrink(&self) -> bool {
@@ -520,17 +469,15 @@ impl Log {
     fn continue_shrinking(&mut self) {
         let Some(kept_files) = self.shrinking.kept_files else { return };
         // The segment that is being prepared counts as free only afterwards.
-        if self.preparing.is_some() && !self.has_failed {
+        if self.pool.is_preparing() && !self.pool.has_failed() {
             return;
         }
-        while !self.has_failed
-            && self.files() > kept_files
+        while !self.pool.has_failed()
+            && self.pool.files() > kept_files
             && self.free_files() > self.reserved_files
         {
-            if let Some(path) = self.idle.pop() {
-                self.paths.remove(&path);
+            if self.pool.remove_one() {
                 self.shrinking.removals += 1;
-                self.spares.order(Order::Remove(path));
             } else if self.exclude_released() {
                 return;
             } else {
@@ -605,10 +552,10 @@ impl Log {
     fn start_next_segment(&mut self) -> Result<(), WalError> {
         // Keeps the last spare for a header that excludes released segments. Without one, no file
         // could be reused.
-        if !self.has_failed && self.released.is_empty() && self.spare_files() <= 1 {
+        if !self.pool.has_failed() && self.released.is_empty() && self.pool.spare_files() <= 1 {
             return Err(WalError::Full { limit_bytes: self.options.limit_bytes });
         }
-        let mut next = self.take_spare()?;
+        let mut next = self.pool.take_spare(self.options.limit_bytes)?;
         if !self.sealed {
             self.write(&Record {
                 kind: RecordKind::Seal,
@@ -630,7 +577,7 @@ impl Log {
         self.sealed = false;
         self.offset = SEGMENT_HEADER_BYTES;
         self.claims.push_back((self.end(), first_needed));
-        self.keep_spare();
+        self.pool.keep_spare();
         Ok(())
     }
 
@@ -649,10 +596,14 @@ impl Log {
         while let Some((_, first)) = self.claims.pop_front_if(|(at, _)| *at <= self.durable) {
             self.claimed = first;
         }
+        debug_assert!(
+            self.live.front().is_none_or(|first| self.claimed <= first.sequence),
+            "a header excludes a needed segment"
+        );
         while let Some(live) = self.released.pop_front_if(|live| live.sequence < self.claimed) {
-            self.idle.push(live.path);
+            self.pool.recycle(live.path);
         }
-        self.keep_spare();
+        self.pool.keep_spare();
     }
 
     /// Takes in the segment that was prepared and orders the next one. Call this about once a
@@ -662,9 +613,8 @@ impl Log {
     /// The reason why a segment could not be prepared, such as [`WalError::Io`] on a full disk. It
     /// is tried again. Or why a file could not be removed: the next start reuses it.
     pub fn prepare(&mut self) -> Result<(), WalError> {
-        self.take_in_spare();
-        let mut failure = self.failure.take().or(self.reserve_failure.take());
-        while let Some(removed) = self.spares.take_removed() {
+        let mut failure = self.pool.poll().err();
+        while let Some(removed) = self.pool.take_removed() {
             self.shrinking.removals -= 1;
             failure = failure.or(removed.err());
         }
@@ -672,101 +622,8 @@ impl Log {
             self.exclude_released();
         }
         self.continue_shrinking();
-        self.keep_spare();
-        self.keep_reserve();
+        self.pool.keep_spare();
+        self.pool.keep_reserve(self.free_files() < self.reserved_files);
         failure.map_or(Ok(()), Err)
-    }
-
-    /// Returns the number of files that can be started now or once they are prepared.
-    fn spare_files(&self) -> u64 {
-        let at_hand = (self.blanks.len() + self.idle.len()) as u64;
-        if self.has_failed {
-            return at_hand;
-        }
-        let can_be_made = self.max_slots.saturating_sub(self.files());
-        at_hand + u64::from(self.preparing.is_some()) + can_be_made
-    }
-
-    fn take_spare(&mut self) -> Result<Segment, WalError> {
-        self.take_in_spare();
-        if let Some(segment) = self.blanks.pop_front() {
-            return Ok(segment);
-        }
-        self.keep_spare();
-        if self.preparing.is_some() {
-            return Err(WalError::NotReady);
-        }
-        let full = WalError::Full { limit_bytes: self.options.limit_bytes };
-        Err(self.failure.take().unwrap_or(full))
-    }
-
-    fn take_in_spare(&mut self) {
-        let Some(preparing) = self.preparing.take() else { return };
-        match self.spares.try_take() {
-            Err(WalError::NotReady) => self.preparing = Some(preparing),
-            prepared => self.take_in(preparing, prepared),
-        }
-    }
-
-    fn take_in(&mut self, preparing: Preparing, prepared: Result<Segment, WalError>) {
-        match prepared {
-            Ok(segment) if self.blanks.len() >= self.options.segments_ahead() => {
-                self.idle.push(segment.path.to_path_buf());
-                self.spares.order(Order::Close(segment));
-                self.has_failed = false;
-            }
-            Ok(segment) => {
-                self.blanks.push_back(segment);
-                self.has_failed = false;
-                self.keep_spare();
-            }
-            Err(error) => {
-                self.has_failed = true;
-                match preparing {
-                    Preparing::Reserve(path) => {
-                        // Appends do not need it: only `prepare` reports it.
-                        self.paths.remove(&path);
-                        self.reserve_failure = Some(error);
-                        return;
-                    }
-                    Preparing::New(path) => {
-                        self.paths.remove(&path);
-                    }
-                    // The others come first: this one may be damaged.
-                    Preparing::Old(path) => self.idle.insert(0, path),
-                }
-                self.failure = Some(error);
-            }
-        }
-    }
-
-    /// Orders a segment if too few are ready and the limit allows one.
-    fn keep_spare(&mut self) {
-        let enough = self.blanks.len() >= self.options.segments_ahead();
-        if self.preparing.is_some() || enough {
-            return;
-        }
-        if let Some(path) = self.idle.pop() {
-            self.spares.order(Order::Recycle(path.clone()));
-            self.preparing = Some(Preparing::Old(path));
-        } else if self.failure.is_none() && self.files() < self.max_slots {
-            self.preparing = Some(Preparing::New(self.order_file()));
-        }
-    }
-
-    /// Orders a new file if fewer than those reserved are free, and the limit allows one. After a
-    /// failure, it orders one in any case: only a success shows that the disk has room again.
-    fn keep_reserve(&mut self) {
-        let is_wanted = self.free_files() < self.reserved_files || self.has_failed;
-        let idle = self.preparing.is_none() && self.failure.is_none();
-        if idle && is_wanted && self.files() < self.max_slots {
-            self.preparing = Some(Preparing::Reserve(self.order_file()));
-        }
-    }
-
-    fn order_file(&mut self) -> PathBuf {
-        let path = add_path(&self.dir, &mut self.paths);
-        self.spares.order(Order::Create(path.clone(), Filling::Written));
-        path
     }
 }

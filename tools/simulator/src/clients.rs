@@ -91,70 +91,88 @@ pub(crate) struct Clients {
     random: fastrand::Rng,
     clients: Vec<Client>,
     callers: Vec<Caller>,
-    /// The open connections: the client, and the shard.
-    connections: BTreeMap<ConnectionId, (usize, PeerAddress)>,
-    connections_opened: u64,
-    /// The calls in flight: the caller, and the deadline on its client's clock.
-    calls: BTreeMap<CallId, (usize, u64)>,
-    calls_started: u64,
-    /// The results of the calls that no caller makes, until they are taken.
-    direct_results: BTreeMap<CallId, Result<Outcome, RouterError>>,
-    /// Connections that a client closes now.
-    closing: Vec<ConnectionId>,
-    /// The first known members of each range, to which old commits are sent again.
-    members: BTreeMap<RangeId, Vec<PeerAddress>>,
-    /// The prefix of each place.
-    starts: Vec<Vec<u8>>,
-    keys: Vec<(Bytes, usize)>,
-    think_us: u64,
-    keeps_time: bool,
-    timeout_us: u64,
-    read_percent: u32,
-    value_bytes: usize,
-    /// Requests whose connection breaks soon after them, in parts of ten thousand.
-    duplication: u32,
-    suspends: bool,
-    /// How long the handshake of a connection takes, in microseconds.
-    round_trip_us: u64,
+    open: Open,
+    settings: Settings,
     next_value: u64,
     next_process: u32,
     stopped: bool,
-    history: Vec<Recorded>,
-    /// The history of operations of all kinds, over all ranges.
-    timestamped: Vec<TimestampedOperation>,
-    operations: u64,
-    timestamps: ExternalConsistency,
+    observed: Observed,
     /// One for each place.
     pairs: Vec<Pairs>,
-    pair_percent: u32,
     /// One for each place.
     counters: Vec<Counter>,
     transactions: Transactions,
     watches: Watches,
     /// The locks of aborted transactions, which their clients release next.
     released: Vec<(usize, Locks)>,
-    transaction_percent: u32,
-    snapshot_percent: u32,
-    mix: CommitMix,
     /// Draws all that depends on `mix`.
     mix_random: fastrand::Rng,
-    /// The place of the cell on which callers take read leases.
-    leased_place: usize,
     /// The last read of that cell with a lease, and its answer.
     lease: Option<(Seen, Outcome)>,
-    /// True if the cluster began at a version without large transactions.
-    may_refuse_chunks: bool,
-    commit_counts: CommitCounts,
-    cells: usize,
     /// A timestamp at which a caller has read.
     read_at: Option<Timestamp>,
-    history_us: u64,
-    /// Number of reads without a turn.
-    immediate_reads: usize,
     /// When the next of them is due.
     immediate_read_due_us: u64,
     /// Commits that were answered. They are sent again at random, and must have no further effect.
     old: Vec<Sent>,
+}
+
+/// What the callers have seen, for the checks and the summary.
+#[derive(Debug, Default)]
+struct Observed {
+    history: Vec<Recorded>,
+    /// The history of operations of all kinds, over all ranges.
+    timestamped: Vec<TimestampedOperation>,
+    operations: u64,
+    timestamps: ExternalConsistency,
+    commit_counts: CommitCounts,
+    /// Number of reads without a turn.
+    immediate_reads: usize,
+}
+
+/// The connections and the calls of all clients.
+#[derive(Debug, Default)]
+struct Open {
+    /// The open connections: the client, and the shard.
+    connections: BTreeMap<ConnectionId, (usize, PeerAddress)>,
+    connections_opened: u64,
+    /// Connections that a client closes now.
+    closing: Vec<ConnectionId>,
+    /// The calls in flight: the caller, and the deadline on its client's clock.
+    calls: BTreeMap<CallId, (usize, u64)>,
+    calls_started: u64,
+    /// The results of the calls that no caller makes, until they are taken.
+    direct_results: BTreeMap<CallId, Result<Outcome, RouterError>>,
+}
+
+/// What the parameters of a run fix for its clients.
+#[derive(Debug)]
+struct Settings {
+    /// The prefix of each place.
+    starts: Vec<Vec<u8>>,
+    /// The first known members of each range, to which old commits are sent again.
+    members: BTreeMap<RangeId, Vec<PeerAddress>>,
+    keys: Vec<(Bytes, usize)>,
+    cells: usize,
+    think_us: u64,
+    keeps_time: bool,
+    timeout_us: u64,
+    /// How long the handshake of a connection takes, in microseconds.
+    round_trip_us: u64,
+    history_us: u64,
+    value_bytes: usize,
+    read_percent: u32,
+    pair_percent: u32,
+    transaction_percent: u32,
+    snapshot_percent: u32,
+    mix: CommitMix,
+    /// Requests whose connection breaks soon after them, in parts of ten thousand.
+    duplication: u32,
+    suspends: bool,
+    /// The place of the cell on which callers take read leases.
+    leased_place: usize,
+    /// True if the cluster began at a version without large transactions.
+    may_refuse_chunks: bool,
 }
 
 #[derive(Debug)]
@@ -224,50 +242,42 @@ impl Clients {
         Self {
             callers: (0..parameters.callers).map(caller).collect(),
             clients,
-            connections: BTreeMap::new(),
-            connections_opened: REPEATS.0,
-            calls: BTreeMap::new(),
-            calls_started: 0,
-            direct_results: BTreeMap::new(),
-            closing: Vec::new(),
+            open: Open { connections_opened: REPEATS.0, ..Open::default() },
             random,
-            members: keyed.iter().map(|it| (it.range, it.members.clone())).collect(),
-            starts: keyed.iter().map(|descriptor| descriptor.start.clone()).collect(),
-            keys: (0..parameters.keys).map(key).collect(),
-            think_us: parameters.think_us,
-            keeps_time: parameters.keeps_time,
-            timeout_us: parameters.timeout_us,
-            round_trip_us: 2 * parameters.delay_us,
-            read_percent: parameters.read_percent,
-            value_bytes: parameters.value_bytes,
-            duplication: parameters.duplication,
-            suspends: parameters.faults.contains(&FaultKind::Pause),
+            settings: Settings {
+                starts: keyed.iter().map(|descriptor| descriptor.start.clone()).collect(),
+                members: keyed.iter().map(|it| (it.range, it.members.clone())).collect(),
+                keys: (0..parameters.keys).map(key).collect(),
+                cells: parameters.cells,
+                think_us: parameters.think_us,
+                keeps_time: parameters.keeps_time,
+                timeout_us: parameters.timeout_us,
+                round_trip_us: 2 * parameters.delay_us,
+                history_us: parameters.history_us,
+                value_bytes: parameters.value_bytes,
+                read_percent: parameters.read_percent,
+                pair_percent: parameters.pair_percent,
+                transaction_percent: parameters.transaction_percent,
+                snapshot_percent: parameters.snapshot_percent,
+                mix,
+                duplication: parameters.duplication,
+                suspends: parameters.faults.contains(&FaultKind::Pause),
+                leased_place: stream(parameters.seed, "leased place").usize(..keyed.len()),
+                may_refuse_chunks: parameters.first_version < ClusterVersion::RECORDED_VERSIONS,
+            },
             next_value: 0,
             next_process: parameters.callers,
             stopped: false,
-            history: Vec::new(),
-            timestamped: Vec::new(),
-            operations: 0,
-            timestamps: ExternalConsistency::default(),
+            observed: Observed::default(),
             pairs: keyed.iter().map(|_| Pairs::default()).collect(),
-            pair_percent: parameters.pair_percent,
             counters: keyed.iter().map(|_| Counter::default()).collect(),
             transactions: Transactions::default(),
             watches: Watches::default(),
             released: Vec::new(),
-            transaction_percent: parameters.transaction_percent,
-            snapshot_percent: parameters.snapshot_percent,
-            mix,
-            leased_place: stream(parameters.seed, "leased place").usize(..keyed.len()),
             lease: None,
             mix_random: stream(parameters.seed, "commit forms"),
-            may_refuse_chunks: parameters.first_version < ClusterVersion::RECORDED_VERSIONS,
-            commit_counts: CommitCounts::default(),
             read_at: None,
-            history_us: parameters.history_us,
-            immediate_reads: 0,
             immediate_read_due_us: 0,
-            cells: parameters.cells,
             old: Vec::new(),
         }
     }
@@ -302,15 +312,15 @@ impl Clients {
                 self.begin(at, now_us);
             }
             self.call(at, now_us, out)?;
-            if self.suspends && self.random.u16(0..512) == 0 {
+            if self.settings.suspends && self.random.u16(0..512) == 0 {
                 self.clients[client].suspend(now_us, self.random.u64(0..20_000_000));
             }
         }
         for (client, locks) in std::mem::take(&mut self.released) {
-            let id = CallId(FIRST_RELEASE + self.calls_started);
-            self.calls_started += 1;
-            let deadline_us = self.clients[client].now_us(now_us) + self.timeout_us;
-            let (call, timeout_us) = (Call::Rollback(locks), self.timeout_us);
+            let id = CallId(FIRST_RELEASE + self.open.calls_started);
+            self.open.calls_started += 1;
+            let deadline_us = self.clients[client].now_us(now_us) + self.settings.timeout_us;
+            let (call, timeout_us) = (Call::Rollback(locks), self.settings.timeout_us);
             let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
             self.step(client, start, now_us, out)?;
         }
@@ -325,9 +335,10 @@ impl Clients {
         let one_shot = if let Task::Transaction = task { self.draw_one_shot() } else { None };
         let caller = &mut self.callers[at];
         if let Task::Snapshot { place } = &mut task {
-            let earlier = draw::past_ts(&mut self.random, self.read_at, self.history_us);
-            let (random, places) = (&mut self.random, self.starts.len());
-            let drawn = SnapshotReads::draw(random, places, self.cells, earlier, caller.seen_ts);
+            let earlier = draw::past_ts(&mut self.random, self.read_at, self.settings.history_us);
+            let (random, places) = (&mut self.random, self.settings.starts.len());
+            let drawn =
+                SnapshotReads::draw(random, places, self.settings.cells, earlier, caller.seen_ts);
             *place = drawn.place().expect("there is something to read");
             caller.snapshot = Some(drawn);
         }
@@ -335,22 +346,22 @@ impl Clients {
             let owner = caller.next_owner();
             let (random, next_value) = (&mut self.random, &mut self.next_value);
             let count = if random.bool() { 1 } else { random.usize(1..4) };
-            let places = random.choose_multiple(0..self.starts.len(), count);
-            let (starts, value_bytes) = (self.starts.clone(), self.value_bytes);
-            let cells = (&places[..], Cells { starts, count: self.cells, value_bytes });
+            let places = random.choose_multiple(0..self.settings.starts.len(), count);
+            let (starts, value_bytes) = (self.settings.starts.clone(), self.settings.value_bytes);
+            let cells = (&places[..], Cells { starts, count: self.settings.cells, value_bytes });
             let is_blind = one_shot.is_some();
             caller.transaction =
                 Some(Interactive::draw(random, cells, is_blind, owner, next_value));
         }
         let is_interactive = caller.transaction.is_some() && one_shot.is_none();
-        if is_interactive && self.mix.speculates {
+        if is_interactive && self.settings.mix.speculates {
             caller.transaction.iter_mut().for_each(Interactive::speculate);
         }
         caller.current = Some(Current {
             task,
             start_us: now_us,
             try_us: now_us,
-            known_ts: self.timestamps.known_ts(),
+            known_ts: self.observed.timestamps.known_ts(),
             is_committing: false,
             conditions: None,
             one_shot,
@@ -362,9 +373,9 @@ impl Clients {
 
     /// Returns the keys that callers use.
     pub(crate) fn all_keys(&self) -> Vec<Bytes> {
-        let mut keys: Vec<_> = self.keys.iter().map(|(key, _)| key.clone()).collect();
-        for (place, start) in self.starts.iter().enumerate() {
-            keys.extend((0..self.cells).map(|cell| cell_key(start, cell)));
+        let mut keys: Vec<_> = self.settings.keys.iter().map(|(key, _)| key.clone()).collect();
+        for (place, start) in self.settings.starts.iter().enumerate() {
+            keys.extend((0..self.settings.cells).map(|cell| cell_key(start, cell)));
             keys.extend(self.pair_keys(place));
             keys.push(self.counter_key(place));
         }
@@ -372,7 +383,9 @@ impl Clients {
     }
 
     fn pair_key(&self, place: usize, second: bool) -> Bytes {
-        [&self.starts[place][..], if second { b"\0pair b" } else { b"\0pair a" }].concat().into()
+        [&self.settings.starts[place][..], if second { b"\0pair b" } else { b"\0pair a" }]
+            .concat()
+            .into()
     }
 
     fn pair_keys(&self, place: usize) -> [Bytes; 2] {
@@ -380,17 +393,17 @@ impl Clients {
     }
 
     fn counter_key(&self, place: usize) -> Bytes {
-        [&self.starts[place][..], b"\0counter"].concat().into()
+        [&self.settings.starts[place][..], b"\0counter"].concat().into()
     }
 
     fn value(&self, unique: u64) -> Bytes {
-        value_of(unique, self.value_bytes)
+        value_of(unique, self.settings.value_bytes)
     }
 
     /// Returns the place that a task reads or writes next.
     fn place(&self, task: Task) -> usize {
         match task {
-            Task::Register { key, .. } => self.keys[key].1,
+            Task::Register { key, .. } => self.settings.keys[key].1,
             Task::Pair { place, .. }
             | Task::Counter { place, .. }
             | Task::Snapshot { place }
@@ -407,7 +420,7 @@ impl Clients {
         let current = caller.current.as_ref()?;
         match current.task {
             Task::Register { key, value, .. } => {
-                let key = self.keys[key].0.clone();
+                let key = self.settings.keys[key].0.clone();
                 commit = commit.put(key, self.value(value?));
             }
             Task::Pair { action: PairAction::Read { .. } | PairAction::Scan { .. }, .. }
@@ -454,7 +467,7 @@ impl Clients {
         if let Task::Counter { number: Some(number), .. } = task {
             self.counters[place].begins(number);
         }
-        let start = &self.starts[place];
+        let start = &self.settings.starts[place];
         let caller = &self.callers[at];
         let conditions = caller.current.as_ref().and_then(|current| current.conditions.as_ref());
         let call = match (commit, task) {
@@ -472,7 +485,7 @@ impl Clients {
             (None, Task::Register { key, of_key, .. }) => {
                 let of_key = of_key.then_some(ReadMode::LatestOfKey { anywhere: true });
                 let mode = of_key.unwrap_or(ReadMode::Latest);
-                Call::Get { key: self.keys[key].0.clone(), mode }
+                Call::Get { key: self.settings.keys[key].0.clone(), mode }
             }
             (None, Task::Pair { action: PairAction::Scan { backward }, .. }) => {
                 let begin = self.pair_key(place, false);
@@ -497,7 +510,7 @@ impl Clients {
                 Call::Get { key: cell_key(start, cell), mode: self.mode_of_cell(place, cell) }
             }
             (None, Task::Cells { cell: None, .. }) => {
-                let (begin, end) = (cell_key(start, 0), Some(cell_key(start, self.cells)));
+                let (begin, end) = (cell_key(start, 0), Some(cell_key(start, self.settings.cells)));
                 let span = ScanSpan { begin, end, backward: false, max_rows: 99, after_ts: None };
                 Call::Scan { span, mode: ReadMode::Latest }
             }
@@ -508,13 +521,13 @@ impl Clients {
             }
         };
         self.callers[at].due_us = u64::MAX;
-        self.calls_started += 1;
-        let (client, id) = (self.callers[at].client, CallId(self.calls_started));
-        let timeout_us = self.timeout_us;
+        self.open.calls_started += 1;
+        let (client, id) = (self.callers[at].client, CallId(self.open.calls_started));
+        let timeout_us = self.settings.timeout_us;
         let deadline_us = self.clients[client].now_us(now_us) + timeout_us;
         let chunking = self.draw_chunking(&call);
         self.clients[client].set_chunking(chunking);
-        self.calls.insert(id, (at, deadline_us));
+        self.open.calls.insert(id, (at, deadline_us));
         let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
         self.step(client, start, now_us, out)
     }
@@ -533,14 +546,14 @@ impl Clients {
                 // All connections are open from the start.
                 RouterEffect::Connect(_) => {}
                 RouterEffect::Reconnect(at) => {
-                    self.closing.extend(self.clients[client].connections.get(&at));
+                    self.open.closing.extend(self.clients[client].connections.get(&at));
                 }
                 RouterEffect::Complete { id, .. } if id.0 >= FIRST_RELEASE => {}
                 RouterEffect::Complete { id, result } if id.0 >= FIRST_DIRECT => {
-                    self.direct_results.insert(id, result);
+                    self.open.direct_results.insert(id, result);
                 }
                 RouterEffect::Complete { id, result } => {
-                    let Some((at, _)) = self.calls.remove(&id) else {
+                    let Some((at, _)) = self.open.calls.remove(&id) else {
                         let detail = format!("{id:?} completes again: {result:?}");
                         return named(CALLS_COMPLETE, Err(detail));
                     };
@@ -564,7 +577,7 @@ impl Clients {
         let (sender, random) = (&mut self.clients[client], &mut self.random);
         sender.sends(&request);
         let (to, connection) = sender.stray(to, &request, random);
-        let breaks = random.u32(0..10_000) < self.duplication;
+        let breaks = random.u32(0..10_000) < self.settings.duplication;
         out.push(ClientSend { to, connection, request, breaks });
     }
 
@@ -572,7 +585,7 @@ impl Clients {
     fn repeat_an_old_one(&mut self, out: &mut Vec<ClientSend>) {
         let Sent { range, operation, stays_committed } =
             self.old[self.random.usize(0..self.old.len())].clone();
-        let members = &self.members[&range];
+        let members = &self.settings.members[&range];
         let to = members[self.random.usize(0..members.len())];
         let request_id = if stays_committed { STAYS_COMMITTED } else { OTHER };
         let request = Request::new(request_id, operation);
@@ -596,15 +609,15 @@ impl Clients {
             return Ok(());
         }
         // An answer on a connection that is broken is lost.
-        let Some((client, from)) = self.connections.get(&connection).copied() else {
+        let Some((client, from)) = self.open.connections.get(&connection).copied() else {
             return Ok(());
         };
         let has_failed = matches!(response.outcome, Outcome::PartsFailed { .. });
-        self.commit_counts.failed_one_shot += u64::from(has_failed);
+        self.observed.commit_counts.failed_one_shot += u64::from(has_failed);
         if let Some(sent) = self.clients[client].answered(&response) {
-            self.commit_counts.add(&sent.operation);
+            self.observed.commit_counts.add(&sent.operation);
             let known = self.clients[client].members(sent.range).unwrap_or(slice::from_ref(&from));
-            self.members.entry(sent.range).or_insert_with(|| known.to_vec());
+            self.settings.members.entry(sent.range).or_insert_with(|| known.to_vec());
             self.keep(sent);
         }
         let from = self.clients[client].answers_for(response.request_id, from);
@@ -626,7 +639,7 @@ impl Clients {
         let caller = &self.callers[at];
         let current = caller.current.as_ref().expect("there was an operation");
         if let Task::Register { key, .. } = current.task {
-            self.history.push(Recorded {
+            self.observed.history.push(Recorded {
                 process: caller.process,
                 start_ns: current.start_us * 1_000,
                 end_ns: now_us * 1_000 + 1,
@@ -639,10 +652,10 @@ impl Clients {
     }
 
     fn end(&mut self, at: usize, now_us: u64) {
-        self.operations += 1;
+        self.observed.operations += 1;
         let caller = &mut self.callers[at];
         (caller.current, caller.transaction, caller.snapshot) = (None, None, None);
-        caller.due_us = now_us + self.random.u64(0..=2 * self.think_us);
+        caller.due_us = now_us + self.random.u64(0..=2 * self.settings.think_us);
     }
 
     /// Ends the current operation of a caller, whose outcome stays unknown. The caller continues
@@ -682,19 +695,19 @@ impl Clients {
             client.now_us(now_us) > deadline_us + MAX_LATE_US
                 && client.suspended_until_us() + MAX_LATE_US < now_us
         };
-        let overdue = self.calls.iter().find(|(_, call)| is_overdue(**call));
+        let overdue = self.open.calls.iter().find(|(_, call)| is_overdue(**call));
         named(CALLS_COMPLETE, overdue.map_or(Ok(()), |(id, _)| Err(format!("{id:?} is overdue"))))
     }
 
     /// Returns the commits that the clients have counted.
     pub(crate) fn commit_counts(&self) -> CommitCounts {
-        self.commit_counts
+        self.observed.commit_counts
     }
 
     /// Returns the number of operations that have ended. Those that were given up do not count,
     /// except puts that may have taken effect.
     pub(crate) fn operations(&self) -> u64 {
-        self.operations
+        self.observed.operations
     }
 }
 

@@ -62,7 +62,7 @@ impl ColdRows {
     }
 
     fn take_answers(&mut self, world: &mut World) {
-        world.answers.retain(|(connection, response)| {
+        world.script.answers.retain(|(connection, response)| {
             let Some((key, is_put)) = self.pending.remove(connection) else { return true };
             if let Outcome::Committed { commit_ts, .. } = response.outcome {
                 self.rows.committed(key, is_put.then_some(commit_ts));

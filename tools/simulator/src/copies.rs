@@ -22,7 +22,7 @@ impl World {
     /// Copies the directory of a node. That of a running node is a snapshot of its file system,
     /// which holds a random part of the unsynced writes.
     pub fn copy_directory(&mut self, node: usize) -> DirectoryCopy {
-        let random = &mut self.disk_random;
+        let random = &mut self.random.disk;
         let files = |slot: &Slot| match &slot.runtime {
             Some(runtime) => (runtime.log().crash(random), runtime.tables().crash(random)),
             None => (slot.crashed.clone(), slot.crashed_tables.clone()),

@@ -118,7 +118,7 @@ impl Faults {
             FaultKind::Crash => {
                 world.crash(node);
                 if self.random.bool() {
-                    world.nodes[node].clock.reboot(&mut world.clock_random);
+                    world.nodes[node].clock.reboot(&mut world.random.clock);
                 }
                 world.start_in(node, length_us);
             }
@@ -182,12 +182,12 @@ impl Faults {
             FaultKind::FullDisk => world.nodes[node].full_disk_until_us = until_us,
             FaultKind::FailedSync => world.nodes[node].failing_disk = true,
             FaultKind::ClockJump => {
-                world.nodes[node].clock.jump(&mut world.clock_random);
+                world.nodes[node].clock.jump(&mut world.random.clock);
                 world.disturb_time(node);
             }
             FaultKind::UnsureClock => {
                 let times = self.random.u64(2..12);
-                world.nodes[node].clock.become_unsure(times, &mut world.clock_random);
+                world.nodes[node].clock.become_unsure(times, &mut world.random.clock);
                 self.unsure.push((node, until_us));
             }
             FaultKind::BitFlip => self.damage(node, world),
@@ -200,7 +200,7 @@ impl Faults {
     /// Restores the normal error bound of clocks whose fault ends at `until_us` or earlier.
     pub(crate) fn make_sure(&mut self, world: &mut World, until_us: u64) {
         for (node, _) in self.unsure.extract_if(.., |(_, us)| *us <= until_us) {
-            world.nodes[node].clock.become_unsure(1, &mut world.clock_random);
+            world.nodes[node].clock.become_unsure(1, &mut world.random.clock);
         }
     }
 
@@ -229,7 +229,7 @@ impl Faults {
         }
         let slot = self.random.usize(0..world.nodes[node].shards.len());
         let place = &mut world.nodes[node].shards[slot];
-        let random = &mut world.disk_random;
+        let random = &mut world.random.disk;
         if random.bool()
             && let Some(runtime) = &mut place.runtime
             && runtime.tables_mut().damage_one(random)
@@ -240,7 +240,7 @@ impl Faults {
         }
         world.crash(node);
         let place = &mut world.nodes[node].shards[slot];
-        world.nodes[node].damaged = place.crashed.flip_bit(&mut world.disk_random);
+        world.nodes[node].damaged = place.crashed.flip_bit(&mut world.random.disk);
         world.start(node);
         if world.nodes[node].lost {
             world.invariants.after_loss(world.nodes[node].id);

@@ -312,7 +312,7 @@ impl Probes {
     /// or `None` if all probes have succeeded.
     fn advance(&mut self, world: &mut World) -> Option<String> {
         self.follow_map(world);
-        let answers = std::mem::take(&mut world.answers);
+        let answers = std::mem::take(&mut world.script.answers);
         self.pending
             .retain(|probe| can_work(world, probe.range) && !is_blocked(world, probe.range));
         self.pending.retain_mut(|probe| {

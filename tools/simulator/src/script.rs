@@ -89,20 +89,20 @@ impl World {
 
     /// Sends a request with its flags, like [`World::send`].
     pub fn send_request(&mut self, to: PeerAddress, request: Request) -> ConnectionId {
-        self.next_question += 1;
-        let connection = ConnectionId(FIRST_OWN_CONNECTION + self.next_question);
+        self.script.next_question += 1;
+        let connection = ConnectionId(FIRST_OWN_CONNECTION + self.script.next_question);
         self.send_requests(vec![ClientSend { to, connection, request, breaks: false }]);
         connection
     }
 
     /// Runs until a request is answered. Returns `None` if that takes longer than `most_us`.
     pub fn answer(&mut self, connection: ConnectionId, most_us: u64) -> Option<Outcome> {
-        let has_come = |world: &Self| world.answers.iter().any(|(to, _)| *to == connection);
+        let has_come = |world: &Self| world.script.answers.iter().any(|(to, _)| *to == connection);
         if !self.wait_for(most_us, has_come) {
             return None;
         }
-        let place = self.answers.iter().position(|(to, _)| *to == connection)?;
-        Some(self.answers.swap_remove(place).1.outcome)
+        let place = self.script.answers.iter().position(|(to, _)| *to == connection)?;
+        Some(self.script.answers.swap_remove(place).1.outcome)
     }
 
     /// Returns a put of a value to the script's key of a range, under a new transaction id.
@@ -110,8 +110,8 @@ impl World {
     /// # Panics
     /// If there is no such range.
     pub fn put_operation(&mut self, range: RangeId, value: u8) -> Operation {
-        self.next_question += 1;
-        let txn = TxnId { session: SessionId(u64::MAX), sequence: self.next_question };
+        self.script.next_question += 1;
+        let txn = TxnId { session: SessionId(u64::MAX), sequence: self.script.next_question };
         let key = self.script_key(range);
         let value = Bytes::from(vec![value; 8]);
         put(range, txn, self.in_a_minute(), key, value)
@@ -194,7 +194,7 @@ impl World {
     /// Sets the reported error bound of a node's wall clock to `times` its normal value, and the
     /// clock to a random offset within that.
     pub fn unsure_clock(&mut self, node: usize, times: u64) {
-        self.nodes[node].clock.become_unsure(times, &mut self.clock_random);
+        self.nodes[node].clock.become_unsure(times, &mut self.random.clock);
     }
 
     /// Damages all tables of a node on its disk.
@@ -206,7 +206,7 @@ impl World {
         for slot in &mut self.nodes[node].shards {
             let runtime = slot.runtime.as_mut().expect("the node runs");
             assert!(
-                runtime.tables_mut().damage_all(&mut self.disk_random),
+                runtime.tables_mut().damage_all(&mut self.random.disk),
                 "n{node} has no tables"
             );
         }

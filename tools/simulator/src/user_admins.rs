@@ -100,7 +100,7 @@ impl UserAdmins {
 impl Pending {
     /// Passes the latest reply to the call. Returns its result, if it has ended.
     fn take_reply(&mut self, world: &mut World) -> Option<Result<u64, PolicyError>> {
-        let answers = world.answers.extract_if(.., |(to, _)| self.tries.contains(to));
+        let answers = world.script.answers.extract_if(.., |(to, _)| self.tries.contains(to));
         let replies = answers.filter_map(|(_, response)| match response.outcome {
             Outcome::Policy(reply) => Some(PolicyReply::from_bytes(&reply)),
             _ => None,

@@ -68,27 +68,39 @@ pub struct World {
     pub(crate) violation: Option<Violation>,
     /// The range map with which the cluster was created.
     pub(crate) ranges: RangeMap,
-    schedule: fastrand::Rng,
-    pub(crate) disk_random: fastrand::Rng,
-    pub(crate) clock_random: fastrand::Rng,
+    pub(crate) random: RandomStreams,
     client_wake_us: u64,
-    /// Answers on connections that do not belong to clients, until a script or probe takes them.
-    pub(crate) answers: Vec<(ConnectionId, Response)>,
+    pub(crate) script: ScriptState,
     lies: Lies,
-    recorded: Vec<(PeerAddress, PeerAddress, PeerMessage)>,
     pub(crate) crashes: u64,
-    record_crash: Option<RecordCrash>,
     pub(crate) plans: PlanCounter,
     /// The longest work of a turn so far, in microseconds.
     longest_turn_us: u64,
-    /// See [`World::take_costs`].
-    costs: Option<Costs>,
-    /// Numbers the requests of scripts.
-    pub(crate) next_question: u64,
     together_since_us: u64,
     have_met: bool,
     has_broken_oscillator: bool,
     deliveries: Vec<u64>,
+}
+
+/// What scripts have asked for, and what waits for them.
+#[derive(Debug)]
+pub(crate) struct ScriptState {
+    /// Answers on connections that do not belong to clients, until a script or probe takes them.
+    pub(crate) answers: Vec<(ConnectionId, Response)>,
+    /// Numbers the requests of scripts.
+    pub(crate) next_question: u64,
+    recorded: Vec<(PeerAddress, PeerAddress, PeerMessage)>,
+    record_crash: Option<RecordCrash>,
+    /// See [`World::take_costs`].
+    costs: Option<Costs>,
+}
+
+/// Separate streams, so that one more draw of one kind changes no other.
+#[derive(Debug)]
+pub(crate) struct RandomStreams {
+    pub(crate) schedule: fastrand::Rng,
+    pub(crate) disk: fastrand::Rng,
+    pub(crate) clock: fastrand::Rng,
 }
 
 /// The nodes that crash after a record.
@@ -156,19 +168,23 @@ impl World {
             record: Record::new(trace),
             violation: None,
             ranges,
-            schedule: stream(seed, "schedule"),
-            disk_random: stream(seed, "disk"),
-            clock_random,
+            random: RandomStreams {
+                schedule: stream(seed, "schedule"),
+                disk: stream(seed, "disk"),
+                clock: clock_random,
+            },
             client_wake_us: u64::MAX,
-            answers: Vec::new(),
+            script: ScriptState {
+                answers: Vec::new(),
+                next_question: 1 << 16,
+                recorded: Vec::new(),
+                record_crash: None,
+                costs: None,
+            },
             lies: Lies::new(seed),
-            recorded: Vec::new(),
             crashes: 0,
-            record_crash: None,
             plans: PlanCounter::default(),
             longest_turn_us: 0,
-            costs: None,
-            next_question: 1 << 16,
             together_since_us: u64::MAX,
             have_met: false,
             has_broken_oscillator: false,
@@ -233,7 +249,7 @@ impl World {
             }
             Event::Reply { connection, response } => {
                 if connection.0 >= FIRST_OWN_CONNECTION {
-                    self.answers.push((connection, *response));
+                    self.script.answers.push((connection, *response));
                 } else if self.is_awake(connection, || Event::Reply {
                     connection,
                     response: response.clone(),
@@ -281,7 +297,7 @@ impl World {
         let paused_until_us = at.paused_until_us;
         if paused_until_us > self.now_us {
             // The order of events after a pause is random.
-            let later_us = paused_until_us + self.schedule.u64(1..300);
+            let later_us = paused_until_us + self.random.schedule.u64(1..300);
             self.schedule(later_us, event());
             return false;
         }
@@ -305,7 +321,7 @@ impl World {
         if !at.shards[slot].turn_is_due && at.shards[slot].turn.is_none() {
             at.shards[slot].turn_is_due = true;
             let life = at.life;
-            let due_us = self.now_us + self.schedule.u64(5..150);
+            let due_us = self.now_us + self.random.schedule.u64(5..150);
             self.schedule(due_us, Event::Turn { node, slot, life });
         }
     }
@@ -360,7 +376,7 @@ impl World {
         if waking {
             // Connections are read in any order. A client's request may be processed before the
             // messages of a peer that arrived long before it.
-            let (random, mut read) = (&mut self.schedule, BTreeMap::new());
+            let (random, mut read) = (&mut self.random.schedule, BTreeMap::new());
             inputs.retain(|input| {
                 let connection = match input {
                     Input::Peer { from, .. } => Some((Some(*from), ConnectionId(0))),
@@ -384,7 +400,7 @@ impl World {
         let (applied, runs) = (runtime.shard().applied_commands(), runtime.shard().replica_runs());
         let effects = runtime.turn(&mut place.inbox, now);
         let applied = runtime.shard().applied_commands() - applied;
-        if let Some(costs) = &mut self.costs {
+        if let Some(costs) = &mut self.script.costs {
             costs.add_turn(runtime.shard().replica_runs() - runs, &effects);
         }
         let takes_us = turn_cost::turn_us(applied, &effects, self.parameters.slowness);
@@ -393,7 +409,11 @@ impl World {
         self.record.mix(self.now_us);
         self.record.mix(effects.appends.len() as u64 ^ (effects.sends.len() as u64) << 20);
         // Nothing is promised about the data of a cluster with a liar, or about an older copy.
-        if self.costs.is_none() && !self.lies.are_told() && !is_copy && self.violation.is_none() {
+        if self.script.costs.is_none()
+            && !self.lies.are_told()
+            && !is_copy
+            && self.violation.is_none()
+        {
             self.violation = self.invariants.after_turn(at, runtime.shard(), now).err();
             if self.parameters.has_users && self.violation.is_none() {
                 self.violation =
@@ -414,17 +434,17 @@ impl World {
     fn stop_us(&mut self) -> Option<u64> {
         let stops = self.now_us < self.parameters.fault_us
             && self.parameters.faults.contains(&FaultKind::Pause)
-            && self.schedule.u32(0..self.parameters.stopped_turns) == 0;
-        stops.then(|| self.schedule.u64(1..3_000_000))
+            && self.random.schedule.u32(0..self.parameters.stopped_turns) == 0;
+        stops.then(|| self.random.schedule.u64(1..3_000_000))
     }
 
     /// Returns how long a turn takes beside its work: less than 50 us for most turns. The effects
     /// of a turn are carried out when it ends, and the node may crash or pause before that.
     fn turn_us(&mut self) -> u64 {
-        if self.schedule.u8(0..16) > 0 {
-            self.schedule.u64(0..50)
+        if self.random.schedule.u8(0..16) > 0 {
+            self.random.schedule.u64(0..50)
         } else {
-            self.schedule.u64(0..=self.parameters.turn_us)
+            self.random.schedule.u64(0..=self.parameters.turn_us)
         }
     }
 
@@ -459,11 +479,12 @@ impl World {
     /// Writes to the log of a shard, and begins to sync it. Returns false if the log is full, which
     /// is a violation: the node would have to stop.
     fn write(&mut self, node: usize, slot: usize, appends: Vec<(RangeId, Append)>) -> bool {
-        let interrupted = !appends.is_empty() && self.schedule.u8(0..32) == 0;
+        let interrupted = !appends.is_empty() && self.random.schedule.u8(0..32) == 0;
         let place = &mut self.nodes[node].shards[slot];
         let runtime = place.runtime.as_mut().expect("its turn has ended");
         if interrupted {
-            let (writes, tries) = (self.schedule.usize(0..appends.len()), self.schedule.u8(1..20));
+            let (writes, tries) =
+                (self.random.schedule.usize(0..appends.len()), self.random.schedule.u8(1..20));
             runtime.log_mut().interrupt(writes, tries);
         }
         for (range, append) in &appends {
@@ -513,7 +534,7 @@ impl World {
             }
             // A full mailbox drops messages.
             let may_drop = self.parameters.splits && self.now_us < self.parameters.fault_us;
-            let is_dropped = may_drop && self.schedule.u8(..) == 0;
+            let is_dropped = may_drop && self.random.schedule.u8(..) == 0;
             let next = usize::from(envelope.next_shard(self.nodes[node].id).0);
             if !is_dropped && let Some(next) = self.nodes[node].shards.get(next) {
                 self.input(next.at, Input::Relayed(Box::new(envelope)));
@@ -546,7 +567,7 @@ impl World {
             let mut deliveries = std::mem::take(&mut self.deliveries);
             self.network.deliveries(from.node, to.node, &mut deliveries);
             if self.network.recorded == Some((from.node, to.node)) {
-                self.recorded.push((from, to, message.clone()));
+                self.script.recorded.push((from, to, message.clone()));
             }
             let message = self.lies.alter((from.node, to.node), through_codec(&message));
             for delay_us in deliveries.drain(..) {
@@ -597,9 +618,9 @@ impl World {
     fn sync_us(&mut self, is_slow: bool) -> u64 {
         let sync_us = self.parameters.sync_us;
         if is_slow {
-            self.disk_random.u64(50_000..2_000_000)
+            self.random.disk.u64(50_000..2_000_000)
         } else {
-            self.disk_random.u64(sync_us..=3 * sync_us)
+            self.random.disk.u64(sync_us..=3 * sync_us)
         }
     }
 
@@ -621,7 +642,7 @@ impl World {
         }
         self.sync(node, slot);
         if self.nodes[node].shards[slot].syncing.is_some() && self.crashes_between_syncs() {
-            let due_us = self.now_us + self.schedule.u64(0..=2 * self.parameters.sync_us);
+            let due_us = self.now_us + self.random.schedule.u64(0..=2 * self.parameters.sync_us);
             self.schedule(due_us, Event::Crash { node, life });
         }
     }
@@ -631,7 +652,7 @@ impl World {
     fn crashes_between_syncs(&mut self) -> bool {
         self.now_us < self.parameters.fault_us
             && self.parameters.faults.contains(&FaultKind::Crash)
-            && self.schedule.u8(0..128) == 0
+            && self.random.schedule.u8(0..128) == 0
     }
 
     /// Returns a shard, or `None` if its node is down or lacks it.
@@ -659,7 +680,7 @@ impl World {
     /// Returns the costs since the last call. The first call ends the checks of all replicas after
     /// each turn, which take too long with thousands of ranges. Make it before the cluster runs.
     pub fn take_costs(&mut self) -> Costs {
-        self.costs.replace(Costs::default()).unwrap_or_default()
+        self.script.costs.replace(Costs::default()).unwrap_or_default()
     }
 
     /// Measures the longest turn from now on.

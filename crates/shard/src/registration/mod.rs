@@ -90,12 +90,18 @@ pub(crate) struct Registration {
     rollback_detector: RollbackDetector,
     /// True if the end of the wait for peers was announced.
     was_checked: bool,
-    /// Number of this session's first write with marks.
-    marks_written: Option<u64>,
     /// A cause of refusal that each start finds again, so that the record does not hold it.
     refused: Option<RefusalCause>,
+    record: RecordWrites,
+}
+
+/// How far the record of the registration is written.
+#[derive(Debug, Default)]
+struct RecordWrites {
     /// Number of the write that holds the present record, or `None` if it must be written.
     written: Option<u64>,
+    /// Number of this session's first write with marks.
+    marks_written: Option<u64>,
     is_durable: bool,
     /// True if a durable record holds the present registry.
     is_registry_durable: bool,
@@ -148,12 +154,8 @@ impl Registration {
             promise_us: 0,
             rollback_detector: RollbackDetector::new(None, first),
             was_checked: false,
-            marks_written: None,
             refused: None,
-            written: None,
-            is_durable: false,
-            is_registry_durable: false,
-            has_begun: false,
+            record: RecordWrites::default(),
         };
         if let Some(record) = recovered {
             registration.session = record.session + 1;
@@ -178,11 +180,11 @@ impl Registration {
 
     /// Returns the record if it must be written, as write number `shard_appends + 1` of the shard.
     pub(crate) fn record(&mut self, shard_appends: u64) -> Option<Append> {
-        if self.written.is_some() {
+        if self.record.written.is_some() {
             return None;
         }
-        self.written = Some(shard_appends + 1);
-        self.is_durable = false;
+        self.record.written = Some(shard_appends + 1);
+        self.record.is_durable = false;
         let mut payload = BytesMut::new();
         payload.put_u64_le(self.incarnation);
         payload.put_u16_le(u16::try_from(self.registry.len()).expect("peers are few"));
@@ -210,7 +212,7 @@ impl Registration {
             if self.layout_floor > 0 {
                 payload.put_u64_le(self.layout_floor);
             }
-            self.marks_written.get_or_insert(shard_appends + 1);
+            self.record.marks_written.get_or_insert(shard_appends + 1);
         }
         Some(Append::State { term: self.session, payload: payload.freeze() })
     }
@@ -226,8 +228,8 @@ impl Registration {
 
     /// Requests that the record is written again, unless a write of it is in flight.
     pub(crate) fn rewrite(&mut self) {
-        if self.is_durable {
-            self.written = None;
+        if self.record.is_durable {
+            self.record.written = None;
         }
     }
 
@@ -279,7 +281,7 @@ impl Registration {
     /// Records the cluster version that the shard uses.
     pub(crate) fn set_version(&mut self, version: ClusterVersion) {
         if version != self.version {
-            (self.version, self.written) = (version, None);
+            (self.version, self.record.written) = (version, None);
         }
     }
 
@@ -293,7 +295,7 @@ impl Registration {
     /// Records that the replica of a range is dropped.
     pub(crate) fn left(&mut self, range: RangeId, departure: Departure) {
         self.departures.insert(range, (departure, false));
-        self.written = None;
+        self.record.written = None;
     }
 
     /// Returns the number of the earliest layout from which replicas may be created.
@@ -315,7 +317,7 @@ impl Registration {
     pub(crate) fn returned(&mut self, range: RangeId) -> Option<Departure> {
         let (departure, is_back) = self.departures.get_mut(&range)?;
         *is_back = true;
-        self.written = None;
+        self.record.written = None;
         Some(*departure)
     }
 
@@ -356,7 +358,7 @@ impl Registration {
         }
         if nodes != self.added_nodes {
             self.added_nodes = nodes;
-            self.written = None;
+            self.record.written = None;
         }
     }
 
@@ -382,11 +384,12 @@ impl Registration {
 
     /// Records that the shard's first `shard_appends` writes are durable.
     pub(crate) fn durable(&mut self, shard_appends: u64) {
-        if self.written.is_some_and(|written| written <= shard_appends) {
-            (self.is_durable, self.is_registry_durable, self.has_begun) = (true, true, true);
+        if self.record.written.is_some_and(|written| written <= shard_appends) {
+            (self.record.is_durable, self.record.is_registry_durable, self.record.has_begun) =
+                (true, true, true);
         }
         // With `trust_empty_log`, the shards behave as at cluster version 19.
-        let has_marks = self.marks_written.is_some_and(|written| written <= shard_appends);
+        let has_marks = self.record.marks_written.is_some_and(|written| written <= shard_appends);
         if has_marks && !self.trust_empty_log {
             self.rollback_detector.record_durable();
         }
@@ -429,7 +432,7 @@ impl Registration {
         let lacked = self.rollback_detector.lacks();
         let meeting = self.rollback_detector.receive(from, marks, now_us);
         if self.rollback_detector.lacks() != lacked {
-            self.written = None;
+            self.record.written = None;
         }
         if self.refusal().is_some() { Meeting::default() } else { meeting }
     }
@@ -474,8 +477,8 @@ impl Registration {
             self.refused = Some(RefusalCause::LostLog);
         }
         if changed {
-            self.written = None;
-            (self.is_durable, self.is_registry_durable) = (false, false);
+            self.record.written = None;
+            (self.record.is_durable, self.record.is_registry_durable) = (false, false);
             self.count_registrars();
         }
         known == incarnation
@@ -483,7 +486,7 @@ impl Registration {
 
     /// Returns this incarnation, and the one that is durably registered for the peer, or 0.
     pub(crate) fn introduction(&self, to: PeerAddress) -> (u64, u64) {
-        let may_register = self.is_registry_durable && self.refusal().is_none();
+        let may_register = self.record.is_registry_durable && self.refusal().is_none();
         let registered = if may_register { self.registry.get(&to) } else { None };
         (self.incarnation, registered.copied().unwrap_or(0))
     }
@@ -495,12 +498,12 @@ impl Registration {
 
     /// Returns true if the session is durable, so that peers may receive it.
     pub(crate) fn has_begun(&self) -> bool {
-        self.has_begun
+        self.record.has_begun
     }
 
     /// Returns true if the present record is durable.
     pub(crate) fn is_recorded(&self) -> bool {
-        self.written.is_some() && self.is_durable
+        self.record.written.is_some() && self.record.is_durable
     }
 
     /// Returns true if other nodes would notice that the log was lost.
@@ -511,7 +514,10 @@ impl Registration {
     /// Returns true if the shard's replicas may take part in their groups.
     pub(crate) fn is_admitted(&self) -> bool {
         let is_known = (self.is_registered || self.trust_empty_log) && self.wrong_size.is_none();
-        self.has_begun && is_known && self.refused.is_none() && self.rollback_detector.is_checked()
+        self.record.has_begun
+            && is_known
+            && self.refused.is_none()
+            && self.rollback_detector.is_checked()
     }
 
     fn count_registrars(&mut self) {

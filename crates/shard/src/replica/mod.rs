@@ -103,26 +103,39 @@ pub(crate) struct Replica {
     /// What precedes the protocol's state in the log: see [`bounds_prefix`]. Empty for a range of
     /// the first map.
     state_prefix: Bytes,
-    /// Index of the last entry that the log held when the replica was made.
-    recovered_index: u64,
-    /// Index of the last entry that was applied before the last tick.
-    ticked_index: u64,
-    /// The first tick that has found unapplied entries after `ticked_index`, if it leads.
-    stalled_since_us: Option<u64>,
-    /// The size of the state that the shard's total counts.
-    pub(crate) counted_bytes: u64,
-    /// The memory for rows that the shard's total counts.
-    pub(crate) counted_memory: MemoryUse,
-    /// The properties that the shard's total counts.
-    pub(crate) tally: Tally,
+    recovered: RecoveredLog,
+    progress: ApplyProgress,
+    pub(crate) counted: Counted,
     /// True only if the shard is going to end its turn. It saves a search for each further call.
     pub(crate) is_touched: bool,
     /// Messages of this turn that do not come from the group itself.
     outgoing: Vec<Outgoing<PeerBody>>,
     /// Changes of the range map found in a recovered or received snapshot, to be installed.
     map_updates: Vec<MapUpdate>,
-    /// Highest commit timestamp that the log held when the replica was made.
-    logged_ts: Timestamp,
+}
+
+/// How the applied index has moved from tick to tick.
+#[derive(Debug, Default)]
+struct ApplyProgress {
+    /// Index of the last entry that was applied before the last tick.
+    ticked_index: u64,
+    /// The first tick that has found unapplied entries after `ticked_index`, if it leads.
+    stalled_since_us: Option<u64>,
+}
+
+/// What the log held when a replica was made.
+#[derive(Debug)]
+struct RecoveredLog {
+    last_index: u64,
+    last_commit_ts: Timestamp,
+}
+
+/// What the totals of the shard count for a replica.
+#[derive(Debug, Default)]
+pub(crate) struct Counted {
+    pub(crate) state_bytes: u64,
+    pub(crate) memory: MemoryUse,
+    pub(crate) tally: Tally,
 }
 
 /// Initial values of a [`Replica`].
@@ -190,15 +203,11 @@ impl Replica {
             repair: Repair::new(config.planted),
             plan_role: PlanRole::None,
             state_prefix: state_prefix.unwrap_or_default(),
-            recovered_index,
-            ticked_index: 0,
-            stalled_since_us: None,
-            counted_bytes: 0,
-            counted_memory: MemoryUse::default(),
-            tally: Tally::default(),
+            recovered: RecoveredLog { last_index: recovered_index, last_commit_ts: logged_ts },
+            progress: ApplyProgress::default(),
+            counted: Counted::default(),
             is_touched: false,
             outgoing: Vec::new(),
-            logged_ts,
         }
     }
 
@@ -250,19 +259,19 @@ impl Replica {
 
     /// Returns since when a leader or head has applied none of its entries, on the monotonic clock.
     pub(crate) fn stalled_since_us(&self) -> Option<u64> {
-        self.stalled_since_us.filter(|_| self.is_waiting_for_entries())
+        self.progress.stalled_since_us.filter(|_| self.is_waiting_for_entries())
     }
 
     /// Returns true if it leads, has unapplied entries, and has applied none since its last tick.
     fn is_waiting_for_entries(&self) -> bool {
-        self.applied.index == self.ticked_index
+        self.applied.index == self.progress.ticked_index
             && self.applied.index < self.group.last_index()
             && self.group.holds_proposals()
     }
 
     /// Returns the highest commit timestamp that the log held when the replica was made.
     pub(crate) fn logged_ts(&self) -> Timestamp {
-        self.logged_ts
+        self.recovered.last_commit_ts
     }
 
     /// Returns the index of the last entry that a checkpoint would cover. `u64::MAX` if it would
@@ -274,15 +283,15 @@ impl Replica {
     /// Returns true until the entries are applied that the log held when the replica was made.
     /// Whether they are committed shows only with further messages.
     pub(crate) fn is_recovering(&self) -> bool {
-        self.applied.index < self.recovered_index.min(self.group.last_index())
+        self.applied.index < self.recovered.last_index.min(self.group.last_index())
     }
 
     /// Runs periodic work: elections, timeouts, garbage collection, snapshot resends. `oldest_ts`
     /// is the lowest timestamp whose versions the shard keeps.
     pub(crate) fn tick(&mut self, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
-        let since_us = self.stalled_since_us.unwrap_or(turn.now.monotonic_us);
-        self.stalled_since_us = self.is_waiting_for_entries().then_some(since_us);
-        self.ticked_index = self.applied.index;
+        let since_us = self.progress.stalled_since_us.unwrap_or(turn.now.monotonic_us);
+        self.progress.stalled_since_us = self.is_waiting_for_entries().then_some(since_us);
+        self.progress.ticked_index = self.applied.index;
         self.group.tick(turn.context());
         self.group.move_on(&self.descriptor, turn.context());
         self.seal_if_due(turn);
@@ -331,7 +340,7 @@ impl Replica {
 
     /// Returns true if this replica needs each tick.
     pub(crate) fn wants_ticks(&self, turn: &Turn<'_>) -> bool {
-        let has_new_writes = self.ticked_index != self.applied.index;
+        let has_new_writes = self.progress.ticked_index != self.applied.index;
         self.wants_checkpoint()
             || !self.plan_role.is_none()
             || self.repair.is_in_progress()

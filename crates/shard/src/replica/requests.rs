@@ -231,7 +231,7 @@ impl Replica {
             }
             _ => {
                 if scan.after_ts.is_some() {
-                    self.applied.engine.keep_following(&scan);
+                    self.applied.engine.request(palisade_storage::Request::KeepFollowing(&scan));
                 }
                 let (reads, mut cx) = self.reading();
                 reads.read_at_timestamp(origin, Read::Span(Box::new(scan)), kind, &mut cx, turn)

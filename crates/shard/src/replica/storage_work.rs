@@ -86,7 +86,7 @@ impl Replica {
             return 0;
         }
         let (other_record_bytes, entries_bytes) =
-            (self.other_record_bytes(), self.counted_memory.entries_bytes);
+            (self.other_record_bytes(), self.counted.memory.entries_bytes);
         let is_parent = self.plan_role.is_parent();
         let Parts { member, checkpoints, transfers, repair, comparison, map_updates, .. } =
             self.parts();

@@ -27,7 +27,7 @@ impl Replica {
             entries_bytes: entries.entries_bytes,
             fixed_bytes: rows.fixed_bytes + entries.fixed_bytes,
         };
-        total.replace(mem::replace(&mut self.counted_memory, counted), counted);
+        total.replace(mem::replace(&mut self.counted.memory, counted), counted);
     }
 
     /// Corrects the part of this replica in the tally of all.
@@ -41,7 +41,7 @@ impl Replica {
             installing: self.distributed().is_some_and(|it| it.prepared.has_staged()).into(),
             demand: self.demand(),
         };
-        total.replace(mem::replace(&mut self.tally, tally), tally);
+        total.replace(mem::replace(&mut self.counted.tally, tally), tally);
     }
 
     fn demand(&self) -> Demand {
@@ -82,7 +82,7 @@ impl Replica {
     /// Returns the memory of the entries that a checkpoint can drop. A follower needs all of them
     /// after its snapshot.
     pub(crate) fn releasable_entries_bytes(&self, now_us: u64) -> u64 {
-        if self.transfers.has_receiver(now_us) { 0 } else { self.counted_memory.entries_bytes }
+        if self.transfers.has_receiver(now_us) { 0 } else { self.counted.memory.entries_bytes }
     }
 
     /// Requests a checkpoint, so that the changed rows can leave the memory, and most entries too

@@ -76,16 +76,22 @@ pub struct Shard {
     /// See [`Budget::installs`].
     installs: Allowance,
     warm_up: WarmUp,
+    inputs: TurnInputs,
+    /// See [`Turn::scratch`]; kept for its capacity.
+    scratch: Scratch,
+}
+
+/// What this turn has received, and what the last one has left.
+#[derive(Debug, Default)]
+struct TurnInputs {
     /// True if this turn had a tick. Only such turns write checkpoint parts.
     ticked: bool,
     /// True if this turn has found inputs in the inbox.
-    has_inputs: bool,
+    were_found: bool,
     /// The last turn has left inputs in the inbox, or reads whose timestamps have passed.
-    inputs_wait: bool,
+    are_left: bool,
     /// It has left them for lack of time.
     is_busy: bool,
-    /// See [`Turn::scratch`]; kept for its capacity.
-    scratch: Scratch,
 }
 
 /// The parts of a shard that stay usable while the others are lent as a [`Turn`].
@@ -149,10 +155,7 @@ impl Shard {
             work: Work::new(config.turn_work),
             installs: Allowance::default(),
             warm_up: WarmUp::default(),
-            ticked: false,
-            has_inputs: false,
-            inputs_wait: false,
-            is_busy: false,
+            inputs: TurnInputs::default(),
             scratch: Scratch::default(),
             config,
         })
@@ -243,13 +246,13 @@ impl Shard {
         if !self.cluster.registration().has_begun() {
             return;
         }
-        self.ticked = true;
+        self.inputs.ticked = true;
         self.clock.record_bound(now);
         self.throttle.watch_memory(&self.replicas, &self.disk, self.config.recent_us(), now);
         self.throttle.watch_sstable_file(&self.replicas, &self.disk, now);
         let disk_waits_since_us = self.throttle.disk_waits_since_us(&self.outbox);
         let has_changed =
-            self.cluster.tick(self.is_busy, disk_waits_since_us, &mut self.effects, now);
+            self.cluster.tick(self.inputs.is_busy, disk_waits_since_us, &mut self.effects, now);
         let (mut turn, parts) = self.lend(now);
         let Parts { replicas, outbox, maintenance, throttle, requests, random, .. } = parts;
         requests.tick(outbox, &mut turn);
@@ -285,7 +288,7 @@ impl Shard {
 
     /// Ends the turn and returns the effects of its inputs.
     pub fn end_turn(&mut self, now: Now) -> ShardEffects {
-        let ticked = mem::take(&mut self.ticked);
+        let ticked = mem::take(&mut self.inputs.ticked);
         self.serve_waiting(now);
         self.write_storage(ticked, now);
         self.cluster.write_record(&mut self.outbox, &mut self.effects);
@@ -314,11 +317,12 @@ impl Shard {
             self.maintenance.next_us(replicas, &self.disk, throttle, !effects.appends.is_empty()),
         ];
         effects.wake_after_us = waits_us.into_iter().flatten().min();
-        self.inputs_wait |= next_read_us == Some(0);
-        self.is_busy |= next_read_us == Some(0);
+        self.inputs.are_left |= next_read_us == Some(0);
+        self.inputs.is_busy |= next_read_us == Some(0);
         self.work.renew();
-        let is_idle =
-            || !self.inputs_wait && !is_touched && !throttle.holds_writes() && replicas.is_idle();
+        let is_idle = || {
+            !self.inputs.are_left && !is_touched && !throttle.holds_writes() && replicas.is_idle()
+        };
         requests.finish_drain(is_idle, self.outbox.appends(), now);
         let mut ended = mem::take(effects);
         if ended.addressed.capacity() <= MAX_IDLE_QUEUE {
@@ -329,7 +333,7 @@ impl Shard {
 
     /// Writes this turn's share of SSTables, and after a tick that of copies or checkpoints.
     fn write_storage(&mut self, ticked: bool, now: Now) {
-        let (planted, has_inputs) = (self.config.planted, mem::take(&mut self.has_inputs));
+        let (planted, has_inputs) = (self.config.planted, mem::take(&mut self.inputs.were_found));
         let (mut turn, Parts { maintenance, replicas, throttle, cluster, requests, outbox, .. }) =
             self.lend(now);
         maintenance.write_sstables(replicas, throttle, has_inputs, &mut turn);

@@ -90,18 +90,10 @@ pub struct Disk {
     /// SSTables written since the start.
     writes: u64,
     file: TableProgress,
-    /// Slots that the file should have, by the requests of this turn.
-    needed: u32,
-    /// The same by the last request, also of an earlier turn.
-    last_needed: u32,
     /// The most slots that were requested at once, since [`Disk::take_demand`].
     demand: u32,
-    /// See [`Disk::keep_free`].
-    kept_free: u32,
     /// True if some engine keeps a history.
     has_history: bool,
-    /// Slots that the file should keep, if this turn has given up the others.
-    shrinks_to: Option<u32>,
     /// True if something waits until all writes are durable.
     wants_sync: bool,
     /// Slots of closed engines, until the removal of their records is in the log.
@@ -114,6 +106,20 @@ pub struct Disk {
     /// Number of reads that were taken from the queue, and have not ended.
     reads_in_flight: usize,
     counters: StorageCounters,
+}
+
+/// The slots that the engines ask of the file.
+#[derive(Debug, Default)]
+struct Demand {
+    /// Slots that the file should have, by the requests of this turn.
+    needed: u32,
+    /// The same by the last request, also of an earlier turn.
+    last_needed: u32,
+    peak: Demand,
+    /// See [`Disk::keep_free`].
+    kept_free: u32,
+    /// Slots that the file should keep, if this turn has given up the others.
+    shrinks_to: Option<u32>,
 }
 
 /// What the engines of a shard have done since its start.
@@ -318,19 +324,19 @@ impl Disk {
 
     /// Returns the number of slots that the file should have, by the requests since the last call.
     pub fn take_needed(&mut self) -> u32 {
-        let least = if self.kept_free > 0 { self.committed_slots() } else { 0 };
-        std::mem::take(&mut self.needed).max(least)
+        let least = if self.demand.kept_free > 0 { self.committed_slots() } else { 0 };
+        std::mem::take(&mut self.demand.needed).max(least)
     }
 
     /// Keeps `slots` slots allocated for later flushes, until the next call. The file grows for
     /// them and does not shrink below them, and merges leave them free.
     pub fn keep_free(&mut self, slots: u32) {
-        self.kept_free = slots;
+        self.demand.kept_free = slots;
     }
 
     /// Returns how many slots are in use or [kept free](Disk::keep_free).
     pub(crate) fn committed_slots(&self) -> u32 {
-        self.used().saturating_add(self.kept_free)
+        self.used().saturating_add(self.demand.kept_free)
     }
 
     /// Returns how many slots a flush leaves free, if the SSTables of its rows take `range_slots`.
@@ -340,7 +346,7 @@ impl Disk {
 
     /// Returns the most slots that were requested at once, since the last call.
     pub fn take_demand(&mut self) -> u32 {
-        std::mem::take(&mut self.demand)
+        std::mem::take(&mut self.demand.peak)
     }
 
     /// Takes in whether some engine keeps a history, which needs a larger reserve of free slots.
@@ -382,13 +388,14 @@ impl Disk {
         }
         let kept = self.end.max(kept_slots);
         if kept < self.file.slots {
-            (self.file.slots, self.shrinks_to, self.last_needed) = (kept, Some(kept), 0);
+            (self.file.slots, self.demand.shrinks_to, self.demand.last_needed) =
+                (kept, Some(kept), 0);
         }
     }
 
     /// Returns once how many slots the file should keep, after others were given up.
     pub fn take_shrink(&mut self) -> Option<u32> {
-        self.shrinks_to.take()
+        self.demand.shrinks_to.take()
     }
 
     /// Returns whether `slots` more SSTables can be written. If not, requests that the file grows.
@@ -396,8 +403,8 @@ impl Disk {
         self.take_returned();
         let free = u32::try_from(self.free.len()).expect("slots have 32-bit numbers");
         let needed = self.end.saturating_add(slots.saturating_sub(free));
-        self.demand = self.demand.max(slots);
-        (self.needed, self.last_needed) = (self.needed.max(needed), needed);
+        self.demand.peak = self.demand.peak.max(slots);
+        (self.demand.needed, self.demand.last_needed) = (self.demand.needed.max(needed), needed);
         if needed <= self.file.slots {
             SlotRoom::Ready
         } else if needed <= self.file.max_slots {
@@ -414,7 +421,7 @@ impl Disk {
 
     /// Returns true if the last request for room waits until the file has grown.
     pub fn is_growing(&self) -> bool {
-        self.file.slots < self.last_needed && self.last_needed <= self.file.max_slots
+        self.file.slots < self.demand.last_needed && self.demand.last_needed <= self.file.max_slots
     }
 
     /// Returns how far the file is with its pending writes, or else with its growth, or else with

@@ -429,25 +429,6 @@ impl Engine {
         self.store.follow(span, after_ts, now_us, work)
     }
 
-    /// Keeps following the span of a scan for some seconds, if it is followed.
-    pub fn keep_following(&mut self, scan: &ScanRequest) {
-        self.store.keep_following(scan);
-    }
-
-    /// Makes [`Engine::next_woken`] return a number once the span is written.
-    ///
-    /// # Panics
-    ///
-    /// If the span is not [followed](Engine::follow).
-    pub fn add_waiter(&mut self, span: &Span, waiter: u64) {
-        self.store.watched.add_waiter(span, waiter);
-    }
-
-    /// Removes a waiter from its span. If it was woken, [`Engine::next_woken`] still returns it.
-    pub fn remove_waiter(&mut self, span: &Span, waiter: u64) {
-        self.store.watched.remove_waiter(span, waiter);
-    }
-
     /// Removes a waiter whose span was written, or may have been.
     #[inline]
     pub fn next_woken(&mut self) -> Option<u64> {
@@ -583,6 +564,9 @@ impl Engine {
                 self.store.is_flush_requested |=
                     self.retention.is_export_due(&self.store) && !self.flusher.is_in_progress();
             }
+            Request::KeepFollowing(scan) => self.store.keep_following(scan),
+            Request::AddWaiter(span, waiter) => self.store.watched.add_waiter(span, waiter),
+            Request::RemoveWaiter(span, waiter) => self.store.watched.remove_waiter(span, waiter),
             Request::Hold(ts) => self.retention.hold_versions(ts),
             Request::ResumeHold(ts) => self.retention.resume_hold(ts),
             Request::LimitHistory { max_tables } => self.retention.history.set_limit(max_tables),

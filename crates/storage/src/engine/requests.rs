@@ -1,6 +1,7 @@
 //! What an owner asks of an engine, beside reads and writes.
 
 use palisade_clock::{Now, Timestamp};
+use palisade_wire::{ScanRequest, Span};
 
 #[cfg(doc)]
 use crate::Engine;
@@ -27,6 +28,13 @@ pub enum Request<'a> {
     /// Sets whether an export with all old versions is awaited, which needs a file. Requests its
     /// flush once the engine [can export](crate::Status::can_export). Repeat it with each tick.
     AwaitExport(bool),
+    /// Keeps following the span of a scan for some seconds, if it is followed.
+    KeepFollowing(&'a ScanRequest),
+    /// Makes [`Engine::next_woken`] return a number once the span is written. Panics if the span is
+    /// not [followed](Engine::follow).
+    AddWaiter(&'a Span, u64),
+    /// Removes a waiter from its span. If it was woken, [`Engine::next_woken`] still returns it.
+    RemoveWaiter(&'a Span, u64),
     /// Keeps the versions that a read at this timestamp or later needs, as far as the engine still
     /// has them, also beyond [`Request::LimitHistory`]. `None` ends the hold.
     Hold(Option<Timestamp>),

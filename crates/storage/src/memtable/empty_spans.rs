@@ -169,6 +169,13 @@ impl Spans {
             is_cut: [false; 2],
         };
         self.list.insert(at, span);
+        debug_assert!(
+            self.list[at.saturating_sub(1)..]
+                .windows(2)
+                .take(2)
+                .all(|it| !it[0].ends_above(&it[1].begin)),
+            "empty spans overlap"
+        );
         at
     }
 

@@ -201,6 +201,14 @@ impl SsTableList {
         let before = self.0[..changed.start].iter().map(shared);
         let after = self.0[changed.end..].iter().map(shared);
         *self = Self::of_chunks(before.chain(chunks_of(tables)).chain(after));
+        debug_assert!(
+            self.0.len() == 1
+                || self
+                    .0
+                    .iter()
+                    .all(|it| (CHUNK_TABLES / 2..=CHUNK_TABLES).contains(&it.indexes.len())),
+            "a chunk has too few or too many SSTables"
+        );
         removed
     }
 

@@ -219,6 +219,10 @@ impl WatchedSpans {
     }
 
     fn forget(&mut self, span: &Span) {
+        debug_assert!(
+            self.spans.get(span).is_some_and(|it| it.waiters.is_empty()),
+            "a span is forgotten before its waiters are woken"
+        );
         self.spans.remove(span);
         self.bytes -= SPAN_BYTES + span.bytes();
     }

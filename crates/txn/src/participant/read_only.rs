@@ -46,6 +46,7 @@ impl Participant {
         else {
             return self.locked(coordinator, request.into_commit(), priority, host);
         };
+        debug_assert!(request.part.commit.is_empty(), "a part with writes votes without an entry");
         host.locks().table.prepare(priority.txn);
         let (since_us, timer) = (host.view().now.monotonic_us, host.view().resend_timer());
         let vote = ReadOnlyVote { ballot, until_ts };

@@ -21,14 +21,15 @@ impl Clients {
     pub(crate) fn begin_new_histories(&mut self, parameters: &Parameters, ranges: &RangeMap) {
         let mut old = mem::replace(self, Self::new(parameters, ranges));
         mem::swap(&mut self.clients, &mut old.clients);
-        mem::swap(&mut self.connections, &mut old.connections);
-        (self.connections_opened, self.calls_started) = (old.connections_opened, old.calls_started);
+        mem::swap(&mut self.open.connections, &mut old.connections);
+        (self.open.connections_opened, self.open.calls_started) =
+            (old.connections_opened, old.calls_started);
         for (caller, earlier) in self.callers.iter_mut().zip(&old.callers) {
             caller.owners = earlier.owners;
         }
-        self.starts.iter_mut().for_each(|start| start.extend_from_slice(b"\0new"));
-        for (number, (key, place)) in (0_u32..).zip(&mut self.keys) {
-            *key = [&self.starts[*place][..], &number.to_be_bytes()].concat().into();
+        self.settings.starts.iter_mut().for_each(|start| start.extend_from_slice(b"\0new"));
+        for (number, (key, place)) in (0_u32..).zip(&mut self.settings.keys) {
+            *key = [&self.settings.starts[*place][..], &number.to_be_bytes()].concat().into();
         }
     }
 
@@ -40,7 +41,9 @@ impl Clients {
         now_us: u64,
         out: &mut Vec<ClientSend>,
     ) -> Result<(), Violation> {
-        self.members.extend(ranges.ranges().iter().map(|it| (it.range, it.members.clone())));
+        self.settings
+            .members
+            .extend(ranges.ranges().iter().map(|it| (it.range, it.members.clone())));
         // The lost nodes may still serve the ranges that the recovery has retired.
         self.old.retain(|sent| ranges.get(sent.range).is_some());
         (0..self.clients.len()).try_for_each(|client| {

@@ -15,13 +15,13 @@ impl Clients {
         (client, to): (usize, PeerAddress),
         out: &mut Vec<ClientSend>,
     ) -> Result<ConnectionId, Violation> {
-        self.connections_opened += 1;
-        let connection = ConnectionId(self.connections_opened);
-        self.connections.insert(connection, (client, to));
+        self.open.connections_opened += 1;
+        let connection = ConnectionId(self.open.connections_opened);
+        self.open.connections.insert(connection, (client, to));
         self.clients[client].connections.insert(to, connection);
         self.step(
             client,
-            RouterInput::Connected { at: to, round_trip_us: self.round_trip_us },
+            RouterInput::Connected { at: to, round_trip_us: self.settings.round_trip_us },
             now_us,
             out,
         )?;
@@ -35,7 +35,7 @@ impl Clients {
         connection: ConnectionId,
         out: &mut Vec<ClientSend>,
     ) -> Result<Option<(usize, PeerAddress)>, Violation> {
-        let Some((client, to)) = self.connections.remove(&connection) else { return Ok(None) };
+        let Some((client, to)) = self.open.connections.remove(&connection) else { return Ok(None) };
         self.clients[client].connections.remove(&to);
         self.step(client, RouterInput::Disconnected(to), now_us, out)?;
         Ok(Some((client, to)))
@@ -43,18 +43,18 @@ impl Clients {
 
     /// Returns the connections that the clients closed since the last call.
     pub(crate) fn take_closing(&mut self) -> Vec<ConnectionId> {
-        std::mem::take(&mut self.closing)
+        std::mem::take(&mut self.open.closing)
     }
 
     /// Returns the open connections to a node.
     pub(crate) fn connections_to(&self, node: NodeId) -> Vec<ConnectionId> {
-        let to_node = self.connections.iter().filter(|(_, (_, to))| to.node == node);
+        let to_node = self.open.connections.iter().filter(|(_, (_, to))| to.node == node);
         to_node.map(|(connection, _)| *connection).collect()
     }
 
     /// Returns until when the client of a connection is suspended, with its clock.
     pub(crate) fn suspended_until_us(&self, connection: ConnectionId) -> u64 {
-        let client = self.connections.get(&connection).map(|(client, _)| *client);
+        let client = self.open.connections.get(&connection).map(|(client, _)| *client);
         client.map_or(0, |client| self.clients[client].suspended_until_us())
     }
 

@@ -20,7 +20,7 @@ impl Clients {
         let tiny = Chunking { chunk_writes: self.mix_random.usize(1..=2), ..Chunking::default() };
         // The router refuses other large commits, so those are rare.
         let is_plain = matches!(call, Call::Commit { commit, .. } if commit.is_plain());
-        let percent = self.mix.staged_percent / if is_plain { 1 } else { 8 };
+        let percent = self.settings.mix.staged_percent / if is_plain { 1 } else { 8 };
         let has_deadline = matches!(call, Call::Commit { commit, .. } if commit.has_deadline());
         let stages = self.mix_random.u32(0..100) < percent && !has_deadline;
         if stages { Chunking { unstaged_parts: 1, ..tiny } } else { tiny }
@@ -34,30 +34,34 @@ impl Clients {
         if let Some(request) = self.draw_lease_request() {
             return request;
         }
-        if self.random.u32(0..100) < self.transaction_percent {
+        if self.random.u32(0..100) < self.settings.transaction_percent {
             return Task::Transaction;
         }
-        if self.random.u32(0..100) < self.snapshot_percent {
+        if self.random.u32(0..100) < self.settings.snapshot_percent {
             if self.random.u8(0..4) == 0 {
                 return self.draw_watch(at);
             }
             if self.random.u8(0..3) > 0 {
                 return Task::Snapshot { place: 0 };
             }
-            let cell = self.random.bool().then(|| self.random.usize(0..self.cells));
-            return Task::Cells { place: self.random.usize(0..self.starts.len()), cell };
+            let cell = self.random.bool().then(|| self.random.usize(0..self.settings.cells));
+            return Task::Cells { place: self.random.usize(0..self.settings.starts.len()), cell };
         }
-        let read = self.random.u32(0..100) < self.read_percent;
+        let read = self.random.u32(0..100) < self.settings.read_percent;
         if self.random.u32(0..100) < COUNTER_PERCENT {
-            let place = self.random.usize(0..self.starts.len());
+            let place = self.random.usize(0..self.settings.starts.len());
             let number = (!read).then(|| self.random.i64(1..1_000_000));
             return Task::Counter { place, known_ts: self.counters[place].known_ts(), number };
         }
         self.next_value += u64::from(!read);
         let value = (!read).then_some(self.next_value);
-        if self.random.u32(0..100) >= self.pair_percent {
+        if self.random.u32(0..100) >= self.settings.pair_percent {
             let of_key = read && self.random.u8(0..4) == 0;
-            return Task::Register { key: self.random.usize(0..self.keys.len()), value, of_key };
+            return Task::Register {
+                key: self.random.usize(0..self.settings.keys.len()),
+                value,
+                of_key,
+            };
         }
         let place = self.random.usize(0..self.pairs.len());
         let pair = &self.pairs[place];

@@ -45,17 +45,17 @@ impl Clients {
         if self.stopped || now_us < self.immediate_read_due_us {
             return Ok(());
         }
-        let read = if self.immediate_reads.is_multiple_of(2) {
+        let read = if self.observed.immediate_reads.is_multiple_of(2) {
             self.read_register_now(shard, tables, now, now_us)
         } else {
             self.read_pair_now(shard, tables, now)
         };
         let Some(Answer { outcome, order, reads }) = read else { return Ok(()) };
-        self.immediate_reads += 1;
+        self.observed.immediate_reads += 1;
         self.immediate_read_due_us = now_us + INTERVAL_US;
         let (start_ns, end_ns) = (now_us * 1_000, now_us * 1_000 + 1);
         let (process, writes) = (u32::MAX, Vec::new());
-        self.timestamped.push(TimestampedOperation {
+        self.observed.timestamped.push(TimestampedOperation {
             process,
             start_ns,
             end_ns,
@@ -63,7 +63,7 @@ impl Clients {
             reads,
             writes,
         });
-        let checked = self.timestamps.check(&outcome, Timestamp::ZERO);
+        let checked = self.observed.timestamps.check(&outcome, Timestamp::ZERO);
         named(ExternalConsistency::NAME, checked)
     }
 
@@ -76,8 +76,8 @@ impl Clients {
         now_us: u64,
     ) -> Option<Answer> {
         let read = |at: usize| {
-            let at = (self.immediate_reads / 2 + at) % self.keys.len();
-            let (key, _) = &self.keys[at];
+            let at = (self.observed.immediate_reads / 2 + at) % self.settings.keys.len();
+            let (key, _) = &self.settings.keys[at];
             let outcome = match shard.get_now(shard.range_map().find(key).range, key, None, now)? {
                 ReadNow::Done(outcome) => outcome,
                 ReadNow::Cold(read) => {
@@ -86,10 +86,10 @@ impl Clients {
             };
             Some((at, outcome))
         };
-        let (at, outcome) = (0..self.keys.len()).find_map(read)?;
+        let (at, outcome) = (0..self.settings.keys.len()).find_map(read)?;
         let Outcome::Value { version_ts, value, .. } = &outcome else { return None };
         let value = value.as_ref().map(unique);
-        self.history.push(Recorded {
+        self.observed.history.push(Recorded {
             process: u32::MAX,
             start_ns: now_us * 1_000,
             end_ns: now_us * 1_000 + 1,
@@ -106,7 +106,7 @@ impl Clients {
     fn read_pair_now(&self, shard: &Shard, tables: &SimulatedTables, now: Now) -> Option<Answer> {
         let at_ts = now.wall.last_passed();
         let read = |at: usize| {
-            let place = (self.immediate_reads / 2 + at) % self.starts.len();
+            let place = (self.observed.immediate_reads / 2 + at) % self.settings.starts.len();
             let keys = self.pair_keys(place);
             let end = Some(Bytes::from([&keys[1][..], b"\0"].concat()));
             let (range, begin) = (shard.range_map().find(&keys[0]).range, keys[0].clone());
@@ -122,7 +122,7 @@ impl Clients {
                 }
             }
         };
-        let (place, outcome) = (0..self.starts.len()).find_map(read)?;
+        let (place, outcome) = (0..self.settings.starts.len()).find_map(read)?;
         let Outcome::Page { page, .. } = &outcome else { return None };
         let reads = self.saw_pair(place, page, false);
         Some(Answer { outcome, order: Order::AsOf(at_ts.to_bits()), reads })

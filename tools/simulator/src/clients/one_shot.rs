@@ -23,12 +23,12 @@ use crate::{
 impl Clients {
     /// Draws the conditions and additions of a transaction, or `None` for an interactive one.
     pub(super) fn draw_one_shot(&mut self) -> Option<OneShot> {
-        let (random, places) = (&mut self.mix_random, 0..self.starts.len());
-        if random.u32(0..100) >= self.mix.one_shot_percent {
+        let (random, places) = (&mut self.mix_random, 0..self.settings.starts.len());
+        if random.u32(0..100) >= self.settings.mix.one_shot_percent {
             return None;
         }
         let conditions = random.usize(0..3);
-        let cell = |_| cell_at(random.usize(places.clone()), random.usize(..self.cells));
+        let cell = |_| cell_at(random.usize(places.clone()), random.usize(..self.settings.cells));
         let expected = (0..conditions).map(cell).map(|it| self.transactions.latest(it)).collect();
         let count = random.usize(usize::from(conditions == 0)..3);
         let additions = random.choose_multiple(places, count).into_iter().map(|place| {
@@ -54,7 +54,7 @@ impl Clients {
                 Some(value) if value.is_multiple_of(2) => Expected::Value(self.value(value)),
                 Some(_) => Expected::Version(ts),
             };
-            commit = commit.expect(key_of(&self.starts, cell), expected);
+            commit = commit.expect(key_of(&self.settings.starts, cell), expected);
         }
         for &Addition { place, number, .. } in &one_shot.additions {
             commit = commit.expect(self.counter_key(place), Expected::StaysAtLeast(0));
@@ -83,7 +83,10 @@ impl Clients {
                 self.completed(at, now_us, Ok(Outcome::Committed { commit_ts, waited_us }))
             }
             Ok(outcome @ Outcome::ConditionFailed { condition, .. }) => {
-                named(ExternalConsistency::NAME, self.timestamps.check(&outcome, Timestamp::ZERO))?;
+                named(
+                    ExternalConsistency::NAME,
+                    self.observed.timestamps.check(&outcome, Timestamp::ZERO),
+                )?;
                 self.cancel_additions(one_shot);
                 self.record_false_condition((at, now_us), one_shot, condition.into())?;
                 self.refused(at, now_us)

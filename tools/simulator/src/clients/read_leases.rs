@@ -17,13 +17,13 @@ const DAY_US: u64 = 24 * 3_600 * 1_000_000;
 impl Clients {
     /// Returns true for a share of the draws. A run without leases draws no number.
     fn draws_leased(&mut self, one_in: u32) -> bool {
-        let percent = self.mix.leased_percent;
+        let percent = self.settings.mix.leased_percent;
         percent > 0 && self.mix_random.u32(0..100 * one_in) < percent
     }
 
     /// Returns the place and the number of the cell that is leased.
     fn leased_cell(&self) -> (usize, usize) {
-        (self.leased_place, self.cells - 1)
+        (self.settings.leased_place, self.settings.cells - 1)
     }
 
     /// Chooses whether a caller requests a lease next.
@@ -34,7 +34,7 @@ impl Clients {
 
     /// Returns the mode of a read of one cell.
     pub(super) fn mode_of_cell(&self, place: usize, cell: usize) -> ReadMode {
-        let is_leased = self.mix.leased_percent > 0 && (place, cell) == self.leased_cell();
+        let is_leased = self.settings.mix.leased_percent > 0 && (place, cell) == self.leased_cell();
         if is_leased { ReadMode::Leased } else { ReadMode::Latest }
     }
 

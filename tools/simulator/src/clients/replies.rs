@@ -36,7 +36,7 @@ impl Clients {
         match (result, task) {
             (result, Task::Watch) => {
                 if let Ok(outcome) = &result {
-                    let checked = self.timestamps.check(outcome, current.known_ts);
+                    let checked = self.observed.timestamps.check(outcome, current.known_ts);
                     named(ExternalConsistency::NAME, checked)?;
                 }
                 self.watch_completed(at, now_us, result)
@@ -65,7 +65,9 @@ impl Clients {
             (
                 Ok(Outcome::ConditionFailed { .. }) | Err(RouterError::ReadFirst),
                 Task::Transaction,
-            ) if self.mix.speculates => named(Transactions::NAME, self.aborted(at, now_us)),
+            ) if self.settings.mix.speculates => {
+                named(Transactions::NAME, self.aborted(at, now_us))
+            }
             (Ok(outcome), _) => self.answered(at, now_us, outcome),
             (Err(RouterError::Aborted), Task::Transaction) => {
                 named(Transactions::NAME, self.aborted(at, now_us))
@@ -84,7 +86,7 @@ impl Clients {
                 Ok(())
             }
             (Err(RouterError::Rejected(Rejection::CommitSize { .. })), _)
-                if self.may_refuse_chunks =>
+                if self.settings.may_refuse_chunks =>
             {
                 self.refused(at, now_us)
             }
@@ -118,7 +120,7 @@ impl Clients {
     fn answered(&mut self, at: usize, now_us: u64, outcome: Outcome) -> Result<(), Violation> {
         let caller = &mut self.callers[at];
         let current = caller.current.as_ref().expect("it has an operation");
-        let checked = self.timestamps.check(&outcome, current.known_ts);
+        let checked = self.observed.timestamps.check(&outcome, current.known_ts);
         named(ExternalConsistency::NAME, checked)?;
         let task = current.task;
         caller.seen_ts = caller.seen_ts.max(outcome.visible_ts().unwrap_or_default());
@@ -237,7 +239,7 @@ impl Clients {
             return Ok(());
         }
         let thinks = self.random.u8(0..4) == 0;
-        let pause_us = if thinks { self.random.u64(0..=self.think_us) } else { 0 };
+        let pause_us = if thinks { self.random.u64(0..=self.settings.think_us) } else { 0 };
         self.callers[at].due_us = now_us + pause_us;
         Ok(())
     }
@@ -249,8 +251,9 @@ impl Clients {
         let Task::Snapshot { place } = &mut current.task else { return Ok(()) };
         let snapshot = caller.snapshot.as_mut().expect("it is the operation");
         // The cluster's own time was at least the last timestamp that a client had seen.
-        let began_ts = if self.keeps_time { current.known_ts } else { timestamp(current.start_us) };
-        let start = &self.starts[*place];
+        let began_ts =
+            if self.settings.keeps_time { current.known_ts } else { timestamp(current.start_us) };
+        let start = &self.settings.starts[*place];
         let (at_ts, mut seen) =
             snapshot.answered(outcome, start, current.known_ts, began_ts, unique)?;
         seen.iter_mut().for_each(|seen| seen.cell = cell_at(*place, seen.cell));
@@ -290,7 +293,7 @@ impl Clients {
         self.released.extend(released.map(|locks| (caller.client, locks)));
         current.is_committing = false;
         current.try_us = now_us;
-        current.known_ts = self.timestamps.known_ts();
+        current.known_ts = self.observed.timestamps.known_ts();
         caller.due_us = now_us + self.random.u64(0..BACKOFF_US);
         Ok(())
     }

@@ -63,9 +63,11 @@ pub(super) fn saw_cells(seen: &[Seen]) -> Vec<(u32, Saw)> {
 impl Clients {
     /// Checks the histories of all operations, when the run is over.
     pub(crate) fn check_histories(&self) -> Result<(), Violation> {
-        let linearizable = palisade_history::check(&self.history).map_err(|v| v.to_string());
+        let linearizable =
+            palisade_history::check(&self.observed.history).map_err(|v| v.to_string());
         named("clients' histories are linearizable", linearizable.map(drop))?;
-        let fit = palisade_history::check_timestamps(&self.timestamped).map_err(|v| v.to_string());
+        let fit = palisade_history::check_timestamps(&self.observed.timestamped)
+            .map_err(|v| v.to_string());
         named(FIT_TIMESTAMPS, fit.map(drop))?;
         named(Counter::NAME, self.counters.iter().try_for_each(Counter::check_additions))?;
         named(Watches::NAME, self.check_watches())
@@ -82,7 +84,7 @@ impl Clients {
     ) {
         let caller = &self.callers[at];
         let current = caller.current.as_ref().expect("there was an operation");
-        self.timestamped.push(TimestampedOperation {
+        self.observed.timestamped.push(TimestampedOperation {
             process: caller.process,
             start_ns: current.try_us * 1_000,
             // Events in the same microsecond count as concurrent.
@@ -188,10 +190,10 @@ impl Clients {
                 vec![(number(cell), saw(*version_ts, value.as_ref().map(unique)))]
             }
             (_, Outcome::Page { page, .. }) => {
-                let start = &self.starts[place];
+                let start = &self.settings.starts[place];
                 let read = |cell| (number(cell), saw_in(&page.rows, &cell_key(start, cell)));
                 let is_shown = |cell: &usize| covers(page, &cell_key(start, *cell), false);
-                (0..self.cells).filter(is_shown).map(read).collect()
+                (0..self.settings.cells).filter(is_shown).map(read).collect()
             }
             _ => return,
         };

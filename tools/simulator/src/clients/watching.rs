@@ -28,13 +28,13 @@ impl Clients {
     /// Continues the watch of a caller, or begins another one over some adjacent ranges.
     pub(super) fn draw_watch(&mut self, at: usize) -> Task {
         if self.callers[at].watcher.is_none() || self.random.u8(0..8) == 0 {
-            let first = self.random.usize(0..self.starts.len());
-            let end = (first + self.random.usize(1..=3)).min(self.starts.len());
-            let known_ts = self.timestamps.known_ts();
-            let after_ts = past_ts(&mut self.random, Some(known_ts), self.history_us);
+            let first = self.random.usize(0..self.settings.starts.len());
+            let end = (first + self.random.usize(1..=3)).min(self.settings.starts.len());
+            let known_ts = self.observed.timestamps.known_ts();
+            let after_ts = past_ts(&mut self.random, Some(known_ts), self.settings.history_us);
             let mut max_rows = self.random.u32(1..40);
             // Tiny pages end within a transaction.
-            if self.mix_random.u32(0..100) < self.mix.staged_percent {
+            if self.mix_random.u32(0..100) < self.settings.mix.staged_percent {
                 max_rows = self.mix_random.u32(1..=3);
             }
             let watcher = self.watcher(first..end, max_rows, after_ts.unwrap_or(known_ts));
@@ -45,7 +45,11 @@ impl Clients {
 
     /// Makes the first caller watch all ranges, without a pause.
     pub(crate) fn watch_steadily(&mut self) {
-        let watcher = self.watcher(0..self.starts.len(), MAX_PAGE_ROWS, self.timestamps.known_ts());
+        let watcher = self.watcher(
+            0..self.settings.starts.len(),
+            MAX_PAGE_ROWS,
+            self.observed.timestamps.known_ts(),
+        );
         self.callers[0].watcher = Some(Watcher { is_steady: true, ..watcher });
     }
 
@@ -60,8 +64,8 @@ impl Clients {
     }
 
     fn watcher(&self, places: Range<usize>, max_rows: u32, after_ts: Timestamp) -> Watcher {
-        let end = self.starts.get(places.end).map(|start| start.clone().into());
-        let span = ScanSpan::new(self.starts[places.start].clone().into(), end);
+        let end = self.settings.starts.get(places.end).map(|start| start.clone().into());
+        let span = ScanSpan::new(self.settings.starts[places.start].clone().into(), end);
         let state = WatchLoop::after(ScanSpan { max_rows, ..span }, after_ts);
         Watcher { state, places, is_steady: false }
     }
@@ -128,11 +132,12 @@ impl Clients {
                 }
                 // Only cells are deleted as spans.
                 DataChange::DeleteSpan(span) => {
-                    let cells = |place| (0..self.cells).map(move |cell| (place, cell));
+                    let cells = |place| (0..self.settings.cells).map(move |cell| (place, cell));
                     for (place, cell) in places.clone().flat_map(cells) {
                         let number = timestamps::cell_number(cell_at(place, cell));
                         let is_written = changes.iter().any(|it| (it.0, it.1) == (number, ts));
-                        if span.holds(&cell_key(&self.starts[place], cell)) && !is_written {
+                        if span.holds(&cell_key(&self.settings.starts[place], cell)) && !is_written
+                        {
                             changes.push((number, ts, None));
                         }
                     }
@@ -148,24 +153,25 @@ impl Clients {
 
     /// Returns the place of the range that holds the key with a number.
     fn place_of(&self, number: u32) -> usize {
-        let of_key = self.keys.get(number as usize).map(|(_, place)| *place);
+        let of_key = self.settings.keys.get(number as usize).map(|(_, place)| *place);
         of_key.unwrap_or_else(|| timestamps::place_of(number))
     }
 
     /// Returns the number of a key in histories, or `None` if it is in none.
     fn number_of(&self, key: &[u8]) -> Option<u32> {
-        if let Some(at) = self.keys.iter().position(|(known, _)| known == key) {
+        if let Some(at) = self.settings.keys.iter().position(|(known, _)| known == key) {
             return Some(timestamps::number(at));
         }
-        let place = self.starts.iter().rposition(|start| key.starts_with(start))?;
+        let place = self.settings.starts.iter().rposition(|start| key.starts_with(start))?;
         let second = [false, true].into_iter().find(|b| self.pair_key(place, *b) == key);
-        let cell = (0..self.cells).find(|cell| cell_key(&self.starts[place], *cell) == key);
+        let cell = (0..self.settings.cells)
+            .find(|cell| cell_key(&self.settings.starts[place], *cell) == key);
         let cell = cell.map(|cell| timestamps::cell_number(cell_at(place, cell)));
         second.map(|second| timestamps::pair_number(place, second)).or(cell)
     }
 
     /// Compares all watches with all operations.
     pub(super) fn check_watches(&self) -> Result<(), String> {
-        self.watches.check(&self.timestamped, |number| self.place_of(number))
+        self.watches.check(&self.observed.timestamped, |number| self.place_of(number))
     }
 }

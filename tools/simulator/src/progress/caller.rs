@@ -77,7 +77,7 @@ impl Caller {
     ) -> Vec<(Commit, Result<Outcome, RouterError>)> {
         while self.ended.len() < self.commits.len() && world.violation.is_none() {
             world.run_for(STEP_US);
-            for (connection, Response { outcome, .. }) in mem::take(&mut world.answers) {
+            for (connection, Response { outcome, .. }) in mem::take(&mut world.script.answers) {
                 if let Some((from, request_id)) = self.in_flight.remove(&connection) {
                     let response = Response { request_id, outcome };
                     self.input(world, RouterInput::Answer { from, response });

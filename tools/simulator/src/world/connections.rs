@@ -84,7 +84,7 @@ impl World {
         let until_us = self.clients.suspended_until_us(connection);
         let is_awake = until_us <= self.now_us;
         if !is_awake {
-            let later_us = until_us + self.schedule.u64(1..300);
+            let later_us = until_us + self.random.schedule.u64(1..300);
             self.schedule(later_us, event());
         }
         is_awake

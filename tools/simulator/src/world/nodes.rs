@@ -71,9 +71,9 @@ impl World {
     }
 
     fn end_process(&mut self, node: usize) {
-        self.nodes[node].crash(&mut self.disk_random);
+        self.nodes[node].crash(&mut self.random.disk);
         if self.parameters.keeps_time {
-            self.nodes[node].time.crash(self.now_us, &mut self.disk_random);
+            self.nodes[node].time.crash(self.now_us, &mut self.random.disk);
         }
         let id = self.nodes[node].id;
         self.invariants.after_crash(id);
@@ -89,7 +89,7 @@ impl World {
         if at.running {
             return;
         }
-        if self.have_met && self.schedule.u8(0..8) == 0 {
+        if self.have_met && self.random.schedule.u8(0..8) == 0 {
             self.start_misconfigured(node);
         }
         let at = &mut self.nodes[node];
@@ -125,7 +125,7 @@ impl World {
     /// logs must stay as they are.
     fn start_misconfigured(&mut self, node: usize) {
         let mut shape = self.parameters.shape();
-        match self.schedule.u8(0..3) {
+        match self.random.schedule.u8(0..3) {
             0 => shape.ranges_per_mode += 1,
             1 => shape.nodes.push(NodeId(99)),
             _ => shape.only = if shape.only.is_none() { Some(Mode::Raft) } else { None },

@@ -9,12 +9,12 @@ impl World {
     /// Crashes nodes after a record, counted from 0 over all logs from now on. That record is the
     /// last of its log, and is durable. The nodes start again a little later.
     pub fn crash_after_record(&mut self, record: usize, victims: Victims) {
-        self.record_crash = Some(RecordCrash { records_left: record, victims });
+        self.script.record_crash = Some(RecordCrash { records_left: record, victims });
     }
 
     /// Returns true if that crash is yet to happen.
     pub fn awaits_record_crash(&self) -> bool {
-        self.record_crash.is_some()
+        self.script.record_crash.is_some()
     }
 
     /// Counts the writes of a turn. Returns true if the node has crashed after one of them.
@@ -23,11 +23,11 @@ impl World {
         (node, slot): (usize, usize),
         appends: &[(RangeId, Append)],
     ) -> bool {
-        let Some(RecordCrash { records_left, victims }) = self.record_crash.take() else {
+        let Some(RecordCrash { records_left, victims }) = self.script.record_crash.take() else {
             return false;
         };
         if let Some(records_left) = records_left.checked_sub(appends.len()) {
-            self.record_crash = Some(RecordCrash { records_left, victims });
+            self.script.record_crash = Some(RecordCrash { records_left, victims });
             return false;
         }
         self.write(node, slot, appends[..=records_left].to_vec());

@@ -25,7 +25,7 @@ impl World {
 
     /// Delivers the recorded messages once more, at once, and stops recording.
     pub fn replay_messages(&mut self) {
-        for (from, to, message) in std::mem::take(&mut self.recorded) {
+        for (from, to, message) in std::mem::take(&mut self.script.recorded) {
             let message = Box::new(message);
             self.schedule(self.now_us + 1, Event::Peer { from, to, message });
         }
@@ -37,7 +37,7 @@ impl World {
     /// # Panics
     /// If no message is recorded.
     pub fn deliver_as_recorded(&mut self, body: PeerBody) {
-        let (from, to, last) = self.recorded.last().cloned().expect("a message is recorded");
+        let (from, to, last) = self.script.recorded.last().cloned().expect("a message is recorded");
         let message = Box::new(PeerMessage { body, ..last });
         self.schedule(self.now_us + 1, Event::Peer { from, to, message });
     }

@@ -46,9 +46,9 @@ impl World {
     /// Gives a node another drift and wall clock. A cluster that began on UTC needs a right one.
     pub(crate) fn disturb_time(&mut self, node: usize) {
         if self.parameters.keeps_time {
-            self.nodes[node].time.draw_drift(self.now_us, &mut self.clock_random);
+            self.nodes[node].time.draw_drift(self.now_us, &mut self.random.clock);
             if self.parameters.first_version > ClusterVersion::OLDEST {
-                self.nodes[node].time.draw_wall_error(&mut self.clock_random);
+                self.nodes[node].time.draw_wall_error(&mut self.random.clock);
             }
         }
     }
@@ -65,7 +65,7 @@ impl World {
         let at = &mut self.nodes[node];
         let config = TimeConfig {
             node: at.id,
-            nonce: self.clock_random.u64(..),
+            nonce: self.random.clock.u64(..),
             wanted: TimeKind::Cluster,
             began_on_utc: parameters.first_version == ClusterVersion::OLDEST
                 && at.id.0 < parameters.first_nodes(),

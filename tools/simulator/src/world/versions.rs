@@ -23,7 +23,7 @@ impl World {
         let mut installation = self.nodes[node].installation;
         if let Some(to) = installation.take_from(shard) {
             // Some writes take longer than an election or a restart.
-            let takes_us = self.disk_random.u64(1..100) << self.disk_random.u32(4..16);
+            let takes_us = self.random.disk.u64(1..100) << self.random.disk.u32(4..16);
             let life = self.nodes[node].life;
             self.schedule(self.now_us + takes_us, Event::Raised { node, life, to });
         }

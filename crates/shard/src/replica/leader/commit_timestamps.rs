@@ -52,7 +52,10 @@ impl CommitTimestamps {
             left_us => Timestamp::from_physical_us(turn.now.wall.latest_us + left_us),
         };
         let last_ts = self.last_ts.max(applied_ts).max(voted_ts);
-        turn.hlc.commit_ts(turn.now.wall, last_ts).map_err(|_| Rejection::ClockUncertain)
+        let commit_ts =
+            turn.hlc.commit_ts(turn.now.wall, last_ts).map_err(|_| Rejection::ClockUncertain)?;
+        debug_assert!(commit_ts > last_ts, "the timestamps of a leader went back");
+        Ok(commit_ts)
     }
 
     /// Returns the timestamp that later commits must exceed.

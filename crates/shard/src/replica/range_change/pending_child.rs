@@ -179,6 +179,7 @@ impl PendingChild {
             }
         }
         if applied.engine.advance_cloning(turn.disk, turn.work)? {
+            assert_eq!(member.group.last_index(), 0, "an entry precedes the clones");
             applied.engine.request(Request::Flush);
             // Index 0 stands for a replica without data.
             let entries =

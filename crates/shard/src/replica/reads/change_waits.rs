@@ -16,7 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_clock::Timestamp;
-use palisade_storage::{Engine, span_of};
+use palisade_storage::{Engine, Request, span_of};
 use palisade_wire::{MAX_HOLD_US, ScanRequest};
 
 use crate::turn::{RequestOrigin, Turn};
@@ -92,7 +92,7 @@ impl ChangeWaits {
     /// Adds a read whose span the engine follows.
     pub(crate) fn add(&mut self, wait: ChangeWait, engine: &mut Engine) {
         self.last_number += 1;
-        engine.add_waiter(&span_of(&wait.scan), self.last_number);
+        engine.request(Request::AddWaiter(&span_of(&wait.scan), self.last_number));
         self.due.insert((wait.due_ts, self.last_number));
         self.bytes += wait.bytes();
         self.waits.insert(self.last_number, wait);
@@ -117,7 +117,7 @@ impl ChangeWaits {
     ) -> Option<ChangeWait> {
         let &(_, number) = self.due.first().filter(|(due_ts, _)| *due_ts <= now_ts)?;
         let wait = self.remove(number)?;
-        engine.remove_waiter(&span_of(&wait.scan), number);
+        engine.request(Request::RemoveWaiter(&span_of(&wait.scan), number));
         Some(wait)
     }
 
