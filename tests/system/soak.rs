@@ -12,9 +12,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_chaos::{Event, EventKind, FaultClass, Nemesis, Random, Timeline};
+use palisade_chaos::{FaultClass, Random};
 use palisade_client::{Bytes, Change, Client, NodeId, RangeDescriptor};
-use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_cluster::{
+    Cluster, ClusterOptions,
+    nemesis::{Event, EventKind, Nemesis, Timeline},
+};
 use palisade_history::{Completion, check_appends};
 use palisade_load::Keys;
 
@@ -35,7 +38,7 @@ async fn disturb(cluster: &mut Cluster, client: &Client, keys: &Keys, seed: u64)
     let random = Random { seed: seed as u32, duration: ROUND, nodes: NODES, ranges, classes };
     let on_event = |event: &Event| assert_ne!(event.kind, EventKind::Crash, "seed {seed}: {event}");
     let (faults, timeline) = (random.faults(Duration::ZERO), Timeline::start(&on_event));
-    let nemesis = Nemesis::new(cluster, client, keys, Duration::from_secs(1), &timeline);
+    let nemesis = Nemesis::new(cluster, client, keys.halves(), Duration::from_secs(1), &timeline);
     nemesis.run(&faults).await.unwrap();
 }
 

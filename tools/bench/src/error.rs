@@ -21,9 +21,12 @@ pub enum TrialError {
     /// A request outside the load failed.
     #[error("a request outside the load has failed: {0}")]
     Client(#[from] ClientError),
-    /// The ranges could not be changed before or during the load.
+    /// The ranges could not be changed before the load.
     #[error("the ranges for the load were not changed: {0}")]
     Ranges(ClientError),
+    /// A split or a mode switch during the load has failed.
+    #[error("the ranges for the load were not changed: {0}")]
+    Fault(String),
     /// No range for the keys is in the mode, or the number of keys is 0.
     #[error(
         "the cluster has no range in mode {0} for the keys of the load: choose another --mode, or \

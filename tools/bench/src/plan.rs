@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::{
     repeats::{Repeats, label},
     results::{Phase, Run},
+    rounds::Rounds,
     trial::Trial,
 };
 
@@ -48,12 +49,11 @@ impl Plan {
     /// Returns the trial that follows the runs so far, or `None` at the end.
     pub fn next(&self, base: &Trial, runs: &[Run]) -> Option<Trial> {
         let (listed, repeats) = (self.listed(base), self.repeats as usize);
-        let ((clients, rate), round) = match runs.len() % repeats {
-            _ if runs.len() < listed.len() * repeats => {
-                (listed[runs.len() % listed.len()], runs.len() / listed.len())
-            }
-            0 => ((base.clients, Some(self.search(runs)?)), 0),
-            round => ((base.clients, runs.last()?.rate), round),
+        let turn = Rounds::exactly(listed.len(), self.repeats).nth(runs.len());
+        let ((clients, rate), round) = match (turn, runs.len() % repeats) {
+            (Some(turn), _) => (listed[turn.case], turn.round as usize),
+            (None, 0) => ((base.clients, Some(self.search(runs)?)), 0),
+            (None, round) => ((base.clients, runs.last()?.rate), round),
         };
         let name = format!("{}, run {} of {repeats}", label(clients, rate), round + 1);
         Some(Trial {

@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 
 use crate::{
     cpu_use::CpuUse,
-    disturbances,
     error::TrialError,
+    faults,
     key_layout::{KeyLayout, split_off},
     load::Load,
     machine::cores,
@@ -193,7 +193,7 @@ impl Testbed {
         // A status may wait for a lost node, so the other readings are closer to the measured time.
         let on = async |moment| match moment {
             Moment::MeasuringBegins => {
-                slow_syncs.set(disturbances::wait_for_slow_disk(trial, client).await);
+                slow_syncs.set(faults::wait_for_slow_disk(trial, client).await);
                 nodes.read().await;
                 on(moment).await;
                 cpu.read();
@@ -208,7 +208,7 @@ impl Testbed {
         let load = Load { client, connector: &connector, trial, keys, schedule, is_embedded };
         let disturb = async {
             begun.notified().await;
-            disturbances::cause(trial, client, keys, self.cluster.as_deref_mut(), &cpu).await
+            faults::inject(trial, client, keys, self.cluster.as_deref_mut(), &cpu).await
         };
         let (mut finished, (killed, split, switches)) = tokio::try_join!(load.run(on), disturb)?;
         cpu.report(&mut finished.run);

@@ -24,22 +24,18 @@
 
 mod error;
 mod experiment;
-mod nemesis;
 mod observer;
 mod output;
 mod random;
 mod report;
 mod run;
 mod shipped;
-mod timeline;
 mod verdict;
 
 pub use error::{ChaosError, InvalidExperiment};
-pub use experiment::{Experiment, TimedFault, parse_duration};
-pub use nemesis::{Injection, Nemesis};
+pub use experiment::Experiment;
 pub use random::{FaultClass, Random};
 pub use report::Report;
 pub use run::{RunOptions, run};
 pub use shipped::{SHIPPED, shipped};
-pub use timeline::{Event, EventKind, Timeline};
 pub use verdict::Verdict;

@@ -9,36 +9,12 @@ use futures_util::future::join_all;
 use palisade_client::{
     Client, ClientError, ClusterStatus, NodeId, PeerAddress, RangeId, Role, ShardId, ShardStatus,
 };
+use palisade_cluster::nemesis::{EventKind, STATUS_TIMEOUT, Timeline, leader, names, survey};
 use tokio::time::{sleep, timeout};
 
-use crate::{
-    experiment::ClusterSection,
-    timeline::{EventKind, Timeline, names},
-};
+use crate::experiment::ClusterSection;
 
 const INTERVAL: Duration = Duration::from_millis(200);
-
-/// How long a shard may take to report its status.
-const PATIENCE: Duration = Duration::from_millis(300);
-
-/// Returns the status of those of the shards that answer.
-pub(crate) async fn survey(client: &Client, shards: &[PeerAddress]) -> Vec<ShardStatus> {
-    let answers = join_all(shards.iter().map(|at| timeout(PATIENCE, client.shard_status(*at))));
-    answers.await.into_iter().flatten().flatten().collect()
-}
-
-/// Returns the leader or head with the highest term. One that was cut off may still claim the role.
-pub(crate) fn leader<'a>(
-    shards: impl IntoIterator<Item = &'a ShardStatus>,
-    range: RangeId,
-) -> Option<NodeId> {
-    let claims = shards.into_iter().filter_map(|shard| {
-        let replica = shard.ranges.iter().find(|replica| replica.range == range)?;
-        let leads = matches!(replica.role, Role::Leader | Role::Head | Role::Single);
-        leads.then_some((replica.term, shard.at.node))
-    });
-    claims.max().map(|(_, node)| node)
-}
 
 /// Records each change of a node's health, and of a range's mode, members or leader.
 pub(crate) async fn observe(
@@ -66,7 +42,7 @@ async fn look(client: &Client, cluster: &ClusterSection) -> BTreeMap<String, Str
     let all: Vec<_> = nodes.clone().flat_map(of_node).collect();
     // A shard may have an outdated map. The client keeps the newest parts of all that it fetches.
     let (shards, _) =
-        tokio::join!(survey(client, &all), timeout(PATIENCE, client.fetch_topology()));
+        tokio::join!(survey(client, &all), timeout(STATUS_TIMEOUT, client.fetch_topology()));
     let mut states: BTreeMap<_, _> =
         nodes.map(|it| (it.to_string(), health(&shards, it))).collect();
     for known in client.topology().await.iter().flat_map(|topology| topology.ranges.ranges()) {

@@ -4,12 +4,11 @@
 use std::time::Duration;
 
 use fastrand::Rng;
+use palisade_cluster::nemesis::{Fault, Node, Offset, Time, TimedFault};
 
 use crate::{
     error::InvalidExperiment,
-    experiment::{
-        ClusterSection, Definition, Expectations, Experiment, Fault, Node, Offset, Time, TimedFault,
-    },
+    experiment::{ClusterSection, Definition, Expectations, Experiment},
 };
 
 /// The time before the first fault of an experiment, and after its last one.

@@ -6,18 +6,19 @@ use std::{
 };
 
 use palisade_client::Client;
-use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
+use palisade_cluster::{
+    Cluster, ClusterOptions, LogConfig,
+    nemesis::{Event, EventKind, Fault, Injection, Nemesis, Timeline},
+};
 use palisade_history::{Completion, History, Operation, Transaction, write_history};
 use palisade_load::{Keys, LoadOptions, Stop, Workload, preload, read_back, run_until};
 
 use crate::{
     error::ChaosError,
-    experiment::{ClusterSection, Definition, Experiment, Fault},
-    nemesis::{Injection, Nemesis},
+    experiment::{ClusterSection, Definition, Experiment},
     observer::{observe, wait_until_repaired},
     output::Output,
     report::Report,
-    timeline::{Event, EventKind, Timeline},
     verdict::{HistoryCheck, Record, Sample},
 };
 
@@ -197,7 +198,8 @@ impl<'a> Run<'a> {
         timeline: &Timeline<'_>,
     ) -> Result<Disturbed, ChaosError> {
         let Definition { faults, duration, load, expect, .. } = self.definition;
-        let nemesis = Nemesis::new(cluster, &self.admin, &self.keys, load.timeout.0, timeline);
+        let nemesis =
+            Nemesis::new(cluster, &self.admin, self.keys.halves(), load.timeout.0, timeline);
         let injections = nemesis.run(faults).await?;
         let last = faults.iter().map(|timed| timed.until.unwrap_or(timed.at).0).max();
         let stopping = async {

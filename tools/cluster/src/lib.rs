@@ -6,7 +6,7 @@
 //! however this process ends.
 //!
 //! [`Network`] injects faults into the links between nodes, and [`FaultyMachine`] into the clocks
-//! and the disk of one.
+//! and the disk of one. [`nemesis`] injects these and others by a schedule.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives real processes")]
 
 mod certificates;
@@ -15,6 +15,7 @@ mod cpu;
 mod error;
 mod floor;
 mod machine;
+pub mod nemesis;
 mod network;
 mod options;
 mod ports;

@@ -1,13 +1,10 @@
 //! Runs the rounds of a comparison.
 
-use std::{
-    slice,
-    time::{Duration, Instant},
-};
+use std::{slice, time::Duration};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use palisade_bench::{
-    Finished, OutputError, StolenTime, check_histories, machine, write_history_file,
+    Finished, OutputError, Rounds, StolenTime, check_histories, machine, write_history_file,
 };
 
 use crate::{
@@ -68,13 +65,8 @@ impl<'a> Runner<'a> {
     }
 
     async fn run_rounds(&mut self) -> Result<(), CompareError> {
-        let (start, mut number) = (Instant::now(), 0);
-        let mut last_round = Duration::ZERO;
-        while has_next_round(self.options, number, start.elapsed() + last_round) {
-            number += 1;
-            let round_start = Instant::now();
-            self.run_round(&Round { options: self.options, number }).await?;
-            last_round = round_start.elapsed();
+        for turn in rounds(self.options) {
+            self.run_round(&Round { options: self.options, number: turn.round + 1 }).await?;
         }
         Ok(())
     }
@@ -116,12 +108,12 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// Decides by the time alone. Running until a verdict appears would produce false ones.
-fn has_next_round(options: &CompareOptions, done: u32, would_end_after: Duration) -> bool {
+/// A round runs as a whole, so it is the only case.
+fn rounds(options: &CompareOptions) -> Rounds {
     let budget = if options.full { FULL_BUDGET } else { DEFAULT_BUDGET };
     match options.repeats {
-        Some(repeats) => done < repeats,
-        None => done < MIN_ROUNDS || (done < MAX_ROUNDS && would_end_after <= budget),
+        Some(repeats) => Rounds::exactly(1, repeats),
+        None => Rounds::within(1, MIN_ROUNDS..=MAX_ROUNDS, budget),
     }
 }
 
@@ -163,7 +155,8 @@ mod tests {
         let rounds = |repeats, round_s| {
             let options = CompareOptions { repeats, full: false, ..sample::options() };
             let round = Duration::from_secs(round_s);
-            (0..).find(|done| !has_next_round(&options, *done, round * (done + 1))).unwrap()
+            let mut rounds = rounds(&options);
+            (0..).find(|done| rounds.next_after(round * *done).is_none()).unwrap()
         };
         assert_eq!([1, 22, 100].map(|round_s| rounds(None, round_s)), [10, 5, 3]);
         assert_eq!([1, 20].map(|repeats| rounds(Some(repeats), 22)), [1, 20]);

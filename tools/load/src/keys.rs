@@ -125,6 +125,13 @@ impl Keys {
         self.ranges.iter().flat_map(|prefix| holders(map, prefix)).map(|it| it.range).collect()
     }
 
+    /// Returns the first key in each half of each range.
+    pub fn halves(&self) -> Vec<[Bytes; 2]> {
+        let ranges = u32::try_from(self.ranges.len()).expect("ranges are few");
+        let half = self.count() / ranges / 2 * ranges;
+        (0..ranges).map(|first| [self.key(first), self.key(first + half)]).collect()
+    }
+
     /// Returns another key, chosen at random, which lies in another range if there are several.
     /// Returns `key` itself only if there is no other.
     pub(crate) fn partner(&self, key: u32, random: &mut SmallRng) -> u32 {

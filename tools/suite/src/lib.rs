@@ -18,7 +18,6 @@ mod files;
 mod recording;
 mod report;
 mod results;
-mod rounds;
 mod source;
 mod suite;
 mod tables;

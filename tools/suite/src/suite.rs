@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use palisade_bench::Rounds;
 use tokio::time::timeout;
 
 use crate::{
@@ -14,7 +15,6 @@ use crate::{
     error::SuiteError,
     recording::Recording,
     results::{Cell, Group, Results},
-    rounds::Rounds,
 };
 
 /// The rounds for which the length of a run is chosen. Fewer give wide intervals.
@@ -96,15 +96,17 @@ impl Suite {
         recording: &mut Recording,
         progress: impl Fn(&str),
     ) -> Result<(), SuiteError> {
-        let (start, mut rounds) = (Instant::now(), Rounds::new(self.cases.len(), self.limit));
-        while let Some(turn) = rounds.next(start.elapsed()) {
+        let (start, mut rounds) =
+            (Instant::now(), Rounds::within(self.cases.len(), 0..=u32::MAX, self.limit));
+        while let Some(turn) = rounds.next() {
             let mut arguments = self.cases[turn.case].arguments(self.run_s);
             arguments.push(format!("--seed={}", turn.round + 1));
-            let begin = Instant::now();
             let process = BenchProcess::start(program, &arguments, data_dir)?;
             let run = timeout(RUN_TIMEOUT, process.finish()).await;
             let run = run.unwrap_or_else(|_| Err(format!("killed after {RUN_TIMEOUT:?}")));
-            rounds.ended(turn, begin.elapsed(), run.is_err());
+            if run.is_err() {
+                rounds.fail(turn);
+            }
             let line = recording.add(turn.case, turn.round, run)?;
             progress(&format!("[{} of {}] {line}", clock(start.elapsed()), clock(self.limit)));
         }

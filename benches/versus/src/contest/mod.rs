@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use palisade_bench::Trial;
+use palisade_bench::{Rounds, Trial, Turn};
 use palisade_load::Workload;
 use palisade_suite::{Cell, Group, Recording, Results, TextTable};
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -61,22 +61,20 @@ impl<S: System> Contest<'_, S> {
 
     async fn measure(self, dir: &Path, recording: &mut Recording) -> anyhow::Result<()> {
         let mut subjects: Vec<_> = self.systems.into_iter().map(Subject::new).collect();
-        let (systems, mut seed) = (subjects.len(), 0);
+        let (systems, rounds) = (subjects.len(), self.options.rounds);
         for (row, case) in self.cases.iter().flatten().enumerate() {
-            for round in 0..self.options.rounds {
-                seed += 1;
+            for Turn { round, case: column } in Rounds::exactly(systems, rounds).alternating() {
+                let seed = row as u64 * u64::from(rounds) + u64::from(round) + 1;
                 let trial = Trial { seed, ..case.clone() };
-                for column in order(systems, round) {
-                    let subject = &mut subjects[column];
-                    if subject.system().lacks(&trial).is_some() {
-                        continue;
-                    }
-                    let run = subject.measure(dir, &trial).await.map_err(|it| format!("{it:#}"));
-                    if let Some(settings) = subject.settings.take() {
-                        recording.describe(subject.system().name(), settings);
-                    }
-                    eprintln!("{}", recording.add(row * systems + column, round, run)?);
+                let subject = &mut subjects[column];
+                if subject.system().lacks(&trial).is_some() {
+                    continue;
                 }
+                let run = subject.measure(dir, &trial).await.map_err(|it| format!("{it:#}"));
+                if let Some(settings) = subject.settings.take() {
+                    recording.describe(subject.system().name(), settings);
+                }
+                eprintln!("{}", recording.add(row * systems + column, round, run)?);
             }
         }
         Ok(recording.finish()?)
@@ -112,12 +110,6 @@ impl<S: System> Contest<'_, S> {
             ..Cell::default()
         })
     }
-}
-
-/// Returns the systems in the order of a round. Odd rounds are reversed, so that the background
-/// work of one system does not always fall on the same other.
-pub(crate) fn order(systems: usize, round: u32) -> impl Iterator<Item = usize> {
-    (0..systems).map(move |at| if round.is_multiple_of(2) { at } else { systems - 1 - at })
 }
 
 /// Returns the commit of the checkout from which this program was built.

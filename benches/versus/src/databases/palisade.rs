@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures_lite::future::block_on;
 use futures_util::future::try_join_all;
 use palisade::{
-    BlockingClient, BlockingTransaction, ClientError, Commit, Compression,
-    EncryptionKey, StorageOptions,
+    BlockingClient, BlockingTransaction, ClientError, Commit, Compression, EncryptionKey,
+    StorageOptions,
 };
 
 use super::database::{Change, Database, Pair, key, touch};

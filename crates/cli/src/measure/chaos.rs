@@ -8,9 +8,8 @@ use std::{
 };
 
 use clap::{Args, Subcommand, ValueEnum};
-use palisade_chaos::{
-    Event, Experiment, FaultClass, Random, RunOptions, SHIPPED, parse_duration, shipped,
-};
+use palisade_chaos::{Experiment, FaultClass, Random, RunOptions, SHIPPED, shipped};
+use palisade_cluster::nemesis::{Event, parse_duration};
 use serde_json::json;
 
 use crate::{

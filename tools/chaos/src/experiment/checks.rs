@@ -3,13 +3,9 @@
 use std::{fmt::Display, ops::RangeInclusive};
 
 use palisade_client::MAX_VALUE_BYTES;
+use palisade_cluster::nemesis::{Fault, Node, Time, TimedFault};
 
-use super::{
-    fault::{Fault, TimedFault},
-    node::Node,
-    sections::{ClusterSection, Definition},
-    time::Time,
-};
+use super::sections::{ClusterSection, Definition};
 
 /// The time at each end of a run that has no faults, and shows the steady state.
 const MARGIN: Time = Time::from_ms(1_000);

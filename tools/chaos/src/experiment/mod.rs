@@ -1,19 +1,11 @@
 //! An experiment as data. `docs/testing/chaos.md` describes each key.
 
 mod checks;
-mod fault;
-mod node;
 mod sections;
 #[cfg(test)]
 mod tests;
-mod time;
 
-pub(crate) use fault::Fault;
-pub use fault::TimedFault;
-pub(crate) use node::Node;
 pub(crate) use sections::{ClusterSection, Definition, Expectations, SteadyState};
-pub use time::parse_duration;
-pub(crate) use time::{Offset, Time};
 
 use crate::error::InvalidExperiment;
 

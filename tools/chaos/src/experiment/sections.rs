@@ -1,9 +1,10 @@
 //! The sections of an experiment's file, and their defaults.
 
-use palisade_cluster::ModeConfig;
+use palisade_cluster::{
+    ModeConfig,
+    nemesis::{Time, TimedFault},
+};
 use serde::{Deserialize, Serialize};
-
-use super::{fault::TimedFault, time::Time};
 
 /// The whole file. The checks refuse the empty defaults, with better messages than the parser's.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

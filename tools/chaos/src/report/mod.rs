@@ -5,13 +5,12 @@ mod page;
 
 use std::{fmt, iter};
 
+use palisade_cluster::nemesis::{Event, EventKind, Injection, names};
 use palisade_report::format;
 use serde::Serialize;
 
 use crate::{
     experiment::{Definition, Experiment},
-    nemesis::Injection,
-    timeline::{Event, EventKind, names},
     verdict::{Figures, HistoryCheck, Record, Verdict},
 };
 

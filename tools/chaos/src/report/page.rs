@@ -1,11 +1,10 @@
 //! The texts and tables of a report's page.
 
+use palisade_cluster::nemesis::{Event, Injection, names};
 use palisade_report::{Page, Table, format};
 
 use crate::{
     experiment::{Definition, Experiment},
-    nemesis::Injection,
-    timeline::{Event, names},
     verdict::{Degradation, Figures, Verdict},
 };
 

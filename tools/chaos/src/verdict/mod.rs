@@ -7,15 +7,12 @@ mod samples;
 mod tests;
 
 use disruptions::{Period, WINDOW_S, by_range, disruptions, join};
+use palisade_cluster::nemesis::{Event, EventKind, Injection, names};
 pub(crate) use safety::HistoryCheck;
 pub(crate) use samples::{Figures, Sample};
 use serde::Serialize;
 
-use crate::{
-    experiment::Definition,
-    nemesis::Injection,
-    timeline::{Event, EventKind, names},
-};
+use crate::experiment::Definition;
 
 /// How long a disruption must have lasted at a rollback to count as waiting for it. An earlier
 /// rollback leaves the cluster no time to recover by itself.

@@ -21,7 +21,7 @@ use std::{
 
 use anyhow::Context;
 use clap::{Args, value_parser};
-use palisade_bench::{KeyLayout, Trial};
+use palisade_bench::{KeyLayout, Rounds, Trial};
 use tokio::task::LocalSet;
 
 use self::{
@@ -30,7 +30,7 @@ use self::{
     timing::{Timing, settle},
 };
 use super::{PROGRAM, etcd::Etcd, palisade::Palisade};
-use crate::contest::{check_patterns, interruption, is_chosen, order};
+use crate::contest::{check_patterns, interruption, is_chosen};
 
 const CASES: [(&str, Case); 7] = [
     ("puts beside 10,000 idle watches", Case::PutsBesideWatches),
@@ -111,9 +111,10 @@ impl Case {
             _ => (arguments.rounds, arguments.millis),
         };
         let timing = Timing::new(Duration::from_millis(millis.into()));
+        let mut turns = Rounds::exactly(2, rounds).alternating();
         for round in 0..rounds {
             let mut figures = [Vec::new(), Vec::new()];
-            for system in order(2, round) {
+            for system in turns.by_ref().take(2).map(|turn| turn.case) {
                 settle(|| palisade.cpu_us() + etcd.cpu_us()).await;
                 figures[system] = match system {
                     0 => self.run(&palisade, timing, round).await.context("Palisade")?,

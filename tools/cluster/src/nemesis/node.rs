@@ -6,7 +6,8 @@ use toml::Value;
 /// A node by its number, or by its role in a range at the time of the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Value", into = "Value")]
-pub(crate) enum Node {
+pub enum Node {
+    /// The node with this number.
     Number(u16),
     /// The leader or the head.
     LeaderOf(u16),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use crate::{experiment::Fault, timeline::names};
+use super::{fault::Fault, timeline::names};
 
 /// A fault, and the nodes or links on which it acts.
 pub(super) struct Target<'a> {

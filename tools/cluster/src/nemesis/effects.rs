@@ -6,10 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_cluster::{Cluster, ClusterError, FaultHits, LinkShape, Signal};
-
-use super::target::Target;
-use crate::{experiment::Fault, timeline::Timeline};
+use super::{fault::Fault, target::Target, timeline::Timeline};
+use crate::{Cluster, ClusterError, FaultHits, LinkShape, Signal};
 
 /// How long a restart waits for the end of a node that was stopped, before it kills the node.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -69,11 +67,18 @@ pub(super) struct Effects<'a> {
     timeline: &'a Timeline<'a>,
     /// The state into which each process was last brought.
     processes: Vec<Process>,
+    /// Until a fault concerns more than a process, links and machines keep their own settings.
+    sets_environment: bool,
 }
 
 impl<'a> Effects<'a> {
     pub(super) fn new(cluster: &'a mut Cluster, timeline: &'a Timeline<'a>) -> Self {
-        Self { processes: vec![Process::Running; cluster.nodes().into()], cluster, timeline }
+        Self {
+            processes: vec![Process::Running; cluster.nodes().into()],
+            cluster,
+            timeline,
+            sets_environment: false,
+        }
     }
 
     pub(super) fn cluster(&self) -> &Cluster {
@@ -87,10 +92,15 @@ impl<'a> Effects<'a> {
     ) -> Result<(), ClusterError> {
         let (nodes, network) = (self.cluster.nodes(), self.cluster.network());
         assert!(network.is_some() || active.clone().all(|it| it.links.is_empty()), "no proxies");
+        self.sets_environment |= active.clone().any(|it| {
+            !matches!(it.fault, Fault::Kill { .. } | Fault::Stop { .. } | Fault::Suspend { .. })
+        });
         for node in 0..nodes {
             let on_node = active.clone().filter(|target| target.nodes.contains(&node));
             let state = on_node.fold(NodeState::default(), NodeState::with);
-            if let Some(network) = &network {
+            if self.sets_environment
+                && let Some(network) = &network
+            {
                 network.set_bandwidth(node, state.bytes_per_s);
                 for to in 0..nodes {
                     let on_link = active.clone().filter(|it| it.links.contains(&(node, to)));
@@ -98,7 +108,9 @@ impl<'a> Effects<'a> {
                     network.change_link(node, to, |link| *link = shape);
                 }
             }
-            if let Some(machine) = self.cluster.machine(node) {
+            if self.sets_environment
+                && let Some(machine) = self.cluster.machine(node)
+            {
                 machine.set_sync_delay(state.sync_delay);
                 machine.set_disk_full(state.is_disk_full);
                 machine.set_clock_offset_us(state.clock_offset_us);
@@ -165,10 +177,9 @@ pub(super) fn hits(cluster: &Cluster, target: &Target<'_>) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use palisade_cluster::ClusterOptions;
-
     use super::*;
-    use crate::timeline::EventKind;
+    use crate::ClusterOptions;
+    use crate::nemesis::EventKind;
 
     #[tokio::test]
     async fn restart_reports_a_node_whose_stop_has_failed() {

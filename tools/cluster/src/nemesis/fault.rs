@@ -1,4 +1,4 @@
-//! The faults of an experiment.
+//! Faults as data.
 
 use std::ops::Not;
 
@@ -12,20 +12,23 @@ use super::{
 /// A fault with the times of its injection and of its rollback.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TimedFault {
-    pub(crate) at: Time,
-    /// In a valid experiment, it is set if and only if the fault [lasts](Fault::lasts).
-    pub(crate) until: Option<Time>,
+    /// The time of the injection.
+    pub at: Time,
+    /// The time of the rollback, of a fault that [lasts](Fault::lasts). With `None`, it stays.
+    pub until: Option<Time>,
     /// True if the hypothesis can hold although this fault had no effect.
     #[serde(default, skip_serializing_if = "Not::not")]
-    pub(crate) optional: bool,
+    pub optional: bool,
+    /// What happens.
     #[serde(flatten)]
-    pub(crate) fault: Fault,
+    pub fault: Fault,
 }
 
 /// A `range` is the number that a range had at the start. After a split, it means the lower half.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
-pub(crate) enum Fault {
+#[expect(missing_docs, reason = "`docs/testing/chaos.md` describes each key")]
+pub enum Fault {
     Kill { nodes: Vec<Node> },
     Stop { nodes: Vec<Node> },
     Suspend { nodes: Vec<Node> },
@@ -46,10 +49,11 @@ pub(crate) enum Fault {
 }
 
 /// The nodes at one end of links. `None` means all.
-pub(crate) type Side = Option<Vec<Node>>;
+pub type Side = Option<Vec<Node>>;
 
 /// The links on which a fault acts.
-pub(crate) enum Links<'a> {
+#[expect(missing_docs, reason = "`docs/testing/chaos.md` describes each key")]
+pub enum Links<'a> {
     /// Those between nodes that share no group. The nodes that no group names form another group.
     Across(&'a [Vec<Node>]),
     Between {
@@ -62,7 +66,7 @@ pub(crate) enum Links<'a> {
 impl Links<'_> {
     /// Returns the links among `count` nodes, as pairs of sender and receiver. `is` returns whether
     /// a name means the node with a number.
-    pub(crate) fn pairs(&self, count: u16, is: impl Fn(Node, u16) -> bool) -> Vec<(u16, u16)> {
+    pub fn pairs(&self, count: u16, is: impl Fn(Node, u16) -> bool) -> Vec<(u16, u16)> {
         let has = |group: &[Node], node| group.iter().any(|name| is(*name, node));
         let is_on = |side: &Side, node| side.as_ref().is_none_or(|group| has(group, node));
         let is_selected = |one, other| match *self {
@@ -82,7 +86,7 @@ impl Links<'_> {
 
 impl Fault {
     /// Returns the nodes, if the fault acts on whole nodes.
-    pub(crate) fn nodes(&self) -> Option<&[Node]> {
+    pub fn nodes(&self) -> Option<&[Node]> {
         match self {
             Self::Kill { nodes }
             | Self::Stop { nodes }
@@ -97,7 +101,7 @@ impl Fault {
     }
 
     /// Returns the links, if the fault acts on links.
-    pub(crate) fn links(&self) -> Option<Links<'_>> {
+    pub fn links(&self) -> Option<Links<'_>> {
         match self {
             Self::Partition { groups } => Some(Links::Across(groups)),
             Self::Cut { from, to, one_way }
@@ -110,7 +114,7 @@ impl Fault {
     }
 
     /// Returns the range, if the fault changes one.
-    pub(crate) fn range(&self) -> Option<u16> {
+    pub fn range(&self) -> Option<u16> {
         match *self {
             Self::Move { range, .. }
             | Self::Transfer { range }
@@ -122,12 +126,12 @@ impl Fault {
     }
 
     /// Returns true if the fault lasts until its rollback. The change of a range has none.
-    pub(crate) fn lasts(&self) -> bool {
+    pub fn lasts(&self) -> bool {
         self.range().is_none()
     }
 
     /// Returns each mention of a node.
-    pub(crate) fn named_nodes(&self) -> Vec<Node> {
+    pub fn named_nodes(&self) -> Vec<Node> {
         match (self, self.links()) {
             (Self::Move { from, to, .. }, _) => from.iter().chain(to).copied().collect(),
             (_, Some(Links::Across(groups))) => groups.concat(),
@@ -139,7 +143,7 @@ impl Fault {
     }
 
     /// Describes the fault, given the text for its nodes, links or range.
-    pub(crate) fn describe(&self, target: &str) -> String {
+    pub fn describe(&self, target: &str) -> String {
         match self {
             Self::Kill { .. } => format!("kill {target}"),
             Self::Stop { .. } => format!("stop {target}"),

@@ -1,6 +1,7 @@
 //! The calls of an administrator: finds the nodes that have a role, and requests changes of ranges.
 //!
-//! A request returns once the cluster has accepted it, so that the next fault can interrupt it.
+//! By default, a request returns once the cluster has accepted it, so that the next fault can
+//! interrupt it.
 
 use std::{
     collections::BTreeSet,
@@ -9,30 +10,45 @@ use std::{
 };
 
 use palisade_client::{Bytes, Client, Mode, NodeId, PeerAddress, RangeId};
-use palisade_load::Keys;
 use palisade_map::{Change, Goal, RangeDescriptor, RangeMap};
 
-use super::target::Target;
-use crate::{
-    experiment::{Fault, Node},
-    observer::{leader, survey},
+use super::{
+    fault::Fault,
+    node::Node,
+    status::{leader, survey},
+    target::Target,
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// The resolution with which the end of a mode switch is timed.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 type Attempt<T> = Result<T, Box<dyn Error>>;
 
 /// Its errors say why a fault had no effect.
-pub(super) struct Admin<'a> {
+pub(super) struct Admin {
     client: Client,
-    keys: &'a Keys,
+    halves: Vec<[Bytes; 2]>,
     nodes: u16,
     patience: Duration,
+    pub(super) awaits_changes: bool,
 }
 
-impl<'a> Admin<'a> {
-    pub(super) fn new(client: &Client, keys: &'a Keys, nodes: u16, patience: Duration) -> Self {
-        Self { client: client.with_timeout(patience), keys, nodes, patience }
+impl Admin {
+    pub(super) fn new(
+        client: &Client,
+        halves: Vec<[Bytes; 2]>,
+        nodes: u16,
+        patience: Duration,
+    ) -> Self {
+        Self {
+            client: client.with_timeout(patience),
+            halves,
+            nodes,
+            patience,
+            awaits_changes: false,
+        }
     }
 
     pub(super) async fn resolve<'f>(&self, fault: &'f Fault) -> Result<Target<'f>, String> {
@@ -59,7 +75,7 @@ impl<'a> Admin<'a> {
             let is_on = |node: &u16| topology.ranges.find(key).is_on(NodeId(*node));
             target.nodes.iter().any(is_on) || target.links.iter().any(|(a, b)| is_on(a) && is_on(b))
         };
-        let all = (1..).take(self.keys.ranges());
+        let all = (1..).take(self.halves.len());
         let touched = all.filter(|range| self.halves(*range).iter().any(is_touched));
         touched.chain(target.fault.range()).collect()
     }
@@ -75,12 +91,13 @@ impl<'a> Admin<'a> {
             }
             Fault::Move { range, from, to } => self.move_replica(range, from, to).await,
             Fault::Transfer { range } => self.transfer(range).await,
+            Fault::Split { range } if self.awaits_changes => {
+                let split = self.client.split_range(self.halves(range)[1].clone()).await;
+                split.map(drop).map_err(|error| error.to_string())
+            }
             Fault::Split { range } => self.begin(Goal::Split(self.halves(range)[1].clone())).await,
             Fault::Merge { range } => self.begin(Goal::Merge(self.halves(range)[1].clone())).await,
-            Fault::SwitchMode { range } => {
-                let known = self.retry(async || self.descriptor(range).await).await?;
-                self.begin(Goal::Mode(known.bounds(), known.mode.other())).await
-            }
+            Fault::SwitchMode { range } => self.switch_mode(range).await,
             _ => Ok(()),
         }
     }
@@ -130,6 +147,16 @@ impl<'a> Admin<'a> {
         .await
     }
 
+    async fn switch_mode(&self, range: u16) -> Result<(), String> {
+        let look = async || self.retry(async || self.descriptor(range).await).await;
+        let known = look().await?;
+        self.begin(Goal::Mode(known.bounds(), known.mode.other())).await?;
+        while self.awaits_changes && look().await?.mode == known.mode {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
     async fn transfer(&self, range: u16) -> Result<(), String> {
         let node = self.find(Node::FollowerOf(range)).await?;
         let known = self.retry(async || self.descriptor(range).await).await?;
@@ -159,10 +186,8 @@ impl<'a> Admin<'a> {
         .await
     }
 
-    /// Returns the first key of the load in each half of a range.
-    fn halves(&self, range: u16) -> [Bytes; 2] {
-        let (first, ranges) = (u32::from(range - 1), self.keys.ranges() as u32);
-        [first, first + self.keys.count() / ranges / 2 * ranges].map(|key| self.keys.key(key))
+    fn halves(&self, range: u16) -> &[Bytes; 2] {
+        &self.halves[usize::from(range - 1)]
     }
 
     async fn descriptor(&self, range: u16) -> Attempt<RangeDescriptor> {

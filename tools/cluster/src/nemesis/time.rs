@@ -34,14 +34,16 @@ fn text_of(value: &Value) -> Result<&str, String> {
 /// A length of time, or the time since the load began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "Value", into = "String")]
-pub(crate) struct Time(pub(crate) Duration);
+pub struct Time(pub Duration);
 
 impl Time {
-    pub(crate) const fn from_ms(ms: u64) -> Self {
+    /// Returns a number of milliseconds.
+    pub const fn from_ms(ms: u64) -> Self {
         Self(Duration::from_millis(ms))
     }
 
-    pub(crate) fn seconds(self) -> f64 {
+    /// Returns the length in seconds.
+    pub fn seconds(self) -> f64 {
         self.0.as_secs_f64()
     }
 }
@@ -69,8 +71,9 @@ impl fmt::Display for Time {
 /// A length of time with a sign, such as `-1h`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Value", into = "String")]
-pub(crate) struct Offset {
-    pub(crate) us: i64,
+pub struct Offset {
+    /// The length in microseconds.
+    pub us: i64,
 }
 
 impl TryFrom<Value> for Offset {

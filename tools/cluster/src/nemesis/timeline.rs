@@ -6,8 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_cluster::Cluster;
 use serde::Serialize;
+
+use crate::Cluster;
 
 /// One line of a timeline.
 #[derive(Clone, Debug, Serialize)]
@@ -61,34 +62,38 @@ impl<'a> Timeline<'a> {
         Self { start: Instant::now(), events: RefCell::default(), on_event }
     }
 
-    pub(crate) fn now_s(&self) -> f64 {
+    /// Returns the seconds since the start.
+    pub fn now_s(&self) -> f64 {
         self.start.elapsed().as_secs_f64()
     }
 
-    pub(crate) async fn sleep_until(&self, at: Duration) {
+    /// Waits until a time after the start.
+    pub async fn sleep_until(&self, at: Duration) {
         tokio::time::sleep_until((self.start + at).into()).await;
     }
 
-    pub(crate) fn record(&self, kind: EventKind, text: String) {
+    /// Adds an event at the present time.
+    pub fn record(&self, kind: EventKind, text: String) {
         let event = Event { at_s: self.now_s(), kind, text };
         (self.on_event)(&event);
         self.events.borrow_mut().push(event);
     }
 
     /// Records how a node has failed, with the last lines of its log.
-    pub(crate) fn record_crash(&self, cluster: &Cluster, node: u16, how: &str) {
+    pub fn record_crash(&self, cluster: &Cluster, node: u16, how: &str) {
         let log = cluster.last_words(node);
         let lines: Vec<_> = log.lines().collect();
         let last = lines[lines.len().saturating_sub(3)..].join(" ");
         self.record(EventKind::Crash, format!("n{node} {how}: {last}"));
     }
 
-    pub(crate) fn into_events(self) -> Vec<Event> {
+    /// Returns the events in their order.
+    pub fn into_events(self) -> Vec<Event> {
         self.events.into_inner()
     }
 }
 
 /// Lists nodes or ranges as the program spells them: `n0, n2`.
-pub(crate) fn names(prefix: char, numbers: impl IntoIterator<Item = impl fmt::Display>) -> String {
+pub fn names(prefix: char, numbers: impl IntoIterator<Item = impl fmt::Display>) -> String {
     numbers.into_iter().map(|it| format!("{prefix}{it}")).collect::<Vec<_>>().join(", ")
 }

@@ -5,24 +5,32 @@
 
 mod admin;
 mod effects;
+mod fault;
+mod node;
+mod status;
 mod target;
+mod time;
+mod timeline;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
+use palisade_client::{Bytes, Client};
+use serde::Serialize;
+
+use crate::{Cluster, ClusterError};
 use admin::Admin;
 use effects::{Effects, hits};
-use palisade_client::Client;
-use palisade_cluster::{Cluster, ClusterError};
-use palisade_load::Keys;
-use serde::Serialize;
 use target::Target;
 
-use crate::{
-    experiment::{Fault, TimedFault},
-    timeline::{EventKind, Timeline},
+pub use self::{
+    fault::{Fault, Links, Side, TimedFault},
+    node::Node,
+    status::{STATUS_TIMEOUT, leader, survey},
+    time::{Offset, Time, parse_duration},
+    timeline::{Event, EventKind, Timeline, names},
 };
 
 /// What became of one fault.
@@ -32,7 +40,8 @@ pub struct Injection {
     pub description: String,
     /// When it began, in seconds on the timeline.
     pub at_s: f64,
-    /// When it was rolled back; `None` for the change of a range.
+    /// When it was rolled back; `None` for the change of a range, unless its end was
+    /// [awaited](Nemesis::awaiting_changes).
     pub until_s: Option<f64>,
     /// The ranges that it changed, or that had a replica on one of its nodes, or at both ends of
     /// one of its links.
@@ -50,24 +59,33 @@ pub struct Injection {
 /// Carries out a schedule of faults on one cluster.
 pub struct Nemesis<'a> {
     effects: Effects<'a>,
-    admin: Admin<'a>,
+    admin: Admin,
     timeline: &'a Timeline<'a>,
     /// The faults that await their rollback, by their index in the schedule.
     active: BTreeMap<usize, Target<'a>>,
 }
 
 impl<'a> Nemesis<'a> {
-    /// Returns the nemesis of a cluster whose nodes all run. `keys` has at least two keys in each
-    /// range. The search for a leader and the change of a range are tried for `patience`.
+    /// Returns the nemesis of a cluster whose nodes all run. `halves` has a key of each half of the
+    /// ranges 1, 2 and so on. A split is at the second. The search for a leader and the change of a
+    /// range are tried for `patience`.
     pub fn new(
         cluster: &'a mut Cluster,
         client: &Client,
-        keys: &'a Keys,
+        halves: Vec<[Bytes; 2]>,
         patience: Duration,
         timeline: &'a Timeline<'a>,
     ) -> Self {
-        let admin = Admin::new(client, keys, cluster.nodes(), patience);
+        let admin = Admin::new(client, halves, cluster.nodes(), patience);
         Self { effects: Effects::new(cluster, timeline), admin, timeline, active: BTreeMap::new() }
+    }
+
+    /// Makes each split and mode switch complete before the next fault begins, so that its duration
+    /// is known. The schedule is not shifted then.
+    #[must_use]
+    pub fn awaiting_changes(mut self) -> Self {
+        self.admin.awaits_changes = true;
+        self
     }
 
     /// Returns what became of each fault, after the last rollback. A fault that begins late
@@ -93,7 +111,9 @@ impl<'a> Nemesis<'a> {
             self.timeline.sleep_until(at.0 + shift).await;
             if begins {
                 injections[index] = self.inject(index, &faults[index]).await?;
-                shift = Duration::from_secs_f64(injections[index].at_s).saturating_sub(at.0);
+                if !self.admin.awaits_changes {
+                    shift = Duration::from_secs_f64(injections[index].at_s).saturating_sub(at.0);
+                }
             } else if let Some(target) = self.active.remove(&index) {
                 self.roll_back(&target, &mut injections[index]).await?;
             }
@@ -129,6 +149,8 @@ impl<'a> Nemesis<'a> {
                 injection.hits = hits(self.effects.cluster(), &target);
                 self.active.insert(index, target);
                 self.effects.apply(self.active.values()).await?;
+            } else if self.admin.awaits_changes {
+                injection.until_s = Some(self.timeline.now_s());
             }
         }
         if let Some(miss) = &injection.miss {
