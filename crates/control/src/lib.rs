@@ -1,5 +1,7 @@
 //! The control plane: decides how the range map changes.
 //!
+//! Invariant: the same reports, maps and times give the same proposals.
+//!
 //! The replicas report what they miss and what is done, and [`Repairs`] decides what to change.
 //! [`Balance`] chooses other nodes for replicas, and the [`Planner`] splits, merges and moves
 //! ranges by their load. [`Recovery`] continues a cluster that has lost its majority.

@@ -1,5 +1,7 @@
 //! A workload derived from TPC-C, revision 5.11. Its results are no audited TPC results.
 //!
+//! A seed gives every database the same rows and inputs. No key lies outside of the prefix.
+//!
 //! [`spec`] has the rules, for any database. [`Dataset`] and [`PalisadeTpcc`] apply them to typed
 //! tables. `docs/testing/tpcc.md` lists the deviations from the specification.
 //!
