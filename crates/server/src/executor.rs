@@ -17,7 +17,7 @@ use palisade_map::{Endpoint, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
 use palisade_shard::{
     ConnectionId, Damage, Input, Notices, PeerBody, PeerMessage, RangeEnvelope, RefusalCause,
-    RejectionStorm, Runtime, SLOW_US, ShardEffects, SlowRequest, WrongSize,
+    RejectionStorm, Runtime, ShardEffects,
 };
 use palisade_sync::Sender;
 use palisade_wal::{Log, SyncPlan};

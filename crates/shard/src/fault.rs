@@ -151,7 +151,7 @@ pub enum TestFault {
     /// Messages between ranges are bundled before the cluster has that version.
     EarlyBundles,
     /// A pending child receives the writes of a batch with one timestamp.
-    MergeFedBatches,
+    MergeStreamedBatches,
     /// A commit without locks takes effect after its deadline.
     LateUnlockedCommits,
     /// A commit without locks that has missed its deadline is called aborted without an entry.

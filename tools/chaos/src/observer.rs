@@ -5,9 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::join_all;
 use palisade_client::{
-    Client, ClientError, ClusterStatus, NodeId, PeerAddress, RangeId, Role, ShardId, ShardStatus,
+    Client, ClientError, ClusterStatus, NodeId, PeerAddress, ShardId, ShardStatus,
 };
 use palisade_cluster::nemesis::{EventKind, STATUS_TIMEOUT, Timeline, leader, names, survey};
 use tokio::time::{sleep, timeout};

@@ -91,7 +91,7 @@ pub(crate) struct Clients {
     random: fastrand::Rng,
     clients: Vec<Client>,
     callers: Vec<Caller>,
-    open: Open,
+    traffic: Traffic,
     settings: Settings,
     next_value: u64,
     next_process: u32,
@@ -107,11 +107,11 @@ pub(crate) struct Clients {
     released: Vec<(usize, Locks)>,
     /// Draws all that depends on `mix`.
     mix_random: fastrand::Rng,
-    /// The last read of that cell with a lease, and its answer.
+    /// The last read of a cell with a lease, and its answer.
     lease: Option<(Seen, Outcome)>,
     /// A timestamp at which a caller has read.
     read_at: Option<Timestamp>,
-    /// When the next of them is due.
+    /// When the next read without a turn is due.
     immediate_read_due_us: u64,
     /// Commits that were answered. They are sent again at random, and must have no further effect.
     old: Vec<Sent>,
@@ -132,7 +132,7 @@ struct Observed {
 
 /// The connections and the calls of all clients.
 #[derive(Debug, Default)]
-struct Open {
+struct Traffic {
     /// The open connections: the client, and the shard.
     connections: BTreeMap<ConnectionId, (usize, PeerAddress)>,
     connections_opened: u64,
@@ -242,7 +242,7 @@ impl Clients {
         Self {
             callers: (0..parameters.callers).map(caller).collect(),
             clients,
-            open: Open { connections_opened: REPEATS.0, ..Open::default() },
+            traffic: Traffic { connections_opened: REPEATS.0, ..Traffic::default() },
             random,
             settings: Settings {
                 starts: keyed.iter().map(|descriptor| descriptor.start.clone()).collect(),
@@ -317,8 +317,8 @@ impl Clients {
             }
         }
         for (client, locks) in std::mem::take(&mut self.released) {
-            let id = CallId(FIRST_RELEASE + self.open.calls_started);
-            self.open.calls_started += 1;
+            let id = CallId(FIRST_RELEASE + self.traffic.calls_started);
+            self.traffic.calls_started += 1;
             let deadline_us = self.clients[client].now_us(now_us) + self.settings.timeout_us;
             let (call, timeout_us) = (Call::Rollback(locks), self.settings.timeout_us);
             let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
@@ -521,13 +521,13 @@ impl Clients {
             }
         };
         self.callers[at].due_us = u64::MAX;
-        self.open.calls_started += 1;
-        let (client, id) = (self.callers[at].client, CallId(self.open.calls_started));
+        self.traffic.calls_started += 1;
+        let (client, id) = (self.callers[at].client, CallId(self.traffic.calls_started));
         let timeout_us = self.settings.timeout_us;
         let deadline_us = self.clients[client].now_us(now_us) + timeout_us;
         let chunking = self.draw_chunking(&call);
         self.clients[client].set_chunking(chunking);
-        self.open.calls.insert(id, (at, deadline_us));
+        self.traffic.calls.insert(id, (at, deadline_us));
         let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
         self.step(client, start, now_us, out)
     }
@@ -546,14 +546,14 @@ impl Clients {
                 // All connections are open from the start.
                 RouterEffect::Connect(_) => {}
                 RouterEffect::Reconnect(at) => {
-                    self.open.closing.extend(self.clients[client].connections.get(&at));
+                    self.traffic.closing.extend(self.clients[client].connections.get(&at));
                 }
                 RouterEffect::Complete { id, .. } if id.0 >= FIRST_RELEASE => {}
                 RouterEffect::Complete { id, result } if id.0 >= FIRST_DIRECT => {
-                    self.open.direct_results.insert(id, result);
+                    self.traffic.direct_results.insert(id, result);
                 }
                 RouterEffect::Complete { id, result } => {
-                    let Some((at, _)) = self.open.calls.remove(&id) else {
+                    let Some((at, _)) = self.traffic.calls.remove(&id) else {
                         let detail = format!("{id:?} completes again: {result:?}");
                         return named(CALLS_COMPLETE, Err(detail));
                     };
@@ -609,7 +609,7 @@ impl Clients {
             return Ok(());
         }
         // An answer on a connection that is broken is lost.
-        let Some((client, from)) = self.open.connections.get(&connection).copied() else {
+        let Some((client, from)) = self.traffic.connections.get(&connection).copied() else {
             return Ok(());
         };
         let has_failed = matches!(response.outcome, Outcome::PartsFailed { .. });
@@ -695,7 +695,7 @@ impl Clients {
             client.now_us(now_us) > deadline_us + MAX_LATE_US
                 && client.suspended_until_us() + MAX_LATE_US < now_us
         };
-        let overdue = self.open.calls.iter().find(|(_, call)| is_overdue(**call));
+        let overdue = self.traffic.calls.iter().find(|(_, call)| is_overdue(**call));
         named(CALLS_COMPLETE, overdue.map_or(Ok(()), |(id, _)| Err(format!("{id:?} is overdue"))))
     }
 

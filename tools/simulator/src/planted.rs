@@ -413,8 +413,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("pending-child-misses-write", "", 0, |p| {
         plans(p, TestFault::PendingChildMissesWrite, &[])
     }),
-    fault("merge-fed-batches", "", 1, |p| {
-        plans(p, TestFault::MergeFedBatches, &[]);
+    fault("merge-streamed-batches", "", 1, |p| {
+        plans(p, TestFault::MergeStreamedBatches, &[]);
         (p.transaction_percent, p.read_percent, p.callers, p.think_us) = (0, 20, 16, 1_000);
     }),
     fault("succeed-without-outcomes", "", 0, |p| {

@@ -24,7 +24,7 @@ pub(crate) fn release_memory(replicas: &mut Replicas, throttle: &Throttle, turn:
         return;
     }
     let released_bytes = |replica: &Replica| match has_many_changes {
-        true => replica.counted_memory.unflushed_bytes,
+        true => replica.counted.memory.unflushed_bytes,
         false => replica.releasable_entries_bytes(turn.now.monotonic_us),
     };
     let released = replicas.iter().map(|(range, replica)| (released_bytes(replica), range));

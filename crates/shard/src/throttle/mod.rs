@@ -162,7 +162,7 @@ impl Throttle {
         // Outcomes would never go away while commits wait for that.
         let shares = log_shares(replicas, disk);
         let rest = shares.map(|(range, share)| {
-            replicas[range].counted_bytes.saturating_sub(share.outcome_bytes)
+            replicas[range].counted.state_bytes.saturating_sub(share.outcome_bytes)
         });
         if room.has_room_for(StateSize::of(rest)) { Growth::Accepted } else { Growth::Later }
     }

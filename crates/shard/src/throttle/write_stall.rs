@@ -84,7 +84,7 @@ impl Throttle {
         now: Now,
     ) {
         // A checkpoint without changed rows frees none, and such ones may follow without end.
-        if replicas.taking_checkpoint().is_some_and(|it| it.counted_memory.unflushed_bytes > 0) {
+        if replicas.taking_checkpoint().is_some_and(|it| it.counted.memory.unflushed_bytes > 0) {
             self.evictable_us = now.monotonic_us.saturating_add(recent_us);
         }
         let exceeded_bytes = self.memory.for_write_stall().exceeded_bytes();

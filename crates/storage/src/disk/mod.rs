@@ -90,8 +90,7 @@ pub struct Disk {
     /// SSTables written since the start.
     writes: u64,
     file: TableProgress,
-    /// The most slots that were requested at once, since [`Disk::take_demand`].
-    demand: u32,
+    demand: Demand,
     /// True if some engine keeps a history.
     has_history: bool,
     /// True if something waits until all writes are durable.
@@ -115,7 +114,8 @@ struct Demand {
     needed: u32,
     /// The same by the last request, also of an earlier turn.
     last_needed: u32,
-    peak: Demand,
+    /// The most slots that were requested at once, since [`Disk::take_demand`].
+    peak: u32,
     /// See [`Disk::keep_free`].
     kept_free: u32,
     /// Slots that the file should keep, if this turn has given up the others.

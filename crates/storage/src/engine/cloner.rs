@@ -97,11 +97,12 @@ impl Cloner {
         part: ClonePart,
         disk: &mut Disk,
     ) -> Result<bool, CloneError> {
-        let cloning = self.cloning.as_mut().ok_or(CloneError::NotInProgress)?;
-        match part {
-            ClonePart::Part(part) => return cloning.add(source, part, disk),
-            ClonePart::End => cloning.end(source),
-            ClonePart::Wait => {}
+        match (&mut self.cloning, part) {
+            (Some(cloning), ClonePart::Part(part)) => return cloning.add(source, part, disk),
+            (None, ClonePart::Part(_)) => return Err(CloneError::NotInProgress),
+            (Some(cloning), ClonePart::End) => cloning.end(source),
+            // A parent repeats the end.
+            (None, ClonePart::End) | (_, ClonePart::Wait) => {}
         }
         Ok(true)
     }

@@ -6,8 +6,6 @@ use bytes::Bytes;
 use palisade_base::Work;
 
 use super::{retention::Retention, store::Store};
-#[cfg(doc)]
-use crate::Engine;
 use crate::{
     disk::{Disk, TableReadId, Ticket},
     fault::StorageFault,
@@ -23,16 +21,17 @@ use crate::{
 pub enum Started<T> {
     /// It has ended without a disk read.
     Done(Result<T, Damaged>),
-    /// [`Engine::complete_read`] returns this ticket once, with the result.
+    /// [`Engine::complete_read`](crate::Engine::complete_read) returns this ticket once, with the
+    /// result.
     Pending(Ticket),
 }
 
 /// What a finished disk read has brought about.
 #[derive(Debug)]
 pub enum Completion {
-    /// An [`Engine::load`] has ended.
+    /// An [`Engine::load`](crate::Engine::load) has ended.
     Rows(Ticket, Result<LoadedRows, Damaged>),
-    /// An [`Engine::read_history`] has ended.
+    /// An [`Engine::read_history`](crate::Engine::read_history) has ended.
     History(Ticket, Result<Answer, Damaged>),
     /// A flush needs a damaged row. The owner must [stop
     /// compaction](crate::RepairStep::StopCompacting).

@@ -1,3 +1,5 @@
+use palisade_cluster::nemesis::Node;
+
 use super::*;
 
 const KILL: &str = "kind = 'kill'\nnodes = [0]";

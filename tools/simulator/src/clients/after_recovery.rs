@@ -21,9 +21,9 @@ impl Clients {
     pub(crate) fn begin_new_histories(&mut self, parameters: &Parameters, ranges: &RangeMap) {
         let mut old = mem::replace(self, Self::new(parameters, ranges));
         mem::swap(&mut self.clients, &mut old.clients);
-        mem::swap(&mut self.open.connections, &mut old.connections);
-        (self.open.connections_opened, self.open.calls_started) =
-            (old.connections_opened, old.calls_started);
+        mem::swap(&mut self.traffic.connections, &mut old.traffic.connections);
+        (self.traffic.connections_opened, self.traffic.calls_started) =
+            (old.traffic.connections_opened, old.traffic.calls_started);
         for (caller, earlier) in self.callers.iter_mut().zip(&old.callers) {
             caller.owners = earlier.owners;
         }

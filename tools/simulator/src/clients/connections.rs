@@ -15,9 +15,9 @@ impl Clients {
         (client, to): (usize, PeerAddress),
         out: &mut Vec<ClientSend>,
     ) -> Result<ConnectionId, Violation> {
-        self.open.connections_opened += 1;
-        let connection = ConnectionId(self.open.connections_opened);
-        self.open.connections.insert(connection, (client, to));
+        self.traffic.connections_opened += 1;
+        let connection = ConnectionId(self.traffic.connections_opened);
+        self.traffic.connections.insert(connection, (client, to));
         self.clients[client].connections.insert(to, connection);
         self.step(
             client,
@@ -35,7 +35,9 @@ impl Clients {
         connection: ConnectionId,
         out: &mut Vec<ClientSend>,
     ) -> Result<Option<(usize, PeerAddress)>, Violation> {
-        let Some((client, to)) = self.open.connections.remove(&connection) else { return Ok(None) };
+        let Some((client, to)) = self.traffic.connections.remove(&connection) else {
+            return Ok(None);
+        };
         self.clients[client].connections.remove(&to);
         self.step(client, RouterInput::Disconnected(to), now_us, out)?;
         Ok(Some((client, to)))
@@ -43,18 +45,18 @@ impl Clients {
 
     /// Returns the connections that the clients closed since the last call.
     pub(crate) fn take_closing(&mut self) -> Vec<ConnectionId> {
-        std::mem::take(&mut self.open.closing)
+        std::mem::take(&mut self.traffic.closing)
     }
 
     /// Returns the open connections to a node.
     pub(crate) fn connections_to(&self, node: NodeId) -> Vec<ConnectionId> {
-        let to_node = self.open.connections.iter().filter(|(_, (_, to))| to.node == node);
+        let to_node = self.traffic.connections.iter().filter(|(_, (_, to))| to.node == node);
         to_node.map(|(connection, _)| *connection).collect()
     }
 
     /// Returns until when the client of a connection is suspended, with its clock.
     pub(crate) fn suspended_until_us(&self, connection: ConnectionId) -> u64 {
-        let client = self.open.connections.get(&connection).map(|(client, _)| *client);
+        let client = self.traffic.connections.get(&connection).map(|(client, _)| *client);
         client.map_or(0, |client| self.clients[client].suspended_until_us())
     }
 

@@ -14,8 +14,8 @@ impl Clients {
         now_us: u64,
         out: &mut Vec<ClientSend>,
     ) -> Result<CallId, Violation> {
-        self.open.calls_started += 1;
-        let id = CallId(FIRST_DIRECT + self.open.calls_started);
+        self.traffic.calls_started += 1;
+        let id = CallId(FIRST_DIRECT + self.traffic.calls_started);
         let deadline_us = self.clients[client].now_us(now_us) + timeout_us;
         self.clients[client].strays = false;
         self.clients[client].set_chunking(Chunking::default());
@@ -25,6 +25,6 @@ impl Clients {
 
     /// Returns the result of such a call, once it has ended.
     pub(crate) fn take_direct(&mut self, id: CallId) -> Option<Result<Outcome, RouterError>> {
-        self.open.direct_results.remove(&id)
+        self.traffic.direct_results.remove(&id)
     }
 }

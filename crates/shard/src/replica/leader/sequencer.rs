@@ -221,7 +221,7 @@ impl Sequencer<'_> {
 
     /// Refuses a large transaction shortly before the range retires. It would delay that.
     pub(super) fn check_not_retiring(&self) -> Result<(), Rejection> {
-        if self.plan_role.is_seeded() { Err(Rejection::NotServing { hint: None }) } else { Ok(()) }
+        if self.plan_role.is_cloned() { Err(Rejection::NotServing { hint: None }) } else { Ok(()) }
     }
 
     /// Takes the allowance for a chunk of a large transaction, or requests a checkpoint for it.

@@ -91,7 +91,7 @@ struct Ending {
 impl Parent {
     pub(super) fn begin(plan: &Plan, member: &mut Member<'_>, now: Now) -> Self {
         let children = plan.children.iter();
-        let mut catch_up = Self {
+        let mut parent = Self {
             plan: plan.id(),
             is_merge: plan.parents.len() > 1,
             targets: children.map(|it| Target::new((it.range, it.shard), it.bounds())).collect(),
@@ -106,7 +106,7 @@ impl Parent {
         if let Err(failure) = parent.request_clones(member, now.wall.last_passed()) {
             parent.fail(failure, &mut member.applied.engine);
         }
-        catch_up
+        parent
     }
 
     /// Requests the flush of the clones, unless the plan is bound to fail. Its seal would then

@@ -15,8 +15,6 @@ use super::{
     retention::Retention,
     store::{Health, Store},
 };
-#[cfg(doc)]
-use crate::Engine;
 use crate::{
     clone::CloneError,
     compaction::{Flush, FlushBacklog, Flushed, Progress, RowsPlan, Slice, Stop},
@@ -35,7 +33,8 @@ use crate::{
 /// What the owner of an engine needs of a flush.
 #[derive(Clone, Copy, Debug)]
 pub struct FlushOptions {
-    /// True if even few rows should go to SSTables, for an [`Engine::export`].
+    /// True if even few rows should go to SSTables, for an
+    /// [`Engine::export`](crate::Engine::export).
     pub prefers_tables: bool,
     /// Limit of [`record_bytes`](crate::Sizes::record_bytes) for a flush that leaves rows in its
     /// record. `None` if the log has no room at all for that.
@@ -65,7 +64,8 @@ pub struct FlushRecord {
     pub items: Vec<SharedItem>,
     /// The rows that follow the items. They are in memory.
     pub rows: RowReader,
-    /// True if there are no such rows. The items then describe all data of an [`Engine::export`].
+    /// True if there are no such rows. The items then describe all data of an
+    /// [`Engine::export`](crate::Engine::export).
     pub is_in_tables: bool,
     /// Bytes of the history's items.
     pub history_bytes: u64,
@@ -153,7 +153,8 @@ impl Flusher {
         flush.is_some_and(|it| it.rows.is_some() || it.writes_history() || it.chunks.is_writing())
     }
 
-    /// Returns true if [`Engine::advance_flush`] has something to do, and waits for no read.
+    /// Returns true if [`Engine::advance_flush`](crate::Engine::advance_flush) has something to do,
+    /// and waits for no read.
     #[inline]
     pub(super) fn can_flush(&self) -> bool {
         let rows = self.current.as_ref().and_then(|it| it.rows.as_ref());
