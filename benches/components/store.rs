@@ -6,8 +6,8 @@ use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_storage::{
-    Compression, Disk, Engine, EngineConfig, FlushOptions, FlushStep, LoadedRows, Miss, StoredData,
-    TableFormat, TableProgress, TableRead, Tick, Ticket, Ticks,
+    Compression, Disk, Engine, EngineConfig, FetchedRows, FlushOptions, FlushStep, Miss,
+    StoredData, TableFormat, TableProgress, TableRead, Tick, Ticket, Ticks,
 };
 use palisade_wire::{RangeId, ScanRequest, Span};
 
@@ -119,17 +119,17 @@ impl Store {
 
     /// Reads a page, and returns the number of its rows. They do not enter the memtable.
     pub(crate) fn scan(&self, begin: Bytes, max_rows: u32) -> usize {
-        let (range, mut loaded) = (RangeId(1), LoadedRows::default());
+        let (range, mut fetched) = (RangeId(1), FetchedRows::default());
         let scan =
             ScanRequest { range, begin, end: None, max_rows, backward: false, after_ts: None };
         loop {
-            let span = match self.engine.scan(&scan, None, &loaded, &mut unlimited()) {
+            let span = match self.engine.scan(&scan, None, &fetched, &mut unlimited()) {
                 Ok(page) => return page.rows.len(),
                 Err(Miss::Rows { wanted, .. }) => self.engine.cold_span(wanted),
                 Err(Miss::Collected) => unreachable!("the scan reads the newest versions"),
             };
             let read = |slot, part| self.read(slot, part);
-            span.carry_out(read, &mut loaded).expect("nothing is damaged");
+            span.carry_out(read, &mut fetched).expect("nothing is damaged");
         }
     }
 

@@ -12,7 +12,7 @@ use std::{
 use palisade_client::{Client, ClientError, ClientState, Command, InProcess};
 use palisade_clock::Timestamp;
 use palisade_router::{Call, ScanSpan};
-use palisade_shard::{KEPT_READS, LoadedRows, ReadNow};
+use palisade_shard::{FetchedRows, KEPT_READS, ReadNow};
 use palisade_sync::{Alarm, GroupCommit, Submission, group_commit::Machine as _};
 use palisade_wire::{Outcome, ReadKind, ShardId};
 
@@ -150,7 +150,7 @@ impl Database {
 
 impl SharedShard {
     /// Keeps some of the rows in memory that callers have read from tables.
-    fn keep(&self, first: FirstKey<'_>, rows: &LoadedRows) {
+    fn keep(&self, first: FirstKey<'_>, rows: &FetchedRows) {
         let has_room = || self.machine.read(|machine| Some(machine.shard()?.has_memory_left()));
         if fastrand::u64(..KEPT_READS) == 0 && rows.are_few() || has_room() == Some(true) {
             // If others use the shard, the rows are read again when they are needed.
@@ -182,7 +182,7 @@ impl InProcess for Shards {
 
     fn page(&self, span: &ScanSpan, kind: ReadKind, may_block: bool) -> Option<Outcome> {
         let first = FirstKey::of_scan(span);
-        let (shard, mut rows) = (self.of_key(first), LoadedRows::default());
+        let (shard, mut rows) = (self.of_key(first), FetchedRows::default());
         for _ in 0..MAX_LOADS {
             match shard.machine.read(|machine| machine.shard()?.page(span, kind, &rows))? {
                 ReadNow::Done(page) => {

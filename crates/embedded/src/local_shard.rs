@@ -8,7 +8,7 @@ use palisade_clock::{Now, Timestamp};
 use palisade_map::{MapUpdate, Topology};
 use palisade_router::{CallId, Router, RouterEffect, RouterInput, ScanSpan};
 use palisade_shard::{
-    ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Runtime, ShardEffects,
+    ColdRow, ColdSpan, ConnectionId, FetchedRows, Inbox, Input, ReadNow, Runtime, ShardEffects,
     ShardLog, ShardTables, StopError, TICK_US, TableReadId,
 };
 use palisade_txn::Batchable;
@@ -263,7 +263,7 @@ impl LocalShard {
     }
 
     /// Keeps rows in memory that a caller has read from tables.
-    pub(crate) fn keep(&mut self, first: FirstKey<'_>, rows: &LoadedRows) {
+    pub(crate) fn keep(&mut self, first: FirstKey<'_>, rows: &FetchedRows) {
         // A child ignores the rows of its parent: they are of another manifest.
         let range = self.range_of(first);
         self.runtime.shard_mut().keep(range, rows);
@@ -275,7 +275,7 @@ impl LocalShard {
         &self,
         span: &ScanSpan,
         kind: ReadKind,
-        rows: &LoadedRows,
+        rows: &FetchedRows,
     ) -> Option<ReadNow<ColdSpan>> {
         if span.after_ts.is_some() {
             return None;

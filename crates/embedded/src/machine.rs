@@ -7,7 +7,7 @@ use std::{
 };
 
 use palisade_client::{Cause, ClientError, Command};
-use palisade_shard::LoadedRows;
+use palisade_shard::FetchedRows;
 use palisade_sync::{Alarm, group_commit::Machine};
 use palisade_wal::{BlockingSync, SyncPlan, WalError};
 use palisade_wire::{ClusterVersion, Outcome};
@@ -133,7 +133,7 @@ impl EmbeddedMachine {
     }
 
     /// Keeps rows in memory that a caller has read from tables.
-    pub(crate) fn keep(&mut self, first: FirstKey<'_>, rows: &LoadedRows) {
+    pub(crate) fn keep(&mut self, first: FirstKey<'_>, rows: &FetchedRows) {
         if let Some(shard) = self.shard.as_mut().filter(|_| self.ended.is_none()) {
             shard.keep(first, rows);
         }

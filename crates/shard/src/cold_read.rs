@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_storage::{ColdKey, FoundValue, LoadedRows};
+use palisade_storage::{ColdKey, FetchedRows, FoundValue};
 use palisade_wire::{Basis, Outcome};
 
 use crate::state::RowsAt;
@@ -33,7 +33,7 @@ impl ColdRow {
     pub fn carry_out(
         self,
         read: impl FnMut(u32, Range<u32>) -> Option<Bytes>,
-    ) -> Option<(Outcome, LoadedRows)> {
+    ) -> Option<(Outcome, FetchedRows)> {
         let (found, rows) = self.key.carry_out(read)?;
         Some((value_now(found, self.basis, self.read_ts)?, rows))
     }

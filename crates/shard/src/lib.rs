@@ -58,7 +58,7 @@ pub use inspection::{StoredRange, stored_ranges};
 pub use metrics::{RejectionStorm, SLOW_US, SlowRequest};
 pub use palisade_control::Thresholds;
 pub use palisade_storage::{
-    ColdSpan, Compression, INLINE_BYTES, KEPT_READS, LoadedRows, ReadTable, ShardTables,
+    ColdSpan, Compression, FetchedRows, INLINE_BYTES, KEPT_READS, ReadTable, ShardTables,
     StorageFault, StoredTable, TABLE_BYTES, TableFormat, TableProgress, TableRead, TableReadId,
     TableWrite,
 };

@@ -15,7 +15,7 @@ use palisade_clock::Timestamp;
 use palisade_map::MapUpdate;
 use palisade_replication::{Append, Departure};
 use palisade_storage::{
-    Discarded, Disk, Evicted, LoadedRows, Request, SlotKind, TableProgress, Ticks,
+    Discarded, Disk, Evicted, FetchedRows, Request, SlotKind, TableProgress, Ticks,
 };
 use palisade_wire::{PeerAddress, RangeId, Role};
 use smallvec::SmallVec;
@@ -465,7 +465,7 @@ impl Replicas {
 
     /// Adds rows that were read from SSTables to the memtable of a range. Returns false if the
     /// range has no replica here.
-    pub(crate) fn keep(&mut self, range: RangeId, rows: &LoadedRows) -> bool {
+    pub(crate) fn keep(&mut self, range: RangeId, rows: &FetchedRows) -> bool {
         let Some(replica) = self.replicas.get_mut(range) else { return false };
         // A filter answers most reads of an absent key, so that is not worth the memory.
         if !rows.is_absent_key() {

@@ -6,7 +6,7 @@
 //! ```text
 //! write ──▶ memtable ── flush ──▶ SSTables ◀── manifest ──▶ record, which the owner logs
 //!              ▲  ╰──▶ history ──▶   │  ▲
-//! read  ───────┴─────── load ◀───────╯  ╰── compaction
+//! read  ───────┴─────── fetch ◀───────╯  ╰── compaction
 //! ```
 //!
 //! Invariants:
@@ -54,7 +54,7 @@ pub use memtable::{
     WrittenChanges, merged_spans, span_bytes,
 };
 pub use read::{
-    Answer, ColdKey, ColdSpan, FoundValue, KEPT_READS, LoadedRows, Miss, ReadTable, RowReader,
+    Answer, ColdKey, ColdSpan, FetchedRows, FoundValue, KEPT_READS, Miss, ReadTable, RowReader,
     SalvagedSpan, Wanted, span_of,
 };
 pub use record::{

@@ -70,18 +70,18 @@ pub(crate) async fn inject(
         let (planned_s, until_s) = (timed.at.seconds(), until_s.unwrap_or(at_s));
         match timed.fault {
             Fault::Split { .. } => {
-                split = Some(Split { at_s: planned_s, duration_s: until_s - at_s })
+                split = Some(Split { at_s: planned_s, duration_s: until_s - at_s });
             }
             Fault::SwitchMode { range: 1 } => switches.push(Switch { at_s, until_s }),
             Fault::SwitchMode { .. } => {
-                switches.last_mut().expect("range 1 is first").until_s = until_s
+                switches.last_mut().expect("range 1 is first").until_s = until_s;
             }
             _ => {
                 kill = trial.outage.map(|it| Kill {
                     node: it.node.into(),
                     at_s: planned_s,
                     suspended: it.suspends,
-                })
+                });
             }
         }
     }

@@ -411,7 +411,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("switch-without-prepared", "", 6, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("pending-child-misses-write", "", 0, |p| {
-        plans(p, TestFault::PendingChildMissesWrite, &[])
+        plans(p, TestFault::PendingChildMissesWrite, &[]);
     }),
     fault("merge-streamed-batches", "", 1, |p| {
         plans(p, TestFault::MergeStreamedBatches, &[]);

@@ -17,9 +17,15 @@ use palisade_client::{Bytes, Cause};
 /// # Examples
 ///
 /// ```
-/// use palisade::{Bytes, Value};
+/// use palisade::{Bytes, StableName, Value};
 ///
 /// struct Point(u8, u8);
+///
+/// impl StableName for Point {
+///     fn stable_name() -> String {
+///         "Point".into()
+///     }
+/// }
 ///
 /// impl Value for Point {
 ///     fn to_bytes(&self) -> Bytes {

@@ -1,6 +1,6 @@
 //! Evicts rows that are in SSTables from the memtables, to keep their memory in bounds.
 
-use palisade_storage::{Disk, LoadedRows};
+use palisade_storage::{Disk, FetchedRows};
 use palisade_wire::RangeId;
 
 use crate::{replicas::Replicas, room::thresholds::MemoryLimits};
@@ -48,7 +48,7 @@ impl Eviction {
     pub(super) fn keep(
         &mut self,
         range: RangeId,
-        rows: &LoadedRows,
+        rows: &FetchedRows,
         replicas: &mut Replicas,
         disk: &Disk,
     ) {

@@ -10,7 +10,7 @@ pub(crate) mod space;
 mod sstable_writes;
 
 use palisade_clock::Now;
-use palisade_storage::{Disk, LoadedRows};
+use palisade_storage::{Disk, FetchedRows};
 use palisade_wire::RangeId;
 
 use crate::{
@@ -123,7 +123,7 @@ impl Maintenance {
     pub(crate) fn keep(
         &mut self,
         range: RangeId,
-        rows: &LoadedRows,
+        rows: &FetchedRows,
         replicas: &mut Replicas,
         disk: &Disk,
     ) {

@@ -6,13 +6,13 @@
 use std::{collections::VecDeque, mem};
 
 use palisade_replication::{Append, Entry};
-use palisade_storage::{Damaged, LoadedRows, Wanted};
+use palisade_storage::{Damaged, FetchedRows, Wanted};
 use palisade_txn::{Command, Commands};
 use palisade_wire::TxnId;
 
 use super::{
     damage::Repair,
-    loading::{Loads, Waiter},
+    fetching::{Fetches, Waiter},
     member::Member,
 };
 use crate::{group::Group, turn::Turn};
@@ -23,7 +23,7 @@ const ENTRIES_AHEAD: usize = 64;
 /// A chunk is read so many steps before its own, which is about two rounds of replication.
 const CHUNKS_AHEAD: u16 = 16;
 
-/// The committed entries that wait to be applied, and the rows that were loaded for them.
+/// The committed entries that wait to be applied, and the rows that were fetched for them.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     committed: VecDeque<Entry>,
@@ -31,11 +31,11 @@ pub(super) struct Backlog {
     commands: usize,
     /// Bytes of the entries in the log that are not applied, committed or not, at most.
     unapplied_bytes: u64,
-    /// The rows that were loaded for the next entry. They may leave the memory before the last one
+    /// The rows that were fetched for the next entry. They may leave the memory before the last one
     /// is there.
-    next_rows: LoadedRows,
-    /// How many of the last loads for it have failed.
-    failed_loads: usize,
+    next_rows: FetchedRows,
+    /// How many of the last fetches for it have failed.
+    failed_fetches: usize,
     /// Index of the last entry whose rows were requested.
     requested_index: u64,
     /// True if the next entry installs a chunk, and waits for a checkpoint.
@@ -123,11 +123,11 @@ impl Backlog {
         self.unapplied_bytes = self.unapplied_bytes.min(group.entries_bytes());
     }
 
-    /// Returns true if the next committed entry can be applied. Otherwise loads the rows that it
+    /// Returns true if the next committed entry can be applied. Otherwise fetches the rows that it
     /// needs.
     pub(super) fn has_rows_for_entry(
         &mut self,
-        loads: &mut Loads,
+        fetches: &mut Fetches,
         repair: &mut Repair,
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
@@ -137,32 +137,32 @@ impl Backlog {
             self.next_rows.clear();
             return true;
         }
-        while !loads.is_loading_for_entry() && !self.is_blocked(repair, member.group) {
+        while !fetches.is_fetching_for_entry() && !self.is_blocked(repair, member.group) {
             member.applied.engine.keep(&self.next_rows);
             let Some(entry) = self.committed.front() else { return true };
             let missing = member.applied.missing(&entry.payload);
             // A damaged row must not keep the other commands of a batch from theirs.
-            let failed = mem::take(&mut self.failed_loads);
+            let failed = mem::take(&mut self.failed_fetches);
             if missing.is_empty() || member.applied.poisoned.lacks_rows && missing.len() <= failed {
                 self.next_rows.clear();
                 return true;
             }
             for wanted in missing {
                 let engine = &mut member.applied.engine;
-                if let Some((rows, _)) = loads.begin(wanted, Waiter::Entry, engine, turn.disk) {
-                    self.loaded_for_entry(rows, repair, member, turn);
+                if let Some((rows, _)) = fetches.begin(wanted, Waiter::Entry, engine, turn.disk) {
+                    self.fetched_for_entry(rows, repair, member, turn);
                 }
             }
         }
         if !self.is_blocked(repair, member.group) {
-            self.load_for_later_entries(loads, repair, member, turn);
+            self.fetch_for_later_entries(fetches, repair, member, turn);
         }
         false
     }
 
-    fn load_for_later_entries(
+    fn fetch_for_later_entries(
         &mut self,
-        loads: &mut Loads,
+        fetches: &mut Fetches,
         repair: &mut Repair,
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
@@ -176,13 +176,13 @@ impl Backlog {
             missing.extend(member.applied.missing(&entry.payload));
         }
         self.requested_index = last_index;
-        missing.into_iter().for_each(|wanted| load_ahead(wanted, loads, repair, member, turn));
+        missing.into_iter().for_each(|wanted| fetch_ahead(wanted, fetches, repair, member, turn));
     }
 
     /// Takes in rows for the next entry. After the last ones, it is applied at the end of the turn.
-    pub(super) fn loaded_for_entry(
+    pub(super) fn fetched_for_entry(
         &mut self,
-        rows: Result<LoadedRows, Damaged>,
+        rows: Result<FetchedRows, Damaged>,
         repair: &mut Repair,
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
@@ -190,18 +190,18 @@ impl Backlog {
         match rows {
             Ok(rows) => self.next_rows.append(rows),
             Err(damaged) => {
-                self.failed_loads += 1;
+                self.failed_fetches += 1;
                 repair.entry_lacks_row(self.next_index(), damaged, member, turn);
             }
         }
     }
 }
 
-/// Loads the chunk of a later step, after `step` of a large transaction was applied. Its entry, and
-/// the commits behind that, then do not wait for the disk.
-pub(super) fn load_later_chunk(
+/// Fetches the chunk of a later step, after `step` of a large transaction was applied. Its entry,
+/// and the commits behind that, then do not wait for the disk.
+pub(super) fn fetch_later_chunk(
     (txn, step): (TxnId, u16),
-    loads: &mut Loads,
+    fetches: &mut Fetches,
     repair: &mut Repair,
     member: &mut Member<'_>,
     turn: &mut Turn<'_>,
@@ -210,19 +210,19 @@ pub(super) fn load_later_chunk(
     if let Some(id) = prepared.and_then(|it| Some(it.chunk_of(step + CHUNKS_AHEAD)?.index))
         && member.applied.engine.staged(id).is_none()
     {
-        load_ahead(Wanted::Staged(id), loads, repair, member, turn);
+        fetch_ahead(Wanted::Staged(id), fetches, repair, member, turn);
     }
 }
 
-fn load_ahead(
+fn fetch_ahead(
     wanted: Wanted,
-    loads: &mut Loads,
+    fetches: &mut Fetches,
     repair: &mut Repair,
     member: &mut Member<'_>,
     turn: &mut Turn<'_>,
 ) {
     let engine = &mut member.applied.engine;
-    match loads.begin(wanted, Waiter::LaterEntry, engine, turn.disk) {
+    match fetches.begin(wanted, Waiter::LaterEntry, engine, turn.disk) {
         Some((Ok(rows), _)) => engine.keep(&rows),
         Some((Err(damaged), _)) => repair.begin_repair(damaged, member, turn),
         None => {}

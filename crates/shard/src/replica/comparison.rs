@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
 use palisade_replication::After;
-use palisade_storage::{Engine, LoadedRows, Wanted};
+use palisade_storage::{Engine, FetchedRows, Wanted};
 use palisade_wire::{ClusterVersion, PeerAddress};
 
 use super::member::Member;
@@ -75,9 +75,9 @@ impl Comparison {
     }
 
     /// Takes in rows that the reading has waited for.
-    pub(super) fn take_in(&mut self, loaded: LoadedRows) {
+    pub(super) fn take_in(&mut self, fetched: FetchedRows) {
         if let Some(reading) = &mut self.reading {
-            reading.take_in(loaded);
+            reading.take_in(fetched);
         }
     }
 
@@ -101,7 +101,7 @@ impl Comparison {
     }
 
     /// Reads the next part of the state, and sends the checksum after the last one. Returns the
-    /// rows that must be loaded first, if any.
+    /// rows that must be fetched first, if any.
     pub(super) fn advance(
         &mut self,
         member: &mut Member<'_>,
@@ -197,10 +197,10 @@ impl Reading {
     }
 
     /// Takes in rows that the reading has waited for.
-    fn take_in(&mut self, loaded: LoadedRows) {
+    fn take_in(&mut self, fetched: FetchedRows) {
         match &mut self.input {
-            Input::Snapshot(reader, _) => reader.take_in(loaded),
-            Input::Content(sum) => sum.take_in(loaded),
+            Input::Snapshot(reader, _) => reader.take_in(fetched),
+            Input::Content(sum) => sum.take_in(fetched),
         }
     }
 

@@ -7,7 +7,7 @@
 use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
 use palisade_replication::Context;
-use palisade_storage::{ColdSpan, LoadedRows, Miss};
+use palisade_storage::{ColdSpan, FetchedRows, Miss};
 use palisade_wire::{Basis, ScanRequest};
 
 use super::{
@@ -62,7 +62,7 @@ impl Replica {
         &self,
         scan: &ScanRequest,
         at_ts: Timestamp,
-        rows: &LoadedRows,
+        rows: &FetchedRows,
         cx: Context<'_>,
         now: Now,
     ) -> Option<ReadNow<ColdSpan>> {

@@ -19,10 +19,10 @@ mod checkpoint;
 mod checkpoint_schedule;
 mod comparison;
 mod damage;
+mod fetching;
 mod held_chunks;
 mod immediate_reads;
 mod leader;
-mod loading;
 mod member;
 mod pending_writes;
 mod proposals;
@@ -63,8 +63,8 @@ use backlog::Backlog;
 use checkpoint::Checkpoints;
 use comparison::Comparison;
 use damage::Repair;
+use fetching::Fetches;
 use leader::{Leader, LeaderContext, Leading, TermCounters};
-use loading::Loads;
 use member::Member;
 use proposals::Proposals;
 use range_change::PlanRole;
@@ -93,7 +93,7 @@ pub(crate) struct Replica {
     /// The counters with which the last term has ended.
     term_counters: TermCounters,
     reads: Reads,
-    loads: Loads,
+    fetches: Fetches,
     checked_commits: CheckedCommits,
     checkpoints: Checkpoints,
     transfers: Transfers,
@@ -159,7 +159,7 @@ struct Parts<'a> {
     backlog: &'a mut Backlog,
     proposals: &'a mut Proposals,
     reads: &'a mut Reads,
-    loads: &'a mut Loads,
+    fetches: &'a mut Fetches,
     checkpoints: &'a mut Checkpoints,
     transfers: &'a mut Transfers,
     comparison: &'a mut Comparison,
@@ -172,9 +172,12 @@ impl<'a> Parts<'a> {
     #[inline]
     fn for_leader(self) -> (&'a mut Option<Box<Leader>>, LeaderContext<'a>) {
         let Self {
-            member, leader, proposals, reads, loads, repair, checkpoints, plan_role, ..
+            member, leader, proposals, reads, fetches, repair, checkpoints, plan_role, ..
         } = self;
-        (leader, LeaderContext { member, proposals, reads, loads, repair, checkpoints, plan_role })
+        (
+            leader,
+            LeaderContext { member, proposals, reads, fetches, repair, checkpoints, plan_role },
+        )
     }
 }
 
@@ -195,7 +198,7 @@ impl Replica {
             leader: None,
             term_counters: TermCounters::new(first_token),
             reads: Reads::default(),
-            loads: Loads::default(),
+            fetches: Fetches::default(),
             checked_commits: CheckedCommits::default(),
             checkpoints: Checkpoints::new(schedule, config.part_bytes),
             transfers: Transfers::new(range, first_stream, config),
@@ -425,8 +428,11 @@ impl Replica {
         self.proposals.lost(turn);
         let (reads, mut cx) = self.reading();
         reads.hand_over_change_waits(&mut cx, turn);
-        let waiting =
-            self.reads.origins().chain(self.loads.origins()).chain(self.checked_commits.origins());
+        let waiting = self
+            .reads
+            .origins()
+            .chain(self.fetches.origins())
+            .chain(self.checked_commits.origins());
         waiting.for_each(|origin| turn.reject(origin, Rejection::NotHere));
     }
 
@@ -546,8 +552,9 @@ impl Replica {
                 prefetched = self.applied.prefetch(self.backlog.committed());
             }
             self.backlog.set_held(self.must_hold_chunk(turn));
-            let Parts { mut member, backlog, loads, repair, .. } = self.parts();
-            if backlog.is_held() || !backlog.has_rows_for_entry(loads, repair, &mut member, turn) {
+            let Parts { mut member, backlog, fetches, repair, .. } = self.parts();
+            if backlog.is_held() || !backlog.has_rows_for_entry(fetches, repair, &mut member, turn)
+            {
                 break;
             }
             let Some(entry) = backlog.pop() else { break };
@@ -566,10 +573,10 @@ impl Replica {
     /// Continues the requests whose leadership checks have ended, by their tokens, and answers the
     /// reads that the applied entries allow.
     fn answer_reads(&mut self, confirmed: &[u64], refused: &[u64], turn: &mut Turn<'_>) {
-        let Parts { member, leader, reads, repair, loads, backlog, .. } = self.parts();
+        let Parts { member, leader, reads, repair, fetches, backlog, .. } = self.parts();
         let lent = leader.as_deref_mut().map(|leader| leader.lend_locks(member.applied.index));
         let (locks, may_prepare) = lent.unzip();
-        let mut cx = ReadContext { member, repair, loads, backlog, locks };
+        let mut cx = ReadContext { member, repair, fetches, backlog, locks };
         let may_prepare = |txn| may_prepare.as_ref().is_some_and(|may_prepare| may_prepare(txn));
         reads.all_confirmed(confirmed, may_prepare, &mut cx, turn);
         reads.answer_applied_reads(&mut cx, turn);
@@ -583,7 +590,7 @@ impl Replica {
     /// Returns true if work is left over that needs no further input.
     pub(crate) fn is_unfinished(&self) -> bool {
         let can_apply = !self.backlog.committed().is_empty()
-            && !self.loads.is_loading_for_entry()
+            && !self.fetches.is_fetching_for_entry()
             && !self.backlog.is_held()
             && !self.backlog.is_blocked(&self.repair, &self.group);
         let has_entries =
@@ -617,7 +624,7 @@ impl Replica {
     pub(crate) fn is_idle(&self) -> bool {
         self.proposals.is_empty()
             && self.reads.is_empty()
-            && self.loads.requests() == 0
+            && self.fetches.requests() == 0
             && self.leader.as_deref().is_none_or(Leader::is_idle)
     }
 
@@ -714,8 +721,8 @@ impl Replica {
             Settling::Installed { txn, step, written_bytes, .. } => {
                 self.checkpoints.add_late_rows(self.late_rows_bytes(txn, step));
                 turn.metrics.installed_bytes += u64::from(written_bytes);
-                let Parts { mut member, loads, repair, .. } = self.parts();
-                backlog::load_later_chunk((txn, step), loads, repair, &mut member, turn);
+                let Parts { mut member, fetches, repair, .. } = self.parts();
+                backlog::fetch_later_chunk((txn, step), fetches, repair, &mut member, turn);
             }
             _ => {}
         }
@@ -791,9 +798,9 @@ impl Replica {
 
     #[inline]
     fn reading(&mut self) -> (&mut Reads, ReadContext<'_>) {
-        let Parts { member, leader, reads, repair, loads, backlog, .. } = self.parts();
+        let Parts { member, leader, reads, repair, fetches, backlog, .. } = self.parts();
         let locks = leader.as_deref_mut().map(|leader| leader.lend_locks(member.applied.index).0);
-        (reads, ReadContext { member, repair, loads, backlog, locks })
+        (reads, ReadContext { member, repair, fetches, backlog, locks })
     }
 
     #[inline]
@@ -805,7 +812,7 @@ impl Replica {
             backlog: &mut self.backlog,
             proposals: &mut self.proposals,
             reads: &mut self.reads,
-            loads: &mut self.loads,
+            fetches: &mut self.fetches,
             checkpoints: &mut self.checkpoints,
             transfers: &mut self.transfers,
             comparison: &mut self.comparison,

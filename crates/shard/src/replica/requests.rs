@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_storage::{LoadedRows, Miss};
+use palisade_storage::{FetchedRows, Miss};
 use palisade_txn::{Ballot, Command, DistributedCommit, PrepareRequest, TxnMessage, Verdict};
 use palisade_wire::{
     CommitRequest, LockClaim, Locking, MAX_LIFETIME_US, MAX_PAGE_ROWS, Outcome, Participant,
@@ -12,7 +12,7 @@ use palisade_wire::{
 
 use super::{
     Replica,
-    loading::Waiter,
+    fetching::Waiter,
     proposals::refused,
     reads::pending::Read,
     row_checks::{CheckedCommit, unchecked_rows},
@@ -37,11 +37,11 @@ impl Replica {
         if missing.is_empty() {
             return self.commit_readable(origin, request, claim, turn);
         }
-        self.reads.check_room(&self.loads)?;
+        self.reads.check_room(&self.fetches)?;
         let (ticket, rows_left) = (self.applied.engine.new_ticket(), missing.len());
         let request = request.take();
         self.checked_commits.insert(ticket, CheckedCommit { origin, request, claim, rows_left });
-        missing.into_iter().for_each(|wanted| self.load(wanted, Waiter::Commit(ticket), turn));
+        missing.into_iter().for_each(|wanted| self.fetch(wanted, Waiter::Commit(ticket), turn));
         Ok(Served::Pending)
     }
 
@@ -248,12 +248,12 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         // Find where the page ends now. Only that span is locked, and then read under the lock.
-        let page = match self.applied.page(&scan, None, &LoadedRows::default(), turn.work) {
+        let page = match self.applied.page(&scan, None, &FetchedRows::default(), turn.work) {
             Ok(page) | Err(Miss::Rows { short_page: Some(page), .. }) => page,
             Err(Miss::Collected) => return Err(Rejection::WrongRange),
             Err(Miss::Rows { wanted, .. }) => {
-                self.reads.check_room(&self.loads)?;
-                self.load(wanted, Waiter::LockedScan(origin, Box::new(scan), locking), turn);
+                self.reads.check_room(&self.fetches)?;
+                self.fetch(wanted, Waiter::LockedScan(origin, Box::new(scan), locking), turn);
                 return Ok(Served::Pending);
             }
         };

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
 use palisade_storage::{
-    Completion, Damaged, FlushReason, LoadedRows, Request, TableReadId, Ticket, Wanted,
+    Completion, Damaged, FetchedRows, FlushReason, Request, TableReadId, Ticket, Wanted,
 };
 use palisade_wire::PeerAddress;
 
 use super::{
-    Parts, Replica, checkpoint::CheckpointContext, checkpoint_schedule::Urgency, loading::Waiter,
+    Parts, Replica, checkpoint::CheckpointContext, checkpoint_schedule::Urgency, fetching::Waiter,
     row_checks::CheckedCommit,
 };
 use crate::{
@@ -144,7 +144,7 @@ impl Replica {
                 if let Some(wanted) =
                     transfers.acknowledged((from, stream), parts, &mut member, turn)
                 {
-                    self.load(wanted, Waiter::Snapshot(from), turn);
+                    self.fetch(wanted, Waiter::Snapshot(from), turn);
                 }
             }
             SnapshotMessage::Received { stream, done: true, .. } => {
@@ -175,11 +175,11 @@ impl Replica {
 
     /// Reads the next part of the state, and sends the checksum after the last one.
     pub(super) fn tick_comparison(&mut self, turn: &mut Turn<'_>) {
-        let Parts { mut member, comparison, loads, .. } = self.parts();
-        if !loads.is_loading_for_comparison()
+        let Parts { mut member, comparison, fetches, .. } = self.parts();
+        if !fetches.is_fetching_for_comparison()
             && let Some(wanted) = comparison.advance(&mut member, turn)
         {
-            self.load(wanted, Waiter::Comparison, turn);
+            self.fetch(wanted, Waiter::Comparison, turn);
         }
     }
 
@@ -223,23 +223,23 @@ impl Replica {
         repair.tick(backlog.commands(), is_arriving, &mut member, turn);
     }
 
-    /// Loads the next rows that are only in tables, if there is memory for all of them.
+    /// Fetches the next rows that are only in tables, if there is memory for all of them.
     pub(super) fn fill_memory(&mut self, turn: &mut Turn<'_>) {
         let (range, now_us) = (self.descriptor.range, turn.now.monotonic_us);
-        if !self.loads.is_loading_ahead()
+        if !self.fetches.is_fetching_ahead()
             && let Some(wanted) =
                 self.engine().rows_for_memory(turn.budget.memory_left_bytes, turn.disk)
-            && turn.budget.warm_up.begin_load(range, turn.metrics.applied, now_us)
+            && turn.budget.warm_up.begin_fetch(range, turn.metrics.applied, now_us)
         {
-            self.load(wanted, Waiter::Memory, turn);
+            self.fetch(wanted, Waiter::Memory, turn);
         }
     }
 
-    /// Loads rows for what waits for them.
-    pub(super) fn load(&mut self, wanted: Wanted, waiter: Waiter, turn: &mut Turn<'_>) {
+    /// Fetches rows for what waits for them.
+    pub(super) fn fetch(&mut self, wanted: Wanted, waiter: Waiter, turn: &mut Turn<'_>) {
         let engine = &mut self.applied.engine;
-        if let Some((rows, waiter)) = self.loads.begin(wanted, waiter, engine, turn.disk) {
-            self.loaded(rows, waiter, turn);
+        if let Some((rows, waiter)) = self.fetches.begin(wanted, waiter, engine, turn.disk) {
+            self.fetched(rows, waiter, turn);
         }
     }
 
@@ -253,18 +253,18 @@ impl Replica {
         let Parts { mut member, transfers, checkpoints, repair, .. } = self.parts();
         if let Some(to) = transfers.receiver_of(id) {
             if let Some(wanted) = transfers.send_table((to, id), read, repair, &mut member, turn) {
-                self.load(wanted, Waiter::Snapshot(to), turn);
+                self.fetch(wanted, Waiter::Snapshot(to), turn);
             }
             return;
         }
         match member.applied.engine.complete_read(id, read, turn.disk, turn.work) {
             Some(Completion::Rows(ticket, rows)) => {
                 let (reads, mut cx) = self.reading();
-                if let Some(read) = reads.take_loading(ticket) {
+                if let Some(read) = reads.take_fetching(ticket) {
                     return reads.continue_read(read, rows, &mut cx, turn);
                 }
-                let waiter = self.loads.take(ticket);
-                self.loaded(rows, waiter, turn);
+                let waiter = self.fetches.take(ticket);
+                self.fetched(rows, waiter, turn);
             }
             Some(Completion::History(ticket, answer)) => {
                 let (reads, mut cx) = self.reading();
@@ -281,11 +281,16 @@ impl Replica {
     }
 
     /// Continues what has waited for rows.
-    fn loaded(&mut self, loaded: Result<LoadedRows, Damaged>, waiter: Waiter, turn: &mut Turn<'_>) {
+    fn fetched(
+        &mut self,
+        fetched: Result<FetchedRows, Damaged>,
+        waiter: Waiter,
+        turn: &mut Turn<'_>,
+    ) {
         let Parts { mut member, backlog, transfers, comparison, repair, .. } = self.parts();
-        match (waiter, loaded) {
-            (Waiter::Entry, rows) => backlog.loaded_for_entry(rows, repair, &mut member, turn),
-            (waiter, Err(damaged)) => self.load_failed(damaged, &waiter, turn),
+        match (waiter, fetched) {
+            (Waiter::Entry, rows) => backlog.fetched_for_entry(rows, repair, &mut member, turn),
+            (waiter, Err(damaged)) => self.fetch_failed(damaged, &waiter, turn),
             (Waiter::LockedScan(origin, scan, locking), Ok(rows)) => {
                 self.applied.engine.keep(&rows);
                 let served = self.locked_scan(origin, *scan, locking, turn);
@@ -297,7 +302,7 @@ impl Replica {
             }
             (Waiter::Snapshot(to), Ok(rows)) => {
                 if let Some(wanted) = transfers.send_parts(to, Some(rows), &mut member, turn) {
-                    self.load(wanted, Waiter::Snapshot(to), turn);
+                    self.fetch(wanted, Waiter::Snapshot(to), turn);
                 }
             }
             (Waiter::Comparison, Ok(rows)) => {
@@ -307,14 +312,14 @@ impl Replica {
             (Waiter::LaterEntry, Ok(rows)) => self.applied.engine.keep(&rows),
             (Waiter::Memory, Ok(rows)) => {
                 self.applied.engine.keep(&rows);
-                turn.budget.warm_up.end_load(rows.count(), turn.now.monotonic_us);
+                turn.budget.warm_up.end_fetch(rows.count(), turn.now.monotonic_us);
                 self.fill_memory(turn);
             }
         }
     }
 
     /// Begins a repair, and ends the wait for rows that can't be read.
-    fn load_failed(&mut self, damaged: Damaged, waiter: &Waiter, turn: &mut Turn<'_>) {
+    fn fetch_failed(&mut self, damaged: Damaged, waiter: &Waiter, turn: &mut Turn<'_>) {
         let Parts { mut member, repair, .. } = self.parts();
         repair.begin_repair(damaged, &mut member, turn);
         let rejection = member.rejection_for_damage();

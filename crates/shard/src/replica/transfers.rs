@@ -20,7 +20,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_replication::{After, InvalidMessage, SnapshotPart};
 use palisade_storage::{
-    Damaged, Disk, Engine, ExportKind, Exported, ImportError, LoadedRows, Request, RowReader,
+    Damaged, Disk, Engine, ExportKind, Exported, FetchedRows, ImportError, Request, RowReader,
     SharedItem, TableReadId, Wanted,
 };
 use palisade_wire::{ClusterVersion, PeerAddress, RangeId, WireError};
@@ -221,16 +221,16 @@ impl Transfers {
     }
 
     /// Returns the next parts to send to a replica, and what must be read for those after them.
-    /// `loaded` are the rows that were read.
+    /// `fetched` are the rows that were read.
     fn next_parts(
         &mut self,
         to: PeerAddress,
         engine: &Engine,
-        loaded: Option<LoadedRows>,
+        fetched: Option<FetchedRows>,
         disk: &mut Disk,
     ) -> NextParts {
         let outgoing = self.outgoing.get_mut(&to);
-        outgoing.map(|outgoing| outgoing.next_parts(engine, loaded, disk)).unwrap_or_default()
+        outgoing.map(|outgoing| outgoing.next_parts(engine, fetched, disk)).unwrap_or_default()
     }
 
     /// Returns the replica for which an SSTable was read.
@@ -514,17 +514,17 @@ impl Transfers {
         self.send_parts(to, None, member, turn)
     }
 
-    /// Sends the next parts to a replica. `loaded` are the rows that were read for them. Returns
-    /// the rows that must be loaded for further parts, if any.
+    /// Sends the next parts to a replica. `fetched` are the rows that were read for them. Returns
+    /// the rows that must be fetched for further parts, if any.
     pub(super) fn send_parts(
         &mut self,
         to: PeerAddress,
-        loaded: Option<LoadedRows>,
+        fetched: Option<FetchedRows>,
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) -> Option<Wanted> {
         let NextParts { parts, wanted } =
-            self.next_parts(to, &member.applied.engine, loaded, turn.disk);
+            self.next_parts(to, &member.applied.engine, fetched, turn.disk);
         for message in parts {
             member.send_snapshot(to, message, After::Nothing);
         }

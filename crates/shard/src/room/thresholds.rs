@@ -132,7 +132,7 @@ impl MemoryLimits {
         Self { limit_bytes, pinned_bytes }
     }
 
-    /// Rows are loaded ahead of reads up to this much memory, so that they evict no others.
+    /// Rows are fetched ahead of reads up to this much memory, so that they evict no others.
     pub(crate) const fn fill_bytes(self) -> u64 {
         self.limit_bytes - self.limit_bytes / 8
     }

@@ -1,6 +1,6 @@
-//! Paces the loads that bring rows back into memory after a restart, a split or a merge.
+//! Paces the fetches that bring rows back into memory after a restart, a split or a merge.
 //!
-//! No request waits for these loads. Their reads delay the syncs of commits, and their rows make
+//! No request waits for these fetches. Their reads delay the syncs of commits, and their rows make
 //! turns long. So they run at full speed only while the shard applies no entries. Otherwise
 //! the ranges take turns, so that a small one does not wait for all rows of a large one.
 
@@ -9,13 +9,13 @@ use palisade_wire::RangeId;
 use crate::work::TICK_US;
 
 /// How long a shard counts as busy after it has applied an entry. Slow commits leave gaps, and
-/// loads in those gaps would slow them further.
+/// fetches in those gaps would slow them further.
 const BUSY_US: u64 = 3 * TICK_US;
 
-/// The pause for each loaded row in a busy shard. It is about ten times the work for the row.
+/// The pause for each fetched row in a busy shard. It is about ten times the work for the row.
 const PAUSE_PER_ROW_US: u64 = 15;
 
-/// The pace of these loads, for all replicas of a shard. Times are on the monotonic clock.
+/// The pace of these fetches, for all replicas of a shard. Times are on the monotonic clock.
 #[derive(Debug, Default)]
 pub(crate) struct WarmUp {
     applied_entries: u64,
@@ -28,7 +28,12 @@ pub(crate) struct WarmUp {
 
 impl WarmUp {
     /// Returns true if a range may begin a load, in a shard that has applied so many entries.
-    pub(crate) fn begin_load(&mut self, range: RangeId, applied_entries: u64, now_us: u64) -> bool {
+    pub(crate) fn begin_fetch(
+        &mut self,
+        range: RangeId,
+        applied_entries: u64,
+        now_us: u64,
+    ) -> bool {
         if applied_entries != self.applied_entries {
             (self.applied_entries, self.busy_until_us) = (applied_entries, now_us + BUSY_US);
         }
@@ -45,7 +50,7 @@ impl WarmUp {
         may_begin
     }
 
-    pub(crate) fn end_load(&mut self, rows: usize, now_us: u64) {
+    pub(crate) fn end_fetch(&mut self, rows: usize, now_us: u64) {
         self.paused_until_us = self.paused_until_us.max(now_us + rows as u64 * PAUSE_PER_ROW_US);
     }
 }
@@ -56,12 +61,13 @@ mod tests {
 
     #[test]
     fn ranges_of_a_busy_shard_take_turns_and_pass_over_one_that_has_left() {
-        let (mut warm_up, mut loads) = (WarmUp::default(), Vec::new());
+        let (mut warm_up, mut fetches) = (WarmUp::default(), Vec::new());
         for tick in 1..=9 {
             let asking = if tick <= 5 { 1..=3 } else { 1..=2 };
-            loads
-                .extend(asking.filter(|it| warm_up.begin_load(RangeId(*it), tick, tick * TICK_US)));
+            fetches.extend(
+                asking.filter(|it| warm_up.begin_fetch(RangeId(*it), tick, tick * TICK_US)),
+            );
         }
-        assert_eq!(loads, [1, 2, 3, 1, 2, 1, 2, 1]);
+        assert_eq!(fetches, [1, 2, 3, 1, 2, 1, 2, 1]);
     }
 }

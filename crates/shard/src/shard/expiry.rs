@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use palisade_base::Work;
-use palisade_storage::LoadedRows;
+use palisade_storage::FetchedRows;
 use palisade_wire::{KeySpan, Prefix, RangeId, RecordKey, ScanRequest};
 
 use super::Shard;
@@ -33,8 +33,8 @@ impl Shard {
         };
         let (range, begin) = (known.range, Bytes::from_static(RecordKey::EXPIRIES));
         let scan = ScanRequest { range, begin, end, backward: false, max_rows: 1, after_ts: None };
-        let (loaded, work) = (LoadedRows::default(), &mut Work::new(u32::MAX));
-        let page = replica.engine().scan(&scan, None, &loaded, work);
+        let (fetched, work) = (FetchedRows::default(), &mut Work::new(u32::MAX));
+        let page = replica.engine().scan(&scan, None, &fetched, work);
         page.is_ok_and(|page| page.rows.is_empty() && page.resume.is_none())
     }
 }

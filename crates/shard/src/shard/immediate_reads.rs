@@ -2,7 +2,7 @@
 
 use palisade_clock::{Now, Timestamp};
 use palisade_replication::Context;
-use palisade_storage::{ColdSpan, LoadedRows};
+use palisade_storage::{ColdSpan, FetchedRows};
 use palisade_wire::{Operation, RangeId, ScanRequest};
 
 use super::Shard;
@@ -33,7 +33,7 @@ impl Shard {
         &self,
         scan: &ScanRequest,
         at_ts: Timestamp,
-        rows: &LoadedRows,
+        rows: &FetchedRows,
         now: Now,
     ) -> Option<ReadNow<ColdSpan>> {
         let (replica, cx) = self.serving_now(scan.range, Some(at_ts), now)?;
@@ -58,7 +58,7 @@ impl Shard {
     }
 
     /// Keeps rows of a range in memory that were read from SSTables without a turn.
-    pub fn keep(&mut self, range: RangeId, rows: &LoadedRows) {
+    pub fn keep(&mut self, range: RangeId, rows: &FetchedRows) {
         self.maintenance.keep(range, rows, &mut self.replicas, &self.disk);
     }
 

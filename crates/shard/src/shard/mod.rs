@@ -230,7 +230,7 @@ impl Shard {
         } else if let Some((descriptor, parents)) = cluster.wanted_pending_child(range, replicas) {
             self.add_replica(&descriptor, now);
             self.with_replica(range, now, |pending_child, _| {
-                pending_child.begin_pending_child(&parents)
+                pending_child.begin_pending_child(&parents);
             });
         }
     }

@@ -10,7 +10,7 @@ use palisade_clock::Timestamp;
 use palisade_map::{
     Child, Host, NodeDescriptor, NodeLocation, Parent, Placement, Plan, RangeDescriptor, RangeMap,
 };
-use palisade_storage::{Engine, LoadedRows, RowReader, Wanted, row_bytes};
+use palisade_storage::{Engine, FetchedRows, RowReader, Wanted, row_bytes};
 use palisade_txn::{
     CommitCommand, Decided, Fingerprint, Installed, OutcomePieces, Prepare, Prepared,
 };
@@ -110,8 +110,8 @@ impl ContentSum {
     }
 
     /// Takes in rows that were waited for.
-    pub(crate) fn take_in(&mut self, loaded: LoadedRows) {
-        self.rows.take_in(loaded);
+    pub(crate) fn take_in(&mut self, fetched: FetchedRows) {
+        self.rows.take_in(fetched);
     }
 
     /// Adds about `part_bytes` of the state. Returns their number, and after the last part the

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_storage::{Engine, LoadedRows, RowReader, SharedItem, Wanted, item, put_row};
+use palisade_storage::{Engine, FetchedRows, RowReader, SharedItem, Wanted, item, put_row};
 use palisade_txn::OutcomePieces;
 use palisade_wire::{Encode, RestoreMark};
 
@@ -123,8 +123,8 @@ impl StateReader {
     }
 
     /// Takes in rows that the reader has waited for.
-    pub(crate) fn take_in(&mut self, loaded: LoadedRows) {
-        self.rows.take_in(loaded);
+    pub(crate) fn take_in(&mut self, fetched: FetchedRows) {
+        self.rows.take_in(fetched);
     }
 
     /// Returns the next part, and whether it is the last.

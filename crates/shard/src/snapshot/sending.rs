@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_replication::SnapshotPart;
-use palisade_storage::{Damaged, Disk, Engine, Export, LoadedRows, TableReadId, Wanted};
+use palisade_storage::{Damaged, Disk, Engine, Export, FetchedRows, TableReadId, Wanted};
 
 use super::{checkpoint::SnapshotInProgress, fragments::Fragmenter};
 use crate::protocol::messages::SnapshotMessage;
@@ -45,7 +45,7 @@ pub(crate) struct Sending {
 #[derive(Debug, Default)]
 pub(crate) struct NextParts {
     pub(crate) parts: Vec<SnapshotMessage>,
-    /// Rows that must be loaded first.
+    /// Rows that must be fetched first.
     pub(crate) wanted: Option<Wanted>,
 }
 
@@ -140,12 +140,12 @@ impl Sending {
     pub(crate) fn next_parts(
         &mut self,
         engine: &Engine,
-        loaded: Option<LoadedRows>,
+        fetched: Option<FetchedRows>,
         disk: &mut Disk,
     ) -> NextParts {
         let mut next = NextParts::default();
-        if let Some(loaded) = loaded {
-            self.snapshot.reader.take_in(loaded);
+        if let Some(fetched) = fetched {
+            self.snapshot.reader.take_in(fetched);
             self.is_waiting = false;
         }
         while self.in_flight.len() + self.pending_reads() < WINDOW_PARTS

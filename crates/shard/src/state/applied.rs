@@ -9,8 +9,8 @@ use palisade_control::ControlCommand;
 use palisade_map::{MapUpdate, RangeDescriptor, RangeMap};
 use palisade_replication::{Entry, EntryKind};
 use palisade_storage::{
-    Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, Request, StoredData, Ticket,
-    Wanted,
+    Disk, Engine, EngineConfig, FetchedRows, MAX_PREFETCHED_KEYS, Miss, Request, StoredData,
+    Ticket, Wanted,
 };
 use palisade_txn::{Attempt, Command, Commands, CommitCommand, Settled, Verdict};
 use palisade_wire::{Outcome, Page, RangeId, ScanRequest, Span, TxnId, crc_hasher};
@@ -298,11 +298,11 @@ impl Applied {
         &self,
         scan: &ScanRequest,
         as_of: Option<Timestamp>,
-        loaded: &LoadedRows,
+        fetched: &FetchedRows,
         work: &mut Work,
     ) -> Result<Box<Page>, Miss> {
         let Some(after_ts) = scan.after_ts else {
-            return self.engine.scan(scan, as_of, loaded, work);
+            return self.engine.scan(scan, as_of, fetched, work);
         };
         let at_ts = as_of.or_else(|| self.settled_ts()).ok_or(Miss::Collected)?;
         self.engine.changes(scan, (after_ts, at_ts), work)

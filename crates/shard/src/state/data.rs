@@ -59,7 +59,7 @@ pub(super) struct EntryContext<'a> {
     pub(super) work: &'a mut Work,
     pub(super) spare: &'a mut SpareParts,
     /// How much garbage to collect after the last command. An earlier collection could drop a row
-    /// that was loaded for a later command.
+    /// that was fetched for a later command.
     pub(super) garbage: usize,
 }
 
@@ -224,7 +224,7 @@ impl DataState {
         Some(WRITE_KEYS * written)
     }
 
-    /// Returns the rows or the chunks that must be loaded before an entry is applied.
+    /// Returns the rows or the chunks that must be fetched before an entry is applied.
     pub(crate) fn missing(&self, engine: &Engine, payload: &Bytes) -> Vec<Wanted> {
         if let Some((txn, step)) = Command::step_of(payload) {
             // An installed chunk is dropped. A snapshot may overtake the entry of its step.
@@ -377,7 +377,7 @@ fn apply_commit(
     write(
         engine,
         commit_ts,
-        evaluation.fill_in(&mut commit).expect("its rows were loaded"),
+        evaluation.fill_in(&mut commit).expect("its rows were fetched"),
         garbage,
     );
     outcome

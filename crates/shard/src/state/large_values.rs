@@ -44,7 +44,7 @@ pub(super) fn inherit(
     garbage: &mut usize,
     work: &mut Work,
 ) -> Effect {
-    let is_loaded = missing_for(engine, commit_ts, &piece).is_empty();
+    let is_fetched = missing_for(engine, commit_ts, &piece).is_empty();
     let (InheritedPiece { earlier, content, key }, mut effect) = (piece, Effect::done());
     let Some(key) = key else {
         engine.stage(earlier.end, content);
@@ -52,7 +52,7 @@ pub(super) fn inherit(
     };
     engine.raise(commit_ts);
     let pieces = earlier.clone().map(|id| engine.staged(id)).chain([Some(content)]);
-    if let Some(value) = joined(pieces, MAX_STORED_VALUE_BYTES).filter(|_| is_loaded) {
+    if let Some(value) = joined(pieces, MAX_STORED_VALUE_BYTES).filter(|_| is_fetched) {
         work.apply(1, key.len() + value.len());
         write_inherited(engine, commit_ts, &mut Commit::new().put(key, value), garbage);
     } else {
@@ -62,7 +62,7 @@ pub(super) fn inherit(
     effect
 }
 
-/// Returns the pieces and the row that must be loaded before a piece is [inherited](inherit).
+/// Returns the pieces and the row that must be fetched before a piece is [inherited](inherit).
 pub(super) fn missing_for(
     engine: &Engine,
     commit_ts: Timestamp,

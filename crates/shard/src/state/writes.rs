@@ -24,7 +24,7 @@ const MAX_COPIED_BYTES: usize = 1024;
 /// Deleting a span takes about as long as writing this many keys.
 const SPAN_WRITES: usize = 4;
 
-/// Evaluates the conditions and the arithmetic of a commit, whose rows were loaded if possible.
+/// Evaluates the conditions and the arithmetic of a commit, whose rows were fetched if possible.
 #[inline(always)]
 pub(super) fn evaluate(engine: &Engine, commit: &Commit, rows: &RowsAt) -> Evaluation {
     if !commit.depends_on_state() {

@@ -168,7 +168,7 @@ impl StoppedRange {
 
     fn apply(&mut self, entry: &Entry) -> Result<(), UnreadableEntry> {
         for wanted in self.applied.missing(&entry.payload) {
-            match self.applied.engine.load_now(wanted, &self.read) {
+            match self.applied.engine.fetch_now(wanted, &self.read) {
                 Ok(rows) => self.applied.engine.keep(&rows),
                 Err(_) => self.applied.poisoned.lacks_rows = true,
             }

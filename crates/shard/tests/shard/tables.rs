@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_shard::{IDLE_US, LoadedRows, ReadNow};
+use palisade_shard::{FetchedRows, IDLE_US, ReadNow};
 use palisade_wire::{Arithmetic, Commit, Expected, Outcome, Rejection};
 
 use crate::support::{
@@ -252,7 +252,7 @@ fn page_without_a_turn_has_later_changes() {
     for round in 0..200 {
         let first = round * 7_919 % (KEYS - 40);
         let backward = round % 2 == 0;
-        let mut rows = LoadedRows::default();
+        let mut rows = FetchedRows::default();
         let page = loop {
             match alone.page_now((first, first + 40), backward, &rows).expect("it needs no turn") {
                 ReadNow::Done(Outcome::Page { page, .. }) => break page,

@@ -15,19 +15,19 @@ use crate::{
     disk::{Disk, Ticket},
     manifest::{Cursor, Manifest, Run},
     memtable::TableRow,
-    read::{Load, Loaded, Step, Wanted},
+    read::{Fetch, Fetched, Step, Wanted},
     sst::{Damaged, SsTableWriter, TableFormat},
 };
 
 /// Bytes that are read of each run at once, about.
-const LOAD_BYTES: u64 = 128 * 1024;
+const FETCH_BYTES: u64 = 128 * 1024;
 
-/// A rewrite in progress. It holds the rows of one load, and one unfinished SSTable.
+/// A rewrite in progress. It holds the rows of one fetch, and one unfinished SSTable.
 #[derive(Debug)]
 pub(super) struct Rewrite {
-    /// The manifests in the order of their keys, each with the keys that are left to load.
+    /// The manifests in the order of their keys, each with the keys that are left to fetch.
     inputs: VecDeque<(Arc<Manifest>, Span)>,
-    load: Option<Load>,
+    fetch: Option<Fetch>,
     is_reading: bool,
     rows: vec::IntoIter<TableRow>,
     writer: SsTableWriter,
@@ -40,7 +40,14 @@ impl Rewrite {
         let inputs: VecDeque<_> = inputs.into_iter().filter(|(it, _)| !it.is_empty()).collect();
         let (output, writer) =
             (inputs.is_empty().then(Manifest::default), SsTableWriter::new(format));
-        Self { inputs, load: None, is_reading: false, rows: Vec::new().into_iter(), writer, output }
+        Self {
+            inputs,
+            fetch: None,
+            is_reading: false,
+            rows: Vec::new().into_iter(),
+            writer,
+            output,
+        }
     }
 
     /// Returns the new manifest, once all of its SSTables are being written.
@@ -48,12 +55,12 @@ impl Rewrite {
         self.output.as_ref()
     }
 
-    /// Returns the size of the largest value that is loaded and not written.
+    /// Returns the size of the largest value that is fetched and not written.
     pub(super) fn max_value_bytes(&self) -> usize {
         self.rows.as_slice().iter().map(|(_, _, value)| value.len()).max().unwrap_or(0)
     }
 
-    /// Loads or writes the next rows, about `max_bytes` bytes of them. Returns the cost in bytes
+    /// Fetches or writes the next rows, about `max_bytes` bytes of them. Returns the cost in bytes
     /// that are copied, or `None` if it waits for a read.
     pub(super) fn advance(
         &mut self,
@@ -62,7 +69,7 @@ impl Rewrite {
         disk: &mut Disk,
     ) -> Result<Option<usize>, CloneError> {
         if self.rows.len() == 0 && !self.inputs.is_empty() {
-            return Ok(self.load_rows(ticket, disk)?);
+            return Ok(self.fetch_rows(ticket, disk)?);
         }
         let mut cost = 0;
         while cost < max_bytes
@@ -77,38 +84,38 @@ impl Rewrite {
         Ok(Some(cost))
     }
 
-    fn load_rows(&mut self, ticket: Ticket, disk: &mut Disk) -> Result<Option<usize>, Damaged> {
+    fn fetch_rows(&mut self, ticket: Ticket, disk: &mut Disk) -> Result<Option<usize>, Damaged> {
         if self.is_reading {
             return Ok(None);
         }
         let (manifest, left) = &mut self.inputs[0];
-        let load = self.load.get_or_insert_with(|| {
+        let fetch = self.fetch.get_or_insert_with(|| {
             let Span { begin, end } = left.clone();
-            let wanted = Wanted::Span { begin, end, backward: false, bytes: LOAD_BYTES };
-            Load::new(manifest.clone(), wanted, Planted::default())
+            let wanted = Wanted::Span { begin, end, backward: false, bytes: FETCH_BYTES };
+            Fetch::new(manifest.clone(), wanted, Planted::default())
         });
-        match load.advance()? {
+        match fetch.advance()? {
             Step::Read(parts) => {
                 disk.read(ticket, parts, false);
                 self.is_reading = true;
                 Ok(None)
             }
-            Step::Done(Loaded::Span { end, rows, .. }) => {
+            Step::Done(Fetched::Span { end, rows, .. }) => {
                 match end.filter(|end| left.holds(end)) {
                     Some(end) => left.begin = end,
                     None => drop(self.inputs.pop_front()),
                 }
-                (self.load, self.rows) = (None, rows.into_iter());
+                (self.fetch, self.rows) = (None, rows.into_iter());
                 Ok(Some((1 + self.rows.len()) * KEY_BYTES))
             }
-            Step::Done(Loaded::Key { .. }) => unreachable!("a span was wanted"),
+            Step::Done(Fetched::Key { .. }) => unreachable!("a span was wanted"),
         }
     }
 
     /// Takes in a part that was read, or `None` if the disk can't read it.
     pub(super) fn read(&mut self, table: u32, read: Option<Bytes>) -> Result<(), Damaged> {
-        let load = self.load.as_mut().expect("it has requested the part");
-        self.is_reading = !load.read(table, read)?;
+        let fetch = self.fetch.as_mut().expect("it has requested the part");
+        self.is_reading = !fetch.read(table, read)?;
         Ok(())
     }
 }

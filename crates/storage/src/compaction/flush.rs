@@ -11,7 +11,7 @@ use crate::{
     format::row_bytes,
     manifest::{Cursor, Manifest, RangeTombstones, Run},
     memtable::{ChangedKeys, Generation, LiveData, Memtable, PageEnd, ReadError, WrittenChanges},
-    read::{Loaded, LoadedRows, Wanted},
+    read::{Fetched, FetchedRows, Wanted},
     sst::{KeyBits, NoSlot, SsTableWriter, TableFormat},
 };
 
@@ -49,7 +49,7 @@ pub(crate) struct Flush {
     /// The next key of the slice.
     next_key: Bytes,
     /// The rows from there on that were read from SSTables.
-    rows: LoadedRows,
+    rows: FetchedRows,
     /// True if it can't continue before more of them are read.
     lacks_rows: bool,
     stage: Stage,
@@ -131,7 +131,7 @@ impl Flush {
             changed_bits: KeyBits::Changed,
             slice,
             next_key,
-            rows: LoadedRows::default(),
+            rows: FetchedRows::default(),
             lacks_rows: false,
             stage: Stage::Sort,
             writer: SsTableWriter::new(format),
@@ -172,7 +172,7 @@ impl Flush {
     }
 
     /// Takes in rows that the flush has wanted.
-    pub(crate) fn take_in(&mut self, rows: LoadedRows) {
+    pub(crate) fn take_in(&mut self, rows: FetchedRows) {
         self.rows.append(rows);
         self.rows.drop_below(&self.next_key);
         self.lacks_rows = false;
@@ -185,7 +185,9 @@ impl Flush {
 
     /// Returns the rows to read while those before them are written, if the slice needs them.
     pub(crate) fn rows_ahead(&self, tables: &Arc<Manifest>) -> Option<Wanted> {
-        let [Loaded::Span { end: Some(end), rows, .. }] = self.rows.of(tables) else { return None };
+        let [Fetched::Span { end: Some(end), rows, .. }] = self.rows.of(tables) else {
+            return None;
+        };
         let sizes = rows.iter().map(|(key, ts, value)| row_bytes(key, Some((*ts, value))) as u64);
         let is_needed = matches!(self.stage, Stage::Slice) && self.slice.bytes > sizes.sum();
         is_needed.then(|| Wanted::from(end.clone()))

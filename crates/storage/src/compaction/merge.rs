@@ -28,7 +28,7 @@ use crate::{
     disk::{Disk, Part, Slot, SlotRoom},
     fault::StorageFault,
     manifest::{Cursor, Manifest, Run},
-    read::{LatestRow, LatestRows, Load, Step, Wanted},
+    read::{Fetch, LatestRow, LatestRows, Step, Wanted},
     sst::{Damaged, KeyBits, NoSlot, SsTableList, SsTableWriter, TableFormat},
 };
 
@@ -37,10 +37,10 @@ use crate::{
 const MERGED_PART: u64 = 6;
 
 /// Bytes that are read of each run at once, about.
-const LOAD_BYTES: u64 = 64 * 1024;
+const FETCH_BYTES: u64 = 64 * 1024;
 
-/// Loads whose rows may wait to be written.
-const LOADS_AHEAD: usize = 2;
+/// Fetches whose rows may wait to be written.
+const FETCHES_AHEAD: usize = 2;
 
 /// A merge of some runs of a range.
 #[derive(Debug)]
@@ -51,9 +51,9 @@ pub(crate) struct Merge {
     written: Cursor,
     /// The first keys of the SSTables that stay in that run. No new SSTable may span one.
     staying: VecDeque<Bytes>,
-    /// Where the next load begins. `None` during a load, and after the last one.
+    /// Where the next fetch begins. `None` during a fetch, and after the last one.
     next_key: Option<Bytes>,
-    load: Option<Load>,
+    fetch: Option<Fetch>,
     rows: VecDeque<vec::IntoIter<LatestRow>>,
     writer: SsTableWriter,
     written_bytes: u64,
@@ -116,7 +116,7 @@ impl Merge {
             written: last.written.clone(),
             staying: staying.map(|table| table.first_key.clone()).collect(),
             next_key: Some(Bytes::new()),
-            load: None,
+            fetch: None,
             rows: VecDeque::new(),
             writer,
             written_bytes: 0,
@@ -125,18 +125,18 @@ impl Merge {
         })
     }
 
-    /// Returns the parts to read next. There are none while a load is in progress, or while enough
+    /// Returns the parts to read next. There are none while a fetch is in progress, or while enough
     /// rows wait.
     ///
     /// # Errors
     ///
     /// [`Damaged`] if an SSTable is. The merge must be abandoned.
     pub(crate) fn read_ahead(&mut self) -> Result<Vec<Part>, Damaged> {
-        let Some(begin) = self.next_key.take_if(|_| self.rows.len() < LOADS_AHEAD) else {
+        let Some(begin) = self.next_key.take_if(|_| self.rows.len() < FETCHES_AHEAD) else {
             return Ok(Vec::new());
         };
-        let wanted = Wanted::Span { begin, end: None, backward: false, bytes: LOAD_BYTES };
-        self.continue_load(Load::new(self.inputs.clone(), wanted, self.planted))
+        let wanted = Wanted::Span { begin, end: None, backward: false, bytes: FETCH_BYTES };
+        self.continue_fetch(Fetch::new(self.inputs.clone(), wanted, self.planted))
     }
 
     /// Takes in a part that was read, or `None` if the disk can't read it. Returns the parts to
@@ -146,17 +146,17 @@ impl Merge {
     ///
     /// As for [`Merge::read_ahead`].
     pub(crate) fn read(&mut self, table: u32, read: Option<Bytes>) -> Result<Vec<Part>, Damaged> {
-        let has_all = self.load.as_mut().expect("it has requested the part").read(table, read)?;
-        match self.load.take_if(|_| has_all) {
-            Some(load) => self.continue_load(load),
+        let has_all = self.fetch.as_mut().expect("it has requested the part").read(table, read)?;
+        match self.fetch.take_if(|_| has_all) {
+            Some(fetch) => self.continue_fetch(fetch),
             None => Ok(Vec::new()),
         }
     }
 
-    fn continue_load(&mut self, mut load: Load) -> Result<Vec<Part>, Damaged> {
-        match load.advance_with_deletes()? {
+    fn continue_fetch(&mut self, mut fetch: Fetch) -> Result<Vec<Part>, Damaged> {
+        match fetch.advance_with_deletes()? {
             Step::Read(parts) => {
-                self.load = Some(load);
+                self.fetch = Some(fetch);
                 Ok(parts)
             }
             Step::Done(LatestRows { end, rows, .. }) => {
@@ -169,7 +169,7 @@ impl Merge {
 
     /// Returns true if [`Merge::write`] or [`Merge::read_ahead`] has something to do.
     pub(crate) fn can_advance(&self) -> bool {
-        !self.is_done() && (!self.rows.is_empty() || self.load.is_none())
+        !self.is_done() && (!self.rows.is_empty() || self.fetch.is_none())
     }
 
     /// Writes the next rows. The step costs about as much as copying `max_bytes` bytes. Returns
@@ -198,7 +198,7 @@ impl Merge {
             self.written_bytes += row_bytes as u64;
             bytes += row_bytes + KEY_BYTES;
         }
-        let has_read_all = self.next_key.is_none() && self.load.is_none();
+        let has_read_all = self.next_key.is_none() && self.fetch.is_none();
         if has_read_all && self.rows.is_empty() && !self.is_done() {
             self.merged = Some(Run::new(self.written.clone(), self.writer.finish(disk)?));
         }

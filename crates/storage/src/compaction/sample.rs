@@ -15,7 +15,7 @@ use crate::{
     format::EncodedRow,
     manifest::Manifest,
     memtable::Memtable,
-    read::{Load, Loaded, Step, Wanted},
+    read::{Fetch, Fetched, Step, Wanted},
     sst::{Damaged, SsTable, SsTableIndex, UNREADABLE},
 };
 
@@ -39,7 +39,7 @@ enum Awaited {
     Index,
     Block(Arc<SsTableIndex>, usize),
     /// The newest version of its key, to be compared with its timestamp.
-    Lookup(Box<Load>, Timestamp),
+    Lookup(Box<Fetch>, Timestamp),
 }
 
 impl GarbageSample {
@@ -92,11 +92,11 @@ impl GarbageSample {
                 let Some((key, Some((ts, _)))) = choose(&rows, *offset) else {
                     return Ok(self.end_row(0));
                 };
-                let load = Load::new(self.manifest.clone(), Wanted::key(key), Planted::default());
-                self.awaited = Awaited::Lookup(Box::new(load), ts);
+                let fetch = Fetch::new(self.manifest.clone(), Wanted::key(key), Planted::default());
+                self.awaited = Awaited::Lookup(Box::new(fetch), ts);
             }
-            Awaited::Lookup(load, _) => {
-                if !load.read(number, read)? {
+            Awaited::Lookup(fetch, _) => {
+                if !fetch.read(number, read)? {
                     return Ok(Step::Read(Vec::new()));
                 }
             }
@@ -114,12 +114,12 @@ impl GarbageSample {
     }
 
     fn look_up(&mut self, memtable: &Memtable) -> Result<Step<u64>, Damaged> {
-        let Awaited::Lookup(load, row_ts) = &mut self.awaited else {
+        let Awaited::Lookup(fetch, row_ts) = &mut self.awaited else {
             unreachable!("the row was read")
         };
-        let live_bytes = match load.advance()? {
+        let live_bytes = match fetch.advance()? {
             Step::Read(parts) => return Ok(Step::Read(parts)),
-            Step::Done(Loaded::Key { key, row: Some((ts, value)) }) if ts == *row_ts => {
+            Step::Done(Fetched::Key { key, row: Some((ts, value)) }) if ts == *row_ts => {
                 // A version in the memtable will take the place of the row.
                 let newest = memtable.newest(&key).map_or(Some(&value), |newest| newest.value);
                 let kept_bytes = newest.map_or(0, |it| key.len() + it.len().min(value.len()));

@@ -9,7 +9,7 @@ use super::slot::Slot;
 /// A part of an SSTable that is to be read.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
-    /// Number of the SSTable among those of the load.
+    /// Number of the SSTable among those of the fetch.
     pub(crate) table: u32,
     pub(super) slot: u32,
     pub(crate) offset: u32,

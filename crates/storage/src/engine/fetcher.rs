@@ -10,9 +10,9 @@ use crate::{
     disk::{Disk, TableReadId, Ticket},
     fault::StorageFault,
     history::{HistoryRead, Query},
-    read::{Answer, Load, LoadedRows, Step, Wanted, span_of},
+    read::{Answer, Fetch, FetchedRows, Step, Wanted, span_of},
     sst::Damaged,
-    staged::ChunkLoad,
+    staged::ChunkFetch,
 };
 
 /// The state of an operation after the call that began it.
@@ -29,8 +29,8 @@ pub enum Started<T> {
 /// What a finished disk read has brought about.
 #[derive(Debug)]
 pub enum Completion {
-    /// An [`Engine::load`](crate::Engine::load) has ended.
-    Rows(Ticket, Result<LoadedRows, Damaged>),
+    /// An [`Engine::fetch`](crate::Engine::fetch) has ended.
+    Rows(Ticket, Result<FetchedRows, Damaged>),
     /// An [`Engine::read_history`](crate::Engine::read_history) has ended.
     History(Ticket, Result<Answer, Damaged>),
     /// A flush needs a damaged row. The owner must [stop
@@ -43,13 +43,13 @@ pub enum Completion {
 /// The result of an operation that has ended.
 pub(super) enum Fetched {
     ForOwner(Completion),
-    ForFlush(Result<LoadedRows, Damaged>),
+    ForFlush(Result<FetchedRows, Damaged>),
 }
 
-/// What a load is for.
+/// What a fetch is for.
 #[derive(Clone, Copy, Debug)]
-enum Loader {
-    /// The owner of the engine. It has a ticket once the load has waited.
+enum Requester {
+    /// The owner of the engine. It has a ticket once the fetch has waited.
     Owner {
         ticket: Option<Ticket>,
         is_urgent: bool,
@@ -61,60 +61,60 @@ enum Loader {
 #[derive(Debug, Default)]
 pub(super) struct Fetcher {
     /// By the ticket of their present step, so that late parts of an earlier one are ignored.
-    loads: BTreeMap<Ticket, (Load, Loader)>,
+    fetches: BTreeMap<Ticket, (Fetch, Requester)>,
     history_reads: BTreeMap<Ticket, Box<HistoryRead>>,
     /// Each with whether it is urgent.
-    chunk_loads: BTreeMap<Ticket, (ChunkLoad, bool)>,
+    chunk_fetches: BTreeMap<Ticket, (ChunkFetch, bool)>,
 }
 
 impl Fetcher {
-    pub(super) fn load(
+    pub(super) fn fetch(
         &mut self,
         store: &mut Store,
         wanted: Wanted,
         is_urgent: bool,
         disk: &mut Disk,
-    ) -> Started<LoadedRows> {
+    ) -> Started<FetchedRows> {
         if let Wanted::Staged(id) = wanted {
-            return self.load_chunk(store, id, is_urgent, disk);
+            return self.fetch_chunk(store, id, is_urgent, disk);
         }
-        let loader = Loader::Owner { ticket: None, is_urgent };
-        self.continue_load(store, store.new_load(wanted), loader, disk)
+        let requester = Requester::Owner { ticket: None, is_urgent };
+        self.continue_fetch(store, store.new_fetch(wanted), requester, disk)
     }
 
-    pub(super) fn load_for_flush(
+    pub(super) fn fetch_for_flush(
         &mut self,
         store: &mut Store,
         wanted: Wanted,
         disk: &mut Disk,
-    ) -> Started<LoadedRows> {
-        self.continue_load(store, store.new_load(wanted), Loader::Flush, disk)
+    ) -> Started<FetchedRows> {
+        self.continue_fetch(store, store.new_fetch(wanted), Requester::Flush, disk)
     }
 
-    fn continue_load(
+    fn continue_fetch(
         &mut self,
         store: &mut Store,
-        mut load: Load,
-        mut loader: Loader,
+        mut fetch: Fetch,
+        mut requester: Requester,
         disk: &mut Disk,
-    ) -> Started<LoadedRows> {
-        let parts = match load.advance() {
+    ) -> Started<FetchedRows> {
+        let parts = match fetch.advance() {
             Ok(Step::Read(parts)) => parts,
-            Ok(Step::Done(loaded)) => {
-                return Started::Done(Ok(LoadedRows::new(
-                    loaded,
+            Ok(Step::Done(fetched)) => {
+                return Started::Done(Ok(FetchedRows::new(
+                    fetched,
                     store.readable.current().clone(),
                 )));
             }
             Err(damaged) => return Started::Done(Err(damaged)),
         };
         let step = store.new_ticket();
-        let (ticket, is_urgent) = match &mut loader {
-            Loader::Owner { ticket, is_urgent } => (*ticket.get_or_insert(step), *is_urgent),
-            Loader::Flush => (step, false),
+        let (ticket, is_urgent) = match &mut requester {
+            Requester::Owner { ticket, is_urgent } => (*ticket.get_or_insert(step), *is_urgent),
+            Requester::Flush => (step, false),
         };
         disk.read(step, parts, is_urgent);
-        self.loads.insert(step, (load, loader));
+        self.fetches.insert(step, (fetch, requester));
         Started::Pending(ticket)
     }
 
@@ -127,61 +127,61 @@ impl Fetcher {
         disk: &mut Disk,
         work: &mut Work,
     ) -> Option<Fetched> {
-        if self.chunk_loads.contains_key(&id.ticket) {
+        if self.chunk_fetches.contains_key(&id.ticket) {
             return self.chunk_was_read(store, id.ticket, content, disk).map(Fetched::ForOwner);
         }
-        let Some((load, _)) = self.loads.get_mut(&id.ticket) else {
+        let Some((fetch, _)) = self.fetches.get_mut(&id.ticket) else {
             let answer = self.history_was_read(store, id, content, disk, work)?;
             return Some(Fetched::ForOwner(Completion::History(id.ticket, answer)));
         };
-        let has_all = load.read(id.table, content);
+        let has_all = fetch.read(id.table, content);
         if has_all == Ok(false) {
             return None;
         }
-        let (load, loader) = self.loads.remove(&id.ticket).expect("it was found above");
-        let is_current = load.reads(store.readable.current())
+        let (fetch, requester) = self.fetches.remove(&id.ticket).expect("it was found above");
+        let is_current = fetch.reads(store.readable.current())
             || store.config.planted.is(StorageFault::UseReplacedTables);
         let started = match has_all {
             // Rows may have changed since, and have left the memory.
             _ if !is_current => {
-                self.continue_load(store, store.new_load(load.into_wanted()), loader, disk)
+                self.continue_fetch(store, store.new_fetch(fetch.into_wanted()), requester, disk)
             }
-            Ok(_) => self.continue_load(store, load, loader, disk),
+            Ok(_) => self.continue_fetch(store, fetch, requester, disk),
             Err(damaged) => Started::Done(Err(damaged)),
         };
         let Started::Done(rows) = started else { return None };
-        Some(match loader {
-            Loader::Owner { ticket, .. } => {
+        Some(match requester {
+            Requester::Owner { ticket, .. } => {
                 Fetched::ForOwner(Completion::Rows(ticket.expect("it has waited"), rows))
             }
-            Loader::Flush => Fetched::ForFlush(rows),
+            Requester::Flush => Fetched::ForFlush(rows),
         })
     }
 
-    fn load_chunk(
+    fn fetch_chunk(
         &mut self,
         store: &mut Store,
         id: u64,
         is_urgent: bool,
         disk: &mut Disk,
-    ) -> Started<LoadedRows> {
-        let (ticket, load) = (store.new_ticket(), store.staged.begin_load(id));
-        let loaded = self.continue_chunk_load(ticket, load, is_urgent, disk);
-        loaded.map_or(Started::Pending(ticket), |rows| Started::Done(Ok(rows)))
+    ) -> Started<FetchedRows> {
+        let (ticket, fetch) = (store.new_ticket(), store.staged.begin_fetch(id));
+        let fetched = self.continue_chunk_fetch(ticket, fetch, is_urgent, disk);
+        fetched.map_or(Started::Pending(ticket), |rows| Started::Done(Ok(rows)))
     }
 
-    fn continue_chunk_load(
+    fn continue_chunk_fetch(
         &mut self,
         ticket: Ticket,
-        mut load: ChunkLoad,
+        mut fetch: ChunkFetch,
         is_urgent: bool,
         disk: &mut Disk,
-    ) -> Option<LoadedRows> {
-        let Some(part) = load.next_part() else {
-            return Some(LoadedRows::of_chunk(load.id(), load.into_chunk()));
+    ) -> Option<FetchedRows> {
+        let Some(part) = fetch.next_part() else {
+            return Some(FetchedRows::of_chunk(fetch.id(), fetch.into_chunk()));
         };
         disk.read(ticket, [part], is_urgent);
-        self.chunk_loads.insert(ticket, (load, is_urgent));
+        self.chunk_fetches.insert(ticket, (fetch, is_urgent));
         None
     }
 
@@ -192,15 +192,18 @@ impl Fetcher {
         content: Option<Bytes>,
         disk: &mut Disk,
     ) -> Option<Completion> {
-        let (mut load, is_urgent) = self.chunk_loads.remove(&ticket)?;
-        if let Err(damaged) = load.read(content) {
-            if store.staged.tables_of(load.id()).any(|it| it.slot.number() == damaged.slot) {
+        let (mut fetch, is_urgent) = self.chunk_fetches.remove(&ticket)?;
+        if let Err(damaged) = fetch.read(content) {
+            if store.staged.tables_of(fetch.id()).any(|it| it.slot.number() == damaged.slot) {
                 return Some(Completion::Rows(ticket, Err(damaged)));
             }
             // The chunk was dropped, relocated or repaired meanwhile.
-            load = store.staged.begin_load(load.id());
+            fetch = store.staged.begin_fetch(fetch.id());
         }
-        Some(Completion::Rows(ticket, Ok(self.continue_chunk_load(ticket, load, is_urgent, disk)?)))
+        Some(Completion::Rows(
+            ticket,
+            Ok(self.continue_chunk_fetch(ticket, fetch, is_urgent, disk)?),
+        ))
     }
 
     pub(super) fn read_history(

@@ -18,7 +18,7 @@ pub struct Status {
     /// A write up to this timestamp may still enter the record of the flush in progress, beyond the
     /// size that was planned: the record reads its rows as of the beginning of the flush.
     pub record_rows_ts: Option<Timestamp>,
-    /// True if no read needs a load.
+    /// True if no read needs a fetch.
     pub is_in_memory: bool,
     /// True if some rows are in SSTables.
     pub has_tables: bool,
@@ -177,6 +177,6 @@ pub enum SlotKind {
     History,
     /// Both: all that the last record lists.
     Listed,
-    /// Those that loads may read.
+    /// Those that fetches may read.
     Readable,
 }

@@ -26,7 +26,7 @@ use crate::{
     history::Query,
     memtable::{AppliedWrite, Evicted, KeyHint, Version, WriteRef},
     read::{
-        Answer, ColdKey, ColdSpan, FoundValue, KEPT_READS, LoadedRows, Miss, ReadTable, RowReader,
+        Answer, ColdKey, ColdSpan, FetchedRows, FoundValue, KEPT_READS, Miss, ReadTable, RowReader,
         SalvagedSpan, Wanted,
     },
     record::StoredData,
@@ -199,7 +199,7 @@ impl Engine {
         self.flusher.request_release_of_chunks(&mut self.store);
     }
 
-    /// Returns true if the row of a key must be loaded before it is written at `ts`.
+    /// Returns true if the row of a key must be fetched before it is written at `ts`.
     ///
     /// A record may have writes that came during its flush, and that the owner applies again. If
     /// one key can have two of them, the first would otherwise hide the second.
@@ -228,7 +228,7 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// [`Miss`]. Pass a row that was loaded to [`Engine::keep`] just before the retry.
+    /// [`Miss`]. Pass a row that was fetched to [`Engine::keep`] just before the retry.
     #[inline]
     pub fn get(
         &self,
@@ -246,14 +246,15 @@ impl Engine {
         self.store.get_shared(key, at_ts)
     }
 
-    /// Returns the newest version of a key, or `None` if its row must be loaded first.
+    /// Returns the newest version of a key, or `None` if its row must be fetched first.
     #[inline]
     pub fn newest(&self, key: &[u8]) -> Option<Version<'_>> {
         self.store.newest(key)
     }
 
-    /// Returns a page of a span within the bounds, from the latest state or as of `as_of`. `loaded`
-    /// are the rows that were loaded for it. It ends early if many loads have not found a row.
+    /// Returns a page of a span within the bounds, from the latest state or as of `as_of`.
+    /// `fetched` are the rows that were fetched for it. It ends early if many fetches have not
+    /// found a row.
     ///
     /// # Errors
     ///
@@ -263,10 +264,10 @@ impl Engine {
         &self,
         scan: &ScanRequest,
         as_of: Option<Timestamp>,
-        loaded: &LoadedRows,
+        fetched: &FetchedRows,
         work: &mut Work,
     ) -> Result<Box<Page>, Miss> {
-        self.store.scan(scan, as_of, loaded, work)
+        self.store.scan(scan, as_of, fetched, work)
     }
 
     /// Returns a page of the writes above `after_ts` and up to `at_ts` in the span of a scan. See
@@ -302,7 +303,7 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// The rows to load for [`RowReader::take_in`].
+    /// The rows to fetch for [`RowReader::take_in`].
     ///
     /// # Panics
     ///
@@ -315,8 +316,8 @@ impl Engine {
         reader.read(&self.store.memtable, self.store.readable.current(), take)
     }
 
-    /// Returns a staged chunk if it is in memory. Otherwise it is unknown, or must be loaded as
-    /// [`Wanted::Staged`]. A loaded one stays until [`Engine::unstage`].
+    /// Returns a staged chunk if it is in memory. Otherwise it is unknown, or must be fetched as
+    /// [`Wanted::Staged`]. A fetched one stays until [`Engine::unstage`].
     pub fn staged(&self, id: u64) -> Option<Bytes> {
         self.store.staged.get(id).cloned()
     }
@@ -332,16 +333,16 @@ impl Engine {
         self.store.salvage(read)
     }
 
-    // Loads from SSTables
+    // Fetches from SSTables
 
-    /// Begins to load rows. The disk prefers urgent loads.
-    pub fn load(
+    /// Begins to fetch rows. The disk prefers urgent fetches.
+    pub fn fetch(
         &mut self,
         wanted: Wanted,
         is_urgent: bool,
         disk: &mut Disk,
-    ) -> Started<LoadedRows> {
-        self.fetcher.load(&mut self.store, wanted, is_urgent, disk)
+    ) -> Started<FetchedRows> {
+        self.fetcher.fetch(&mut self.store, wanted, is_urgent, disk)
     }
 
     /// Takes in a part of an SSTable that was read, or `None` if the disk can't read it. Ignores
@@ -363,18 +364,18 @@ impl Engine {
         match self.fetcher.complete_read(&mut self.store, id, content, disk, work)? {
             Fetched::ForOwner(completion) => Some(completion),
             Fetched::ForFlush(rows) => {
-                self.flusher.end_load_for_flush(rows).err().map(Completion::FlushDamaged)
+                self.flusher.end_fetch_for_flush(rows).err().map(Completion::FlushDamaged)
             }
         }
     }
 
-    /// Adds loaded rows to the memtable, unless they may have changed since. Keeps loaded chunks.
-    pub fn keep(&mut self, rows: &LoadedRows) {
+    /// Adds fetched rows to the memtable, unless they may have changed since. Keeps fetched chunks.
+    pub fn keep(&mut self, rows: &FetchedRows) {
         self.store.keep(rows);
     }
 
     /// Returns true if the rows of a scan may replace others in a full memory: see [`KEPT_READS`].
-    pub fn admits(&self, rows: &LoadedRows) -> bool {
+    pub fn admits(&self, rows: &FetchedRows) -> bool {
         self.store.last_ticket.number.is_multiple_of(KEPT_READS) && rows.are_few()
     }
 
@@ -383,13 +384,13 @@ impl Engine {
         self.store.new_ticket()
     }
 
-    /// Loads rows or a chunk on the caller's thread, for [`Engine::keep`].
+    /// Fetches rows or a chunk on the caller's thread, for [`Engine::keep`].
     ///
     /// # Errors
     ///
     /// [`Damaged`] if an SSTable that may have them is.
-    pub fn load_now(&self, wanted: Wanted, read: &ReadTable) -> Result<LoadedRows, Damaged> {
-        self.store.load_now(wanted, read)
+    pub fn fetch_now(&self, wanted: Wanted, read: &ReadTable) -> Result<FetchedRows, Damaged> {
+        self.store.fetch_now(wanted, read)
     }
 
     /// Returns the read for a key that [`Engine::get_shared`] has just missed, if the SSTables
@@ -400,7 +401,7 @@ impl Engine {
 
     /// Returns the read of the rows that a scan lacks, for the caller's thread.
     pub fn cold_span(&self, wanted: Wanted) -> ColdSpan {
-        ColdSpan { load: self.store.new_load(wanted) }
+        ColdSpan { fetch: self.store.new_fetch(wanted) }
     }
 
     /// Returns true if some rows are only in SSTables, and all of them fit into `free_bytes`.
@@ -686,7 +687,7 @@ impl Engine {
             RepairStep::DropHistory(slot) => {
                 self.retention.drop_damaged_history(&mut self.store, slot);
             }
-            RepairStep::AssumeAbsent(key) => self.store.memtable.load_key(key, None),
+            RepairStep::AssumeAbsent(key) => self.store.memtable.fetch_key(key, None),
             RepairStep::End => self.store.health = Health::Sound,
             RepairStep::FlushKeptChanges => {
                 self.store.kept_changes = None;

@@ -53,7 +53,7 @@ const EVICTED_TABLES: usize = 8;
 /// The data of one span of keys: its memtable, its SSTables and their history.
 ///
 /// No call waits for the disk. A read that lacks rows returns them as [`Wanted`](crate::Wanted):
-/// pass them to [`Engine::load`], and retry. For durability, see [`Engine::begin_flush`].
+/// pass them to [`Engine::fetch`], and retry. For durability, see [`Engine::begin_flush`].
 ///
 /// ```
 /// use palisade_base::Work;

@@ -21,12 +21,12 @@ use crate::{
     disk::Part,
     fault::StorageFault,
     manifest::Manifest,
-    read::{Answer, Load, Loaded, Step, Wanted},
+    read::{Answer, Fetch, Fetched, Step, Wanted},
     sst::{Damaged, SsTable},
 };
 
-/// Loads from the base after which a page ends, although it may have no row.
-const MAX_BASE_LOADS: usize = 32;
+/// Fetches from the base after which a page ends, although it may have no row.
+const MAX_BASE_FETCHES: usize = 32;
 
 /// Segments that are read at once, at most.
 const MAX_BATCH: usize = 32;
@@ -56,8 +56,8 @@ pub(crate) struct HistoryRead {
     base: Arc<Manifest>,
     /// See [`Base::rows_ts`].
     rows_ts: Timestamp,
-    base_load: Option<Load>,
-    base_loads: usize,
+    base_fetch: Option<Fetch>,
+    base_fetches: usize,
     row_bytes: usize,
     planted: Planted<StorageFault>,
 }
@@ -98,8 +98,8 @@ impl HistoryRead {
             segment_reads: 0,
             base: base.tables.clone(),
             rows_ts: base.rows_ts,
-            base_load: None,
-            base_loads: 0,
+            base_fetch: None,
+            base_fetches: 0,
             row_bytes: row_bytes.max(LEAST_ROW_BYTES),
             planted,
         }
@@ -118,21 +118,21 @@ impl HistoryRead {
 
     fn next_step(&mut self) -> Result<Step<()>, Damaged> {
         loop {
-            if let Some(load) = &mut self.base_load {
-                match load.advance()? {
+            if let Some(fetch) = &mut self.base_fetch {
+                match fetch.advance()? {
                     Step::Read(parts) => return Ok(Step::Read(parts)),
-                    Step::Done(loaded) => self.base_load = self.take_loaded(&loaded),
+                    Step::Done(fetched) => self.base_fetch = self.take_fetched(&fetched),
                 }
             } else if let Some(parts) = self.next_parts() {
                 return Ok(Step::Read(parts));
             } else if self.found.needs_base() {
-                self.base_load = self.load_base(self.found.window.clone());
+                self.base_fetch = self.fetch_base(self.found.window.clone());
             }
-            if self.base_load.is_none() {
+            if self.base_fetch.is_none() {
                 if !self.found.next_window() {
                     return Ok(Step::Done(()));
                 }
-                (self.next_source, self.segment_reads, self.base_loads) = (0, 0, 0);
+                (self.next_source, self.segment_reads, self.base_fetches) = (0, 0, 0);
             }
         }
     }
@@ -179,8 +179,8 @@ impl HistoryRead {
         (!parts.is_empty()).then_some(parts)
     }
 
-    /// Returns the load of the first rows of a span, or `None` if range tombstones hide all of it.
-    fn load_base(&mut self, span: Span) -> Option<Load> {
+    /// Returns the fetch of the first rows of a span, or `None` if range tombstones hide all of it.
+    fn fetch_base(&mut self, span: Span) -> Option<Fetch> {
         let wanted = match self.found.key() {
             Some(key) => Wanted::Key(key.clone()),
             None => {
@@ -189,18 +189,18 @@ impl HistoryRead {
                 Wanted::Span { begin, end, backward, bytes }
             }
         };
-        self.base_loads += 1;
-        Some(Load::new(self.base.clone(), wanted, self.planted))
+        self.base_fetches += 1;
+        Some(Fetch::new(self.base.clone(), wanted, self.planted))
     }
 
-    /// Takes rows of the base. Returns the next load, unless they are the last ones of the window.
-    fn take_loaded(&mut self, loaded: &Loaded) -> Option<Load> {
-        let (begin, end, rows) = match loaded {
-            Loaded::Key { key, row } => {
+    /// Takes rows of the base. Returns the next fetch, unless they are the last ones of the window.
+    fn take_fetched(&mut self, fetched: &Fetched) -> Option<Fetch> {
+        let (begin, end, rows) = match fetched {
+            Fetched::Key { key, row } => {
                 row.iter().for_each(|(ts, value)| self.found.take_row(*ts, key, value));
                 return None;
             }
-            Loaded::Span { begin, end, rows } => (begin, end, rows),
+            Fetched::Span { begin, end, rows } => (begin, end, rows),
         };
         rows.iter().for_each(|(key, ts, value)| self.found.take_row(*ts, key, value));
         let window = self.found.window.clone();
@@ -208,11 +208,11 @@ impl HistoryRead {
             true => (begin, Span { end: Some(begin.clone()), ..window }),
             false => (end.as_ref()?, Span { begin: end.clone()?, ..window }),
         };
-        if !rest.is_empty() && self.base_loads >= MAX_BASE_LOADS {
+        if !rest.is_empty() && self.base_fetches >= MAX_BASE_FETCHES {
             self.found.cut_at(bound.clone());
             return None;
         }
-        self.load_base(rest)
+        self.fetch_base(rest)
     }
 
     /// Takes in a part that was read, or `None` if the disk can't read it. Returns true once all
@@ -222,8 +222,8 @@ impl HistoryRead {
     ///
     /// [`Damaged`] if it can't be read, or if a checksum is wrong.
     pub(crate) fn read(&mut self, table: u32, read: Option<Bytes>) -> Result<bool, Damaged> {
-        if let Some(load) = &mut self.base_load {
-            return load.read(table, read);
+        if let Some(fetch) = &mut self.base_fetch {
+            return fetch.read(table, read);
         }
         self.batch[table as usize].read(read, &mut self.found)?;
         self.pending_parts -= 1;

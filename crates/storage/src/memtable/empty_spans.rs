@@ -1,7 +1,7 @@
 //! Remembers the spans in which scans have found only tombstones, so that later scans skip them.
 //!
 //! Invariants:
-//! - No key of a span has a value at its `since_ts` or later, in memory or in SSTables. So loads,
+//! - No key of a span has a value at its `since_ts` or later, in memory or in SSTables. So fetches,
 //!   flushes and evictions change nothing here. Only the write of a value splits a span.
 //! - The spans are in order, and do not overlap. Any of them may be forgotten.
 //!
@@ -71,7 +71,7 @@ pub(crate) struct FoundEmpty<'a> {
     pub(crate) begin: &'a [u8],
     pub(crate) end: Option<&'a [u8]>,
     pub(crate) since_ts: Timestamp,
-    /// True if it took many keys or a load to find that out.
+    /// True if it took many keys or a fetch to find that out.
     pub(crate) is_costly: bool,
 }
 

@@ -154,11 +154,11 @@ impl Memtable {
     }
 
     /// Takes in the row of a key from an SSTable, or that no SSTable has one.
-    pub fn load_key(&mut self, key: &[u8], row: Option<(Timestamp, Bytes)>) {
+    pub fn fetch_key(&mut self, key: &[u8], row: Option<(Timestamp, Bytes)>) {
         let hash = self.index.hash(key);
         match (self.find(hash, key), row) {
             (None, Some((ts, value))) => {
-                self.count_loaded(key, &value);
+                self.count_fetched(key, &value);
                 let id = self.add(key, hash, (ts, Some(value)), 0, true);
                 self.delete_hidden(id);
             }
@@ -175,28 +175,28 @@ impl Memtable {
                 if ts < slot.newest.0 {
                     let version = (ts, Some(value.clone()));
                     self.replaced.add_first(version, self.last_ts, &mut slot.previous);
-                    self.count_loaded(key, &value);
+                    self.count_fetched(key, &value);
                 }
             }
         }
     }
 
     /// Counts a row no longer as one that is only in an SSTable.
-    fn count_loaded(&mut self, key: &[u8], value: &Bytes) {
-        let mut loaded = LiveData::default();
-        loaded.add(key, Some(value));
+    fn count_fetched(&mut self, key: &[u8], value: &Bytes) {
+        let mut fetched = LiveData::default();
+        fetched.add(key, Some(value));
         if let Some(tables) = &mut self.tables {
-            tables.live = tables.live.without(loaded);
+            tables.live = tables.live.without(fetched);
         }
     }
 
     /// Takes in all rows of a span from SSTables, in the order of their keys.
-    pub fn load_span(&mut self, (begin, end): (&[u8], Option<&[u8]>), rows: &[TableRow]) {
+    pub fn fetch_span(&mut self, (begin, end): (&[u8], Option<&[u8]>), rows: &[TableRow]) {
         for batch in rows.chunks(MAX_PREFETCHED_KEYS) {
             self.prefetch(batch.iter().map(|(key, ..)| &key[..]));
             for (key, ts, value) in batch {
                 // A copy, so that the row does not keep its whole block in memory.
-                self.load_key(key, Some((*ts, Bytes::copy_from_slice(value))));
+                self.fetch_key(key, Some((*ts, Bytes::copy_from_slice(value))));
             }
         }
         // No SSTable has the others.
@@ -373,16 +373,16 @@ mod tests {
             (0..KEYS).filter_map(row).collect()
         }
 
-        /// Reads a key, and loads it if it is not in memory.
+        /// Reads a key, and fetches it if it is not in memory.
         fn get(&mut self, key: u8, at: u64) -> Option<Bytes> {
             if self.memtable.get(&[key], ts(at)) == Err(ReadError::NotInMemory) {
-                self.memtable.load_key(&[key], self.tables.get(&key).cloned());
+                self.memtable.fetch_key(&[key], self.tables.get(&key).cloned());
             }
-            let found = self.memtable.get(&[key], ts(at)).expect("it was loaded");
+            let found = self.memtable.get(&[key], ts(at)).expect("it was fetched");
             found.and_then(|version| version.value.cloned())
         }
 
-        /// Reads a span in pages, and loads what is not in memory.
+        /// Reads a span in pages, and fetches what is not in memory.
         fn scan(
             &mut self,
             at: u64,
@@ -419,7 +419,7 @@ mod tests {
                         let rows = self.tables.iter().filter(|(key, _)| lies_in(&[**key]));
                         let rows =
                             rows.map(|(key, (ts, value))| (vec![*key].into(), *ts, value.clone()));
-                        self.memtable.load_span(span, &rows.collect::<Vec<_>>());
+                        self.memtable.fetch_span(span, &rows.collect::<Vec<_>>());
                     }
                 }
             }
@@ -457,7 +457,7 @@ mod tests {
         assert_eq!(read(2, 13, true, 99, 99).0, "7 table, 6 table, 4 later, 2 new");
         assert_eq!(read(0, 11, true, 3, 99), ("7 table, 6 table, 4 table".to_owned(), Some(3)));
         assert_eq!(read(0, 11, true, 99, 3), ("7 table, 6 table, 4 table".to_owned(), Some(3)));
-        assert!(memtable.newest(&[1]).is_none(), "nothing was loaded");
+        assert!(memtable.newest(&[1]).is_none(), "nothing was fetched");
     }
 
     impl Tiered {
@@ -590,7 +590,7 @@ mod tests {
         memtable.begin(ts(6));
         memtable.write(b"deleted", None);
         for key in 0..100_u8 {
-            memtable.load_key(&[key], None);
+            memtable.fetch_key(&[key], None);
         }
         memtable.begin(ts(7));
         memtable.write(&[7], Some("new".into()));
@@ -603,17 +603,17 @@ mod tests {
     fn rows_are_counted_in_memory_and_in_tables() {
         let mut memtable = Memtable::in_tables(LiveData { keys: 3, bytes: 30 });
         memtable.restored(ts(5));
-        memtable.load_key(b"a", Some((ts(1), vec![0; 9].into())));
+        memtable.fetch_key(b"a", Some((ts(1), vec![0; 9].into())));
         assert_eq!(memtable.live(), LiveData { keys: 3, bytes: 30 });
         assert_eq!(memtable.missing_bytes(), 20 + 20 / ROUNDED_PART + 2 * KEY_MEMORY_BYTES);
-        // Whether an SSTable has the key is unknown, so it is taken for new until it is loaded.
+        // Whether an SSTable has the key is unknown, so it is taken for new until it is fetched.
         memtable.begin(ts(6));
         memtable.write(b"b", Some(vec![0; 4].into()));
         assert_eq!(memtable.live(), LiveData { keys: 4, bytes: 35 });
-        memtable.load_key(b"b", Some((ts(2), vec![0; 9].into())));
+        memtable.fetch_key(b"b", Some((ts(2), vec![0; 9].into())));
         assert_eq!(memtable.live(), LiveData { keys: 3, bytes: 25 });
         assert!(!memtable.is_in_memory() && memtable.first_gap() == Some(b""));
-        memtable.load_span((b"", None), &[(Bytes::from("c"), ts(3), vec![0; 9].into())]);
+        memtable.fetch_span((b"", None), &[(Bytes::from("c"), ts(3), vec![0; 9].into())]);
         assert_eq!(
             (memtable.live(), memtable.missing_bytes()),
             (LiveData { keys: 3, bytes: 25 }, 0)

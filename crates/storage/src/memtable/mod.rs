@@ -6,7 +6,7 @@
 //! - A read at or above the GC watermark returns the newest version at its timestamp. A read below
 //!   the GC watermark is refused, because the version that it needs may have been collected.
 //! - A row that has changed since the SSTables were written is in memory. A row that may be in an
-//!   SSTable is never taken for absent: the read fails, and the caller loads the row.
+//!   SSTable is never taken for absent: the read fails, and the caller fetches the row.
 //! - Garbage collection drops only versions that no read at or above the GC watermark can see, and
 //!   eventually drops all of them.
 //!
@@ -84,8 +84,8 @@ use self::{
 /// scans; a write changes it only when it adds a key, and collection only when it removes one.
 ///
 /// Rows may be in SSTables, which the memtable does not read. It then holds at least the rows
-/// that have changed since the SSTables were written. [`Memtable::load_key`] and
-/// [`Memtable::load_span`] add others, and [`Memtable::evict`] drops them.
+/// that have changed since the SSTables were written. [`Memtable::fetch_key`] and
+/// [`Memtable::fetch_span`] add others, and [`Memtable::evict`] drops them.
 #[derive(Debug)]
 pub struct Memtable {
     index: KeyIndex,
@@ -233,7 +233,7 @@ impl Memtable {
     /// have kept other writes from the key.
     ///
     /// The writes of one timestamp may come in several steps, with any other calls between them.
-    /// They need no loaded row, also below the GC watermark, unless an SSTable may have a later
+    /// They need no fetched row, also below the GC watermark, unless an SSTable may have a later
     /// version of the key: see [the engine](crate::Engine::lacks_row_for_replay). The write has no
     /// effect if that version is in memory.
     ///

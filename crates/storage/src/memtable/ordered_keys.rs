@@ -200,7 +200,8 @@ impl OrderedKeys {
             false => self.leaves.range_mut(..=LeafBound::new(key)).next_back(),
         };
         let (bound, leaf) = found.expect("no key is below the bound of the first leaf");
-        // Loads the whole leaf at once. A search would wait for one cache line after the other.
+        // Prefetches the whole leaf at once. A search would wait for one cache line after the
+        // other.
         std::hint::black_box(leaf.entries.iter().step_by(LINE_ENTRIES).map(|it| it.head).max());
         (bound, leaf)
     }
@@ -402,7 +403,7 @@ mod tests {
         assert!(keys.ordered.leaves.len() < 650, "{} leaves", keys.ordered.leaves.len());
     }
 
-    /// A restart applies the end of the log, and then loads the other rows in order.
+    /// A restart applies the end of the log, and then fetches the other rows in order.
     #[test]
     fn ascending_keys_between_others_leave_little_room() {
         let mut keys = Keys::default();

@@ -16,13 +16,13 @@ use super::{
 /// A row of an SSTable: its key, and its version there.
 pub type TableRow = (Bytes, Timestamp, Bytes);
 
-/// Keys whose versions are loaded together: first, and at most.
+/// Keys whose versions are fetched together: first, and at most.
 const FIRST_CHUNK: usize = 4;
 const MAX_CHUNK: usize = 32;
 
 const CACHE_LINE_BYTES: usize = 64;
 
-/// Cache lines that are loaded of each value, at most.
+/// Cache lines that are fetched of each value, at most.
 const MAX_LINES: usize = 8;
 
 impl Memtable {
@@ -96,7 +96,7 @@ impl Memtable {
                 } else {
                     leaf.split_at(len)
                 };
-                self.load(chunk);
+                self.fetch(chunk);
                 let may_be_hidden = self.may_be_hidden(chunk);
                 for at in 0..len {
                     let slot = &self.slots[chunk[if backward { len - 1 - at } else { at }].id];
@@ -220,7 +220,7 @@ impl Memtable {
     }
 
     /// Touches the slots, keys and values of several rows, so that their cache misses overlap.
-    fn load(&self, keys: &[Entry]) {
+    fn fetch(&self, keys: &[Entry]) {
         let slots = keys.iter().filter_map(|entry| self.slots.get(entry.id));
         let values = slots.clone().filter_map(|slot| slot.newest.1.as_ref());
         // Values that were added in order lie side by side, and the processor reads them ahead.

@@ -26,7 +26,8 @@ impl Memtable {
             .for_each(|it| prefetch(&it.key));
     }
 
-    /// As [`Memtable::prefetch`], and loads the newest values too. Returns a hint for each key.
+    /// As [`Memtable::prefetch`], and prefetches the newest values too. Returns a hint for each
+    /// key.
     pub fn prefetch_values<'a>(
         &self,
         keys: impl Iterator<Item = &'a [u8]>,

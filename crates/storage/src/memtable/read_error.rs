@@ -20,7 +20,7 @@ pub enum ReadError {
     /// The read was below the GC watermark. Retryable at a later timestamp.
     #[error(transparent)]
     Collected(#[from] Collected),
-    /// A row may be in an SSTable, and is not in memory. Retryable once it was loaded.
+    /// A row may be in an SSTable, and is not in memory. Retryable once it was fetched.
     #[error("a row is in a table, and not in memory")]
     NotInMemory,
 }

@@ -44,7 +44,7 @@ struct Past {
 }
 
 /// The last replaced version of a key. The key's slot holds it, so that the next write of the key
-/// does not have to load that version.
+/// does not have to fetch that version.
 ///
 /// It takes 12 bytes, so that a slot takes 96.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::Page;
 
-use super::load::Wanted;
+use super::fetch::Wanted;
 
 /// The version of a key that a read sees.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum Answer {
 pub enum Miss {
     /// The timestamp is below the GC watermark. The history may have the versions.
     Collected,
-    /// Rows must be loaded first. Retry with them.
+    /// Rows must be fetched first. Retry with them.
     Rows {
         /// The rows.
         wanted: Wanted,

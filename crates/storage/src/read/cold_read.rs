@@ -1,4 +1,4 @@
-//! Loads that the thread of a reader carries out.
+//! Fetches that the thread of a reader carries out.
 //!
 //! The thread that wants the rows reads them from the file itself, while others use the engine. The
 //! SSTables do not change, and their slots are not written again as long as this read holds them.
@@ -13,8 +13,8 @@ use palisade_clock::Timestamp;
 
 use super::{
     answer::FoundValue,
-    load::{Load, Loaded},
-    loaded_rows::LoadedRows,
+    fetch::{Fetch, Fetched},
+    fetched_rows::FetchedRows,
 };
 
 /// While the memory for rows is full, one of this many reads keeps the rows there that it has read
@@ -25,7 +25,7 @@ pub const KEPT_READS: u64 = 8;
 /// Reads a row from the SSTables of an engine.
 #[derive(Debug)]
 pub struct ColdKey {
-    pub(crate) load: Load,
+    pub(crate) fetch: Fetch,
     /// The timestamp of the answer if no SSTable has the key.
     pub(crate) absent_ts: Timestamp,
 }
@@ -33,7 +33,7 @@ pub struct ColdKey {
 /// Reads the next rows of a scan from the SSTables of an engine.
 #[derive(Debug)]
 pub struct ColdSpan {
-    pub(crate) load: Load,
+    pub(crate) fetch: Fetch,
 }
 
 impl ColdKey {
@@ -42,12 +42,12 @@ impl ColdKey {
     pub fn carry_out(
         mut self,
         read: impl FnMut(u32, Range<u32>) -> Option<Bytes>,
-    ) -> Option<(FoundValue, LoadedRows)> {
-        let loaded = self.load.carry_out(read).ok()?;
-        let Loaded::Key { row, .. } = &loaded else { unreachable!("a key was wanted") };
+    ) -> Option<(FoundValue, FetchedRows)> {
+        let fetched = self.fetch.carry_out(read).ok()?;
+        let Fetched::Key { row, .. } = &fetched else { unreachable!("a key was wanted") };
         let (version_ts, value) = row.clone().unzip();
         let found = FoundValue { version_ts: version_ts.unwrap_or(self.absent_ts), value };
-        Some((found, LoadedRows::new(loaded, self.load.into_tables())))
+        Some((found, FetchedRows::new(fetched, self.fetch.into_tables())))
     }
 }
 
@@ -56,10 +56,10 @@ impl ColdSpan {
     pub fn carry_out(
         mut self,
         read: impl FnMut(u32, Range<u32>) -> Option<Bytes>,
-        rows: &mut LoadedRows,
+        rows: &mut FetchedRows,
     ) -> Option<()> {
-        let loaded = self.load.carry_out(read).ok()?;
-        rows.append(LoadedRows::new(loaded, self.load.into_tables()));
+        let fetched = self.fetch.carry_out(read).ok()?;
+        rows.append(FetchedRows::new(fetched, self.fetch.into_tables()));
         Some(())
     }
 }

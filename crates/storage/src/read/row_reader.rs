@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 
-use super::{load::Wanted, loaded_rows::LoadedRows};
+use super::{fetch::Wanted, fetched_rows::FetchedRows};
 use crate::{
     manifest::Manifest,
     memtable::{ChangedKeys, Memtable, ReadError},
@@ -28,7 +28,7 @@ enum RowsLeft {
     None,
     /// Those of all keys from this one on that have a value, and some of them as SSTables have
     /// them.
-    From(Bytes, LoadedRows),
+    From(Bytes, FetchedRows),
     /// Those of the keys that have changed, deleted ones included.
     Changed(ChangedKeys),
 }
@@ -36,7 +36,7 @@ enum RowsLeft {
 impl RowReader {
     /// Returns a reader of all rows at a timestamp, which must not be below the GC watermark.
     pub fn all(at_ts: Timestamp) -> Self {
-        Self { at_ts, left: RowsLeft::From(Bytes::new(), LoadedRows::default()) }
+        Self { at_ts, left: RowsLeft::From(Bytes::new(), FetchedRows::default()) }
     }
 
     pub(crate) fn changed(at_ts: Timestamp, keys: ChangedKeys) -> Self {
@@ -50,9 +50,9 @@ impl RowReader {
     }
 
     /// Takes in the rows that the reader has wanted.
-    pub fn take_in(&mut self, loaded: LoadedRows) {
+    pub fn take_in(&mut self, fetched: FetchedRows) {
         if let RowsLeft::From(_, rows) = &mut self.left {
-            *rows = loaded;
+            *rows = fetched;
         }
     }
 

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_wire::Span;
 
-use super::load::LatestRow;
+use super::fetch::LatestRow;
 use crate::{
     manifest::{Manifest, Run},
     memtable::{KeyBounds, TableRow},

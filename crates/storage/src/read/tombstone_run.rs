@@ -9,7 +9,7 @@ use crate::memtable::Seen;
 /// Consecutive tombstones that are worth a step of their own.
 const LONG_RUN: usize = 16;
 
-/// Tombstones that take about as long to read as a load.
+/// Tombstones that take about as long to read as a fetch.
 const COSTLY_RUN: usize = 256;
 
 /// The consecutive tombstones that one step of a scan has read last.
@@ -29,7 +29,7 @@ impl TombstoneRun {
     /// Begins a step of a page that has read `keys` keys. It reads at most as many tombstones,
     /// because a span that can be skipped may begin at any of them.
     ///
-    /// Pass `ends_at_row` if a load may have dropped many tombstones before the next row.
+    /// Pass `ends_at_row` if a fetch may have dropped many tombstones before the next row.
     pub(crate) fn after(keys: usize, ends_at_row: bool) -> Self {
         let max_len = keys.max(LONG_RUN);
         Self { len: 0, max_len, is_all: true, ends_at_row, last_key: SmallVec::new() }
@@ -61,12 +61,12 @@ impl TombstoneRun {
             let suffix: &[u8] = if backward { b"" } else { b"\0" };
             return Some([&self.last_key[..], suffix].concat().into());
         }
-        // A load does not return the tombstones in SSTables.
+        // A fetch does not return the tombstones in SSTables.
         next.filter(|_| self.is_all).cloned()
     }
 
     /// Returns true if a step with a [bound](Self::bound) has read many keys, or may have needed a
-    /// load.
+    /// fetch.
     pub(crate) fn is_costly(&self) -> bool {
         !(LONG_RUN..COSTLY_RUN).contains(&self.len)
     }

@@ -36,7 +36,7 @@ impl CachedIndex {
         self.index.lock().clone()
     }
 
-    /// Starts to load the part of the filter that [`CachedIndex::rules_out`] tests.
+    /// Prefetches the part of the filter that [`CachedIndex::rules_out`] tests.
     pub(crate) fn prefetch(&self, hash: u64) {
         self.index.lock().iter().for_each(|index| index.prefetch_filter(hash));
     }

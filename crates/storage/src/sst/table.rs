@@ -95,7 +95,7 @@ impl SsTable {
         *begin <= self.last_key && end.as_ref().is_none_or(|end| self.first_key < *end)
     }
 
-    /// Returns where the index lies. `number` identifies the SSTable among those of a load.
+    /// Returns where the index lies. `number` identifies the SSTable among those of a fetch.
     pub(crate) fn index_part(&self, number: u32) -> Part {
         Part::new(number, &self.slot, self.extent.data_bytes, self.extent.index_bytes)
     }

@@ -10,7 +10,7 @@
 //!
 //! Each chunk keeps what is needed of all SSTables at once: their sizes, their names for the
 //! record, and the first 16 bytes of their keys, the *heads*. So a flush visits only the SSTables
-//! of the chunks that it changes, and a search loads only the SSTable that it finds.
+//! of the chunks that it changes, and a search fetches only the SSTable that it finds.
 //!
 //! Invariants:
 //! - A chunk never changes.
@@ -160,7 +160,7 @@ impl SsTableList {
     }
 
     /// Returns the chunk of the first SSTable whose last key is `key` or above, and the SSTable's
-    /// index in it. Loads an SSTable only if its head equals that of the key.
+    /// index in it. Fetches an SSTable only if its head equals that of the key.
     fn search(&self, key: &[u8], key_head: u128) -> Option<(&PlacedChunk, usize)> {
         let at = self.0.partition_point(|PlacedChunk { last_head, chunk, .. }| {
             let last_key = || &chunk.tables[chunk.tables.len() - 1].last_key[..];

@@ -1,7 +1,7 @@
 //! Staged chunks: opaque bytes that the owner of an engine keeps under an id, invisible to reads.
 //!
 //! ```text
-//! stage ──▶ dirty ── a flush begins ──▶ flushing ── it is durable ──▶ in SSTables ◀──▶ loaded
+//! stage ──▶ dirty ── a flush begins ──▶ flushing ── it is durable ──▶ in SSTables ◀──▶ fetched
 //! ```
 //!
 //! Invariants:
@@ -12,12 +12,12 @@
 //! Left out: compaction. One chunk keeps a whole slot in use.
 
 mod chunks;
+mod fetch;
 pub(crate) mod flush;
-mod load;
 mod table;
 mod writer;
 
-pub(crate) use load::ChunkLoad;
+pub(crate) use fetch::ChunkFetch;
 pub(crate) use table::ChunkTable;
 pub(crate) use writer::ChunkWriter;
 
@@ -44,7 +44,7 @@ pub(crate) struct Staged {
     dirty: Chunks,
     flushing: Chunks,
     /// Copies of some that are in SSTables.
-    loaded: Chunks,
+    fetched: Chunks,
     /// Numbered in the order of their writes. Each has a piece of a chunk that is still staged.
     tables: BTreeMap<u64, ChunkTable>,
     /// The id of a chunk and the number of an SSTable, for each id that an SSTable lists.
@@ -79,12 +79,12 @@ impl Staged {
 
     /// Returns a chunk if it is in memory.
     pub(crate) fn get(&self, id: u64) -> Option<&Bytes> {
-        [&self.dirty, &self.flushing, &self.loaded].into_iter().find_map(|chunks| chunks.get(id))
+        [&self.dirty, &self.flushing, &self.fetched].into_iter().find_map(|chunks| chunks.get(id))
     }
 
     /// Drops a chunk. It visits only the SSTables with a piece of it.
     pub(crate) fn remove(&mut self, id: u64) {
-        for chunks in [&mut self.dirty, &mut self.flushing, &mut self.loaded] {
+        for chunks in [&mut self.dirty, &mut self.flushing, &mut self.fetched] {
             chunks.remove(id);
         }
         for (_, number) in self.places.extract_if(places_of(id), |_| true) {
@@ -119,17 +119,17 @@ impl Staged {
         self.places.range(places_of(id)).map(|(_, number)| &self.tables[number].table)
     }
 
-    pub(crate) fn begin_load(&self, id: u64) -> ChunkLoad {
+    pub(crate) fn begin_fetch(&self, id: u64) -> ChunkFetch {
         match self.get(id) {
-            Some(chunk) => ChunkLoad::of_content(id, chunk),
-            None => ChunkLoad::new(id, self.tables_of(id).cloned().collect()),
+            Some(chunk) => ChunkFetch::of_content(id, chunk),
+            None => ChunkFetch::new(id, self.tables_of(id).cloned().collect()),
         }
     }
 
-    /// Keeps a loaded chunk in memory, unless it was dropped meanwhile.
+    /// Keeps a fetched chunk in memory, unless it was dropped meanwhile.
     pub(crate) fn keep(&mut self, id: u64, chunk: &Bytes) {
         if self.tables_of(id).next().is_some() {
-            self.loaded.insert(id, chunk.clone());
+            self.fetched.insert(id, chunk.clone());
         }
     }
 
@@ -144,7 +144,7 @@ impl Staged {
     }
 
     pub(crate) fn memory_bytes(&self) -> u64 {
-        self.record_bytes() + self.loaded.bytes()
+        self.record_bytes() + self.fetched.bytes()
     }
 
     /// Returns how many bytes the list of the SSTables takes in a record.

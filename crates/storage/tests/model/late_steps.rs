@@ -102,10 +102,10 @@ fn tombstone_in_the_slot_of_a_swept_row_stays_until_it_is_flushed() {
     let mut memtable = Memtable::in_tables(LiveData::default());
     memtable.restored(last_ts);
     memtable.delete_span_at(ts, ("a".into(), Some("b".into())));
-    memtable.load_key(b"a", Some((old_ts, "swept".into())));
+    memtable.fetch_key(b"a", Some((old_ts, "swept".into())));
     assert_eq!(memtable.evict(9).keys, 1);
     memtable.write_at(ts, b"c", None);
     while memtable.collect(last_ts, 9) {}
-    memtable.load_key(b"c", Some((old_ts, "deleted".into())));
+    memtable.fetch_key(b"c", Some((old_ts, "deleted".into())));
     assert_eq!(memtable.newest(b"c").unwrap().value, None);
 }

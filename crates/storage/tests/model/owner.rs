@@ -10,7 +10,7 @@ use palisade_base::Work;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_storage::{
     Answer, Completion, Discarded, Disk, Engine, EngineConfig, Export, ExportKind, Exported,
-    FlushOptions, FlushReason, FlushRecord, FlushStep, Import, LoadedRows, Miss, Query,
+    FetchedRows, FlushOptions, FlushReason, FlushRecord, FlushStep, Import, Miss, Query,
     RecordDecoder, RecordItem, Request, RowReader, Started, StoredData, TableRead, TableReadId,
     Tick, Ticket, Wanted, put_row,
 };
@@ -166,7 +166,7 @@ impl Owner {
         let deleted = deleted.and_then(|span| self.clip(&span));
         for (key, _) in writes.iter().filter(|_| self.log.len() < self.merged_transactions) {
             if self.engine.lacks_row_for_replay(ts, key) {
-                let row = self.engine.load_now(Wanted::key(key), &self.drive.borrow().reader());
+                let row = self.engine.fetch_now(Wanted::key(key), &self.drive.borrow().reader());
                 self.engine.keep(&row.unwrap());
             }
         }
@@ -352,8 +352,8 @@ impl Owner {
         }
     }
 
-    fn load(&mut self, wanted: Wanted) -> LoadedRows {
-        let started = self.engine.load(wanted, true, &mut self.drive.borrow_mut().disk);
+    fn fetch(&mut self, wanted: Wanted) -> FetchedRows {
+        let started = self.engine.fetch(wanted, true, &mut self.drive.borrow_mut().disk);
         match started {
             Started::Done(rows) => rows.unwrap(),
             Started::Pending(ticket) => match self.wait() {
@@ -365,23 +365,23 @@ impl Owner {
 
     /// Returns the answer to a read, or `None` if its versions are not kept.
     pub(crate) fn read(&mut self, query: Query) -> Option<Answer> {
-        let mut loaded = LoadedRows::default();
+        let mut fetched = FetchedRows::default();
         loop {
             let (engine, work) = (&self.engine, &mut work());
             let answer = match &query {
                 Query::Key(key, ts) => engine.get(key, Some(*ts), work).map(Answer::Value),
                 Query::Span(scan, ts) => match scan.after_ts {
                     Some(after_ts) => engine.changes(scan, (after_ts, *ts), work).map(Answer::Page),
-                    None => engine.scan(scan, Some(*ts), &loaded, work).map(Answer::Page),
+                    None => engine.scan(scan, Some(*ts), &fetched, work).map(Answer::Page),
                 },
             };
             match answer {
                 Ok(answer) => return Some(answer),
                 Err(Miss::Collected) => return self.read_history(query),
-                Err(Miss::Rows { wanted, .. }) => loaded.append(self.load(wanted)),
+                Err(Miss::Rows { wanted, .. }) => fetched.append(self.fetch(wanted)),
             }
             if matches!(query, Query::Key(..)) || self.random.bool() {
-                self.engine.keep(&loaded);
+                self.engine.keep(&fetched);
             }
         }
     }
@@ -410,7 +410,7 @@ impl Owner {
             match self.engine.read_rows(&mut reader, &mut take) {
                 Ok(true) => break,
                 Ok(false) => {}
-                Err(wanted) => reader.take_in(self.load(wanted)),
+                Err(wanted) => reader.take_in(self.fetch(wanted)),
             }
         }
         let read = self.drive.borrow().reader();

@@ -9,7 +9,7 @@ use palisade_history::{
     Action, Completion, Operation as Recorded, TimestampedOperation,
     timestamps::{Order, Saw},
 };
-use palisade_shard::{LoadedRows, ReadNow, Shard};
+use palisade_shard::{FetchedRows, ReadNow, Shard};
 use palisade_wire::{Outcome, ScanRequest};
 
 use super::{
@@ -112,7 +112,7 @@ impl Clients {
             let (range, begin) = (shard.range_map().find(&keys[0]).range, keys[0].clone());
             let scan =
                 ScanRequest { range, begin, end, backward: false, max_rows: 9, after_ts: None };
-            let mut rows = LoadedRows::default();
+            let mut rows = FetchedRows::default();
             loop {
                 match shard.page_now(&scan, at_ts, &rows, now)? {
                     ReadNow::Done(outcome) => return Some((place, outcome)),

@@ -46,7 +46,7 @@ fn planted_faults_of_the_storage_are_detected() {
         (TestFault::Storage(StorageFault::SwapRuns), tables),
         (TestFault::Storage(StorageFault::NameUnsyncedTables), tables),
         (TestFault::Storage(StorageFault::ReuseNamedSlots), tables),
-        (TestFault::Storage(StorageFault::ForgetHorizon), answers),
+        (TestFault::Storage(StorageFault::ForgetWatermark), answers),
         (TestFault::EndlessFlush, "a turn writes few tables"),
         (TestFault::Storage(StorageFault::ReadTablesEarly), ""),
         (TestFault::Storage(StorageFault::MissingIsAbsent), answers),

@@ -30,7 +30,7 @@ use palisade_wire::{Outcome, RangeId, Rejection, TxnId};
 use super::{
     checkpoint::Checkpoints,
     damage::Repair,
-    loading::Loads,
+    fetching::Fetches,
     member::Member,
     proposals::Proposals,
     range_change::PlanRole,
@@ -87,7 +87,7 @@ pub(super) struct LeaderContext<'a> {
     pub(super) member: Member<'a>,
     pub(super) proposals: &'a mut Proposals,
     pub(super) reads: &'a mut Reads,
-    pub(super) loads: &'a Loads,
+    pub(super) fetches: &'a Fetches,
     pub(super) repair: &'a Repair,
     pub(super) checkpoints: &'a Checkpoints,
     pub(super) plan_role: &'a PlanRole,
@@ -156,7 +156,8 @@ impl Leader {
 
     #[inline]
     pub(super) fn with<'a>(&'a mut self, cx: LeaderContext<'a>) -> Leading<'a> {
-        let LeaderContext { member, proposals, reads, loads, repair, checkpoints, plan_role } = cx;
+        let LeaderContext { member, proposals, reads, fetches, repair, checkpoints, plan_role } =
+            cx;
         let Member { descriptor, config, group, applied, .. } = member;
         let sequencer = Sequencer {
             locks: &mut self.locks,
@@ -171,7 +172,7 @@ impl Leader {
             applied,
             proposals,
             reads,
-            loads,
+            fetches,
             repair,
             checkpoints,
             plan_role,

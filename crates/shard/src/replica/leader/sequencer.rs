@@ -22,7 +22,7 @@ use crate::{
     replica::{
         checkpoint::Checkpoints,
         damage::Repair,
-        loading::Loads,
+        fetching::Fetches,
         proposals::{Proposals, refused},
         range_change::PlanRole,
         reads::{
@@ -54,7 +54,7 @@ pub(super) struct Sequencer<'a> {
     pub(super) applied: &'a mut Applied,
     pub(super) proposals: &'a mut Proposals,
     pub(super) reads: &'a mut Reads,
-    pub(super) loads: &'a Loads,
+    pub(super) fetches: &'a Fetches,
     pub(super) repair: &'a Repair,
     pub(super) checkpoints: &'a Checkpoints,
     pub(super) plan_role: &'a PlanRole,
@@ -259,7 +259,7 @@ impl Sequencer<'_> {
 
     /// Returns `Overloaded` if too many reads wait.
     pub(super) fn check_read_room(&self) -> Result<(), Rejection> {
-        self.reads.check_room(self.loads)
+        self.reads.check_room(self.fetches)
     }
 
     /// Queues a request until the protocol confirms that this replica still leads.

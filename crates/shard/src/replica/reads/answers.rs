@@ -2,7 +2,7 @@
 
 use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
-use palisade_storage::{Answer, Damaged, FoundValue, LoadedRows, Miss, Wanted, span_of};
+use palisade_storage::{Answer, Damaged, FetchedRows, FoundValue, Miss, Wanted, span_of};
 use palisade_txn::{Attempt, LockTable, TxnMessage, Until, Verdict};
 use palisade_wire::{
     Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, TxnId,
@@ -15,7 +15,8 @@ use crate::{
     metrics::SlowRequest,
     protocol::range_messages::RangeMessage,
     replica::{
-        backlog::Backlog, damage::Repair, loading::Loads, member::Member, restoring::check_restored,
+        backlog::Backlog, damage::Repair, fetching::Fetches, member::Member,
+        restoring::check_restored,
     },
     state::{Applied, RowsAt, settled},
     turn::{RequestOrigin, Turn},
@@ -25,7 +26,7 @@ use crate::{
 pub(crate) struct ReadContext<'a> {
     pub(crate) member: Member<'a>,
     pub(crate) repair: &'a mut Repair,
-    pub(crate) loads: &'a Loads,
+    pub(crate) fetches: &'a Fetches,
     pub(crate) backlog: &'a Backlog,
     /// `None` unless this replica sequences the writes.
     pub(crate) locks: Option<&'a mut LockTable>,
@@ -36,18 +37,18 @@ impl ReadContext<'_> {
     ///
     /// # Errors
     ///
-    /// The rows that must be loaded first.
+    /// The rows that must be fetched first.
     pub(super) fn read_rows(
         &self,
         read: &Read,
         (as_of, rows): (Option<Timestamp>, &RowsAt),
-        loaded: &LoadedRows,
+        fetched: &FetchedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
         let answer = match read {
             Read::Key(key) => self.member.applied.engine.get(key, as_of, work).map(Answer::Value),
             Read::Span(scan) => {
-                read_page(self.member.applied, self.member.config, scan, as_of, loaded, work)
+                read_page(self.member.applied, self.member.config, scan, as_of, fetched, work)
             }
         };
         match answer {
@@ -88,10 +89,10 @@ impl ReadContext<'_> {
         &self,
         read: &Read,
         rows: &RowsAt,
-        loaded: &LoadedRows,
+        fetched: &FetchedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
-        let newest = self.read_rows(read, (None, rows), loaded, work);
+        let newest = self.read_rows(read, (None, rows), fetched, work);
         if self.member.config.planted.is(TestFault::StaleReads)
             && let (Read::Key(key), Ok(Outcome::Value { version_ts, .. })) = (read, &newest)
             && *version_ts > Timestamp::ZERO
@@ -111,7 +112,7 @@ impl ReadContext<'_> {
         read: &Read,
         locked: &Locked,
         rows: &RowsAt,
-        loaded: &LoadedRows,
+        fetched: &FetchedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
         let Locked { owner, grant, resume, unapplied, .. } = locked;
@@ -129,7 +130,7 @@ impl ReadContext<'_> {
                 if is_speculative { Basis::Speculative(*grant) } else { Basis::Locked(*grant) };
             return Ok(Outcome::Value { basis, version_ts: commit_ts, value });
         }
-        let mut found = self.read_newest(read, rows, loaded, work)?;
+        let mut found = self.read_newest(read, rows, fetched, work)?;
         if let Some(locks) = self.locks.as_mut().filter(|_| rows.next_ts() < Timestamp::MAX) {
             locks.add_deadline(*owner, rows.next_ts());
         }
@@ -148,10 +149,10 @@ impl ReadContext<'_> {
         &self,
         read: &Read,
         rows: &RowsAt,
-        loaded: &LoadedRows,
+        fetched: &FetchedRows,
         turn: &mut Turn<'_>,
     ) -> Result<Outcome, Wanted> {
-        let mut found = self.read_newest(read, rows, loaded, turn.work)?;
+        let mut found = self.read_newest(read, rows, fetched, turn.work)?;
         if let (Read::Key(key), Outcome::Value { basis, .. }) = (read, &mut found)
             && let Some(data) = self.member.applied.state.data()
             && let Some(mut until_ts) = data.read_leases.until_ts(key)
@@ -205,7 +206,7 @@ impl ReadContext<'_> {
                 Some(resume) => span.end = Some(resume.clone()),
                 None => {}
             },
-            // Rows must be loaded first.
+            // Rows must be fetched first.
             None => return false,
             Some(_) => {}
         }
@@ -301,10 +302,10 @@ pub(crate) fn read_page(
     config: &ReplicaConfig,
     scan: &ScanRequest,
     as_of: Option<Timestamp>,
-    loaded: &LoadedRows,
+    fetched: &FetchedRows,
     work: &mut Work,
 ) -> Result<Answer, Miss> {
-    let mut page = applied.page(scan, as_of, loaded, work)?;
+    let mut page = applied.page(scan, as_of, fetched, work)?;
     if config.planted.is(TestFault::WholeWatches) {
         page.as_of_ts = as_of.unwrap_or(page.as_of_ts);
     }

@@ -38,12 +38,12 @@ use std::collections::BTreeMap;
 use palisade_clock::Timestamp;
 use palisade_replication::chain::Chain;
 use palisade_storage::{
-    Answer, Damaged, LoadedRows, MAX_PREFETCHED_KEYS, Query, Started, Ticket, Wanted,
+    Answer, Damaged, FetchedRows, MAX_PREFETCHED_KEYS, Query, Started, Ticket, Wanted,
 };
 use palisade_wire::{Basis, Outcome, Rejection, TxnId};
 
 use super::{
-    loading::Loads,
+    fetching::Fetches,
     proposals::{MAX_WAITING, refused},
 };
 use crate::{
@@ -65,7 +65,7 @@ use safe_time::SafeTime;
 pub(super) struct Reads {
     pending: PendingReads,
     /// The reads that wait for rows of SSTables.
-    loading: BTreeMap<Ticket, PendingRead>,
+    fetching: BTreeMap<Ticket, PendingRead>,
     of_history: BTreeMap<Ticket, HistoryRequest>,
     /// They do not count as waiting requests: an idle watch must not delay a stop or a move.
     changes: ChangeWaits,
@@ -78,7 +78,7 @@ pub(super) struct Reads {
 impl Reads {
     /// Returns true if no request waits.
     pub(super) fn is_empty(&self) -> bool {
-        self.pending.is_empty() && self.loading.is_empty() && self.of_history.is_empty()
+        self.pending.is_empty() && self.fetching.is_empty() && self.of_history.is_empty()
     }
 
     /// Returns true if a read waits for something else than the disk.
@@ -91,7 +91,7 @@ impl Reads {
         let of_history = self.of_history.values().map(|request| request.origin);
         self.pending
             .origins()
-            .chain(self.loading.values().map(|read| read.origin))
+            .chain(self.fetching.values().map(|read| read.origin))
             .chain(of_history)
     }
 
@@ -117,8 +117,8 @@ impl Reads {
     }
 
     /// Returns `Overloaded` if too many reads wait.
-    pub(super) fn check_room(&self, loads: &Loads) -> Result<(), Rejection> {
-        let on_disk = self.loading.len() + self.of_history.len() + loads.requests();
+    pub(super) fn check_room(&self, fetches: &Fetches) -> Result<(), Rejection> {
+        let on_disk = self.fetching.len() + self.of_history.len() + fetches.requests();
         if self.pending.len() + on_disk >= MAX_WAITING {
             return Err(Rejection::Overloaded);
         }
@@ -153,9 +153,9 @@ impl Reads {
         }
     }
 
-    /// Removes the read that waits for a load, if the load is a read's.
-    pub(super) fn take_loading(&mut self, ticket: Ticket) -> Option<PendingRead> {
-        self.loading.remove(&ticket)
+    /// Removes the read that waits for a fetch, if the fetch is a read's.
+    pub(super) fn take_fetching(&mut self, ticket: Ticket) -> Option<PendingRead> {
+        self.fetching.remove(&ticket)
     }
 
     pub(super) fn read_latest_of_key(
@@ -166,7 +166,7 @@ impl Reads {
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        self.check_room(cx.loads)?;
+        self.check_room(cx.fetches)?;
         let is_planted = cx.member.config.planted.is(TestFault::IgnoreDirtyKeys);
         let dirty_keys = &mut self.dirty_keys;
         let is_dirty = |chain: &Chain| !is_planted && dirty_keys.contains(key, chain, turn.work);
@@ -261,15 +261,16 @@ impl Reads {
         }
     }
 
-    /// Returns the outcome of a read that waits for no decision, or the rows to load first. Returns
-    /// `None` if the read starts again, because the latest state has a row that may have expired.
+    /// Returns the outcome of a read that waits for no decision, or the rows to fetch first.
+    /// Returns `None` if the read starts again, because the latest state has a row that may have
+    /// expired.
     fn evaluate(
         &mut self,
-        PendingRead { origin, read, level, rows: loaded, .. }: &PendingRead,
+        PendingRead { origin, read, level, rows: fetched, .. }: &PendingRead,
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<Option<Outcome>, Wanted> {
-        let loaded = loaded.as_deref().unwrap_or(LoadedRows::EMPTY);
+        let fetched = fetched.as_deref().unwrap_or(FetchedRows::EMPTY);
         let rows = cx.rows_at(match level {
             Level::AsOf(at_ts) => *at_ts,
             Level::Latest | Level::LatestAt(_) | Level::Locked(_) | Level::Leased => {
@@ -277,18 +278,18 @@ impl Reads {
             }
         });
         let outcome = match level {
-            Level::Latest => cx.read_newest(read, &rows, loaded, turn.work),
-            Level::AsOf(at_ts) => self.read_as_of(read, (*at_ts, &rows), loaded, turn.work, cx),
+            Level::Latest => cx.read_newest(read, &rows, fetched, turn.work),
+            Level::AsOf(at_ts) => self.read_as_of(read, (*at_ts, &rows), fetched, turn.work, cx),
             Level::LatestAt(at_ts) => {
-                let mut outcome = self.read_as_of(read, (*at_ts, &rows), loaded, turn.work, cx);
+                let mut outcome = self.read_as_of(read, (*at_ts, &rows), fetched, turn.work, cx);
                 if let Ok(Outcome::Value { basis, .. } | Outcome::Page { basis, .. }) = &mut outcome
                 {
                     *basis = Basis::Latest;
                 }
                 outcome
             }
-            Level::Locked(locked) => cx.read_locked_span(read, locked, &rows, loaded, turn.work),
-            Level::Leased => cx.read_leased(read, &rows, loaded, turn),
+            Level::Locked(locked) => cx.read_locked_span(read, locked, &rows, fetched, turn.work),
+            Level::Leased => cx.read_leased(read, &rows, fetched, turn),
         };
         if rows.passed_ts().is_some() && !matches!(level, Level::AsOf(_)) {
             // The clock may have failed while the read waited. The deadline could then be far away.
@@ -317,12 +318,12 @@ impl Reads {
                 if self.read_history(&pending, cx, turn) => {}
             Ok(Some(outcome)) => cx.reply_to_read(pending.origin, outcome, turn),
             Ok(None) => {}
-            Err(wanted) => self.load_for_read(wanted, pending, cx, turn),
+            Err(wanted) => self.fetch_for_read(wanted, pending, cx, turn),
         }
     }
 
-    /// Loads rows for a read that needs them.
-    fn load_for_read(
+    /// Fetches rows for a read that needs them.
+    fn fetch_for_read(
         &mut self,
         wanted: Wanted,
         pending: PendingRead,
@@ -335,25 +336,25 @@ impl Reads {
         }
         turn.metrics.cold_reads +=
             u64::from(pending.rows.as_ref().is_none_or(|rows| rows.is_empty()));
-        match cx.member.applied.engine.load(wanted, true, turn.disk) {
+        match cx.member.applied.engine.fetch(wanted, true, turn.disk) {
             Started::Done(rows) => self.continue_read(pending, rows, cx, turn),
             Started::Pending(ticket) => {
-                self.loading.insert(ticket, pending);
+                self.fetching.insert(ticket, pending);
             }
         }
     }
 
-    /// Continues a read whose load has ended.
+    /// Continues a read whose fetch has ended.
     pub(super) fn continue_read(
         &mut self,
         mut read: PendingRead,
-        rows: Result<LoadedRows, Damaged>,
+        rows: Result<FetchedRows, Damaged>,
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) {
-        let loaded = read.rows.get_or_insert_default();
+        let fetched = read.rows.get_or_insert_default();
         match rows {
-            Ok(rows) => loaded.append(rows),
+            Ok(rows) => fetched.append(rows),
             Err(damaged) => {
                 cx.repair.begin_repair(damaged, &mut cx.member, turn);
                 return turn.reject(read.origin, cx.member.rejection_for_damage());
@@ -362,9 +363,9 @@ impl Reads {
         // A read of a key finds its row there.
         let is_kept = matches!(read.read, Read::Key(_))
             || turn.budget.memory_left_bytes > 0
-            || cx.member.applied.engine.admits(loaded);
+            || cx.member.applied.engine.admits(fetched);
         if is_kept {
-            cx.member.applied.engine.keep(loaded);
+            cx.member.applied.engine.keep(fetched);
         }
         self.answer_read(read, cx, turn);
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_storage::LoadedRows;
+use palisade_storage::FetchedRows;
 use palisade_txn::{Attempt, Until};
 use palisade_wire::{LockGrant, PeerAddress, RangeId, ScanRequest, TxnId};
 
@@ -44,8 +44,8 @@ pub(crate) struct PendingRead {
     pub(crate) origin: RequestOrigin,
     pub(crate) read: Read,
     pub(crate) level: Level,
-    /// The rows that were loaded for it. They may leave the memory before the last one is there.
-    pub(crate) rows: Option<Box<LoadedRows>>,
+    /// The rows that were fetched for it. They may leave the memory before the last one is there.
+    pub(crate) rows: Option<Box<FetchedRows>>,
 }
 
 const _: () = assert!(size_of::<Confirmation>() <= 128, "each move of more calls `memcpy`");

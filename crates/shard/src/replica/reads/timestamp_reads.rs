@@ -23,7 +23,7 @@
 use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
 use palisade_replication::InvalidMessage;
-use palisade_storage::{LoadedRows, Wanted};
+use palisade_storage::{FetchedRows, Wanted};
 use palisade_wire::{Outcome, PeerAddress, ReadKind, Rejection};
 
 use super::{
@@ -58,7 +58,7 @@ impl Reads {
         let now = turn.now;
         let at_ts = self.timestamp_of(kind, cx, turn);
         if at_ts <= self.safe_ts(cx.member.applied) {
-            self.check_room(cx.loads)?;
+            self.check_room(cx.fetches)?;
             cx.check_restored(origin, Some(at_ts), turn)?;
             let pending = PendingRead::new(origin, read, Level::AsOf(at_ts));
             let Some(pending) = self.wait_for_decisions(pending, now, cx) else {
@@ -73,12 +73,12 @@ impl Reads {
                 Ok(Some(Outcome::Rejected(rejection))) => Err(rejection),
                 Ok(outcome) => Ok(outcome.map_or(Served::Pending, Served::Done)),
                 Err(wanted) => {
-                    self.load_for_read(wanted, pending, cx, turn);
+                    self.fetch_for_read(wanted, pending, cx, turn);
                     Ok(Served::Pending)
                 }
             };
         }
-        self.check_room(cx.loads)?;
+        self.check_room(cx.fetches)?;
         // Protect the versions now, not only when the read is answered.
         self.protect(at_ts);
         let read = PendingRead::new(origin, read, Level::AsOf(at_ts));
@@ -144,7 +144,7 @@ impl Reads {
         match message {
             SafeTimeMessage::Ask => {
                 // Send nothing if this replica can't answer: the follower's reads have a deadline.
-                if self.check_room(cx.loads).is_ok() && cx.member.group.orders_writes() {
+                if self.check_room(cx.fetches).is_ok() && cx.member.group.orders_writes() {
                     // The follower rejects a `closed_ts` above the hybrid timestamp of the answer.
                     // That clock ignores uncertain readings, so it may lag behind the wall clock.
                     let closed_ts =
@@ -203,11 +203,11 @@ impl Reads {
         &mut self,
         read: &Read,
         (at_ts, rows): (Timestamp, &RowsAt),
-        loaded: &LoadedRows,
+        fetched: &FetchedRows,
         work: &mut Work,
         cx: &ReadContext<'_>,
     ) -> Result<Outcome, Wanted> {
-        let outcome = cx.read_rows(read, (Some(at_ts), rows), loaded, work)?;
+        let outcome = cx.read_rows(read, (Some(at_ts), rows), fetched, work)?;
         if !matches!(outcome, Outcome::Rejected(_)) {
             self.protect(at_ts);
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_map::Bootstrap;
 use palisade_shard::{
-    ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Replayed, Runtime,
+    ColdRow, ColdSpan, ConnectionId, FetchedRows, Inbox, Input, ReadNow, Replayed, Runtime,
     ShardConfig, ShardEffects, ShardLog, TICK_US, TableFormat,
 };
 use palisade_wal::{Position, WalError};
@@ -152,7 +152,7 @@ impl Alone {
         &self,
         (begin, end): (u64, u64),
         backward: bool,
-        rows: &LoadedRows,
+        rows: &FetchedRows,
     ) -> Option<ReadNow<ColdSpan>> {
         let [begin, end] = [begin, end].map(|key| Bytes::from(format!("key {key:08}")));
         let (range, now) = (RangeId(1), now(self.now_us));

@@ -24,7 +24,7 @@ use crate::{
     history::HistoryFlush,
     manifest::{Obsolete, ReadableManifests},
     memtable::{LiveData, WrittenChanges},
-    read::{LoadedRows, RowReader, Wanted},
+    read::{FetchedRows, RowReader, Wanted},
     record::Export,
     sst::Damaged,
     staged::{ChunkWriter, flush::ChunkFlush},
@@ -83,8 +83,8 @@ pub(super) struct Flusher {
     planned_slots: u32,
     /// That number, if the flush has run out of slots.
     exhausted_slots: Option<u32>,
-    /// Number of loads in progress for flushes, also for an abandoned one.
-    loads: usize,
+    /// Number of fetches in progress for flushes, also for an abandoned one.
+    fetches: usize,
 }
 
 /// The other parts of the engine, which a flush reads and changes.
@@ -158,7 +158,7 @@ impl Flusher {
     #[inline]
     pub(super) fn can_flush(&self) -> bool {
         let rows = self.current.as_ref().and_then(|it| it.rows.as_ref());
-        self.is_flushing() && !(self.loads > 0 && rows.is_some_and(|it| it.lacks_rows()))
+        self.is_flushing() && !(self.fetches > 0 && rows.is_some_and(|it| it.lacks_rows()))
     }
 
     /// Returns the timestamp that the GC watermark must not pass.
@@ -297,16 +297,16 @@ impl Flusher {
                 };
                 return (bytes, step);
             }
-            Ok(Progress { bytes, .. }) if self.loads > 0 => (bytes, None),
+            Ok(Progress { bytes, .. }) if self.fetches > 0 => (bytes, None),
             Ok(Progress { bytes, .. }) => (bytes, rows.rows_ahead(readable)),
-            Err(Stop::Wants(wanted)) => (0, (self.loads == 0).then_some(wanted)),
+            Err(Stop::Wants(wanted)) => (0, (self.fetches == 0).then_some(wanted)),
             Err(Stop::NoSlot) => {
                 return (0, self.abandon_flush(cx.store, cx.cloner, CloneError::FlushLacksRoom));
             }
         };
         flush.backlog.done_bytes += bytes as u64;
-        let damaged =
-            wanted.and_then(|wanted| self.load_for_flush(cx.store, cx.fetcher, wanted, disk).err());
+        let damaged = wanted
+            .and_then(|wanted| self.fetch_for_flush(cx.store, cx.fetcher, wanted, disk).err());
         (bytes, damaged.map_or(FlushStep::Continues, FlushStep::Damaged))
     }
 
@@ -328,26 +328,26 @@ impl Flusher {
         written.unwrap_or(0)
     }
 
-    /// Loads rows for the flush in progress.
-    fn load_for_flush(
+    /// Fetches rows for the flush in progress.
+    fn fetch_for_flush(
         &mut self,
         store: &mut Store,
         fetcher: &mut Fetcher,
         wanted: Wanted,
         disk: &mut Disk,
     ) -> Result<(), Damaged> {
-        self.loads += 1;
-        match fetcher.load_for_flush(store, wanted, disk) {
-            Started::Done(rows) => self.end_load_for_flush(rows),
+        self.fetches += 1;
+        match fetcher.fetch_for_flush(store, wanted, disk) {
+            Started::Done(rows) => self.end_fetch_for_flush(rows),
             Started::Pending(_) => Ok(()),
         }
     }
 
-    pub(super) fn end_load_for_flush(
+    pub(super) fn end_fetch_for_flush(
         &mut self,
-        rows: Result<LoadedRows, Damaged>,
+        rows: Result<FetchedRows, Damaged>,
     ) -> Result<(), Damaged> {
-        self.loads -= 1;
+        self.fetches -= 1;
         let rows = rows?;
         if let Some(flush) = self.current.as_mut().and_then(|it| it.rows.as_mut()) {
             flush.take_in(rows);

@@ -9,7 +9,7 @@ use crate::{
     disk::Disk,
     memtable::{ReadError, Version},
     read::{
-        ColdKey, FoundValue, Load, Loaded, LoadedRows, MAX_COPIED_BYTES, Miss, ReadTable,
+        ColdKey, Fetch, Fetched, FetchedRows, FoundValue, MAX_COPIED_BYTES, Miss, ReadTable,
         SalvagedSpan, SalvagedSpans, Wanted,
     },
     sst::Damaged,
@@ -56,7 +56,7 @@ impl Store {
             return None;
         }
         let absent_ts = if at_ts.is_some() { Timestamp::ZERO } else { self.watermark_ts() };
-        Some(ColdKey { load: self.new_load(Wanted::key(key)), absent_ts })
+        Some(ColdKey { fetch: self.new_fetch(Wanted::key(key)), absent_ts })
     }
 
     #[inline]
@@ -70,33 +70,33 @@ impl Store {
         self.memtable.newest(key)
     }
 
-    pub(in crate::engine) fn new_load(&self, wanted: Wanted) -> Load {
-        Load::new(self.readable.current().clone(), wanted, self.config.planted)
+    pub(in crate::engine) fn new_fetch(&self, wanted: Wanted) -> Fetch {
+        Fetch::new(self.readable.current().clone(), wanted, self.config.planted)
     }
 
-    pub(in crate::engine) fn load_now(
+    pub(in crate::engine) fn fetch_now(
         &self,
         wanted: Wanted,
         read: &ReadTable,
-    ) -> Result<LoadedRows, Damaged> {
+    ) -> Result<FetchedRows, Damaged> {
         let Wanted::Staged(id) = wanted else {
-            let loaded = self.new_load(wanted).carry_out(&**read)?;
-            return Ok(LoadedRows::new(loaded, self.readable.current().clone()));
+            let fetched = self.new_fetch(wanted).carry_out(&**read)?;
+            return Ok(FetchedRows::new(fetched, self.readable.current().clone()));
         };
-        let mut load = self.staged.begin_load(id);
-        while let Some(part) = load.next_part() {
-            load.read(part.read_now(&**read))?;
+        let mut fetch = self.staged.begin_fetch(id);
+        while let Some(part) = fetch.next_part() {
+            fetch.read(part.read_now(&**read))?;
         }
-        Ok(LoadedRows::of_chunk(id, load.into_chunk()))
+        Ok(FetchedRows::of_chunk(id, fetch.into_chunk()))
     }
 
-    pub(in crate::engine) fn keep(&mut self, rows: &LoadedRows) {
+    pub(in crate::engine) fn keep(&mut self, rows: &FetchedRows) {
         rows.chunks().iter().for_each(|(id, chunk)| self.staged.keep(*id, chunk));
-        for loaded in rows.of(self.readable.current()) {
-            match loaded {
-                Loaded::Key { key, row } => self.memtable.load_key(key, row.clone()),
-                Loaded::Span { begin, end, rows } => {
-                    self.memtable.load_span((begin, end.as_deref()), rows);
+        for fetched in rows.of(self.readable.current()) {
+            match fetched {
+                Fetched::Key { key, row } => self.memtable.fetch_key(key, row.clone()),
+                Fetched::Span { begin, end, rows } => {
+                    self.memtable.fetch_span((begin, end.as_deref()), rows);
                 }
             }
         }

@@ -9,21 +9,22 @@ use super::Store;
 use crate::{
     memtable::{FoundEmpty, ReadError, Seen},
     read::{
-        LoadedRows, MAX_PAGE_KEYS, Miss, PackedRows, TombstoneRun, Wanted, max_rows_of,
-        page_with_loaded, resume_of,
+        FetchedRows, MAX_PAGE_KEYS, Miss, PackedRows, TombstoneRun, Wanted, max_rows_of,
+        page_with_fetched, resume_of,
     },
 };
 
 /// Keys that are read together, at least, where fewer rows are wanted. Some may have no value.
 const MIN_READ_KEYS: usize = 16;
 
-/// Bytes of rows that the first load of a page reads, at least and, as a multiple of that, at most.
-const LEAST_LOAD_BYTES: u64 = 4 * 1024;
-const FIRST_LOAD_FACTOR: u64 = 80;
+/// Bytes of rows that the first fetch of a page reads, at least and, as a multiple of that, at
+/// most.
+const LEAST_FETCH_BYTES: u64 = 4 * 1024;
+const FIRST_FETCH_FACTOR: u64 = 80;
 
-/// Loads after which a page of a scan may end before its next row: in a span of deleted keys, it
+/// Fetches after which a page of a scan may end before its next row: in a span of deleted keys, it
 /// may lie far away.
-const MAX_PAGE_LOADS: usize = 16;
+const MAX_PAGE_FETCHES: usize = 16;
 
 /// The part of a span that a page has not read yet.
 struct Rest<'a> {
@@ -59,10 +60,10 @@ impl Store {
         &self,
         scan: &ScanRequest,
         as_of: Option<Timestamp>,
-        loaded: &LoadedRows,
+        fetched: &FetchedRows,
         work: &mut Work,
     ) -> Result<Box<Page>, Miss> {
-        let (memtable, loaded) = (&self.memtable, loaded.of(self.readable.current()));
+        let (memtable, fetched) = (&self.memtable, fetched.of(self.readable.current()));
         let begin = (&scan.begin[..]).max(&self.bounds.begin[..]);
         let ends = [scan.end.as_deref(), self.bounds.end.as_deref()];
         let end = ends.into_iter().flatten().min();
@@ -83,7 +84,7 @@ impl Store {
             // each step is twice as long as the last one.
             let wanted_keys = (max_rows - rows.len()).max(MIN_READ_KEYS).max(keys);
             let max_keys = wanted_keys.min(MAX_PAGE_KEYS - keys);
-            let mut tombstones = TombstoneRun::after(keys, has_skipped && !loaded.is_empty());
+            let mut tombstones = TombstoneRun::after(keys, has_skipped && !fetched.is_empty());
             let take = |key: &[u8], seen: Seen<'_>| {
                 if !tombstones.admits(key, seen) {
                     return false;
@@ -96,14 +97,14 @@ impl Store {
                 }
                 has_room
             };
-            match page_with_loaded(memtable, loaded, span, at_ts, backward, max_keys, take) {
+            match page_with_fetched(memtable, fetched, span, at_ts, backward, max_keys, take) {
                 Ok(page) => {
                     keys += page.keys.max(1);
                     self.end_step(&mut rest, page.next, &tombstones, at_ts);
                 }
                 Err(ReadError::Collected(_)) => return Err(Miss::Collected),
                 Err(ReadError::NotInMemory) => {
-                    let missing_bytes = self.load_bytes(max_rows - rows.len(), loaded.len());
+                    let missing_bytes = self.fetch_bytes(max_rows - rows.len(), fetched.len());
                     wanted = Some(Wanted::Span {
                         begin: Bytes::copy_from_slice(span.0),
                         end: span.1.map(Bytes::copy_from_slice),
@@ -127,7 +128,7 @@ impl Store {
             deleted_spans: Vec::new(),
             resume: resume_of(scan, &self.bounds, rest.next),
         });
-        match wanted.filter(|_| loaded.len() < MAX_PAGE_LOADS) {
+        match wanted.filter(|_| fetched.len() < MAX_PAGE_FETCHES) {
             Some(wanted) => Err(Miss::Rows { wanted, short_page: Some(page) }),
             None => Ok(page),
         }
@@ -163,12 +164,12 @@ impl Store {
         rest.advance(bound.or(next));
     }
 
-    /// Returns how many bytes to load for some rows. It is an estimate, because rows may differ. It
-    /// grows with the number of earlier loads of the page.
-    fn load_bytes(&self, rows: usize, loads: usize) -> u64 {
-        let least_bytes = LEAST_LOAD_BYTES << loads.min(MAX_PAGE_LOADS);
+    /// Returns how many bytes to fetch for some rows. It is an estimate, because rows may differ.
+    /// It grows with the number of earlier fetches of the page.
+    fn fetch_bytes(&self, rows: usize, fetches: usize) -> u64 {
+        let least_bytes = LEAST_FETCH_BYTES << fetches.min(MAX_PAGE_FETCHES);
         (rows as u64 * self.memtable.mean_row_bytes() / 16 * 17)
-            .clamp(least_bytes, FIRST_LOAD_FACTOR * least_bytes)
+            .clamp(least_bytes, FIRST_FETCH_FACTOR * least_bytes)
     }
 }
 
@@ -202,7 +203,7 @@ mod tests {
     #[derive(Clone, Copy, Debug, Default)]
     struct Cost {
         work: i64,
-        loads: usize,
+        fetches: usize,
         read_bytes: usize,
     }
 
@@ -262,12 +263,12 @@ mod tests {
             (!fails).then(|| self.file[&slot].slice(part.start as usize..part.end as usize))
         }
 
-        /// Loads the first rows of a span into memory. Returns `None` if they are damaged.
-        fn load(&mut self, keys: Range<u32>) -> Option<()> {
+        /// Fetches the first rows of a span into memory. Returns `None` if they are damaged.
+        fn fetch(&mut self, keys: Range<u32>) -> Option<()> {
             let (begin, end) = (key(keys.start), Some(key(keys.end)));
-            let wanted = Wanted::Span { begin, end, backward: false, bytes: LEAST_LOAD_BYTES };
-            let (load, mut rows) = (self.engine.cold_span(wanted), LoadedRows::default());
-            load.carry_out(|slot, part| self.read(slot, part), &mut rows)?;
+            let wanted = Wanted::Span { begin, end, backward: false, bytes: LEAST_FETCH_BYTES };
+            let (fetch, mut rows) = (self.engine.cold_span(wanted), FetchedRows::default());
+            fetch.carry_out(|slot, part| self.read(slot, part), &mut rows)?;
             self.engine.keep(&rows);
             Some(())
         }
@@ -315,7 +316,7 @@ mod tests {
             assert!(self.engine.store.memtable.is_empty());
         }
 
-        /// Returns the first `limit` keys of a span. Loaded rows stay out of memory.
+        /// Returns the first `limit` keys of a span. Fetched rows stay out of memory.
         fn scan(
             &self,
             keys: Range<u32>,
@@ -333,14 +334,14 @@ mod tests {
             };
             let as_of = (at_us < self.now_us).then(|| ts(at_us));
             let (mut found, mut cost) = (Vec::new(), Cost::default());
-            let (mut loaded, mut work) = (LoadedRows::default(), Work::new(u32::MAX));
+            let (mut fetched, mut work) = (FetchedRows::default(), Work::new(u32::MAX));
             while scan.max_rows > 0 {
-                match self.engine.scan(&scan, as_of, &loaded, &mut work) {
+                match self.engine.scan(&scan, as_of, &fetched, &mut work) {
                     Ok(page) => {
                         let keys = page.rows.iter().map(|row| row.key[..].try_into().unwrap());
                         found.extend(keys.map(u32::from_be_bytes));
                         scan.max_rows -= page.rows.len() as u32;
-                        loaded.clear();
+                        fetched.clear();
                         match page.resume {
                             Some(end) if backward => scan.end = Some(end),
                             Some(begin) => scan.begin = begin,
@@ -348,12 +349,12 @@ mod tests {
                         }
                     }
                     Err(Miss::Rows { wanted, .. }) => {
-                        cost.loads += 1;
+                        cost.fetches += 1;
                         let read = |slot, part: Range<u32>| {
                             cost.read_bytes += part.len();
                             self.read(slot, part)
                         };
-                        self.engine.cold_span(wanted).carry_out(read, &mut loaded).unwrap();
+                        self.engine.cold_span(wanted).carry_out(read, &mut fetched).unwrap();
                     }
                     Err(Miss::Collected) => panic!("{at_us} is below the GC watermark"),
                 }
@@ -458,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn small_range_tombstones_in_sstables_add_few_loads() {
+    fn small_range_tombstones_in_sstables_add_few_fetches() {
         for rows in [4_000, 40_000] {
             let mut store = Fixture::with_rows(rows);
             store.make_cold();
@@ -468,7 +469,7 @@ mod tests {
             for backward in [false, true] {
                 let (found, cost) = store.scan(ALL, backward, rows, store.now_us);
                 assert_eq!(found.len() as u32, rows / 4 * 3);
-                assert!(cost.loads <= 4 * before.loads, "{before:?}, then {cost:?}");
+                assert!(cost.fetches <= 4 * before.fetches, "{before:?}, then {cost:?}");
                 assert!(cost.read_bytes <= 2 * before.read_bytes, "{before:?}, then {cost:?}");
             }
         }
@@ -495,7 +496,7 @@ mod tests {
         store.unreadable = (0, offset..offset + 1);
         store.delete_span(4_950..4_960);
         store.make_cold();
-        assert_eq!(store.load(4_990..5_010), None);
+        assert_eq!(store.fetch(4_990..5_010), None);
         store.delete_span(4_980..5_020);
         store.make_cold();
         let mut expected: Vec<_> = (0..4_950).chain(4_960..4_980).chain(5_020..10_000).collect();
@@ -523,7 +524,7 @@ mod tests {
                 && table.index.get().is_none()
         );
         store.unreadable = (table.slot.number(), ALL);
-        assert_eq!(store.load(first - 1..2_000), Some(()), "it begins between two SSTables");
+        assert_eq!(store.fetch(first - 1..2_000), Some(()), "it begins between two SSTables");
         assert_eq!(store.scan(first - 1..2_000, false, 1, store.now_us).0, [last + 2]);
         assert_eq!(store.scan(0..last + 2, true, 1, store.now_us).0, [first - 2]);
     }
@@ -563,7 +564,7 @@ mod tests {
                     1 => store.tick(ts(watermark_us)),
                     2 | 3 if seed % 4 > 0 => drop(store.engine.evict(KEYS as usize)),
                     4 if !store.engine.status().is_in_memory => {
-                        store.load(span(&mut random)).unwrap();
+                        store.fetch(span(&mut random)).unwrap();
                     }
                     _ => store.engine.collect(ts(watermark_us), random.usize(..200)),
                 }

@@ -58,15 +58,15 @@ fn crash(owner: &mut Owner) {
     owner.reopen();
 }
 
-fn load(owner: &mut Owner, id: u64) -> Option<Bytes> {
-    let loaded = owner.load(Wanted::Staged(id));
-    owner.engine.keep(&loaded);
+fn fetch(owner: &mut Owner, id: u64) -> Option<Bytes> {
+    let fetched = owner.fetch(Wanted::Staged(id));
+    owner.engine.keep(&fetched);
     owner.engine.staged(id)
 }
 
 fn all_chunks(owner: &Owner) -> Chunks {
     let read = owner.drive.borrow().reader();
-    let chunk = |id| owner.engine.load_now(Wanted::Staged(id), &read).unwrap().chunks()[0].clone();
+    let chunk = |id| owner.engine.fetch_now(Wanted::Staged(id), &read).unwrap().chunks()[0].clone();
     owner.engine.staged_ids().into_iter().map(chunk).collect()
 }
 
@@ -97,7 +97,7 @@ fn record_has_the_chunks_of_its_beginning_over_crashes() {
                 let max_bytes = random.choice([10, 300, 4_000]).unwrap();
                 chunks.extend(stage(owner, id..=id, random.usize(1..max_bytes)));
             } else if let Some(id) = random.choice(chunks.keys().copied()) {
-                assert_eq!(load(owner, id), chunks.remove(&id), "seed {seed}");
+                assert_eq!(fetch(owner, id), chunks.remove(&id), "seed {seed}");
                 owner.engine.unstage(id);
             }
             put(owner, random.u32(..10));
@@ -134,9 +134,9 @@ fn chunks_count_as_dirty_until_they_fill_slots() {
     settle(owner);
     assert!(sizes(owner).iter().all(|bytes| *bytes < 10_000), "{:?}", sizes(owner));
     assert_eq!((owner.disk().used(), owner.engine.staged(3)), (5, None));
-    assert!(chunks.into_iter().all(|(id, chunk)| load(owner, id) == Some(chunk)));
+    assert!(chunks.into_iter().all(|(id, chunk)| fetch(owner, id) == Some(chunk)));
     assert!(owner.read_bytes < 5_200_000, "{} bytes were read", owner.read_bytes);
-    assert_eq!(load(owner, 99), None);
+    assert_eq!(fetch(owner, 99), None);
     assert_no_slot_leaks(owner);
 }
 
@@ -223,7 +223,7 @@ fn import_refuses_chunks_out_of_order() {
 }
 
 #[test]
-fn damage_fails_a_scrub_and_the_load_of_a_chunk_that_is_still_staged() {
+fn damage_fails_a_scrub_and_the_fetch_of_a_chunk_that_is_still_staged() {
     let owner = &mut owner(tiny(), SLOTS, 1);
     stage(owner, 0..9, 500);
     settle(owner);
@@ -238,13 +238,13 @@ fn damage_fails_a_scrub_and_the_load_of_a_chunk_that_is_still_staged() {
     assert_eq!(owner.expected_damage, None);
     assert!(owner.engine.slots(SlotKind::Rows).any(|slot| slot == 0));
     let read = owner.drive.borrow().reader();
-    let [damaged, intact] = [0, 8].map(|id| owner.engine.load_now(Wanted::Staged(id), &read));
+    let [damaged, intact] = [0, 8].map(|id| owner.engine.fetch_now(Wanted::Staged(id), &read));
     assert!(damaged.is_err());
     owner.engine.keep(&intact.unwrap());
     assert_eq!(owner.engine.staged(8), Some(chunk(8, 500)));
     for is_dropped in [false, true] {
         let started =
-            owner.engine.load(Wanted::Staged(0), true, &mut owner.drive.borrow_mut().disk);
+            owner.engine.fetch(Wanted::Staged(0), true, &mut owner.drive.borrow_mut().disk);
         assert!(matches!(started, Started::Pending(_)));
         if is_dropped {
             owner.engine.unstage(0);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 
-use super::load::Loaded;
+use super::fetch::Fetched;
 use crate::{
     manifest::Manifest,
     memtable::{Memtable, PageEnd, ReadError, Seen},
@@ -19,18 +19,18 @@ const FEW_ROWS: usize = 256;
 
 /// Rows that were read from the same SSTables, and staged chunks.
 #[derive(Debug, Default)]
-pub struct LoadedRows {
+pub struct FetchedRows {
     tables: Option<Arc<Manifest>>,
-    loads: Vec<Loaded>,
+    fetches: Vec<Fetched>,
     chunks: Vec<(u64, Bytes)>,
 }
 
-impl LoadedRows {
+impl FetchedRows {
     /// No rows.
-    pub const EMPTY: &Self = &Self { tables: None, loads: Vec::new(), chunks: Vec::new() };
+    pub const EMPTY: &Self = &Self { tables: None, fetches: Vec::new(), chunks: Vec::new() };
 
-    pub(crate) fn new(loaded: Loaded, tables: Arc<Manifest>) -> Self {
-        Self { tables: Some(tables), loads: vec![loaded], chunks: Vec::new() }
+    pub(crate) fn new(fetched: Fetched, tables: Arc<Manifest>) -> Self {
+        Self { tables: Some(tables), fetches: vec![fetched], chunks: Vec::new() }
     }
 
     pub(crate) fn of_chunk(id: u64, chunk: Option<Bytes>) -> Self {
@@ -46,22 +46,22 @@ impl LoadedRows {
     pub fn append(&mut self, mut later: Self) {
         self.chunks.append(&mut later.chunks);
         if later.tables.as_ref().is_some_and(|tables| self.are_of(tables)) {
-            self.loads.append(&mut later.loads);
+            self.fetches.append(&mut later.fetches);
         } else if later.tables.is_some() {
-            (self.tables, self.loads) = (later.tables, later.loads);
+            (self.tables, self.fetches) = (later.tables, later.fetches);
         }
     }
 
     /// Returns true if the only result is that no SSTable has a key.
     pub fn is_absent_key(&self) -> bool {
-        matches!(self.loads[..], [Loaded::Key { row: None, .. }])
+        matches!(self.fetches[..], [Fetched::Key { row: None, .. }])
     }
 
     /// Drops the spans that end at or below a key.
     pub(crate) fn drop_below(&mut self, key: &Bytes) {
         let is_below =
-            |it: &Loaded| matches!(it, Loaded::Span { end: Some(end), .. } if end <= key);
-        self.loads.retain(|loaded| !is_below(loaded));
+            |it: &Fetched| matches!(it, Fetched::Span { end: Some(end), .. } if end <= key);
+        self.fetches.retain(|fetched| !is_below(fetched));
     }
 
     /// Drops all rows, and no longer keeps their SSTables.
@@ -74,7 +74,7 @@ impl LoadedRows {
 
     /// Returns true if there are none.
     pub fn is_empty(&self) -> bool {
-        self.loads.is_empty() && self.chunks.is_empty()
+        self.fetches.is_empty() && self.chunks.is_empty()
     }
 
     /// Returns true if they may replace others in a full memory. A long scan would replace many.
@@ -84,11 +84,11 @@ impl LoadedRows {
 
     /// Returns the number of rows. An absent key counts as one.
     pub fn count(&self) -> usize {
-        let rows = |loaded: &Loaded| match loaded {
-            Loaded::Key { .. } => 1,
-            Loaded::Span { rows, .. } => rows.len(),
+        let rows = |fetched: &Fetched| match fetched {
+            Fetched::Key { .. } => 1,
+            Fetched::Span { rows, .. } => rows.len(),
         };
-        self.loads.iter().map(rows).sum()
+        self.fetches.iter().map(rows).sum()
     }
 
     fn are_of(&self, tables: &Arc<Manifest>) -> bool {
@@ -97,16 +97,16 @@ impl LoadedRows {
 
     /// Returns the rows if they were read from these SSTables, which reads use at present.
     /// Otherwise, rows may have changed since, and have left the memory.
-    pub(crate) fn of(&self, tables: &Arc<Manifest>) -> &[Loaded] {
-        if self.are_of(tables) { &self.loads } else { &[] }
+    pub(crate) fn of(&self, tables: &Arc<Manifest>) -> &[Fetched] {
+        if self.are_of(tables) { &self.fetches } else { &[] }
     }
 
-    /// Reads a page of all rows from a key on, like [`page_with_loaded`]. `tables` are those that
+    /// Reads a page of all rows from a key on, like [`page_with_fetched`]. `tables` are those that
     /// reads use at present.
     ///
     /// # Errors
     ///
-    /// As for [`page_with_loaded`].
+    /// As for [`page_with_fetched`].
     pub(crate) fn page_from(
         &self,
         begin: &Bytes,
@@ -116,21 +116,21 @@ impl LoadedRows {
         max_keys: usize,
         mut take: impl FnMut(&[u8], Timestamp, &Bytes) -> bool,
     ) -> Result<PageEnd, ReadError> {
-        let (loaded, span) = (self.of(tables), (&begin[..], None));
-        page_with_loaded(memtable, loaded, span, at_ts, false, max_keys, |key, seen| {
+        let (fetched, span) = (self.of(tables), (&begin[..], None));
+        page_with_fetched(memtable, fetched, span, at_ts, false, max_keys, |key, seen| {
             seen.row().is_none_or(|(ts, value)| take(key, ts, value))
         })
     }
 }
 
-/// Reads a page like [`Memtable::visit`], with rows that were loaded for it.
+/// Reads a page like [`Memtable::visit`], with rows that were fetched for it.
 ///
 /// # Errors
 ///
-/// [`ReadError`], if `at_ts` is below the GC watermark, or if the next row must still be loaded.
-pub(crate) fn page_with_loaded(
+/// [`ReadError`], if `at_ts` is below the GC watermark, or if the next row must still be fetched.
+pub(crate) fn page_with_fetched(
     memtable: &Memtable,
-    loaded: &[Loaded],
+    fetched: &[Fetched],
     (begin, end): (&[u8], Option<&[u8]>),
     at_ts: Timestamp,
     backward: bool,
@@ -141,8 +141,8 @@ pub(crate) fn page_with_loaded(
     if page != Err(ReadError::NotInMemory) {
         return page;
     }
-    for load in loaded {
-        let Loaded::Span { begin: from, end: to, rows } = load else { continue };
+    for fetch in fetched {
+        let Fetched::Span { begin: from, end: to, rows } = fetch else { continue };
         let (from, to) = (&from[..], to.as_deref());
         let has_next = if backward {
             end.is_none_or(|end| from < end) && to.is_none_or(|to| end.is_some_and(|end| end <= to))

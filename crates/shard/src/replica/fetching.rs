@@ -2,14 +2,14 @@
 //!
 //! The shard never waits for a disk. A request, an entry or a checkpoint that finds a row missing
 //! waits here, and continues from its beginning once the row is in memory: by then, the row may
-//! have changed. What is loaded is used in the same step, so it can't leave the memory before.
+//! have changed. What is fetched is used in the same step, so it can't leave the memory before.
 //! Readers of all rows, such as checkpoints, keep what they read to themselves.
 //!
 //! Reads keep their own tickets: see `reads`.
 
 use std::collections::BTreeMap;
 
-use palisade_storage::{Damaged, Disk, Engine, LoadedRows, Started, Ticket, Wanted};
+use palisade_storage::{Damaged, Disk, Engine, FetchedRows, Started, Ticket, Wanted};
 use palisade_wire::{Locking, PeerAddress, ScanRequest};
 
 use crate::turn::RequestOrigin;
@@ -40,18 +40,18 @@ impl Waiter {
     }
 }
 
-/// The loads in progress, and their waiters.
+/// The fetches in progress, and their waiters.
 #[derive(Debug, Default)]
-pub(super) struct Loads {
+pub(super) struct Fetches {
     in_progress: BTreeMap<Ticket, Waiter>,
-    /// Numbers of the loads in progress, by the kind of waiter.
+    /// Numbers of the fetches in progress, by the kind of waiter.
     requests: usize,
     for_entry: usize,
     for_comparison: usize,
     for_memory: usize,
 }
 
-impl Loads {
+impl Fetches {
     /// Returns the number of requests that wait.
     pub(super) fn requests(&self) -> usize {
         self.requests
@@ -65,28 +65,28 @@ impl Loads {
         })
     }
 
-    pub(super) fn is_loading_for_entry(&self) -> bool {
+    pub(super) fn is_fetching_for_entry(&self) -> bool {
         self.for_entry > 0
     }
 
-    pub(super) fn is_loading_for_comparison(&self) -> bool {
+    pub(super) fn is_fetching_for_comparison(&self) -> bool {
         self.for_comparison > 0
     }
 
     /// Returns true while rows are read ahead, for a snapshot, or to fill the memory.
-    pub(super) fn is_loading_ahead(&self) -> bool {
+    pub(super) fn is_fetching_ahead(&self) -> bool {
         self.for_memory > 0
     }
 
-    /// Begins to load rows. Returns them with their waiter if no disk read is needed.
+    /// Begins to fetch rows. Returns them with their waiter if no disk read is needed.
     pub(super) fn begin(
         &mut self,
         wanted: Wanted,
         waiter: Waiter,
         engine: &mut Engine,
         disk: &mut Disk,
-    ) -> Option<(Result<LoadedRows, Damaged>, Waiter)> {
-        match engine.load(wanted, waiter.is_urgent(), disk) {
+    ) -> Option<(Result<FetchedRows, Damaged>, Waiter)> {
+        match engine.fetch(wanted, waiter.is_urgent(), disk) {
             Started::Done(rows) => Some((rows, waiter)),
             Started::Pending(ticket) => {
                 *self.count(&waiter) += 1;
@@ -96,14 +96,14 @@ impl Loads {
         }
     }
 
-    /// Removes the waiter of a load that has ended.
+    /// Removes the waiter of a fetch that has ended.
     pub(super) fn take(&mut self, ticket: Ticket) -> Waiter {
         let waiter = self.in_progress.remove(&ticket).expect("each ticket ends once");
         *self.count(&waiter) -= 1;
         waiter
     }
 
-    /// Returns the number of loads with the same kind of waiter.
+    /// Returns the number of fetches with the same kind of waiter.
     fn count(&mut self, waiter: &Waiter) -> &mut usize {
         match waiter {
             Waiter::LockedScan(..) | Waiter::Commit(_) => &mut self.requests,

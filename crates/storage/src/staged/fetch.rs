@@ -11,9 +11,9 @@ use crate::{
     sst::{Damaged, SsTable, SsTableIndex, UNREADABLE},
 };
 
-/// The load of a chunk. The slots of its SSTables stay in use until they are read.
+/// The fetch of a chunk. The slots of its SSTables stay in use until they are read.
 #[derive(Debug)]
-pub(crate) struct ChunkLoad {
+pub(crate) struct ChunkFetch {
     id: u64,
     /// The SSTables that are left, and the index of the first one.
     tables: VecDeque<Arc<SsTable>>,
@@ -21,12 +21,12 @@ pub(crate) struct ChunkLoad {
     pieces: Vec<Bytes>,
 }
 
-impl ChunkLoad {
+impl ChunkFetch {
     pub(super) fn new(id: u64, tables: VecDeque<Arc<SsTable>>) -> Self {
         Self { id, tables, index: None, pieces: Vec::new() }
     }
 
-    /// Returns the complete load of a chunk that is in memory.
+    /// Returns the complete fetch of a chunk that is in memory.
     pub(super) fn of_content(id: u64, chunk: &Bytes) -> Self {
         Self { pieces: vec![chunk.clone()], ..Self::new(id, VecDeque::new()) }
     }

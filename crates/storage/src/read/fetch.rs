@@ -4,9 +4,10 @@
 //! Then a key is looked up in one SSTable after the other, the latest first: filters rule out most
 //! of those without it. Of a span, the blocks of all runs are read at once, and merged.
 //!
-//! Range tombstones do not end the load of a span. Each run is read from its first key that they do
-//! not hide, and the hidden rows after that are dropped. Damage among hidden rows fails no load: if
-//! a part can't be read, the load starts again and ends at the next bound of a range tombstone.
+//! Range tombstones do not end the fetch of a span. Each run is read from its first key that they
+//! do not hide, and the hidden rows after that are dropped. Damage among hidden rows fails no
+//! fetch: if a part can't be read, the fetch starts again and ends at the next bound of a range
+//! tombstone.
 
 use std::{iter, ops::Range, sync::Arc};
 
@@ -40,11 +41,11 @@ pub enum Wanted {
         bytes: u64,
     },
     /// The [staged](crate::Engine::stage) chunk with this id. Only for
-    /// [`Engine::load`](crate::Engine::load).
+    /// [`Engine::fetch`](crate::Engine::fetch).
     Staged(u64),
 }
 
-/// Bytes that a reader of all rows loads at once, about.
+/// Bytes that a reader of all rows fetches at once, about.
 const BACKGROUND_BYTES: u64 = 128 * 1024;
 
 impl Wanted {
@@ -61,16 +62,16 @@ impl Wanted {
 
 /// Rows that were read from SSTables.
 #[derive(Clone, Debug)]
-pub(crate) enum Loaded {
+pub(crate) enum Fetched {
     /// `None` if no SSTable has the key.
     Key { key: Bytes, row: Option<(Timestamp, Bytes)> },
     /// All rows of a span. They share the memory of what was read.
     Span { begin: Bytes, end: Option<Bytes>, rows: Vec<(Bytes, Timestamp, Bytes)> },
 }
 
-/// What a load does next.
+/// What a fetch does next.
 #[derive(Debug)]
-pub(crate) enum Step<T = Loaded> {
+pub(crate) enum Step<T = Fetched> {
     /// It waits for these parts.
     Read(Vec<Part>),
     Done(T),
@@ -89,7 +90,7 @@ pub(crate) struct LatestRows {
 
 /// Reads rows from the SSTables of a range.
 #[derive(Debug)]
-pub(crate) struct Load {
+pub(crate) struct Fetch {
     tables: Arc<Manifest>,
     wanted: Wanted,
     /// The hash of the key for filters. 0 for a span.
@@ -123,18 +124,18 @@ struct Candidate {
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// Indexes are being read. The rows of a span are loaded within these bounds.
+    /// Indexes are being read. The rows of a span are fetched within these bounds.
     Indexes(KeyBounds),
     /// The key is being looked up in this SSTable.
     Key(usize),
     /// The rows of this span are being read.
     Span(KeyBounds),
-    /// A part could not be read. Once the others have arrived, this shorter span is loaded.
+    /// A part could not be read. Once the others have arrived, this shorter span is fetched.
     Retry(Wanted),
 }
 
-impl Load {
-    /// Creates a load of rows from these SSTables.
+impl Fetch {
+    /// Creates a fetch of rows from these SSTables.
     pub(crate) fn new(
         tables: Arc<Manifest>,
         wanted: Wanted,
@@ -218,7 +219,7 @@ impl Load {
     }
 
     /// Returns the part of the span in which a damaged candidate is hidden at all keys or at none.
-    /// Returns `None` if that is the whole load.
+    /// Returns `None` if that is the whole fetch.
     fn shorter_span(&self, table: u32) -> Option<Wanted> {
         let Wanted::Span { backward, bytes, .. } = self.wanted else { return None };
         let (Stage::Indexes(bounds) | Stage::Span(bounds)) = &self.stage else { return None };
@@ -244,12 +245,12 @@ impl Load {
                     let (ts, value) = row?;
                     Some((key, ts, value))
                 });
-                Step::Done(Loaded::Span { begin, end, rows: rows.collect() })
+                Step::Done(Fetched::Span { begin, end, rows: rows.collect() })
             }
         })
     }
 
-    /// Runs the whole load. `read` returns a part of a slot, given in bytes.
+    /// Runs the whole fetch. `read` returns a part of a slot, given in bytes.
     ///
     /// # Errors
     ///
@@ -257,7 +258,7 @@ impl Load {
     pub(crate) fn carry_out(
         &mut self,
         mut read: impl FnMut(u32, Range<u32>) -> Option<Bytes>,
-    ) -> Result<Loaded, Damaged> {
+    ) -> Result<Fetched, Damaged> {
         loop {
             match self.advance()? {
                 Step::Read(parts) => {
@@ -265,12 +266,12 @@ impl Load {
                         self.read(part.table, part.read_now(&mut read))?;
                     }
                 }
-                Step::Done(loaded) => return Ok(loaded),
+                Step::Done(fetched) => return Ok(fetched),
             }
         }
     }
 
-    /// Continues the load of a span, like [`Load::advance`]. The rows include deleted keys.
+    /// Continues the fetch of a span, like [`Fetch::advance`]. The rows include deleted keys.
     pub(crate) fn advance_with_deletes(&mut self) -> Result<Step<LatestRows>, Damaged> {
         if let Stage::Retry(shorter) = &self.stage {
             *self = Self::new(self.tables.clone(), shorter.clone(), self.planted);
@@ -325,11 +326,11 @@ impl Load {
                 if row_key == key && !is_ignored {
                     // A shared value would keep the whole block in memory.
                     let row = row.map(|(ts, value)| (ts, Bytes::copy_from_slice(value)));
-                    return Ok(Step::Done(Loaded::Key { key, row }));
+                    return Ok(Step::Done(Fetched::Key { key, row }));
                 }
             }
         }
-        Ok(Step::Done(Loaded::Key { key, row: None }))
+        Ok(Step::Done(Fetched::Key { key, row: None }))
     }
 
     fn missing_indexes(&self) -> Vec<Part> {
