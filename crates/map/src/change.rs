@@ -138,7 +138,7 @@ pub enum Change {
         shard: ShardId,
     },
     /// Makes another member the head of a chain. Its log is sealed first.
-    /// With automatic changes off, [`crate::HeadBalance`] spreads uneven heads again after 30 s.
+    /// With automatic changes off, `HeadBalance` spreads uneven heads again after 30 s.
     SetHead {
         /// The range.
         range: RangeId,
