@@ -294,7 +294,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     // A leader loses a commit whose value it has returned.
-    fault("unmarked-speculation", TRANSACTIONS, 0, |p| {
+    fault("unmarked-speculation", TRANSACTIONS, 1, |p| {
         let faults = [FaultKind::Crash, FaultKind::Partition];
         focused(p, TestFault::UnmarkedSpeculation, Some(Mode::Raft), &faults);
         (p.commit_mix.speculates, p.sync_us, p.fault_length_us) = (true, 5_000, 1_000_000);
