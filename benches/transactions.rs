@@ -167,7 +167,7 @@ fn prepared(criterion: &mut Criterion) {
         };
         Prepared {
             index: number,
-            floor_ts: ts,
+            prepare_ts: ts,
             prepare: Box::new(prepare),
             fingerprint: 0,
             evaluation: Evaluation::PLAIN,

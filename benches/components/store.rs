@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_storage::{
-    Compression, Disk, Engine, EngineConfig, FetchedRows, FlushOptions, FlushStep, Miss,
+    Compression, Disk, Engine, EngineConfig, FetchedRows, FlushOptions, FlushStep, Miss, Request,
     StoredData, TableFormat, TableProgress, TableRead, Tick, Ticket, Ticks,
 };
 use palisade_wire::{RangeId, ScanRequest, Span};
@@ -93,7 +93,7 @@ impl Store {
                 break;
             }
         }
-        self.engine.drop_replaced(&mut unlimited());
+        self.engine.request(Request::DropReplaced(&mut unlimited()));
         while !self.engine.evict(1 << 20).has_seen_all {}
     }
 

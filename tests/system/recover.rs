@@ -135,8 +135,8 @@ fn recovery_needs_the_key_of_an_administrator() {
         let client = Client::connect(&cluster.addresses(), options).await.unwrap();
         let at = PeerAddress { node: NodeId(0), shard: ShardId(0) };
         let endpoint = endpoint_of(&client, at).await.unwrap();
-        let survey = RecoveryCall::new(&RecoveryRequest::Survey).operation();
-        let answer = ask_at(&client, at, &endpoint, survey).await;
+        let inventory = RecoveryCall::new(&RecoveryRequest::Inventory).operation();
+        let answer = ask_at(&client, at, &endpoint, inventory).await;
         assert!(matches!(answer, Err(ClientError::Rejected(Rejection::NotPermitted))));
     });
 }

@@ -26,9 +26,9 @@ pub use placement::{
 };
 pub use plan_progress::{CatchUpProgress, PlanProgress};
 pub use recovery::{
-    Assembly, Chunk, Holding, Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery,
-    RecoveryCall, RecoveryError, RecoveryPlan, RecoveryRequest, RecoveryResponder, RecoveryStep,
-    ReplicaSurvey, Survey, SurvivingReplica, continuing_ranges,
+    Assembly, Chunk, Holding, Inventory, Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan,
+    Recovery, RecoveryCall, RecoveryError, RecoveryPlan, RecoveryRequest, RecoveryResponder,
+    RecoveryStep, ReplicaInventory, SurvivingReplica, continuing_ranges,
 };
 pub use repair::{Finding, RangeReport, Repairs, ShardReport};
 pub use usage::RangeUsage;

@@ -228,6 +228,7 @@ impl Layout {
         self.number += 1;
         match *step {
             LayoutStep::Planned(ref plan) => {
+                debug_assert!(self.admits(plan), "ids are new, and a range is in at most one plan");
                 self.next_id.0 += plan.children.len() as u32;
                 self.plans.push(plan.clone());
             }

@@ -24,10 +24,10 @@ pub enum TestFault {
     ForgetPrepared,
     /// Reads do not wait for the decision about transactions that write what they read.
     IgnorePrepared,
-    /// The promises of ranges that a transaction has only read never end.
-    EndlessPromises,
-    /// The commits of a new leader do not begin above the promises of earlier ones.
-    ForgetPromises,
+    /// The votes of ranges that a transaction has only read never end.
+    EndlessReadOnlyVotes,
+    /// The commits of a new leader do not begin above the read-only votes of earlier ones.
+    ForgetReadOnlyVotes,
     /// A decision does not raise the timestamps of later commits.
     LowDecisions,
     /// A shard whose log was lost takes part at once, as if it had never voted or acknowledged.
@@ -91,7 +91,7 @@ pub enum TestFault {
     /// A node that is added after a finalization takes part before its directory is raised.
     JoinEarly,
     /// A recovery keeps only the entries that a survivor knows to be committed.
-    SurveyOnlyCommitted,
+    InventoryOnlyCommitted,
     /// A restart forgets which nodes were removed.
     ForgetFence,
     /// A pending child does not receive the last write of each commit.

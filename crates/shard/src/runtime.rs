@@ -453,6 +453,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
             self.entry_bytes += if matches!(append, Append::Entry(_)) { bytes } else { 0 };
             self.backlog.pop_front();
         }
+        debug_assert_eq!(self.backlog_bytes, 0, "each write has entered the log");
         Ok(())
     }
 

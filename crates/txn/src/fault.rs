@@ -24,9 +24,9 @@ pub enum TxnFault {
     /// A range that ends a read-only vote does not raise the timestamps of later commits.
     LowReleases,
     /// Prepare timestamps do not follow the clock.
-    FloorsWithoutClock,
+    PrepareWithoutClock,
     /// Clients get the coordinator's prepare timestamp as the commit timestamp, and wait for it.
-    AnswerFloor,
+    AnswerPrepareTs,
     /// Every lock request is granted at once, even if it conflicts.
     IgnoreLocks,
     /// A coordinator commits although the conditions of a participant are false.

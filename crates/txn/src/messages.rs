@@ -151,11 +151,11 @@ impl Vote {
     }
 
     /// Returns the first vote for a prepared part.
-    pub(crate) fn of(Prepared { prepare, floor_ts, evaluation, .. }: &Prepared) -> Self {
+    pub(crate) fn of(Prepared { prepare, prepare_ts, evaluation, .. }: &Prepared) -> Self {
         Self {
             evaluation: evaluation.clone(),
             deadline_ts: prepare.deadline_ts,
-            ..Self::new(prepare.txn, prepare.expires_ts, Ok(*floor_ts))
+            ..Self::new(prepare.txn, prepare.expires_ts, Ok(*prepare_ts))
         }
     }
 }

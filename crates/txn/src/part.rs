@@ -15,7 +15,7 @@ pub(crate) const PREPARE_ALONE: u8 = 19;
 /// The part of a transaction in one of its ranges.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prepare {
-    /// Lower bound of the floor: see [`PreparedTable`](crate::PreparedTable).
+    /// Lower bound of the prepare timestamp: see [`PreparedTable`](crate::PreparedTable).
     pub proposed_ts: Timestamp,
     /// The transaction.
     pub txn: TxnId,
@@ -45,7 +45,7 @@ pub struct Prepare {
 /// A decision about a transaction, and the coordinator's own part of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decide {
-    /// Lower bound of the commit timestamp: not below any participant's floor.
+    /// Lower bound of the commit timestamp: not below any participant's prepare timestamp.
     pub proposed_ts: Timestamp,
     /// True to commit, false to abort. The first decision in the log counts.
     pub commits: bool,

@@ -4,9 +4,10 @@
 //! only after the decision elsewhere, and the log goes on meanwhile. So the writes have a timestamp
 //! that may lie below those of commits that the range has applied before them.
 //!
-//! Each prepared transaction has a *floor*: the timestamp that its entry introduced. Its writes get
-//! this or a later one. So a read at a timestamp waits for the transactions that write what it
-//! reads and whose floor is not above that timestamp; it need not wait for others.
+//! Each prepared transaction has a *prepare timestamp*: the timestamp that its entry introduced.
+//! Its writes get this or a later one. So a read at a timestamp waits for the transactions that
+//! write what it reads and whose prepare timestamp is not above that timestamp; it need not wait
+//! for others.
 //!
 //! Invariants:
 //! - No two prepared transactions write the same key: their locks exclude each other.
@@ -38,7 +39,7 @@ pub struct Prepared {
     /// Index of the entry that prepared it.
     pub index: u64,
     /// Its writes get this timestamp or a later one.
-    pub floor_ts: Timestamp,
+    pub prepare_ts: Timestamp,
     /// Its part in this range.
     pub prepare: Box<Prepare>,
     /// The [fingerprint](CommitCommand::fingerprint) of its conditions and writes.
@@ -103,10 +104,10 @@ impl Prepared {
         self.chunks().get(usize::from(step.checked_sub(1)?))
     }
 
-    /// Returns the steps that must precede its `Resolve` at `commit_ts`. Below the floor, the part
-    /// is a late copy, and writes nothing.
+    /// Returns the steps that must precede its `Resolve` at `commit_ts`. Below the prepare
+    /// timestamp, the part is a late copy, and writes nothing.
     pub fn steps_left(&self, commit_ts: Timestamp) -> Range<u16> {
-        if self.footprint.is_none() || commit_ts < self.floor_ts {
+        if self.footprint.is_none() || commit_ts < self.prepare_ts {
             return 0..0;
         }
         self.installed.map_or(0, |it| it.steps)..self.prepare.writes.staged_chunks + 1
@@ -148,8 +149,8 @@ pub struct PreparedTable {
     stored_rows_bytes: u64,
 }
 
-/// The transactions that a read must wait for: those prepared up to an entry, and whose floor is
-/// not above a timestamp.
+/// The transactions that a read must wait for: those prepared up to an entry, and whose prepare
+/// timestamp is not above a timestamp.
 #[derive(Clone, Copy, Debug)]
 pub struct Until {
     /// The index of the entry.
@@ -260,9 +261,9 @@ impl PreparedTable {
         self.transactions.unordered().any(|(prepared, _)| predicate(prepared))
     }
 
-    /// Returns the lowest floor, or `None` if no transaction is prepared.
-    pub fn lowest_floor_ts(&self) -> Option<Timestamp> {
-        self.transactions.unordered().map(|(prepared, _)| prepared.floor_ts).min()
+    /// Returns the lowest prepare timestamp, or `None` if no transaction is prepared.
+    pub fn lowest_prepare_ts(&self) -> Option<Timestamp> {
+        self.transactions.unordered().map(|(prepared, _)| prepared.prepare_ts).min()
     }
 
     /// Returns the number of prepared transactions.
@@ -339,18 +340,18 @@ impl PreparedTable {
         match writer.installed {
             // An earlier read would see a part of it.
             Some(Installed { commit_ts, .. }) => commit_ts <= until.ts,
-            None => writer.index <= until.index && writer.floor_ts <= until.ts,
+            None => writer.index <= until.index && writer.prepare_ts <= until.ts,
         }
     }
 
     /// Encodes the table for a range's snapshot, one piece for each transaction.
     pub fn to_pieces(&self) -> impl Iterator<Item = Bytes> + '_ {
-        self.iter().map(|Prepared { index, floor_ts, prepare, evaluation, installed, .. }| {
+        self.iter().map(|Prepared { index, prepare_ts, prepare, evaluation, installed, .. }| {
             let payload = prepare.to_payload();
             let mut out = BytesMut::with_capacity(payload.len() + 16);
             let is_plain = prepare.writes.is_plain();
             out.put_u64_le(if is_plain { *index } else { index | HAS_PROGRESS });
-            out.put_u64_le(floor_ts.to_bits());
+            out.put_u64_le(prepare_ts.to_bits());
             if !is_plain {
                 evaluation.encode(&mut out);
                 out.put_u16_le(installed.map_or(0, |it| it.steps));
@@ -378,7 +379,7 @@ impl PreparedTable {
     /// already. Not retryable.
     pub fn restore(&mut self, piece: Bytes, stages: &mut StageTable) -> Result<(), WireError> {
         let mut reader = Reader::new(piece);
-        let (index, floor_ts) = (reader.u64()?, Timestamp::from_bits(reader.u64()?));
+        let (index, prepare_ts) = (reader.u64()?, Timestamp::from_bits(reader.u64()?));
         let (mut evaluation, mut installed) = (Evaluation::PLAIN, None);
         if index & HAS_PROGRESS != 0 {
             evaluation = Evaluation::decode(&mut reader)?;
@@ -410,7 +411,7 @@ impl PreparedTable {
             (index & !HAS_PROGRESS, CommitCommand::fingerprint(&prepare.writes));
         self.insert(Prepared {
             index,
-            floor_ts,
+            prepare_ts,
             prepare,
             fingerprint,
             evaluation,
@@ -446,7 +447,7 @@ mod tests {
         };
         Prepared {
             index,
-            floor_ts: ts,
+            prepare_ts: ts,
             prepare: Box::new(prepare),
             fingerprint: 0,
             evaluation: Evaluation::PLAIN,

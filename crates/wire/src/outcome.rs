@@ -89,7 +89,7 @@ pub enum Outcome {
     Versions(NodeVersions),
     /// A chunk of the shard's state for a recovery, encoded by the control plane. From version 20
     /// on.
-    Survey(Bytes),
+    Inventory(Bytes),
     /// Only answers [`Operation::ChangeFeed`](crate::Operation::ChangeFeed).
     ChangeFeed(Box<ChangeFeedReply>),
     /// Only answers [`Operation::Compact`](crate::Operation::Compact).
@@ -238,9 +238,9 @@ impl Encode for Response {
                 out.put_u8(5);
                 put_bytes(out, status);
             }
-            Outcome::Survey(survey) => {
+            Outcome::Inventory(inventory) => {
                 out.put_u8(24);
-                put_bytes(out, survey);
+                put_bytes(out, inventory);
             }
             Outcome::ChangeFeed(reply) => {
                 out.put_u8(60);
@@ -315,7 +315,7 @@ impl Decode for Response {
             26 => Outcome::MapPart(reader.bytes()?),
             5 => Outcome::Status(reader.bytes()?),
             6 => Outcome::ControlDone,
-            24 => Outcome::Survey(reader.bytes()?),
+            24 => Outcome::Inventory(reader.bytes()?),
             25 => Outcome::Compaction(CompactionProgress::decode(reader)?),
             60 => Outcome::ChangeFeed(Box::new(ChangeFeedReply::decode(reader)?)),
             34 => Outcome::Policy(reader.bytes()?),

@@ -9,9 +9,9 @@ use palisade_access::{
 };
 use palisade_clock::{BoundSource, Timestamp};
 use palisade_control::{
-    CatchUpProgress, Chunk, ControlCommand, Decision, Finding, Holding, KeyPattern, LoadReport,
-    PreparedPart, RangeLoad, RangeReport, Reason, RecoveryRequest, ReplicaSurvey, ShardReport,
-    Survey,
+    CatchUpProgress, Chunk, ControlCommand, Decision, Finding, Holding, Inventory, KeyPattern,
+    LoadReport, PreparedPart, RangeLoad, RangeReport, Reason, RecoveryRequest, ReplicaInventory,
+    ShardReport,
 };
 use palisade_map::{
     Bootstrap, Change, Host, MapUpdate, NodeLocation, NodeSize, Parent, PlanFailure,
@@ -324,7 +324,7 @@ fn messages_of_a_recovery_keep_their_bytes() {
     let map = shapes()[0].range_map();
     let (lost, empty) = (map.nodes()[..1].to_vec(), map.ranges()[1..].to_vec());
     let requests = [
-        RecoveryRequest::Survey,
+        RecoveryRequest::Inventory,
         RecoveryRequest::Halt { first_term: 1 << 48, lost, empty },
         RecoveryRequest::Resume { map: map.clone(), policy: policy().into() },
     ];
@@ -332,7 +332,7 @@ fn messages_of_a_recovery_keep_their_bytes() {
 
     let (coordinator, participants) = (RangeId(3), vec![RangeId(4)]);
     let part = PreparedPart { txn: (1, 2), coordinator, participants, key: b"key".into() };
-    let replica = |holding| ReplicaSurvey {
+    let replica = |holding| ReplicaInventory {
         range: RANGE,
         unmapped: map.ranges().last().cloned(),
         holding,
@@ -346,7 +346,7 @@ fn messages_of_a_recovery_keep_their_bytes() {
         prepared: vec![part.clone()],
         decided: vec![(12, 13)],
     };
-    let survey = Survey {
+    let inventory = Inventory {
         at: at(1),
         cluster_version: 20,
         is_admitted: true,
@@ -357,5 +357,5 @@ fn messages_of_a_recovery_keep_their_bytes() {
         policy: Some(policy()),
         map,
     };
-    assert_frozen("survey-20", &[survey], Survey::to_bytes, Survey::from_bytes);
+    assert_frozen("survey-20", &[inventory], Inventory::to_bytes, Inventory::from_bytes);
 }

@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 
 use palisade_control::{
-    Loss, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryCall, RecoveryError, RecoveryPlan,
-    RecoveryRequest, Survey,
+    Inventory, Loss, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryCall, RecoveryError,
+    RecoveryPlan, RecoveryRequest,
 };
 use palisade_map::{REPLICAS, RangeDescriptor};
 use palisade_replication::Planted;
@@ -194,9 +194,9 @@ impl Run {
 
     /// Runs the command once. Returns why it has not completed, or `None`.
     fn attempt(&mut self, may_interrupt: bool) -> Result<Option<String>, Violation> {
-        let all = self.world.shards().map(|(at, _)| (at, RecoveryRequest::Survey)).collect();
-        let surveys = self.ask(all)?;
-        let plan = match RecoveryPlan::new(&self.lost, self.world.parameters.shards, &surveys) {
+        let all = self.world.shards().map(|(at, _)| (at, RecoveryRequest::Inventory)).collect();
+        let inventories = self.ask(all)?;
+        let plan = match RecoveryPlan::new(&self.lost, self.world.parameters.shards, &inventories) {
             Ok(Some(plan)) => plan,
             Ok(None) => return Ok(None),
             Err(error) => return Ok(Some(self.follow_advice(error))),
@@ -212,8 +212,8 @@ impl Run {
                 requests.retain(|_| self.random.u8(0..4) > 0);
                 return self.interrupt(requests).map(|()| Some("interrupted".to_owned()));
             }
-            let surveys = self.ask(requests)?;
-            match recovery.advance(&surveys) {
+            let inventories = self.ask(requests)?;
+            match recovery.advance(&inventories) {
                 Ok(true) => return Ok(None),
                 Ok(false) => self.wait(RECOVERY_PAUSE_US)?,
                 Err(error) => return Ok(Some(error.to_string())),
@@ -281,25 +281,25 @@ impl Run {
     fn ask(
         &mut self,
         requests: Vec<(PeerAddress, RecoveryRequest)>,
-    ) -> Result<Vec<Survey>, Violation> {
+    ) -> Result<Vec<Inventory>, Violation> {
         let send = |(to, request): (_, RecoveryRequest)| {
             let call = RecoveryCall::new(&request);
             (to, self.world.send(to, call.operation()), call)
         };
         let calls: Vec<_> = requests.into_iter().map(send).collect();
-        let mut surveys = Vec::new();
+        let mut inventories = Vec::new();
         for (to, mut connection, mut call) in calls {
             while let Some(outcome) = self.world.answer(connection, SECOND_US)
                 && !matches!(outcome, Outcome::Rejected(_))
             {
-                if let Some(survey) = call.receive(&outcome).expect("it can be read") {
-                    surveys.push(survey);
+                if let Some(inventory) = call.receive(&outcome).expect("it can be read") {
+                    inventories.push(inventory);
                     break;
                 }
                 connection = self.world.send(to, call.operation());
             }
         }
-        self.wait(0).map(|()| surveys)
+        self.wait(0).map(|()| inventories)
     }
 
     /// Starts the lost nodes, and restarts the survivors. The lost nodes do not stop, as those of

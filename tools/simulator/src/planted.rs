@@ -371,10 +371,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("release-prepared", "", 5, |p| plant(p, TestFault::Txn(TxnFault::ReleasePrepared))),
     fault("floors-without-clock", "", 2, |p| {
-        plant(p, TestFault::Txn(TxnFault::FloorsWithoutClock));
+        plant(p, TestFault::Txn(TxnFault::PrepareWithoutClock));
     }),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
-    fault("answer-floor", "", 0, |p| plant(p, TestFault::Txn(TxnFault::AnswerFloor))),
+    fault("answer-floor", "", 0, |p| plant(p, TestFault::Txn(TxnFault::AnswerPrepareTs))),
     fault("ignore-pending-writes-raft", "", 2, |p| {
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Raft);

@@ -11,8 +11,8 @@ use palisade_client::{
     upgrade::{ask_at, endpoint_of},
 };
 use palisade_control::{
-    Loss, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryCall, RecoveryError, RecoveryPlan,
-    RecoveryRequest, Survey,
+    Inventory, Loss, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryCall, RecoveryError,
+    RecoveryPlan, RecoveryRequest,
 };
 use palisade_map::Topology;
 use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
@@ -98,28 +98,28 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Surveys all shards, also the lost ones, and makes the plan.
+    /// Takes the inventory of all shards, also the lost ones, and makes the plan.
     async fn plan(&self) -> Result<Option<RecoveryPlan>, Failure> {
         let shards = self.topology.founder_shards();
         let all = self.topology.nodes.iter().flat_map(|known| {
             (0..known.shards()).map(|shard| PeerAddress { node: known.node, shard: ShardId(shard) })
         });
-        let surveys = self.ask(all.map(|at| (at, RecoveryRequest::Survey)).collect()).await;
-        RecoveryPlan::new(&self.lost, shards, &surveys.map_err(failed)?).map_err(
-            |error| match error {
+        let inventories = self.ask(all.map(|at| (at, RecoveryRequest::Inventory)).collect()).await;
+        RecoveryPlan::new(&self.lost, shards, &inventories.map_err(failed)?).map_err(|error| {
+            match error {
                 RecoveryError::NoSuchNode(_) => Failure::Usage(error.to_string()),
                 _ => failed(error),
-            },
-        )
+            }
+        })
     }
 
     async fn carry_out(&self, recovery: &mut Recovery) -> Result<(), String> {
         let keys_mib = u32::try_from(recovery.start_bytes() >> 20).unwrap_or(u32::MAX);
         let deadline = Instant::now() + TIMEOUT + TIMEOUT_PER_MIB * keys_mib;
         loop {
-            let surveys = self.ask(recovery.requests()).await?;
+            let inventories = self.ask(recovery.requests()).await?;
             let is_late = Instant::now() >= deadline;
-            match recovery.advance(&surveys) {
+            match recovery.advance(&inventories) {
                 Ok(true) => return Ok(()),
                 Ok(false) if is_late => return Err("see the logs of the survivors".to_owned()),
                 Err(RecoveryError::Silent(_)) if !is_late => {}
@@ -130,19 +130,19 @@ impl Cluster {
         }
     }
 
-    /// Sends all requests at once. Returns the surveys of the shards that answer.
+    /// Sends all requests at once. Returns the inventories of the shards that answer.
     async fn ask(
         &self,
         requests: Vec<(PeerAddress, RecoveryRequest)>,
-    ) -> Result<Vec<Survey>, String> {
+    ) -> Result<Vec<Inventory>, String> {
         let asking = requests.into_iter().map(|(at, request)| {
             let client = self.client.clone();
             (at, tokio::spawn(async move { recover_at(&client, at, request).await }))
         });
-        let mut surveys = Vec::new();
+        let mut inventories = Vec::new();
         for (at, answer) in asking.collect::<Vec<_>>() {
             match answer.await.map_err(|error| error.to_string())? {
-                Ok(Some(survey)) => surveys.push(survey),
+                Ok(Some(inventory)) => inventories.push(inventory),
                 Ok(None) => return Err(RecoveryError::OldVersion(at.node).to_string()),
                 // A new node may have the address of a lost one.
                 Err(
@@ -156,7 +156,7 @@ impl Cluster {
                 Err(error) => return Err(format!("{at}: {error}")),
             }
         }
-        Ok(surveys)
+        Ok(inventories)
     }
 }
 
@@ -241,19 +241,20 @@ async fn is_confirmed() -> Result<bool, Failure> {
     Ok(line.is_some_and(|line| line.trim() == "recover"))
 }
 
-/// Sends a request to a shard. Returns its survey, or `None` if the node runs a program of version
-/// 19. The timeout applies to each MiB.
+/// Sends a request to a shard. Returns its inventory, or `None` if the node runs a program of
+/// version 19. The timeout applies to each MiB.
 async fn recover_at(
     client: &Client,
     at: PeerAddress,
     request: RecoveryRequest,
-) -> Result<Option<Survey>, ClientError> {
+) -> Result<Option<Inventory>, ClientError> {
     let endpoint = endpoint_of(client, at).await?;
     let mut call = RecoveryCall::new(&request);
     while let Some(outcome) = ask_at(client, at, &endpoint, call.operation()).await? {
-        let survey = call.receive(&outcome).map_err(|it| ClientError::Protocol(it.to_string()))?;
-        if survey.is_some() {
-            return Ok(survey);
+        let inventory =
+            call.receive(&outcome).map_err(|it| ClientError::Protocol(it.to_string()))?;
+        if inventory.is_some() {
+            return Ok(inventory);
         }
     }
     Ok(None)

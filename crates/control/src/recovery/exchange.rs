@@ -1,8 +1,9 @@
-//! Carries a request of a recovery to a shard, and its survey back. Both grow with the range map.
+//! Carries a request of a recovery to a shard, and its inventory back. Both grow with the range
+//! map.
 //!
 //! ```text
 //! caller   request 0    request 1 (last)    next: 1            next: 2
-//! shard          done                survey 0       survey 1           survey 2 (last)
+//! shard          done                inventory 0       inventory 1           inventory 2 (last)
 //! ```
 //!
 //! A shard keeps one exchange. It rejects the rest of one that another has interrupted.
@@ -15,56 +16,56 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     chunks::{Assembly, Chunk},
-    messages::{RecoveryRequest, Survey},
+    messages::{Inventory, RecoveryRequest},
 };
 
 /// The payload of [`Operation::Recover`].
 #[derive(Debug, Serialize, Deserialize)]
 enum Message {
     Request(Chunk),
-    NextOfSurvey { checksum: u32, number: usize },
+    NextOfInventory { checksum: u32, number: usize },
 }
 
 /// The caller's side of an exchange. It has no I/O: the driver sends [`RecoveryCall::operation`],
-/// and passes the outcome to [`RecoveryCall::receive`], until that returns the survey.
+/// and passes the outcome to [`RecoveryCall::receive`], until that returns the inventory.
 #[derive(Debug)]
 pub struct RecoveryCall {
     /// The chunks of the request that are not acknowledged. The last one is never removed.
     request: VecDeque<Chunk>,
-    survey: Assembly,
+    inventory: Assembly,
 }
 
 impl RecoveryCall {
     /// Begins an exchange.
     pub fn new(request: &RecoveryRequest) -> Self {
-        Self { request: Chunk::cut(&request.to_bytes()).into(), survey: Assembly::default() }
+        Self { request: Chunk::cut(&request.to_bytes()).into(), inventory: Assembly::default() }
     }
 
     /// Returns the operation to send next.
     pub fn operation(&self) -> Operation {
-        let message = match self.survey.chunks().last() {
+        let message = match self.inventory.chunks().last() {
             Some(last) => {
-                Message::NextOfSurvey { checksum: last.checksum, number: last.number + 1 }
+                Message::NextOfInventory { checksum: last.checksum, number: last.number + 1 }
             }
             None => Message::Request(self.request[0].clone()),
         };
         Operation::Recover(postcard::to_stdvec(&message).expect("a message always encodes").into())
     }
 
-    /// Takes in the outcome of the last operation. Returns the survey once it is complete.
+    /// Takes in the outcome of the last operation. Returns the inventory once it is complete.
     ///
     /// # Errors
     ///
     /// [`WireError`] if the outcome does not continue the exchange, as a rejection does not.
-    pub fn receive(&mut self, outcome: &Outcome) -> Result<Option<Survey>, WireError> {
+    pub fn receive(&mut self, outcome: &Outcome) -> Result<Option<Inventory>, WireError> {
         match (outcome, self.request[0].is_last) {
             (Outcome::ControlDone, false) => {
                 self.request.pop_front();
                 Ok(None)
             }
-            (Outcome::Survey(chunk), true) => {
-                let survey = self.survey.add(Chunk::from_bytes(chunk)?)?;
-                survey.as_deref().map(Survey::from_bytes).transpose()
+            (Outcome::Inventory(chunk), true) => {
+                let inventory = self.inventory.add(Chunk::from_bytes(chunk)?)?;
+                inventory.as_deref().map(Inventory::from_bytes).transpose()
             }
             _ => Err(WireError::Invalid("an answer does not fit the request of a recovery")),
         }
@@ -75,8 +76,8 @@ impl RecoveryCall {
 #[derive(Debug, Default)]
 pub struct RecoveryResponder {
     request: Assembly,
-    /// The chunks of the last survey that are not sent yet.
-    survey: VecDeque<Chunk>,
+    /// The chunks of the last inventory that are not sent yet.
+    inventory: VecDeque<Chunk>,
 }
 
 /// What a shard does with an operation of a recovery.
@@ -103,23 +104,23 @@ impl RecoveryResponder {
                 Ok(request
                     .map_or(RecoveryStep::Reply(Outcome::ControlDone), RecoveryStep::CarryOut))
             }
-            Message::NextOfSurvey { checksum, number } => match self.survey.front() {
+            Message::NextOfInventory { checksum, number } => match self.inventory.front() {
                 Some(next) if (next.checksum, next.number) == (checksum, number) => {
-                    Ok(RecoveryStep::Reply(self.next_of_survey()))
+                    Ok(RecoveryStep::Reply(self.next_of_inventory()))
                 }
                 _ => Err(Rejection::Overloaded),
             },
         }
     }
 
-    /// Returns the first chunk of a survey, and keeps the others for the caller.
-    pub fn respond(&mut self, survey: &Survey) -> Outcome {
-        self.survey = Chunk::cut(&survey.to_bytes()).into();
-        self.next_of_survey()
+    /// Returns the first chunk of an inventory, and keeps the others for the caller.
+    pub fn respond(&mut self, inventory: &Inventory) -> Outcome {
+        self.inventory = Chunk::cut(&inventory.to_bytes()).into();
+        self.next_of_inventory()
     }
 
-    fn next_of_survey(&mut self) -> Outcome {
-        Outcome::Survey(self.survey.pop_front().expect("a chunk is left").to_bytes())
+    fn next_of_inventory(&mut self) -> Outcome {
+        Outcome::Inventory(self.inventory.pop_front().expect("a chunk is left").to_bytes())
     }
 }
 
@@ -131,7 +132,7 @@ mod tests {
     use super::*;
     use crate::recovery::chunks::CHUNK_BYTES;
 
-    /// Sends a map to a shard, which returns it in its survey.
+    /// Sends a map to a shard, which returns it in its inventory.
     fn exchange_map(ranges: usize, key_bytes: usize) {
         let key = |number: usize| [&vec![b'k'; key_bytes - 8][..], &number.to_be_bytes()].concat();
         let shape = Bootstrap { nodes: vec![NodeId(0)], shards: 1, ranges_per_mode: 0, only: None };
@@ -146,23 +147,23 @@ mod tests {
             let Operation::Recover(payload) = call.operation() else { panic!("no recovery") };
             let outcome = match responder.receive(&payload).unwrap() {
                 RecoveryStep::Reply(outcome) => outcome,
-                RecoveryStep::CarryOut(request) => responder.respond(&survey_after(&request)),
+                RecoveryStep::CarryOut(request) => responder.respond(&inventory_after(&request)),
             };
             assert!(payload.len() < MAX_FRAME_BYTES / 2);
-            assert!(!matches!(&outcome, Outcome::Survey(it) if it.len() > MAX_FRAME_BYTES / 2));
-            if let Some(survey) = call.receive(&outcome).unwrap() {
-                assert!(survey.map == map);
+            assert!(!matches!(&outcome, Outcome::Inventory(it) if it.len() > MAX_FRAME_BYTES / 2));
+            if let Some(inventory) = call.receive(&outcome).unwrap() {
+                assert!(inventory.map == map);
                 assert_eq!(responder.receive(&payload).unwrap_err(), Rejection::Overloaded);
                 return;
             }
         }
     }
 
-    fn survey_after(request: &[u8]) -> Survey {
+    fn inventory_after(request: &[u8]) -> Inventory {
         let Ok(RecoveryRequest::Resume { map, .. }) = RecoveryRequest::from_bytes(request) else {
             panic!("another request has arrived");
         };
-        Survey {
+        Inventory {
             at: map.ranges()[0].members[0],
             cluster_version: 20,
             is_admitted: true,
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn request_and_survey_may_exceed_a_frame() {
+    fn request_and_inventory_may_exceed_a_frame() {
         exchange_map(520, MAX_KEY_BYTES);
     }
 

@@ -1,4 +1,4 @@
-//! The requests of a recovery, and the survey with which a shard answers each of them.
+//! The requests of a recovery, and the inventory with which a shard answers each of them.
 
 use bytes::Bytes;
 use palisade_access::Policy;
@@ -16,7 +16,7 @@ use super::surviving_replicas::Holding;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecoveryRequest {
     /// Changes nothing.
-    Survey,
+    Inventory,
     /// Fences the lost nodes, and halts all replicas of earlier generations.
     Halt {
         /// The first term of the recovery's generations.
@@ -30,14 +30,14 @@ pub enum RecoveryRequest {
     Resume {
         /// The new map.
         map: RangeMap,
-        /// The latest policy in any survey.
+        /// The latest policy in any inventory.
         policy: Box<Policy>,
     },
 }
 
 /// The state of a surviving shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Survey {
+pub struct Inventory {
     /// The shard.
     pub at: PeerAddress,
     /// The number of the cluster version that it uses.
@@ -55,15 +55,15 @@ pub struct Survey {
     /// The latest committed policy that it knows. Only shard 0 reports one.
     pub policy: Option<Policy>,
     /// Its replicas.
-    pub replicas: Vec<ReplicaSurvey>,
+    pub replicas: Vec<ReplicaInventory>,
 }
 
 /// The state of a surviving replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaSurvey {
+pub struct ReplicaInventory {
     /// The range.
     pub range: RangeId,
-    /// The descriptor of the range, if the map of the survey lacks it.
+    /// The descriptor of the range, if the map of the inventory lacks it.
     pub unmapped: Option<RangeDescriptor>,
     /// How much of the range it holds.
     pub holding: Holding,
@@ -100,7 +100,7 @@ pub struct PreparedPart {
     pub key: Vec<u8>,
 }
 
-impl ReplicaSurvey {
+impl ReplicaInventory {
     /// Returns term and index of the last entry.
     pub fn last(&self) -> (u64, u64) {
         self.uncommitted.last().copied().unwrap_or(self.committed)
@@ -127,7 +127,7 @@ impl RecoveryRequest {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
         let request = decode_cold(bytes)?;
         match &request {
-            Self::Survey => {}
+            Self::Inventory => {}
             Self::Halt { first_term, lost, empty } => {
                 empty.iter().try_for_each(RangeDescriptor::check)?;
                 lost.iter().try_for_each(NodeDescriptor::check)?;
@@ -143,21 +143,25 @@ impl RecoveryRequest {
     }
 }
 
-impl Survey {
-    /// Encodes the survey for a response.
+impl Inventory {
+    /// Encodes the inventory for a response.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a survey always encodes").into()
+        postcard::to_stdvec(self).expect("an inventory always encodes").into()
     }
 
-    /// Decodes the output of [`Survey::to_bytes`].
+    /// Decodes the output of [`Inventory::to_bytes`].
     ///
     /// # Errors
     ///
-    /// [`WireError`] if the bytes are no survey. Not retryable.
+    /// [`WireError`] if the bytes are no inventory. Not retryable.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
-        let survey: Self = decode_cold(bytes)?;
-        survey.map.check()?;
-        survey.replicas.iter().flat_map(|it| &it.unmapped).try_for_each(RangeDescriptor::check)?;
-        Ok(survey)
+        let inventory: Self = decode_cold(bytes)?;
+        inventory.map.check()?;
+        inventory
+            .replicas
+            .iter()
+            .flat_map(|it| &it.unmapped)
+            .try_for_each(RangeDescriptor::check)?;
+        Ok(inventory)
     }
 }

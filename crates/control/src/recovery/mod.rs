@@ -1,7 +1,7 @@
 //! Continues a cluster whose majority is lost for good: see `docs/design/recovery.md`.
 //!
 //! ```text
-//! survey ── plan ── confirmation ── halt all replicas ── plan again ── resume range 0 ── others
+//! inventory ── plan ── confirmation ── halt all replicas ── plan again ── resume range 0 ── others
 //! ```
 //!
 //! Invariants:
@@ -19,7 +19,7 @@ mod surviving_replicas;
 
 pub use chunks::{Assembly, Chunk};
 pub use exchange::{RecoveryCall, RecoveryResponder, RecoveryStep};
-pub use messages::{PreparedPart, RecoveryRequest, ReplicaSurvey, Survey};
+pub use messages::{Inventory, PreparedPart, RecoveryRequest, ReplicaInventory};
 pub use plan::{Loss, RangePlan, RecoveryError, RecoveryPlan};
 pub use rounds::{RECOVERY_PAUSE_US, Recovery};
 pub use surviving_replicas::{Holding, SurvivingReplica, continuing_ranges};

@@ -11,7 +11,7 @@ use palisade_wire::{ClusterVersion, Generation, Mode, NodeId, PeerAddress, Range
 use thiserror::Error;
 
 use super::{
-    messages::{PreparedPart, ReplicaSurvey, Survey},
+    messages::{Inventory, PreparedPart, ReplicaInventory},
     ranges::{Holder, Survivors},
     surviving_replicas::Holding,
 };
@@ -107,7 +107,7 @@ pub struct RecoveryPlan {
 }
 
 impl RecoveryPlan {
-    /// Makes the plan from the surveys of all shards that answer. The founders have `shards`.
+    /// Makes the plan from the inventories of all shards that answer. The founders have `shards`.
     /// Returns `None` if the lost nodes are removed already, and no recovery is pending.
     ///
     /// # Errors
@@ -116,39 +116,40 @@ impl RecoveryPlan {
     pub fn new(
         lost: &[NodeId],
         shards: u16,
-        surveys: &[Survey],
+        inventories: &[Inventory],
     ) -> Result<Option<Self>, RecoveryError> {
-        let map = merged_map(surveys)?;
+        let map = merged_map(inventories)?;
         if let Some(node) = lost.iter().find(|node| map.node(**node).is_none()) {
             return Err(RecoveryError::NoSuchNode(*node));
         }
         let is_lost = |known: &&NodeDescriptor| known.is_removed || lost.contains(&known.node);
         let all_lost: Vec<_> = map.nodes().iter().filter(is_lost).map(|known| known.node).collect();
-        let mut running = surveys.iter().flat_map(|it| it.heard.iter().chain([&it.at.node]));
+        let mut running = inventories.iter().flat_map(|it| it.heard.iter().chain([&it.at.node]));
         if let Some(node) = running.find(|node| lost.contains(node)) {
             return Err(RecoveryError::NotLost(*node));
         }
         let mut survivors = Vec::new();
         for NodeDescriptor { node, .. } in map.nodes().iter().filter(|known| !is_lost(known)) {
             for shard in (0..map.shards_of(*node).unwrap_or(shards)).map(ShardId) {
-                let survey = surveys.iter().find(|it| it.at == PeerAddress { node: *node, shard });
-                let survey = survey.ok_or(RecoveryError::Silent(*node))?;
-                if ClusterVersion(survey.cluster_version) < ClusterVersion::RECORDED_VERSIONS {
+                let inventory =
+                    inventories.iter().find(|it| it.at == PeerAddress { node: *node, shard });
+                let inventory = inventory.ok_or(RecoveryError::Silent(*node))?;
+                if ClusterVersion(inventory.cluster_version) < ClusterVersion::RECORDED_VERSIONS {
                     return Err(RecoveryError::OldVersion(*node));
                 }
-                if !survey.is_admitted {
+                if !inventory.is_admitted {
                     return Err(RecoveryError::NotAdmitted(*node));
                 }
-                survivors.push(survey.clone());
+                survivors.push(inventory.clone());
             }
         }
-        let is_done = |survey: &Survey| {
-            !survey.is_recovering && lost.iter().all(|node| survey.fenced.contains(node))
+        let is_done = |inventory: &Inventory| {
+            !inventory.is_recovering && lost.iter().all(|node| inventory.fenced.contains(node))
         };
         if !survivors.is_empty() && survivors.iter().all(is_done) {
             return Ok(None);
         }
-        let replicas = survivors.iter().flat_map(|survey| &survey.replicas);
+        let replicas = survivors.iter().flat_map(|inventory| &inventory.replicas);
         let terms =
             replicas.clone().map(|it| it.term).chain(map.ranges().iter().map(|it| it.epoch));
         let mut first = Generation::of(terms.max().unwrap_or(0));
@@ -161,18 +162,18 @@ impl RecoveryPlan {
         let first = first.filter(|first| leaves_generations(*first));
         let first = first.ok_or(RecoveryError::NoGenerations)?;
         let of_replicas = replicas.map(|it| RangeId(it.range.0.saturating_add(1)));
-        let of_maps = surveys.iter().map(|it| it.map.layout().next_id());
+        let of_maps = inventories.iter().map(|it| it.map.layout().next_id());
         let first_new = of_replicas.chain(of_maps).fold(id_of(first), RangeId::max);
         Self::in_generation((first, first_new), &all_lost, &survivors).map(Some)
     }
 
-    /// Makes the plan from the surveys of all surviving shards.
+    /// Makes the plan from the inventories of all surviving shards.
     pub(super) fn in_generation(
         (first, first_new): (Generation, RangeId),
         lost: &[NodeId],
-        surveys: &[Survey],
+        inventories: &[Inventory],
     ) -> Result<Self, RecoveryError> {
-        let (map, survivors) = (merged_map(surveys)?, Survivors::new(surveys));
+        let (map, survivors) = (merged_map(inventories)?, Survivors::new(inventories));
         let (mut ranges, mut founders) = (Vec::<RangePlan>::new(), BTreeMap::new());
         for known in &survivors.ranges(&map, first_new) {
             let is_mapped = map.get(known.range).is_some();
@@ -206,7 +207,7 @@ impl RecoveryPlan {
             node.is_drained |= node.is_removed;
             map.supersede(&MapUpdate::Node(node));
         }
-        let survivors = surveys.iter().map(|it| it.at).collect();
+        let survivors = inventories.iter().map(|it| it.at).collect();
         Ok(Self { first, first_new, map, survivors, ranges })
     }
 
@@ -222,9 +223,9 @@ impl RecoveryPlan {
 }
 
 /// Returns the latest descriptor of each range and node that any shard knows.
-fn merged_map(surveys: &[Survey]) -> Result<RangeMap, RecoveryError> {
-    let mut map = surveys.first().ok_or(RecoveryError::NoSurvivor)?.map.clone();
-    surveys.iter().for_each(|survey| map.absorb(&survey.map));
+fn merged_map(inventories: &[Inventory]) -> Result<RangeMap, RecoveryError> {
+    let mut map = inventories.first().ok_or(RecoveryError::NoSurvivor)?.map.clone();
+    inventories.iter().for_each(|inventory| map.absorb(&inventory.map));
     Ok(map)
 }
 
@@ -291,7 +292,7 @@ impl Surviving<'_> {
         }
         placement.learners.retain(|at| !self.is_lost(at) && !placement.replicas.contains(at));
         let founder = self.holders.first().map_or(placement.replicas[0], |(at, _)| *at);
-        let resumed = next.resumed(first, founder, best.map_or((0, 0), ReplicaSurvey::last));
+        let resumed = next.resumed(first, founder, best.map_or((0, 0), ReplicaInventory::last));
         let loss = self.loss(has_lost_control);
         Ok(RangePlan {
             descriptor: resumed.ok_or(RecoveryError::NoGenerations)?,
@@ -354,11 +355,11 @@ mod tests {
         let nodes = (0..4).map(NodeId).collect();
         let map = Bootstrap { nodes, shards: 1, ranges_per_mode: 1, only: Some(mode) }.range_map();
         let known = RangeDescriptor { epoch: 2, ..map.ranges()[1].clone() };
-        let replicas = logs.map(|[committed, last]| ReplicaSurvey {
+        let replicas = logs.map(|[committed, last]| ReplicaInventory {
             committed,
             holding: Holding::Begun,
             uncommitted: vec![last],
-            ..ReplicaSurvey::default()
+            ..ReplicaInventory::default()
         });
         let addresses = [2, 3].map(|node| PeerAddress { node: NodeId(node), shard: ShardId(0) });
         let (at, _) = ranked(&known, true, addresses.into_iter().zip(&replicas).collect())[0];
@@ -403,7 +404,7 @@ mod tests {
         let RangeDescriptor { range, version, .. } = map.ranges()[1];
         let switch = Change::SetMode { range, version, mode: Mode::Raft };
         assert_eq!(map.apply(&switch), Err(InvalidChange::NoGenerations));
-        let survey = Survey {
+        let inventory = Inventory {
             at: map.ranges()[0].members[0],
             cluster_version: ClusterVersion::NEWEST.0,
             is_admitted: true,
@@ -414,7 +415,8 @@ mod tests {
             policy: None,
             replicas: Vec::new(),
         };
-        let mut plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &[survey]).unwrap().unwrap();
+        let mut plan =
+            RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &[inventory]).unwrap().unwrap();
         assert_eq!(cancel_sealed_plan(&mut plan.map), Ok(()));
     }
 }

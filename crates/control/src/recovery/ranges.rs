@@ -1,4 +1,4 @@
-//! Finds the ranges that continue after a recovery, from the surveys of the survivors.
+//! Finds the ranges that continue after a recovery, from the inventories of the survivors.
 
 use std::collections::BTreeMap;
 
@@ -6,28 +6,28 @@ use palisade_map::{RangeDescriptor, RangeMap, ReplicaTargets};
 use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
 use super::{
-    messages::{ReplicaSurvey, Survey},
+    messages::{Inventory, ReplicaInventory},
     surviving_replicas::{Holding, SurvivingReplica, continuing_ranges},
 };
 
 /// A surviving replica with its address.
-pub(super) type Holder<'a> = (PeerAddress, &'a ReplicaSurvey);
+pub(super) type Holder<'a> = (PeerAddress, &'a ReplicaInventory);
 
 /// The surviving replicas, by their ranges.
 pub(super) struct Survivors<'a> {
-    surveys: &'a [Survey],
+    inventories: &'a [Inventory],
     holders: BTreeMap<RangeId, Vec<Holder<'a>>>,
 }
 
 impl<'a> Survivors<'a> {
-    pub(super) fn new(surveys: &'a [Survey]) -> Self {
+    pub(super) fn new(inventories: &'a [Inventory]) -> Self {
         let mut holders = BTreeMap::<_, Vec<_>>::new();
-        for survey in surveys {
-            for replica in &survey.replicas {
-                holders.entry(replica.range).or_default().push((survey.at, replica));
+        for inventory in inventories {
+            for replica in &inventory.replicas {
+                holders.entry(replica.range).or_default().push((inventory.at, replica));
             }
         }
-        Self { surveys, holders }
+        Self { inventories, holders }
     }
 
     /// Returns the replicas of a range.
@@ -37,7 +37,7 @@ impl<'a> Survivors<'a> {
 
     /// Returns the first surviving node that has a shard number.
     pub(super) fn node_with(&self, shard: ShardId) -> Option<NodeId> {
-        self.surveys.iter().find(|it| it.at.shard == shard).map(|it| it.at.node)
+        self.inventories.iter().find(|it| it.at.shard == shard).map(|it| it.at.node)
     }
 
     /// Returns range 0 and the ranges that continue, in the order of their keys, as they were last
@@ -66,7 +66,7 @@ impl<'a> Survivors<'a> {
     /// Returns the latest descriptor of a range that the latest map lacks. A replica that has
     /// restarted knows only its bounds, so the range is placed where it has survived.
     fn unmapped(&self, range: RangeId, map: &RangeMap) -> Option<RangeDescriptor> {
-        let of_maps = self.surveys.iter().filter_map(|survey| survey.map.get(range));
+        let of_maps = self.inventories.iter().filter_map(|inventory| inventory.map.get(range));
         let of_replicas = self.holders(range).iter().filter_map(|(_, it)| it.unmapped.as_ref());
         let mut known = of_maps.chain(of_replicas).max_by_key(|it| it.version)?.clone();
         let wanted = ReplicaTargets::new(map).setting(&known);

@@ -4,7 +4,7 @@ use palisade_access::Policy;
 use palisade_wire::{Generation, NodeId, PeerAddress, RangeId};
 
 use super::{
-    messages::{RecoveryRequest, Survey},
+    messages::{Inventory, RecoveryRequest},
     plan::{Loss, RangePlan, RecoveryError, RecoveryPlan},
 };
 
@@ -19,7 +19,7 @@ pub struct Recovery {
     confirmed: RecoveryPlan,
     /// The plan from the logs of the halted replicas.
     plan: RecoveryPlan,
-    /// The latest policy in any survey. A node without range 0 may be the only one to know it.
+    /// The latest policy in any inventory. A node without range 0 may be the only one to know it.
     policy: Policy,
     has_halted: bool,
 }
@@ -66,7 +66,7 @@ impl Recovery {
                     policy: self.policy.clone().into(),
                 }
             } else {
-                RecoveryRequest::Survey
+                RecoveryRequest::Inventory
             }
         };
         self.plan.survivors.iter().map(|at| (*at, request(*at))).collect()
@@ -79,27 +79,28 @@ impl Recovery {
     /// [`RecoveryError::Silent`] if an answer is missing: the round may be repeated.
     /// [`RecoveryError::Changed`] if other ranges would continue, or more would be lost, than was
     /// confirmed: it needs a new plan.
-    pub fn advance(&mut self, surveys: &[Survey]) -> Result<bool, RecoveryError> {
-        let is_silent = |at: &&PeerAddress| surveys.iter().all(|survey| survey.at != **at);
+    pub fn advance(&mut self, inventories: &[Inventory]) -> Result<bool, RecoveryError> {
+        let is_silent =
+            |at: &&PeerAddress| inventories.iter().all(|inventory| inventory.at != **at);
         if let Some(at) = self.plan.survivors.iter().find(is_silent) {
             return Err(RecoveryError::Silent(at.node));
         }
         if self.has_halted {
-            return Ok(surveys.iter().all(|survey| !survey.is_recovering));
+            return Ok(inventories.iter().all(|inventory| !inventory.is_recovering));
         }
-        for policy in surveys.iter().flat_map(|survey| &survey.policy) {
+        for policy in inventories.iter().flat_map(|inventory| &inventory.policy) {
             if policy.number() > self.policy.number() {
                 self.policy.clone_from(policy);
             }
         }
         let (first, lost) = (self.plan.first, self.plan.lost().map(|known| known.node));
         let lost: Vec<NodeId> = lost.collect();
-        for survey in surveys {
-            if !lost.iter().all(|node| survey.fenced.contains(node)) {
+        for inventory in inventories {
+            if !lost.iter().all(|node| inventory.fenced.contains(node)) {
                 return Ok(false);
             }
-            for replica in &survey.replicas {
-                let known = survey.map.get(replica.range).or(replica.unmapped.as_ref());
+            for replica in &inventory.replicas {
+                let known = inventory.map.get(replica.range).or(replica.unmapped.as_ref());
                 let halted = known.and_then(|known| known.halted(first));
                 let generation = Some(Generation::of(replica.term));
                 if generation > halted.map(|halted| halted.generation()) {
@@ -110,13 +111,13 @@ impl Recovery {
                 }
             }
         }
-        let plan = RecoveryPlan::in_generation((first, self.plan.first_new), &lost, surveys)?;
+        let plan = RecoveryPlan::in_generation((first, self.plan.first_new), &lost, inventories)?;
         let mut pairs = plan.ranges().iter().zip(self.confirmed.ranges());
         if let Some((range, _)) = pairs.find(|(range, confirmed)| !is_within(range, confirmed)) {
             return Err(RecoveryError::Changed(range.descriptor.range));
         }
         self.has_halted = plan.ranges().iter().all(|range| {
-            let at_founder = surveys.iter().filter(|survey| survey.at == founder(range));
+            let at_founder = inventories.iter().filter(|inventory| inventory.at == founder(range));
             at_founder.flat_map(|it| &it.replicas).any(|it| it.range == range.descriptor.range)
         });
         self.plan = plan;

@@ -191,7 +191,7 @@ fn users_of_one_shard_receive_their_own_views() {
 #[test]
 fn answer_that_cannot_be_rewritten_is_refused() {
     let mut source = Source::new(large_map(1), KeySet::default());
-    for kind in [Outcome::RangeMap, Outcome::MapPart, Outcome::Status, Outcome::Survey] {
+    for kind in [Outcome::RangeMap, Outcome::MapPart, Outcome::Status, Outcome::Inventory] {
         assert_eq!(source.conceal(kind(SECRET.into())), Outcome::Rejected(Rejection::NotPermitted));
     }
 }

@@ -75,7 +75,7 @@ impl UserView {
             Outcome::MapPart(part) => self.part(part, self.query_of(request_id), map, copies),
             Outcome::Status(status) => self.status(status),
             // Only administrators may request them.
-            Outcome::Survey(_) | Outcome::Policy(_) => Ok(Outcome::Rejected(refusal)),
+            Outcome::Inventory(_) | Outcome::Policy(_) => Ok(Outcome::Rejected(refusal)),
             // The prefixes of the user's own roles.
             Outcome::Identity(_) | Outcome::Denied(_) => return None,
             // Their keys lie within those of the request.

@@ -2,8 +2,8 @@
 
 use palisade_access::Policy;
 use palisade_control::{
-    Chunk, ControlCommand, Decision, Reason, RecoveryRequest, RecoveryResponder, ReplicaSurvey,
-    Survey,
+    Chunk, ControlCommand, Decision, Inventory, Reason, RecoveryRequest, RecoveryResponder,
+    ReplicaInventory,
 };
 use palisade_map::{Change, MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap};
 use palisade_wire::{ClusterVersion, Generation, PeerAddress, RangeId, Rejection};
@@ -17,7 +17,7 @@ use crate::{
     turn::{ShardEffects, Turn},
 };
 
-/// Prepared transactions in a survey, at most, and as many decisions.
+/// Prepared transactions in an inventory, at most, and as many decisions.
 const MAX_TRANSACTIONS: usize = 8 * 1_024;
 
 /// Position of the generation of a recovery in the number of a policy.
@@ -41,7 +41,7 @@ impl Cluster {
                 || !known.map_or_else(is_new, |known| known.bounds() == empty.bounds())
         };
         match RecoveryRequest::from_bytes(request).map_err(|_| Rejection::InvalidChange)? {
-            RecoveryRequest::Survey => Ok(RecoveryRequest::Survey),
+            RecoveryRequest::Inventory => Ok(RecoveryRequest::Inventory),
             _ if self.versions().cluster < ClusterVersion::RECORDED_VERSIONS => {
                 Err(Rejection::InvalidChange)
             }
@@ -106,14 +106,14 @@ impl Cluster {
     /// the policy that its log lacks. The ranges come last, so this replica stays the only voter.
     pub(crate) fn resume(
         &self,
-        (map, surveyed): (&RangeMap, &Policy),
+        (map, reported): (&RangeMap, &Policy),
         proposed_us: u64,
         replicas: &mut Replicas,
         turn: &mut Turn<'_>,
     ) -> Result<Vec<ControlCommand>, Rejection> {
         let next = &map.ranges()[0];
         let control = replicas.get(RangeId::CONTROL).filter(|control| {
-            let (last_term, last_index) = control.survey().last();
+            let (last_term, last_index) = control.inventory().last();
             let is_origin = next.origin.as_ref().is_some_and(|origin| {
                 (origin.term, origin.founders.as_slice()) == (last_term, &[self.me])
                     && origin.index <= last_index
@@ -132,7 +132,7 @@ impl Cluster {
         let lacks_ranges = logged.map.layout().number() < map.layout().number();
         let chunks = lacks_ranges.then(|| Chunk::cut(&map.to_bytes())).into_iter().flatten();
         let chunks = chunks.filter(|it| it.number >= logged.recovered.count_of(it.checksum));
-        let policy = recovered_policy(logged.policy.get(), surveyed, next.generation());
+        let policy = recovered_policy(logged.policy.get(), reported, next.generation());
         Ok(nodes
             .chain(policy.map(ControlCommand::RecoverPolicy))
             .chain(chunks.map(|chunk| ControlCommand::Recover { chunk, proposed_us }))
@@ -140,7 +140,7 @@ impl Cluster {
     }
 
     /// Returns the state of this shard, from which a recovery is planned.
-    pub(crate) fn survey(&self, replicas: &Replicas) -> Survey {
+    pub(crate) fn inventory(&self, replicas: &Replicas) -> Inventory {
         let mut map = self.ranges.clone();
         let recorded = self.registration.added_nodes();
         let logged = replicas.get(RangeId::CONTROL).and_then(|it| it.logged_control());
@@ -148,7 +148,7 @@ impl Cluster {
         recorded.iter().for_each(|node| map.install(&MapUpdate::Node(node.clone())));
         let replicas = replicas.values().map(|replica| {
             let unmapped = Some(&replica.descriptor).filter(|it| map.get(it.range).is_none());
-            ReplicaSurvey { unmapped: unmapped.cloned(), ..replica.survey() }
+            ReplicaInventory { unmapped: unmapped.cloned(), ..replica.inventory() }
         });
         let mut replicas: Vec<_> = replicas.collect();
         let (mut prepared_left, mut decided_left) = (MAX_TRANSACTIONS, MAX_TRANSACTIONS);
@@ -161,7 +161,7 @@ impl Cluster {
         let heard = self.peers.addresses().filter(|peer| self.peers.is_heard(*peer));
         let is_fenced =
             |known: &&NodeDescriptor| known.is_removed && self.registration.is_recorded();
-        Survey {
+        Inventory {
             at: self.me,
             cluster_version: self.versions().cluster.0,
             is_admitted: self.registration.is_admitted(),
@@ -177,8 +177,8 @@ impl Cluster {
 
 /// Returns the latest surviving policy, numbered above all that the lost nodes may have committed.
 /// `None` if the log has it already, or if no survivor knows any update.
-fn recovered_policy(logged: &Policy, surveyed: &Policy, generation: Generation) -> Option<Policy> {
-    let latest = if logged.continues(surveyed) { logged } else { surveyed };
+fn recovered_policy(logged: &Policy, reported: &Policy, generation: Generation) -> Option<Policy> {
+    let latest = if logged.continues(reported) { logged } else { reported };
     let number = generation.index() << GENERATION_SHIFT;
     (latest.number() > 0 && logged.number() < number).then(|| latest.renumbered(number))
 }

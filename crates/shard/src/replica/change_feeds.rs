@@ -10,7 +10,7 @@ use palisade_wire::{
 
 use super::{
     Replica,
-    survey::{entries_after, last_proposed_ts},
+    inventory::{entries_after, last_proposed_ts},
 };
 use crate::turn::{RequestOrigin, Served, Turn};
 

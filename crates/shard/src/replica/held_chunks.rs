@@ -29,7 +29,8 @@ impl Replica {
     /// Returns at most how many bytes of rows a step adds to the checkpoint in progress.
     pub(super) fn late_rows_bytes(&self, txn: TxnId, step: u16) -> u64 {
         let prepared = self.distributed().and_then(|state| state.prepared.get(txn));
-        let late = prepared.filter(|it| Some(it.floor_ts) <= self.engine().status().record_rows_ts);
+        let late =
+            prepared.filter(|it| Some(it.prepare_ts) <= self.engine().status().record_rows_ts);
         late.map_or(0, |it| it.written_chunks(step).iter().map(Chunk::rows_bytes).sum())
     }
 }

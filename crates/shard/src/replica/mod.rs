@@ -22,6 +22,7 @@ mod damage;
 mod fetching;
 mod held_chunks;
 mod immediate_reads;
+mod inventory;
 mod leader;
 mod member;
 mod pending_writes;
@@ -33,7 +34,6 @@ mod restoring;
 mod row_checks;
 mod stage_room;
 mod storage_work;
-mod survey;
 mod transfers;
 mod usage;
 
@@ -41,10 +41,10 @@ use std::mem;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::ReplicaSurvey;
+use palisade_control::ReplicaInventory;
 use palisade_map::{MapUpdate, Plan, RangeDescriptor};
 use palisade_replication::{Effects, Entry, InvalidMessage, Outgoing};
-use palisade_storage::{Discarded, Disk, Engine, Tick, Ticks};
+use palisade_storage::{Discarded, Disk, Engine, Request, Tick, Ticks};
 use palisade_txn::{Commands, Prepared, Settling};
 use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, ShardId, WireError};
 
@@ -64,17 +64,17 @@ use checkpoint::Checkpoints;
 use comparison::Comparison;
 use damage::Repair;
 use fetching::Fetches;
+use inventory::{inventory, logged_control};
 use leader::{Leader, LeaderContext, Leading, TermCounters};
 use member::Member;
 use proposals::Proposals;
 use range_change::PlanRole;
 use reads::{Reads, answers::ReadContext};
 use row_checks::CheckedCommits;
-use survey::{logged_control, survey};
 use transfers::Transfers;
 
 pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
-pub(crate) use survey::last_proposed_ts;
+pub(crate) use inventory::last_proposed_ts;
 
 /// Applying so many commands takes longer than a further turn.
 const MANY_COMMANDS: usize = 16;
@@ -352,7 +352,11 @@ impl Replica {
             || self.transfers.is_sending()
             || self.transfers.is_receiving()
             || self.engine().ticks() >= if has_new_writes { Ticks::Few } else { Ticks::Each }
-            || self.engine().can_fill_memory(turn.budget.memory_left_bytes)
+            || self
+                .engine()
+                .sizes()
+                .uncached_bytes
+                .is_some_and(|it| it <= turn.budget.memory_left_bytes)
             || self.group.has_surplus_entries()
             || self.leader.as_deref().is_some_and(Leader::wants_ticks)
             || self.reads.wants_ticks()
@@ -474,8 +478,14 @@ impl Replica {
     }
 
     /// Describes the log for the plan of a recovery.
-    pub(crate) fn survey(&self) -> ReplicaSurvey {
-        survey(self.descriptor.range, &self.applied, &self.group, self.is_damaged(), &self.config)
+    pub(crate) fn inventory(&self) -> ReplicaInventory {
+        inventory(
+            self.descriptor.range,
+            &self.applied,
+            &self.group,
+            self.is_damaged(),
+            &self.config,
+        )
     }
 
     /// Returns the state of range 0 after all entries in the log, or `None` for a range with keys.
@@ -567,7 +577,7 @@ impl Replica {
         if let Some(leader) = &mut self.leader {
             leader.applied(self.applied.index);
         }
-        self.applied.engine.drop_replaced(turn.work);
+        self.applied.engine.request(Request::DropReplaced(turn.work));
     }
 
     /// Continues the requests whose leadership checks have ended, by their tokens, and answers the

@@ -42,7 +42,7 @@ impl Shard {
         let ranges = ranges.map(|range| RangeStatus { ready: range.ready && !is_refused, ..range });
         let oldest_us = replicas.clone().filter_map(|replica| replica.oldest_commit_us()).min();
         let prepared = replicas.clone().filter_map(|replica| replica.prepared()).flatten();
-        let oldest_ts = prepared.clone().map(|prepared| prepared.floor_ts).min();
+        let oldest_ts = prepared.clone().map(|prepared| prepared.prepare_ts).min();
         let oldest_prepared_us = oldest_ts.map_or(0, |ts| age_us(ts, now));
         let unapplied = |view: ReplicaView<'_>| view.commit_index() - view.applied_index();
         let disk_waits_since_us = self.throttle.disk_waits_since_us(&self.outbox);

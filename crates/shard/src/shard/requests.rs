@@ -239,14 +239,14 @@ impl Shard {
         served.unwrap_or(Err(Rejection::NotHere))
     }
 
-    /// Carries out a request of a recovery once it is complete, and answers it with a survey.
+    /// Carries out a request of a recovery once it is complete, and answers it with an inventory.
     fn recover(&mut self, payload: &[u8], now: Now) -> Result<Served, Rejection> {
         let request = match self.cluster.responder_mut().receive(payload)? {
             RecoveryStep::Reply(outcome) => return Ok(Served::Done(outcome)),
             RecoveryStep::CarryOut(request) => request,
         };
         match self.cluster.check_recovery(&request)? {
-            RecoveryRequest::Survey => {}
+            RecoveryRequest::Inventory => {}
             RecoveryRequest::Halt { first_term, lost, empty } => {
                 self.cluster.fence(lost, &mut self.config, &mut self.effects)?;
                 self.halt(Generation::of(first_term), &empty, now)?;
@@ -258,8 +258,8 @@ impl Shard {
                 controller.recover(commands, replicas, &turn);
             }
         }
-        let survey = self.cluster.survey(&self.replicas);
-        Ok(Served::Done(self.cluster.responder_mut().respond(&survey)))
+        let inventory = self.cluster.inventory(&self.replicas);
+        Ok(Served::Done(self.cluster.responder_mut().respond(&inventory)))
     }
 
     /// Halts all replicas below the generation `first`, and creates those of `empty`.

@@ -148,8 +148,15 @@ impl ContentSum {
 }
 
 fn add_prepared(sum: &mut Fingerprint, prepared: &Prepared) {
-    let Prepared { index, floor_ts, prepare, fingerprint: _, evaluation, footprint: _, installed } =
-        prepared;
+    let Prepared {
+        index,
+        prepare_ts,
+        prepare,
+        fingerprint: _,
+        evaluation,
+        footprint: _,
+        installed,
+    } = prepared;
     let Prepare {
         proposed_ts,
         txn,
@@ -166,7 +173,7 @@ fn add_prepared(sum: &mut Fingerprint, prepared: &Prepared) {
     } = &**prepare;
     let writes = CommitCommand::fingerprint(writes);
     sum.add_numbers(PREPARED, [*index, coordinator.0.into(), *settled_below, writes.into()]);
-    sum.add_numbers(FIELD, [floor_ts, proposed_ts, start_ts, expires_ts].map(|ts| ts.to_bits()));
+    sum.add_numbers(FIELD, [prepare_ts, proposed_ts, start_ts, expires_ts].map(|ts| ts.to_bits()));
     add_txn(sum, *txn);
     add_txn(sum, *owner);
     if *deadline_ts < Timestamp::MAX {

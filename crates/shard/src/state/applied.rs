@@ -280,12 +280,13 @@ impl Applied {
         self.engine.sizes().rows_bytes + self.state.bytes()
     }
 
-    /// Returns the highest timestamp at which nothing can change any more: below the floors of all
-    /// prepared transactions. `None` if the rows of that time were collected.
+    /// Returns the highest timestamp at which nothing can change any more: below the prepare
+    /// timestamps of all prepared transactions. `None` if the rows of that time were collected.
     pub(crate) fn settled_ts(&self) -> Option<Timestamp> {
-        let floor_ts = self.state.distributed().and_then(|it| it.prepared.lowest_floor_ts());
+        let prepare_ts = self.state.distributed().and_then(|it| it.prepared.lowest_prepare_ts());
         let last_ts = self.engine.last_ts();
-        let settled_ts = floor_ts.map_or(last_ts, |floor_ts| floor_ts.previous().min(last_ts));
+        let settled_ts =
+            prepare_ts.map_or(last_ts, |prepare_ts| prepare_ts.previous().min(last_ts));
         (settled_ts >= self.engine.status().watermark_ts).then_some(settled_ts)
     }
 

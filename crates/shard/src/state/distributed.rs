@@ -3,9 +3,9 @@
 //! Invariants:
 //! - The first decision about a transaction in its coordinator's log counts.
 //! - A decision to commit is kept until every participant has applied it.
-//! - Every entry that introduces a timestamp, a commit's or a floor, introduces one above all
-//!   before it. The writes of a prepared transaction get a timestamp at or above its floor, which
-//!   may lie below those of later entries.
+//! - Every entry that introduces a commit or prepare timestamp introduces one above all
+//!   before it. The writes of a prepared transaction get a timestamp at or above its prepare
+//!   timestamp, which may lie below those of later entries.
 
 use std::mem;
 
@@ -66,7 +66,7 @@ impl Distributed {
     /// Returns true if a transaction that was prepared or decided before `ts` waits for another
     /// range.
     pub(crate) fn has_older_than(&self, ts: Timestamp) -> bool {
-        self.prepared.any(|prepared| prepared.floor_ts < ts && prepared.installed.is_none())
+        self.prepared.any(|prepared| prepared.prepare_ts < ts && prepared.installed.is_none())
             || self.decided.unordered().any(|decided| decided.commit_ts < ts)
     }
 
@@ -149,20 +149,20 @@ impl Parts<'_> {
         if footprint.as_ref().is_some_and(|footprint| distributed.prepared.intersects(footprint)) {
             return Err(NotApplied::Contradiction("a key is staged that a transaction has locked"));
         }
-        let floor_ts = prepare.proposed_ts.max(engine.last_ts().next());
-        engine.begin(floor_ts);
-        outcomes.forget_expired(floor_ts);
+        let prepare_ts = prepare.proposed_ts.max(engine.last_ts().next());
+        engine.begin(prepare_ts);
+        outcomes.forget_expired(prepare_ts);
         let fingerprint =
             fingerprint.unwrap_or_else(|| CommitCommand::fingerprint(&prepare.writes));
         let attempt = Attempt { txn, fingerprint, settled_below, expires_ts };
-        let verdict = outcomes.look_up(&attempt, floor_ts);
+        let verdict = outcomes.look_up(&attempt, prepare_ts);
         effect.settling = Some(if is_prepared {
             Settling::Prepared(txn)
         } else if verdict == Verdict::New && footprint.is_some() == prepare.writes.is_staged() {
             if footprint.is_some() {
                 distributed.stages.remove(txn);
             }
-            let rows = RowsAt::new(floor_ts);
+            let rows = RowsAt::new(prepare_ts);
             let (evaluation, installed) = (evaluate(engine, &prepare.writes, &rows), None);
             prepare.deadline_ts = prepare.deadline_ts.min(rows.next_ts());
             if distributed.prepared.len() >= MAX_SHARING_PARTS {
@@ -171,7 +171,7 @@ impl Parts<'_> {
             }
             let prepared = Prepared {
                 index,
-                floor_ts,
+                prepare_ts,
                 prepare,
                 fingerprint,
                 evaluation,
@@ -272,7 +272,7 @@ impl Parts<'_> {
     /// Applies a decision to a prepared transaction. Has no effect if it was applied before.
     ///
     /// A late copy of a request can prepare a transaction once more whose decision was applied and
-    /// forgotten. Its new floor is above the decision, and nothing is written again.
+    /// forgotten. Its new prepare timestamp is above the decision, and nothing is written again.
     #[inline]
     pub(super) fn resolve(
         self,
@@ -299,8 +299,8 @@ impl Parts<'_> {
         }
         let settled = commit_ts.map_or(Settled::Aborted, Settled::Committed);
         outcomes.record_decided(&prepared.attempt(), settled);
-        let Prepared { mut prepare, floor_ts, evaluation, installed, .. } = prepared;
-        if let Some(commit_ts) = commit_ts.filter(|ts| *ts >= floor_ts && installed.is_none()) {
+        let Prepared { mut prepare, prepare_ts, evaluation, installed, .. } = prepared;
+        if let Some(commit_ts) = commit_ts.filter(|ts| *ts >= prepare_ts && installed.is_none()) {
             // Later commits get higher timestamps than this one.
             if !planted.is(TestFault::LowDecisions) {
                 engine.raise(commit_ts);

@@ -142,7 +142,8 @@ impl PoisonedKeys {
             Command::Resolve { txn, commit_ts: Some(commit_ts) } => {
                 missing.iter().for_each(|key| engine.repair(RepairStep::AssumeAbsent(key)));
                 resolved_ts = Some(commit_ts);
-                let prepared = distributed.prepared.get(txn).filter(|it| it.floor_ts <= commit_ts);
+                let prepared =
+                    distributed.prepared.get(txn).filter(|it| it.prepare_ts <= commit_ts);
                 // Its `Install` entries have written it, and may have lacked a chunk.
                 let prepared = prepared.filter(|it| it.footprint.is_none());
                 prepared.map(|prepared| prepared.prepare.writes.clone()).unwrap_or_default()

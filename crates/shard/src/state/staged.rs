@@ -37,6 +37,10 @@ impl Parts<'_> {
             _ => Err(Rejection::Aborted),
         };
         if accepted.is_ok() && distributed.stages.add(index, request, has_outline) {
+            debug_assert!(
+                distributed.stages.chunks().any(|chunk| chunk.index == index),
+                "the engine holds only staged chunks"
+            );
             engine.stage(index, payload);
         }
         Effect {

@@ -30,7 +30,7 @@ pub fn decide_transactions(ranges: &mut [StoppedRange]) {
         decided.extend(parts.map(|part| (*id, part.clone(), decision(&ranges, part))));
     }
     for (id, part, decision) in decided {
-        let Prepared { ref prepare, floor_ts, ref footprint, .. } = part;
+        let Prepared { ref prepare, prepare_ts, ref footprint, .. } = part;
         let range = ranges.get_mut(&id).expect("it has the part");
         let commit_ts = match decision {
             Decision::Commit(commit_ts) => {
@@ -43,7 +43,7 @@ pub fn decide_transactions(ranges: &mut [StoppedRange]) {
             }
             Decision::Abort => None,
             Decision::Unknown => {
-                let kind = LossKind::CommitsAfter(floor_ts.previous());
+                let kind = LossKind::CommitsAfter(prepare_ts.previous());
                 let cause = "the decision about a transaction over several ranges is lost";
                 let loss = |span| Loss { span, kind, cause: cause.to_owned() };
                 let staged = footprint.as_ref().map(Footprint::bounds);
@@ -77,7 +77,7 @@ fn decision(ranges: &Ranges<'_>, part: &Prepared) -> Decision {
     }
     let without = |id: &RangeId| match ranges.get(id) {
         Some(range)
-            if range.is_cut || range.applied.poisoned.hide_outcome_of(txn, part.floor_ts) =>
+            if range.is_cut || range.applied.poisoned.hide_outcome_of(txn, part.prepare_ts) =>
         {
             Decision::Unknown
         }
@@ -98,12 +98,12 @@ fn decision(ranges: &Ranges<'_>, part: &Prepared) -> Decision {
     let Some(own) = prepared_in(&coordinator).filter(|_| !ranges[&coordinator].is_cut) else {
         return without(&coordinator);
     };
-    let (mut commit_ts, mut deadline_ts) = (own.floor_ts, Timestamp::MAX);
+    let (mut commit_ts, mut deadline_ts) = (own.prepare_ts, Timestamp::MAX);
     for range in own.prepare.participants.iter().chain([&coordinator]) {
         let Some(prepared) = prepared_in(range) else { return without(range) };
         deadline_ts = deadline_ts.min(prepared.prepare.deadline_ts);
         match prepared.evaluation {
-            Evaluation::Holds(_) => commit_ts = commit_ts.max(prepared.floor_ts),
+            Evaluation::Holds(_) => commit_ts = commit_ts.max(prepared.prepare_ts),
             Evaluation::Fails(_) => return Decision::Abort,
             Evaluation::Unknown => return Decision::Unknown,
         }

@@ -91,6 +91,7 @@ impl Relocation {
     }
 
     pub(crate) fn into_copies(self) -> Copies {
+        assert!(self.left.is_empty(), "copies are listed only once all are written");
         self.copies
     }
 }

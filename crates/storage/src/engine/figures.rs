@@ -32,6 +32,9 @@ pub struct Status {
     pub is_held: bool,
     /// False while damage or a full file rules out a full compaction.
     pub can_compact: bool,
+    /// True if a short scan that ends now may replace rows in a full memory: see
+    /// [`KEPT_READS`](crate::KEPT_READS).
+    pub admits_scan: bool,
     /// False while a flush that begins now would lack versions for the awaited export.
     pub can_export: bool,
 }
@@ -63,7 +66,7 @@ pub struct Jobs {
     pub is_streaming: bool,
     /// True while reads use the SSTables of an earlier flush, and so keep their slots.
     pub reads_earlier_tables: bool,
-    /// True if [`Engine::drop_replaced`] has something to do.
+    /// True if replaced data waits to be [dropped](crate::Request::DropReplaced).
     pub has_replaced: bool,
     /// True if [`Engine::next_woken`] returns a waiter.
     pub has_woken: bool,
@@ -131,6 +134,8 @@ pub struct Sizes {
     pub least_released_bytes: u64,
     /// True if the memtable has more garbage than data, and not little.
     pub is_mostly_garbage: bool,
+    /// The memory that the rows need which are only in SSTables, if they are worth fetching.
+    pub uncached_bytes: Option<u64>,
 }
 
 /// The figures of an engine's SSTables.

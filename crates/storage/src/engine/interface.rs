@@ -374,11 +374,6 @@ impl Engine {
         self.store.keep(rows);
     }
 
-    /// Returns true if the rows of a scan may replace others in a full memory: see [`KEPT_READS`].
-    pub fn admits(&self, rows: &FetchedRows) -> bool {
-        self.store.last_ticket.number.is_multiple_of(KEPT_READS) && rows.are_few()
-    }
-
     /// Returns a ticket that no other operation has.
     pub fn new_ticket(&mut self) -> Ticket {
         self.store.new_ticket()
@@ -404,13 +399,8 @@ impl Engine {
         ColdSpan { fetch: self.store.new_fetch(wanted) }
     }
 
-    /// Returns true if some rows are only in SSTables, and all of them fit into `free_bytes`.
-    pub fn can_fill_memory(&self, free_bytes: u64) -> bool {
-        self.store.can_fill_memory(free_bytes)
-    }
-
-    /// Returns the next rows that [fill the memory](Engine::can_fill_memory), unless the disk is
-    /// busy.
+    /// Returns the next rows that are only in SSTables, if all [of them](Sizes::uncached_bytes) fit
+    /// into `free_bytes` and the disk is not busy.
     pub fn rows_for_memory(&self, free_bytes: u64, disk: &Disk) -> Option<Wanted> {
         self.store.rows_for_memory(free_bytes, disk)
     }
@@ -577,6 +567,7 @@ impl Engine {
             Request::BeginCatchUp(targets) => {
                 self.cloner.begin_catch_up(&mut self.store, &self.retention, targets.to_vec());
             }
+            Request::DropReplaced(work) => while work.is_left() && self.replaced.drop_some(work) {},
             Request::ReleaseClone => self.cloner.catch_up.release(),
             Request::EndCatchUp => self.cloner.catch_up = CatchUp::default(),
             Request::BeginCloning { sources } => {
@@ -666,11 +657,6 @@ impl Engine {
             self.evicting_table.get_or_insert(0);
         }
         evicted
-    }
-
-    /// Frees the memory of data that was replaced, while work is left.
-    pub fn drop_replaced(&mut self, work: &mut Work) {
-        while work.is_left() && self.replaced.drop_some(work) {}
     }
 
     /// Takes a step of the repair after damage.
@@ -810,6 +796,7 @@ impl Engine {
             has_kept_changes: self.store.has_kept_changes(),
             keeps_history: self.retention.keeps_history(&self.store),
             is_held: self.retention.is_held(),
+            admits_scan: self.store.last_ticket.number.is_multiple_of(KEPT_READS),
             can_compact: self.store.can_compact(),
             can_export: self.retention.can_export(&self.store),
         }
@@ -827,12 +814,13 @@ impl Engine {
             history_record_bytes: self.retention.history_record_bytes(&self.store),
             history_tables: self.retention.history_tables(),
             least_released_bytes: self.store.least_released_bytes(),
+            uncached_bytes: self.store.uncached_bytes(),
             is_mostly_garbage: self.store.is_mostly_garbage(),
         }
     }
 
     /// Returns the figures of the SSTables. Its cost rises with the number of runs.
-    #[inline]
+    #[inline(always)]
     pub fn tables(&self) -> TableStats {
         TableStats {
             manifest_slots: self.store.manifest.slots() as u64,

@@ -1,5 +1,6 @@
 //! What an owner asks of an engine, beside reads and writes.
 
+use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
 use palisade_wire::{ScanRequest, Span};
 
@@ -8,7 +9,7 @@ use crate::Engine;
 use crate::{clone::CloneTarget, disk::Disk, format::SharedItem, record::Export};
 
 /// A change of what an engine keeps or does next. None needs the disk, or has a result.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub enum Request<'a> {
     /// Requests a flush, even if none is due.
     Flush,
@@ -58,6 +59,8 @@ pub enum Request<'a> {
     BeginCatchUp(&'a [CloneTarget]),
     /// Releases the SSTables of the clones. All children must have taken all parts.
     ReleaseClone,
+    /// Frees the memory of data that was replaced, while work is left.
+    DropReplaced(&'a mut Work),
     /// Drops the clones and the streamed writes, at any stage.
     EndCatchUp,
     /// Prepares an empty engine for clones. It begins no flush and must take no write until

@@ -245,6 +245,10 @@ impl Leaf {
         if at == self.entries.len() {
             self.set_prefix_len(shared_len(&bound[..self.prefix_len], key), slots);
         }
+        debug_assert!(
+            key[..] >= *bound && key.starts_with(&bound[..self.prefix_len]),
+            "a key lies in its leaf, and has its prefix"
+        );
         self.entries.insert(at, Entry { head: head(key, self.prefix_len), id });
     }
 

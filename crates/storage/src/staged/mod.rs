@@ -94,6 +94,11 @@ impl Staged {
             if table.ids.is_empty() {
                 self.released.push(table.table.slot.clone());
                 self.tables.remove(&number);
+                debug_assert_eq!(
+                    self.tables.is_empty(),
+                    self.list_bytes == 0,
+                    "a record lists only SSTables with chunks"
+                );
             } else {
                 self.list_bytes += table.record_bytes();
             }

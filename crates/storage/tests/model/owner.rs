@@ -208,7 +208,7 @@ impl Owner {
             &mut self.drive.borrow_mut().disk,
             &mut Work::new((bytes as u32 / 128).max(1)),
         );
-        self.engine.drop_replaced(&mut work());
+        self.engine.request(Request::DropReplaced(&mut work()));
         if self.flushing.is_none()
             && self.engine.is_flush_due(FlushReason::Expiry { protected_ts: readers_ts, now })
         {

@@ -37,6 +37,11 @@ impl<C: Copy> Coordinator<C> {
             return self.decide_classic(request, votes, host);
         }
         let Some((commit_ts, outcome)) = voting.conclude(votes, host.view()) else { return };
+        debug_assert!(
+            commit_ts.is_none_or(|ts| votes.is_ok_and(|prepare_ts| prepare_ts <= ts))
+                || host.view().planted.get().is_some(),
+            "a commit has all votes, and lies at or above their prepare timestamps"
+        );
         let proposed = participant.propose_decision(txn, voting.owner(), commit_ts, host);
         let Some(entry @ (index, _)) = proposed else { return };
         let voting = self.records.end_voting(txn);

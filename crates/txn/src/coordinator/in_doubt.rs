@@ -57,7 +57,7 @@ impl<C: Copy> Coordinator<C> {
     }
 }
 
-fn inherit<C>(Prepared { prepare, floor_ts, .. }: &Prepared, view: View<'_>) -> Voting<C> {
+fn inherit<C>(Prepared { prepare, prepare_ts, .. }: &Prepared, view: View<'_>) -> Voting<C> {
     let skipped = usize::from(view.planted.is(TxnFault::SkipParticipant));
     Voting {
         client: None,
@@ -66,7 +66,7 @@ fn inherit<C>(Prepared { prepare, floor_ts, .. }: &Prepared, view: View<'_>) -> 
         // It accepts no read-only votes.
         ballot: Ballot::default(),
         priority: Priority { start_ts: prepare.start_ts, txn: prepare.owner },
-        own: OwnPart::Prepared { prepare_ts: Some(*floor_ts) },
+        own: OwnPart::Prepared { prepare_ts: Some(*prepare_ts) },
         voters: prepare.participants.iter().skip(skipped).map(|it| Voter::new(*it, None)).collect(),
         participants_bytes: 0,
         refusal: view.planted.is(TxnFault::AbortPrepared).then_some(Rejection::Aborted),

@@ -196,11 +196,11 @@ impl<C: Copy> Coordinator<C> {
     ) -> Option<Outcome> {
         match *settling {
             Settling::Prepared(txn) => {
-                let floor_ts = host.view().own_part(txn)?.floor_ts;
+                let own_ts = host.view().own_part(txn)?.prepare_ts;
                 if let Some(voting) = self.records.voting_mut(txn)
                     && let OwnPart::Prepared { prepare_ts } = &mut voting.own
                 {
-                    *prepare_ts = Some(floor_ts);
+                    *prepare_ts = Some(own_ts);
                     self.ready.extend(voting.highest_prepare_ts().map(|_| txn));
                 } else {
                     self.may_be_in_doubt = true;

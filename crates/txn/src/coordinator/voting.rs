@@ -229,12 +229,12 @@ impl<C> Voting<C> {
             Ok(commit_ts) => commit_ts,
             Err(refusal) => return Some((None, Outcome::Rejected(refusal))),
         };
-        let Prepared { prepare, evaluation, floor_ts, .. } = view.prepared.get(self.txn)?;
+        let Prepared { prepare, evaluation, prepare_ts, .. } = view.prepared.get(self.txn)?;
         if self.misses_deadline(prepare.deadline_ts, commit_ts) {
             return Some((None, Outcome::Rejected(Rejection::Aborted)));
         }
         let answered_ts =
-            if view.planted.is(TxnFault::AnswerFloor) { *floor_ts } else { commit_ts };
+            if view.planted.is(TxnFault::AnswerPrepareTs) { *prepare_ts } else { commit_ts };
         match self.failure((view.range, evaluation), commit_ts) {
             // Its rows may have been readable when an earlier leader answered the client.
             Some(Outcome::Rejected(_)) if self.is_inherited() => None,

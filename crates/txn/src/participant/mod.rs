@@ -164,7 +164,7 @@ impl Participant {
             // The transaction has read too much to be prepared.
             return Err(Rejection::commit_size(reads.len(), bytes));
         }
-        let proposed_ts = match host.view().planted.is(TxnFault::FloorsWithoutClock) {
+        let proposed_ts = match host.view().planted.is(TxnFault::PrepareWithoutClock) {
             true => host.view().applied_ts.next(),
             false => host.next_commit_ts()?,
         };

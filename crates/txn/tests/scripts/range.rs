@@ -73,13 +73,13 @@ impl Range {
     pub(crate) fn apply(&mut self, index: u64, command: Command) -> Option<Settling> {
         Some(match command {
             Command::Prepare(prepare) => {
-                let (txn, floor_ts, evaluation) =
+                let (txn, prepare_ts, evaluation) =
                     (prepare.txn, prepare.proposed_ts, Evaluation::PLAIN);
                 let footprint = self.stages.footprint(txn, prepare.writes.staged_chunks);
                 self.stages.remove(txn);
                 self.prepared.insert(Prepared {
                     index,
-                    floor_ts,
+                    prepare_ts,
                     prepare,
                     fingerprint: 0,
                     evaluation,

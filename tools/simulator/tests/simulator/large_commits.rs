@@ -280,12 +280,12 @@ fn holds_chunks_back(seed: u64) -> bool {
 }
 
 #[test]
-fn survey_counts_a_commit_as_decided_from_its_first_install_entry() {
+fn inventory_counts_a_commit_as_decided_from_its_first_install_entry() {
     let mut world = cluster(Parameters { sync_us: 20_000, ..roomy(Mode::Raft) });
     let (mut client, leader) =
         (Client::connect(&mut world, TINY_CHUNKS), world.await_sequencer(RANGE));
     client.start(&mut world, puts((0..8).map(key)));
-    let mut survey_after = |is_awaited: fn(Command) -> bool| {
+    let mut inventory_after = |is_awaited: fn(Command) -> bool| {
         let deadline_us = world.now_us() + SECOND_US;
         let has_entry = |world: &World| {
             let view = world.view(leader, RANGE).unwrap();
@@ -296,16 +296,16 @@ fn survey_counts_a_commit_as_decided_from_its_first_install_entry() {
             assert!(world.now_us() < deadline_us, "the entry is not ordered");
             client.step(&mut world);
         }
-        let mut call = RecoveryCall::new(&RecoveryRequest::Survey);
+        let mut call = RecoveryCall::new(&RecoveryRequest::Inventory);
         let outcome = world.ask(leader, call.operation(), SECOND_US).unwrap();
-        assert!(has_entry(&world), "the entry was applied before the survey");
+        assert!(has_entry(&world), "the entry was applied before the inventory");
         let replicas = call.receive(&outcome).unwrap().unwrap().replicas;
-        let survey = replicas.into_iter().find(|it| it.range == RANGE).unwrap();
-        (Vec::from_iter(survey.prepared.into_iter().map(|it| it.key)), survey.decided.len())
+        let inventory = replicas.into_iter().find(|it| it.range == RANGE).unwrap();
+        (Vec::from_iter(inventory.prepared.into_iter().map(|it| it.key)), inventory.decided.len())
     };
-    assert_eq!(survey_after(|it| matches!(it, Command::Prepare(_))), (vec![key(0).to_vec()], 0));
-    assert_eq!(survey_after(|it| matches!(it, Command::Install { step: 0, .. })), (vec![], 1));
-    assert_eq!(survey_after(|it| matches!(it, Command::Install { step: 4, .. })), (vec![], 1));
+    assert_eq!(inventory_after(|it| matches!(it, Command::Prepare(_))), (vec![key(0).to_vec()], 0));
+    assert_eq!(inventory_after(|it| matches!(it, Command::Install { step: 0, .. })), (vec![], 1));
+    assert_eq!(inventory_after(|it| matches!(it, Command::Install { step: 4, .. })), (vec![], 1));
 }
 
 /// Returns a cluster whose client has vanished after its first chunks.

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use palisade_control::{
-    Loss, RECOVERY_PAUSE_US, Recovery, RecoveryCall, RecoveryError, RecoveryPlan, RecoveryRequest,
-    Survey,
+    Inventory, Loss, RECOVERY_PAUSE_US, Recovery, RecoveryCall, RecoveryError, RecoveryPlan,
+    RecoveryRequest,
 };
 use palisade_map::{Change, RangeDescriptor};
 use palisade_replication::Planted;
@@ -145,7 +145,7 @@ fn recovery_without_range_0_finds_children_and_reports_the_keys_between() {
         world.start(3);
         world.run_for(3 * SECOND_US);
 
-        let plan = RecoveryPlan::new(&[0, 1, 2].map(NodeId), 1, &survey_all(&mut world));
+        let plan = RecoveryPlan::new(&[0, 1, 2].map(NodeId), 1, &take_inventories(&mut world));
         let plan = plan.unwrap().unwrap();
         let [_, lost, found, ..] = plan.ranges() else { panic!("{plan:?}") };
         assert_eq!(
@@ -183,9 +183,9 @@ fn coordinator_that_lost_its_decision_learns_it_from_a_participant() {
     world.mend();
     world.run_for(SECOND_US);
 
-    let surveys = survey_all(&mut world);
+    let inventories = take_inventories(&mut world);
     let nodes: Vec<_> = lost.iter().copied().map(NodeId).collect();
-    let plan = RecoveryPlan::new(&nodes, 1, &surveys).unwrap().unwrap();
+    let plan = RecoveryPlan::new(&nodes, 1, &inventories).unwrap().unwrap();
     assert_eq!(plan.ranges()[1].in_doubt.len(), 1);
 
     let mut world = world.recover(&lost).unwrap();
@@ -210,7 +210,7 @@ fn with_lost_participant() -> (World, Vec<NodeId>) {
 #[test]
 fn plan_lists_a_transaction_whose_participant_may_have_lost_its_part() {
     let (mut world, lost) = with_lost_participant();
-    let plan = RecoveryPlan::new(&lost, 1, &survey_all(&mut world)).unwrap().unwrap();
+    let plan = RecoveryPlan::new(&lost, 1, &take_inventories(&mut world)).unwrap().unwrap();
     let coordinator = &plan.ranges()[1];
     assert_eq!((coordinator.loss, coordinator.in_doubt.len()), (Loss::Nothing, 1));
 }
@@ -218,7 +218,7 @@ fn plan_lists_a_transaction_whose_participant_may_have_lost_its_part() {
 #[test]
 fn transaction_that_is_prepared_after_the_plan_is_reported() {
     let (mut world, lost) = with_lost_participant();
-    let mut earlier = survey_all(&mut world);
+    let mut earlier = take_inventories(&mut world);
     earlier.iter_mut().flat_map(|it| &mut it.replicas).for_each(|it| it.prepared.clear());
     let mut recovery = Recovery::new(RecoveryPlan::new(&lost, 1, &earlier).unwrap().unwrap());
     assert_eq!(recovery.additions().count(), 0);
@@ -238,7 +238,7 @@ fn halt_keeps_an_added_survivor_that_only_the_record_of_the_shard_names() {
     [0, 3].into_iter().for_each(|node| world.start(node));
     world.run_for(SECOND_US);
     assert!(world.shards().any(|(_, shard)| shard.range_map().node(NodeId(3)).is_none()));
-    let plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &survey_all(&mut world));
+    let plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &take_inventories(&mut world));
     halt(&mut world, &mut Recovery::new(plan.unwrap().unwrap()));
     for (at, shard) in world.shards() {
         assert!(shard.added_nodes().iter().any(|added| added.node == NodeId(3)), "{at}");
@@ -253,7 +253,7 @@ fn invalid_halt_is_refused_and_changes_nothing() {
     world.run_for(2 * SECOND_US);
     [1, 2].into_iter().for_each(|node| world.crash(node));
     world.run_for(2 * SECOND_US);
-    let before = survey_all(&mut world);
+    let before = take_inventories(&mut world);
     let plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &before).unwrap().unwrap();
     for (generation, empty) in [
         (65_534, Vec::new()),
@@ -267,7 +267,7 @@ fn invalid_halt_is_refused_and_changes_nothing() {
         let halt = RecoveryRequest::Halt { first_term: generation << 48, lost, empty };
         let answer = world.ask(at(0), RecoveryCall::new(&halt).operation(), SECOND_US);
         assert!(answer == Some(Outcome::Rejected(Rejection::InvalidChange)), "{generation}");
-        assert_eq!(survey_all(&mut world), before);
+        assert_eq!(take_inventories(&mut world), before);
     }
     holds(world.recover(&[1, 2]).unwrap());
 }
@@ -276,8 +276,8 @@ fn invalid_halt_is_refused_and_changes_nothing() {
 fn halt(world: &mut World, recovery: &mut Recovery) {
     for _ in 0..10 {
         let requests = recovery.requests();
-        let surveys: Vec<_> = requests.iter().map(|(at, it)| ask(world, *at, it)).collect();
-        recovery.advance(&surveys).unwrap();
+        let inventories: Vec<_> = requests.iter().map(|(at, it)| ask(world, *at, it)).collect();
+        recovery.advance(&inventories).unwrap();
         if recovery.has_halted() {
             return;
         }
@@ -286,15 +286,15 @@ fn halt(world: &mut World, recovery: &mut Recovery) {
     panic!("the replicas do not halt");
 }
 
-fn survey_all(world: &mut World) -> Vec<Survey> {
+fn take_inventories(world: &mut World) -> Vec<Inventory> {
     let shards: Vec<_> = world.shards().map(|(at, _)| at).collect();
-    shards.into_iter().map(|at| ask(world, at, &RecoveryRequest::Survey)).collect()
+    shards.into_iter().map(|at| ask(world, at, &RecoveryRequest::Inventory)).collect()
 }
 
-fn ask(world: &mut World, at: PeerAddress, request: &RecoveryRequest) -> Survey {
+fn ask(world: &mut World, at: PeerAddress, request: &RecoveryRequest) -> Inventory {
     let mut call = RecoveryCall::new(request);
     let outcome = world.ask(at, call.operation(), SECOND_US).unwrap();
-    call.receive(&outcome).unwrap().expect("a small survey has one chunk")
+    call.receive(&outcome).unwrap().expect("a small inventory has one chunk")
 }
 
 #[test]
@@ -305,8 +305,8 @@ fn cluster_of_version_19_refuses_a_recovery() {
     world.run_for(2 * SECOND_US);
     [1, 2].into_iter().for_each(|node| world.crash(node));
     world.run_for(SECOND_US);
-    let surveys = survey_all(&mut world);
-    let plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &surveys);
+    let inventories = take_inventories(&mut world);
+    let plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &inventories);
     assert_eq!(plan.unwrap_err(), RecoveryError::OldVersion(NodeId(0)));
     let halt = RecoveryRequest::Halt { first_term: 8 << 48, lost: Vec::new(), empty: Vec::new() };
     let answer = world.ask(at(0), RecoveryCall::new(&halt).operation(), SECOND_US);
@@ -319,7 +319,7 @@ fn planted_faults_of_the_recovery_are_detected() {
 
     let faults = [
         (
-            TestFault::SurveyOnlyCommitted,
+            TestFault::InventoryOnlyCommitted,
             ["leader completeness", "state machine safety"].as_slice(),
         ),
         (TestFault::ForgetFence, &["lost nodes stay fenced"]),

@@ -248,7 +248,7 @@ fn leader_with_uncertain_clock_commits_once_it_is_certain() {
 
 #[test]
 fn check_detects_vote_without_end() {
-    let planted = Planted::new(TestFault::EndlessPromises);
+    let planted = Planted::new(TestFault::EndlessReadOnlyVotes);
     let (mut world, outcome, ()) = read_behind_a_change(planted, write_after_pause);
     let (written_ts, _) = crate::support::transactions::read_version(&mut world, FIRST);
     assert!(commit_ts(outcome) > written_ts);
@@ -285,7 +285,7 @@ fn next_leader_is_above_promises() {
 
 #[test]
 fn check_detects_forgotten_promises() {
-    let planted = Planted::new(TestFault::ForgetPromises);
+    let planted = Planted::new(TestFault::ForgetReadOnlyVotes);
     let (mut world, outcome, sent) = read_behind_a_change(planted, write_after_transfer);
     let read_ts = commit_ts(outcome);
     assert!(commit_ts(world.answer(sent, SECOND_US)) < read_ts);

@@ -33,7 +33,7 @@ impl CommitTimestamps {
     pub(super) fn new(last_ts: Timestamp, group: &Group, config: &ReplicaConfig) -> Self {
         // The seal is above the votes of an earlier generation.
         let is_first = Generation::number_of(group.term()) == 1
-            || config.planted.is(TestFault::ForgetPromises);
+            || config.planted.is(TestFault::ForgetReadOnlyVotes);
         // The head of a chain casts none.
         let elected_us = group.elected_us().filter(|_| !is_first);
         let votes_end_us = elected_us.map_or(0, |elected_us| elected_us + MAX_COMMIT_LEAD_US);

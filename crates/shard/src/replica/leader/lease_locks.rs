@@ -81,6 +81,7 @@ impl LeaseLocks {
     pub(super) fn release(&mut self, wall: Interval, table: &mut LockTable) -> Timestamp {
         let mut last_ts = Timestamp::ZERO;
         self.held.retain(|_, (owner, Grant { until_ts, .. })| {
+            debug_assert!(table.token_of(*owner).is_some(), "no transaction wounds a lease");
             let has_ended = wall.has_passed(*until_ts);
             if has_ended {
                 table.resolve(*owner);

@@ -147,9 +147,9 @@ impl Leading<'_> {
         let prepared = &self.sequencer.applied.state.distributed()?.prepared;
         let txn = prepared.writer_of(key, Until { index: u64::MAX, ts: Timestamp::MAX })?;
         let (index, commit_ts) = self.two_phase.pending_resolve(txn)?;
-        let Prepared { floor_ts, prepare, evaluation, .. } = prepared.get(txn)?;
+        let Prepared { prepare_ts, prepare, evaluation, .. } = prepared.get(txn)?;
         // Below its prepare timestamp, the part is a late copy, and writes nothing.
-        if commit_ts < *floor_ts
+        if commit_ts < *prepare_ts
             || self.sequencer.unapplied.last_write_of(key) != index
             || prepare.writes.is_staged()
         {

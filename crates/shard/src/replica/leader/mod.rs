@@ -31,6 +31,7 @@ use super::{
     checkpoint::Checkpoints,
     damage::Repair,
     fetching::Fetches,
+    inventory::{commands_after, entries_after, last_proposed_ts},
     member::Member,
     proposals::Proposals,
     range_change::PlanRole,
@@ -39,7 +40,6 @@ use super::{
         pending::{Confirmation, Level, PendingRead, Read},
     },
     restoring::find_unapplied_mark,
-    survey::{commands_after, entries_after, last_proposed_ts},
 };
 use crate::{
     TestFault,

@@ -70,7 +70,7 @@ impl Sequencer<'_> {
     /// head of a chain, whose next epoch may begin at once.
     pub(super) fn lease_ts(&self, turn: &Turn<'_>) -> Option<Timestamp> {
         self.group.elected_us()?;
-        let is_endless = self.config.planted.is(TestFault::EndlessPromises);
+        let is_endless = self.config.planted.is(TestFault::EndlessReadOnlyVotes);
         let until_us = turn.now.wall.earliest_us + if is_endless { 1_000_000_000 } else { VOTE_US };
         self.group.is_leased(turn.context()).then(|| Timestamp::from_physical_us(until_us))
     }

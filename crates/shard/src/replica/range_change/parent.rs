@@ -266,9 +266,9 @@ impl Parent {
     ) -> Result<(), PlanFailure> {
         let now_us = turn.now.monotonic_us;
         let old_ts = turn.now.wall.last_passed().saturating_sub_us(STALLED_US);
-        let floor_ts =
-            member.applied.state.distributed().and_then(|it| it.prepared.lowest_floor_ts());
-        if floor_ts.is_some_and(|floor_ts| floor_ts < old_ts) {
+        let prepare_ts =
+            member.applied.state.distributed().and_then(|it| it.prepared.lowest_prepare_ts());
+        if prepare_ts.is_some_and(|prepare_ts| prepare_ts < old_ts) {
             return Err(PlanFailure::Undecided);
         }
         if self.follow_closely() {

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     CatchUpItem, CatchUpMessage, PeerBody, TestFault,
-    replica::{member::Member, survey::commands_after},
+    replica::{inventory::commands_after, member::Member},
     turn::Turn,
 };
 

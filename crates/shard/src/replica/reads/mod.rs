@@ -363,7 +363,7 @@ impl Reads {
         // A read of a key finds its row there.
         let is_kept = matches!(read.read, Read::Key(_))
             || turn.budget.memory_left_bytes > 0
-            || cx.member.applied.engine.admits(fetched);
+            || cx.member.applied.engine.status().admits_scan && fetched.are_few();
         if is_kept {
             cx.member.applied.engine.keep(fetched);
         }

@@ -3,12 +3,12 @@
 //! The problem: a transaction over several ranges may be decided and acknowledged before this range
 //! knows it. A read that returned the state without its writes would be stale.
 //!
-//! So a read at a timestamp waits for the transactions that write what it reads and whose floor is
-//! not above the timestamp. A read of the latest state first waits for the entries that were
-//! ordered before it and write what it reads. Then it waits for the transactions that are prepared.
-//! Later ones commit at a timestamp from after it began. A scan of the latest state then continues
-//! at the timestamp of the last commit: otherwise it could see one of two later transactions, and
-//! miss the earlier of them.
+//! So a read at a timestamp waits for the transactions that write what it reads and whose prepare
+//! timestamp is not above the timestamp. A read of the latest state first waits for the entries
+//! that were ordered before it and write what it reads. Then it waits for the transactions that are
+//! prepared. Later ones commit at a timestamp from after it began. A scan of the latest state then
+//! continues at the timestamp of the last commit: otherwise it could see one of two later
+//! transactions, and miss the earlier of them.
 //!
 //! A transaction that waits for the locks of a prepared one need not wait until the decision is
 //! applied here: once it is ordered, what it writes is certain. That is a round of replication less

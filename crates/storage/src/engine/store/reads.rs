@@ -102,13 +102,12 @@ impl Store {
         }
     }
 
-    pub(in crate::engine) fn can_fill_memory(&self, free_bytes: u64) -> bool {
+    #[inline(always)]
+    pub(in crate::engine) fn uncached_bytes(&self) -> Option<u64> {
         // If far fewer SSTables come next, most rows in the present ones were deleted.
         let will_shrink = || 2 * self.manifest.len() < self.readable.current().len();
-        !self.is_in_memory()
-            && self.memtable.missing_bytes() <= free_bytes
-            && self.health == Health::Sound
-            && !will_shrink()
+        (!self.is_in_memory() && self.health == Health::Sound && !will_shrink())
+            .then(|| self.memtable.missing_bytes())
     }
 
     pub(in crate::engine) fn rows_for_memory(
@@ -116,7 +115,8 @@ impl Store {
         free_bytes: u64,
         disk: &Disk,
     ) -> Option<Wanted> {
-        (disk.pending_reads() < READS_AHEAD && self.can_fill_memory(free_bytes)).then(|| {
+        let fits = self.uncached_bytes().is_some_and(|bytes| bytes <= free_bytes);
+        (fits && disk.pending_reads() < READS_AHEAD).then(|| {
             Wanted::from(Bytes::copy_from_slice(self.memtable.first_gap().unwrap_or_default()))
         })
     }

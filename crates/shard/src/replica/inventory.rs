@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use palisade_clock::Timestamp;
-use palisade_control::{ControlCommand, Holding, PreparedPart, ReplicaSurvey};
+use palisade_control::{ControlCommand, Holding, PreparedPart, ReplicaInventory};
 use palisade_replication::{Entry, EntryKind};
 use palisade_txn::{Command, Commands, Footprint, Prepare};
 use palisade_wire::{RangeId, TxnId};
@@ -16,7 +16,7 @@ use crate::{
     state::{Applied, ControlState},
 };
 
-/// Bytes of a key that a survey shows, at most.
+/// Bytes of a key that an inventory shows, at most.
 const SHOWN_KEY_BYTES: usize = 64;
 
 /// Returns the state of range 0 after all entries in the log, or `None` for a range with keys.
@@ -27,26 +27,26 @@ pub(super) fn logged_control(applied: &Applied, group: &Group) -> Option<Control
 }
 
 /// Describes the log for the plan of a recovery.
-pub(super) fn survey(
+pub(super) fn inventory(
     range: RangeId,
     applied: &Applied,
     group: &Group,
     is_damaged: bool,
     config: &ReplicaConfig,
-) -> ReplicaSurvey {
+) -> ReplicaInventory {
     let commit_index = group.commit_index();
     let mut uncommitted: Vec<(u64, u64)> = Vec::new();
     for Entry { term, index, .. } in entries_after(group, commit_index) {
         uncommitted.pop_if(|(last_term, _)| last_term == term);
         uncommitted.push((*term, *index));
     }
-    if config.planted.is(TestFault::SurveyOnlyCommitted) {
+    if config.planted.is(TestFault::InventoryOnlyCommitted) {
         uncommitted.clear();
     }
     let committed = (group.snapshot_head(commit_index).term, commit_index);
     let last = uncommitted.last().copied().unwrap_or(committed);
     let is_sealed = group.entry(last.1).is_some_and(|entry| entry.kind == EntryKind::Seal);
-    let mut survey = ReplicaSurvey {
+    let mut inventory = ReplicaInventory {
         range,
         term: group.term(),
         is_halted: group.is_halted(),
@@ -55,23 +55,23 @@ pub(super) fn survey(
         holding: Holding::of(last, applied.state.is_pending_child(), is_sealed),
         uncommitted,
         electorates: group.electorates(),
-        ..ReplicaSurvey::default()
+        ..ReplicaInventory::default()
     };
-    survey_transactions(applied, group, &mut survey);
-    survey
+    add_transactions(applied, group, &mut inventory);
+    inventory
 }
 
-fn survey_transactions(applied: &Applied, group: &Group, survey: &mut ReplicaSurvey) {
+fn add_transactions(applied: &Applied, group: &Group, inventory: &mut ReplicaInventory) {
     let Some(state) = applied.state.distributed() else { return };
     let logged_ts = last_proposed_ts(entries_after(group, applied.index));
-    survey.last_ts = applied.engine.last_ts().max(logged_ts);
+    inventory.last_ts = applied.engine.last_ts().max(logged_ts);
     let (decided, undecided): (Vec<_>, _) =
         state.prepared.iter().partition(|it| it.installed.is_some());
     let parts =
         undecided.iter().map(|it| (it.prepare.txn, part(&it.prepare, it.footprint.as_ref())));
     let mut prepared: BTreeMap<_, _> = parts.collect();
     let installing = decided.iter().map(|it| it.prepare.txn);
-    survey.decided =
+    inventory.decided =
         state.decided.sorted().map(|(txn, _)| txn).chain(installing).map(numbers).collect();
     let entries = unapplied_commands(applied, group);
     for command in entries.flat_map(|entry| Command::all_distributed(&entry.payload)) {
@@ -82,13 +82,13 @@ fn survey_transactions(applied: &Applied, group: &Group, survey: &mut ReplicaSur
             }
             Command::Resolve { txn, .. } | Command::Install { txn, step: 0, .. } => {
                 prepared.remove(&txn);
-                survey.decided.push(numbers(txn));
+                inventory.decided.push(numbers(txn));
             }
-            Command::Decide(decide) => survey.decided.push(numbers(decide.request.txn)),
+            Command::Decide(decide) => inventory.decided.push(numbers(decide.request.txn)),
             _ => {}
         }
     }
-    survey.prepared = prepared.into_values().collect();
+    inventory.prepared = prepared.into_values().collect();
 }
 
 /// Returns the number of commands in the entries after an index.
