@@ -47,9 +47,12 @@ pub(crate) async fn inject(
     cpu: &CpuUse<'_>,
 ) -> Result<(Option<Kill>, Option<Split>, Vec<Switch>), TrialError> {
     let faults = schedule(trial, keys);
-    let Some(cluster) = cluster.filter(|_| !faults.is_empty()) else {
+    if faults.is_empty() {
         return Ok(Default::default());
-    };
+    }
+    let cluster = cluster.ok_or_else(|| {
+        TrialError::Fault("faults need a cluster that the benchmark has started".into())
+    })?;
     let mut halves = keys.halves();
     if let Some(key) = trial.layout.split_key() {
         halves[0][1] = key.into();

@@ -9,6 +9,7 @@ use std::{
 };
 
 use comfy_table::Table;
+use palisade_bench::{Rounds, Turn};
 
 use super::{PAYLOAD, bare::Bare, engine, group_commit::GroupCommit, palisade::Palisade, tasks};
 
@@ -23,18 +24,16 @@ type Run = Box<dyn Fn(usize, Duration) -> anyhow::Result<f64>>;
 pub(crate) fn measure(
     dir: &Path,
     writers: &[usize],
-    rounds: usize,
+    rounds: u32,
     duration: Duration,
 ) -> anyhow::Result<()> {
     let subjects = subjects(dir)?;
     let mut rates = vec![vec![Vec::new(); writers.len()]; subjects.len()];
     thread::sleep(Duration::from_secs(1));
-    for _ in 0..rounds {
-        for (column, &writers) in writers.iter().enumerate() {
-            for ((_, run), rates) in subjects.iter().zip(&mut rates) {
-                rates[column].push(run(writers, duration)?);
-            }
-        }
+    for Turn { case, .. } in Rounds::exactly(writers.len() * subjects.len(), rounds) {
+        let (column, row) = (case / subjects.len(), case % subjects.len());
+        let (_, run) = &subjects[row];
+        rates[row][column].push(run(writers[column], duration)?);
     }
     let median = |rates: &Vec<f64>| {
         let mut rates = rates.clone();

@@ -27,7 +27,7 @@ const PAYLOAD: [u8; 256] = [7; 256];
 pub(crate) struct Arguments {
     /// Measurements of each log; medians are reported
     #[arg(long, default_value_t = 15)]
-    rounds: usize,
+    rounds: u32,
     /// Concurrent writers
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64])]
     writers: Vec<usize>,

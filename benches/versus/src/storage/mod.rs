@@ -22,6 +22,7 @@ use std::{
 use anyhow::{Context, ensure};
 use clap::Args;
 use comfy_table::Table;
+use palisade_bench::{Rounds, Turn};
 
 use crate::databases::{Open, fjall, palisade};
 use memory_limit::MemoryLimit;
@@ -31,7 +32,7 @@ use steps::Step;
 pub(crate) struct Arguments {
     /// Measurements of each database; medians are reported
     #[arg(long, default_value_t = 3)]
-    rounds: usize,
+    rounds: u32,
     /// Number of keys. Each row has 272 bytes
     #[arg(long, default_value_t = 30_000_000)]
     keys: u64,
@@ -83,19 +84,18 @@ pub(crate) fn compare(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let is_chosen = |(name, _): &&(&str, Open)| arguments.databases.iter().any(|it| it == name);
     let databases: Vec<_> = DATABASES.iter().filter(is_chosen).map(|(name, _)| *name).collect();
     let mut columns = vec![Figures::new(); databases.len()];
-    for _ in 0..arguments.rounds {
-        for (name, figures) in databases.iter().zip(&mut columns) {
-            let path = dir.join(name);
-            let limit = MemoryLimit::create(arguments.process_mib << 20);
-            if let Err(error) = &limit {
-                println!("{name}: only its own setting limits its memory: {error:#}");
-            }
-            // The first process creates the database, the second one opens it again.
-            for _ in 0..2 {
-                run_child(name, &path, limit.as_ref().ok(), figures)?;
-            }
-            fs::remove_dir_all(&path)?;
+    for Turn { case, .. } in Rounds::exactly(databases.len(), arguments.rounds) {
+        let (name, figures) = (databases[case], &mut columns[case]);
+        let path = dir.join(name);
+        let limit = MemoryLimit::create(arguments.process_mib << 20);
+        if let Err(error) = &limit {
+            println!("{name}: only its own setting limits its memory: {error:#}");
         }
+        // The first process creates the database, the second one opens it again.
+        for _ in 0..2 {
+            run_child(name, &path, limit.as_ref().ok(), figures)?;
+        }
+        fs::remove_dir_all(&path)?;
     }
     let mut table = Table::new();
     table.set_header(iter::once("median").chain(databases));
