@@ -25,7 +25,8 @@
 //!   finish a sync of the log first.
 //! - A program that builds with a release builds with all later ones. [`ClientError`],
 //!   [`ClientBuilder`] and [`ClusterStatus`] take what is new. Only [`InProcess`] changes with
-//!   the internal crates, without which it can't be implemented.
+//!   the internal crates, without which it can't be implemented. So do the hidden items that take
+//!   their types.
 //!
 //! ```no_run
 //! # #[cfg(feature = "remote")]
@@ -101,6 +102,8 @@ pub use frozen::{
 pub use in_process::{Command, InProcess};
 pub use kv::{rows::Rows, scan::Scan, snapshot::Snapshot};
 pub use palisade_clock::Timestamp;
+#[doc(hidden)]
+pub use palisade_router as routing;
 pub use palisade_wire::{
     AccessKey, BytesLike, Expiry, Generation, InvalidLeaseId, KeySpan, LeaseId, LoginRefusal,
     MAX_CHANGE_FEEDS, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_EXPIRING_KEY_BYTES, MAX_KEY_BYTES,
