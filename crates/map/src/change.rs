@@ -319,6 +319,12 @@ impl RangeMap {
                 return self.set_zone(node, zone).map(MapUpdate::Node);
             }
         };
+        debug_assert!(
+            self.get(descriptor.range).is_some_and(|known| (&known.start, &known.end)
+                == (&descriptor.start, &descriptor.end)
+                && known.epoch <= descriptor.epoch),
+            "the bounds of a range never change, and its epoch never decreases"
+        );
         descriptor.keep_replaced();
         descriptor.version += 1;
         if self.layout().is_resuming(descriptor.range) && !descriptor.is_switching {

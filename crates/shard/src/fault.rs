@@ -42,7 +42,7 @@ pub enum TestFault {
     IgnoreConditions,
     /// A transaction that has lost its locks commits anyway.
     TrustLostLocks,
-    /// A locked read does not wait for the writes ordered before it.
+    /// A locked read does not wait for the writes proposed before it.
     EarlyLockedReads,
     /// The value of a pending commit is returned as if it were committed.
     UnmarkedSpeculation,
@@ -53,9 +53,9 @@ pub enum TestFault {
     ForgetForwarded,
     /// A shard that has restarted passes requests on under ids of its earlier sessions.
     ReuseForwardIds,
-    /// Reads of the latest state do not wait for the writes ordered before them.
+    /// Reads of the latest state do not wait for the writes proposed before them.
     IgnorePendingWrites,
-    /// Reads without a turn return the state before the writes that are ordered and not applied.
+    /// Reads without a turn return the state before the writes that are proposed and not applied.
     EarlyImmediateReads,
     /// Members of a chain read keys that entries write which may be committed elsewhere.
     IgnoreDirtyKeys,
@@ -63,7 +63,7 @@ pub enum TestFault {
     UnconfirmedLockedReads,
     /// A leader that may be deposed aborts transactions whose locks are lost.
     UnconfirmedAborts,
-    /// Reads at a timestamp wait neither for it to pass nor for the entries ordered before.
+    /// Reads at a timestamp wait neither for it to pass nor for the entries proposed before.
     HastySnapshots,
     /// A follower uses the leader's safe time before it has applied the entries that it covers.
     EagerSafeTime,
@@ -144,7 +144,7 @@ pub enum TestFault {
     RowsWithoutHistory,
     /// Reads ignore the deadlines of rows.
     ReadExpiredRows,
-    /// A leader orders batches before the cluster has their version.
+    /// A leader proposes batches before the cluster has their version.
     EarlyBatches,
     /// A new leader takes over only the first transaction of each unapplied batch.
     InheritOneOfBatch,

@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! - A reply acknowledges a write only if its entry came back committed at the index and term at
-//!   which it was ordered.
+//!   which it was proposed.
 //! - A message that depends on a write leaves only after that write is durable.
 //! - A reply that reveals a commit leaves only after the commit's timestamp has passed.
 //! - The number of pending requests is bounded. Each is answered or rejected exactly once.

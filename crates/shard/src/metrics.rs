@@ -14,6 +14,15 @@ use palisade_wire::{
 
 use crate::protocol::messages::PeerBody;
 
+const STAGES: [Stage; 6] = [
+    Stage::Queue,
+    Stage::LockWait,
+    Stage::LogSync,
+    Stage::Replicate,
+    Stage::Read,
+    Stage::CommitWait,
+];
+
 /// The shortest time between two reports of messages that no correct peer sends, in microseconds.
 const INVALID_US: u64 = 1_000_000;
 
@@ -37,7 +46,7 @@ pub enum SlowRequest {
     Commit {
         /// The range.
         range: RangeId,
-        /// Until it was ordered: the queue, locks, and room in the log.
+        /// Until it was proposed: the queue, locks, and room in the log.
         ordered_after_us: u64,
         /// Until it was applied.
         done_after_us: u64,
@@ -82,12 +91,8 @@ pub struct RejectionStorm {
 /// The counters of a shard since its start.
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
-    pub(crate) queue: Durations,
-    pub(crate) lock_wait: Durations,
-    pub(crate) log_sync: Durations,
-    pub(crate) replicate: Durations,
-    pub(crate) read: Durations,
-    pub(crate) commit_wait: Durations,
+    /// By the number of the [`Stage`].
+    stages: [Durations; STAGES.len()],
     /// Requests of clients.
     pub(crate) requests: u64,
     pub(crate) executor: ExecutorStatus,
@@ -198,15 +203,13 @@ impl Metrics {
 
     /// Returns how long each stage took.
     pub(crate) fn stages(&self) -> BTreeMap<Stage, Durations> {
-        let stages = [
-            (Stage::Queue, &self.queue),
-            (Stage::LockWait, &self.lock_wait),
-            (Stage::LogSync, &self.log_sync),
-            (Stage::Replicate, &self.replicate),
-            (Stage::Read, &self.read),
-            (Stage::CommitWait, &self.commit_wait),
-        ];
-        stages.into_iter().map(|(stage, durations)| (stage, durations.clone())).collect()
+        STAGES.into_iter().map(|stage| (stage, self.stages[stage as usize].clone())).collect()
+    }
+
+    /// Returns the durations of a stage, to add one.
+    #[inline]
+    pub(crate) fn stage(&mut self, stage: Stage) -> &mut Durations {
+        &mut self.stages[stage as usize]
     }
 
     /// Returns the number of rejected requests, by the name of the reason.

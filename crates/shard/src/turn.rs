@@ -252,7 +252,7 @@ impl<'a> Turn<'a> {
     }
 }
 
-/// Returns the last timestamp below which no commit can be ordered any more: it has certainly
+/// Returns the last timestamp below which no commit can be proposed any more: it has certainly
 /// passed, and the ceiling covers it.
 pub(crate) fn settled_ts(now: Now, ceiling_ts: Timestamp) -> Timestamp {
     let first_ts = Timestamp::from_physical_us(now.wall.earliest_us);

@@ -4,7 +4,7 @@ use bytes::{BufMut, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{ChangeFeedRequest, Decode, Encode, Reader, WireError};
 
-/// A request for change feeds, with what the replica that has ordered it knew.
+/// A request for change feeds, with what the replica that has proposed it knew.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeFeedCommand {
     /// The time, which is not below true time.

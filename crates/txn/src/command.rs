@@ -9,7 +9,7 @@ use palisade_wire::{
 
 use crate::fingerprint::Fingerprint;
 
-/// A commit, with the timestamp proposed by the replica that ordered it.
+/// A commit, with the timestamp that its leader or head has proposed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitCommand {
     /// The versions are written at this timestamp, or just above the range's last timestamp if that

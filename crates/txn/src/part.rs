@@ -31,7 +31,7 @@ pub struct Prepare {
     pub settled_below: u64,
     /// The transaction is not prepared after this timestamp.
     pub expires_ts: Timestamp,
-    /// The spans that it has read here. They stay locked until the decision is ordered.
+    /// The spans that it has read here. They stay locked until the decision is proposed.
     pub reads: Vec<Span>,
     /// The conditions and writes. Before cluster version 20, they are [plain](Commit::is_plain).
     pub writes: Commit,

@@ -2,8 +2,8 @@
 //! map.
 //!
 //! ```text
-//! caller   request 0    request 1 (last)    next: 1            next: 2
-//! shard          done                inventory 0       inventory 1           inventory 2 (last)
+//! caller   request 0    request 1 (last)       next: 1           next: 2
+//! shard          done                inventory 0       inventory 1       inventory 2 (last)
 //! ```
 //!
 //! A shard keeps one exchange. It rejects the rest of one that another has interrupted.

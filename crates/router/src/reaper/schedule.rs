@@ -171,6 +171,7 @@ impl Schedule {
             self.lacks_migrations |= is_migration;
             self.remove(&latest);
         }
+        debug_assert!(self.bytes <= self.limit_bytes + MIGRATION_BYTES, "a schedule is bounded");
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Entry> {

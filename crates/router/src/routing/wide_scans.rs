@@ -144,6 +144,10 @@ impl WideScan {
 
     /// Adds the next read of the wave, which ends at `bound` or with the span.
     pub(super) fn sent(&mut self, request_id: u64, bound: Option<Bytes>) {
+        debug_assert!(
+            self.wave.back().is_none_or(|it| it.bound.is_some()),
+            "a read begins at the bound of the one before it"
+        );
         self.wave.push_back(Read { request_id, bound, result: None });
     }
 

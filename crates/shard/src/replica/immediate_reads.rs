@@ -42,7 +42,7 @@ impl Replica {
             && self.is_settled(cx)
             && is_whole_at(at_ts, &self.applied)
             && at_ts.is_none_or(|at_ts| now.wall.has_passed(at_ts))
-            && self.has_applied(leader.ordered_before_key(key));
+            && self.has_applied(leader.proposed_before_key(key));
         if !is_complete {
             return None;
         }
@@ -72,7 +72,7 @@ impl Replica {
             && is_whole_at(Some(at_ts), &self.applied)
             && now.wall.has_passed(at_ts)
             && (at_ts <= self.reads.safe_ts(&self.applied)
-                || self.has_applied(leader.ordered_before_span()));
+                || self.has_applied(leader.proposed_before_span()));
         if !is_complete {
             return None;
         }

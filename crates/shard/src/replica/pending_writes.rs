@@ -1,4 +1,4 @@
-//! Tracks the writes that a replica has ordered but not applied yet, by key.
+//! Tracks the writes that a replica has proposed but not applied yet, by key.
 //!
 //! A key is represented by a 64-bit hash. If two keys collide, a read may wait for a write that it
 //! does not need. That costs time but never gives a wrong answer.
@@ -10,7 +10,7 @@ use hashbrown::{HashTable, hash_table::Entry};
 use palisade_txn::Footprint;
 use palisade_wire::{Commit, Span};
 
-/// Writes that are ordered but not applied yet.
+/// Writes that are proposed but not applied yet.
 #[derive(Debug, Default)]
 pub(super) struct PendingWrites {
     /// Entry index and key hash of each pending write, in log order.

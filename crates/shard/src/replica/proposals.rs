@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use palisade_replication::Refusal;
-use palisade_wire::{Outcome, RangeId, Rejection};
+use palisade_wire::{Outcome, RangeId, Rejection, Stage};
 
 use crate::{
     metrics::SlowRequest,
@@ -13,7 +13,7 @@ use crate::{
 /// Limit of each queue of pending requests at one replica: proposals, and reads of all kinds.
 pub(super) const MAX_WAITING: usize = 64 * 1024;
 
-/// Requests whose entries are ordered but not applied.
+/// Requests whose entries are proposed but not applied.
 #[derive(Debug, Default)]
 pub(super) struct Proposals {
     /// In the order of the log. A batch has one for each of its commands, or none.
@@ -25,7 +25,7 @@ struct Proposal {
     index: u64,
     term: u64,
     origin: RequestOrigin,
-    /// When the entry was ordered, on the monotonic clock.
+    /// When the entry was proposed, on the monotonic clock.
     since_us: u64,
 }
 
@@ -49,12 +49,12 @@ impl Proposals {
         self.pending.front().is_some_and(|proposal| proposal.index <= index)
     }
 
-    /// Returns when the oldest request was ordered, on the monotonic clock.
+    /// Returns when the oldest request was proposed, on the monotonic clock.
     pub(super) fn oldest_us(&self) -> Option<u64> {
         Some(self.pending.front()?.since_us)
     }
 
-    /// Adds a request whose entry was ordered at an index and term.
+    /// Adds a request whose entry was proposed at an index and term.
     pub(super) fn push(&mut self, at: (u64, u64), origin: RequestOrigin, turn: &Turn<'_>) {
         let ((index, term), since_us) = (at, turn.now.monotonic_us);
         self.pending.push_back(Proposal { index, term, origin, since_us });
@@ -97,7 +97,7 @@ impl Proposals {
 impl Proposal {
     fn reply(self, range: RangeId, outcome: Outcome, turn: &mut Turn<'_>) {
         let (Self { origin, since_us, .. }, now_us) = (self, turn.now.monotonic_us);
-        turn.metrics.replicate.record(now_us.saturating_sub(since_us));
+        turn.metrics.stage(Stage::Replicate).record(now_us.saturating_sub(since_us));
         turn.metrics.done(SlowRequest::Commit {
             range,
             ordered_after_us: since_us.saturating_sub(origin.since_us),

@@ -24,7 +24,7 @@ use crate::{
 };
 
 impl Replica {
-    /// Orders a commit once the rows that it reads are known to be readable. May take the commit
+    /// Proposes a commit once the rows that it reads are known to be readable. May take the commit
     /// out of `request`.
     pub(crate) fn commit(
         &mut self,
@@ -45,7 +45,7 @@ impl Replica {
         Ok(Served::Pending)
     }
 
-    /// Orders a commit, now or once it has its locks.
+    /// Proposes a commit, now or once it has its locks.
     pub(super) fn commit_readable(
         &mut self,
         origin: RequestOrigin,
@@ -90,7 +90,7 @@ impl Replica {
         Ok(Served::Done(Outcome::Kept))
     }
 
-    /// Orders a chunk of a large transaction.
+    /// Proposes a chunk of a large transaction.
     pub(crate) fn stage(
         &mut self,
         origin: RequestOrigin,
@@ -327,7 +327,7 @@ impl Replica {
         self.lead(turn)?;
         let served = self.propose(origin, Command::MarkRestore(mark).to_payload(), turn)?;
         if let Some(leader) = &mut self.leader {
-            leader.ordered_mark(self.group.last_index());
+            leader.proposed_mark(self.group.last_index());
         }
         Ok(served)
     }

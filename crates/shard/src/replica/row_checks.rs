@@ -1,6 +1,6 @@
 //! Keeps commits of a range without another replica away from rows that are lost.
 //!
-//! The rows that a commit reads are fetched before it is ordered. If one is damaged, the commit is
+//! The rows that a commit reads are fetched before it is proposed. If one is damaged, the commit is
 //! refused and the log has no entry that can't be applied. For entries that are in the log already,
 //! see `state::poisoned_keys`.
 
@@ -12,7 +12,7 @@ use palisade_wire::{CommitRequest, LockClaim, Rejection};
 use super::member::Member;
 use crate::{state::Applied, turn::RequestOrigin};
 
-/// A commit that is ordered once its rows were read.
+/// A commit that is proposed once its rows were read.
 #[derive(Debug)]
 pub(super) struct CheckedCommit {
     pub(super) origin: RequestOrigin,
@@ -55,7 +55,7 @@ impl CheckedCommits {
     }
 }
 
-/// Returns the rows that must be fetched before a commit is ordered. Usually there are none.
+/// Returns the rows that must be fetched before a commit is proposed. Usually there are none.
 ///
 /// # Errors
 ///

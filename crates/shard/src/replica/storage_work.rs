@@ -336,7 +336,7 @@ impl Replica {
         }
     }
 
-    /// Counts a row that was read for a commit, and orders the commit after the last one.
+    /// Counts a row that was read for a commit, and proposes the commit after the last one.
     fn row_was_checked(&mut self, ticket: Ticket, turn: &mut Turn<'_>) {
         let Some(commit) = self.checked_commits.count_row(ticket) else { return };
         let CheckedCommit { origin, mut request, claim, .. } = commit;

@@ -1,6 +1,6 @@
 //! Reads at timestamps that may lie in the future.
 //!
-//! They wait until the timestamp has passed. Until then, a commit could still be ordered below it.
+//! They wait until the timestamp has passed. Until then, a commit could still be proposed below it.
 //! They also wait until the ceiling covers it, because a cold start could begin below it.
 
 use std::collections::BTreeMap;

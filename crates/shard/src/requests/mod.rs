@@ -16,7 +16,9 @@ mod large_responses;
 use palisade_base::Planted;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_replication::{Context, Peers};
-use palisade_wire::{Operation, Outcome, PeerAddress, Protection, Rejection, Request, Response};
+use palisade_wire::{
+    Operation, Outcome, PeerAddress, Protection, Rejection, Request, Response, Stage,
+};
 
 use crate::{
     TestFault,
@@ -257,7 +259,7 @@ impl Requests {
     ) -> Vec<(PeerAddress, PeerBody)> {
         if !self.planted.is(TestFault::NoCommitWait) {
             let now = self.commit_wait_now(now);
-            self.commit_wait.pass(&mut effects.replies, &mut metrics.commit_wait, now);
+            self.commit_wait.pass(&mut effects.replies, metrics.stage(Stage::CommitWait), now);
             effects.wake_after_us = self.commit_wait.next_us(now);
         }
         let responses = self.forwarding.responses(&mut effects.replies);

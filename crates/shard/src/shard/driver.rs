@@ -8,6 +8,7 @@ use palisade_storage::{ShardTables, TableProgress, TableReadId};
 use palisade_wal::{Position, Retained};
 use palisade_wire::{
     ClusterVersion, ControlLease, NodeId, NodeVersions, PeerAddress, RangeId, Response, ShardId,
+    Stage,
 };
 
 use super::{Parts, Shard};
@@ -126,7 +127,7 @@ impl Shard {
     /// Records a sync of `bytes` of the log that took `took_us` and ended at `now_us` on the
     /// monotonic clock.
     pub fn record_sync(&mut self, bytes: u64, took_us: u64, now_us: u64) {
-        self.metrics.log_sync.record(took_us);
+        self.metrics.stage(Stage::LogSync).record(took_us);
         self.cluster.record_sync(bytes, took_us, now_us);
     }
 }

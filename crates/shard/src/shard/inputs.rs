@@ -1,7 +1,7 @@
 //! Takes the inputs of a turn, as far as its work allows.
 
 use palisade_clock::Now;
-use palisade_wire::{Operation, Outcome, Rejection, Response};
+use palisade_wire::{Operation, Outcome, Rejection, Response, Stage};
 
 use super::Shard;
 use crate::{
@@ -17,7 +17,7 @@ const MESSAGE_BYTES: u64 = TURN_INPUT_BYTES / 4 * 3;
 /// Committed commands at which no further messages are taken until some are applied.
 const MAX_BACKLOG: usize = 4 * 1024;
 
-/// Limit on the commits of one turn. Their entry leaves before the shard orders further ones, so
+/// Limit on the commits of one turn. Their entry leaves before the shard proposes further ones, so
 /// followers, disk and clients work beside it. With fewer, the further syncs would cost as much.
 const COMMITS: usize = 128;
 
@@ -111,7 +111,9 @@ impl Shard {
         let mut commits = 0;
         inbox.take_requests(now.monotonic_us, |taken| {
             self.metrics.requests += 1;
-            self.metrics.queue.record(now.monotonic_us.saturating_sub(taken.since_us));
+            self.metrics
+                .stage(Stage::Queue)
+                .record(now.monotonic_us.saturating_sub(taken.since_us));
             if taken.is_late {
                 self.work.input(0);
                 self.reject_late(&taken);

@@ -91,9 +91,9 @@ impl ChangeFeeds {
     }
 
     /// Raises the position of a new feed to the first one that every replica can hold. Call it
-    /// before the command is ordered: later feeds take the position of a record as proof that the
+    /// before the command is proposed: later feeds take the position of a record as proof that the
     /// range has the history from there on, also if its client never ends the creation. `last_ts`
-    /// is the timestamp of the last write that is ordered, applied or not.
+    /// is the timestamp of the last write that is proposed, applied or not.
     pub(crate) fn limit_position(
         &self,
         command: &mut ChangeFeedCommand,
@@ -149,7 +149,7 @@ impl ChangeFeeds {
     }
 
     /// Adds a record unless it is there. Returns a position that is not below that of the record:
-    /// an earlier copy of the request may have been ordered with a later one.
+    /// an earlier copy of the request may have been proposed with a later one.
     fn add(
         &mut self,
         step: Step,

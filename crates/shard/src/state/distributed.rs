@@ -3,9 +3,9 @@
 //! Invariants:
 //! - The first decision about a transaction in its coordinator's log counts.
 //! - A decision to commit is kept until every participant has applied it.
-//! - Every entry that introduces a commit or prepare timestamp introduces one above all
-//!   before it. The writes of a prepared transaction get a timestamp at or above its prepare
-//!   timestamp, which may lie below those of later entries.
+//! - Every entry that introduces a commit or prepare timestamp introduces one above all before it.
+//!   The writes of a prepared transaction get a timestamp at or above its prepare timestamp, which
+//!   may lie below those of later entries.
 
 use std::mem;
 

@@ -45,7 +45,7 @@ impl Effect {
 pub(crate) enum NotApplied {
     /// The payload is no command of this build. Another build may know it, so the replica stops.
     Unreadable(WireError),
-    /// No correct leader orders this command in this state. All replicas skip it, and apply the
+    /// No correct leader proposes this command in this state. All replicas skip it, and apply the
     /// other commands of its batch.
     Contradiction(&'static str),
 }

@@ -4,7 +4,7 @@
 //! of their arrival: first a client sees longer latency, then `LogFull`.
 //!
 //! Invariants:
-//! - Each part of a commit over several ranges is paced once, by the shard that orders it.
+//! - Each part of a commit over several ranges is paced once, by the shard that proposes it.
 //! - Deletes never wait behind values: they have their own allowance and queue.
 //! - Values never wait behind the chunks of large transactions, for the same reason.
 //! - A vote does not overtake its waiting commit. The coordinator would abort the transaction.
@@ -215,7 +215,7 @@ impl Queue {
 }
 
 impl Paced {
-    /// Returns the writes that this shard orders.
+    /// Returns the writes that this shard proposes.
     fn commit_mut(&mut self) -> Option<&mut Commit> {
         match self {
             Self::Request(

@@ -24,7 +24,7 @@ impl Truncation {
         Self { spare_slots, kept_slots, range: RangeId::CONTROL, left_tables: disk.used() as usize }
     }
 
-    /// Takes the next step. Returns true once the truncation is ordered.
+    /// Takes the next step. Returns true once the truncation is requested.
     pub(super) fn advance(&mut self, replicas: &mut Replicas, disk: &mut Disk) -> bool {
         // A snapshot may never arrive, and requests the slots for each of its parts itself.
         let needs_slots = |it: &Replica| {

@@ -1,7 +1,8 @@
 //! Chooses the timestamps of a range's commits.
 //!
 //! Invariants:
-//! - A commit's timestamp is not below the latest that true time may be when the commit is ordered.
+//! - A commit's timestamp is not below the latest that true time may be when the commit is
+//!   proposed.
 //! - The timestamps that one leader chooses rise in the order of the log, and are above those of
 //!   all entries of earlier terms.
 //! - They are also above every read-only vote of earlier leaders. Only a leader with a lease casts
@@ -40,8 +41,8 @@ impl CommitTimestamps {
         Self { last_ts, votes_end_us }
     }
 
-    /// Returns the timestamp for a commit that is ordered now. `applied_ts` is the timestamp of the
-    /// last applied commit, which another replica may have chosen.
+    /// Returns the timestamp for a commit that is proposed now. `applied_ts` is the timestamp of
+    /// the last applied commit, which another replica may have chosen.
     pub(super) fn next(
         &self,
         applied_ts: Timestamp,
@@ -63,7 +64,7 @@ impl CommitTimestamps {
         self.last_ts
     }
 
-    /// Keeps the timestamps of later commits above this one: a commit was ordered at it, or a
+    /// Keeps the timestamps of later commits above this one: a commit was proposed at it, or a
     /// transaction has read here that commits at it.
     pub(super) fn raise(&mut self, commit_ts: Timestamp) {
         self.last_ts = self.last_ts.max(commit_ts);

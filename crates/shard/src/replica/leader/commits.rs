@@ -1,5 +1,5 @@
-//! Orders commits, and keeps the locks of transactions: the work of the replica that sequences the
-//! writes. [`LockManager`](palisade_txn::LockManager) has the rules.
+//! Proposes commits, and keeps the locks of transactions: the work of the replica that sequences
+//! the writes. [`LockManager`](palisade_txn::LockManager) has the rules.
 
 use palisade_clock::Timestamp;
 use palisade_txn::{
@@ -7,8 +7,8 @@ use palisade_txn::{
     PendingCommit, Priority, Verdict, Waiter, Woken,
 };
 use palisade_wire::{
-    ClusterVersion, CommitRequest, LockClaim, MAX_LIFETIME_US, Outcome, Rejection, StageRequest,
-    TxnId,
+    ClusterVersion, CommitRequest, LockClaim, MAX_LIFETIME_US, Outcome, Rejection, Stage,
+    StageRequest, TxnId,
 };
 
 use super::Leading;
@@ -19,7 +19,7 @@ use crate::{
 };
 
 impl Leading<'_> {
-    /// Orders a commit, now or once it has its locks. May take the commit out of `request`.
+    /// Proposes a commit, now or once it has its locks. May take the commit out of `request`.
     pub(crate) fn commit_alone(
         &mut self,
         origin: RequestOrigin,
@@ -39,7 +39,7 @@ impl Leading<'_> {
         }
         let priority = match claim {
             None if self.sequencer.locks.table.is_empty() => {
-                return self.sequencer.order(origin, request, None, turn);
+                return self.sequencer.propose_commit(origin, request, None, turn);
             }
             None => Priority { start_ts: fresh_ts, txn },
             Some(claim) => match self.sequencer.locks.claim(claim, txn, now_us) {
@@ -56,11 +56,11 @@ impl Leading<'_> {
                     }
                     priority
                 }
-                // The first copy of this commit is ordered and has released the locks, so this copy
-                // must not run. A retry returns the outcome of the first copy.
+                // The first copy of this commit is proposed and has released the locks, so this
+                // copy must not run. A retry returns the outcome of the first copy.
                 Claimed::Proposed => return Err(Rejection::Unknown),
                 Claimed::Lost if self.sequencer.config.planted.is(TestFault::TrustLostLocks) => {
-                    return self.sequencer.order(origin, request, None, turn);
+                    return self.sequencer.propose_commit(origin, request, None, turn);
                 }
                 Claimed::Lost => {
                     return self.sequencer.confirm_abort(origin, Attempt::new(request));
@@ -70,7 +70,7 @@ impl Leading<'_> {
         let role = CommitRole::Alone { client: origin, has_locks: claim.is_some() };
         let commit = PendingCommit { request: request.take(), priority, role };
         let result = match self.sequencer.locks.lock_commit(commit, None, now_us)? {
-            Some(it) => self.sequencer.order(origin, &it.request, it.owner(), turn),
+            Some(it) => self.sequencer.propose_commit(origin, &it.request, it.owner(), turn),
             None => Ok(Served::Pending),
         };
         self.continue_locked(turn);
@@ -138,7 +138,7 @@ impl Leading<'_> {
         }
     }
 
-    /// Orders a chunk of a large transaction. It needs no locks, because it has no effect yet.
+    /// Proposes a chunk of a large transaction. It needs no locks, because it has no effect yet.
     pub(crate) fn stage(
         &mut self,
         origin: RequestOrigin,
@@ -193,13 +193,13 @@ impl Leading<'_> {
         let now_us = turn.now.monotonic_us;
         while let Some(Woken { waiter, result, since_us }) = self.sequencer.locks.next_woken() {
             turn.work.keys(1, 0);
-            turn.metrics.lock_wait.record(now_us.saturating_sub(since_us));
+            turn.metrics.stage(Stage::LockWait).record(now_us.saturating_sub(since_us));
             match (waiter, result) {
                 (Waiter::Read(read), Ok(())) => self.read_locked(read, turn),
                 (Waiter::Read(read), Err(rejection)) => turn.reject(read.origin, rejection),
                 (Waiter::Commit(commit), _) => {
                     let client = commit.client();
-                    let result = result.and_then(|()| self.order_locked(commit, turn));
+                    let result = result.and_then(|()| self.propose_locked(commit, turn));
                     if let (Some(client), Err(rejection)) = (client, result) {
                         turn.reject(client, rejection);
                     }
@@ -209,7 +209,7 @@ impl Leading<'_> {
     }
 
     /// Continues a commit that has waited for its locks.
-    fn order_locked(
+    fn propose_locked(
         &mut self,
         commit: PendingCommit<RequestOrigin>,
         turn: &mut Turn<'_>,
@@ -224,9 +224,10 @@ impl Leading<'_> {
             return Err(rejection);
         }
         match commit.role {
-            CommitRole::Alone { client, .. } => {
-                self.sequencer.order(client, &commit.request, commit.owner(), turn).map(drop)
-            }
+            CommitRole::Alone { client, .. } => self
+                .sequencer
+                .propose_commit(client, &commit.request, commit.owner(), turn)
+                .map(drop),
             _ => self.two_phase.locked(commit, &mut self.sequencer.host(turn)),
         }
     }

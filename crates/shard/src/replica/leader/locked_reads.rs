@@ -111,7 +111,7 @@ impl Leading<'_> {
         Ok(Served::Pending)
     }
 
-    /// Answers a locked read once all writes ordered before it are certain and leadership is
+    /// Answers a locked read once all writes proposed before it are certain and leadership is
     /// confirmed. What it reads must be true even if the transaction never commits: its caller may
     /// act on it, unless it speculates.
     pub(super) fn read_locked(&mut self, mut read: PendingRead, turn: &mut Turn<'_>) {

@@ -117,7 +117,7 @@ impl Leader {
         let Member { descriptor, config, group, applied, .. } = &cx.member;
         let mut locks = LockTable::new(descriptor.range, term_counters.next_token);
         locks.begin_term(group.term());
-        let last_ts = term_counters.last_ts.max(last_ordered_ts(applied, group));
+        let last_ts = term_counters.last_ts.max(last_logged_ts(applied, group));
         let mut leader = Box::new(Self {
             term: group.term(),
             locks: Locks::new(locks, config.planted.and_then(TestFault::of_txn)),
@@ -221,17 +221,17 @@ impl Leader {
     }
 
     /// Returns the index of the last entry that a current read of a key must see.
-    pub(super) fn ordered_before_key(&self, key: &[u8]) -> u64 {
+    pub(super) fn proposed_before_key(&self, key: &[u8]) -> u64 {
         self.unapplied.before_key(key)
     }
 
     /// Returns the index of the last entry that a current scan must see.
-    pub(super) fn ordered_before_span(&self) -> u64 {
+    pub(super) fn proposed_before_span(&self) -> u64 {
         self.unapplied.before_span()
     }
 
     /// Records that the entry at `index` is the mark of a restore.
-    pub(super) fn ordered_mark(&mut self, index: u64) {
+    pub(super) fn proposed_mark(&mut self, index: u64) {
         self.restore_index = index;
     }
 
@@ -243,7 +243,7 @@ impl Leader {
 }
 
 impl Leading<'_> {
-    /// Starts a read of the latest state, which waits for the writes that are ordered before it.
+    /// Starts a read of the latest state, which waits for the writes that are proposed before it.
     pub(super) fn read_latest(
         &mut self,
         origin: RequestOrigin,
@@ -265,7 +265,7 @@ impl Leading<'_> {
         self.continue_locked(turn);
     }
 
-    /// Does what follows from an entry that was applied. It orders nothing, because the group's
+    /// Does what follows from an entry that was applied. It proposes nothing, because the group's
     /// turn has ended: locks are released with the next tick. Returns the answer to the client, if
     /// this replica knows more than the entry.
     pub(super) fn settle(&mut self, settling: &Settling, turn: &mut Turn<'_>) -> Option<Outcome> {
@@ -335,7 +335,7 @@ fn unapplied_commands(applied: &Applied, group: &Group) -> impl Iterator<Item = 
 }
 
 /// Returns a timestamp that is not below that of any commit in the log.
-fn last_ordered_ts(applied: &Applied, group: &Group) -> Timestamp {
+fn last_logged_ts(applied: &Applied, group: &Group) -> Timestamp {
     let applied_ts = applied.engine.last_ts();
     if applied.state.distributed().is_none() {
         return applied_ts;

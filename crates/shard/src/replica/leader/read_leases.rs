@@ -35,11 +35,12 @@ impl Leading<'_> {
             _ => self.propose_lease(key.clone(), turn)?,
         };
         let after = self.sequencer.unapplied.before_key(&key).max(grant.index);
+        debug_assert!(self.lease_locks.last_grant(&key).is_some(), "a leased key is locked");
         let read = PendingRead::new(origin, Read::Key(key), Level::Leased);
         self.sequencer.confirm(Confirmation::Read { after, read })
     }
 
-    /// Orders a lease from now on, and locks its key.
+    /// Proposes a lease from now on, and locks its key.
     fn propose_lease(&mut self, key: Bytes, turn: &Turn<'_>) -> Result<Grant, Rejection> {
         let Self { lease_locks, sequencer, .. } = self;
         if sequencer.check_growth(turn).is_err()

@@ -61,7 +61,7 @@ pub(super) struct Sequencer<'a> {
 }
 
 impl Sequencer<'_> {
-    /// Returns the timestamp for a commit that is ordered now.
+    /// Returns the timestamp for a commit that is proposed now.
     pub(super) fn next_commit_ts(&self, turn: &Turn<'_>) -> Result<Timestamp, Rejection> {
         self.commit_timestamps.next(self.applied.engine.last_ts(), turn)
     }
@@ -76,7 +76,7 @@ impl Sequencer<'_> {
     }
 
     /// Appends a commit to the log, and releases its owner's locks: the log now defines the order.
-    pub(super) fn order(
+    pub(super) fn propose_commit(
         &mut self,
         origin: RequestOrigin,
         request: &CommitRequest,
@@ -102,7 +102,7 @@ impl Sequencer<'_> {
             && owner.is_none()
             && !self.config.planted.is(TestFault::LateUnlockedCommits)
         {
-            return self.order_abort(origin, request, proposed_ts, turn);
+            return self.propose_abort(origin, request, proposed_ts, turn);
         }
         let at = match Batchable::commit(&request.commit).filter(|_| self.may_batch(turn)) {
             Some(command) => {
@@ -126,7 +126,7 @@ impl Sequencer<'_> {
     /// Aborts a commit without locks that has missed its deadline. Only an entry makes that final:
     /// an earlier copy may be in the log, and a later one may reach a leader whose clock is behind.
     #[cold]
-    fn order_abort(
+    fn propose_abort(
         &mut self,
         origin: RequestOrigin,
         request: &CommitRequest,
@@ -207,7 +207,7 @@ impl Sequencer<'_> {
         }
     }
 
-    /// Returns an error if a commit would be ordered during a restore, and is no part of one.
+    /// Returns an error if a commit would be proposed during a restore, and is no part of one.
     pub(super) fn check_commit_restored(
         &self,
         origin: RequestOrigin,
@@ -269,7 +269,7 @@ impl Sequencer<'_> {
 
     /// Aborts a transaction whose locks are lost, once its commit certainly took no effect.
     ///
-    /// Its commit may have been ordered in an earlier term, or committed by a later leader that
+    /// Its commit may have been proposed in an earlier term, or committed by a later leader that
     /// this replica does not know yet. So the abort is final only if all entries of earlier terms
     /// are applied and this replica still leads. A commit that is not applied by then never will
     /// be, because its claim is valid in its own term alone.

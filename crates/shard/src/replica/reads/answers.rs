@@ -5,7 +5,7 @@ use palisade_clock::{Now, Timestamp};
 use palisade_storage::{Answer, Damaged, FetchedRows, FoundValue, Miss, Wanted, span_of};
 use palisade_txn::{Attempt, LockTable, TxnMessage, Until, Verdict};
 use palisade_wire::{
-    Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, TxnId,
+    Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, Stage, TxnId,
 };
 
 use super::pending::{HistoryRequest, Level, Locked, Read, UnappliedVersion};
@@ -238,7 +238,7 @@ impl ReadContext<'_> {
             return turn.reject(origin, rejection);
         }
         let waited_us = turn.now.monotonic_us.saturating_sub(origin.since_us);
-        turn.metrics.read.record(waited_us);
+        turn.metrics.stage(Stage::Read).record(waited_us);
         turn.metrics.done(SlowRequest::Read {
             range: self.member.descriptor.range,
             done_after_us: waited_us,

@@ -1,19 +1,19 @@
 //! Reads of the latest state, and the confirmation that this replica still leads.
 //!
-//! The problem: a write is ordered at its timestamp long before it is applied. If a read returns
+//! The problem: a write is proposed at its timestamp long before it is applied. If a read returns
 //! the state before that write although a later write of another range is acknowledged, a snapshot
 //! at a timestamp between the two writes closes a cycle:
 //!
 //! ```text
-//! put x  |------------------------|      ordered at 10, applied late
-//! put y       |-----|                    ordered at 20 in another range, acknowledged
+//! put x  |------------------------|      proposed at 10, applied late
+//! put y       |-----|                    proposed at 20 in another range, acknowledged
 //! get x                |-----|           must not answer the state before 10
 //! ```
 //!
 //! So the read is served by the replica that sequences the writes, because only this replica knows
-//! what it has ordered. A read of a key waits for the pending writes of that key; a scan waits for
+//! what it has proposed. A read of a key waits for the pending writes of that key; a scan waits for
 //! all pending writes. The answer is then valid at a timestamp that is not below true time at the
-//! read's arrival, because every commit ordered later gets a higher timestamp (see `commit_wait`).
+//! read's arrival, because every commit proposed later gets a higher timestamp (see `commit_wait`).
 //!
 //! The replica must also prove that it led when the read arrived: in Raft by its lease or a round
 //! to the followers, in a chain by its lease.
@@ -206,7 +206,7 @@ impl Reads {
             Confirmation::Done { txn, .. } if may_prepare(txn) => {}
             Confirmation::Done { coordinator, txn } => cx.answer_done(coordinator, txn, turn),
             Confirmation::SafeTime { to, index, closed_ts } => {
-                // No commit up to `closed_ts` can be ordered beyond those up to `index`.
+                // No commit up to `closed_ts` can be proposed beyond those up to `index`.
                 cx.member.send_safe_time(to, SafeTimeMessage::Answer { index, closed_ts });
             }
         }

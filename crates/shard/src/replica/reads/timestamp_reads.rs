@@ -8,13 +8,13 @@
 //! timestamp of the last commit that it has applied: its safe time (Spanner, OSDI'12 §4.1.3).
 //!
 //! Above its safe time, a replica needs the one that sequences the writes. Once a timestamp has
-//! passed, no commit is ordered below it, because a commit's timestamp is not below true time (see
+//! passed, no commit is proposed below it, because a commit's timestamp is not below true time (see
 //! `commit_wait`). So that replica confirms that it leads, waits until all entries that it has
-//! ordered are applied, and reads.
+//! proposed are applied, and reads.
 //!
 //! A follower asks that replica for an index and a timestamp: with the entries up to the index
 //! applied, the state up to the timestamp is complete. This stays true after a change of
-//! leadership, because entries that replace those were ordered after the timestamp had passed. So
+//! leadership, because entries that replace those were proposed after the timestamp had passed. So
 //! the answer raises the follower's safe time permanently. An idle range sends nothing.
 //! (CockroachDB's RFC 20191108 instead closes timestamps ahead of time with every entry.)
 //!

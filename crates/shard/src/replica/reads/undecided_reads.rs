@@ -5,14 +5,14 @@
 //!
 //! So a read at a timestamp waits for the transactions that write what it reads and whose prepare
 //! timestamp is not above the timestamp. A read of the latest state first waits for the entries
-//! that were ordered before it and write what it reads. Then it waits for the transactions that are
-//! prepared. Later ones commit at a timestamp from after it began. A scan of the latest state then
-//! continues at the timestamp of the last commit: otherwise it could see one of two later
+//! that were proposed before it and write what it reads. Then it waits for the transactions that
+//! are prepared. Later ones commit at a timestamp from after it began. A scan of the latest state
+//! then continues at the timestamp of the last commit: otherwise it could see one of two later
 //! transactions, and miss the earlier of them.
 //!
 //! A transaction that waits for the locks of a prepared one need not wait until the decision is
-//! applied here: once it is ordered, what it writes is certain. That is a round of replication less
-//! for each of the transactions that queue up for a popular key.
+//! applied here: once it is proposed, what it writes is certain. That is a round of replication
+//! less for each of the transactions that queue up for a popular key.
 
 use palisade_clock::{Now, Timestamp};
 use palisade_txn::Until;
