@@ -20,6 +20,8 @@ pub mod log_payloads;
 pub mod peer_messages;
 #[path = "fuzz/src/round_trip.rs"]
 mod round_trip;
+#[path = "fuzz/src/sql_messages.rs"]
+pub mod sql_messages;
 #[path = "fuzz/src/tls_records.rs"]
 pub mod tls_records;
 #[path = "fuzz/src/wal_recovery.rs"]
@@ -136,4 +138,9 @@ fn http_connection_has_at_most_one_request() {
 #[test]
 fn recorded_tls_completes_no_handshake() {
     replay("tls_records", SIGNED_MUTATIONS, tls_records::check);
+}
+
+#[test]
+fn sql_messages_are_decoded_or_refused() {
+    replay("sql_messages", MUTATIONS, sql_messages::check);
 }

@@ -45,5 +45,5 @@ impl Drop for Job {
 
 /// Returns a value for `--port`.
 pub(crate) fn first_port() -> u16 {
-    free_ports_at(&[0, PORT_DISTANCE, 2 * PORT_DISTANCE], 4).unwrap()
+    free_ports_at(&[0, PORT_DISTANCE, 2 * PORT_DISTANCE, 3 * PORT_DISTANCE], 4).unwrap()
 }

@@ -50,7 +50,7 @@ impl Shell {
 
     /// Replaces the manual's ports and its directory of logs, and listens only on loopback.
     pub(crate) fn adapt(&self, text: &str) -> String {
-        let ports = [("7000", 0), ("17000", 3), ("7300", 300), ("7600", 600)];
+        let ports = [("7000", 0), ("17000", 3), ("7300", 300), ("7600", 600), ("7900", 900)];
         let words = text.split_inclusive(|it: char| !it.is_ascii_digit()).map(|word| {
             let known = ports
                 .iter()

@@ -77,6 +77,7 @@ mod shape;
 mod shell;
 mod silence;
 mod soak;
+mod sql;
 mod stopped_splits;
 mod suite;
 #[path = "../support/mod.rs"]

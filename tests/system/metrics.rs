@@ -7,7 +7,9 @@ use std::{
 };
 
 use palisade_client::{Client, Commit, Mode, NodeId, PeerAddress, RangeId, Role};
-use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
+use palisade_cluster::{Cluster, ClusterOptions, ModeConfig, free_ports};
+use palisade_map::Host;
+use palisade_server::SqlConfig;
 
 use crate::support::{keys, options, run};
 
@@ -155,7 +157,11 @@ pub(crate) async fn start(mode: ModeConfig) -> (Cluster, Client, SocketAddr) {
     cluster.wait_until_serving().await.unwrap();
     let address = free_address();
     cluster.stop(0).unwrap();
-    cluster.change_config(0, |config| config.metrics_address = Some(address.into()));
+    let sql_address = Host::LOOPBACK.with_port(free_ports(1).unwrap());
+    cluster.change_config(0, |config| {
+        config.metrics_address = Some(address.into());
+        config.sql = Some(SqlConfig { address: sql_address, slow_statement_ms: None });
+    });
     cluster.start_node(0).unwrap();
     let client = cluster.wait_until_serving().await.unwrap();
     wait_for(address, "/readyz", 200).await;

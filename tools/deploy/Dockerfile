@@ -27,7 +27,7 @@ COPY --from=build /out/bin/palisade /usr/local/bin/
 USER 10001:10001
 VOLUME /var/lib/palisade
 # Clients and peers of the first shard, and HTTP.
-EXPOSE 7000 7300 7600
+EXPOSE 7000 7300 7600 7900
 # Not /readyz: an orchestrator must not restart a node that waits for its peers.
 # Both routes also answer without TLS and without a token.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s \

@@ -27,6 +27,7 @@ mod output;
 mod reference;
 mod security;
 mod signals;
+mod sql;
 mod start;
 mod version;
 
@@ -65,6 +66,8 @@ enum Command {
     Delete(data::delete::Arguments),
     /// Print keys and values in the order of the keys, from one snapshot
     Scan(data::scan::Arguments),
+    /// Serve any database in the protocol of PostgreSQL, until Ctrl-C
+    Sql(sql::Arguments),
     /// Print the changes of keys in a cluster as they happen
     Watch(data::watch::Arguments),
     /// Create, read, list and delete change feeds: durable positions in the changes of keys
@@ -151,6 +154,7 @@ fn main() -> ExitCode {
         Command::Ttl(arguments) => interruptible(data::ttl::run(arguments)),
         Command::Delete(arguments) => interruptible(data::delete::run(arguments)),
         Command::Scan(arguments) => interruptible(data::scan::run(arguments)),
+        Command::Sql(arguments) => block_on(sql::run(arguments)),
         Command::Watch(arguments) => interruptible(data::watch::run(arguments)),
         Command::Feed(arguments) => interruptible(data::feed::run(arguments)),
         Command::Lock(arguments) => block_on(data::lock::run(arguments)),

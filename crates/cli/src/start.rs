@@ -4,9 +4,10 @@ use std::{io::Read, path::PathBuf, process, thread};
 
 use clap::Args;
 use palisade_server::ConfigFile;
+use prometheus_client::registry::Registry;
 use tracing_subscriber::EnvFilter;
 
-use crate::{Failure, version};
+use crate::{Failure, sql, version};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -55,6 +56,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         tracing::warn!("this node breaks its promises on purpose: {fault:?}");
     }
     let (node, shards) = (config.node, config.shards);
-    palisade_server::run(config, || tracing::info!("node {} listens, {shards} shards", node.0))
+    let mut registry = Registry::default();
+    let start_sql = sql::prepare(&config, &mut registry)?;
+    let started = |started| {
+        if let Some(Err(error)) = start_sql.map(|start| start(started)) {
+            tracing::error!("SQL is not served: {error}");
+        }
+        tracing::info!("node {} listens, {shards} shards", node.0);
+    };
+    palisade_server::run(config, registry, started)
         .map_err(|error| Failure::Usage(error.to_string()))
 }

@@ -45,13 +45,13 @@ pub use access::audit::AuditError;
 pub use config::{
     ClockConfig, ClockSourceConfig, Config, ConfigError, ConfigFile, DEFAULT_CLIENT_PORT,
     HttpConfig, ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig, NodeConfig,
-    PORT_DISTANCE, TlsConfig, TlsMode,
+    PORT_DISTANCE, SqlConfig, TlsConfig, TlsMode,
     access::{AuditConfig, LimitsConfig},
     new_cluster_id,
 };
 pub use memory::JEMALLOC_SETTINGS;
-pub use net::network::ListenError;
-pub use node::{StartError, run};
+pub use net::network::{ListenError, own_address};
+pub use node::{StartError, StartedNode, run};
 pub use palisade_shard::Compression;
 #[cfg(feature = "planted-faults")]
 pub use planted::FaultConfig;

@@ -13,7 +13,10 @@ use palisade_wire::{
 };
 use prometheus_client::{
     collector::Collector,
-    encoding::{DescriptorEncoder, EncodeLabelSet, text::encode},
+    encoding::{
+        DescriptorEncoder, EncodeLabelSet,
+        text::{encode, encode_registry},
+    },
     metrics::{MetricType, exemplar::Exemplar},
     registry::Registry,
 };
@@ -100,12 +103,13 @@ struct Scrape {
 }
 
 /// Returns the metrics of a node.
-pub(crate) fn text(shards: Vec<ShardReport>) -> Result<String, fmt::Error> {
+pub(crate) fn text(shards: Vec<ShardReport>, others: &Registry) -> Result<String, fmt::Error> {
     let (mut registry, process) = (Registry::default(), ProcessMetrics::read());
     let scrape = Scrape { shards, process };
     registry.sub_registry_with_prefix("palisade").register_collector(Box::new(scrape));
     registry.sub_registry_with_prefix("process").register_collector(Box::new(process));
     let mut out = String::new();
+    encode_registry(&mut out, others)?;
     encode(&mut out, &registry)?;
     Ok(out)
 }

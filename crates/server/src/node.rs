@@ -12,14 +12,17 @@ use std::{
     time::{Duration, Instant},
 };
 
+use palisade_client::ClientBuilder;
 use palisade_clock::{Interval, MAX_COMMIT_LEAD_US, Timestamp};
-use palisade_map::{Shape, ShapeChanged};
+use palisade_map::{Endpoint, Shape, ShapeChanged};
 use palisade_replication::Planted;
 use palisade_shard::{Input, RecoveryError, Replayed, Runtime, ShardError, TICK_US};
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
 use palisade_timekeeping::TimeConfig;
+use palisade_tls::Identity;
 use palisade_wal::{DataDir, DataDirError, Log, Owner, WalError};
 use palisade_wire::{AccessRole, ClusterSecret, ClusterVersion, PeerAddress, ShardId};
+use prometheus_client::registry::Registry;
 use rustix::process::{
     DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit,
 };
@@ -128,13 +131,29 @@ pub enum StartError {
     Executor(io::Error),
 }
 
+/// What other listeners in the process need of a node.
+#[derive(Debug)]
+pub struct StartedNode {
+    /// Builds clients of the cluster. It has no credential.
+    pub builder: ClientBuilder,
+    /// The first addresses of those clients.
+    pub addresses: Vec<Endpoint>,
+    /// The certificate of the node.
+    pub identity: Option<Identity>,
+}
+
 /// Runs a node until it receives one of the [`stop_signals`], and then drains it. Calls `started`
-/// once every shard listens. The node logs when it serves, which needs its peers.
+/// once every shard listens. The node logs when it serves, which needs its peers. Its metrics
+/// include those in `registry`.
 ///
 /// # Errors
 ///
 /// [`StartError`], if a shard cannot start. Nothing was served.
-pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
+pub fn run(
+    config: Config,
+    registry: Registry,
+    started: impl FnOnce(StartedNode),
+) -> Result<(), StartError> {
     // Checks that can fail come before the panic hook and the threads.
     let Config { cluster_id, node, shards, .. } = config;
     let owner = Owner { cluster_id, node: node.0, shards };
@@ -179,6 +198,7 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
             guard: Guard::new(&config, identity, audit.log()),
             shards: Shards { senders: senders.clone(), opened: verdict.clone() },
             overviews: OverviewCache::new(access),
+            registry,
         };
         net::TcpListener::bind(own_address(address)?)
             .and_then(|listener| serve(listener, routes))
@@ -248,7 +268,10 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
     let all_opened = matches!(serves, Ok(Some(_)));
     verdict.advance(if all_opened { SERVE } else { GIVE_UP });
     if all_opened {
-        started();
+        let Access { builder, addresses, .. } =
+            Access::new(&config, network.own_client_address(ShardId(0)), None);
+        let identity = network.tls.as_ref().map(|tls| tls.identity.clone());
+        started(StartedNode { builder, addresses, identity });
         health_log::spawn(node, senders.clone());
         let signal = signals.forever().next().and_then(signal_name).unwrap_or("a signal");
         tracing::info!("{signal}: draining; another one ends the node at once");

@@ -79,6 +79,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "transactions over several ranges share entries and messages",
             "scans and locks of spans wait for a large commit only if it writes one of their keys",
             "busy typed tables check their schemas by read leases",
+            "SQL, and grants of its databases",
         ],
     },
 ];
@@ -127,6 +128,9 @@ impl ClusterVersion {
 
     /// A range grants read leases, and a commit may have a deadline.
     pub const READ_LEASES: Self = Self(21);
+
+    /// SQL may store its rows, and a grant of a prefix among them counts.
+    pub const SQL: Self = Self(21);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

@@ -10,6 +10,9 @@ use crate::Span;
 /// The beginning of every system key.
 pub const SYSTEM_PREFIX: &[u8] = b"\xff\xffpalisade/";
 
+/// The prefix of the system keys that hold the databases of SQL.
+pub const SQL_PREFIX: &[u8] = b"\xff\xffpalisade/s/";
+
 /// The first key above all system keys.
 const SYSTEM_END: &[u8] = b"\xff\xffpalisade0";
 

@@ -10,5 +10,6 @@ mod identity;
 pub mod log_payloads;
 pub mod peer_messages;
 mod round_trip;
+pub mod sql_messages;
 pub mod tls_records;
 pub mod wal_recovery;

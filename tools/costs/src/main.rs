@@ -18,6 +18,7 @@ mod counters;
 mod embedded;
 mod failure;
 mod node;
+mod pgbench;
 mod report;
 mod valgrind;
 mod workload;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use clap::ValueEnum;
 use palisade::{Client, ClientError, Commit, Index, Table, Transaction};
 
-use crate::failure::Failure;
+use crate::{failure::Failure, pgbench::Pgbench};
 
 /// The largest batch.
 pub(crate) const MAX_BATCH: usize = 64;
@@ -46,6 +46,8 @@ pub(crate) enum Workload {
     TransferOverTwo,
     /// Updates an account, a teller and a branch, and adds a row, over twelve ranges
     Tpcb,
+    /// The same through SQL, in one range, as pgbench does it
+    Pgbench,
     /// Replaces a row of a typed table, which moves its entry in an index
     TypedPut,
     /// Replaces a value in a directory. A batch is one commit
@@ -70,7 +72,7 @@ impl Workload {
     /// a checkpoint holds.
     pub(crate) fn fixed_operations(self) -> Option<usize> {
         match self {
-            Self::Get | Self::Scan | Self::TransferOverTwo => Some(4_096),
+            Self::Get | Self::Scan | Self::TransferOverTwo | Self::Pgbench => Some(4_096),
             Self::PutOverTwelve | Self::Tpcb => Some(24_576),
             Self::Put | Self::Transfer | Self::TypedPut | Self::EmbeddedPut => None,
         }
@@ -106,6 +108,7 @@ pub(crate) struct Load {
     tellers: Vec<Bytes>,
     branches: Vec<Bytes>,
     players: Option<Table<u64, Player>>,
+    pgbench: Option<Pgbench>,
     history_rows: Cell<usize>,
     random: RefCell<fastrand::Rng>,
 }
@@ -125,11 +128,16 @@ impl Load {
             tellers: Vec::new(),
             branches: Vec::new(),
             players: None,
+            pgbench: None,
             history_rows: Cell::new(0),
             random: RefCell::new(fastrand::Rng::with_seed(1)),
         };
         match workload {
             Workload::TypedPut => load.players = Some(load.fill_players().await?),
+            Workload::Pgbench => {
+                let rows = [workload.rows(), TELLERS, BRANCHES];
+                load.pgbench = Some(Pgbench::prepare(&load.db, rows, batch).await?);
+            }
             Workload::Tpcb => {
                 load.users = load.fill("account", workload.rows(), &TPCB_ROW).await?;
                 load.tellers = load.fill("teller", TELLERS, &TPCB_ROW).await?;
@@ -195,6 +203,12 @@ impl Load {
                     tx.put(history.clone(), TPCB_HISTORY_ROW)
                 };
                 db.run(deposit).await?;
+            }
+            Workload::Pgbench => {
+                let values = [row, self.choose(caller, TELLERS), self.choose(caller, BRANCHES), 7];
+                // Boxed, so that the futures of the other workloads keep their size.
+                Box::pin(self.pgbench.as_ref().expect("it was prepared").transact(caller, values))
+                    .await?;
             }
             Workload::TypedPut => {
                 let player = (self.random.borrow_mut().u64(..), VALUE);

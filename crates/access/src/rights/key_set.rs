@@ -1,6 +1,6 @@
 //! The keys that some prefixes cover.
 
-use palisade_wire::{KeySpan, Prefix, Span};
+use palisade_wire::{KeySpan, Prefix, SQL_PREFIX, Span};
 
 /// The keys that begin with any of some prefixes.
 ///
@@ -77,6 +77,14 @@ impl KeySet {
             Some(end) => span.begin <= end && reaches(span, begin.max(end)),
             None => span.end.is_none(),
         })
+    }
+
+    /// Returns true if it has a key of SQL, through a span that begins among the keys of SQL.
+    pub(super) fn holds_sql_key(&self, key: &[u8]) -> bool {
+        key.starts_with(SQL_PREFIX)
+            && self
+                .last_from(key)
+                .is_some_and(|it| it.begin.starts_with(SQL_PREFIX) && it.holds(key))
     }
 
     /// Returns the last span that begins at or before a key.

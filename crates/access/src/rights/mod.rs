@@ -161,7 +161,7 @@ impl Rights {
 
     fn holds(&self, granted: &KeySet, key: &[u8]) -> bool {
         if is_system_key(key) {
-            return granted.is_all() || owns_record(&self.write, key);
+            return granted.is_all() || granted.holds_sql_key(key) || owns_record(&self.write, key);
         }
         granted.holds(key)
     }

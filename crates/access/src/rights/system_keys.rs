@@ -4,7 +4,9 @@
 //! record may hold a lease id. A lease belongs to the writers who know its id.
 
 use bytes::Bytes;
-use palisade_wire::{KeySpan, LEASE_LIVE, NewValue, Prefix, RecordKey, Span, Write, system_span};
+use palisade_wire::{
+    KeySpan, LEASE_LIVE, NewValue, Prefix, RecordKey, SQL_PREFIX, Span, Write, system_span,
+};
 
 use super::key_set::KeySet;
 
@@ -36,9 +38,13 @@ pub(super) fn records_of(writable: &KeySet) -> KeySet {
     KeySet::of_spans(records).union(&of_leases)
 }
 
-/// Returns true if a grant covers a span. One that reaches system keys needs the grant of all keys.
+/// Returns true if a grant covers a span. One that reaches system keys needs the grant of all keys,
+/// or a grant within the keys of SQL.
 pub(super) fn covers(granted: &KeySet, begin: &[u8], end: Option<&[u8]>) -> bool {
-    granted.is_all() || granted.covers(begin, end) && system_span().within(begin, end).is_none()
+    let is_of_sql =
+        || granted.holds_sql_key(begin) && end.is_some_and(|it| it.starts_with(SQL_PREFIX));
+    granted.is_all()
+        || granted.covers(begin, end) && (system_span().within(begin, end).is_none() || is_of_sql())
 }
 
 #[cfg(test)]
@@ -63,6 +69,21 @@ mod tests {
         };
         assert_eq!(permits("", "reports/"), [true, false, false]);
         assert_eq!([permits("", ""), permits("reports/", "reports/")], [[true; 3]; 2]);
+    }
+
+    #[test]
+    fn keys_of_sql_need_a_grant_among_them() {
+        let key = |rest: &str| Bytes::from([SQL_PREFIX, rest.as_bytes()].concat());
+        let permits = |prefix: &[u8]| {
+            let rights = Rights { read: KeySet::of_prefixes([prefix]), ..Rights::default() };
+            let scans = |end| covers(&rights.read, &key("a"), Some(&key(end)));
+            let reads = |rest| rights.check_read(&key(rest)).is_ok();
+            assert!(rights.check_write(&key("a1")).is_err());
+            [reads("a1"), scans("b"), reads("b1"), scans("b1")]
+        };
+        assert_eq!(permits(&key("a")), [true, true, false, false]);
+        assert_eq!([permits(b""), permits(SQL_PREFIX)], [[true; 4]; 2]);
+        assert_eq!([permits(b"\xff"), permits(b"\xff\xffpalisade/s")], [[false; 4]; 2]);
     }
 
     #[test]

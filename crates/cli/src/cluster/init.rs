@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::{Args, value_parser};
-use palisade_map::{Host, ReplicaCount};
+use palisade_map::{Endpoint, Host, ReplicaCount};
 use palisade_server::{
     ConfigFile, DEFAULT_CLIENT_PORT, HttpConfig, MAX_SHARDS, TlsConfig, TlsMode, new_cluster_id,
 };
@@ -70,7 +70,7 @@ pub(crate) struct Arguments {
     /// Interface on which each node listens, such as 0.0.0.0 [default: that of its host]
     #[arg(long, value_name = "HOST")]
     listen: Option<Host>,
-    /// First port for clients. Those for peers are 300 above, and the web page is 600 above
+    /// First port for clients. Those for peers are 300 above, the web page 600, and SQL 900
     #[arg(long, default_value_t = DEFAULT_CLIENT_PORT, value_parser = value_parser!(u16).range(1..))]
     port: u16,
     /// Use TLS also on loopback addresses. Beyond them, it is the default
@@ -189,6 +189,13 @@ impl Arguments {
                 issuer.dir().display()
             ),
         };
+        if let Some(Endpoint { host, port }) = nodes[0].sql_address() {
+            text += &format!(
+                "\n\nFor SQL, the token of a user is its password:\n  \
+                 PGSSLMODE=verify-full PGSSLROOTCERT={} psql -h {host} -p {port} postgres operator",
+                self.shell_path(CA_CERT)
+            );
+        }
         if matches!(self.mode, ClusterModeArgument::Mixed) && self.split_keys.is_none() {
             text += &format!("\n\n{AUTOMATIC_IS_OFF}");
         }
@@ -231,6 +238,9 @@ impl Arguments {
             node.split_keys.clone_from(&self.split_keys);
             node.tls = self.has_tls().then(|| tls_section(node.node));
             node.http = self.has_tls().then_some(HttpConfig { require_token: true, tls: None });
+            if self.has_tls() {
+                node.add_sql();
+            }
             node.limits = self.is_beyond_loopback().then_some(ADDRESS_LIMITS);
             if let Some(dir) = &self.data_dir {
                 let own = dir.join(format!("data-{}", node.node.0));

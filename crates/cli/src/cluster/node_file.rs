@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use palisade_map::{Endpoint, Host};
 use palisade_server::{
-    ConfigFile, HttpConfig, ListenConfig, ModeConfig, NodeConfig, PORT_DISTANCE, TlsConfig,
+    ConfigFile, HttpConfig, ListenConfig, ModeConfig, NodeConfig, PORT_DISTANCE, SqlConfig,
+    TlsConfig,
 };
 use palisade_wire::NodeId;
 use serde::Serialize;
@@ -27,6 +28,7 @@ pub(crate) struct NodeFile {
     pub(crate) metrics_address: Endpoint,
     pub(crate) tls: Option<TlsConfig>,
     pub(crate) http: Option<HttpConfig>,
+    pub(crate) sql: Option<SqlConfig>,
     pub(crate) limits: Option<AddressLimits>,
     listen: Option<ListenConfig>,
     nodes: Vec<NodeConfig>,
@@ -83,6 +85,7 @@ impl NodeFile {
             metrics_address: listen.unwrap_or(&own.host).with_port(own.peer_port + PORT_DISTANCE),
             tls: None,
             http: None,
+            sql: None,
             limits: None,
             listen: listen.map(|it| ListenConfig { host: Some(it.clone()), ..Default::default() }),
             nodes: nodes.clone(),
@@ -94,6 +97,18 @@ impl NodeFile {
     pub(crate) fn client_address(&self) -> Endpoint {
         let own = &self.nodes[usize::from(self.node.0)];
         own.host.with_port(own.client_port)
+    }
+
+    /// Makes the node serve SQL, 300 above its web page, if there is such a port.
+    pub(crate) fn add_sql(&mut self) {
+        let Endpoint { host, port } = &self.metrics_address;
+        let address = port.checked_add(PORT_DISTANCE).map(|port| host.with_port(port));
+        self.sql = address.map(|address| SqlConfig { address, slow_statement_ms: None });
+    }
+
+    /// Returns the address at which clients reach its SQL.
+    pub(crate) fn sql_address(&self) -> Option<Endpoint> {
+        Some(self.client_address().host.with_port(self.sql.as_ref()?.address.port))
     }
 
     /// Returns the URL of the node's web page.

@@ -1,10 +1,11 @@
 //! The calls for the program, the backups and the tools, which are no part of the public API.
 
+use bytes::Bytes;
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
 use palisade_map::{Change, Goal, NodeAddress, Topology};
 use palisade_router::Call;
-use palisade_wire::{NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
+use palisade_wire::{ClusterVersion, NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
 use crate::{Client, ClientError, admin::goals, error::unexpected};
 
@@ -44,6 +45,18 @@ impl InternalClient<'_> {
     /// Returns the state that the clones share. It does not keep the client open.
     pub fn state(self) -> std::sync::Arc<crate::ClientState> {
         self.0.state.clone()
+    }
+
+    /// Counts a use of a key. If the client has a read lease on it, returns its value, and the
+    /// timestamp below which it keeps that value.
+    pub async fn read_lease(self, key: &Bytes) -> Option<(Option<Bytes>, Timestamp)> {
+        self.0.read_lease(key, None).await.map(|lease| (lease.value, lease.until_ts))
+    }
+
+    /// Returns the version of the cluster. One below 21 is requested again in each call.
+    pub async fn cluster_version(self) -> Result<ClusterVersion, ClientError> {
+        self.0.learn_version().await?;
+        Ok(self.0.known_version())
     }
 
     /// Keeps the read lease in the answer to a request that the caller has made itself.

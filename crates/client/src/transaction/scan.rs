@@ -96,17 +96,25 @@ pub struct TransactionScan<'a> {
     /// The number of rows that are still to be returned, at most.
     max_rows: usize,
     exclusive: bool,
-    skips_locked: bool,
+    locking: Locking,
     system_rows: SystemRows,
     /// Whether the bounds have the size of a key.
     checked: Result<(), wire::Rejection>,
 }
 
+/// How a scan deals with the locks of others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Locking {
+    Wait,
+    SkipLocked,
+    Unlocked,
+}
+
 impl<'a> TransactionScan<'a> {
     fn new(transaction: &'a mut Transaction, span: ScanSpan) -> Self {
         let (checked, system_rows, left) = (span.check(), SystemRows::of(&span), Some(span));
-        let (max_rows, exclusive, skips_locked) = (usize::MAX, false, false);
-        Self { transaction, checked, left, max_rows, exclusive, skips_locked, system_rows }
+        let (max_rows, exclusive, locking) = (usize::MAX, false, Locking::Wait);
+        Self { transaction, checked, left, max_rows, exclusive, locking, system_rows }
     }
 
     /// Makes the scan return keys in descending order.
@@ -198,7 +206,15 @@ impl<'a> TransactionScan<'a> {
     /// ```
     #[must_use]
     pub fn skip_locked(mut self) -> Self {
-        self.skips_locked = true;
+        self.locking = Locking::SkipLocked;
+        self
+    }
+
+    /// Reads the latest rows, and locks nothing. For SQL; no part of the public API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_locks(mut self) -> Self {
+        self.locking = Locking::Unlocked;
         self
     }
 
@@ -229,8 +245,11 @@ impl<'a> TransactionScan<'a> {
         if let Some(span) = &mut self.left {
             span.max_rows = span.max_rows.min(max_rows);
         }
-        let page =
-            if self.skips_locked { self.next_free_rows().await? } else { self.next_rows().await? };
+        let page = if self.locking == Locking::SkipLocked {
+            self.next_free_rows().await?
+        } else {
+            self.next_rows().await?
+        };
         self.max_rows -= page.as_ref().map_or(0, Vec::len);
         Ok(page)
     }
@@ -290,7 +309,7 @@ impl<'a> TransactionScan<'a> {
             return Ok((Vec::new(), bound));
         }
         let span = up_to(&bound);
-        let mode = if self.skips_locked {
+        let mode = if matches!(self.locking, Locking::SkipLocked | Locking::Unlocked) {
             ReadMode::Latest
         } else {
             ReadMode::Locked(self.transaction.locks(span.clone(), self.exclusive))

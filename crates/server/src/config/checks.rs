@@ -61,6 +61,7 @@ pub(super) fn check(config: &Config) -> Result<(), Problem> {
         return Err(too_low("split_bytes", bytes, MIN_LIMIT_BYTES, "1GiB"));
     }
     check_secret(config)?;
+    check_sql(config)?;
     check_http(config)?;
     check_limits_and_audit(config)?;
     check_clock(config)?;
@@ -152,6 +153,18 @@ fn check_limits_and_audit(Config { limits, audit, .. }: &Config) -> Result<(), P
     Ok(())
 }
 
+fn check_sql(config: &Config) -> Result<(), Problem> {
+    let Some(sql) = &config.sql else { return Ok(()) };
+    let message = match (&config.secret_file, &config.tls) {
+        (Some(_), None) => "SQL needs a [tls] section, because its users log in with tokens",
+        (None, _) if !sql.address.host.is_loopback() && !config.allow_unauthenticated => {
+            "without a secret_file, SQL asks for no password: use a sql.address on loopback"
+        }
+        _ => return Ok(()),
+    };
+    Err(Problem::new("sql.address", message))
+}
+
 fn check_http(config: &Config) -> Result<(), Problem> {
     if config.http.tls == Some(true) && config.tls.is_none() {
         return Err(Problem::new("http.tls", "http.tls needs the certificate of a [tls] section"));
@@ -216,16 +229,18 @@ pub(super) fn nonsense(config: &Config) -> Vec<Problem> {
         };
         Some(Problem::new(key, format!("{host} {why}")))
     });
-    let http = config.metrics_address.iter().map(|address| Ports {
-        key: "metrics_address".to_owned(),
-        name: "metrics_address".to_owned(),
+    let http = config.metrics_address.iter().map(|address| ("metrics_address", address));
+    let sql = config.sql.iter().map(|sql| ("sql.address", &sql.address));
+    let listeners = http.chain(sql).map(|(key, address)| Ports {
+        key: key.to_owned(),
+        name: key.to_owned(),
         host: address.host.clone(),
         ports: u32::from(address.port)..u32::from(address.port) + 1,
         is_of_founder: true,
     });
     // A node that has joined may have the addresses of one that was removed.
     let founders = advertised_ports(config).filter(|ports| ports.is_of_founder);
-    let overlap = overlap(founders).or_else(|| overlap(own_ports(config).chain(http)));
+    let overlap = overlap(founders).or_else(|| overlap(own_ports(config).chain(listeners)));
     too_low.chain(hosts).chain(overlap).collect()
 }
 

@@ -10,6 +10,7 @@ mod document;
 mod file;
 mod paths;
 mod settings;
+mod sql;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -20,4 +21,5 @@ pub use settings::{
     Config, DEFAULT_CLIENT_PORT, ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig,
     NodeConfig, PORT_DISTANCE,
 };
+pub use sql::SqlConfig;
 pub use tls::{HttpConfig, TlsConfig, TlsMode};

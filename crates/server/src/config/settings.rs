@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use palisade_control::Thresholds;
+
+use super::sql::SqlConfig;
 pub use palisade_map::MAX_SHARDS;
 use palisade_map::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, ReplicaCount, Shape};
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, history_us_for};
@@ -119,6 +121,9 @@ pub struct Config {
     /// Settings of that endpoint.
     #[serde(skip_serializing_if = "HttpConfig::is_default")]
     pub http: HttpConfig,
+    /// The listener for SQL. `None` for a node without one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sql: Option<SqlConfig>,
     /// The certificates of the node. `None` for a node without TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsConfig>,
@@ -166,6 +171,7 @@ impl Default for Config {
             allow_unauthenticated: false,
             metrics_address: None,
             http: HttpConfig::default(),
+            sql: None,
             tls: None,
             listen: ListenConfig::default(),
             limits: LimitsConfig::default(),

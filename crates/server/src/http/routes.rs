@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use prometheus_client::registry::Registry;
 
 use super::{
     exchange::{Answer, Question},
@@ -27,6 +28,8 @@ pub(crate) struct Routes {
     pub(crate) guard: Guard,
     pub(crate) shards: Shards,
     pub(crate) overviews: Arc<OverviewCache>,
+    /// The metrics of the other parts of the process.
+    pub(crate) registry: Registry,
 }
 
 impl Routes {
@@ -75,7 +78,7 @@ impl Routes {
     }
 
     async fn metrics(&self) -> Result<Answer, Answer> {
-        match text(self.reports().await?) {
+        match text(self.reports().await?, &self.registry) {
             Ok(text) => Ok(Answer::ok(METRICS_TYPE, text)),
             Err(error) => Err(Answer::text(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string())),
         }

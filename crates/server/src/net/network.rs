@@ -127,7 +127,11 @@ impl Network {
 }
 
 /// Returns the first address of an endpoint that belongs to this machine.
-pub(crate) fn own_address(endpoint: &Endpoint) -> Result<SocketAddr, ListenError> {
+///
+/// # Errors
+///
+/// [`ListenError`], if the name has no address.
+pub fn own_address(endpoint: &Endpoint) -> Result<SocketAddr, ListenError> {
     let addresses =
         look_up(endpoint).map_err(|source| ListenError { address: endpoint.clone(), source })?;
     let own = addresses.iter().find(|address| Probe::bind(with_port(**address, 0)).is_ok());

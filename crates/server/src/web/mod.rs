@@ -46,8 +46,8 @@ pub(crate) struct Access {
     /// The node that serves the page.
     node: NodeId,
     /// Addresses for clients.
-    addresses: Vec<Endpoint>,
-    builder: ClientBuilder,
+    pub(crate) addresses: Vec<Endpoint>,
+    pub(crate) builder: ClientBuilder,
 }
 
 impl Access {

@@ -24,7 +24,8 @@ use crate::{
     },
     failed,
     modes::ClusterModeArgument,
-    output::{Output, print_line},
+    output::{Output, print_error, print_line},
+    sql,
 };
 
 const DEFAULT_NODES: u16 = 3;
@@ -58,7 +59,7 @@ pub(crate) struct Arguments {
     /// Directory that keeps the data for the next run [default: a temporary one]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// First port for clients. Those for peers are 300 above, and the web page is 600 above
+    /// First port for clients. Those for peers are 300 above, the web page 600, and SQL 900
     #[arg(long, default_value_t = DEFAULT_CLIENT_PORT, value_parser = value_parser!(u16).range(1..))]
     port: u16,
     /// Interface to listen on, such as 0.0.0.0 in a container. The cluster asks for no key
@@ -169,6 +170,14 @@ impl Arguments {
             (file.mode, file.memory_limit_bytes) = (Some(mode), Some(NODE_MEMORY));
             file.replicas = replicas;
             file.allow_unauthenticated = (!self.listen.is_loopback()).then_some(true);
+            file.add_sql();
+            // Releases without SQL have not needed this port.
+            if let Some(Err(Failure::Usage(cause))) =
+                file.sql.as_ref().map(|it| sql::bind(&it.address))
+            {
+                print_error(format_args!("warning: {} serves no SQL: {cause}", file.node));
+                file.sql = None;
+            }
         }
         Ok(files)
     }
@@ -192,9 +201,14 @@ impl Arguments {
         let (address, web_page) = (cluster_address(files), files[0].web_page());
         let data_dir = dir.path().display().to_string();
         let pids: Vec<_> = nodes.iter().filter_map(NodeProcess::pid).collect();
+        let sql = files.iter().find_map(NodeFile::sql_address);
         if self.output.json {
-            return json!({ "address": address, "web_page": web_page, "data_dir": data_dir, "pids": pids })
-                .to_string();
+            let sql = sql.map(|it| it.to_string());
+            return json!({
+                "address": address, "web_page": web_page, "sql": sql, "data_dir": data_dir,
+                "pids": pids,
+            })
+            .to_string();
         }
         let pids: Vec<_> =
             pids.iter().enumerate().map(|(at, pid)| format!("n{at} is process {pid}")).collect();
@@ -211,6 +225,7 @@ impl Arguments {
             format!("The cluster serves.{exposed}"),
             format!("  address   {address}"),
             format!("  web page  {web_page}"),
+            format!("  SQL       {}", sql.as_ref().map_or("none".to_owned(), sql::psql_line)),
             format!("  data      {data_dir}{fate}"),
             format!("  nodes     {}", pids.join(", ")),
             format!("In another terminal, try: palisade put user/42 Ada{connect}"),

@@ -3,13 +3,15 @@
 use std::{collections::BTreeSet, ffi::OsString};
 
 use clap::{ArgGroup, Args};
-use palisade::{Bytes, table_prefixes};
+use palisade::{Bytes, Client, table_prefixes};
 use palisade_access::Grant;
+use palisade_sql::Store;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     Failure,
     escape::{escape, unescape},
+    failed,
     key_arguments::Spelling,
 };
 
@@ -30,8 +32,11 @@ pub(super) struct GrantArguments {
     /// The rows, indexes and schema of a typed table; may be repeated
     #[arg(long, value_name = "NAME", group = "keys")]
     table: Vec<String>,
+    /// All that a database of SQL contains; may be repeated
+    #[arg(long, value_name = "NAME", group = "keys")]
+    database: Vec<String>,
     /// All keys
-    #[arg(long, group = "keys", conflicts_with_all = ["prefix", "table"])]
+    #[arg(long, group = "keys", conflicts_with_all = ["prefix", "table", "database"])]
     all_keys: bool,
     /// Changing nodes, ranges, users and roles
     #[arg(long, group = "rights")]
@@ -41,10 +46,22 @@ pub(super) struct GrantArguments {
 }
 
 impl GrantArguments {
-    /// Returns each of the grants once.
-    pub(super) fn grants(&self) -> Result<BTreeSet<Grant>, Failure> {
+    /// Returns each of the grants once. A login needs to read the list of databases, so that comes
+    /// with each database, and is not revoked with one.
+    pub(super) async fn grants(
+        &self,
+        client: &Client,
+        is_revoked: bool,
+    ) -> Result<BTreeSet<Grant>, Failure> {
         let mut grants = BTreeSet::from_iter(self.administer.then_some(Grant::Administer));
-        for prefix in self.prefixes()? {
+        let mut prefixes = self.prefixes()?;
+        for name in &self.database {
+            let store = Store::new(client, Default::default(), Default::default());
+            let [own, list] = store.prefixes(name).await.map_err(failed)?;
+            prefixes.push(own);
+            grants.extend((!is_revoked).then_some(Grant::Read(list)));
+        }
+        for prefix in prefixes {
             grants.extend(self.read.then(|| Grant::Read(prefix.clone())));
             grants.extend(self.write.then_some(Grant::Write(prefix)));
         }

@@ -72,9 +72,15 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Show { role } => listing::role(&admin.policy().await?, &role, output),
         Command::Grant { role, grants } => {
             let change = |grant| PolicyChange::Grant { role: role.clone(), grant };
-            admin.change(grants.grants()?.into_iter().map(change).collect()).await
+            admin
+                .change(
+                    grants.grants(&admin.client, false).await?.into_iter().map(change).collect(),
+                )
+                .await
         }
-        Command::Revoke { role, grants } => revoke(&admin, &role, &grants.grants()?).await,
+        Command::Revoke { role, grants } => {
+            revoke(&admin, &role, &grants.grants(&admin.client, true).await?).await
+        }
     }
 }
 

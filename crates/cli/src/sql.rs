@@ -1,0 +1,113 @@
+//! `palisade sql`, and the listener for SQL in a node.
+
+use std::{net::TcpListener, thread, time::Duration};
+
+use clap::Args;
+use palisade_map::Endpoint;
+use palisade_postgres::{Metrics, Options, Source, TlsSource, serve};
+use palisade_server::{Config, StartedNode, own_address};
+use prometheus_client::registry::Registry;
+use serde_json::json;
+
+use crate::{
+    Failure,
+    database::{Access, Database},
+    failed,
+    output::Output,
+    signals::StopSignals,
+    usage,
+};
+
+const DEFAULT_SLOW_STATEMENT_MS: u64 = 1000;
+
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    /// Address on loopback. All who connect have the rights of this command
+    #[arg(long, value_name = "HOST:PORT")]
+    listen: Endpoint,
+    /// Log the statements that take longer, or none with 0
+    #[arg(long, value_name = "MS", default_value_t = DEFAULT_SLOW_STATEMENT_MS)]
+    slow_statement_ms: u64,
+    #[command(flatten)]
+    database: Database,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let Arguments { listen, slow_statement_ms, database, output } = arguments;
+    if !listen.host.is_loopback() {
+        return Err(usage(
+            "--listen needs a loopback address, because it asks for no password: use the section \
+             [sql] of a node",
+        ));
+    }
+    let (listener, mut signals) = (bind(&listen)?, StopSignals::catch()?);
+    let address = listen.host.with_port(listener.local_addr().map_err(failed)?.port());
+    tracing_subscriber::fmt().with_writer(std::io::stderr).log_internal_errors(false).init();
+    database
+        .with(Access::Write, async |client| {
+            let threads = thread::available_parallelism().map_or(1, usize::from).div_ceil(2);
+            let (metrics, slow_statement) =
+                (Metrics::new(&mut Registry::default()), limit(slow_statement_ms));
+            serve(
+                listener,
+                Options {
+                    source: Source::Client(client.clone()),
+                    tls: None,
+                    threads,
+                    slow_statement,
+                    metrics,
+                    planted: Default::default(),
+                },
+            )
+            .map_err(failed)?;
+            output.result(
+                format!("SQL is served until Ctrl-C: {}", psql_line(&address)),
+                &json!({ "sql": address.to_string() }),
+            )?;
+            signals.wait().await;
+            Ok(())
+        })
+        .await
+}
+
+pub(crate) fn psql_line(address: &Endpoint) -> String {
+    format!("psql -h {} -p {} postgres", address.host, address.port)
+}
+
+fn limit(ms: u64) -> Option<Duration> {
+    (ms > 0).then(|| Duration::from_millis(ms))
+}
+
+pub(crate) fn bind(address: &Endpoint) -> Result<TcpListener, Failure> {
+    TcpListener::bind(own_address(address).map_err(usage)?)
+        .map_err(|error| usage(format!("cannot listen for SQL on {address}: {error}")))
+}
+
+/// Takes the port of a node that has a section `[sql]`. Returns the start of its listener.
+pub(crate) fn prepare(
+    config: &Config,
+    registry: &mut Registry,
+) -> Result<Option<impl FnOnce(StartedNode) -> std::io::Result<()> + use<>>, Failure> {
+    let Some(sql) = &config.sql else { return Ok(None) };
+    let (listener, metrics) = (bind(&sql.address)?, Metrics::new(registry));
+    let (threads, needs_token) =
+        (usize::from(config.shards).div_ceil(2), config.secret_file.is_some());
+    let slow_statement = limit(sql.slow_statement_ms.unwrap_or(DEFAULT_SLOW_STATEMENT_MS));
+    Ok(Some(move |StartedNode { builder, addresses, identity }| {
+        let builder = Box::new(builder.timeout(palisade::ClientOptions::default().timeout));
+        let tls = identity.map(|identity| Box::new(move || identity.http_port()) as TlsSource);
+        serve(
+            listener,
+            Options {
+                source: Source::Cluster { builder, addresses, needs_token },
+                tls,
+                threads,
+                slow_statement,
+                metrics,
+                planted: Default::default(),
+            },
+        )
+    }))
+}

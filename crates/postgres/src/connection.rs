@@ -1,0 +1,291 @@
+//! The loop of one connection.
+
+use std::{cell::Cell, rc::Rc, time::Duration};
+
+use bytes::Bytes;
+use palisade_sql::{
+    Code, Completion, Error, Portal, Release, Session, Settings, Statement, Status,
+};
+use tokio::time::{Instant, timeout};
+
+use crate::{
+    cancellation::Registration,
+    extended::{Objects, Rest, with_count},
+    login::{Login, log_in},
+    replies::Signal,
+    requests::{MAX_MESSAGE_BYTES, Request, violation},
+    results::{Progress, Results},
+    stream::Stream,
+    worker::{Worker, linger},
+};
+
+/// The time for a login, and for the last message of a connection.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The characters of a slow statement in the log, at most.
+const LOGGED_BYTES: usize = 1000;
+
+struct Connection<'a> {
+    stream: &'a mut Stream,
+    worker: &'a Worker,
+    registration: Registration,
+    session: Session,
+    objects: Objects,
+    /// The settings that the client knows.
+    reported: Option<Rc<Settings>>,
+}
+
+pub(crate) async fn run(mut stream: Stream, worker: &Worker) {
+    let opened = timeout(LOGIN_TIMEOUT, async {
+        let Some(Login { store, database, settings }) = log_in(&mut stream, worker).await? else {
+            return Ok(None);
+        };
+        let registration = worker.connections.register()?;
+        Ok(Some((
+            Session::open(store.clone(), &database, settings, registration.process_id).await?,
+            registration,
+            store,
+        )))
+    });
+    let ended = match opened
+        .await
+        .unwrap_or_else(|_| Err(Error::new(Code::CannotConnect, "the login has taken too long")))
+    {
+        Ok(Some((session, registration, store))) => {
+            let ended = Connection {
+                stream: &mut stream,
+                worker,
+                registration,
+                session,
+                objects: Objects::default(),
+                reported: None,
+            }
+            .serve()
+            .await;
+            linger(store);
+            ended
+        }
+        other => other.map(drop),
+    };
+    if let Some(error) = ended.err().filter(|it| it.code != Code::ConnectionFailure) {
+        worker.options.metrics.count(&error);
+        stream.replies.report("FATAL", &error);
+        _ = timeout(LOGIN_TIMEOUT, stream.flush()).await;
+    }
+}
+
+impl Connection<'_> {
+    async fn serve(mut self) -> Result<(), Error> {
+        self.stream.max_message_bytes = MAX_MESSAGE_BYTES;
+        self.stream.replies.accept_login();
+        self.stream.replies.cancel_key(self.registration.process_id, self.registration.secret);
+        self.ready().await?;
+        // After an error in the extended protocol, all messages up to `Sync` are ignored.
+        let mut is_skipping = false;
+        loop {
+            self.stream.wait(self.idle_limit()).await?;
+            let (tag, body) = self.stream.take().await?;
+            match tag {
+                b'X' => return Ok(()),
+                b'S' => is_skipping = false,
+                b'Q' | b'F' | b'P' | b'B' | b'D' | b'E' | b'C' | b'H' | b'd' | b'c' | b'f'
+                    if is_skipping =>
+                {
+                    continue;
+                }
+                b'Q' | b'F' | b'P' | b'B' | b'D' | b'E' | b'C' | b'H' | b'd' | b'c' | b'f' => {}
+                _ => return Err(violation(format!("invalid frontend message type {tag}"))),
+            }
+            let ends_cycle = matches!(tag, b'S' | b'Q' | b'F');
+            let handled = self.handle(tag, &body).await;
+            if let Some(failure) = self.stream.failure.take() {
+                return Err(failure);
+            }
+            if let Err(error) = handled {
+                self.session.fail();
+                self.worker.options.metrics.count(&error);
+                self.stream.replies.report("ERROR", &error);
+                is_skipping = !ends_cycle;
+            }
+            if ends_cycle { self.ready().await? } else { self.stream.flush_if_full().await? }
+        }
+    }
+
+    fn idle_limit(&self) -> Option<Duration> {
+        let is_in_block = self.session.status() != Status::Idle;
+        is_in_block
+            .then(|| self.session.settings().timeout("idle_in_transaction_session_timeout"))?
+    }
+
+    async fn ready(&mut self) -> Result<(), Error> {
+        let settings = self.session.settings();
+        if !self.reported.as_ref().is_some_and(|it| Rc::ptr_eq(it, settings)) {
+            let known = Vec::from_iter(self.reported.iter().flat_map(|it| it.reported()));
+            settings
+                .reported()
+                .filter(|it| !known.contains(it))
+                .for_each(|(name, value)| self.stream.replies.setting(name, value));
+            self.reported = Some(settings.clone());
+        }
+        if self.session.status() == Status::Idle {
+            self.objects.release(&Release::Portal(None))?;
+        }
+        if let replays @ 1.. = self.session.take_replays() {
+            self.worker.options.metrics.replays.inc_by(replays);
+        }
+        self.stream.replies.ready(self.session.status());
+        self.stream.flush().await
+    }
+
+    async fn handle(&mut self, tag: u8, body: &[u8]) -> Result<(), Error> {
+        let signal = match Request::decode(Some(tag), body)? {
+            Request::Query(text) => return self.query(text).await,
+            Request::Parse { name, text, type_oids } => {
+                self.prepare(name, text, &type_oids).await.map(|()| Signal::ParseComplete)?
+            }
+            Request::Bind { portal, statement, formats, values, result_formats } => self
+                .objects
+                .bind(portal, statement, (formats, values), result_formats)
+                .map(|()| Signal::BindComplete)?,
+            Request::Describe { is_portal, name } => return self.describe(is_portal, name),
+            Request::Execute { portal, max_rows } => return self.execute(portal, max_rows).await,
+            Request::Close { is_portal, name } => {
+                self.objects.close(is_portal, name);
+                Signal::CloseComplete
+            }
+            Request::Flush => return self.stream.flush().await,
+            Request::Sync => return self.session.sync().await,
+            // The rest of a `COPY` that has failed.
+            _ => return Ok(()),
+        };
+        self.stream.replies.signal(signal);
+        Ok(())
+    }
+
+    async fn query(&mut self, text: &str) -> Result<(), Error> {
+        [true, false].into_iter().for_each(|is_portal| self.objects.close(is_portal, ""));
+        let mut statements = Statement::parse(text)?.into_iter();
+        while let Some(statement) = statements.next() {
+            let portal = Portal {
+                statement: Rc::new(statement),
+                parameters: Vec::new(),
+                binary_columns: Vec::new(),
+            };
+            self.run(&portal, None, u64::MAX, statements.len() == 0).await?;
+        }
+        Ok(())
+    }
+
+    async fn prepare(&mut self, name: &str, text: &str, type_oids: &[u32]) -> Result<(), Error> {
+        if name.is_empty() {
+            self.objects.close(false, name);
+        }
+        let Ok([mut statement]) = <[_; 1]>::try_from(Statement::parse(text)?) else {
+            return Err(Error::new(
+                Code::Syntax,
+                "cannot insert multiple commands into a prepared statement",
+            ));
+        };
+        self.session.prepare(&mut statement, type_oids).await?;
+        self.objects.add_statement(name, statement)
+    }
+
+    fn describe(&mut self, is_portal: bool, name: &str) -> Result<(), Error> {
+        if is_portal {
+            let portal = &self.objects.portal(name)?.portal;
+            self.stream.replies.columns(portal.statement.columns(), &portal.binary_columns);
+        } else {
+            let statement = self.objects.statement(name)?;
+            self.stream.replies.parameters(statement.parameter_types());
+            self.stream.replies.columns(statement.columns(), &[]);
+        }
+        Ok(())
+    }
+
+    async fn execute(&mut self, name: &str, max_rows: u64) -> Result<(), Error> {
+        let open = self.objects.portal(name)?;
+        self.session.admit(&open.portal.statement)?;
+        if let Some(rest) = &mut open.rest {
+            return rest.fetch(max_rows, &mut self.stream.replies);
+        }
+        let portal = open.portal.clone();
+        // A `Sync` before the data of `COPY` does not count.
+        let is_last = self.stream.next_tag() == Some(b'S') && !portal.statement.receives_data();
+        self.run(&portal, Some(name), max_rows, is_last).await
+    }
+
+    async fn run(
+        &mut self,
+        portal: &Portal,
+        name: Option<&str>,
+        max_rows: u64,
+        is_last: bool,
+    ) -> Result<(), Error> {
+        let (since, status) = (Cell::new(Some(Instant::now())), self.session.status());
+        let stop =
+            self.registration.stop(self.session.settings().timeout("statement_timeout"), &since);
+        let mut results = Results {
+            idle_limit: self.idle_limit(),
+            stream: self.stream,
+            portal: name,
+            status,
+            max_rows,
+            since: &since,
+            free_bytes: self.objects.free_bytes(),
+            progress: Progress::default(),
+        };
+        let mut ended = self.session.execute(portal, &mut results, is_last, stop).await;
+        let Progress { rows, was_suspended, is_copy, rest, is_cut } = results.progress;
+        if let Ok(Completion { release: Some(release), .. }) = &ended {
+            ended = self.objects.release(release).and(ended);
+        }
+        if name.is_none() && is_last && ended.is_ok() && self.stream.failure.is_none() {
+            ended = self.session.sync().await.and(ended);
+        }
+        self.observe(
+            &portal.statement,
+            ended.as_ref().map(|it| it.tag.as_deref().unwrap_or("SELECT")),
+            since.get(),
+        );
+        let cut_short = || {
+            Error::new(
+                Code::OutOfMemory,
+                "the portal has too many rows left to keep them beside another statement",
+            )
+        };
+        if let Some(messages) = rest {
+            let end = ended.and_then(|it| it.tag.filter(|_| !is_cut).ok_or_else(cut_short));
+            self.objects.keep(name.unwrap_or_default(), Rest { messages: messages.into(), end });
+            return Ok(());
+        }
+        let completion = ended?;
+        let tag = completion.tag.ok_or_else(cut_short)?;
+        for (notice, is_warning) in
+            completion.notices.iter().filter(|it| self.session.settings().shows(it.1))
+        {
+            self.stream.replies.report(if *is_warning { "WARNING" } else { "NOTICE" }, notice);
+        }
+        if is_copy {
+            self.stream.replies.signal(Signal::CopyDone);
+        }
+        let tag = if was_suspended { with_count(&tag, rows) } else { tag };
+        self.stream.replies.complete(&tag);
+        if let Some(name) = name {
+            self.objects.keep(name, Rest { messages: Bytes::new(), end: Ok(tag) });
+        }
+        Ok(())
+    }
+
+    fn observe(&self, statement: &Statement, tag: Result<&str, &Error>, since: Option<Instant>) {
+        let (options, duration) =
+            (&self.worker.options, since.map_or(Duration::ZERO, |it| it.elapsed()));
+        tag.iter().for_each(|tag| options.metrics.record(tag, duration));
+        if options.slow_statement.is_some_and(|limit| duration > limit) {
+            let text = &statement.text()[..statement.text().floor_char_boundary(LOGGED_BYTES)];
+            tracing::warn!(
+                "slow SQL statement: {duration:.1?}, {}: {text:?}",
+                tag.unwrap_or_else(|error| error.code.as_str())
+            );
+        }
+    }
+}

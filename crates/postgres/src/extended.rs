@@ -1,0 +1,204 @@
+//! The prepared statements and the portals of a connection.
+
+use std::{collections::BTreeMap, rc::Rc};
+
+use bytes::{Buf, Bytes};
+use palisade_sql::{Code, Error, Portal, Release, Statement};
+
+use crate::{
+    replies::{Replies, Signal},
+    requests::violation,
+};
+
+/// The statements and portals of a connection, and the bytes of their texts, values and rows.
+const MAX_OBJECTS: usize = 16_384;
+const MAX_BYTES: usize = 128 << 20;
+
+/// The rest of an answer that the client has not fetched.
+#[derive(Debug)]
+pub(crate) struct Rest {
+    pub(crate) messages: Bytes,
+    pub(crate) end: Result<String, Error>,
+}
+
+impl Rest {
+    pub(crate) fn fetch(&mut self, max_rows: u64, replies: &mut Replies) -> Result<(), Error> {
+        for rows in 0..max_rows {
+            let Some(mut length) = self.messages.get(1..5) else {
+                return self.end.clone().map(|tag| replies.complete(&with_count(&tag, rows)));
+            };
+            let end = 1 + length.get_u32() as usize;
+            replies.0.extend(&self.messages.split_to(end));
+        }
+        replies.signal(Signal::PortalSuspended);
+        Ok(())
+    }
+}
+
+/// The tag of a portal that has paused counts only its last rows.
+pub(crate) fn with_count(tag: &str, rows: u64) -> String {
+    match tag.rsplit_once(' ') {
+        Some((verb, count)) if count.parse::<u64>().is_ok() => format!("{verb} {rows}"),
+        _ => tag.to_owned(),
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct OpenPortal {
+    pub(crate) portal: Portal,
+    pub(crate) rest: Option<Rest>,
+}
+
+/// Each has its size.
+#[derive(Debug, Default)]
+pub(crate) struct Objects {
+    statements: BTreeMap<String, (Rc<Statement>, usize)>,
+    portals: BTreeMap<String, (OpenPortal, usize)>,
+    bytes: usize,
+}
+
+/// Returns a format for each of so many values.
+fn expand(formats: Vec<bool>, count: usize) -> Result<Vec<bool>, Error> {
+    match formats[..] {
+        [] | [_] => Ok(vec![formats == [true]; count]),
+        _ if formats.len() == count => Ok(formats),
+        _ => {
+            Err(violation(format!("bind message has {} formats for {count} values", formats.len())))
+        }
+    }
+}
+
+impl Objects {
+    pub(crate) fn free_bytes(&self) -> usize {
+        MAX_BYTES.saturating_sub(self.bytes)
+    }
+
+    fn admit(&mut self, bytes: usize) -> Result<usize, Error> {
+        if self.statements.len() + self.portals.len() >= MAX_OBJECTS || bytes > self.free_bytes() {
+            return Err(Error::new(
+                Code::LimitExceeded,
+                format!(
+                    "a connection may have {MAX_OBJECTS} statements and portals, with {} MiB",
+                    MAX_BYTES >> 20
+                ),
+            ));
+        }
+        self.bytes += bytes;
+        Ok(bytes)
+    }
+
+    pub(crate) fn statement(&self, name: &str) -> Result<&Rc<Statement>, Error> {
+        self.statements.get(name).map(|it| &it.0).ok_or_else(|| {
+            Error::new(
+                Code::UndefinedStatement,
+                format!("prepared statement \"{name}\" does not exist"),
+            )
+        })
+    }
+
+    pub(crate) fn portal(&mut self, name: &str) -> Result<&mut OpenPortal, Error> {
+        self.portals.get_mut(name).map(|it| &mut it.0).ok_or_else(|| {
+            Error::new(Code::UndefinedPortal, format!("portal \"{name}\" does not exist"))
+        })
+    }
+
+    pub(crate) fn add_statement(&mut self, name: &str, statement: Statement) -> Result<(), Error> {
+        if self.statements.contains_key(name) {
+            return Err(Error::new(
+                Code::DuplicateStatement,
+                format!("prepared statement \"{name}\" already exists"),
+            ));
+        }
+        let bytes = self.admit(name.len() + statement.text().len())?;
+        self.statements.insert(name.to_owned(), (Rc::new(statement), bytes));
+        Ok(())
+    }
+
+    pub(crate) fn bind(
+        &mut self,
+        name: &str,
+        statement: &str,
+        (formats, values): (Vec<bool>, Vec<Option<&[u8]>>),
+        result_formats: Vec<bool>,
+    ) -> Result<(), Error> {
+        if name.is_empty() {
+            self.close(true, name);
+        }
+        if self.portals.contains_key(name) {
+            return Err(Error::new(
+                Code::DuplicatePortal,
+                format!("portal \"{name}\" already exists"),
+            ));
+        }
+        let statement = self.statement(statement)?.clone();
+        let count = statement.parameter_types().len();
+        if values.len() != count {
+            return Err(violation(format!(
+                "bind message supplies {} parameters, but the statement requires {count}",
+                values.len()
+            )));
+        }
+        let parameters = values
+            .iter()
+            .map(|it| it.map(Bytes::copy_from_slice))
+            .zip(expand(formats, count)?)
+            .collect();
+        let binary_columns = if result_formats.contains(&true) {
+            expand(result_formats, statement.columns().map_or(0, |it| it.len()))?
+        } else {
+            Vec::new()
+        };
+        let bytes = self.admit(
+            name.len() + values.iter().map(|it| 48 + it.map_or(0, <[u8]>::len)).sum::<usize>(),
+        )?;
+        self.portals.insert(
+            name.to_owned(),
+            (
+                OpenPortal { portal: Portal { statement, parameters, binary_columns }, rest: None },
+                bytes,
+            ),
+        );
+        Ok(())
+    }
+
+    pub(crate) fn keep(&mut self, name: &str, rest: Rest) {
+        let Some((open, bytes)) = self.portals.get_mut(name) else { return };
+        (*bytes, self.bytes) = (*bytes + rest.messages.len(), self.bytes + rest.messages.len());
+        open.rest = Some(rest);
+    }
+
+    pub(crate) fn close(&mut self, is_portal: bool, name: &str) {
+        self.bytes -= if is_portal {
+            self.portals.remove(name).map(|it| it.1)
+        } else {
+            self.statements.remove(name).map(|it| it.1)
+        }
+        .unwrap_or(0);
+    }
+
+    pub(crate) fn release(&mut self, release: &Release) -> Result<(), Error> {
+        match release {
+            Release::Statement(Some(name)) => {
+                self.statement(name).map(drop).map(|()| self.close(false, name))?;
+            }
+            Release::Portal(Some(name)) => {
+                self.portal(name).map(drop).map(|()| self.close(true, name))?;
+            }
+            Release::Statement(None) => {
+                self.bytes -= self
+                    .statements
+                    .extract_if(.., |name, _| !name.is_empty())
+                    .map(|it| it.1.1)
+                    .sum::<usize>();
+            }
+            Release::Portal(None) => {
+                self.bytes -=
+                    self.portals.extract_if(.., |_, _| true).map(|it| it.1.1).sum::<usize>();
+            }
+            Release::All => [Release::Statement(None), Release::Portal(None)]
+                .iter()
+                .try_for_each(|it| self.release(it))?,
+        }
+        Ok(())
+    }
+}

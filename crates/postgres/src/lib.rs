@@ -1,0 +1,27 @@
+//! Serves SQL in version 3.0 of PostgreSQL's protocol, on threads of its own.
+//!
+//! Invariants:
+//! - Bad input, and even a panic, ends one statement or one connection, and never the process.
+//! - A token is requested only over TLS.
+//! - The connections, each message, and the rows that a portal keeps are bounded.
+//!
+//! Left out: the meaning of statements, which is `palisade-sql`. These types are internal, and
+//! change with each release. See `docs/design/sql.md`.
+#![allow(clippy::disallowed_methods, reason = "drives real sockets")]
+
+mod cancellation;
+mod connection;
+mod extended;
+mod listener;
+mod login;
+mod metrics;
+mod replies;
+mod requests;
+mod results;
+mod stream;
+mod worker;
+
+pub use listener::serve;
+pub use metrics::Metrics;
+pub use requests::Request;
+pub use worker::{Options, Source, TlsSource};

@@ -1,0 +1,77 @@
+//! The metrics of statements.
+
+use std::time::Duration;
+
+use palisade_sql::{Code, Error};
+use prometheus_client::{
+    metrics::{
+        counter::Counter,
+        family::Family,
+        gauge::Gauge,
+        histogram::{Histogram, exponential_buckets},
+    },
+    registry::Registry,
+};
+
+type Label = [(&'static str, &'static str); 1];
+
+const KINDS: [(&str, &str); 7] = [
+    ("SELECT", "select"),
+    ("INSERT", "insert"),
+    ("UPDATE", "update"),
+    ("DELETE", "delete"),
+    ("COPY", "copy"),
+    ("COMMIT", "commit"),
+    ("", "other"),
+];
+
+/// The metrics of a listener. Clones share them.
+#[derive(Clone, Debug)]
+pub struct Metrics {
+    durations: [Histogram; KINDS.len()],
+    errors: Family<Label, Counter>,
+    pub(crate) replays: Counter,
+    pub(crate) connections: Gauge,
+}
+
+impl Metrics {
+    /// Registers the metrics.
+    pub fn new(registry: &mut Registry) -> Self {
+        let family = Family::<Label, Histogram, fn() -> Histogram>::new_with_constructor(|| {
+            Histogram::new(exponential_buckets(0.000_1, 4.0, 10))
+        });
+        let durations = KINDS.map(|(_, kind)| family.get_or_create(&[("kind", kind)]).clone());
+        let metrics = Self {
+            durations,
+            errors: Family::default(),
+            replays: Counter::default(),
+            connections: Gauge::default(),
+        };
+        // A family without a series is not shown.
+        _ = metrics.errors.get_or_create(&[("code", Code::SerializationFailure.as_str())]);
+        let registry = registry.sub_registry_with_prefix("palisade_sql");
+        registry.register(
+            "statement_seconds",
+            "Duration of the statements that have succeeded",
+            family,
+        );
+        registry.register(
+            "errors",
+            "Errors that clients have received, by SQLSTATE",
+            metrics.errors.clone(),
+        );
+        registry.register("replays", "Transactions that were run again", metrics.replays.clone());
+        registry.register("connections", "Open connections", metrics.connections.clone());
+        metrics
+    }
+
+    pub(crate) fn record(&self, tag: &str, duration: Duration) {
+        let kind =
+            KINDS.iter().position(|it| tag.starts_with(it.0)).expect("the last one fits all");
+        self.durations[kind].observe(duration.as_secs_f64());
+    }
+
+    pub(crate) fn count(&self, error: &Error) {
+        self.errors.get_or_create(&[("code", error.code.as_str())]).inc();
+    }
+}

@@ -1,0 +1,147 @@
+//! A socket with its buffers. Each of its futures may be dropped without losing a byte.
+
+use std::{io, time::Duration};
+
+use bytes::{Bytes, BytesMut};
+use palisade_sql::{Code, Error};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    time::timeout,
+};
+
+use crate::{
+    replies::Replies,
+    requests::{MAX_LOGIN_BYTES, violation},
+};
+
+/// The size of a read, and that from which replies are written without a request for it.
+const BUFFER_BYTES: usize = 16 << 10;
+
+pub(crate) trait Socket: AsyncRead + AsyncWrite + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> Socket for T {}
+
+pub(crate) struct Stream {
+    socket: Box<dyn Socket>,
+    input: BytesMut,
+    pub(crate) replies: Replies,
+    written_bytes: usize,
+    pub(crate) max_message_bytes: usize,
+    /// Why the connection must end.
+    pub(crate) failure: Option<Error>,
+}
+
+pub(crate) fn lost(error: &io::Error) -> Error {
+    Error::new(Code::ConnectionFailure, format!("the connection is lost: {error}"))
+}
+
+impl Stream {
+    pub(crate) fn new(socket: Box<dyn Socket>) -> Self {
+        Self {
+            socket,
+            input: BytesMut::new(),
+            replies: Replies::default(),
+            written_bytes: 0,
+            max_message_bytes: MAX_LOGIN_BYTES,
+            failure: None,
+        }
+    }
+
+    /// Fails if bytes have arrived that a handshake would not protect.
+    pub(crate) fn into_socket(self) -> Result<Box<dyn Socket>, Error> {
+        if self.input.is_empty() {
+            Ok(self.socket)
+        } else {
+            Err(violation("received unencrypted data after SSL request"))
+        }
+    }
+
+    pub(crate) fn fail(&mut self, error: Error) -> Error {
+        self.failure.get_or_insert(error).clone()
+    }
+
+    /// Returns the tag of the next message, if it has begun to arrive.
+    pub(crate) fn next_tag(&self) -> Option<u8> {
+        self.input.first().copied()
+    }
+
+    /// Waits until a message is complete whose length stands at an offset. Returns its end.
+    async fn fill(&mut self, offset: usize) -> Result<usize, Error> {
+        loop {
+            if let Some(failure) = &self.failure {
+                return Err(failure.clone());
+            }
+            if let Some(length) = self
+                .input
+                .get(offset..)
+                .and_then(|it| it.first_chunk())
+                .map(|it| u32::from_be_bytes(*it) as usize)
+            {
+                if length < 4 || length > self.max_message_bytes {
+                    return Err(self.fail(violation(format!(
+                        "a message must have 4 to {} bytes, and has {length}",
+                        self.max_message_bytes
+                    ))));
+                }
+                if self.input.len() >= offset + length {
+                    return Ok(offset + length);
+                }
+            }
+            self.flush().await?;
+            if self.input.is_empty() && self.input.capacity() > 4 * BUFFER_BYTES {
+                self.input = BytesMut::new();
+            }
+            self.input.reserve(BUFFER_BYTES);
+            match self.socket.read_buf(&mut self.input).await {
+                Ok(0) => _ = self.fail(lost(&io::ErrorKind::UnexpectedEof.into())),
+                Ok(_) => {}
+                Err(error) => _ = self.fail(lost(&error)),
+            }
+        }
+    }
+
+    /// Waits for the next message of a transaction that may be idle for so long.
+    pub(crate) async fn wait(&mut self, limit: Option<Duration>) -> Result<(), Error> {
+        let Some(limit) = limit else { return Ok(()) };
+        let idle = || Error::new(Code::IdleTimeout, "the transaction was idle for too long");
+        timeout(limit, self.fill(1)).await.unwrap_or_else(|_| Err(self.fail(idle()))).map(drop)
+    }
+
+    /// Returns the body of a connection's first message.
+    pub(crate) async fn take_first(&mut self) -> Result<Bytes, Error> {
+        self.fill(0).await.map(|end| self.input.split_to(end).freeze().slice(4..))
+    }
+
+    /// Returns the tag and the body of the next message, which stays the next one.
+    pub(crate) async fn peek(&mut self) -> Result<(u8, &[u8]), Error> {
+        self.fill(1).await.map(|end| (self.input[0], &self.input[5..end]))
+    }
+
+    pub(crate) async fn take(&mut self) -> Result<(u8, Bytes), Error> {
+        self.fill(1).await.map(|end| (self.input[0], self.input.split_to(end).freeze().slice(5..)))
+    }
+
+    pub(crate) async fn flush_if_full(&mut self) -> Result<(), Error> {
+        if self.replies.0.len() < BUFFER_BYTES { Ok(()) } else { self.flush().await }
+    }
+
+    pub(crate) async fn flush(&mut self) -> Result<(), Error> {
+        if self.replies.0.is_empty() {
+            return Ok(());
+        }
+        let writing = async {
+            while let rest @ [_, ..] = &self.replies.0[self.written_bytes..] {
+                self.written_bytes += match self.socket.write(rest).await? {
+                    0 => return Err(io::ErrorKind::WriteZero.into()),
+                    bytes => bytes,
+                };
+            }
+            self.socket.flush().await
+        };
+        let written = writing.await;
+        self.written_bytes = 0;
+        self.replies.0.clear();
+        self.replies.0.shrink_to(4 * BUFFER_BYTES);
+        written.map_err(|error| self.fail(lost(&error)))
+    }
+}

@@ -1,0 +1,46 @@
+//! Stored keys and values keep their meaning. `format_1.txt` has all that [`SCRIPT`] has stored.
+
+use palisade::Prefix;
+
+use crate::support::{Wire, server_with};
+
+const SCRIPT: &str = "
+    CREATE TABLE t (
+        a serial, b text, c numeric(6, 2) DEFAULT 1.5 CHECK (c <> 0), d float8, e interval, f int[],
+        g char(2), h uuid, i timestamptz, PRIMARY KEY (a, b), UNIQUE (c, d));
+    CREATE INDEX ON t (e DESC, f, g, h, i NULLS FIRST);
+    CREATE VIEW v AS SELECT * FROM t WHERE c < 2;
+    INSERT INTO t (b) VALUES ('');
+    INSERT INTO t VALUES (-300, 'é', -20.5, 0.25, '1 day 1 s', '{1,NULL}', 'x',
+        'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '2020-01-01Z')";
+
+#[test]
+fn stored_tables_keep_their_bytes_and_their_meaning() {
+    let [(new, written), (old, fixture)] = [(); 2].map(|()| server_with(Default::default()));
+    assert_eq!(Wire::connect(new, "postgres").ask(SCRIPT), "INSERT 0 1");
+    let rows =
+        palisade_client::block_on(written.scan(Prefix(b"\xff\xffpalisade/s/")).all()).unwrap();
+    let lines =
+        Vec::from_iter(rows.iter().map(|it| [&it.key, &it.value].map(hex::encode).join(" ")));
+    let recorded = Vec::from_iter(include_str!("format_1.txt").lines());
+    // The two rows and their four entries come before the guards of the sequence and the view.
+    // Guards and descriptors have random versions.
+    let rows = lines.len() - 8..lines.len() - 2;
+    assert_eq!(lines[rows.clone()], recorded[rows]);
+    for (key, value) in recorded.iter().map(|it| it.split_once(' ').unwrap()) {
+        palisade_client::block_on(
+            fixture.put(hex::decode(key).unwrap(), hex::decode(value).unwrap()),
+        )
+        .unwrap();
+    }
+    let mut wires = [new, old].map(|port| Wire::connect(port, "postgres"));
+    for query in [
+        "TABLE v",
+        "SELECT a FROM t WHERE e > '1 h'",
+        "UPDATE t SET c = 0",
+        "INSERT INTO t (b) VALUES ('x') RETURNING c, a > 1",
+    ] {
+        assert_eq!(wires[0].answer(query), wires[1].answer(query));
+    }
+    assert_eq!(wires[1].ask("SELECT count(*) FROM v"), "3");
+}

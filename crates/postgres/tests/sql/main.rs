@@ -1,0 +1,14 @@
+//! SQL through its protocol, over a database in memory.
+//!
+//! The recorded answers are those of PostgreSQL 15 in the C locale. With `PALISADE_POSTGRES=PORT`,
+//! the ignored tests record them again, and compare more. That server must trust its user
+//! `postgres`.
+#![allow(clippy::disallowed_methods, clippy::print_stdout, reason = "tests use real sockets")]
+
+mod answers;
+mod drivers;
+mod formats;
+mod generator;
+mod protocol;
+mod support;
+mod transactions;

@@ -1,0 +1,186 @@
+//! Portals, cancellation, limits and bad input, message by message.
+
+use std::io::Write;
+
+use palisade_postgres::Request;
+
+use crate::support::{Wire, server, strings};
+
+impl Wire {
+    fn portal(&mut self, name: &str, query: &str) {
+        self.send(b"P", &[strings(&["", query]), vec![0; 2]].concat());
+        self.send(b"B", &[strings(&[name, ""]), vec![0; 6]].concat());
+    }
+
+    fn execute(&mut self, name: &str, rows: u32) {
+        self.send(b"E", &[&strings(&[name])[..], &rows.to_be_bytes()].concat());
+    }
+
+    fn sync(&mut self) -> String {
+        self.send(b"S", b"");
+        self.until_ready().join(" ")
+    }
+}
+
+#[test]
+fn portal_streams_and_keeps_its_rows_beside_other_statements() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask(
+        "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 5); BEGIN",
+    );
+    wire.portal("endless", "SELECT generate_series(1, 1e18::int8)");
+    wire.execute("endless", 2);
+    assert_eq!(wire.sync(), "1 2 1 2 s");
+    wire.execute("endless", 1);
+    wire.send(b"C", b"Pendless\0");
+    assert_eq!(wire.sync(), "3 s 3");
+    wire.portal("p", "TABLE t");
+    wire.execute("p", 2);
+    assert_eq!(wire.sync(), "1 2 1 2 s");
+    assert_eq!(wire.ask("DELETE FROM t"), "DELETE 5");
+    [2, 2, 2].into_iter().for_each(|rows| wire.execute("p", rows));
+    assert_eq!(wire.sync(), "3 4 s 5 SELECT 1 SELECT 0");
+    assert_eq!(wire.ask("COMMIT"), "COMMIT");
+    wire.execute("p", 1);
+    assert_eq!(wire.sync(), "34000");
+}
+
+#[test]
+fn rows_before_an_error_are_part_of_its_answer() {
+    let port = server();
+    let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    wire.ask("CREATE TABLE t (id int PRIMARY KEY, x int); INSERT INTO t VALUES (1, 5), (2, 0)");
+    wire.ask("BEGIN; SAVEPOINT s");
+    wire.portal("p", "SELECT 10 / x FROM t");
+    [1, 1].into_iter().for_each(|rows| wire.execute("p", rows));
+    assert_eq!(wire.sync(), "1 2 2 s 22012");
+    other.ask("UPDATE t SET x = 0");
+    assert_eq!(wire.ask("ROLLBACK TO s; DELETE FROM t"), "40001");
+}
+
+#[test]
+fn paused_portal_has_limited_memory_and_time() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("BEGIN");
+    wire.portal("p", "SELECT repeat('x', 50000000 * sign(i)::int) FROM generate_series(0, 3) i");
+    wire.execute("p", 1);
+    assert_eq!((wire.sync(), wire.ask("SELECT 1")), ("1 2  s".into(), "1".into()));
+    wire.execute("p", 0);
+    assert!(wire.sync().ends_with("x 53200"));
+    wire.begin("ROLLBACK; BEGIN; SET idle_in_transaction_session_timeout = 200");
+    wire.portal("q", "SELECT generate_series(1, 9)");
+    wire.execute("q", 1);
+    assert_eq!(std::iter::from_fn(|| wire.receive()).last().unwrap().1, "25P03");
+}
+
+#[test]
+fn copy_commits_at_the_sync_after_its_data() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("CREATE TABLE t (id int)");
+    wire.portal("", "COPY t FROM STDIN");
+    wire.socket
+        .get_mut()
+        .write_all(b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04d\0\0\0\x061\nc\0\0\0\x04")
+        .unwrap();
+    wire.portal("", "SELECT nosuch");
+    assert_eq!((wire.sync(), wire.ask("TABLE t")), ("1 2 G COPY 1 42703".into(), "".into()));
+}
+
+#[test]
+fn pipeline_is_one_transaction_and_skips_after_an_error() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("CREATE TABLE t (id int PRIMARY KEY)");
+    for id in [1, 1, 2] {
+        wire.portal("", &format!("INSERT INTO t VALUES ({id})"));
+        wire.execute("", 0);
+    }
+    assert_eq!(wire.sync(), "1 2 INSERT 0 1 1 2 23505");
+    wire.portal("", "INSERT INTO t VALUES (3), (4) RETURNING id");
+    wire.execute("", 1);
+    assert_eq!((wire.sync(), wire.ask("TABLE t")), ("1 2 3 s".into(), "3 4".into()));
+}
+
+#[test]
+fn endless_query_is_cancelled_and_lets_its_thread_serve_others() {
+    let port = server();
+    let [mut busy, _, mut neighbour] = [(); 3].map(|()| Wire::connect(port, "postgres"));
+    busy.begin("SELECT i FROM generate_series(1, 1e18::int8) i WHERE i < 100000");
+    assert_eq!(busy.receive().unwrap().0, b'T');
+    assert_eq!(neighbour.ask("SELECT 1"), "1");
+    Wire::open(port).send(b"", &[&[4, 210, 22, 46], &busy.cancel_key[..]].concat());
+    assert_eq!((busy.end(), busy.ask("SELECT 2")), ("57014".into(), "2".into()));
+}
+
+#[test]
+fn statements_beyond_a_limit_are_refused() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("CREATE TABLE t (k text PRIMARY KEY, v text); CREATE VIEW v0 AS SELECT 1 a");
+    (0..9).for_each(|it| {
+        _ = wire
+            .ask(&format!("CREATE VIEW v{} AS SELECT a FROM v{it} JOIN v{it} b USING (a)", it + 1));
+    });
+    let nested = |open: &str, close: &str, depth| {
+        format!("SELECT {}1{}", open.repeat(depth), close.repeat(depth))
+    };
+    let mut check = |query: &str, answer| assert_eq!(wire.ask(query), answer, "{query:.60}");
+    check(&nested("(", ")", 900), "1");
+    check(&nested("(SELECT ", ")", 450), "1");
+    check(&nested("1 + ", "", 900), "901");
+    check(&nested("(", ")", 100_000), "54001");
+    check(&nested("1 + ", "", 200_000), "54001");
+    check(&nested("1 UNION SELECT ", "", 50_000), "54001");
+    check("SELECT FROM v8 a, v8 b, v8 c", "54001");
+    check(&nested("1, ", "", 2000), "54011");
+    check("SELECT repeat('x', 1000000000)", "54000");
+    check("SELECT repeat('x', 9000000) || i FROM generate_series(1, 50) i ORDER BY 1", "53200");
+    check("INSERT INTO t VALUES (repeat('k', 5000))", "54000");
+    check("INSERT INTO t VALUES ('k', repeat('v', 17000000))", "54000");
+    check("SELECT count(*) FROM t WHERE k = repeat('k', 5000)", "0");
+    check("SELECT count(*) FROM t WHERE k > repeat('k', 5000)", "0");
+}
+
+#[test]
+fn bad_messages_end_a_statement_or_a_connection() {
+    let port = server();
+    let mut wire = Wire::connect(port, "postgres");
+    wire.send(b"Q", b"SELECT '\xff'\0");
+    assert_eq!(wire.end(), "22021");
+    wire.send(b"B", b"\0\0\xff");
+    assert_eq!(wire.sync(), "08P01");
+    for bytes in [&b"Q\x7f\xff\xff\xff"[..], b"Q\0\0\0\0", b"?\0\0\0\x04"] {
+        let mut wire = Wire::connect(port, "postgres");
+        wire.socket.get_mut().write_all(bytes).unwrap();
+        assert_eq!((wire.end(), wire.receive()), ("08P01".into(), None));
+    }
+    let mut http = Wire::open(port);
+    http.socket.get_mut().write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
+    assert_eq!((http.end(), wire.ask("SELECT 1")), ("08P01".into(), "1".into()));
+}
+
+/// Cuts the statements of the transcripts, and joins the parts at random.
+#[test]
+fn mutated_statements_and_messages_end_no_connection() {
+    let (mut wire, mut random) = (Wire::connect(server(), "postgres"), fastrand::Rng::with_seed(1));
+    wire.ask("SET statement_timeout = '1s'");
+    let all = [include_str!("answers/queries.txt"), include_str!("answers/values.txt")].concat();
+    let lines = Vec::from_iter(all.lines().filter(|it| {
+        !it.starts_with("    ") && !it.contains("series") && !it.contains("RECURSIVE")
+    }));
+    lines.iter().for_each(|line| _ = wire.ask(line));
+    let words =
+        Vec::from_iter(lines.iter().flat_map(|it| it.split_inclusive([' ', '(', ',', ')'])));
+    for _ in 0..std::env::var("PALISADE_MUTATIONS").map_or(4000, |it| it.parse().unwrap()) {
+        let mut parts =
+            Vec::from_iter(random.choice(&lines).unwrap().split_inclusive([' ', '(', ',', ')']));
+        if let Some(at) = random.choice(0..parts.len()) {
+            parts[at] = random.choice(&words).unwrap();
+        }
+        let query = parts.concat();
+        wire.begin(&query);
+        assert!(!wire.messages().is_empty(), "{query}");
+        _ = Request::decode(
+            random.choice(*b"PBDECQ"),
+            &Vec::from_iter((0..random.u8(..20)).map(|_| random.u8(..3))),
+        );
+    }
+}

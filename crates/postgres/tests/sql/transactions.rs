@@ -1,0 +1,94 @@
+//! Isolation, replay, and changes of the catalog beside other transactions.
+
+use palisade_base::Planted;
+use palisade_sql::Fault;
+
+use crate::support::{Wire, server, server_with};
+
+/// Runs lines such as `a: SELECT 1 => 1` on connections `a`, `b` and `c`. A line that ends in `&`
+/// waits for a lock, and `a: => 1` takes its answer. Returns the first line with another answer.
+fn run(port: u16, script: &str) -> Option<String> {
+    drop(Wire::fresh(port, "script"));
+    let mut wires = [(); 3].map(|()| Wire::connect(port, "script"));
+    wires[2]
+        .ask("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 10), (2, 20)");
+    script
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .find_map(|line| {
+            let (wire, (query, expected)) = (
+                &mut wires[usize::from(line.as_bytes()[0] - b'a')],
+                line[2..].split_once("=>").unwrap_or((&line[2..], "")),
+            );
+            if !query.trim().is_empty() {
+                wire.begin(query.trim_end_matches('&'));
+            }
+            let answer = (!query.ends_with('&')).then(|| wire.end())?;
+            let is_error = answer.len() == 5
+                && answer.starts_with(char::is_numeric)
+                && !answer.contains(['|', ' ']);
+            (if expected.is_empty() {
+                is_error
+            } else {
+                answer != expected.trim().replace("none", "")
+            })
+            .then(|| format!("{line}, but it is {answer}"))
+        })
+}
+
+fn scripts() -> impl Iterator<Item = &'static str> {
+    include_str!("scripts.txt").split("\n\n").skip(1)
+}
+
+#[test]
+fn scripts_have_their_answers() {
+    let port = server();
+    assert_eq!(
+        Vec::from_iter(
+            scripts().filter_map(|script| Some((script.lines().next(), run(port, script)?)))
+        ),
+        []
+    );
+}
+
+#[test]
+fn scripts_catch_planted_faults() {
+    for (fault, title) in [
+        (Fault::UncheckedGuard, "# A new index"),
+        (Fault::IgnoredDigest, "# P4"),
+        (Fault::WriteWithoutReplay, "# G2-item"),
+    ] {
+        let script = scripts().find(|it| it.starts_with(title)).unwrap();
+        assert!(run(server_with(Planted::new(fault)).0, script).is_some(), "{fault:?}");
+    }
+}
+
+#[test]
+fn conflicts_that_no_client_has_seen_are_retried() {
+    let port = server();
+    let mut wire = Wire::connect(port, "postgres");
+    wire.ask(
+        "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (0, 0), (1, 0); \
+        CREATE TABLE log (id serial, r float8)",
+    );
+    std::thread::scope(|scope| {
+        for client in 0..6 {
+            scope.spawn(move || {
+                let mut wire = Wire::connect(port, "postgres");
+                let update =
+                    |id| format!("UPDATE t SET v = v + 1 WHERE id = {}", (client + id) % 2);
+                for _ in 0..40 {
+                    wire.ask("BEGIN");
+                    let inserted =
+                        wire.ask("INSERT INTO log (r) VALUES (random()) RETURNING id, r");
+                    assert_eq!([0, 1].map(|id| wire.ask(&update(id))), ["UPDATE 1"; 2]);
+                    assert_eq!(wire.ask("COMMIT"), "COMMIT");
+                    assert_eq!(wire.ask("SELECT * FROM log WHERE id = lastval()"), inserted);
+                }
+            });
+        }
+    });
+    assert_eq!(wire.ask("SELECT v FROM t"), "240 240");
+    assert_eq!(wire.ask("SELECT count(*), max(id) FROM log"), "240|240");
+}

@@ -1,0 +1,185 @@
+//! Calls of operators, functions and aggregates.
+
+use super::state::Binder;
+use crate::{
+    error::{Result, unsupported},
+    functions::{self, Aggregate, Body, Callee, Effect},
+    missing::{self, Missing},
+    plan::{AggregateCall, Expr, Kind},
+    syntax::ast,
+    types::{Modifier, Type},
+};
+
+/// Returns the one function or operator that fits.
+pub(super) fn callee(name: &str, types: &[Type], kind: Missing) -> Result<Callee> {
+    let functions = functions::named(name);
+    let mut found = functions::resolve(functions, types, matches!(kind, Missing::Operator));
+    let call = || {
+        format!(
+            "{} {name}({})",
+            format!("{kind:?}").to_lowercase(),
+            Vec::from_iter(types.iter().map(Type::to_string)).join(", ")
+        )
+    };
+    if found.len() > 1 {
+        fail!(AmbiguousFunction, "{} is not unique", call());
+    }
+    if found.is_empty() && (functions.is_empty() || missing::has_other_signatures(name)) {
+        missing::check(kind, name)?;
+    }
+    found.pop().ok_or_else(|| error!(UndefinedFunction, "{} does not exist", call()))
+}
+
+impl Binder {
+    fn apply(
+        &mut self,
+        name: &str,
+        arguments: Vec<Expr>,
+        kind: Missing,
+    ) -> Result<(Callee, Vec<Expr>)> {
+        let callee = callee(name, &Vec::from_iter(arguments.iter().map(|it| it.ty)), kind)?;
+        let converted = arguments.into_iter().zip(&callee.types).map(|(it, ty)| match it.kind {
+            Kind::Parameter(_) if *ty == Type::Unknown => Ok(it),
+            _ => self.convert(it, *ty),
+        });
+        converted.collect::<Result<_>>().map(|arguments| (callee, arguments))
+    }
+
+    pub(super) fn operator(&mut self, name: &str, operands: Vec<Expr>) -> Result<Expr> {
+        let (callee, operands) = self.apply(name, operands, Missing::Operator)?;
+        Ok(call(callee, operands))
+    }
+
+    pub(super) fn function(&mut self, name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+        let (callee, arguments) = self.apply(name, arguments, Missing::Function)?;
+        Ok(call(callee, arguments))
+    }
+
+    pub(super) fn call(&mut self, syntax: &ast::Call) -> Result<Expr> {
+        let name = &*syntax.name.name;
+        if !self.namespace.is_builtin(&syntax.name)? {
+            fail!(UndefinedFunction, "function {} does not exist", syntax.name);
+        }
+        let body = functions::named(name).first().map(|it| it.body);
+        if let Some(Body::Aggregate(_)) = body {
+            return self.aggregate(syntax);
+        }
+        let (sets, mut arguments) = (self.scope().sets.len(), self.exprs(&syntax.arguments)?);
+        let bound = match Type::named(name) {
+            Some(ty) if body.is_none() && arguments.len() == 1 => {
+                self.explicit(arguments.remove(0), (ty, Modifier::NONE))?
+            }
+            _ => self.function(name, arguments)?,
+        };
+        if syntax.has_star
+            || syntax.is_distinct
+            || !syntax.order.is_empty()
+            || syntax.filter.is_some()
+        {
+            fail!(WrongObjectType, "{name} is not an aggregate function");
+        }
+        self.plan.reads_catalog |= ["pg_get_", "to_reg", "pg_table_", "current_schema"]
+            .iter()
+            .any(|it| name.starts_with(it));
+        match body {
+            Some(Body::Effect(Effect::SetValue)) => self.plan.needs_locks = true,
+            Some(Body::Set(_)) => {
+                let clause = self.scope().clause;
+                if !matches!(clause, "SELECT" | "ORDER BY" | "GROUP BY" | "FROM") {
+                    fail!(NotSupported, "set-returning functions are not allowed in {clause}");
+                }
+                if self.scope().sets.len() > sets {
+                    return unsupported("a set as an argument of a set-returning function");
+                }
+                let known = self.scope().sets.iter().find(|it| it.1 == bound).map(|it| it.0);
+                let slot = known.unwrap_or_else(|| self.new_slots(1).start);
+                let column = Expr::slot(slot, bound.ty, Modifier::NONE);
+                self.scope().sets.extend(known.is_none().then_some((slot, bound)));
+                return Ok(column);
+            }
+            _ => {}
+        }
+        Ok(bound)
+    }
+
+    fn aggregate(&mut self, syntax: &ast::Call) -> Result<Expr> {
+        let (name, clause) = (&*syntax.name.name, self.scope().clause);
+        let (arguments, keys) = self.in_clause("aggregate function calls", |it| {
+            Ok((
+                it.exprs(&syntax.arguments)?,
+                syntax.order.iter().map(|key| it.expr(&key.0)).collect::<Result<Vec<_>>>()?,
+            ))
+        })?;
+        let arguments = arguments
+            .into_iter()
+            .map(|it| if name == "count" { self.known(it) } else { Ok(it) })
+            .collect::<Result<_>>()?;
+        let (callee, mut inputs) =
+            self.apply(name, arguments, Missing::Function).map_err(|error| {
+                match syntax.arguments.len() {
+                    1 if name == "array_agg" => {
+                        error!(NotSupported, "array_agg of arrays is not supported")
+                    }
+                    _ => error,
+                }
+            })?;
+        if inputs.is_empty() && !syntax.has_star {
+            fail!(
+                WrongObjectType,
+                "count(*) must be used to call a parameterless aggregate function"
+            );
+        }
+        if syntax.is_distinct && keys.iter().any(|key| !inputs.contains(key)) {
+            fail!(
+                InvalidColumnReference,
+                "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list"
+            );
+        }
+        for key in keys {
+            inputs.push(self.known(key)?);
+        }
+        let filter = syntax
+            .filter
+            .is_some()
+            .then(|| self.conditions(syntax.filter.as_ref(), "FILTER"))
+            .transpose()?
+            .map(|all| Expr::test(ast::Form::And, all));
+        let first_slot = self.scope().first_slot;
+        let uses = |is_own: bool| {
+            inputs.iter().chain(&filter).any(|it| it.uses(|slot| (slot >= first_slot) == is_own))
+        };
+        if uses(false) && !uses(true) {
+            return unsupported("an aggregate over an enclosing query");
+        }
+        if !matches!(clause, "SELECT" | "HAVING" | "ORDER BY") {
+            fail!(Grouping, "aggregate functions are not allowed in {clause}");
+        }
+        let aggregate: Aggregate = match callee.function.body {
+            Body::Aggregate(aggregate) => aggregate,
+            _ => unreachable!("all functions of a name have one kind"),
+        };
+        let (order, is_distinct) =
+            (Vec::from_iter(syntax.order.iter().map(|it| it.1)), syntax.is_distinct);
+        let is_same = |it: &&AggregateCall| {
+            (&it.callee, &it.inputs, &it.order, it.is_distinct, &it.filter)
+                == (&callee, &inputs, &order, is_distinct, &filter)
+        };
+        let known = self.scope().aggregates.iter().find(is_same).map(|it| it.slot);
+        let slot = known.unwrap_or_else(|| self.new_slots(1).start);
+        let column = Expr::slot(slot, callee.result, Modifier::NONE);
+        self.scope().aggregates.extend(known.is_none().then_some(AggregateCall {
+            slot,
+            aggregate,
+            callee,
+            inputs,
+            order,
+            is_distinct,
+            filter,
+        }));
+        Ok(column)
+    }
+}
+
+fn call(callee: Callee, operands: Vec<Expr>) -> Expr {
+    Expr { ty: callee.result, kind: Kind::Call(callee), operands, modifier: Modifier::NONE }
+}

@@ -1,0 +1,111 @@
+//! `GROUP BY`.
+
+use super::{scope::Named, state::Binder};
+use crate::{
+    error::Result,
+    plan::{Expr, Kind, Node, Slot},
+    syntax::ast,
+};
+
+/// What the expressions above an aggregation may read.
+struct Groups {
+    keys: Vec<(Slot, Expr)>,
+    first_slot: Slot,
+    readable: Vec<Slot>,
+}
+
+impl Groups {
+    /// Replaces each key by its slot. Returns a slot that differs within a group.
+    fn rewrite(&self, expr: &mut Expr) -> Result<(), Slot> {
+        if let Some((slot, _)) = self.keys.iter().find(|it| it.1 == *expr) {
+            (expr.kind, expr.operands) = (Kind::Slot(*slot), Vec::new());
+            return Ok(());
+        }
+        match expr.as_slot() {
+            Some(slot) if slot >= self.first_slot && !self.readable.contains(&slot) => Err(slot),
+            _ => expr.operands.iter_mut().try_for_each(|it| self.rewrite(it)),
+        }
+    }
+}
+
+impl Binder {
+    pub(super) fn group_keys(
+        &mut self,
+        keys: &[ast::Expr],
+        columns: &[Named],
+    ) -> Result<Vec<Expr>> {
+        keys.iter()
+            .map(|key| {
+                let is_input = match key {
+                    ast::Expr::Column(parts) => self.scope().find(&parts[0])?.is_some(),
+                    _ => false,
+                };
+                let named =
+                    if is_input { None } else { Self::result_column(key, columns, "GROUP BY")? };
+                let key = named.map_or_else(
+                    || self.in_clause("GROUP BY", |it| it.expr(key)),
+                    |at| Ok(columns[at].1.clone()),
+                )?;
+                if self.scope().aggregates.iter().any(|it| key.uses(|slot| slot == it.slot)) {
+                    fail!(Grouping, "aggregate functions are not allowed in GROUP BY");
+                }
+                Ok(key)
+            })
+            .collect()
+    }
+
+    pub(super) fn group(
+        &mut self,
+        input: Node,
+        keys: Vec<Expr>,
+        mut having: Vec<Expr>,
+        columns: &mut [Named],
+    ) -> Result<Node> {
+        let early = self
+            .scope()
+            .sets
+            .extract_if(.., |(set, _)| keys.iter().any(|key| key.uses(|it| it == *set)))
+            .collect();
+        let (input, first_slot, mut stored) =
+            (self.expand(input, early), self.scope().first_slot, Vec::new());
+        let slots: Vec<_> = keys
+            .iter()
+            .map(|key| self.store(&mut key.clone(), first_slot, &mut stored))
+            .collect::<Result<_>>()?;
+        let scope = self.scope();
+        let calls = std::mem::take(&mut scope.aggregates);
+        // A primary key determines all columns of its table.
+        let determined = scope
+            .relations
+            .iter()
+            .filter(|it| !it.key.is_empty() && it.key.iter().all(|slot| slots.contains(slot)))
+            .flat_map(|it| &it.columns)
+            .filter_map(|it| it.1.as_slot());
+        let readable = determined
+            .chain(calls.iter().map(|it| it.slot))
+            .chain(scope.sets.iter().map(|it| it.0))
+            .collect();
+        let keys =
+            slots.iter().copied().zip(keys).filter(|it| it.1.as_constant().is_none()).collect();
+        let groups = Groups { keys, first_slot, readable };
+        let mut exprs = columns
+            .iter_mut()
+            .map(|it| &mut it.1)
+            .chain(&mut having)
+            .chain(scope.sets.iter_mut().flat_map(|it| &mut it.1.operands));
+        if let Err(slot) = exprs.try_for_each(|it| groups.rewrite(it)) {
+            let found = scope
+                .relations
+                .iter()
+                .flat_map(|it| &it.columns)
+                .find(|it| it.1.as_slot() == Some(slot));
+            fail!(
+                Grouping,
+                "column \"{}\" must appear in the GROUP BY clause or in an aggregate",
+                found.map_or("?column?", |it| &it.0)
+            );
+        }
+        Ok(Node::Aggregate { input: Box::new(input.project(stored)), keys: slots, calls }
+            .filter(having))
+    }
+}

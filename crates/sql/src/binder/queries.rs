@@ -1,0 +1,374 @@
+//! Queries: their clauses, set operations and `WITH`.
+
+use super::{
+    scope::{Named, Relation, rename},
+    state::{Binder, NamedCte},
+};
+use crate::{
+    error::{Result, unsupported},
+    plan::{Cte, Expr, Node, Slot, SortKey, optimize},
+    syntax::ast::{self, Alias, Body, JoinKind, Lock, SetOperator},
+    types::{Type, Value},
+};
+
+/// The result of a query. Its columns are expressions over the slots of the node.
+pub(super) struct Rows {
+    pub(super) node: Node,
+    pub(super) columns: Vec<Named>,
+}
+
+impl Binder {
+    /// `lock` is that of an enclosing query.
+    pub(super) fn query(&mut self, query: &ast::Query, lock: Option<Lock>) -> Result<Rows> {
+        self.in_scope(|it| {
+            it.with(&query.with)?;
+            let mut rows = match &query.body {
+                Body::Select(select) => it.select(select, query, lock)?,
+                Body::Values(_) if query.locks.is_empty() => it.order_result(query)?,
+                Body::Set { .. } if query.locks.is_empty() && lock.is_none() => {
+                    it.order_result(query)?
+                }
+                _ => fail!(
+                    NotSupported,
+                    "a locking clause is not allowed with VALUES or a set operation"
+                ),
+            };
+            let skipped = std::mem::take(&mut it.scope().skipped);
+            if !skipped.is_empty() {
+                rows.node = Node::SkipLocked(Box::new(rows.node), skipped);
+            }
+            if query.limit.is_some() || query.offset.is_some() {
+                let bounds = Box::new([
+                    it.bound(query.limit.as_ref(), "LIMIT")?,
+                    it.bound(query.offset.as_ref(), "OFFSET")?,
+                ]);
+                rows.node = Node::Limit { input: Box::new(rows.node), bounds };
+            }
+            Ok(rows)
+        })
+    }
+
+    fn bound(&mut self, expr: Option<&ast::Expr>, clause: &'static str) -> Result<Expr> {
+        let Some(expr) = expr else { return Ok(Expr::constant(Value::Null, Type::Int8)) };
+        let (bound, first_slot) =
+            (self.in_clause(clause, |it| it.expr(expr))?, self.scope().first_slot);
+        if bound.uses(|slot| slot >= first_slot) {
+            fail!(InvalidColumnReference, "argument of {clause} must not contain variables");
+        }
+        self.argument(bound, Type::Int8, clause)
+    }
+
+    /// Replaces an expression by a slot from `first_slot` on, and adds its evaluation to a list.
+    pub(super) fn store(
+        &mut self,
+        expr: &mut Expr,
+        first_slot: Slot,
+        stored: &mut Vec<(Slot, Expr)>,
+    ) -> Result<Slot> {
+        if let Some(slot) = expr.as_slot().filter(|it| *it >= first_slot) {
+            return Ok(slot);
+        }
+        let (value, slot) = (self.known(expr.clone())?, self.new_slots(1).start);
+        *expr = Expr::slot(slot, value.ty, value.modifier);
+        stored.push((slot, value));
+        Ok(slot)
+    }
+
+    /// Makes each column a slot from `first_slot` on.
+    pub(super) fn store_all(
+        &mut self,
+        mut rows: Rows,
+        first_slot: Slot,
+    ) -> Result<(Rows, Vec<Slot>)> {
+        let mut stored = Vec::new();
+        let slots = rows
+            .columns
+            .iter_mut()
+            .map(|it| self.store(&mut it.1, first_slot, &mut stored))
+            .collect::<Result<_>>()?;
+        Ok((Rows { node: rows.node.project(stored), ..rows }, slots))
+    }
+
+    fn select(
+        &mut self,
+        select: &ast::Select,
+        query: &ast::Query,
+        lock: Option<Lock>,
+    ) -> Result<Rows> {
+        let node = self.from(None, &select.from, &query.locks, lock)?;
+        let mut columns = self.in_clause("SELECT", |it| it.targets(&select.targets))?;
+        let node = node.filter(self.conditions(select.filter.as_ref(), "WHERE")?);
+        let (count, having) = (columns.len(), self.conditions(select.having.as_ref(), "HAVING")?);
+        let order = self.order(query, &mut columns)?;
+        if select.is_distinct && columns.len() > count {
+            fail!(
+                InvalidColumnReference,
+                "for SELECT DISTINCT, ORDER BY expressions must appear in select list"
+            );
+        }
+        let keys = self.group_keys(&select.groups, &columns[..count])?;
+        let is_grouped =
+            !keys.is_empty() || select.having.is_some() || !self.scope().aggregates.is_empty();
+        if (is_grouped || select.is_distinct) && (lock.is_some() || !query.locks.is_empty()) {
+            fail!(NotSupported, "a locking clause is not allowed with DISTINCT or aggregates");
+        }
+        let node = if is_grouped { self.group(node, keys, having, &mut columns)? } else { node };
+        let sets = std::mem::take(&mut self.scope().sets);
+        let mut rows = Rows { node: self.expand(node, sets), columns };
+        if select.is_distinct {
+            let (first_slot, slots);
+            first_slot = self.scope().first_slot;
+            (rows, slots) = self.store_all(rows, first_slot)?;
+            rows.node = Node::Distinct(Box::new(rows.node), slots);
+        }
+        self.sort(rows, &order, count)
+    }
+
+    /// Repeats each row for the results of functions that return sets.
+    pub(super) fn expand(&mut self, node: Node, calls: Vec<(Slot, Expr)>) -> Node {
+        if calls.is_empty() {
+            return node;
+        }
+        let functions = Node::Functions { calls, ordinality: self.new_slots(1).start };
+        let needs = node.outputs();
+        Node::join(JoinKind::Inner, [node, Node::Lateral(Box::new(functions), needs)], Vec::new())
+    }
+
+    /// Returns the result column that `ORDER BY` or `GROUP BY` names by its number or its name.
+    pub(super) fn result_column(
+        expr: &ast::Expr,
+        columns: &[Named],
+        clause: &str,
+    ) -> Result<Option<usize>> {
+        match expr {
+            ast::Expr::Number(digits) if let Ok(number) = digits.parse::<i32>() => {
+                match usize::try_from(number) {
+                    Ok(number @ 1..) if number <= columns.len() => Ok(Some(number - 1)),
+                    _ => fail!(
+                        InvalidColumnReference,
+                        "{clause} position {number} is not in select list"
+                    ),
+                }
+            }
+            ast::Expr::Number(_) | ast::Expr::String(_) | ast::Expr::Null | ast::Expr::Bool(_) => {
+                fail!(Syntax, "non-integer constant in {clause}")
+            }
+            ast::Expr::Column(parts)
+                if let [name] = &parts[..]
+                    && let Some(at) = columns.iter().position(|it| it.0 == *name) =>
+            {
+                if columns.iter().any(|it| it.0 == *name && it.1 != columns[at].1) {
+                    fail!(AmbiguousColumn, "{clause} \"{name}\" is ambiguous");
+                }
+                Ok(Some(at))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// Returns the columns by which the result is ordered, and adds those that it lacks.
+    fn order(&mut self, query: &ast::Query, columns: &mut Vec<Named>) -> Result<Vec<SortKey>> {
+        let count = columns.len();
+        query
+            .order
+            .iter()
+            .map(|(key, direction)| {
+                if let Some(at) = Self::result_column(key, &columns[..count], "ORDER BY")? {
+                    return Ok((at, *direction));
+                }
+                let key = self.in_clause("ORDER BY", |it| it.expr(key))?;
+                let at = columns.iter().position(|it| it.1 == key).unwrap_or(columns.len());
+                columns.extend((at == columns.len()).then(|| (String::new(), key)));
+                Ok((at, *direction))
+            })
+            .collect()
+    }
+
+    /// Sorts by columns, and then keeps only the first `count` of them.
+    fn sort(
+        &mut self,
+        Rows { node, mut columns }: Rows,
+        order: &[SortKey],
+        count: usize,
+    ) -> Result<Rows> {
+        let (mut stored, first_slot) = (Vec::new(), self.scope().first_slot);
+        let keys: Vec<_> = order
+            .iter()
+            .map(|&(at, direction)| {
+                Ok((self.store(&mut columns[at].1, first_slot, &mut stored)?, direction))
+            })
+            .collect::<Result<_>>()?;
+        columns.truncate(count);
+        Ok(Rows {
+            node: if keys.is_empty() {
+                node
+            } else {
+                Node::Sort(Box::new(node.project(stored)), keys)
+            },
+            columns,
+        })
+    }
+
+    /// Binds `VALUES` or a set operation, whose `ORDER BY` can name only its result.
+    fn order_result(&mut self, query: &ast::Query) -> Result<Rows> {
+        let mut rows = match &query.body {
+            Body::Values(rows) => self
+                .in_clause("VALUES", |it| rows.iter().map(|row| it.exprs(row)).collect())
+                .and_then(|rows| self.values(rows))?,
+            Body::Set { operator, is_all, sides } => {
+                let sides = [self.query(&sides[0], None)?, self.query(&sides[1], None)?];
+                self.set_operation(*operator, *is_all, sides, None)?
+            }
+            Body::Select(_) => unreachable!("it orders its own result"),
+        };
+        let count = rows.columns.len();
+        self.scope().add(Relation { columns: rows.columns.clone(), ..Relation::default() })?;
+        let order = self.order(query, &mut rows.columns)?;
+        let scope = self.scopes.last().expect("the query has one");
+        if rows.columns.len() > count
+            && (matches!(query.body, Body::Set { .. })
+                || !scope.aggregates.is_empty()
+                || !scope.sets.is_empty())
+        {
+            fail!(NotSupported, "this ORDER BY can name only result columns");
+        }
+        self.sort(rows, &order, count)
+    }
+
+    pub(super) fn values(&mut self, mut rows: Vec<Vec<Expr>>) -> Result<Rows> {
+        let slots = self.new_slots(rows[0].len());
+        if rows.iter().any(|row| row.len() != slots.len()) {
+            fail!(Syntax, "VALUES lists must all be the same length");
+        }
+        let columns = slots
+            .clone()
+            .enumerate()
+            .map(|(at, slot)| {
+                let (ty, modifier) =
+                    self.unify(rows.iter_mut().map(|row| &mut row[at]).collect(), "VALUES")?;
+                Ok((format!("column{}", at + 1), Expr::slot(slot, ty, modifier)))
+            })
+            .collect::<Result<_>>()?;
+        Ok(Rows { node: Node::Values { rows, slots }, columns })
+    }
+
+    fn set_operation(
+        &mut self,
+        operator: SetOperator,
+        is_all: bool,
+        [mut left, mut right]: [Rows; 2],
+        work_table: Option<usize>,
+    ) -> Result<Rows> {
+        let (name, slots) =
+            (format!("{operator:?}").to_uppercase(), self.new_slots(left.columns.len()));
+        if right.columns.len() != slots.len() {
+            fail!(Syntax, "each {name} query must have the same number of columns");
+        }
+        let columns = left
+            .columns
+            .iter_mut()
+            .zip(&mut right.columns)
+            .zip(slots.clone())
+            .map(|((left, right), slot)| {
+                let first_type = left.1.ty;
+                let (ty, modifier) = self.unify(vec![&mut left.1, &mut right.1], &name)?;
+                if work_table.is_some() && ty != first_type {
+                    fail!(
+                        DatatypeMismatch,
+                        "a recursive column begins as {first_type}, but is {ty}"
+                    );
+                }
+                Ok((left.0.clone(), Expr::slot(slot, ty, modifier)))
+            })
+            .collect::<Result<_>>()?;
+        let sides = [left, right].map(|side| {
+            side.node.project(slots.clone().zip(side.columns.into_iter().map(|it| it.1)).collect())
+        });
+        Ok(Rows {
+            node: Node::Set { operator, is_all, sides: Box::new(sides), slots, work_table },
+            columns,
+        })
+    }
+
+    pub(super) fn with(&mut self, with: &ast::With) -> Result<()> {
+        for (at, (alias, query)) in with.queries.iter().enumerate() {
+            if with.queries[..at].iter().any(|it| it.0.name == alias.name) {
+                fail!(
+                    DuplicateAlias,
+                    "WITH query name \"{}\" specified more than once",
+                    alias.name
+                );
+            }
+            let first_slot = self.next_slot();
+            let ((rows, columns), needs) = self.with_needs(|it| {
+                // It runs once, however often it is read.
+                it.loops -= 1;
+                let rows = if with.is_recursive {
+                    it.in_scope(|it| it.recursive(alias, query))
+                } else {
+                    it.query(query, None)
+                }?;
+                it.loops += 1;
+                it.store_all(rows, first_slot)
+            })?;
+            let cte = Cte {
+                node: Some(optimize(rows.node)),
+                columns,
+                is_shared: false,
+                is_correlated: !needs.is_empty(),
+            };
+            self.name_cte(alias, cte, rows.columns, needs)?;
+        }
+        Ok(())
+    }
+
+    fn name_cte(
+        &mut self,
+        alias: &Alias,
+        cte: Cte,
+        mut columns: Vec<Named>,
+        needs: Vec<Slot>,
+    ) -> Result<()> {
+        rename(&mut columns, &alias.columns, &alias.name)?;
+        self.ctes.push(NamedCte {
+            name: alias.name.clone(),
+            number: self.plan.ctes.len(),
+            columns,
+            needs,
+            loops: self.loops,
+            uses: 0,
+        });
+        self.plan.ctes.push(cte);
+        Ok(())
+    }
+
+    fn recursive(&mut self, alias: &Alias, query: &ast::Query) -> Result<Rows> {
+        let Body::Set { operator: operator @ SetOperator::Union, is_all, sides } = &query.body
+        else {
+            return self.query(query, None);
+        };
+        if !query.order.is_empty()
+            || query.limit.is_some()
+            || query.offset.is_some()
+            || !query.locks.is_empty()
+        {
+            return unsupported("a clause after a recursive UNION");
+        }
+        self.with(&query.with)?;
+        let (first_slot, left) = (self.next_slot(), self.query(&sides[0], None)?);
+        let (left, _) = self.store_all(left, first_slot)?;
+        // All that reads the work table reads this slot, and so counts as correlated.
+        let needs = self.new_slots(1).collect();
+        self.name_cte(alias, Cte::default(), left.columns.clone(), needs)?;
+        let (right, _) = self.with_needs(|it| it.query(&sides[1], None))?;
+        let work_table = self.ctes.pop().filter(|it| it.uses > 0);
+        if work_table.as_ref().is_some_and(|it| it.uses > 1) {
+            fail!(
+                InvalidRecursion,
+                "recursive reference to query \"{}\" must not appear more than once",
+                alias.name
+            );
+        }
+        self.set_operation(*operator, *is_all, [left, right], work_table.map(|it| it.number))
+    }
+}

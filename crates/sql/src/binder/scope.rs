@@ -1,0 +1,112 @@
+//! The relations and columns of one query.
+
+use crate::{
+    catalog::{Object, Oid},
+    error::Result,
+    plan::{AggregateCall, Expr, Slot},
+};
+
+/// A column with its name.
+pub(super) type Named = (String, Expr);
+
+#[derive(Default)]
+pub(super) struct Relation {
+    /// A join has none.
+    pub(super) name: Option<String>,
+    /// That of a table without an alias.
+    pub(super) schema: Option<Oid>,
+    pub(super) columns: Vec<Named>,
+    /// True if a join with `USING` has replaced it, so that its columns must be qualified.
+    pub(super) is_joined: bool,
+    /// The slots of its primary key.
+    pub(super) key: Vec<Slot>,
+}
+
+#[derive(Default)]
+pub(super) struct Scope {
+    pub(super) relations: Vec<Relation>,
+    /// The number of first relations that can't be named at present.
+    pub(super) hidden: usize,
+    /// Lower slots belong to enclosing queries.
+    pub(super) first_slot: Slot,
+    pub(super) clause: &'static str,
+    pub(super) aggregates: Vec<AggregateCall>,
+    /// The calls of functions that return sets.
+    pub(super) sets: Vec<(Slot, Expr)>,
+    /// The key slots of the scans with `SKIP LOCKED`.
+    pub(super) skipped: Vec<Slot>,
+}
+
+impl Relation {
+    pub(super) fn of_table(table: &Object, first_slot: Slot) -> Self {
+        let columns = table
+            .columns
+            .iter()
+            .zip(first_slot..)
+            .map(|(it, slot)| (it.name.clone(), Expr::slot(slot, it.ty, it.modifier)));
+        let key =
+            table.primary_key().into_iter().flat_map(|it| &it.columns).map(|it| first_slot + it.0);
+        Self {
+            name: Some(table.name.clone()),
+            schema: Some(table.schema),
+            columns: columns.collect(),
+            is_joined: false,
+            key: key.collect(),
+        }
+    }
+}
+
+impl Scope {
+    pub(super) fn visible(&self) -> &[Relation] {
+        &self.relations[self.hidden..]
+    }
+
+    pub(super) fn columns(&self) -> impl Iterator<Item = &Named> {
+        unqualified(self.visible())
+    }
+
+    pub(super) fn find(&self, name: &str) -> Result<Option<&Named>> {
+        find(self.columns(), name)
+    }
+
+    pub(super) fn add(&mut self, relation: Relation) -> Result<()> {
+        let collides = |it: &Relation| {
+            it.name == relation.name && it.schema.zip(relation.schema).is_none_or(|(a, b)| a == b)
+        };
+        if let Some(name) = relation.name.as_ref().filter(|_| self.relations.iter().any(collides)) {
+            fail!(DuplicateAlias, "table name \"{name}\" specified more than once");
+        }
+        self.relations.push(relation);
+        Ok(())
+    }
+}
+
+/// Returns the columns that `*` stands for.
+pub(super) fn unqualified(relations: &[Relation]) -> impl Iterator<Item = &Named> {
+    relations.iter().filter(|it| !it.is_joined).flat_map(|it| &it.columns)
+}
+
+pub(super) fn find<'a>(
+    columns: impl IntoIterator<Item = &'a Named>,
+    name: &str,
+) -> Result<Option<&'a Named>> {
+    let mut found = columns.into_iter().filter(|it| it.0 == name);
+    match (found.next(), found.next()) {
+        (first, None) => Ok(first),
+        _ => fail!(AmbiguousColumn, "column reference \"{name}\" is ambiguous"),
+    }
+}
+
+/// Gives the first columns other names.
+pub(super) fn rename(columns: &mut [Named], names: &[String], table: &str) -> Result<()> {
+    if names.len() > columns.len() {
+        fail!(
+            InvalidColumnReference,
+            "\"{table}\" has {} columns available but {} columns specified",
+            columns.len(),
+            names.len()
+        );
+    }
+    columns.iter_mut().zip(names).for_each(|(column, name)| column.0.clone_from(name));
+    Ok(())
+}

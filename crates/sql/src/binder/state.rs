@@ -1,0 +1,211 @@
+//! The state of the binder, and the names that it knows.
+
+use std::{ops::Range, rc::Rc};
+
+use super::scope::{Named, Relation, Scope};
+use crate::{
+    catalog::{Namespace, Object, Oid, SYSTEM_SCHEMA},
+    error::{Result, unsupported},
+    limits::{MAX_RELATIONS, MAX_SLOTS},
+    plan::{Expr, Plan, Slot},
+    syntax::ast::Name,
+    types::Type,
+};
+
+pub(super) struct Binder {
+    pub(super) namespace: Namespace,
+    pub(super) plan: Plan,
+    /// One for each enclosing query, the innermost last.
+    pub(super) scopes: Vec<Scope>,
+    /// The queries of `WITH` that can be named, the innermost last.
+    pub(super) ctes: Vec<NamedCte>,
+    /// The relations that the text has named. In a stored definition, they are known beforehand.
+    pub(super) relations: Vec<(Name, Oid)>,
+    /// The slots that expressions have read so far, in the order of the text.
+    pub(super) references: Vec<Slot>,
+    /// The number of enclosing subqueries that may run more than once.
+    pub(super) loops: usize,
+    pub(super) may_add_parameters: bool,
+    relation_count: usize,
+}
+
+pub(super) struct NamedCte {
+    pub(super) name: String,
+    pub(super) number: usize,
+    pub(super) columns: Vec<Named>,
+    /// The outer slots that it reads.
+    pub(super) needs: Vec<Slot>,
+    /// [`Binder::loops`] at its definition.
+    pub(super) loops: usize,
+    pub(super) uses: usize,
+}
+
+impl Binder {
+    pub(super) fn new(namespace: &Namespace) -> Self {
+        let (plan, ctes, relations, references) = Default::default();
+        Self {
+            namespace: namespace.clone(),
+            plan,
+            scopes: vec![Scope::default()],
+            ctes,
+            relations,
+            references,
+            loops: 0,
+            may_add_parameters: false,
+            relation_count: 0,
+        }
+    }
+
+    pub(super) fn scope(&mut self) -> &mut Scope {
+        self.scopes.last_mut().expect("there is always one")
+    }
+
+    pub(super) fn next_slot(&self) -> Slot {
+        self.plan.is_used.len()
+    }
+
+    /// Returns slots that count as used.
+    pub(super) fn new_slots(&mut self, count: usize) -> Range<Slot> {
+        let first = self.next_slot();
+        self.plan.is_used.resize(first + count, true);
+        first..first + count
+    }
+
+    /// Bounds the work of views that name each other many times.
+    pub(super) fn count_relation(&mut self) -> Result<()> {
+        self.relation_count += 1;
+        if self.relation_count > MAX_RELATIONS
+            || self.next_slot() + self.references.len() > MAX_SLOTS
+        {
+            fail!(
+                TooComplex,
+                "the statement has too many relations or columns, with those of its views"
+            );
+        }
+        Ok(())
+    }
+
+    /// Binds a query in a scope of its own.
+    pub(super) fn in_scope<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.count_relation()?;
+        self.scopes.push(Scope { first_slot: self.next_slot(), ..Scope::default() });
+        let cte_count = self.ctes.len();
+        let bound = bind(self);
+        self.ctes.truncate(cte_count);
+        self.scopes.pop();
+        bound
+    }
+
+    /// Binds a part of the present query. The name of the clause decides what it may contain.
+    pub(super) fn in_clause<T>(
+        &mut self,
+        clause: &'static str,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let outer = std::mem::replace(&mut self.scope().clause, clause);
+        bind(self).inspect(|_| self.scope().clause = outer)
+    }
+
+    /// Binds a part that may run more than once, and also returns the earlier slots that it reads.
+    pub(super) fn with_needs<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<(T, Vec<Slot>)> {
+        let (first_slot, start) = (self.next_slot(), self.references.len());
+        self.loops += 1;
+        let bound = bind(self)?;
+        self.loops -= 1;
+        let mut needs: Vec<_> =
+            self.references[start..].iter().copied().filter(|it| *it < first_slot).collect();
+        needs.sort_unstable();
+        needs.dedup();
+        Ok((bound, needs))
+    }
+
+    /// Returns a relation, or the table of an index, and makes the plan rely on its descriptor.
+    pub(super) fn object(&mut self, name: &Name) -> Result<(Oid, Rc<Object>)> {
+        let id = match self.relations.iter().find(|it| it.0 == *name) {
+            Some((_, id)) => *id,
+            None => self
+                .namespace
+                .relation(name)
+                .inspect(|id| self.relations.push((name.clone(), *id)))?,
+        };
+        let object = self
+            .namespace
+            .catalog
+            .get(id)
+            .cloned()
+            .ok_or_else(|| error!(UndefinedTable, "relation \"{name}\" does not exist"))?;
+        // A change of a table's own sequence replaces the guard of the table too.
+        let guard = object.sequence().and_then(|it| it.owner).map_or(object.id, |it| it.0);
+        if object.schema == SYSTEM_SCHEMA {
+            self.plan.reads_catalog = true;
+        } else if !self.plan.guards.contains(&guard) {
+            self.plan.guards.push(guard);
+        }
+        Ok((id, object))
+    }
+
+    /// Notes that an expression of a scope is read.
+    pub(super) fn refer(&mut self, (name, expr): &Named) -> Result<Expr> {
+        if expr.ty == Type::Unknown {
+            return unsupported(format_args!("the catalog's column {name}"));
+        }
+        for slot in expr.slots() {
+            self.plan.is_used[slot] = true;
+            self.references.push(slot);
+        }
+        Ok(expr.clone())
+    }
+
+    fn qualified(&self, parts: &[String]) -> Result<&Relation> {
+        let (name, path) = parts.split_last().expect("the name is qualified");
+        let schema = path.last().map(|it| self.namespace.catalog.schema(it));
+        let is_meant = |it: &&Relation| {
+            it.name.as_ref() == Some(name)
+                && schema.is_none_or(|id| id.is_some() && id == it.schema)
+        };
+        match self.scopes.iter().rev().flat_map(Scope::visible).find(is_meant) {
+            _ if path.len() > 1 => unsupported("a column with the name of its database"),
+            Some(relation) => Ok(relation),
+            None => fail!(UndefinedTable, "missing FROM-clause entry for table \"{name}\""),
+        }
+    }
+
+    pub(super) fn column(&mut self, parts: &[String]) -> Result<Expr> {
+        let (name, table) = parts.split_last().expect("a name has a part");
+        let found = match table {
+            [] => self
+                .scopes
+                .iter()
+                .rev()
+                .find_map(|scope| scope.find(name).transpose())
+                .transpose()?,
+            _ => super::scope::find(&self.qualified(table)?.columns, name)?,
+        };
+        match found.cloned() {
+            Some(column) => self.refer(&column),
+            None if table.is_empty() && self.qualified(parts).is_ok() => {
+                unsupported("a whole row as a value")
+            }
+            None if ["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(&&**name) => {
+                unsupported(format_args!("the system column {name}"))
+            }
+            None => fail!(UndefinedColumn, "column \"{}\" does not exist", parts.join(".")),
+        }
+    }
+
+    /// Returns the columns of `*` or of `table.*`.
+    pub(super) fn star(&mut self, table: &[String]) -> Result<Vec<Named>> {
+        if table.is_empty() && self.scope().relations.is_empty() {
+            fail!(Syntax, "SELECT * with no tables specified is not valid");
+        }
+        let columns = if table.is_empty() {
+            self.scope().columns().cloned().collect()
+        } else {
+            self.qualified(table)?.columns.clone()
+        };
+        columns.iter().try_for_each(|it| self.refer(it).map(drop)).map(|()| columns)
+    }
+}

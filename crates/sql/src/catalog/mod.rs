@@ -1,0 +1,12 @@
+//! The objects of a database: their descriptors, their keys and rows, and their names.
+
+mod descriptors;
+pub(crate) mod keys;
+mod namespace;
+mod objects;
+pub(crate) mod rows;
+pub(crate) mod system;
+
+pub(crate) use descriptors::*;
+pub(crate) use namespace::Namespace;
+pub(crate) use objects::{Catalog, Databases};

@@ -1,0 +1,161 @@
+//! The volatile functions. A later try of a statement gets the values of the earlier ones.
+
+use std::{rc::Rc, time::Duration};
+
+use super::execution::{Effects, Execution};
+use crate::{
+    catalog::{Body, Namespace, Object, Oid, Sequence},
+    error::{Code, Result},
+    functions::Effect,
+    store::Transaction,
+    syntax::ast::ObjectKind,
+    types::{Value, calendar},
+};
+
+impl Effects<'_> {
+    pub(crate) async fn new_id(&mut self, transaction: &Transaction) -> Result<Oid> {
+        let id = self
+            .once((Effect::NextValue, 0), async {
+                Ok(transaction.store.new_id(transaction.catalog.keys).await?.into())
+            })
+            .await?;
+        Ok(id.int() as Oid)
+    }
+
+    /// Gives a sequence a new counter, so that the numbers which others have reserved do not count.
+    /// The old one stays: a transaction with an older snapshot may still draw from it.
+    pub(crate) async fn restart(
+        &mut self,
+        transaction: &mut Transaction,
+        object: &Object,
+        first: i128,
+    ) -> Result<()> {
+        let (old, counter) =
+            (object.sequence().expect("it is a sequence"), self.new_id(transaction).await?);
+        transaction
+            .put_object(Object {
+                body: Body::Sequence(Sequence { counter, first, ..old }),
+                ..object.clone()
+            })
+            .await
+    }
+}
+
+impl Execution<'_> {
+    pub(super) async fn effect(&self, effect: Effect, arguments: &[Value]) -> Result<Value> {
+        if arguments.iter().any(Value::is_null) {
+            return Ok(Value::Null);
+        }
+        let (effects, key) = (&mut *self.effects.borrow_mut(), (effect, 0));
+        let undefined = |name| error!(WrongState, "{name} is not yet defined in this session");
+        match effect {
+            Effect::Random => effects.once(key, async { Ok(rand::random::<f64>().into()) }).await,
+            Effect::Uuid => {
+                effects
+                    .once(key, async {
+                        Ok((rand::random::<u128>() & !(0xf << 76 | 3 << 62) | 4 << 76 | 2 << 62)
+                            .to_be_bytes()[..]
+                            .into())
+                    })
+                    .await
+            }
+            Effect::Clock => effects.once(key, async { Ok(calendar::now_us().into()) }).await,
+            Effect::StatementTime => Ok(self.inputs.started_us.into()),
+            Effect::ProcessId => Ok(effects.session.process_id.into()),
+            Effect::Sleep => {
+                effects
+                    .once(key, async {
+                        tokio::time::sleep(
+                            Duration::try_from_secs_f64(arguments[0].float().min(1e9))
+                                .unwrap_or_default(),
+                        )
+                        .await;
+                        Ok("".into())
+                    })
+                    .await
+            }
+            Effect::LastValue => {
+                effects.session.last.map(Value::from).ok_or_else(|| undefined("lastval"))
+            }
+            Effect::CurrentValue => {
+                let current = effects.session.current.get(&self.sequence(&arguments[0])?.id);
+                current.map(|it| Value::from(*it)).ok_or_else(|| undefined("currval"))
+            }
+            Effect::NextValue | Effect::SetValue if effects.settings.is_read_only() => {
+                fail!(ReadOnlyTransaction, "cannot change a sequence in a read-only transaction")
+            }
+            Effect::NextValue => self.next_value(effects, &arguments[0]).await,
+            Effect::SetValue => self.set_value(effects, arguments).await,
+            Effect::GetSetting => match effects.settings.get(arguments[0].text()) {
+                Err(error)
+                    if error.code == Code::UndefinedObject
+                        && arguments.get(1).is_some_and(Value::is_true) =>
+                {
+                    Ok(Value::Null)
+                }
+                found => Ok(found?.1.into()),
+            },
+            Effect::SetSetting => {
+                let (name, value) = (arguments[0].text(), arguments[1].text());
+                Rc::make_mut(&mut effects.settings).set(name, value)?;
+                effects.changes.retain(|it| it.0 != name || it.2 != arguments[2].is_true());
+                effects.changes.push((name.to_owned(), value.to_owned(), arguments[2].is_true()));
+                Ok(effects.settings.get(name)?.1.into())
+            }
+        }
+    }
+
+    /// Sees the changes of this statement too.
+    fn sequence(&self, name: &Value) -> Result<Rc<Object>> {
+        let namespace = Namespace {
+            catalog: self.transaction.borrow().catalog.clone(),
+            ..self.namespace.clone()
+        };
+        namespace.object(name.int() as Oid, ObjectKind::Sequence)
+    }
+
+    async fn next_value(&self, effects: &mut Effects<'_>, name: &Value) -> Result<Value> {
+        let (object, store) = (self.sequence(name)?, self.transaction.borrow().store.clone());
+        let sequence = object.sequence().expect("it is one");
+        let next = async {
+            let (count, _) = store
+                .count(self.namespace.catalog.keys, sequence.counter, &self.namespace.settings.user)
+                .await?;
+            sequence.value(count).map(Value::from).ok_or_else(|| {
+                error!(SequenceLimit, "nextval: reached the limit of sequence \"{}\"", object.name)
+            })
+        };
+        let value = effects.once((Effect::NextValue, sequence.counter), next).await?;
+        effects.session.current.insert(object.id, *effects.session.last.insert(value.int()));
+        Ok(value)
+    }
+
+    async fn set_value(&self, effects: &mut Effects<'_>, arguments: &[Value]) -> Result<Value> {
+        let (object, value, is_called) = (
+            self.sequence(&arguments[0])?,
+            arguments[1].int(),
+            arguments.get(2).is_none_or(Value::is_true),
+        );
+        let Sequence { min, max, increment, .. } = object.sequence().expect("it is one");
+        if !(min..=max).contains(&value) {
+            fail!(
+                OutOfRange,
+                "setval: value {value} is out of bounds for sequence \"{}\" ({min}..{max})",
+                object.name
+            );
+        }
+        let transaction = &mut **self.transaction.borrow_mut();
+        transaction.lock_catalog().await?;
+        effects
+            .restart(
+                transaction,
+                &object,
+                i128::from(value) + i128::from(is_called) * i128::from(increment),
+            )
+            .await?;
+        if is_called {
+            effects.session.current.insert(object.id, value);
+        }
+        Ok(value.into())
+    }
+}

@@ -1,0 +1,22 @@
+//! Runs plans.
+//!
+//! Each node is a future that is also a generator: it sets its slots, and then suspends itself in
+//! `Execution::emit`. Expressions are evaluated without a future. One that needs a subquery or a
+//! volatile function stops, and is evaluated again once that value is known.
+#![expect(
+    clippy::await_holding_refcell_ref,
+    reason = "one node runs at a time, and none emits a row during a borrow"
+)]
+
+mod batch;
+mod effects;
+mod evaluation;
+mod execution;
+mod grouping;
+mod joins;
+mod nodes;
+mod scans;
+mod writes;
+
+pub(crate) use batch::Batch;
+pub(crate) use execution::{Demand, Effects, Execution, Inputs, Recorded, SessionValues};

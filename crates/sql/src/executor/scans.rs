@@ -1,0 +1,274 @@
+//! The nodes that read tables, the catalog, or the data of `COPY`.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use palisade_client::{ClientError, MAX_KEY_BYTES, MAX_PAGE_ROWS, Rejection};
+
+use super::execution::{Demand, Execution};
+use crate::{
+    catalog::{
+        Index, Object,
+        keys::{NULL_FIRST, NULL_LAST, ROWS, write_value},
+        system::SystemRows,
+    },
+    error::{Field, Result},
+    plan::{Node, Scan, Slot},
+    store::{Cursor, Pair},
+    syntax::ast::WaitPolicy,
+    types::{
+        Type, Value,
+        cast::{self, Coercion},
+        text,
+    },
+};
+
+impl Execution<'_> {
+    pub(super) async fn scan(&self, scan: &Scan, demand: Demand) -> Result<()> {
+        let mut page_rows = demand.rows.clamp(1, MAX_PAGE_ROWS as usize);
+        if scan.is_by_key() {
+            for keys in self.keys(scan).await?.chunks(MAX_PAGE_ROWS as usize) {
+                let prefetched = self
+                    .caches
+                    .borrow()
+                    .prefetched
+                    .get(&scan.slots.start)
+                    .and_then(|rows| keys.iter().map(|key| rows.get(key).cloned()).collect());
+                let rows = match prefetched {
+                    Some(rows) => rows,
+                    None => self.look_up(scan, keys).await?,
+                };
+                self.emit_rows(scan, rows.into_iter().flatten()).await?;
+            }
+            return Ok(());
+        }
+        for mut cursor in self.cursors(scan).await? {
+            while !cursor.has_ended() {
+                let page = self
+                    .transaction
+                    .borrow_mut()
+                    .page(&mut cursor, page_rows as u32, scan.lock)
+                    .await?;
+                let rows = self.rows_of_entries(scan, page.into_iter().map(Some).collect()).await?;
+                self.emit_rows(scan, rows.into_iter().flatten()).await?;
+                page_rows = (4 * page_rows).min(MAX_PAGE_ROWS as usize);
+            }
+        }
+        Ok(())
+    }
+
+    async fn emit_rows(&self, scan: &Scan, rows: impl Iterator<Item = Pair>) -> Result<()> {
+        let is_used = &self.plan.is_used[scan.slots.start..];
+        for (key, value) in rows {
+            scan.table.decode(
+                (&key, &value),
+                |at| is_used[at],
+                &mut self.slots.borrow_mut()[scan.slots.clone()],
+            )?;
+            for (slot, bytes) in
+                (scan.key_slot()..).zip([key, value]).filter(|it| self.plan.is_used[it.0])
+            {
+                self.set([slot], [bytes[..].into()]);
+            }
+            self.emit().await;
+        }
+        Ok(())
+    }
+
+    /// Returns the beginnings of the keys that have the wanted values, in the order of the scan.
+    async fn prefixes(&self, scan: &Scan) -> Result<Vec<Vec<u8>>> {
+        let (mut prefixes, mut memory) =
+            (vec![scan.table.prefix(scan.index().map_or(ROWS, |it| it.number))], self.memory());
+        for ((expr, is_list), (_, direction)) in
+            scan.access.equal.iter().zip(scan.index().into_iter().flat_map(|it| &it.columns))
+        {
+            let value = self.eval(expr).await?;
+            let values = if *is_list { value.array() } else { std::slice::from_ref(&value) };
+            let pairs = prefixes.iter().flat_map(|prefix| {
+                values.iter().filter_map(Value::non_null).map(move |value| (prefix, value))
+            });
+            prefixes = pairs
+                .map(|(prefix, value)| {
+                    let mut key = Vec::with_capacity(prefix.len() + 16);
+                    key.extend(prefix);
+                    write_value(value, *direction, &mut key);
+                    memory.grow(key.len()).map(|()| key)
+                })
+                .collect::<Result<_>>()?;
+        }
+        prefixes.retain(|it| it.len() <= MAX_KEY_BYTES);
+        prefixes.sort_unstable_by(|a, b| if scan.access.is_backward { b.cmp(a) } else { a.cmp(b) });
+        prefixes.dedup();
+        Ok(prefixes)
+    }
+
+    pub(super) async fn keys(&self, scan: &Scan) -> Result<Vec<Bytes>> {
+        Ok(self.prefixes(scan).await?.into_iter().map(Bytes::from).collect())
+    }
+
+    async fn cursors(&self, scan: &Scan) -> Result<Vec<Cursor>> {
+        let has_bounds = scan.access.bounds.iter().any(Option::is_some);
+        // A bound excludes NULL at both ends.
+        let mut ends = [NULL_FIRST, NULL_LAST]
+            .map(|null| (Vec::from_iter(has_bounds.then_some(null)), !has_bounds));
+        for (at, (expr, is_included)) in
+            scan.access.bounds.iter().enumerate().filter_map(|(at, it)| Some((at, it.as_ref()?)))
+        {
+            let (value, mut bytes) = (self.eval(expr).await?, Vec::new());
+            if value.is_null() {
+                return Ok(Vec::new());
+            }
+            let (_, direction) =
+                scan.index().expect("bounds are of an index").columns[scan.access.equal.len()];
+            write_value(&value, direction, &mut bytes);
+            bytes.truncate(MAX_KEY_BYTES);
+            ends[at ^ usize::from(direction.is_descending)] = (bytes, *is_included);
+        }
+        let cursor = |prefix: Vec<u8>| {
+            Cursor::between(
+                ends.each_ref()
+                    .map(|(bytes, is_included)| ([&prefix[..], bytes].concat(), *is_included)),
+                scan.access.is_backward,
+            )
+        };
+        Ok(self.prefixes(scan).await?.into_iter().map(cursor).collect())
+    }
+
+    async fn look_up(&self, scan: &Scan, keys: &[Bytes]) -> Result<Vec<Option<Pair>>> {
+        let values = self.transaction.borrow_mut().get_many(keys, scan.lock).await?;
+        self.rows_of_entries(
+            scan,
+            keys.iter().zip(values).map(|(key, value)| Some((key.clone(), value?))).collect(),
+        )
+        .await
+    }
+
+    pub(super) async fn prefetch(&self, scan: &Scan, keys: Vec<Bytes>) -> Result<()> {
+        let rows = self.look_up(scan, &keys).await?;
+        self.caches
+            .borrow_mut()
+            .prefetched
+            .insert(scan.slots.start, keys.into_iter().zip(rows).collect());
+        Ok(())
+    }
+
+    /// Replaces each entry of the scan's index by its row.
+    async fn rows_of_entries(
+        &self,
+        scan: &Scan,
+        mut entries: Vec<Option<Pair>>,
+    ) -> Result<Vec<Option<Pair>>> {
+        if scan.index().is_none_or(Index::is_primary) {
+            return Ok(entries);
+        }
+        let keys = Vec::from_iter(
+            entries.iter().flatten().map(|(_, row_key)| scan.table.key_of_row(row_key)),
+        );
+        let transaction = &mut **self.transaction.borrow_mut();
+        let values = transaction.get_many(&keys, scan.lock).await?;
+        for (place, (key, value)) in
+            entries.iter_mut().filter(|it| it.is_some()).zip(keys.into_iter().zip(values))
+        {
+            *place = match (place.take(), value) {
+                (Some((entry, row_key)), None)
+                    if scan.lock.is_none_or(|it| it.policy != WaitPolicy::SkipLocked) =>
+                {
+                    return Err(transaction.missing_row(&entry, &row_key, &key).await);
+                }
+                (_, value) => value.map(|value| (key, value)),
+            };
+        }
+        Ok(entries)
+    }
+
+    /// A row that has changed since its scan was locked in between, and is skipped too.
+    pub(super) async fn skip_locked(
+        &self,
+        input: &Node,
+        keys: &[Slot],
+        demand: Demand,
+    ) -> Result<()> {
+        // Other workers hold the first rows.
+        let mut rows =
+            self.open(input, Demand { rows: demand.rows.saturating_add(16), is_limit: false });
+        'rows: while rows.next().await? {
+            for stored in
+                keys.iter().map(|slot| self.save(*slot..slot + 2)).filter(|it| !it[0].is_null())
+            {
+                match self
+                    .transaction
+                    .borrow_mut()
+                    .locking()
+                    .await?
+                    .try_get_for_update(stored[0].bytes().to_vec())
+                    .await
+                {
+                    Ok(Some(value)) if value == stored[1].bytes() => {}
+                    Ok(_) | Err(ClientError::Rejected(Rejection::LockHeld)) => continue 'rows,
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            self.emit().await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn system_table(&self, table: &Object, slots: &Range<Slot>) -> Result<()> {
+        let (catalog, store) = (&self.namespace.catalog, self.transaction.borrow().store.clone());
+        let mut rows =
+            SystemRows::new(table, &self.namespace.settings.user, &self.namespace.clock)?;
+        if table.name == "pg_database" {
+            store.databases().await?.ids.iter().for_each(|(name, id)| rows.add_database(*id, name));
+        }
+        for object in catalog.objects() {
+            rows.add_object(object);
+            let owner =
+                object.sequence().and_then(|it| it.owner).filter(|_| table.name == "pg_depend");
+            if let Some((owner, column)) =
+                owner.and_then(|(id, column)| Some((catalog.get(id)?, column)))
+            {
+                rows.add_ownership(object.id, owner, column);
+            }
+        }
+        self.emit_all(&Vec::from_iter(slots.clone()), &rows.rows).await;
+        Ok(())
+    }
+
+    pub(super) async fn copied_rows(&self, slots: &Range<Slot>) -> Result<()> {
+        let ((format, columns), mut data) =
+            (self.plan.copy.as_ref().expect("the plan copies"), &self.inputs.copy_data[..]);
+        if format.has_header {
+            format.read_line(&mut data, 1 << 16)?;
+        }
+        for line in 1 + u64::from(format.has_header).. {
+            let mut read = || {
+                let Some(fields) = format.read_line(&mut data, columns.len())? else {
+                    return Ok(false);
+                };
+                if let Some(column) = columns.get(fields.len()) {
+                    fail!(BadCopyFormat, "missing data for column \"{}\"", column.name);
+                }
+                for ((field, column), slot) in fields.iter().zip(columns).zip(slots.clone()) {
+                    let text = field.as_deref().map(text::utf8).transpose()?.into();
+                    self.set(
+                        [slot],
+                        [cast::fit(
+                            self.namespace.cast(&text, Type::Unknown, column.ty)?,
+                            column.ty,
+                            column.modifier,
+                            Coercion::Assignment,
+                        )?],
+                    );
+                }
+                Ok(true)
+            };
+            if !read().map_err(|error: crate::Error| {
+                error.with(Field::Where, format_args!("COPY, line {line}"))
+            })? {
+                break;
+            }
+            self.emit().await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,41 @@
+//! The functions and operators, which are rows of one table.
+
+mod aggregates;
+mod arrays;
+mod logarithms;
+mod numbers;
+mod patterns;
+mod resolution;
+mod strings;
+mod system;
+mod table;
+mod times;
+mod to_char;
+
+use std::sync::LazyLock;
+
+pub(crate) use aggregates::Accumulator;
+pub(crate) use resolution::{Callee, common_type, resolve};
+pub(crate) use table::{Aggregate, Body, Call, Effect, Function, Values};
+
+/// Returns the functions or the operators with a name.
+pub(crate) fn named(name: &str) -> &'static [Function] {
+    static TABLE: LazyLock<table::Table> = LazyLock::new(|| {
+        let mut table = table::Table::default();
+        for add in [
+            aggregates::add,
+            arrays::add,
+            logarithms::add,
+            numbers::add,
+            patterns::add,
+            strings::add,
+            system::add,
+            times::add,
+            to_char::add,
+        ] {
+            add(&mut table);
+        }
+        table
+    });
+    TABLE.get(name)
+}

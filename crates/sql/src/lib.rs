@@ -1,0 +1,43 @@
+//! The SQL of PostgreSQL 15, as a client of the store. Shards know nothing of tables.
+//!
+//! ```text
+//! text ── syntax ── binder ── plan ── executor, ddl ── store ── a client of Palisade
+//!                   session: transaction blocks, and their replay
+//! ```
+//!
+//! Invariants:
+//! - A committed transaction is strictly serializable, and has used the descriptors that are
+//!   current at its timestamp.
+//! - All that a client has received of it is what its last try has produced.
+//! - No clause is ignored. What is not supported fails with `0A000`.
+//!
+//! Left out: the protocol, which is `palisade-postgres`. These types are internal, and change with
+//! each release. See `docs/design/sql.md`.
+#![allow(clippy::disallowed_methods, reason = "a session reads the clock, like any client")]
+
+#[macro_use]
+mod error;
+
+mod binder;
+mod catalog;
+mod copy;
+mod ddl;
+mod executor;
+mod functions;
+mod limits;
+mod missing;
+mod plan;
+mod session;
+mod settings;
+mod store;
+mod syntax;
+mod types;
+
+pub use error::{Code, Error, Field, Report};
+pub use limits::{MAX_COPY_BYTES, STACK_BYTES};
+pub use session::{
+    Completion, Description, Header, Output, Portal, Release, Session, Statement, Status,
+};
+pub use settings::Settings;
+pub use store::{Counters, Fault, Store};
+pub use types::text::utf8;

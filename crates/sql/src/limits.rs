@@ -1,0 +1,49 @@
+//! The limits of a statement.
+
+use crate::error::Result;
+
+/// The stack that a thread needs to run any statement within the limits.
+pub const STACK_BYTES: usize = 256 << 20;
+
+/// The memory for the sorts, hash tables and other intermediate results of a statement.
+pub(crate) const MAX_MEMORY_BYTES: usize = 256 << 20;
+
+/// The data of one `COPY FROM`.
+pub const MAX_COPY_BYTES: usize = 256 << 20;
+
+/// The record of a transaction's statements. A larger transaction can't be replayed.
+pub(crate) const MAX_RECORD_BYTES: usize = 320 << 20;
+
+/// The size of a string or an array that a function returns.
+pub(crate) const MAX_VALUE_BYTES: usize = 64 << 20;
+
+/// The height of a syntax tree. Each operator of a chain counts, except for `AND` and `OR`.
+pub(crate) const MAX_DEPTH: usize = 1000;
+
+/// The words, constants and signs in the text of one message.
+pub(crate) const MAX_TOKENS: usize = 1 << 20;
+
+/// The queries and the items of `FROM` in a statement, with those in its views.
+pub(crate) const MAX_RELATIONS: usize = 2000;
+
+/// The columns of a table or a result.
+pub(crate) const MAX_COLUMNS: usize = 1600;
+
+/// Checks the size of a value before it is built.
+pub(crate) fn check_size(bytes: usize) -> Result<()> {
+    if bytes > MAX_VALUE_BYTES {
+        fail!(LimitExceeded, "a value may have at most {} MiB", MAX_VALUE_BYTES >> 20);
+    }
+    Ok(())
+}
+
+/// Checks a function whose time is the product of two sizes. It can't be cancelled.
+pub(crate) fn check_work(size: usize, other: usize) -> Result<()> {
+    if size.saturating_mul(other) > 1 << 30 {
+        fail!(LimitExceeded, "the arguments are too large to compare them with each other");
+    }
+    Ok(())
+}
+
+/// The columns of all those relations, and the references to them.
+pub(crate) const MAX_SLOTS: usize = 1 << 20;

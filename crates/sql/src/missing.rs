@@ -1,0 +1,33 @@
+//! The names that PostgreSQL knows. Where Palisade lacks one, the error is `0A000`, and not that
+//! of a misspelled name.
+
+use crate::error::{Result, unsupported};
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Missing {
+    Function,
+    Operator,
+    Type,
+    Relation,
+    Setting,
+}
+
+/// Fails if PostgreSQL has an object of this kind and name.
+pub(crate) fn check(kind: Missing, name: &str) -> Result<()> {
+    let section = include_str!("postgres_names.txt").split("\n\n").nth(kind as usize + 1);
+    let mut words = section.expect("each kind has a section").split_ascii_whitespace();
+    let title = words.next().expect("a section has a title").trim_end_matches(':');
+    if words.any(|word| word == name) {
+        unsupported(format_args!("the {title} {name}"))
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns true if PostgreSQL has a function of this name for arguments that Palisade's lacks.
+pub(crate) fn has_other_signatures(name: &str) -> bool {
+    let names = "to_timestamp timezone date_trunc regexp_replace substring position overlay \
+        btrim ltrim rtrim gcd lcm array_position pg_get_viewdef generate_subscripts to_char \
+        isfinite";
+    names.split(' ').any(|it| it == name)
+}

@@ -1,0 +1,117 @@
+//! Expressions with types.
+
+use crate::{
+    functions::{Body, Callee},
+    syntax::ast::Form,
+    types::{Modifier, Type, Value, cast::Coercion},
+};
+
+pub(crate) type Slot = usize;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Expr {
+    pub(crate) kind: Kind,
+    pub(crate) operands: Vec<Expr>,
+    pub(crate) ty: Type,
+    pub(crate) modifier: Modifier,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Kind {
+    Constant(Type, Value),
+    Slot(Slot),
+    Parameter(usize),
+    Call(Callee),
+    Cast {
+        from: Type,
+        to: Type,
+    },
+    /// Applies the modifier of a type.
+    Fit(Type, Modifier, Coercion),
+    Form(Form),
+    /// Evaluates the second operand, in which [`Kind::Subject`] has the value of the first one.
+    Let,
+    Subject,
+    /// Compares a value with the elements of an array, which may be known to be in order.
+    Quantified {
+        operator: Callee,
+        is_all: bool,
+        is_sorted: bool,
+    },
+    /// Its number in the plan. The operands are the outer slots that it reads.
+    Subquery(usize),
+}
+
+/// A cast that changes no value changes only `ty`, and does not count.
+impl PartialEq for Expr {
+    fn eq(&self, other: &Self) -> bool {
+        self.kind == other.kind && self.operands == other.operands
+    }
+}
+
+impl Expr {
+    pub(crate) fn new(kind: Kind, operands: Vec<Self>, ty: Type) -> Self {
+        Self { kind, operands, ty, modifier: Modifier::NONE }
+    }
+
+    pub(crate) fn constant(value: impl Into<Value>, ty: Type) -> Self {
+        Self::new(Kind::Constant(ty, value.into()), Vec::new(), ty)
+    }
+
+    pub(crate) fn slot(slot: Slot, ty: Type, modifier: Modifier) -> Self {
+        Self { kind: Kind::Slot(slot), operands: Vec::new(), ty, modifier }
+    }
+
+    pub(crate) fn test(form: Form, operands: Vec<Self>) -> Self {
+        Self::new(Kind::Form(form), operands, Type::Bool)
+    }
+
+    pub(crate) fn as_slot(&self) -> Option<Slot> {
+        if let Kind::Slot(slot) = self.kind { Some(slot) } else { None }
+    }
+
+    pub(crate) fn as_constant(&self) -> Option<&Value> {
+        if let Kind::Constant(_, value) = &self.kind { Some(value) } else { None }
+    }
+
+    /// Returns the name and the sides of a call with two operands.
+    pub(crate) fn as_binary(&self) -> Option<(&str, [&Self; 2])> {
+        match (&self.kind, &self.operands[..]) {
+            (Kind::Call(callee), [left, right]) => Some((callee.function.name, [left, right])),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn any(&self, holds: &mut impl FnMut(&Self) -> bool) -> bool {
+        holds(self) || self.operands.iter().any(|it| it.any(holds))
+    }
+
+    pub(crate) fn uses(&self, is_meant: impl Fn(Slot) -> bool) -> bool {
+        self.any(&mut |it| it.as_slot().is_some_and(&is_meant))
+    }
+
+    pub(crate) fn slots(&self) -> Vec<Slot> {
+        let mut slots = Vec::new();
+        self.any(&mut |it| {
+            slots.extend(it.as_slot());
+            false
+        });
+        slots
+    }
+
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.any(&mut |it| match &it.kind {
+            Kind::Call(callee) => matches!(callee.function.body, Body::Effect(_)),
+            _ => false,
+        })
+    }
+
+    /// Returns the conditions that must all hold.
+    pub(crate) fn conjuncts(self) -> Vec<Self> {
+        if self.kind == Kind::Form(Form::And) {
+            self.operands.into_iter().flat_map(Self::conjuncts).collect()
+        } else {
+            vec![self]
+        }
+    }
+}

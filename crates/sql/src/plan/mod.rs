@@ -1,0 +1,19 @@
+//! Plans: statements whose names and types are resolved, and whose ways to read rows are chosen.
+//!
+//! A statement has one array of *slots*, with a slot for each column of each relation that it
+//! reads, and for each intermediate result. A node passes on no row: it sets its slots. So a
+//! correlated subquery or the inner side of a join reads the outer row like its own.
+
+mod access;
+mod display;
+mod expr;
+mod node;
+mod planner;
+mod statement;
+
+pub(crate) use access::{Access, Scan};
+pub(crate) use display::{explain, show};
+pub(crate) use expr::{Expr, Kind, Slot};
+pub(crate) use node::{AggregateCall, Join, Node, SortKey};
+pub(crate) use planner::optimize;
+pub(crate) use statement::{Action, Cte, OnConflict, Plan, Subquery, Write};

@@ -1,0 +1,169 @@
+//! The operators of a query.
+
+use std::{ops::Range, rc::Rc};
+
+use super::{
+    access::Scan,
+    expr::{Expr, Slot},
+};
+use crate::{
+    catalog::Object,
+    functions::{Aggregate, Callee},
+    syntax::ast::{Direction, JoinKind, SetOperator},
+};
+
+pub(crate) type SortKey = (Slot, Direction);
+
+#[derive(Debug)]
+pub(crate) enum Node {
+    Values {
+        rows: Vec<Vec<Expr>>,
+        slots: Range<Slot>,
+    },
+    Scan(Box<Scan>),
+    /// A table of `pg_catalog`.
+    System(Rc<Object>, Range<Slot>),
+    /// The data of `COPY FROM`.
+    Copy(Range<Slot>),
+    /// The rows of the `WITH` query with this number.
+    Cte(usize, Range<Slot>),
+    /// Calls that return sets, side by side, and then the number of the row.
+    Functions {
+        calls: Vec<(Slot, Expr)>,
+        ordinality: Slot,
+    },
+    /// Rows that depend on these slots of other items of `FROM`.
+    Lateral(Box<Node>, Vec<Slot>),
+    Filter(Box<Node>, Vec<Expr>),
+    Project(Box<Node>, Vec<(Slot, Expr)>),
+    Join(Box<Join>),
+    /// The slots of the input have the first row of each group.
+    Aggregate {
+        input: Box<Node>,
+        keys: Vec<Slot>,
+        calls: Vec<AggregateCall>,
+    },
+    Distinct(Box<Node>, Vec<Slot>),
+    Sort(Box<Node>, Vec<SortKey>),
+    /// Locks the rows that these [key slots](Scan::key_slot) name, and skips those that are locked.
+    SkipLocked(Box<Node>, Vec<Slot>),
+    Limit {
+        input: Box<Node>,
+        bounds: Box<[Expr; 2]>,
+    },
+    /// Both sides set the same slots. With a work table, the second one repeats until it is empty.
+    Set {
+        operator: SetOperator,
+        is_all: bool,
+        sides: Box<[Node; 2]>,
+        slots: Range<Slot>,
+        work_table: Option<usize>,
+    },
+}
+
+#[derive(Debug)]
+pub(crate) struct Join {
+    pub(crate) kind: JoinKind,
+    pub(crate) sides: [Node; 2],
+    pub(crate) conditions: Vec<Expr>,
+    /// The values by which the sides are hashed. Without them, the second side runs for each row.
+    pub(crate) keys: Option<[Vec<Expr>; 2]>,
+}
+
+#[derive(Debug)]
+pub(crate) struct AggregateCall {
+    pub(crate) slot: Slot,
+    pub(crate) aggregate: Aggregate,
+    pub(crate) callee: Callee,
+    /// The arguments, followed by a value for each direction of `order`.
+    pub(crate) inputs: Vec<Expr>,
+    pub(crate) order: Vec<Direction>,
+    pub(crate) is_distinct: bool,
+    pub(crate) filter: Option<Expr>,
+}
+
+impl Default for Node {
+    /// Returns one row without columns.
+    fn default() -> Self {
+        Self::Values { rows: vec![Vec::new()], slots: 0..0 }
+    }
+}
+
+impl Node {
+    pub(crate) fn filter(self, conditions: Vec<Expr>) -> Self {
+        if conditions.is_empty() { self } else { Self::Filter(Box::new(self), conditions) }
+    }
+
+    pub(crate) fn project(self, exprs: Vec<(Slot, Expr)>) -> Self {
+        if exprs.is_empty() { self } else { Self::Project(Box::new(self), exprs) }
+    }
+
+    pub(crate) fn join(kind: JoinKind, sides: [Self; 2], conditions: Vec<Expr>) -> Self {
+        Self::Join(Box::new(Join { kind, sides, conditions, keys: None }))
+    }
+
+    pub(super) fn inputs(&self) -> &[Self] {
+        match self {
+            Self::Lateral(input, _)
+            | Self::Filter(input, _)
+            | Self::Project(input, _)
+            | Self::Aggregate { input, .. }
+            | Self::Distinct(input, _)
+            | Self::Sort(input, _)
+            | Self::SkipLocked(input, _)
+            | Self::Limit { input, .. } => std::slice::from_ref(input),
+            Self::Join(join) => &join.sides,
+            Self::Set { sides, .. } => &sides[..],
+            _ => &[],
+        }
+    }
+
+    /// Returns the slots that it sets, in order.
+    pub(crate) fn outputs(&self) -> Vec<Slot> {
+        let mut slots: Vec<_> = match self {
+            Self::Values { slots, .. }
+            | Self::System(_, slots)
+            | Self::Copy(slots)
+            | Self::Cte(_, slots)
+            | Self::Set { slots, .. } => return slots.clone().collect(),
+            Self::Scan(scan) => return (scan.slots.start..scan.key_slot() + 2).collect(),
+            Self::Functions { calls, ordinality } => {
+                calls.iter().map(|it| it.0).chain([*ordinality]).collect()
+            }
+            Self::Project(_, exprs) => exprs.iter().map(|it| it.0).collect(),
+            Self::Aggregate { calls, .. } => calls.iter().map(|it| it.slot).collect(),
+            _ => Vec::new(),
+        };
+        slots.extend(self.inputs().iter().flat_map(Self::outputs));
+        slots.sort_unstable();
+        slots
+    }
+
+    /// Returns true if it is lateral to a node that sets one of these slots.
+    pub(crate) fn needs(&self, slots: &[Slot]) -> bool {
+        matches!(self, Self::Lateral(_, needed) if needed.iter().any(|it| slots.contains(it)))
+            || self.inputs().iter().any(|it| it.needs(slots))
+    }
+
+    /// Returns true if it reads one row by its primary key, and nothing else.
+    pub(crate) fn reads_one_key(&self) -> bool {
+        match (self, self.inputs()) {
+            (Self::Scan(scan), _) => {
+                scan.is_by_key()
+                    && scan.index().is_some_and(|it| it.is_primary())
+                    && scan.access.equal.iter().all(|it| !it.1)
+            }
+            (_, [input]) => input.reads_one_key(),
+            _ => false,
+        }
+    }
+
+    /// Returns the scan that it is, apart from filters.
+    pub(crate) fn as_scan(&self) -> Option<&Scan> {
+        match self {
+            Self::Scan(scan) => Some(scan),
+            Self::Filter(input, _) => input.as_scan(),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! The plan of a whole statement.
+
+use std::{ops::Range, rc::Rc};
+
+use super::{
+    expr::{Expr, Slot},
+    node::Node,
+};
+use crate::{
+    catalog::{Column, Oid, rows::Table},
+    copy::CopyFormat,
+    syntax::ast::{Ddl, SubqueryKind},
+    types::Type,
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct Plan {
+    pub(crate) action: Action,
+    pub(crate) parameters: Vec<Type>,
+    /// `None` if the statement returns no rows.
+    pub(crate) columns: Option<Vec<Column>>,
+    pub(crate) copy: Option<(CopyFormat, Vec<Column>)>,
+    /// For each slot, whether anything reads it.
+    pub(crate) is_used: Vec<bool>,
+    pub(crate) subqueries: Vec<Subquery>,
+    pub(crate) ctes: Vec<Cte>,
+    /// The objects whose descriptors it relies on.
+    pub(crate) guards: Vec<Oid>,
+    /// True if it relies on all descriptors, and on the absence of others.
+    pub(crate) reads_catalog: bool,
+    /// True if it writes, or has a locking clause.
+    pub(crate) needs_locks: bool,
+    /// The number of its scans of stored tables.
+    pub(crate) scans: usize,
+}
+
+#[derive(Debug, Default)]
+pub(crate) enum Action {
+    #[default]
+    Nothing,
+    Rows(Node, Vec<Expr>),
+    Write(Box<Write>),
+    Ddl(Rc<Ddl>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Subquery {
+    pub(crate) kind: SubqueryKind,
+    pub(crate) node: Node,
+    pub(crate) columns: Vec<Expr>,
+}
+
+/// A query of `WITH`, or the work table of a recursive one.
+#[derive(Debug, Default)]
+pub(crate) struct Cte {
+    /// A work table has none.
+    pub(crate) node: Option<Node>,
+    pub(crate) columns: Vec<Slot>,
+    /// True if it is read more than once, so that its rows must be kept.
+    pub(crate) is_shared: bool,
+    pub(crate) is_correlated: bool,
+}
+
+/// An insert has only new rows, and a delete only old ones.
+#[derive(Debug)]
+pub(crate) struct Write {
+    pub(crate) table: Table,
+    pub(crate) source: Node,
+    /// The row that checks and `RETURNING` see. The source sets it to the old row, if there is one.
+    pub(crate) slots: Range<Slot>,
+    pub(crate) has_old_rows: bool,
+    pub(crate) new_row: Option<Vec<Expr>>,
+    pub(crate) checks: Vec<Expr>,
+    pub(crate) on_conflict: Option<OnConflict>,
+    pub(crate) returning: Vec<Expr>,
+}
+
+#[derive(Debug)]
+pub(crate) struct OnConflict {
+    /// Positions among the indexes of the table.
+    pub(crate) arbiters: Vec<usize>,
+    pub(crate) excluded: Range<Slot>,
+    /// `None` for `DO NOTHING`.
+    pub(crate) new_row: Option<Vec<Expr>>,
+    pub(crate) filter: Vec<Expr>,
+}
+
+impl Plan {
+    pub(crate) fn is_write(&self) -> bool {
+        matches!(self.action, Action::Write(_))
+    }
+}
+
+impl Write {
+    pub(crate) fn verb(&self) -> &'static str {
+        match (self.has_old_rows, &self.new_row) {
+            (false, _) => "INSERT",
+            (true, Some(_)) => "UPDATE",
+            (true, None) => "DELETE",
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! A transaction with its record, from which it is replayed.
+//!
+//! A replay runs the record again in a new try with the old priority. If each answer equals what
+//! the client has seen, the client has seen exactly what that try has produced, and it continues.
+
+use std::{
+    collections::BTreeSet,
+    pin::pin,
+    rc::Rc,
+    time::{Duration, Instant},
+};
+
+use futures_util::future::{Either, select};
+
+use super::{
+    answer::{Output, Replayed},
+    statement::Statement,
+    step::{Context, Outcome, Step, differs},
+};
+use crate::{
+    catalog::Catalog,
+    error::{Error, Result, Retry},
+    executor::SessionValues,
+    limits::MAX_RECORD_BYTES,
+    store::{Store, Transaction},
+    types::calendar,
+};
+
+/// The time from the first failed try of a statement until the last one begins.
+const RETRY_TIME: Duration = Duration::from_secs(60);
+
+enum Entry {
+    Statement(Box<Step>),
+    Savepoint,
+    Unwind { depth: usize, rolls_back: bool },
+}
+
+pub(super) struct Block {
+    pub(super) transaction: Transaction,
+    pub(super) now_us: i64,
+    /// `None` once it has grown too large.
+    record: Option<Vec<Entry>>,
+    record_bytes: usize,
+    /// The statements that the record keeps alive, which count once.
+    statements: BTreeSet<*const Statement>,
+    /// Those of the session at the beginning, to which each replay returns.
+    first_values: SessionValues,
+    /// Why the present try can't continue.
+    broken: Option<Retry>,
+    /// The tries after the first one, since the session has last taken the number.
+    pub(super) replays: u64,
+}
+
+impl Block {
+    pub(super) fn new(store: &Rc<Store>, known: &Rc<Catalog>, first_values: SessionValues) -> Self {
+        let transaction = Transaction::new(store.clone(), store.cached(known), None);
+        Self {
+            transaction,
+            now_us: calendar::now_us(),
+            record: Some(Vec::new()),
+            record_bytes: 0,
+            statements: BTreeSet::new(),
+            first_values,
+            broken: None,
+            replays: 0,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.record.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    fn note(&mut self, entry: Entry, bytes: usize) {
+        self.record_bytes += size_of::<Entry>() + bytes;
+        self.record.take_if(|_| self.record_bytes > MAX_RECORD_BYTES);
+        if let Some(record) = &mut self.record {
+            record.push(entry);
+        }
+    }
+
+    pub(super) fn savepoint(&mut self) {
+        if self.broken.is_none() {
+            self.transaction.savepoint();
+        }
+        self.note(Entry::Savepoint, 0);
+    }
+
+    pub(super) fn unwind(&mut self, depth: usize, rolls_back: bool) {
+        if self.broken.is_none() {
+            self.transaction.unwind(depth, rolls_back);
+        }
+        self.note(Entry::Unwind { depth, rolls_back }, 0);
+    }
+
+    /// Releases the locks. Any further statement needs a replay.
+    pub(super) fn abandon(&mut self, reason: Retry) {
+        self.transaction.end();
+        self.broken = Some(reason);
+    }
+
+    /// Returns `Ok` if another try is to follow a failed one.
+    fn retry(&mut self, error: Error, deadline: &mut Option<Instant>) -> Result<()> {
+        let Some(reason) = error.retry else { return Err(error) };
+        self.abandon(reason);
+        let is_late = *deadline.get_or_insert_with(|| Instant::now() + RETRY_TIME) < Instant::now();
+        if reason == Retry::AfterRollback || is_late { Err(error) } else { Ok(()) }
+    }
+
+    async fn replay(&mut self, session: &mut SessionValues) -> Result<()> {
+        let Some(reason) = self.broken else { return Ok(()) };
+        let Some(record) = &mut self.record else { return Err(differs()) };
+        let Transaction { store, catalog: old, priority, .. } = &self.transaction;
+        let catalog = if reason == Retry::StaleCatalog {
+            store.current(old).await?
+        } else {
+            store.cached(old)
+        };
+        self.transaction = Transaction::new(store.clone(), catalog, *priority);
+        self.replays += 1;
+        session.clone_from(&self.first_values);
+        if self.transaction.priority.is_some() {
+            self.transaction.locking().await?;
+        }
+        for entry in record {
+            match entry {
+                Entry::Savepoint => self.transaction.savepoint(),
+                Entry::Unwind { depth, rolls_back } => self.transaction.unwind(*depth, *rolls_back),
+                Entry::Statement(step) => {
+                    let cx = Context::<Replayed> {
+                        transaction: &mut self.transaction,
+                        session,
+                        now_us: self.now_us,
+                        output: None,
+                        is_lone: false,
+                        is_first_try: false,
+                    };
+                    let end = match step.run(cx).await {
+                        Err(error) if !error.is_repeatable() => return Err(error),
+                        ended => ended.map(|it| it.tag).transpose(),
+                    };
+                    if end != step.seen.end {
+                        return Err(differs());
+                    }
+                }
+            }
+        }
+        self.broken = None;
+        Ok(())
+    }
+
+    /// Runs a statement until a try succeeds, and commits it if it is lone. `stop` ends it early,
+    /// but never its commit.
+    pub(super) async fn run<O: Output>(
+        &mut self,
+        mut step: Step,
+        session: &mut SessionValues,
+        output: &mut O,
+        is_lone: bool,
+        stop: impl Future<Output = Error>,
+    ) -> Result<Outcome> {
+        let (mut stop, mut deadline) = (pin!(stop), None);
+        let mut result = loop {
+            let attempt = async {
+                if self.broken.is_some() {
+                    Box::pin(self.replay(session)).await?;
+                }
+                step.run(Context {
+                    transaction: &mut self.transaction,
+                    session,
+                    now_us: self.now_us,
+                    output: Some(output),
+                    is_lone,
+                    is_first_try: deadline.is_none(),
+                })
+                .await
+            };
+            let result = match select(pin!(attempt), &mut stop).await {
+                Either::Left((result, _)) => result,
+                Either::Right((error, _)) => Err(error.retried(Retry::AfterRollback)),
+            };
+            let result = match result {
+                Ok(outcome) if is_lone => self.transaction.commit().await.map(|()| outcome),
+                other => other,
+            };
+            match result.map_err(|error| self.retry(error, &mut deadline)) {
+                Err(Ok(())) => {}
+                Err(Err(error)) => break Err(error),
+                Ok(outcome) => break Ok(outcome),
+            }
+        };
+        step.seen.end = match &mut result {
+            Ok(outcome) => {
+                if outcome.tag.is_some() || is_lone {
+                    outcome.held.send(&outcome.plan, &mut step.seen, output).await;
+                }
+                outcome.tag.clone().map(Ok)
+            }
+            Err(error) if error.is_repeatable() => Some(Err(error.clone())),
+            Err(_) => None,
+        };
+        if !is_lone && (step.seen.end.is_some() || step.seen.rows > 0) {
+            let is_new =
+                self.record.is_some() && self.statements.insert(Rc::as_ptr(&step.portal.statement));
+            let bytes = step.bytes() + if is_new { step.portal.statement.bytes() } else { 0 };
+            self.note(Entry::Statement(Box::new(step)), bytes);
+        }
+        result
+    }
+
+    /// Replays the record if the present try can't continue.
+    pub(super) async fn repair(&mut self, session: &mut SessionValues) -> Result<()> {
+        let mut deadline = None;
+        while self.broken.is_some() {
+            if let Err(error) = Box::pin(self.replay(session)).await {
+                self.retry(error, &mut deadline)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn commit(&mut self, session: &mut SessionValues) -> Result<()> {
+        let mut deadline = None;
+        loop {
+            self.repair(session).await?;
+            match self.transaction.commit().await {
+                Ok(()) => return Ok(()),
+                Err(error) => self.retry(error, &mut deadline)?,
+            }
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The statements about a session and its transaction.
+
+use std::rc::Rc;
+
+use super::state::{Completion, Release, Session, Status};
+use crate::{error::Result, executor::SessionValues, syntax::ast::Control};
+
+const MAX_SAVEPOINTS: usize = 100_000;
+
+impl Session {
+    pub(super) async fn control(
+        &mut self,
+        tag: &str,
+        control: &Control,
+        is_last: bool,
+    ) -> Result<Completion> {
+        let (mut done, is_in_block) = (
+            Completion { tag: Some(tag.to_owned()), ..Completion::default() },
+            self.status != Status::Idle,
+        );
+        match control {
+            Control::Savepoint(_)
+            | Control::Release(_)
+            | Control::RollbackTo(_)
+            | Control::End { is_chained: true, .. }
+                if !is_in_block =>
+            {
+                fail!(NoTransaction, "{tag} can only be used in transaction blocks")
+            }
+            Control::Begin(modes) => {
+                done.notices.extend(is_in_block.then(|| {
+                    (error!(ActiveTransaction, "there is already a transaction in progress"), true)
+                }));
+                modes
+                    .iter()
+                    .try_for_each(|(name, value)| self.set(name, value.as_deref(), true))?;
+                self.begin();
+            }
+            Control::End { commits, is_chained } => {
+                done.notices.extend(
+                    (!is_in_block).then(|| {
+                        (error!(NoTransaction, "there is no transaction in progress"), true)
+                    }),
+                );
+                let ended = self.settings.present.clone();
+                if *commits && self.status != Status::Failed {
+                    self.commit().await?;
+                } else {
+                    done.tag = Some("ROLLBACK".to_owned());
+                    self.end(false);
+                }
+                if *is_chained {
+                    for name in
+                        ["transaction_isolation", "transaction_read_only", "transaction_deferrable"]
+                    {
+                        self.set(name, Some(ended.get(name)?.1), true)?;
+                    }
+                    self.begin();
+                }
+                done.release = Some(Release::Portal(None));
+            }
+            Control::Savepoint(_) if self.savepoints.len() >= MAX_SAVEPOINTS => {
+                fail!(LimitExceeded, "a transaction may have {MAX_SAVEPOINTS} open savepoints")
+            }
+            Control::Savepoint(name) => {
+                self.block().savepoint();
+                self.savepoints.push((name.clone(), self.settings.clone()));
+            }
+            Control::Release(name) | Control::RollbackTo(name) => {
+                let Some(depth) = self.savepoints.iter().rposition(|it| it.0 == *name) else {
+                    fail!(UndefinedSavepoint, "savepoint \"{name}\" does not exist")
+                };
+                let rolls_back = matches!(control, Control::RollbackTo(_));
+                self.block().unwind(depth, rolls_back);
+                if rolls_back {
+                    (self.settings, self.status) =
+                        (self.savepoints[depth].1.clone(), Status::InBlock);
+                }
+                self.savepoints.truncate(depth + usize::from(rolls_back));
+            }
+            Control::Set { settings, is_local } => {
+                done.notices.extend((*is_local && !is_in_block && is_last).then(|| {
+                    (
+                        error!(NoTransaction, "SET LOCAL can only be used in transaction blocks"),
+                        true,
+                    )
+                }));
+                settings
+                    .iter()
+                    .try_for_each(|(name, value)| self.set(name, value.as_deref(), *is_local))?;
+            }
+            Control::DiscardAll if is_in_block => {
+                fail!(ActiveTransaction, "DISCARD ALL cannot run inside a transaction block")
+            }
+            Control::ResetAll | Control::DiscardAll => {
+                let was_read_only = self.settings.present.is_read_only();
+                (self.settings.present, self.settings.lasting) =
+                    (self.defaults.clone(), self.defaults.clone());
+                self.keep_read_only(was_read_only)?;
+                if let Control::DiscardAll = control {
+                    self.values = SessionValues {
+                        process_id: self.values.process_id,
+                        ..SessionValues::default()
+                    };
+                    done.release = Some(Release::All);
+                }
+            }
+            Control::Deallocate(name) => done.release = Some(Release::Statement(name.clone())),
+            Control::Close(name) => done.release = Some(Release::Portal(name.clone())),
+            Control::Nothing => {}
+        }
+        Ok(done)
+    }
+
+    fn begin(&mut self) {
+        self.block();
+        self.status = Status::InBlock;
+    }
+
+    /// A setting without a value gets that of the login.
+    pub(super) fn set(&mut self, name: &str, value: Option<&str>, is_local: bool) -> Result<()> {
+        let (defaults, was_read_only) =
+            (self.defaults.clone(), self.settings.present.is_read_only());
+        let value = value.unwrap_or_else(|| defaults.get(name).map_or("", |it| it.1));
+        let is_of_transaction = name.to_lowercase().starts_with("transaction_");
+        Rc::make_mut(&mut self.settings.present).set(name, value)?;
+        if !is_local && !is_of_transaction {
+            Rc::make_mut(&mut self.settings.lasting).set(name, value)?;
+        }
+        if is_of_transaction { Ok(()) } else { self.keep_read_only(was_read_only) }
+    }
+
+    /// A new default applies to later transactions.
+    fn keep_read_only(&mut self, was_read_only: bool) -> Result<()> {
+        if self.settings.present.is_read_only() == was_read_only {
+            return Ok(());
+        }
+        Rc::make_mut(&mut self.settings.present)
+            .set("transaction_read_only", if was_read_only { "on" } else { "off" })
+    }
+}

@@ -1,0 +1,12 @@
+//! Sessions: their statements, their transaction blocks, and the replay of those.
+
+mod answer;
+mod block;
+mod control;
+mod state;
+mod statement;
+mod step;
+
+pub use answer::{Header, Output};
+pub use state::{Completion, Release, Session, Status};
+pub use statement::{Description, Portal, Statement};

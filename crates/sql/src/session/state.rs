@@ -1,0 +1,284 @@
+//! The session of one connection.
+
+use std::{mem, rc::Rc};
+
+use super::{
+    answer::{Output, Seen},
+    block::Block,
+    statement::{Portal, Statement},
+    step::Step,
+};
+use crate::{
+    binder::bind,
+    catalog::{Catalog, Namespace},
+    error::{Error, Result, Retry},
+    executor::{Recorded, SessionValues},
+    settings::Settings,
+    store::Store,
+    syntax::ast,
+    types::{Type, calendar},
+};
+
+/// Whether a session is in a transaction block. Each value is its byte in the protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Status {
+    /// It is in none.
+    Idle = b'I',
+    /// It is in one.
+    InBlock = b'T',
+    /// It is in one that has failed.
+    Failed = b'E',
+}
+
+/// Prepared statements or portals that a statement drops: the one with a name, or all.
+#[derive(Clone, Debug)]
+pub enum Release {
+    /// `DEALLOCATE`.
+    Statement(Option<String>),
+    /// `CLOSE`, and the end of a transaction.
+    Portal(Option<String>),
+    /// `DISCARD ALL`.
+    All,
+}
+
+/// The end of a statement.
+#[derive(Debug, Default)]
+pub struct Completion {
+    /// The command tag, or `None` if the client has not wanted all rows.
+    pub tag: Option<String>,
+    /// What the connection is to drop.
+    pub release: Option<Release>,
+    /// Notices, each with true if it is a warning.
+    pub notices: Vec<(Error, bool)>,
+}
+
+/// The present settings, and those that a commit leaves.
+#[derive(Clone, Debug)]
+pub(super) struct Scoped {
+    pub(super) present: Rc<Settings>,
+    pub(super) lasting: Rc<Settings>,
+}
+
+/// Runs the statements of one client, one at a time.
+///
+/// A statement outside of `BEGIN` opens an implicit transaction, which [`Session::sync`] commits.
+/// After any error, also one of the protocol, the caller must call [`Session::fail`].
+pub struct Session {
+    store: Rc<Store>,
+    /// Any catalog of its database.
+    catalog: Rc<Catalog>,
+    pub(super) status: Status,
+    pub(super) block: Option<Block>,
+    pub(super) savepoints: Vec<(String, Scoped)>,
+    pub(super) settings: Scoped,
+    /// The settings before the transaction, and those of the login.
+    pub(super) committed: Rc<Settings>,
+    pub(super) defaults: Rc<Settings>,
+    pub(super) values: SessionValues,
+    replays: u64,
+}
+
+impl Session {
+    /// Opens a database.
+    ///
+    /// # Errors
+    ///
+    /// `3D000` if it does not exist, `42501` without the right to read it, or one of the store.
+    pub async fn open(
+        store: Rc<Store>,
+        database: &str,
+        settings: Settings,
+        process_id: u32,
+    ) -> Result<Self> {
+        let (catalog, defaults) = (store.open(database).await?, Rc::new(settings));
+        let (settings, values) = (
+            Scoped { present: defaults.clone(), lasting: defaults.clone() },
+            SessionValues { process_id, ..SessionValues::default() },
+        );
+        Ok(Self {
+            store,
+            catalog,
+            status: Status::Idle,
+            block: None,
+            savepoints: Vec::new(),
+            settings,
+            committed: defaults.clone(),
+            defaults,
+            values,
+            replays: 0,
+        })
+    }
+
+    /// Returns the state of its transaction.
+    pub fn status(&self) -> Status {
+        self.status
+    }
+
+    /// Returns its settings. The pointer changes with them.
+    pub fn settings(&self) -> &Rc<Settings> {
+        &self.settings.present
+    }
+
+    /// Returns the number of replays since the last call.
+    pub fn take_replays(&mut self) -> u64 {
+        mem::take(&mut self.replays)
+            + self.block.as_mut().map_or(0, |it| mem::take(&mut it.replays))
+    }
+
+    pub(super) fn block(&mut self) -> &mut Block {
+        self.block
+            .get_or_insert_with(|| Block::new(&self.store, &self.catalog, self.values.clone()))
+    }
+
+    /// Checks that the transaction accepts a statement.
+    ///
+    /// # Errors
+    ///
+    /// `25P02` if it has failed.
+    pub fn admit(&self, statement: &Statement) -> Result<()> {
+        if self.status == Status::Failed && !statement.is_exit() {
+            fail!(
+                FailedTransaction,
+                "current transaction is aborted, commands ignored until end of transaction block"
+            );
+        }
+        Ok(())
+    }
+
+    /// Finds the types of a statement's parameters and columns. A given OID of 0 leaves a type
+    /// open.
+    ///
+    /// # Errors
+    ///
+    /// A name or a type is wrong, or the store has failed.
+    pub async fn prepare(&mut self, statement: &mut Statement, type_oids: &[u32]) -> Result<()> {
+        self.admit(statement)?;
+        let types: Vec<_> = type_oids
+            .iter()
+            .map(|oid| if *oid == 0 { Ok(Type::Unknown) } else { Type::try_from(*oid) })
+            .collect::<Result<_>>()?;
+        if !statement.is_exit()
+            && let Some(block) = &mut self.block
+        {
+            block.repair(&mut self.values).await?;
+        }
+        let own = self
+            .block
+            .as_ref()
+            .map(|it| &it.transaction)
+            .filter(|it| it.has_ddl)
+            .map(|it| it.catalog.clone());
+        let (mut is_current, now_us) =
+            (own.is_some(), self.block.as_ref().map_or_else(calendar::now_us, |it| it.now_us));
+        let mut namespace = Namespace::new(
+            own.unwrap_or_else(|| self.store.cached(&self.catalog)),
+            self.settings.present.clone(),
+            now_us,
+        );
+        let mut bound = bind(&statement.syntax, Some(&types), &namespace);
+        if let Ok(plan) = &bound
+            && !is_current
+        {
+            is_current = true;
+            for id in &plan.guards {
+                is_current &= self.store.leased_until(&namespace.catalog, *id).await.is_some();
+            }
+        }
+        if !is_current
+            && let current = self.store.current(&self.catalog).await?
+            && current.version != namespace.catalog.version
+        {
+            namespace.catalog = current;
+            bound = bind(&statement.syntax, Some(&types), &namespace);
+        }
+        bound.map(|plan| statement.set_prepared(namespace, plan))
+    }
+
+    /// Runs a statement. `is_last` states that [`Session::sync`] comes next. `stop` ends the
+    /// statement with its error, unless its commit has begun.
+    ///
+    /// # Errors
+    ///
+    /// Any. Only after `40003` may the transaction have committed.
+    pub async fn execute(
+        &mut self,
+        portal: &Portal,
+        output: &mut impl Output,
+        is_last: bool,
+        stop: impl Future<Output = Error>,
+    ) -> Result<Completion> {
+        self.admit(&portal.statement)?;
+        if let ast::Statement::Control(tag, control) = &portal.statement.syntax {
+            return self.control(tag, control, is_last).await;
+        }
+        let step = Step {
+            portal: portal.clone(),
+            settings: self.settings.present.clone(),
+            started_us: calendar::now_us(),
+            copy_data: None,
+            recorded: Recorded::new(),
+            seen: Seen::default(),
+        };
+        let block = self
+            .block
+            .get_or_insert_with(|| Block::new(&self.store, &self.catalog, self.values.clone()));
+        let is_first = self.status == Status::Idle && block.is_empty();
+        if !is_first && step.must_be_alone() {
+            fail!(ActiveTransaction, "this statement cannot run inside a transaction block");
+        }
+        let outcome = block.run(step, &mut self.values, output, is_first && is_last, stop).await?;
+        for (name, value, is_local) in &outcome.settings {
+            self.set(name, Some(value), *is_local)?;
+        }
+        if is_first && is_last {
+            self.end(true);
+        }
+        Ok(Completion {
+            tag: outcome.tag,
+            release: None,
+            notices: outcome.notices.into_iter().map(|it| (it, false)).collect(),
+        })
+    }
+
+    /// Commits the implicit transaction, if there is one.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Session::execute`].
+    pub async fn sync(&mut self) -> Result<()> {
+        if self.status == Status::Idle { self.commit().await } else { Ok(()) }
+    }
+
+    pub(super) async fn commit(&mut self) -> Result<()> {
+        let committed = match &mut self.block {
+            Some(block) => block.commit(&mut self.values).await,
+            None => Ok(()),
+        };
+        self.end(committed.is_ok());
+        committed
+    }
+
+    pub(super) fn end(&mut self, has_committed: bool) {
+        self.replays += self.block.take().map_or(0, |it| it.replays);
+        if has_committed {
+            self.committed = self.settings.lasting.clone();
+        }
+        (self.status, self.settings) = (
+            Status::Idle,
+            Scoped { present: self.committed.clone(), lasting: self.committed.clone() },
+        );
+        self.savepoints.clear();
+    }
+
+    /// Rolls back an implicit transaction, or marks a block as failed.
+    pub fn fail(&mut self) {
+        if self.status == Status::Idle {
+            return self.end(false);
+        }
+        self.status = Status::Failed;
+        if self.savepoints.is_empty() {
+            self.block().abandon(Retry::AfterRollback);
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Parsed statements, their cached plans, and their parameters.
+
+use std::{cell::RefCell, rc::Rc};
+
+use bytes::Bytes;
+
+use crate::{
+    binder::bind,
+    catalog::{Column, Namespace},
+    error::{Field, Result},
+    plan::Plan,
+    syntax::{
+        ast::{self, Control},
+        parse,
+    },
+    types::{Row, Type, Value, binary, text},
+};
+
+/// One statement of a text.
+#[derive(Debug)]
+pub struct Statement {
+    pub(super) syntax: ast::Statement,
+    text: String,
+    /// What the client knows of it, once it is prepared.
+    pub(super) prepared: Option<Rc<Plan>>,
+    cached: RefCell<Option<(Namespace, Rc<Plan>)>>,
+}
+
+/// A column of a result.
+#[derive(Clone, Copy, Debug)]
+pub struct Description<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// The OID of its type.
+    pub type_oid: u32,
+    /// The size of its values, or a negative number if that varies.
+    pub bytes: i16,
+    /// The modifier of its type, or -1.
+    pub modifier: i32,
+}
+
+pub(super) fn describe(columns: &[Column]) -> Vec<Description<'_>> {
+    columns
+        .iter()
+        .map(|it| Description {
+            name: &it.name,
+            type_oid: it.ty.oid(),
+            bytes: it.ty.bytes(),
+            modifier: it.modifier.0,
+        })
+        .collect()
+}
+
+impl Statement {
+    /// Returns the statements of a text. An empty text has one, whose command tag is empty.
+    ///
+    /// # Errors
+    ///
+    /// `42601`, `0A000`, or that of a limit.
+    pub fn parse(text: &str) -> Result<Vec<Self>> {
+        let mut parsed = parse(text, |it| it.statements())?;
+        if parsed.is_empty() {
+            parsed.push((ast::Statement::Control("", Control::Nothing), String::new()));
+        }
+        Ok(parsed
+            .into_iter()
+            .map(|(syntax, text)| Self { syntax, text, prepared: None, cached: RefCell::default() })
+            .collect())
+    }
+
+    /// Returns its text.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns about how much memory it takes, with its tree and its plan.
+    pub fn bytes(&self) -> usize {
+        1024 + 32 * self.text.len()
+    }
+
+    /// Returns true for `COPY FROM`.
+    pub fn receives_data(&self) -> bool {
+        matches!(self.syntax, ast::Statement::CopyFrom { .. })
+    }
+
+    /// Returns the OIDs of the types of its parameters, once it is prepared.
+    pub fn parameter_types(&self) -> impl ExactSizeIterator<Item = u32> {
+        self.prepared.as_ref().map_or(&[][..], |it| &it.parameters).iter().map(|ty| ty.oid())
+    }
+
+    /// Returns the columns of its result, if it is prepared and returns rows.
+    pub fn columns(&self) -> Option<Vec<Description<'_>>> {
+        Some(describe(self.prepared.as_ref()?.columns.as_ref()?))
+    }
+
+    /// Returns true for `COMMIT`, `ROLLBACK` and `ROLLBACK TO`, which a failed transaction accepts.
+    pub fn is_exit(&self) -> bool {
+        matches!(
+            self.syntax,
+            ast::Statement::Control("", _)
+                | ast::Statement::Control(_, Control::End { .. } | Control::RollbackTo(_))
+        )
+    }
+
+    /// Returns true for `COMMIT` and `ROLLBACK`.
+    pub fn ends_transaction(&self) -> bool {
+        matches!(self.syntax, ast::Statement::Control(_, Control::End { .. }))
+    }
+
+    pub(super) fn set_prepared(&mut self, namespace: Namespace, plan: Plan) {
+        let plan = self.prepared.insert(Rc::new(plan));
+        *self.cached.get_mut() = Some((namespace, plan.clone()));
+    }
+
+    /// Returns the cached plan, unless the text may have another meaning by now.
+    pub(super) fn plan(&self, namespace: &Namespace) -> Result<Rc<Plan>> {
+        if let Some((_, plan)) =
+            self.cached.borrow().as_ref().filter(|it| it.0.means_the_same(namespace))
+        {
+            return Ok(plan.clone());
+        }
+        let plan = Rc::new(bind(
+            &self.syntax,
+            self.prepared.as_ref().map(|it| &it.parameters[..]),
+            namespace,
+        )?);
+        let types = |plan: &Plan| {
+            Vec::from_iter(
+                plan.columns.iter().flatten().map(|it| (it.name.clone(), it.ty, it.modifier)),
+            )
+        };
+        if self.prepared.as_ref().is_some_and(|it| types(it) != types(&plan)) {
+            return Err(error!(NotSupported, "cached plan must not change result type")
+                .with(Field::Routine, "RevalidateCachedQuery"));
+        }
+        *self.cached.borrow_mut() = Some((namespace.clone(), plan.clone()));
+        Ok(plan)
+    }
+}
+
+/// A statement with the values of its parameters.
+#[derive(Clone, Debug)]
+pub struct Portal {
+    /// It must be prepared if there are parameters.
+    pub statement: Rc<Statement>,
+    /// A value for each parameter, or `None` for NULL, with true if it is in the binary format.
+    pub parameters: Vec<(Option<Bytes>, bool)>,
+    /// For each column of the result, true if it is wanted in the binary format. May be empty.
+    pub binary_columns: Vec<bool>,
+}
+
+impl Portal {
+    pub(super) fn values(&self, types: &[Type], namespace: &Namespace) -> Result<Row> {
+        self.parameters
+            .iter()
+            .zip(types)
+            .map(|((bytes, is_binary), &ty)| match bytes {
+                None => Ok(Value::Null),
+                Some(bytes) if !is_binary => {
+                    namespace.cast(&text::utf8(bytes)?.into(), Type::Unknown, ty)
+                }
+                Some(bytes) if ty.is_oid_alias() => {
+                    namespace.cast(&binary::parse(bytes, Type::Oid)?, Type::Oid, ty)
+                }
+                Some(bytes) => binary::parse(bytes, ty),
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,302 @@
+//! One try of one statement.
+
+use std::{
+    hash::{DefaultHasher, Hasher},
+    rc::Rc,
+};
+
+use bytes::Bytes;
+
+use super::{
+    answer::{Held, Output, Seen},
+    statement::Portal,
+};
+use crate::{
+    catalog::Namespace,
+    ddl::Definer,
+    error::{Error, Result, Retry},
+    executor::{Demand, Effects, Execution, Inputs, Recorded, SessionValues},
+    plan::{Action, Plan},
+    settings::Settings,
+    store::{Fault, Shortcut, Transaction},
+    syntax::ast::Statement,
+    types::Value,
+};
+
+/// The output that is held back, so that another try can replace it.
+const HELD_BYTES: usize = 512 << 10;
+
+/// A statement of a transaction, with all that another try needs.
+pub(super) struct Step {
+    pub(super) portal: Portal,
+    pub(super) settings: Rc<Settings>,
+    pub(super) started_us: i64,
+    pub(super) copy_data: Option<Bytes>,
+    pub(super) recorded: Recorded,
+    pub(super) seen: Seen,
+}
+
+/// What a try works with.
+pub(super) struct Context<'a, O> {
+    pub(super) transaction: &'a mut Transaction,
+    pub(super) session: &'a mut SessionValues,
+    pub(super) now_us: i64,
+    /// `None` in a replay.
+    pub(super) output: Option<&'a mut O>,
+    /// True if the statement is the whole transaction.
+    pub(super) is_lone: bool,
+    pub(super) is_first_try: bool,
+}
+
+/// The result of a try, of which the client has not seen the end yet.
+pub(super) struct Outcome {
+    pub(super) plan: Rc<Plan>,
+    /// `None` if the client has not wanted all rows.
+    pub(super) tag: Option<String>,
+    pub(super) held: Held,
+    pub(super) notices: Vec<Error>,
+    pub(super) settings: Vec<(String, String, bool)>,
+}
+
+pub(super) fn differs() -> Error {
+    Error::from(Retry::Conflict).retried(Retry::AfterRollback)
+}
+
+/// Passes the rows of a try to the client, beyond those that it has seen.
+struct Sink<'a, O> {
+    portal: &'a Portal,
+    seen: &'a mut Seen,
+    output: Option<&'a mut O>,
+    is_lone: bool,
+    held: Held,
+    /// The rows that the client has seen, and that this try has not produced yet.
+    unrepeated: &'a mut u64,
+    digest: DefaultHasher,
+}
+
+impl<O: Output> Sink<'_, O> {
+    /// Returns false if no further row is wanted.
+    async fn push(&mut self, row: &[Value], execution: &Execution<'_>) -> Result<bool> {
+        self.held.push(
+            row,
+            execution.plan,
+            &self.portal.binary_columns,
+            &execution.namespace.clock.zone,
+        );
+        self.pass(execution).await
+    }
+
+    #[expect(clippy::await_holding_refcell_ref, reason = "no node runs meanwhile")]
+    async fn pass(&mut self, execution: &Execution<'_>) -> Result<bool> {
+        if *self.unrepeated > 0 {
+            self.digest.write(&self.held.messages);
+            self.held.clear();
+            *self.unrepeated -= 1;
+            let is_ignored = execution.transaction.borrow().store.planted.is(Fault::IgnoredDigest);
+            if *self.unrepeated == 0
+                && self.digest.finish() != self.seen.digest.finish()
+                && !is_ignored
+            {
+                return Err(differs());
+            }
+            return Ok(*self.unrepeated > 0 || self.output.is_some() || self.seen.end.is_some());
+        }
+        let Some(output) = &mut self.output else {
+            self.held.clear();
+            // Rows before an error were held back, and dropped.
+            return if let Some(Err(_)) = self.seen.end { Ok(true) } else { Err(differs()) };
+        };
+        let has_all = self.held.rows == output.wanted_rows();
+        if has_all && self.is_lone {
+            return Ok(false);
+        }
+        if !has_all && self.held.messages.len() < HELD_BYTES {
+            return Ok(true);
+        }
+        execution.transaction.borrow_mut().check_guards().await?;
+        Ok(self.held.send(execution.plan, self.seen, *output).await)
+    }
+
+    /// Returns the number of rows for the command tag, unless the client has not wanted them all.
+    async fn run(&mut self, execution: &Execution<'_>) -> Result<Option<u64>> {
+        let mut count = 0;
+        match &execution.plan.action {
+            Action::Rows(node, exprs) => {
+                if let Some((format, columns)) =
+                    execution.plan.copy.as_ref().filter(|it| it.0.has_header)
+                {
+                    self.held.push_message(execution.plan, |out| {
+                        format.write_line(
+                            columns.iter().map(|it| Some(it.name.as_str().into())),
+                            out,
+                        );
+                    });
+                    if !self.pass(execution).await? {
+                        return Ok(None);
+                    }
+                }
+                let wanted =
+                    self.output.as_ref().map_or(usize::MAX, |it| it.wanted_rows() as usize);
+                let mut rows = execution.open(node, Demand { rows: wanted, is_limit: false });
+                while rows.next().await? {
+                    count += 1;
+                    if !self.push(&execution.eval_all(exprs).await?, execution).await? {
+                        return Ok(None);
+                    }
+                }
+            }
+            Action::Write(write) => {
+                let rows;
+                (count, rows) = execution.write(write).await?;
+                for row in rows {
+                    if !self.push(&row, execution).await? {
+                        return Ok(None);
+                    }
+                }
+            }
+            Action::Ddl(_) | Action::Nothing => {}
+        }
+        Ok(Some(count))
+    }
+}
+
+impl Step {
+    /// Returns about how much memory it takes, without its statement.
+    pub(super) fn bytes(&self) -> usize {
+        let parameters: usize =
+            self.portal.parameters.iter().map(|it| 48 + it.0.as_ref().map_or(0, Bytes::len)).sum();
+        size_of::<Self>()
+            + parameters
+            + self.copy_data.as_ref().map_or(0, Bytes::len)
+            + 32 * self.recorded.values().map(Vec::len).sum::<usize>()
+    }
+
+    /// No error leaves before the descriptors are known to be current, because it may stem from
+    /// them.
+    pub(super) async fn run(&mut self, mut cx: Context<'_, impl Output>) -> Result<Outcome> {
+        let mut unrepeated = self.seen.rows;
+        let outcome = self.execute(&mut cx, &mut unrepeated).await;
+        if outcome.as_ref().err().is_none_or(|error| error.is_repeatable() || *error == differs()) {
+            cx.transaction.check_guards().await?;
+        }
+        let has_ended = outcome.as_ref().err().is_none_or(Error::is_repeatable);
+        if has_ended && unrepeated > 0 { Err(differs()) } else { outcome }
+    }
+
+    async fn plan(&self, namespace: &Namespace, transaction: &Transaction) -> Result<Rc<Plan>> {
+        let planned = self.portal.statement.plan(namespace);
+        if let Err(error) = &planned
+            && !transaction.has_ddl
+        {
+            let current = Namespace {
+                catalog: transaction.store.current(&namespace.catalog).await?,
+                ..namespace.clone()
+            };
+            if current.catalog.version != namespace.catalog.version
+                && self
+                    .portal
+                    .statement
+                    .plan(&current)
+                    .err()
+                    .is_none_or(|it| it.message != error.message)
+            {
+                return Err(Retry::StaleCatalog.into());
+            }
+        }
+        planned
+    }
+
+    async fn execute<O: Output>(
+        &mut self,
+        cx: &mut Context<'_, O>,
+        unrepeated: &mut u64,
+    ) -> Result<Outcome> {
+        let namespace =
+            Namespace::new(cx.transaction.catalog.clone(), self.settings.clone(), cx.now_us);
+        let plan = self.plan(&namespace, cx.transaction).await?;
+        cx.transaction.rely_on(&plan.guards, plan.reads_catalog);
+        if plan.needs_locks && self.settings.is_read_only() {
+            fail!(ReadOnlyTransaction, "cannot write or lock in a read-only transaction");
+        }
+        if let (Some((_, columns)), true, None, Some(output)) =
+            (&plan.copy, plan.is_write(), &self.copy_data, &mut cx.output)
+        {
+            cx.transaction.check_guards().await?;
+            self.copy_data = Some(output.receive(columns.len()).await?);
+        }
+        let inputs = Inputs {
+            parameters: self.portal.values(&plan.parameters, &namespace)?,
+            copy_data: self.copy_data.clone().unwrap_or_default(),
+            started_us: self.started_us,
+        };
+        cx.transaction.shortcut = shortcut(&plan).filter(|_| cx.is_lone && cx.is_first_try);
+        if plan.needs_locks && cx.transaction.shortcut.is_none() {
+            cx.transaction.locking().await?;
+        }
+        let (mut effects, mut notices) =
+            (Effects::new(&mut self.recorded, cx.session, &namespace), Vec::new());
+        if let Action::Ddl(ddl) = &plan.action {
+            Box::pin(
+                Definer {
+                    outer: &namespace,
+                    transaction: cx.transaction,
+                    effects: &mut effects,
+                    notices: &mut notices,
+                }
+                .run(ddl),
+            )
+            .await?;
+        }
+        let execution = Execution::new(&plan, &namespace, cx.transaction, effects, inputs);
+        let mut sink = Sink {
+            portal: &self.portal,
+            unrepeated,
+            seen: &mut self.seen,
+            output: cx.output.as_deref_mut(),
+            is_lone: cx.is_lone,
+            held: Held::default(),
+            digest: DefaultHasher::new(),
+        };
+        let tag = sink
+            .run(&execution)
+            .await?
+            .map(|count| tag(&self.portal.statement.syntax, &plan, count));
+        let settings = execution.effects.into_inner().changes;
+        Ok(Outcome { plan, tag, held: sink.held, notices, settings })
+    }
+
+    /// Returns true for a statement that PostgreSQL refuses within a transaction block.
+    pub(super) fn must_be_alone(&self) -> bool {
+        let Statement::Ddl(tag, _) = &self.portal.statement.syntax else { return false };
+        tag == "VACUUM" || tag == "CREATE DATABASE" || tag == "DROP DATABASE"
+    }
+}
+
+fn shortcut(plan: &Plan) -> Option<Shortcut> {
+    match &plan.action {
+        Action::Write(write) if plan.scans == 0 && write.on_conflict.is_none() => {
+            Some(Shortcut::BlindInsert)
+        }
+        Action::Rows(node, _)
+            if (plan.scans, plan.guards.len()) == (1, 1)
+                && !plan.needs_locks
+                && !plan.reads_catalog
+                && node.reads_one_key() =>
+        {
+            Some(Shortcut::OneRead)
+        }
+        _ => None,
+    }
+}
+
+fn tag(syntax: &Statement, plan: &Plan, count: u64) -> String {
+    match (syntax, &plan.action) {
+        (Statement::Ddl(tag, _), _) => tag.clone(),
+        (Statement::Explain(_), _) => "EXPLAIN".to_owned(),
+        (Statement::Show(_), _) => "SHOW".to_owned(),
+        _ if plan.copy.is_some() => format!("COPY {count}"),
+        (_, Action::Write(write)) if write.has_old_rows => format!("{} {count}", write.verb()),
+        (_, Action::Write(_)) => format!("INSERT 0 {count}"),
+        _ => format!("SELECT {count}"),
+    }
+}

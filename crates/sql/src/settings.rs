@@ -1,0 +1,229 @@
+//! The settings of a session.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use crate::{
+    error::{Result, unsupported},
+    missing::{self, Missing},
+    types::{Zone, text::parse_bool},
+};
+
+#[derive(Clone, Copy)]
+enum Values {
+    Fixed,
+    Any,
+    Boolean,
+    Milliseconds,
+    Zone,
+    Path,
+    OneOf(&'static [&'static str]),
+    /// Only the default is supported. These are its spellings, without signs and spaces.
+    Default(&'static [&'static str]),
+}
+
+const LEVELS: Values =
+    Values::OneOf(&["serializable", "repeatable read", "read committed", "read uncommitted"]);
+const ON: Values = Values::Default(&["on", "true", "yes", "1"]);
+
+/// The names, defaults and values. The client is informed of each change of the first ones.
+const SETTINGS: &[(&str, &str, Values)] = &[
+    ("application_name", "", Values::Any),
+    ("client_encoding", "UTF8", Values::Default(&["utf8", "unicode", "sqlascii"])),
+    ("DateStyle", "ISO, MDY", Values::Default(&["iso", "isomdy", "mdy"])),
+    ("default_transaction_read_only", "off", Values::Boolean),
+    ("in_hot_standby", "off", Values::Fixed),
+    ("integer_datetimes", "on", Values::Fixed),
+    ("IntervalStyle", "postgres", Values::Default(&["postgres"])),
+    ("server_encoding", "UTF8", Values::Fixed),
+    ("server_version", "15.0", Values::Fixed),
+    ("standard_conforming_strings", "on", ON),
+    ("TimeZone", "UTC", Values::Zone),
+    ("bytea_output", "hex", Values::Default(&["hex"])),
+    (
+        "client_min_messages",
+        "notice",
+        Values::OneOf(&["debug", "log", "notice", "warning", "error"]),
+    ),
+    ("default_transaction_deferrable", "off", Values::Boolean),
+    ("default_transaction_isolation", "serializable", LEVELS),
+    ("extra_float_digits", "1", Values::OneOf(&["1", "2", "3"])),
+    ("idle_in_transaction_session_timeout", "0", Values::Milliseconds),
+    ("jit", "off", Values::Boolean),
+    ("lc_collate", "C", Values::Fixed),
+    ("lc_ctype", "C", Values::Fixed),
+    ("lock_timeout", "0", Values::Default(&["0"])),
+    ("max_identifier_length", "63", Values::Fixed),
+    ("search_path", "\"$user\", public", Values::Path),
+    ("server_version_num", "150000", Values::Fixed),
+    ("statement_timeout", "0", Values::Milliseconds),
+    ("synchronous_commit", "on", ON),
+    ("transaction_deferrable", "", Values::Boolean),
+    ("transaction_isolation", "", LEVELS),
+    ("transaction_read_only", "", Values::Boolean),
+];
+
+const REPORTED: usize = 11;
+
+/// The size of all names and values that a session has set.
+const MAX_BYTES: usize = 64 << 10;
+
+const UNITS_MS: [(&str, u64); 6] =
+    [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1), ("", 1)];
+
+/// The settings of a session.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Those that were set, by their names in lower case.
+    values: BTreeMap<String, String>,
+    pub(crate) user: String,
+    pub(crate) zone: Zone,
+    /// The schemas of `search_path`.
+    pub(crate) path: Vec<String>,
+}
+
+fn definition(name: &str) -> Result<(&str, &'static str, Values)> {
+    match SETTINGS.iter().find(|it| it.0.eq_ignore_ascii_case(name)) {
+        Some(definition) => Ok(*definition),
+        None if name.contains('.') => Ok((name, "", Values::Any)),
+        None => {
+            missing::check(Missing::Setting, &name.to_lowercase())?;
+            fail!(UndefinedObject, "unrecognized configuration parameter \"{name}\"")
+        }
+    }
+}
+
+fn parse_ms(text: &str) -> Option<u64> {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let (_, unit_ms) = UNITS_MS.iter().find(|(unit, _)| *unit == &text[number.len()..])?;
+    let ms = (number.trim().parse::<f64>().ok()? * *unit_ms as f64).round();
+    (0.0..=i32::MAX.into()).contains(&ms).then_some(ms as u64)
+}
+
+impl Settings {
+    /// Returns the defaults.
+    pub fn new(user: &str) -> Self {
+        Self {
+            values: BTreeMap::new(),
+            user: user.to_owned(),
+            zone: Zone::UTC,
+            path: vec![user.to_owned(), "public".to_owned()],
+        }
+    }
+
+    /// Returns the usual spelling of a name, and the value.
+    pub(crate) fn get<'a>(&'a self, name: &'a str) -> Result<(&'a str, &'a str)> {
+        let (name, default, _) = definition(name)?;
+        Ok((
+            name,
+            match self.values.get(&name.to_lowercase()) {
+                Some(value) => value,
+                None if name.contains('.') => {
+                    fail!(UndefinedObject, "unrecognized configuration parameter \"{name}\"")
+                }
+                None if let Some(it) =
+                    SETTINGS.iter().find(|it| it.0.strip_prefix("default_") == Some(name)) =>
+                {
+                    self.get(it.0)?.1
+                }
+                None => default,
+            },
+        ))
+    }
+
+    /// Changes a setting.
+    ///
+    /// # Errors
+    ///
+    /// The name is unknown, or the value is invalid or not supported.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        let (name, default, values) = definition(name)?;
+        let invalid =
+            || error!(InvalidParameter, "invalid value for parameter \"{name}\": \"{value}\"");
+        if self.values.iter().map(|it| it.0.len() + it.1.len()).sum::<usize>()
+            + name.len()
+            + value.len()
+            > MAX_BYTES
+        {
+            fail!(LimitExceeded, "the settings of a session may have {MAX_BYTES} bytes");
+        }
+        let lower = value.to_lowercase();
+        let value = match values {
+            Values::Fixed => fail!(FixedSetting, "parameter \"{name}\" cannot be changed"),
+            Values::Any => value,
+            Values::Boolean => {
+                if parse_bool(value).ok_or_else(invalid)? {
+                    "on"
+                } else {
+                    "off"
+                }
+            }
+            Values::OneOf(choices) if choices.contains(&&*lower) => &lower,
+            Values::Default(spellings)
+                if spellings.contains(&&*lower.replace(|c: char| !c.is_alphanumeric(), "")) =>
+            {
+                default
+            }
+            Values::OneOf(_) | Values::Default(_) => {
+                return unsupported(format_args!("the value \"{value}\" of {name}"));
+            }
+            Values::Milliseconds => {
+                let ms = parse_ms(value).ok_or_else(invalid)?;
+                let (unit, unit_ms) =
+                    UNITS_MS.into_iter().find(|it| ms > 0 && ms % it.1 == 0).unwrap_or(("", 1));
+                &format!("{}{unit}", ms / unit_ms)
+            }
+            Values::Zone => {
+                self.zone = value.parse().map_or_else(
+                    |_| Zone::named(value),
+                    |hours: f64| Zone::fixed((hours * 3600.0) as i64),
+                )?;
+                self.zone.name().unwrap_or(value)
+            }
+            Values::Path => {
+                self.path = self.parse_path(value).ok_or_else(invalid)?;
+                value
+            }
+        };
+        self.values.insert(name.to_lowercase(), value.to_owned());
+        Ok(())
+    }
+
+    fn parse_path(&self, text: &str) -> Option<Vec<String>> {
+        let mut is_quoted = false;
+        let names = text.split(|c| {
+            is_quoted ^= c == '"';
+            c == ',' && !is_quoted
+        });
+        names
+            .map(|name| {
+                let name = match name.trim().strip_prefix('"') {
+                    Some(rest) => rest.strip_suffix('"')?.replace("\"\"", "\""),
+                    None => name.trim().to_ascii_lowercase(),
+                };
+                Some(if name == "$user" { self.user.clone() } else { name })
+            })
+            .collect()
+    }
+
+    /// Returns the settings of which the protocol reports each change.
+    pub fn reported(&self) -> impl Iterator<Item = (&str, &str)> {
+        SETTINGS[..REPORTED].iter().flat_map(|(name, ..)| self.get(name))
+    }
+
+    /// Returns a setting such as `statement_timeout`, unless it is 0.
+    pub fn timeout(&self, name: &str) -> Option<Duration> {
+        parse_ms(self.values.get(name)?).filter(|ms| *ms > 0).map(Duration::from_millis)
+    }
+
+    /// Returns true if the client wants a warning, or a notice.
+    pub fn shows(&self, is_warning: bool) -> bool {
+        self.values
+            .get("client_min_messages")
+            .is_none_or(|it| it != "error" && (is_warning || it != "warning"))
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        let value = self.values.get("transaction_read_only");
+        value.or(self.values.get("default_transaction_read_only")).is_some_and(|it| it == "on")
+    }
+}

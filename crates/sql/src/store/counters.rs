@@ -1,0 +1,70 @@
+//! Numbers that are reserved outside of transactions, in blocks that grow with their use.
+
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use palisade_client::{Arithmetic, Client, Commit};
+use parking_lot::Mutex;
+
+use crate::error::Result;
+
+/// A block is twice as large as the one before, if that has lasted for less than this.
+const SHORT_TIME: Duration = Duration::from_millis(100);
+const MAX_BLOCK: i64 = 1 << 14;
+
+/// A further counter makes the process forget all blocks, which leaves gaps.
+const MAX_COUNTERS: usize = 1 << 16;
+
+type SharedBlock = Arc<tokio::sync::Mutex<Block>>;
+
+/// The numbers that a process has reserved. Its threads share them, so that they count without
+/// gaps. Users do not, because the store checks the right to write only in a reservation.
+#[derive(Clone, Debug, Default)]
+pub struct Counters(Arc<Mutex<BTreeMap<(Bytes, String), SharedBlock>>>);
+
+#[derive(Debug, Default)]
+struct Block {
+    left: Range<i64>,
+    size: i64,
+    reserved_at: Option<Instant>,
+    tag: u32,
+}
+
+/// Returns the next numbers of a counter. Its first one is 1.
+pub(super) async fn reserve(client: &Client, key: Bytes, count: i64) -> Result<Range<i64>> {
+    let results =
+        client.commit_returning(Commit::new().compute(key.clone(), Arithmetic::Add(count))).await?;
+    let end = results.get(key).expect("the commit has computed it").saturating_add(1);
+    Ok(end - count..end)
+}
+
+impl Counters {
+    /// Returns a number, and a random tag of its block. A restore sets counters back, so only the
+    /// two together never repeat.
+    pub(super) async fn next(&self, client: &Client, key: Bytes, user: &str) -> Result<(i64, u32)> {
+        let shared = {
+            let mut blocks = self.0.lock();
+            if blocks.len() > MAX_COUNTERS {
+                blocks.clear();
+            }
+            blocks.entry((key.clone(), user.to_owned())).or_default().clone()
+        };
+        let mut block = shared.lock().await;
+        if block.left.is_empty() {
+            let is_busy = block.reserved_at.is_some_and(|it| it.elapsed() < SHORT_TIME);
+            let size = if is_busy { MAX_BLOCK.min(2 * block.size) } else { 1.max(block.size / 2) };
+            *block = Block {
+                left: reserve(client, key, size).await?,
+                size,
+                reserved_at: Some(Instant::now()),
+                tag: rand::random(),
+            };
+        }
+        Ok((block.left.next().expect("it is not empty"), block.tag))
+    }
+}

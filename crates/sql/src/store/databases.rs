@@ -1,0 +1,200 @@
+//! The list of databases, and the cache of their catalogs.
+
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
+
+use bytes::Bytes;
+use palisade_base::Planted;
+use palisade_client::{Client, Prefix};
+use palisade_wire::{ClusterVersion, SQL_PREFIX};
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::counters::{Counters, reserve};
+use crate::{
+    catalog::{Body, Catalog, Databases, FIRST_OID, Object, Oid, PUBLIC_SCHEMA, keys::Keys},
+    error::{Result, Retry},
+};
+
+/// The first byte of each stored record.
+const FORMAT: u8 = 1;
+
+/// The time for which a read waits for a lock, or for a range that is unavailable.
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A fault that tests plant, to see their checks fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// A transaction does not check the guards of the descriptors that it uses.
+    UncheckedGuard,
+    /// A replay continues although an answer differs.
+    IgnoredDigest,
+    /// The first write of a transaction does not lock what its snapshot has read.
+    WriteWithoutReplay,
+}
+
+/// A client, with the catalogs that the sessions of one thread share.
+#[derive(Debug)]
+pub struct Store {
+    pub(super) client: Client,
+    counters: Counters,
+    catalogs: RefCell<BTreeMap<Oid, Rc<Catalog>>>,
+    pub(crate) planted: Planted<Fault>,
+}
+
+pub(super) fn encode(record: &impl Serialize) -> Bytes {
+    postcard::to_extend(record, vec![FORMAT]).expect("a record always encodes").into()
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    let record = bytes.strip_prefix(&[FORMAT]).and_then(|it| postcard::from_bytes(it).ok());
+    record.ok_or_else(|| {
+        error!(DataCorrupted, "the catalog is damaged, or has the format of a later release")
+    })
+}
+
+pub(super) fn version_bytes(version: u64) -> Bytes {
+    Bytes::copy_from_slice(&version.to_be_bytes())
+}
+
+/// Reads the list of databases under a lock.
+pub(super) async fn lock_databases(
+    tx: &mut palisade_client::Transaction,
+) -> Result<Option<Databases>> {
+    tx.get_for_update(Keys::of_databases()).await?.map(|it| decode(&it)).transpose()
+}
+
+pub(super) fn add_database(
+    tx: &mut palisade_client::Transaction,
+    mut databases: Databases,
+    name: &str,
+) -> Result<()> {
+    databases.last_id += 1;
+    if databases.ids.insert(name.to_owned(), databases.last_id).is_some() {
+        fail!(DuplicateDatabase, "database \"{name}\" already exists");
+    }
+    let keys = Keys(databases.last_id);
+    tx.put(Keys::of_databases(), encode(&databases))?;
+    tx.put(keys.version(), version_bytes(rand::random()))?;
+    Ok(tx.put(
+        keys.descriptor(PUBLIC_SCHEMA),
+        encode(&Object::new(PUBLIC_SCHEMA, 0, "public", Body::Schema)),
+    )?)
+}
+
+impl Store {
+    /// Reads nothing yet.
+    pub fn new(client: &Client, counters: Counters, planted: Planted<Fault>) -> Self {
+        Self {
+            client: client.with_timeout(READ_TIMEOUT),
+            counters,
+            catalogs: RefCell::default(),
+            planted,
+        }
+    }
+
+    /// Returns its client.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Returns the prefixes of a grant: that of a database, and that of the list of databases.
+    ///
+    /// # Errors
+    ///
+    /// `3D000` if the database does not exist, and those of the store.
+    pub async fn prefixes(&self, database: &str) -> Result<[Bytes; 2]> {
+        Ok([self.keys(database).await?.prefix(&[]).into(), Keys::of_databases()])
+    }
+
+    async fn keys(&self, database: &str) -> Result<Keys> {
+        let id = self.databases().await?.ids.get(database).copied();
+        id.map(Keys)
+            .ok_or_else(|| error!(UndefinedDatabase, "database \"{database}\" does not exist"))
+    }
+
+    /// The first use creates the database `postgres`.
+    pub(crate) async fn databases(&self) -> Result<Databases> {
+        loop {
+            if let Some(record) = self.client.get(Keys::of_databases()).await? {
+                return decode(&record.value);
+            }
+            if self.client.internal().cluster_version().await? < ClusterVersion::SQL {
+                fail!(
+                    CannotConnect,
+                    "SQL needs all nodes upgraded: run `palisade upgrade finalize`"
+                );
+            }
+            match self.initialize().await {
+                Err(error) if error.retry != Some(Retry::Conflict) => return Err(error),
+                _ => {}
+            }
+        }
+    }
+
+    async fn initialize(&self) -> Result<()> {
+        let mut tx = self.client.begin();
+        if lock_databases(&mut tx).await?.is_none() {
+            let is_free = tx.scan(Prefix(SQL_PREFIX)).limit(1).all().await?.is_empty();
+            add_database(&mut tx, Databases::default(), "postgres")?;
+            if !is_free {
+                fail!(
+                    CannotConnect,
+                    "keys that begin with \\xff\\xffpalisade/s/ exist: SQL needs them"
+                );
+            }
+        }
+        Ok(tx.commit().await.map(drop)?)
+    }
+
+    pub(crate) async fn open(&self, database: &str) -> Result<Rc<Catalog>> {
+        self.current(&Rc::new(Catalog::new(database, self.keys(database).await?, 0))).await
+    }
+
+    /// Returns the latest catalog of the same database that this thread has seen.
+    pub(crate) fn cached(&self, known: &Rc<Catalog>) -> Rc<Catalog> {
+        self.catalogs.borrow().get(&known.keys.0).unwrap_or(known).clone()
+    }
+
+    pub(super) fn cache(&self, catalog: Rc<Catalog>) {
+        self.catalogs.borrow_mut().insert(catalog.keys.0, catalog);
+    }
+
+    /// Returns the present catalog of the same database.
+    pub(crate) async fn current(&self, known: &Rc<Catalog>) -> Result<Rc<Catalog>> {
+        let (keys, version) = (known.keys, self.client.get(known.keys.version()).await?);
+        let cached = self.cached(known);
+        if version.is_some_and(|it| it.value == version_bytes(cached.version)) {
+            return Ok(cached);
+        }
+        let rows = self.client.scan(Prefix(keys.version())).all().await?;
+        let Some(version) = rows.first().and_then(|it| <[u8; 8]>::try_from(&it.value[..]).ok())
+        else {
+            fail!(UndefinedDatabase, "database \"{}\" was dropped", known.database)
+        };
+        let mut catalog = Catalog::new(&known.database, keys, u64::from_be_bytes(version));
+        for row in &rows[1..] {
+            catalog.insert(decode(&row.value)?);
+        }
+        self.cache(Rc::new(catalog));
+        Ok(self.cached(known))
+    }
+
+    /// Returns the timestamp below which a read lease shows that a descriptor stays current.
+    pub(crate) async fn leased_until(
+        &self,
+        catalog: &Catalog,
+        id: Oid,
+    ) -> Option<palisade_client::Timestamp> {
+        let (value, until_ts) = self.client.internal().read_lease(&catalog.keys.guard(id)).await?;
+        (value? == catalog.get(id)?.version.to_be_bytes()[..]).then_some(until_ts)
+    }
+
+    pub(crate) async fn new_id(&self, keys: Keys) -> Result<Oid> {
+        let number = reserve(&self.client, keys.counter(0), 1).await?.start;
+        Oid::try_from(number.saturating_add(i64::from(FIRST_OID) - 1))
+            .map_err(|_| error!(LimitExceeded, "the database has used up its object ids"))
+    }
+
+    pub(crate) async fn count(&self, keys: Keys, counter: Oid, user: &str) -> Result<(i64, u32)> {
+        self.counters.next(&self.client, keys.counter(counter), user).await
+    }
+}

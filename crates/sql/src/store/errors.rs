@@ -1,0 +1,38 @@
+//! The errors of the client as those of SQL.
+
+use palisade_client::{ClientError, ErrorKind, Rejection};
+
+use crate::error::{Code, Error, Retry};
+
+impl From<ClientError> for Error {
+    fn from(error: ClientError) -> Self {
+        let code = match (&error, error.kind()) {
+            (ClientError::Rejected(Rejection::LockHeld), _) => {
+                return error!(LockNotAvailable, "could not obtain lock on row");
+            }
+            (ClientError::SnapshotTooOld { .. }, _) | (_, ErrorKind::Aborted) => {
+                return Retry::Conflict.into();
+            }
+            (_, ErrorKind::Unavailable) => Code::InsufficientResources,
+            (_, ErrorKind::PermissionDenied) => Code::InsufficientPrivilege,
+            (_, ErrorKind::StorageFull) => Code::DiskFull,
+            (_, ErrorKind::InvalidData) => Code::DataCorrupted,
+            (_, ErrorKind::InvalidInput) => Code::LimitExceeded,
+            _ => Code::System,
+        };
+        Self::new(code, error.to_string()).retried(Retry::AfterRollback)
+    }
+}
+
+/// Converts the error of the commit that ends a transaction.
+pub(super) fn of_commit(error: ClientError) -> Error {
+    match (&error, error.kind()) {
+        (_, ErrorKind::UnknownOutcome) => {
+            error!(CompletionUnknown, "the transaction may have committed: {error}")
+        }
+        (ClientError::ConditionFailed { .. } | ClientError::Deadline { .. }, _) => {
+            Error::new(Code::SerializationFailure, error.to_string()).retried(Retry::Conflict)
+        }
+        _ => error.into(),
+    }
+}

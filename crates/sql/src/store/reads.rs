@@ -1,0 +1,235 @@
+//! The reads of a transaction.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use bytes::Bytes;
+use futures_util::future::try_join;
+use palisade_client::{MAX_KEY_BYTES, Prefix};
+use palisade_wire::KeySpan;
+
+use super::transaction::{Access, ReadSet, Shortcut, Transaction, WHOLE_CATALOG};
+use crate::{
+    error::{Error, Result, Retry},
+    syntax::ast::{Lock, WaitPolicy},
+};
+
+/// The reads of a snapshot that are noted, at most. After more, its first write needs a replay.
+const MAX_READ_SET: usize = 4096;
+
+/// A key and its value.
+pub(crate) type Pair = (Bytes, Bytes);
+
+/// The part of a span that is still to be read.
+#[derive(Clone, Debug)]
+pub(crate) struct Cursor {
+    bounds: [Bytes; 2],
+    is_backward: bool,
+}
+
+impl Cursor {
+    /// Reads from the first key with one prefix to the last key with another, or from behind the
+    /// one or until before the other, where the flag is false.
+    pub(crate) fn between(
+        [(first, has_first), (last, has_last)]: [(Vec<u8>, bool); 2],
+        is_backward: bool,
+    ) -> Self {
+        // No key is longer, so a cut bound must be included.
+        let bound = |prefix: &[u8], is_after: bool| {
+            let (begin, end) = Prefix(&prefix[..prefix.len().min(MAX_KEY_BYTES)]).into_bounds();
+            if is_after { end.expect("the prefix of SQL has an end") } else { begin }
+        };
+        Self {
+            bounds: [
+                bound(&first, !has_first && first.len() <= MAX_KEY_BYTES),
+                bound(&last, has_last || last.len() > MAX_KEY_BYTES),
+            ],
+            is_backward,
+        }
+    }
+
+    pub(crate) fn over(prefix: Vec<u8>) -> Self {
+        Self::between([(prefix.clone(), true), (prefix, true)], false)
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.bounds[0] >= self.bounds[1]
+    }
+
+    /// Moves behind a key, or to the end. Returns the span that it has passed.
+    fn advance(&mut self, last: Option<&Bytes>) -> [Bytes; 2] {
+        let (mut passed, own) = (self.bounds.clone(), usize::from(self.is_backward));
+        self.bounds[own] = match last {
+            None => passed[1 - own].clone(),
+            Some(key) if self.is_backward => key.clone(),
+            Some(key) => [key, &b"\0"[..]].concat().into(),
+        };
+        passed[1 - own] = self.bounds[own].clone();
+        passed
+    }
+}
+
+fn digest(content: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    content.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Does not depend on the order of the rows, or on their pages.
+fn digest_of_rows(rows: &[Pair]) -> u64 {
+    rows.iter().map(digest).fold(0, u64::wrapping_add)
+}
+
+impl ReadSet {
+    fn has_room(&mut self, reads: usize) -> bool {
+        if self.is_incomplete || self.keys.len() + self.spans.len() + reads > MAX_READ_SET {
+            *self = Self { is_incomplete: true, ..Self::default() };
+        }
+        !self.is_incomplete
+    }
+}
+
+impl Transaction {
+    /// With `SKIP LOCKED`, reads the latest values and locks nothing.
+    pub(crate) async fn get_many(
+        &mut self,
+        keys: &[Bytes],
+        lock: Option<Lock>,
+    ) -> Result<Vec<Option<Bytes>>> {
+        let Lock { is_exclusive, policy } = lock.unwrap_or_default();
+        match (&mut self.access, policy, keys) {
+            (_, _, []) => Ok(Vec::new()),
+            (Access::Snapshot(_), _, [key]) if self.shortcut == Some(Shortcut::OneRead) => {
+                Ok(vec![self.read_alone(key).await?])
+            }
+            (Access::Snapshot(snapshot), ..) => {
+                let values = Vec::from_iter(
+                    snapshot.get_many(keys).await?.into_iter().map(|it| Some(it?.value)),
+                );
+                if self.read_set.has_room(keys.len()) {
+                    self.read_set.keys.extend(keys.iter().cloned().zip(values.iter().map(digest)));
+                }
+                Ok(values)
+            }
+            (_, WaitPolicy::Wait, _) => {
+                let guard = self
+                    .unchecked
+                    .iter()
+                    .find(|id| **id != WHOLE_CATALOG)
+                    .map(|id| self.catalog.keys.guard(*id));
+                Ok(self.locking().await?.get_guarded(guard.as_ref(), keys, is_exclusive).await?)
+            }
+            _ => {
+                let (tx, mut values) = (self.locking().await?, Vec::new());
+                for key in keys {
+                    values.push(match policy {
+                        WaitPolicy::NoWait => tx.try_get_for_update(key.clone()).await?,
+                        _ => tx
+                            .scan(key.clone()..=key.clone())
+                            .without_locks()
+                            .all()
+                            .await?
+                            .pop()
+                            .map(|it| it.1),
+                    });
+                }
+                Ok(values)
+            }
+        }
+    }
+
+    /// Reads the only key of a transaction, together with its only guard. The guard was current
+    /// before, so it is current for a row that is older than its own check or the end of its lease.
+    async fn read_alone(&mut self, key: &Bytes) -> Result<Option<Bytes>> {
+        let client = &self.store.client;
+        let Some(id) = self.unchecked.pop() else {
+            return Ok(client.get(key).await?.map(|it| it.value));
+        };
+        let (guard, version) = self.guard(id);
+        let is_current = async || {
+            if client.get(&guard).await?.is_some_and(|it| it.value == version) {
+                Ok(())
+            } else {
+                Err(Error::from(Retry::StaleCatalog))
+            }
+        };
+        let (until_ts, row) = match self.store.leased_until(&self.catalog, id).await {
+            Some(until_ts) => (until_ts, client.get(key).await?),
+            None => (
+                client.session_token().next(),
+                try_join(async { Ok(client.get(key).await?) }, is_current()).await?.0,
+            ),
+        };
+        if row.as_ref().is_none_or(|it| it.version_ts >= until_ts) {
+            is_current().await?;
+        }
+        Ok(row.map(|it| it.value))
+    }
+
+    /// Returns the next rows of a span, about so many.
+    pub(crate) async fn page(
+        &mut self,
+        cursor: &mut Cursor,
+        max_rows: u32,
+        lock: Option<Lock>,
+    ) -> Result<Vec<Pair>> {
+        // A scan can only wait for locks, so those of its rows are taken before.
+        if let Some(lock) = lock.filter(|it| it.policy == WaitPolicy::NoWait) {
+            let unlocked = Some(Lock { policy: WaitPolicy::SkipLocked, ..lock });
+            let rows = Box::pin(self.page(&mut cursor.clone(), max_rows, unlocked)).await?;
+            self.get_many(&Vec::from_iter(rows.into_iter().map(|it| it.0)), Some(lock)).await?;
+        }
+        let span = cursor.bounds[0].clone()..cursor.bounds[1].clone();
+        let (rows, has_ended) = if let Access::Snapshot(snapshot) = &self.access {
+            let scan = snapshot.scan(span).page_rows(max_rows).across_ranges();
+            let mut scan = if cursor.is_backward { scan.backward() } else { scan };
+            (
+                Vec::from_iter(
+                    scan.next_page().await?.into_iter().flatten().map(|it| (it.key, it.value)),
+                ),
+                scan.has_ended(),
+            )
+        } else {
+            let (Lock { is_exclusive, policy }, scan) =
+                (lock.unwrap_or_default(), self.locking().await?.scan(span).page_rows(max_rows));
+            let scan = if cursor.is_backward { scan.backward() } else { scan };
+            let scan = if is_exclusive { scan.for_update() } else { scan };
+            let mut scan =
+                if policy == WaitPolicy::SkipLocked { scan.without_locks() } else { scan };
+            (scan.next_page().await?.unwrap_or_default(), scan.has_ended())
+        };
+        let passed = cursor.advance(rows.last().filter(|_| !has_ended).map(|it| &it.0));
+        if matches!(self.access, Access::Snapshot(_)) && self.read_set.has_room(1) {
+            self.read_set.spans.push((passed, digest_of_rows(&rows)));
+        }
+        Ok(rows)
+    }
+
+    /// Locks what the snapshot has read, and checks that it has not changed.
+    pub(super) async fn lock_read_set(
+        &mut self,
+        ReadSet { keys, spans, is_incomplete }: ReadSet,
+    ) -> Result<()> {
+        let (keys, digests): (Vec<_>, Vec<_>) = keys.into_iter().unzip();
+        let mut is_same =
+            !is_incomplete && self.get_many(&keys, None).await?.iter().map(digest).eq(digests);
+        for (bounds, mut left) in spans {
+            let mut cursor = Cursor { bounds, is_backward: false };
+            while is_same && !cursor.has_ended() {
+                left = left
+                    .wrapping_sub(digest_of_rows(&self.page(&mut cursor, u32::MAX, None).await?));
+            }
+            is_same &= left == 0;
+        }
+        if is_same { Ok(()) } else { Err(Retry::Conflict.into()) }
+    }
+
+    /// Returns the error for an index entry that has no row. Usually, the locks are lost.
+    pub(crate) async fn missing_row(&self, entry: &Bytes, row_key: &Bytes, row: &Bytes) -> Error {
+        match self.store.client.get_many([entry, row]).await.as_deref() {
+            Ok([Some(entry), None]) if entry.value == row_key => {
+                error!(DataCorrupted, "an index has an entry without a row")
+            }
+            _ => Retry::Conflict.into(),
+        }
+    }
+}

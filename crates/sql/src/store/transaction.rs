@@ -1,0 +1,258 @@
+//! One try of a transaction. It reads a snapshot until it needs a lock, and from then on locks all
+//! that it reads.
+
+use std::{mem, rc::Rc, time::Duration};
+
+use bytes::Bytes;
+use palisade_client::{ClientOptions, Commit, Expected, Savepoint, Snapshot, TransactionPriority};
+
+use super::{
+    databases::{Fault, READ_TIMEOUT, Store, version_bytes},
+    errors::of_commit,
+};
+use crate::{
+    catalog::{Catalog, Oid},
+    error::{Result, Retry},
+    syntax::ast::Lock,
+};
+
+/// Stands for the version of the whole catalog among the guards.
+pub(super) const WHOLE_CATALOG: Oid = 0;
+
+/// The keys that an insert commits without reading them, at most.
+const MAX_BLIND_WRITES: usize = 256;
+
+/// A way in which a transaction of one statement takes one round trip.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shortcut {
+    OneRead,
+    BlindInsert,
+}
+
+pub(super) enum Access {
+    Snapshot(Snapshot),
+    Locking(Box<palisade_client::Transaction>),
+    Blind(Box<Commit>),
+}
+
+/// Keys that a snapshot has read, each with the digest of what it has found.
+#[derive(Default)]
+pub(super) struct ReadSet {
+    pub(super) keys: Vec<(Bytes, u64)>,
+    pub(super) spans: Vec<([Bytes; 2], u64)>,
+    pub(super) is_incomplete: bool,
+}
+
+pub(crate) struct Transaction {
+    pub(crate) store: Rc<Store>,
+    /// It was current before the first read, and has the transaction's own changes.
+    pub(crate) catalog: Rc<Catalog>,
+    pub(crate) shortcut: Option<Shortcut>,
+    /// That of an earlier try, or of this one.
+    pub(crate) priority: Option<TransactionPriority>,
+    pub(super) access: Access,
+    pub(super) read_set: ReadSet,
+    /// The guards on which it relies.
+    pub(super) unchecked: Vec<Oid>,
+    checked: Vec<Oid>,
+    /// True once it has locked the version of the catalog, which makes all guards needless.
+    pub(crate) has_ddl: bool,
+    savepoints: Vec<(Option<Savepoint>, Rc<Catalog>)>,
+}
+
+impl Transaction {
+    pub(crate) fn new(
+        store: Rc<Store>,
+        catalog: Rc<Catalog>,
+        priority: Option<TransactionPriority>,
+    ) -> Self {
+        let (access, (read_set, unchecked, checked, savepoints)) =
+            (Access::Snapshot(store.client.snapshot()), Default::default());
+        Self {
+            store,
+            catalog,
+            shortcut: None,
+            priority,
+            access,
+            read_set,
+            unchecked,
+            checked,
+            has_ddl: false,
+            savepoints,
+        }
+    }
+
+    /// Begins to lock, unless it does. Fails if what its snapshot has read is not known to be
+    /// current.
+    pub(crate) async fn locking(&mut self) -> Result<&mut palisade_client::Transaction> {
+        if !matches!(self.access, Access::Locking(_)) {
+            let client = self.store.client.with_timeout(Duration::MAX);
+            let mut tx = Box::new(
+                self.priority.map_or_else(|| client.begin(), |it| client.begin_with_priority(it)),
+            );
+            tx.set_call_timeout(READ_TIMEOUT);
+            self.savepoints.iter_mut().for_each(|it| it.0 = Some(tx.savepoint()));
+            (self.priority, self.access, self.shortcut) =
+                (Some(tx.priority()), Access::Locking(tx), None);
+            self.unchecked.append(&mut self.checked);
+            let read_set = mem::take(&mut self.read_set);
+            if !self.store.planted.is(Fault::WriteWithoutReplay)
+                && (read_set.is_incomplete
+                    || !read_set.keys.is_empty()
+                    || !read_set.spans.is_empty())
+            {
+                Box::pin(self.lock_read_set(read_set)).await?;
+            }
+        }
+        let Access::Locking(tx) = &mut self.access else { unreachable!("it has begun to") };
+        Ok(tx)
+    }
+
+    /// Notes descriptors that a statement uses. They may be checked after its reads, but before any
+    /// of its answer leaves.
+    pub(crate) fn rely_on(&mut self, guards: &[Oid], whole_catalog: bool) {
+        for id in guards.iter().copied().chain(whole_catalog.then_some(WHOLE_CATALOG)) {
+            let is_known =
+                self.has_ddl || self.checked.contains(&id) || self.unchecked.contains(&id);
+            if !is_known && !self.store.planted.is(Fault::UncheckedGuard) {
+                self.unchecked.push(id);
+            }
+        }
+    }
+
+    /// Returns the key of a guard, and the value that it must have.
+    pub(super) fn guard(&self, id: Oid) -> (Bytes, Bytes) {
+        match self.catalog.get(id) {
+            Some(object) => (self.catalog.keys.guard(id), version_bytes(object.version)),
+            None => (self.catalog.keys.version(), version_bytes(self.catalog.version)),
+        }
+    }
+
+    pub(crate) async fn check_guards(&mut self) -> Result<()> {
+        while let Some(&id) = self.unchecked.last() {
+            let (key, version) = self.guard(id);
+            let found = match &mut self.access {
+                Access::Blind(_) => return Ok(()),
+                Access::Locking(_) if id == WHOLE_CATALOG => {
+                    self.store.client.get(key).await?.map(|it| it.value)
+                }
+                Access::Locking(tx) => tx.get_leased(key).await?,
+                Access::Snapshot(snapshot) => match snapshot.at_ts() {
+                    Some(at_ts)
+                        if id != WHOLE_CATALOG
+                            && Some(at_ts) < self.store.leased_until(&self.catalog, id).await =>
+                    {
+                        Some(version.clone())
+                    }
+                    _ => snapshot.get(key).await?.map(|it| it.value),
+                },
+            };
+            if found != Some(version) {
+                return Err(Retry::StaleCatalog.into());
+            }
+            self.unchecked.pop();
+            self.checked.extend((id != WHOLE_CATALOG).then_some(id));
+        }
+        Ok(())
+    }
+
+    /// Writes or deletes keys. Returns the first of the `unique` keys that exists, and then writes
+    /// none.
+    pub(crate) async fn write(
+        &mut self,
+        writes: impl ExactSizeIterator<Item = (Bytes, Option<Bytes>)>,
+        unique: &[Bytes],
+    ) -> Result<Option<usize>> {
+        if self.shortcut == Some(Shortcut::BlindInsert)
+            && (1..=MAX_BLIND_WRITES).contains(&writes.len())
+        {
+            let commit = unique
+                .iter()
+                .fold(Commit::new(), |commit, key| commit.expect(key.clone(), Expected::Absent));
+            self.access = Access::Blind(Box::new(writes.fold(commit, |commit, (key, value)| {
+                commit.put(key, value.expect("an insert deletes nothing"))
+            })));
+            return Ok(None);
+        }
+        self.locking().await?;
+        if let Some(at) =
+            self.get_many(unique, Some(Lock::EXCLUSIVE)).await?.iter().position(Option::is_some)
+        {
+            return Ok(Some(at));
+        }
+        let tx = self.locking().await?;
+        for (at, (key, value)) in writes.enumerate() {
+            match value {
+                Some(value) => tx.put(key, value)?,
+                None => tx.delete(key)?,
+            }
+            if at % 4096 == 4095 {
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(None)
+    }
+
+    pub(crate) fn savepoint(&mut self) {
+        let mark =
+            if let Access::Locking(tx) = &mut self.access { Some(tx.savepoint()) } else { None };
+        self.savepoints.push((mark, self.catalog.clone()));
+    }
+
+    /// Rolls back to the savepoint with so many before it, or releases that one.
+    pub(crate) fn unwind(&mut self, depth: usize, rolls_back: bool) {
+        let Some((mark, catalog)) = self.savepoints.get(depth).cloned() else { return };
+        if let (Access::Locking(tx), Some(mark)) = (&mut self.access, mark) {
+            if rolls_back { tx.rollback_to(mark) } else { tx.release_savepoint(mark) }
+                .expect("both have the same savepoints");
+        }
+        if rolls_back {
+            self.catalog = catalog;
+        }
+        self.savepoints.truncate(depth + usize::from(rolls_back));
+    }
+
+    /// Releases the locks. The try must not be used again.
+    pub(crate) fn end(&mut self) {
+        self.take_access();
+    }
+
+    fn take_access(&mut self) -> Access {
+        mem::replace(&mut self.access, Access::Snapshot(self.store.client.snapshot()))
+    }
+
+    pub(crate) async fn commit(&mut self) -> Result<()> {
+        if matches!(self.access, Access::Snapshot(_)) {
+            return Ok(());
+        }
+        self.check_guards().await?;
+        // With the default limit, a large commit continues while it makes progress.
+        let timeout = ClientOptions::default().timeout;
+        match self.take_access() {
+            Access::Snapshot(_) => {}
+            Access::Locking(mut tx) => {
+                tx.set_call_timeout(timeout);
+                tx.commit().await.map_err(of_commit)?;
+            }
+            Access::Blind(commit) => {
+                let (client, mut guards) = (
+                    self.store.client.with_timeout(timeout),
+                    self.unchecked.iter().map(|id| self.guard(*id)),
+                );
+                let first = guards.next();
+                let commit = guards.fold(*commit, |commit, (key, version)| {
+                    commit.expect(key, Expected::Value(version))
+                });
+                match first {
+                    Some((key, version)) => client.commit_leased(key, version, commit).await,
+                    None => client.commit(commit).await,
+                }
+                .map_err(of_commit)?;
+            }
+        }
+        if self.has_ddl {
+            self.store.cache(self.catalog.clone());
+        }
+        Ok(())
+    }
+}

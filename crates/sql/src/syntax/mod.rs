@@ -1,0 +1,15 @@
+//! The grammar of PostgreSQL, as far as it is supported. The tree has no field that is ignored.
+
+pub(crate) mod ast;
+mod ddl;
+mod expressions;
+mod keywords;
+mod lexer;
+mod parser;
+mod queries;
+mod statements;
+mod type_names;
+
+pub(crate) use keywords::{quote_identifier, quote_literal};
+pub(crate) use lexer::unescape;
+pub(crate) use parser::{Parser, parse};

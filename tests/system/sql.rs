@@ -1,0 +1,292 @@
+//! SQL on real nodes: logins, grants, backups, and histories under faults.
+
+use std::{
+    cell::{Cell, RefCell},
+    time::{Duration, Instant},
+};
+
+use futures_util::future::join_all;
+use palisade::{Mode, Prefix};
+use palisade_cluster::{Cluster, free_ports};
+use palisade_history::{Completion, Step, Transaction, check_appends};
+use palisade_map::Host;
+use palisade_server::SqlConfig;
+use palisade_tls::{ClientTls, Pem, server_name};
+use palisade_wire::SQL_PREFIX;
+use rustix::process::Signal;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
+use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage};
+use tokio_rustls::TlsConnector;
+
+use crate::support::{self, job::Job, pause, run, shell::Shell};
+
+/// Logs in on loopback. With the file of an authority, it uses TLS.
+async fn connect(
+    port: u16,
+    login: &str,
+    ca_file: Option<std::path::PathBuf>,
+) -> Result<Client, Error> {
+    let Some(ca_file) = ca_file else {
+        let (client, connection) =
+            tokio_postgres::connect(&format!("host=127.0.0.1 port={port} {login}"), NoTls).await?;
+        tokio::spawn(connection);
+        return Ok(client);
+    };
+    let mut socket = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+    socket.write_all(&[0, 0, 0, 8, 4, 210, 22, 47]).await.unwrap();
+    assert_eq!(socket.read_u8().await.unwrap(), b'S');
+    let mut config = (*ClientTls::load(&Pem::file(ca_file), None).unwrap().config()).clone();
+    config.alpn_protocols = vec![b"postgresql".to_vec()];
+    let socket = TlsConnector::from(std::sync::Arc::new(config))
+        .connect(server_name("127.0.0.1").unwrap(), socket)
+        .await
+        .unwrap();
+    let (client, connection) =
+        format!("sslmode=disable {login}").parse::<Config>()?.connect_raw(socket, NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+fn code<T>(result: Result<T, Error>) -> String {
+    result.map_or_else(
+        |error| error.code().map_or(error.to_string(), |it| it.code().to_owned()),
+        |_| "ok".to_owned(),
+    )
+}
+
+/// Returns the first column of each row, or else the SQLSTATE.
+async fn ask(client: &Client, query: &str) -> String {
+    let first = |message| match message {
+        SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
+        _ => None,
+    };
+    match client.simple_query(query).await {
+        Ok(messages) => Vec::from_iter(messages.into_iter().filter_map(first)).join(" "),
+        failed => code(failed),
+    }
+}
+
+const ANY_USER: &str = "user=ada dbname=postgres";
+
+#[test]
+fn token_logs_in_over_tls_with_the_rights_of_its_roles() {
+    let (shell, _node) = Shell::with_secure_node();
+    let token = |user| shell.run(&format!("palisade user token {user}")).remove(0);
+    shell.run(
+        "palisade user add root --role admin; palisade role add shop; palisade user add \
+        web --role shop",
+    );
+    let (root, web, port) = (token("root"), token("web"), shell.port + 900);
+    let log_in = |user: &str, token: &str, database: &str| {
+        let login = format!("user={user} password={token} dbname={database}");
+        let ca_file = shell.file("ca.crt");
+        async move { connect(port, &login, Some(ca_file)).await }
+    };
+    run(async {
+        assert_eq!(
+            ask(&log_in("root", &root, "postgres").await.unwrap(), "CREATE DATABASE shop").await,
+            ""
+        );
+        assert_eq!(code(connect(port, &format!("user=root password={root}"), None).await), "28000");
+        assert_eq!(
+            [code(log_in("root", &web, "shop").await), code(log_in("root", "wrong", "shop").await)],
+            ["28P01"; 2]
+        );
+        assert_eq!(code(log_in("web", &web, "shop").await), "42501");
+        shell.expect("palisade role grant shop --read --database none", 1, "does not exist");
+        shell.run("palisade role grant shop --read --write --database shop");
+        assert_eq!(code(log_in("web", &web, "postgres").await), "42501");
+        let client = log_in("web", &web, "shop").await.unwrap();
+        assert_eq!(
+            ask(&client, "CREATE TABLE t (id serial); INSERT INTO t VALUES (DEFAULT) RETURNING id")
+                .await,
+            "1"
+        );
+        assert_eq!(ask(&client, "CREATE DATABASE other").await, "42501");
+        shell.run("palisade role revoke shop --write --database shop");
+        assert_eq!(
+            [ask(&client, "DELETE FROM t").await, ask(&client, "TABLE t").await],
+            ["42501", "1"]
+        );
+    });
+}
+
+#[test]
+fn backup_of_a_cluster_restores_its_tables_into_a_directory() {
+    let shell = Shell::new();
+    let port = |line: serde_json::Value| {
+        line["sql"].as_str().unwrap().rsplit_once(':').unwrap().1.parse().unwrap()
+    };
+    let mut dev =
+        Job::start(&mut shell.command(&format!("exec palisade dev --json --port {}", shell.port)));
+    run(async {
+        let client = connect(port(dev.first_line()), ANY_USER, None).await.unwrap();
+        ask(
+            &client,
+            "CREATE TABLE t (id serial PRIMARY KEY, v text UNIQUE); INSERT INTO t (v) VALUES ('a')",
+        )
+        .await;
+        assert_eq!(
+            shell.run(
+                "palisade scan; palisade backup create copy >&2; palisade backup \
+            restore copy --connect file:db >&2"
+            ),
+            [""; 0]
+        );
+        let mut server = Job::start(
+            &mut shell.command("exec palisade sql --json --listen 127.0.0.1:0 --connect file:db"),
+        );
+        let client = connect(port(server.first_line()), ANY_USER, None).await.unwrap();
+        assert_eq!(
+            ask(&client, "INSERT INTO t (v) VALUES ('b'); SELECT id FROM t WHERE v IN ('a', 'b')")
+                .await,
+            "1 2"
+        );
+        server.stop(Signal::INT);
+    });
+    shell.expect("palisade sql --listen 0.0.0.0:0", 2, "loopback");
+    dev.stop(Signal::INT);
+}
+
+/// Appends to lists and reads them, by the primary key or by another index.
+async fn transact(client: &Client, steps: &mut [Step], by_index: bool) -> Result<(), Error> {
+    let is_lone = steps.len() == 1;
+    if !is_lone {
+        client.batch_execute("BEGIN").await?;
+    }
+    for step in steps {
+        match step {
+            Step::Append { key, element } => {
+                let upsert = "INSERT INTO lists VALUES ($1, $1, $2, ARRAY[$2::int8]) ON CONFLICT \
+                    (k) DO UPDATE SET last = $2, list = lists.list || $2";
+                client.execute(upsert, &[&(*key as i32), &(*element as i64)]).await?;
+            }
+            Step::Read { key, list } => {
+                let query = format!(
+                    "SELECT list FROM lists WHERE {} = $1",
+                    if by_index { "twin" } else { "k" }
+                );
+                let row = client.query_opt(&query, &[&(*key as i32)]).await?;
+                *list = row
+                    .into_iter()
+                    .flat_map(|it| it.get::<_, Vec<i64>>(0))
+                    .map(|it| it as u64)
+                    .collect();
+            }
+        }
+    }
+    if is_lone { Ok(()) } else { client.batch_execute("COMMIT").await }
+}
+
+#[test]
+fn history_is_strictly_serializable_under_kills_splits_and_ddl() {
+    run(async {
+        let (mut cluster, first_port) =
+            (Cluster::prepare(support::options()).unwrap(), free_ports(3).unwrap());
+        for node in 0..3 {
+            cluster.change_config(node, |it| {
+                it.sql = Some(SqlConfig {
+                    address: Host::LOOPBACK.with_port(first_port + node),
+                    slow_statement_ms: None,
+                });
+            });
+            cluster.start_node(node).unwrap();
+        }
+        let admin =
+            cluster.wait_until_serving().await.unwrap().with_timeout(Duration::from_secs(60));
+        let owner = connect(first_port, ANY_USER, None).await.unwrap();
+        assert_eq!(
+            ask(&owner, "CREATE TABLE lists (k int PRIMARY KEY, twin int, last int8, list int8[])")
+                .await,
+            ""
+        );
+        let (start, history, elements, is_over) =
+            (Instant::now(), RefCell::new(Vec::new()), Cell::new(0), Cell::new(false));
+        let work = async |process: u32| {
+            let mut random = fastrand::Rng::with_seed(process.into());
+            while !is_over.get() {
+                let Ok(client) = connect(first_port + random.u16(..3), ANY_USER, None).await else {
+                    pause(Duration::from_millis(20)).await;
+                    continue;
+                };
+                while !is_over.get() && !client.is_closed() {
+                    let mut steps = Vec::from_iter((0..random.u8(1..4)).map(|_| {
+                        match (random.u32(..12) + elements.get() as u32 / 200, random.bool()) {
+                            (key, true) => {
+                                Step::Append { key, element: elements.replace(elements.get() + 1) }
+                            }
+                            (key, false) => Step::Read { key, list: Vec::new() },
+                        }
+                    }));
+                    let start_ns = start.elapsed().as_nanos() as u64;
+                    let outcome = match &*code(transact(&client, &mut steps, random.bool()).await) {
+                        "ok" => Completion::Ok,
+                        "40001" => Completion::Fail,
+                        other if other.len() > 5 || other == "40003" => Completion::Info,
+                        other => panic!("{other}"),
+                    };
+                    history.borrow_mut().push(Transaction {
+                        process,
+                        start_ns,
+                        end_ns: start.elapsed().as_nanos() as u64,
+                        steps,
+                        outcome,
+                    });
+                    if outcome != Completion::Ok {
+                        ask(&client, "ROLLBACK").await;
+                    }
+                }
+            }
+        };
+        let progress = async || {
+            let goal = history.borrow().len() + 100;
+            while history.borrow().len() < goal {
+                pause(Duration::from_millis(5)).await;
+            }
+        };
+        let faults = async {
+            for round in 0..support::setting("PALISADE_ROUNDS", 2) as u16 {
+                progress().await;
+                assert_eq!(
+                    ask(
+                        &owner,
+                        "DROP INDEX IF EXISTS a, b; CREATE UNIQUE INDEX a ON \
+                    lists (twin); CREATE INDEX b ON lists (last)"
+                    )
+                    .await,
+                    ""
+                );
+                let rows = admin.scan(Prefix(SQL_PREFIX)).all().await.unwrap();
+                for key in [2, 4, 6].map(|it| rows[rows.len() * it / 7].key.clone()) {
+                    admin.split_range(key).await.unwrap();
+                }
+                admin
+                    .set_span_mode(
+                        rows[rows.len() * 4 / 7].key.clone()..,
+                        [Mode::Chain, Mode::Raft][usize::from(round % 2)],
+                    )
+                    .await
+                    .unwrap();
+                progress().await;
+                cluster.kill(1 + round % 2).unwrap();
+                progress().await;
+                cluster.start_node(1 + round % 2).unwrap();
+                cluster.wait_until_serving().await.unwrap();
+            }
+            is_over.set(true);
+        };
+        tokio::join!(join_all((0..6).map(work)), faults);
+        assert!(check_appends(&history.borrow()).unwrap() > 100);
+        let rows = async |condition: &str| {
+            ask(&owner, &format!("SELECT k || ':' || last FROM lists WHERE {condition} ORDER BY 1"))
+                .await
+        };
+        assert_eq!(
+            [rows("twin >= 0").await, rows("last >= 0").await],
+            [rows("true").await, rows("true").await]
+        );
+    });
+}
