@@ -82,6 +82,8 @@ async fn prepared_statement_follows_ddl_unless_its_result_changes() {
     client.batch_execute("CREATE TABLE t (a int, b text)").await.unwrap();
     let statement = client.prepare("SELECT b FROM t WHERE a = ANY($1) LIMIT $2").await.unwrap();
     assert_eq!(statement.params(), [Type::INT4_ARRAY, Type::INT8]);
+    let between = client.prepare("SELECT $1 BETWEEN 1::int8 AND a FROM t").await.unwrap();
+    assert_eq!(between.params(), [Type::INT8]);
     other
         .batch_execute(
             "DROP TABLE t; CREATE TABLE t (b text, a int); INSERT INTO t VALUES ('x', 1)",

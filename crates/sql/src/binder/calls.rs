@@ -3,7 +3,7 @@
 use super::state::Binder;
 use crate::{
     error::{Result, unsupported},
-    functions::{self, Aggregate, Body, Callee, Effect},
+    functions::{self, Body, Callee, Effect},
     missing::{self, Missing},
     plan::{AggregateCall, Expr, Kind},
     syntax::ast,
@@ -34,9 +34,15 @@ impl Binder {
     fn apply(
         &mut self,
         name: &str,
-        arguments: Vec<Expr>,
+        mut arguments: Vec<Expr>,
         kind: Missing,
     ) -> Result<(Callee, Vec<Expr>)> {
+        // An earlier call may have found the type of a parameter, as in `$1 BETWEEN a AND b`.
+        for argument in arguments.iter_mut().filter(|it| it.ty == Type::Unknown) {
+            if let Kind::Parameter(at) = argument.kind {
+                argument.ty = self.plan.parameters[at];
+            }
+        }
         let callee = callee(name, &Vec::from_iter(arguments.iter().map(|it| it.ty)), kind)?;
         let converted = arguments.into_iter().zip(&callee.types).map(|(it, ty)| match it.kind {
             Kind::Parameter(_) if *ty == Type::Unknown => Ok(it),
@@ -81,6 +87,7 @@ impl Binder {
         self.plan.reads_catalog |= ["pg_get_", "to_reg", "pg_table_", "current_schema"]
             .iter()
             .any(|it| name.starts_with(it));
+        self.volatile_calls += usize::from(matches!(body, Some(Body::Effect(_))));
         match body {
             Some(Body::Effect(Effect::SetValue)) => self.plan.needs_locks = true,
             Some(Body::Set(_)) => {
@@ -110,6 +117,7 @@ impl Binder {
                 syntax.order.iter().map(|key| it.expr(&key.0)).collect::<Result<Vec<_>>>()?,
             ))
         })?;
+        let has_other_keys = keys.iter().any(|key| !arguments.contains(key));
         let arguments = arguments
             .into_iter()
             .map(|it| if name == "count" { self.known(it) } else { Ok(it) })
@@ -129,7 +137,7 @@ impl Binder {
                 "count(*) must be used to call a parameterless aggregate function"
             );
         }
-        if syntax.is_distinct && keys.iter().any(|key| !inputs.contains(key)) {
+        if syntax.is_distinct && has_other_keys {
             fail!(
                 InvalidColumnReference,
                 "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list"
@@ -154,9 +162,8 @@ impl Binder {
         if !matches!(clause, "SELECT" | "HAVING" | "ORDER BY") {
             fail!(Grouping, "aggregate functions are not allowed in {clause}");
         }
-        let aggregate: Aggregate = match callee.function.body {
-            Body::Aggregate(aggregate) => aggregate,
-            _ => unreachable!("all functions of a name have one kind"),
+        let Body::Aggregate(aggregate) = callee.function.body else {
+            unreachable!("all functions of a name have one kind")
         };
         let (order, is_distinct) =
             (Vec::from_iter(syntax.order.iter().map(|it| it.1)), syntax.is_distinct);
@@ -164,7 +171,9 @@ impl Binder {
             (&it.callee, &it.inputs, &it.order, it.is_distinct, &it.filter)
                 == (&callee, &inputs, &order, is_distinct, &filter)
         };
-        let known = self.scope().aggregates.iter().find(is_same).map(|it| it.slot);
+        let is_volatile = inputs.iter().chain(&filter).any(Expr::is_volatile);
+        let known =
+            self.scope().aggregates.iter().find(is_same).filter(|_| !is_volatile).map(|it| it.slot);
         let slot = known.unwrap_or_else(|| self.new_slots(1).start);
         let column = Expr::slot(slot, callee.result, Modifier::NONE);
         self.scope().aggregates.extend(known.is_none().then_some(AggregateCall {

@@ -147,13 +147,14 @@ impl Binder {
             Form::IsNull | Form::IsNotNull => Ok(Expr::test(form, operands)),
             Form::IsDistinct => Ok(Expr::test(form, self.operator("=", operands)?.operands)),
             Form::NullIf => {
+                let own = operands[0].ty;
                 let operands = self.operator("=", operands)?.operands;
-                Ok(Expr {
-                    ty: operands[0].ty,
-                    modifier: operands[0].modifier,
-                    kind: Kind::Form(form),
-                    operands,
-                })
+                let (ty, modifier) = (operands[0].ty, operands[0].modifier);
+                // PostgreSQL compares these types without a cast, so the result keeps its type.
+                let is_kept =
+                    (own.is_integer() && ty.is_integer()) || own.category() == Category::Datetime;
+                let expr = Expr { ty, modifier, kind: Kind::Form(form), operands };
+                self.convert(expr, if is_kept { own } else { ty })
             }
             Form::Between { is_symmetric } => {
                 self.with_subject(operands.remove(0), |it, subject| {
@@ -357,12 +358,7 @@ fn own_name(expr: &ast::Expr) -> Option<&str> {
         ast::Expr::Cast(operand, _) => own_name(operand)?,
         ast::Expr::Subquery(SubqueryKind::Exists, _) => "exists",
         ast::Expr::Subquery(SubqueryKind::Array, _) | ast::Expr::Form(Form::Array, _) => "array",
-        ast::Expr::Subquery(SubqueryKind::Scalar, query) => match &query.body {
-            ast::Body::Select(select) => select.targets.first().map(|(expr, alias)| {
-                alias.as_deref().or_else(|| own_name(expr)).unwrap_or_else(|| weak_name(expr))
-            })?,
-            _ => return None,
-        },
+        ast::Expr::Subquery(SubqueryKind::Scalar, query) => first_name(query)?,
         ast::Expr::Form(Form::Subscript | Form::Slice | Form::Collate, operands) => {
             own_name(&operands[0])?
         }
@@ -373,6 +369,16 @@ fn own_name(expr: &ast::Expr) -> Option<&str> {
         ast::Expr::Form(Form::Least, _) => "least",
         _ => return None,
     })
+}
+
+fn first_name(query: &ast::Query) -> Option<&str> {
+    match &query.body {
+        ast::Body::Select(select) => select.targets.first().map(|(expr, alias)| {
+            alias.as_deref().or_else(|| own_name(expr)).unwrap_or_else(|| weak_name(expr))
+        }),
+        ast::Body::Values(_) => Some("column1"),
+        ast::Body::Set { sides, .. } => first_name(&sides[0]),
+    }
 }
 
 fn weak_name(expr: &ast::Expr) -> &str {

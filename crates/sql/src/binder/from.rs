@@ -109,8 +109,16 @@ impl Binder {
         {
             let slots = self.new_slots(self.ctes[at].columns.len());
             let cte = &mut self.ctes[at];
+            let Some(number) = cte.number else {
+                return unsupported(
+                    "a reference to a later query of WITH, or recursion without UNION,",
+                );
+            };
             cte.uses += 1;
-            self.plan.ctes[cte.number].is_shared |= cte.uses > 1 || self.loops > cte.loops;
+            self.plan.ctes[number].is_shared |= cte.uses > 1 || self.loops > cte.loops;
+            if self.plan.ctes[number].is_shared && cte.is_volatile && !cte.needs.is_empty() {
+                return unsupported("a second use of a volatile, correlated query of WITH");
+            }
             self.references.extend(&cte.needs);
             let columns = cte
                 .columns
@@ -118,7 +126,7 @@ impl Binder {
                 .zip(slots.clone())
                 .map(|((name, it), slot)| (name.clone(), Expr::slot(slot, it.ty, it.modifier)));
             return Ok((
-                Node::Cte(cte.number, slots),
+                Node::Cte(number, slots),
                 Relation {
                     name: Some(cte.name.clone()),
                     columns: columns.collect(),

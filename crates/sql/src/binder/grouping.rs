@@ -31,17 +31,22 @@ impl Groups {
 impl Binder {
     pub(super) fn group_keys(
         &mut self,
-        keys: &[ast::Expr],
+        select: &ast::Select,
         columns: &[Named],
     ) -> Result<Vec<Expr>> {
-        keys.iter()
+        select
+            .groups
+            .iter()
             .map(|key| {
                 let is_input = match key {
                     ast::Expr::Column(parts) => self.scope().find(&parts[0])?.is_some(),
                     _ => false,
                 };
-                let named =
-                    if is_input { None } else { Self::result_column(key, columns, "GROUP BY")? };
+                let named = if is_input {
+                    None
+                } else {
+                    Self::result_column(key, (columns, &select.targets), "GROUP BY")?
+                };
                 let key = named.map_or_else(
                     || self.in_clause("GROUP BY", |it| it.expr(key)),
                     |at| Ok(columns[at].1.clone()),
@@ -58,7 +63,7 @@ impl Binder {
         &mut self,
         input: Node,
         keys: Vec<Expr>,
-        mut having: Vec<Expr>,
+        having: Vec<Expr>,
         columns: &mut [Named],
     ) -> Result<Node> {
         let early = self
@@ -88,12 +93,14 @@ impl Binder {
         let keys =
             slots.iter().copied().zip(keys).filter(|it| it.1.as_constant().is_none()).collect();
         let groups = Groups { keys, first_slot, readable };
-        let mut exprs = columns
+        let mut having = Expr::test(ast::Form::And, having);
+        let rewritten = columns
             .iter_mut()
             .map(|it| &mut it.1)
-            .chain(&mut having)
-            .chain(scope.sets.iter_mut().flat_map(|it| &mut it.1.operands));
-        if let Err(slot) = exprs.try_for_each(|it| groups.rewrite(it)) {
+            .chain([&mut having])
+            .chain(scope.sets.iter_mut().flat_map(|it| &mut it.1.operands))
+            .try_for_each(|it| groups.rewrite(it));
+        if let Err(slot) = rewritten {
             let found = scope
                 .relations
                 .iter()
@@ -106,6 +113,6 @@ impl Binder {
             );
         }
         Ok(Node::Aggregate { input: Box::new(input.project(stored)), keys: slots, calls }
-            .filter(having))
+            .filter(having.conjuncts()))
     }
 }

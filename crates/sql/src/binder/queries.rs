@@ -37,6 +37,14 @@ impl Binder {
             if !skipped.is_empty() {
                 rows.node = Node::SkipLocked(Box::new(rows.node), skipped);
             }
+            // Volatile functions also run for the rows that `OFFSET` skips.
+            let mut stored = Vec::new();
+            for (_, column) in
+                rows.columns.iter_mut().filter(|it| query.offset.is_some() && it.1.is_volatile())
+            {
+                it.store(column, 0, &mut stored)?;
+            }
+            rows.node = rows.node.project(stored);
             if query.limit.is_some() || query.offset.is_some() {
                 let bounds = Box::new([
                     it.bound(query.limit.as_ref(), "LIMIT")?,
@@ -106,7 +114,7 @@ impl Binder {
                 "for SELECT DISTINCT, ORDER BY expressions must appear in select list"
             );
         }
-        let keys = self.group_keys(&select.groups, &columns[..count])?;
+        let keys = self.group_keys(select, &columns[..count])?;
         let is_grouped =
             !keys.is_empty() || select.having.is_some() || !self.scope().aggregates.is_empty();
         if (is_grouped || select.is_distinct) && (lock.is_some() || !query.locks.is_empty()) {
@@ -116,10 +124,9 @@ impl Binder {
         let sets = std::mem::take(&mut self.scope().sets);
         let mut rows = Rows { node: self.expand(node, sets), columns };
         if select.is_distinct {
-            let (first_slot, slots);
-            first_slot = self.scope().first_slot;
-            (rows, slots) = self.store_all(rows, first_slot)?;
-            rows.node = Node::Distinct(Box::new(rows.node), slots);
+            let first_slot = self.scope().first_slot;
+            let (Rows { node, columns }, slots) = self.store_all(rows, first_slot)?;
+            rows = Rows { node: Node::Distinct(Box::new(node), slots), columns };
         }
         self.sort(rows, &order, count)
     }
@@ -137,7 +144,7 @@ impl Binder {
     /// Returns the result column that `ORDER BY` or `GROUP BY` names by its number or its name.
     pub(super) fn result_column(
         expr: &ast::Expr,
-        columns: &[Named],
+        (columns, targets): (&[Named], &[ast::Target]),
         clause: &str,
     ) -> Result<Option<usize>> {
         match expr {
@@ -162,6 +169,8 @@ impl Binder {
                 }
                 Ok(Some(at))
             }
+            // Subqueries are equal only by their syntax. A star would shift the positions.
+            _ if targets.len() == columns.len() => Ok(targets.iter().position(|it| it.0 == *expr)),
             _ => Ok(None),
         }
     }
@@ -169,11 +178,15 @@ impl Binder {
     /// Returns the columns by which the result is ordered, and adds those that it lacks.
     fn order(&mut self, query: &ast::Query, columns: &mut Vec<Named>) -> Result<Vec<SortKey>> {
         let count = columns.len();
+        let targets =
+            if let Body::Select(select) = &query.body { &select.targets[..] } else { &[] };
         query
             .order
             .iter()
             .map(|(key, direction)| {
-                if let Some(at) = Self::result_column(key, &columns[..count], "ORDER BY")? {
+                if let Some(at) =
+                    Self::result_column(key, (&columns[..count], targets), "ORDER BY")?
+                {
                     return Ok((at, *direction));
                 }
                 let key = self.in_clause("ORDER BY", |it| it.expr(key))?;
@@ -291,6 +304,9 @@ impl Binder {
     }
 
     pub(super) fn with(&mut self, with: &ast::With) -> Result<()> {
+        for (alias, _) in with.queries.iter().filter(|_| with.is_recursive) {
+            self.ctes.push(NamedCte { name: alias.name.clone(), ..NamedCte::default() });
+        }
         for (at, (alias, query)) in with.queries.iter().enumerate() {
             if with.queries[..at].iter().any(|it| it.0.name == alias.name) {
                 fail!(
@@ -299,7 +315,7 @@ impl Binder {
                     alias.name
                 );
             }
-            let first_slot = self.next_slot();
+            let (first_slot, volatile_calls) = (self.next_slot(), self.volatile_calls);
             let ((rows, columns), needs) = self.with_needs(|it| {
                 // It runs once, however often it is read.
                 it.loops -= 1;
@@ -318,6 +334,8 @@ impl Binder {
                 is_correlated: !needs.is_empty(),
             };
             self.name_cte(alias, cte, rows.columns, needs)?;
+            self.ctes.last_mut().expect("it was added").is_volatile =
+                self.volatile_calls > volatile_calls;
         }
         Ok(())
     }
@@ -332,7 +350,8 @@ impl Binder {
         rename(&mut columns, &alias.columns, &alias.name)?;
         self.ctes.push(NamedCte {
             name: alias.name.clone(),
-            number: self.plan.ctes.len(),
+            number: Some(self.plan.ctes.len()),
+            is_volatile: false,
             columns,
             needs,
             loops: self.loops,
@@ -369,6 +388,6 @@ impl Binder {
                 alias.name
             );
         }
-        self.set_operation(*operator, *is_all, [left, right], work_table.map(|it| it.number))
+        self.set_operation(*operator, *is_all, [left, right], work_table.and_then(|it| it.number))
     }
 }

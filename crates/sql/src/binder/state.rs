@@ -25,13 +25,17 @@ pub(super) struct Binder {
     pub(super) references: Vec<Slot>,
     /// The number of enclosing subqueries that may run more than once.
     pub(super) loops: usize,
+    pub(super) volatile_calls: usize,
     pub(super) may_add_parameters: bool,
     relation_count: usize,
 }
 
+#[derive(Default)]
 pub(super) struct NamedCte {
     pub(super) name: String,
-    pub(super) number: usize,
+    /// `None` before its definition.
+    pub(super) number: Option<usize>,
+    pub(super) is_volatile: bool,
     pub(super) columns: Vec<Named>,
     /// The outer slots that it reads.
     pub(super) needs: Vec<Slot>,
@@ -51,6 +55,7 @@ impl Binder {
             relations,
             references,
             loops: 0,
+            volatile_calls: 0,
             may_add_parameters: false,
             relation_count: 0,
         }

@@ -120,7 +120,7 @@ impl Binder {
                 fail!(Syntax, "VALUES lists must all be the same length");
             }
             let columns = fit(rows[0].len())?;
-            let rows = rows
+            let mut rows: Vec<Vec<_>> = rows
                 .iter()
                 .map(|row| {
                     row.iter()
@@ -131,7 +131,14 @@ impl Binder {
                         .collect()
                 })
                 .collect::<Result<_>>()?;
-            self.values(rows)?
+            match rows.len() {
+                // Its values and the defaults are evaluated in the order of the table.
+                1 => Rows {
+                    node: Node::default(),
+                    columns: rows.remove(0).into_iter().map(|it| (String::new(), it)).collect(),
+                },
+                _ => self.values(rows)?,
+            }
         } else {
             let rows = self.query(query, None)?;
             fit(rows.columns.len())?

@@ -107,7 +107,10 @@ impl Execution<'_> {
             SubqueryKind::Scalar => values.pop().into(),
             SubqueryKind::Array => Value::Array(values.into()),
             SubqueryKind::Set => {
-                values.sort_unstable();
+                let is_row = columns.len() > 1;
+                values.sort_unstable_by(|a, b| {
+                    (is_row && has_null(a), a).cmp(&(is_row && has_null(b), b))
+                });
                 Value::Array(values.into())
             }
         };
@@ -267,13 +270,19 @@ impl Evaluation<'_, '_> {
     }
 }
 
-/// The rows are in order.
+fn has_null(row: &Value) -> bool {
+    row.array().iter().any(Value::is_null)
+}
+
+/// The rows are in order, except that those with a NULL come last.
 fn row_in(row: &Value, rows: &[Value]) -> Value {
-    if rows.binary_search(row).is_ok() && !row.array().iter().any(Value::is_null) {
+    let (complete, partial) = rows.split_at(rows.partition_point(|it| !has_null(it)));
+    if complete.binary_search(row).is_ok() {
         return true.into();
     }
     let may_equal = |other: &Value| {
         row.array().iter().zip(other.array()).all(|(a, b)| a.is_null() || b.is_null() || a == b)
     };
-    if rows.iter().any(may_equal) { Value::Null } else { false.into() }
+    let candidates = if has_null(row) { rows } else { partial };
+    if candidates.iter().any(may_equal) { Value::Null } else { false.into() }
 }

@@ -42,7 +42,7 @@ pub(super) fn add(t: &mut Table) {
             result_scale(c, 2 * numeric::first_group(c[0].numeric()).0 + 1),
         )
     });
-    t.add("exp", unary, |c| exp(c, c[0].numeric()));
+    t.add("exp", unary, |c| exp(c[0].numeric(), |weight| result_scale(c, weight)));
     t.add("ln", unary, |c| {
         let to_scale = result_scale(c, weight_of_ln(c[0].numeric())?);
         round(ln(c[0].numeric(), to_scale), to_scale)
@@ -142,9 +142,9 @@ fn log(c: &Call<'_>, base: &BigDecimal, number: &BigDecimal) -> Result<Value> {
 }
 
 /// Sums the series for a 2^16th of the exponent, and squares the sum 16 times.
-fn exp(c: &Call<'_>, exponent: &BigDecimal) -> Result<Value> {
+fn exp(exponent: &BigDecimal, scale_for: impl Fn(i64) -> i64) -> Result<Value> {
     let weight = (approximate(exponent) * LOG10_E) as i64;
-    let to_scale = result_scale(c, weight.max(-2000));
+    let to_scale = scale_for(weight.max(-2000));
     match weight {
         2606.. => return Err(numeric::overflow()),
         ..-2000 => return round(0.into(), to_scale),
@@ -166,30 +166,30 @@ fn power(c: &Call<'_>) -> Result<Value> {
         base.is_zero() && exponent.is_negative(),
         base.is_negative() && !exponent.is_integer(),
     )?;
-    let Some(count) = exponent.to_i32().filter(|_| exponent.is_integer()) else {
-        if base.is_zero() {
-            return round(0.into(), MIN_SIGNIFICANT);
-        }
-        if exponent.is_integer() || magnitude(exponent) > 20 {
-            fail!(NotSupported, "an exponent of this size is not supported");
-        }
-        let product = |digits| ln(base, digits) * exponent;
-        let weight = (approximate(&product(0)) * LOG10_E).clamp(0.0, 3000.0) as i64;
-        return exp(c, &product(result_scale(c, 0) + weight));
-    };
-    let (digits, base_scale) = base.normalized().into_bigint_and_scale();
-    if (base.digits() as i64).saturating_mul(i64::from(count).abs()) > 2 * numeric::MAX_DIGITS {
-        fail!(LimitExceeded, "the exact power has too many digits");
+    let count = exponent.to_i32().filter(|_| exponent.is_integer());
+    let integer_scale = scale(base).clamp(MIN_SIGNIFICANT, 1000);
+    if let Some(count) = count.filter(|it| base.digits() * u64::from(it.unsigned_abs()) < 50_000) {
+        let (digits, base_scale) = base.as_bigint_and_scale();
+        let exact =
+            BigDecimal::new(digits.pow(count.unsigned_abs()), base_scale * i64::from(count).abs());
+        return round(
+            if count < 0 {
+                numeric::truncated_quotient(&1.into(), &exact, integer_scale + 1)?
+            } else {
+                exact
+            },
+            integer_scale,
+        );
     }
-    let exact =
-        BigDecimal::new(digits.pow(count.unsigned_abs()), base_scale * i64::from(count).abs());
-    let to_scale = scale(base).clamp(MIN_SIGNIFICANT, 1000);
-    round(
-        if count < 0 {
-            numeric::truncated_quotient(&1.into(), &exact, to_scale + 1)?
-        } else {
-            exact
-        },
-        to_scale,
-    )
+    if base.is_zero() {
+        return round(0.into(), MIN_SIGNIFICANT);
+    }
+    if base.is_negative() || magnitude(exponent) > 20 {
+        fail!(NotSupported, "an exponent of this size is not supported");
+    }
+    let product = |digits| ln(base, digits) * exponent;
+    let weight = (approximate(&product(0)) * LOG10_E).clamp(0.0, 3000.0) as i64;
+    exp(&product(result_scale(c, 0) + weight), |weight| {
+        count.map_or(result_scale(c, weight), |_| integer_scale)
+    })
 }

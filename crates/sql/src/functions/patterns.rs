@@ -135,6 +135,11 @@ fn extractor(c: &Call<'_>, flags: &str) -> Result<Rc<Regex>> {
     if bars.take(256).any(|(at, _)| parts[at].is_empty() || may_begin(at + 1)) {
         return unsupported("an alternative that begins a later one, in the extent of a match,");
     }
+    // In PostgreSQL, the first quantifier decides whether the whole match is greedy.
+    let lazy: usize = ["*?", "+?", "??", "}?"].iter().map(|it| pattern.matches(it).count()).sum();
+    if lazy > 0 && pattern.replace("(?", "").matches(['*', '+', '?', '}']).count() > 2 * lazy {
+        return unsupported("a mix of greedy and lazy quantifiers, in the extent of a match,");
+    }
     regex(c, flags)
 }
 
@@ -148,8 +153,8 @@ fn translate(pattern: &str) -> Result<String> {
             '\\' if let Some(next) = rest[1..].chars().next() => {
                 (1 + next.len_utf8(), Some(escape(next)?))
             }
-            '[' if is_in_class && begins(&["[.", "[="]).is_some() => {
-                return unsupported("a collating element");
+            _ if is_in_class && let Some(bytes) = begins(&["[.", "[=", "[:<:]", "[:>:]", "--"]) => {
+                return unsupported(format_args!("{} in a bracket expression", &rest[..bytes]));
             }
             '[' if is_in_class && rest.starts_with("[:") => {
                 (rest.find(":]").map_or(2, |at| at + 2), None)

@@ -17,7 +17,7 @@ pub(crate) struct Callee {
 
 impl PartialEq for Callee {
     fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self.function, other.function)
+        std::ptr::eq(self.function, other.function) && self.types == other.types
     }
 }
 

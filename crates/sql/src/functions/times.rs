@@ -189,11 +189,9 @@ fn make_date(c: &Call<'_>) -> Result<i64> {
 }
 
 fn make_time(parts: &[Value]) -> Result<i64> {
-    calendar::time((
-        parts[0].int(),
-        parts[1].int(),
-        (parts[2].float() * 1e6).round_ties_even() as i64,
-    ))
+    // This also replaces NaN.
+    let seconds = parts[2].float().min(99.0);
+    calendar::time((parts[0].int(), parts[1].int(), (seconds * 1e6).round_ties_even() as i64))
 }
 
 fn unit(c: &Call<'_>) -> Result<Unit> {

@@ -45,7 +45,9 @@ pub(crate) enum Kind {
 /// A cast that changes no value changes only `ty`, and does not count.
 impl PartialEq for Expr {
     fn eq(&self, other: &Self) -> bool {
-        self.kind == other.kind && self.operands == other.operands
+        // Equal constants may differ, as `1.0` and `1.00` or a month and 30 days do.
+        let exact = |it: &Self| it.as_constant().map(|value| format!("{value:?}"));
+        self.kind == other.kind && self.operands == other.operands && exact(self) == exact(other)
     }
 }
 

@@ -24,14 +24,14 @@ impl fmt::Display for Name {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct TypeName {
     pub(crate) name: Name,
     pub(crate) modifiers: Vec<i32>,
     pub(crate) is_array: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) enum Expr {
     Null,
     Bool(bool),
@@ -96,7 +96,7 @@ pub(crate) enum SubqueryKind {
     Set,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Call {
     pub(crate) name: Name,
     pub(crate) arguments: Vec<Expr>,
@@ -136,7 +136,7 @@ impl fmt::Display for Direction {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Query {
     pub(crate) with: With,
     pub(crate) body: Body,
@@ -154,13 +154,13 @@ impl From<Body> for Query {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub(crate) struct With {
     pub(crate) is_recursive: bool,
     pub(crate) queries: Vec<(Alias, Query)>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) enum Body {
     Select(Box<Select>),
     Values(Vec<Vec<Expr>>),
@@ -195,7 +195,7 @@ pub(crate) enum WaitPolicy {
 /// A column of a result, with the name after `AS`.
 pub(crate) type Target = (Expr, Option<String>);
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub(crate) struct Select {
     pub(crate) is_distinct: bool,
     pub(crate) targets: Vec<Target>,
@@ -205,19 +205,19 @@ pub(crate) struct Select {
     pub(crate) having: Option<Expr>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Alias {
     pub(crate) name: String,
     pub(crate) columns: Vec<String>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct FromItem {
     pub(crate) source: Source,
     pub(crate) alias: Option<Alias>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) enum Source {
     Relation(Name),
     Query { query: Box<Query>, is_lateral: bool },
@@ -233,7 +233,7 @@ pub(crate) enum JoinKind {
     Full,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) enum JoinCondition {
     On(Expr),
     /// A cross join has no columns.

@@ -109,7 +109,7 @@ impl Interval {
         let parsed = match text.strip_prefix('P') {
             _ if text.len() > 256 => None,
             Some(rest) => sum.add_iso(rest),
-            None => sum.add_words(&text.to_ascii_lowercase(), last_unit),
+            None => sum.add_words(&text.to_ascii_lowercase().replace("- ", "-"), last_unit),
         };
         if parsed.is_none() || sum.units.is_empty() {
             fail!(InvalidDatetime, "invalid input syntax for type interval: \"{text}\"");
