@@ -8,7 +8,7 @@ use std::{
 
 use crate::{
     generator::statements,
-    support::{Wire, server},
+    support::{ANY_ORDER, Wire, server},
 };
 
 const SAMPLE_SEEDS: Range<u64> = 0..12;
@@ -149,10 +149,10 @@ fn compare_corpus() {
             it.starts_with("skipif postgresql")
                 || it.starts_with("onlyif") && !it.contains("postgresql")
         });
-        lines
-            .next()
-            .filter(|_| !is_for_others)
-            .map(|_| Vec::from_iter(lines.take_while(|it| *it != "----")).join(" "))
+        let head = lines.next().filter(|_| !is_for_others)?;
+        let has_ties = head.contains("rowsort") || head.contains("valuesort");
+        let text = Vec::from_iter(lines.take_while(|it| *it != "----")).join(" ");
+        Some(if has_ties { format!("{ANY_ORDER}{text}") } else { text })
     };
     let file = |path| {
         fs::read_to_string(path)

@@ -10,6 +10,9 @@ use palisade_base::Planted;
 use palisade_postgres::{Metrics, Options, Source, serve};
 use palisade_sql::Fault;
 
+/// Begins a query whose `ORDER BY` leaves ties.
+pub(crate) const ANY_ORDER: &str = "/* rowsort */ ";
+
 /// Returns the port of a new server with two threads. Successive connections take turns on them.
 pub(crate) fn server() -> u16 {
     server_with(Planted::default()).0
@@ -163,7 +166,7 @@ impl Wire {
         if let Some((b'E', code)) = messages.last() {
             return code.clone();
         }
-        if !query.to_lowercase().contains("order by") {
+        if query.starts_with(ANY_ORDER) || !query.to_lowercase().contains("order by") {
             messages.chunk_by_mut(|a, b| a.0 == b.0).for_each(<[_]>::sort);
         }
         Vec::from_iter(messages.into_iter().map(|it| it.1)).join(" ; ")
