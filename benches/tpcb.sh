@@ -10,43 +10,7 @@ set -euo pipefail
 palisade=$(realpath "${1:?usage: benches/tpcb.sh PROGRAM [RUNS] [SECONDS]}")
 runs=${2:-3}
 seconds=${3:-60}
-bin=$(pg_config --bindir)
-dir=$(mktemp -d)
-export PGHOST=127.0.0.1 PGPORT=${PGPORT:-15432} PGUSER=postgres PGDATABASE=postgres
-cd "$dir"
-
-# PostgreSQL refuses to run as root.
-as_owner=()
-if [ "$(id -u)" = 0 ]; then
-    as_owner=(runuser -u postgres --)
-    chown postgres .
-fi
-pg() { "${as_owner[@]}" "$bin/$1" "${@:2}"; }
-start() { pg pg_ctl -s -D "$1" -l "$1.log" -o "-p $((PGPORT + $1))" start; }
-
-stop_all() {
-    local node
-    for node in 0 1 2; do
-        [ ! -e $node/postmaster.pid ] || pg pg_ctl -s -D $node -m fast stop
-    done
-}
-trap 'stop_all; rm -rf "$dir"' EXIT
-
-pg initdb --auth=trust --username=postgres -D 0 >/dev/null
-cat >>0/postgresql.conf <<EOF
-listen_addresses = '$PGHOST'
-unix_socket_directories = ''
-dynamic_shared_memory_type = mmap
-shared_buffers = 512MB
-max_wal_size = 4GB
-EOF
-start 0
-pg pgbench --initialize --quiet --scale 10
-for node in 1 2; do
-    pg pg_basebackup --checkpoint=fast --write-recovery-conf -D $node
-done
-echo "synchronous_standby_names = 'ANY 1 (*)'" >>0/postgresql.conf
-stop_all
+source "$(dirname "$0")/postgres.sh"
 
 # Its servers run only meanwhile, so that no vacuum slows the other runs.
 postgres_rate() {
@@ -62,7 +26,6 @@ palisade_rate() {
         --quiet "$@" | sed -nE 's|.*: ([0-9]+) operations/s.*|\1|p'
 }
 
-row() { printf '%12s' "$@" && echo; }
 row '' interactive '' one-shot ''
 row PostgreSQL 'own ranges' '3 leaders' 'own ranges' '3 leaders'
 for _ in $(seq "$runs"); do
