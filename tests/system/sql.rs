@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use palisade::{Mode, Prefix};
 use palisade_cluster::{Cluster, free_ports};
 use palisade_history::{Completion, Step, Transaction, check_appends};
@@ -18,7 +18,7 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
 };
-use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage};
+use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
 use tokio_rustls::TlsConnector;
 
 use crate::support::{self, job::Job, pause, run, shell::Shell};
@@ -151,8 +151,145 @@ fn backup_of_a_cluster_restores_its_tables_into_a_directory() {
     dev.stop(Signal::INT);
 }
 
-/// Appends to lists and reads them, by the primary key or by another index.
-async fn transact(client: &Client, steps: &mut [Step], by_index: bool) -> Result<(), Error> {
+/// Starts three nodes that serve SQL, and returns their ports.
+async fn start_cluster() -> (Cluster, palisade::Client, [u16; 3]) {
+    let (mut cluster, first_port) =
+        (Cluster::prepare(support::options()).unwrap(), free_ports(3).unwrap());
+    for node in 0..3 {
+        let address = Host::LOOPBACK.with_port(first_port + node);
+        cluster.change_config(node, |it| {
+            it.sql = Some(SqlConfig { address, slow_statement_ms: None })
+        });
+        cluster.start_node(node).unwrap();
+    }
+    let admin = cluster.wait_until_serving().await.unwrap().with_timeout(Duration::from_secs(60));
+    (cluster, admin, [0, 1, 2].map(|node| first_port + node))
+}
+
+#[test]
+fn statements_without_a_quorum_time_out_and_their_connection_recovers() {
+    run(async {
+        let (mut cluster, _, ports) = start_cluster().await;
+        let client = connect(ports[0], ANY_USER, None).await.unwrap();
+        ask(&client, "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)").await;
+        ask(&client, "SET statement_timeout = 300").await;
+        (1..3).for_each(|node| cluster.kill(node).unwrap());
+        // A commit is never interrupted. It outlasts the lease of a leader.
+        let inserted = ask(&client, "INSERT INTO t VALUES (2)").await;
+        assert!(["40003", "57014"].contains(&&*inserted), "{inserted}");
+        assert_eq!(
+            [ask(&client, "TABLE t").await, ask(&client, "DELETE FROM t").await],
+            ["57014"; 2]
+        );
+        assert_eq!(code(client.prepare("TABLE t").await), "57014");
+        assert_eq!(ask(&client, "RESET statement_timeout; SELECT 1").await, "1");
+        (1..3).for_each(|node| cluster.start_node(node).unwrap());
+        let rows = ask(&client, "TABLE t").await;
+        assert!(rows == "1" || rows == "1 2" && inserted == "40003", "{rows}");
+    });
+}
+
+/// Clients that append to lists, and read them by the primary key or by another index.
+struct Lists {
+    owner: Client,
+    ports: Vec<u16>,
+    start: Instant,
+    history: RefCell<Vec<Transaction>>,
+    elements: Cell<u64>,
+    is_over: Cell<bool>,
+}
+
+impl Lists {
+    const STATEMENTS: [&str; 3] = [
+        "INSERT INTO lists VALUES ($1, $1, $2, ARRAY[$2::int8])
+         ON CONFLICT (k) DO UPDATE SET last = $2, list = lists.list || $2",
+        "SELECT list FROM lists WHERE k = $1",
+        "SELECT list FROM lists WHERE twin = $1",
+    ];
+
+    async fn create(ports: &[u16]) -> Self {
+        let owner = connect(ports[0], ANY_USER, None).await.unwrap();
+        let table = "CREATE TABLE lists (k int PRIMARY KEY, twin int, last int8, list int8[])";
+        assert_eq!(ask(&owner, table).await, "");
+        let (history, elements, is_over) = Default::default();
+        Self { owner, ports: ports.to_vec(), start: Instant::now(), history, elements, is_over }
+    }
+
+    /// Runs the clients until `faults` ends.
+    async fn run_beside(&self, faults: impl Future<Output = ()>) {
+        let work = async |process: u32| {
+            let mut random = fastrand::Rng::with_seed(process.into());
+            while self.work(process, &mut random).await.is_err() {
+                pause(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::join!(join_all((0..6).map(work)), async {
+            faults.await;
+            self.is_over.set(true);
+        });
+    }
+
+    /// Fails if its node is dead.
+    async fn work(&self, process: u32, random: &mut fastrand::Rng) -> Result<(), Error> {
+        let client = connect(*random.choice(&self.ports).unwrap(), ANY_USER, None).await?;
+        let statements = try_join_all(Self::STATEMENTS.map(|it| client.prepare(it))).await?;
+        let now_ns = || self.start.elapsed().as_nanos() as u64;
+        while !self.is_over.get() {
+            let mut steps = Vec::from_iter((0..random.u8(1..4)).map(|_| self.step(random)));
+            let (start_ns, read) = (now_ns(), &statements[random.usize(1..3)]);
+            let outcome = match &*code(transact(&client, &mut steps, &statements[0], read).await) {
+                "ok" => Completion::Ok,
+                "40001" => Completion::Fail,
+                other if other.len() > 5 || other == "40003" => Completion::Info,
+                other => panic!("{other}"),
+            };
+            let end_ns = now_ns();
+            self.history.borrow_mut().push(Transaction {
+                process,
+                start_ns,
+                end_ns,
+                steps,
+                outcome,
+            });
+            if outcome != Completion::Ok {
+                client.batch_execute("ROLLBACK").await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn step(&self, random: &mut fastrand::Rng) -> Step {
+        let element = self.elements.replace(self.elements.get() + 1);
+        let key = random.u32(..8) + element as u32 / 50;
+        if random.bool() {
+            Step::Append { key, element }
+        } else {
+            Step::Read { key, list: Vec::new() }
+        }
+    }
+
+    async fn progress(&self) {
+        let goal = self.history.borrow().len() + 100;
+        while self.history.borrow().len() < goal {
+            pause(Duration::from_millis(5)).await;
+        }
+    }
+
+    async fn rebuild_indexes(&self) {
+        let create = "CREATE UNIQUE INDEX a ON lists (twin); CREATE INDEX b ON lists (last)";
+        for ddl in ["DROP INDEX IF EXISTS a, b", create] {
+            self.progress().await;
+            assert_eq!(ask(&self.owner, ddl).await, "");
+        }
+    }
+}
+
+async fn transact(
+    client: &Client,
+    steps: &mut [Step],
+    append: &Statement,
+    read: &Statement,
+) -> Result<(), Error> {
     let is_lone = steps.len() == 1;
     if !is_lone {
         client.batch_execute("BEGIN").await?;
@@ -160,21 +297,12 @@ async fn transact(client: &Client, steps: &mut [Step], by_index: bool) -> Result
     for step in steps {
         match step {
             Step::Append { key, element } => {
-                let upsert = "INSERT INTO lists VALUES ($1, $1, $2, ARRAY[$2::int8]) ON CONFLICT \
-                    (k) DO UPDATE SET last = $2, list = lists.list || $2";
-                client.execute(upsert, &[&(*key as i32), &(*element as i64)]).await?;
+                client.execute(append, &[&(*key as i32), &(*element as i64)]).await?;
             }
             Step::Read { key, list } => {
-                let query = format!(
-                    "SELECT list FROM lists WHERE {} = $1",
-                    if by_index { "twin" } else { "k" }
-                );
-                let row = client.query_opt(&query, &[&(*key as i32)]).await?;
-                *list = row
-                    .into_iter()
-                    .flat_map(|it| it.get::<_, Vec<i64>>(0))
-                    .map(|it| it as u64)
-                    .collect();
+                let row = client.query_opt(read, &[&(*key as i32)]).await?;
+                let elements = row.into_iter().flat_map(|it| it.get::<_, Vec<i64>>(0));
+                *list = elements.map(|it| it as u64).collect();
             }
         }
     }
@@ -184,109 +312,59 @@ async fn transact(client: &Client, steps: &mut [Step], by_index: bool) -> Result
 #[test]
 fn history_is_strictly_serializable_under_kills_splits_and_ddl() {
     run(async {
-        let (mut cluster, first_port) =
-            (Cluster::prepare(support::options()).unwrap(), free_ports(3).unwrap());
-        for node in 0..3 {
-            cluster.change_config(node, |it| {
-                it.sql = Some(SqlConfig {
-                    address: Host::LOOPBACK.with_port(first_port + node),
-                    slow_statement_ms: None,
-                });
-            });
-            cluster.start_node(node).unwrap();
-        }
-        let admin =
-            cluster.wait_until_serving().await.unwrap().with_timeout(Duration::from_secs(60));
-        let owner = connect(first_port, ANY_USER, None).await.unwrap();
-        assert_eq!(
-            ask(&owner, "CREATE TABLE lists (k int PRIMARY KEY, twin int, last int8, list int8[])")
-                .await,
-            ""
-        );
-        let (start, history, elements, is_over) =
-            (Instant::now(), RefCell::new(Vec::new()), Cell::new(0), Cell::new(false));
-        let work = async |process: u32| {
-            let mut random = fastrand::Rng::with_seed(process.into());
-            while !is_over.get() {
-                let Ok(client) = connect(first_port + random.u16(..3), ANY_USER, None).await else {
-                    pause(Duration::from_millis(20)).await;
-                    continue;
-                };
-                while !is_over.get() && !client.is_closed() {
-                    let mut steps = Vec::from_iter((0..random.u8(1..4)).map(|_| {
-                        match (random.u32(..12) + elements.get() as u32 / 200, random.bool()) {
-                            (key, true) => {
-                                Step::Append { key, element: elements.replace(elements.get() + 1) }
-                            }
-                            (key, false) => Step::Read { key, list: Vec::new() },
-                        }
-                    }));
-                    let start_ns = start.elapsed().as_nanos() as u64;
-                    let outcome = match &*code(transact(&client, &mut steps, random.bool()).await) {
-                        "ok" => Completion::Ok,
-                        "40001" => Completion::Fail,
-                        other if other.len() > 5 || other == "40003" => Completion::Info,
-                        other => panic!("{other}"),
-                    };
-                    history.borrow_mut().push(Transaction {
-                        process,
-                        start_ns,
-                        end_ns: start.elapsed().as_nanos() as u64,
-                        steps,
-                        outcome,
-                    });
-                    if outcome != Completion::Ok {
-                        ask(&client, "ROLLBACK").await;
-                    }
-                }
-            }
-        };
-        let progress = async || {
-            let goal = history.borrow().len() + 100;
-            while history.borrow().len() < goal {
-                pause(Duration::from_millis(5)).await;
-            }
-        };
+        let (mut cluster, admin, ports) = start_cluster().await;
+        let lists = Lists::create(&ports).await;
         let faults = async {
             for round in 0..support::setting("PALISADE_ROUNDS", 2) as u16 {
-                progress().await;
-                assert_eq!(
-                    ask(
-                        &owner,
-                        "DROP INDEX IF EXISTS a, b; CREATE UNIQUE INDEX a ON \
-                    lists (twin); CREATE INDEX b ON lists (last)"
-                    )
-                    .await,
-                    ""
-                );
+                lists.rebuild_indexes().await;
                 let rows = admin.scan(Prefix(SQL_PREFIX)).all().await.unwrap();
-                for key in [2, 4, 6].map(|it| rows[rows.len() * it / 7].key.clone()) {
-                    admin.split_range(key).await.unwrap();
+                let keys = [2, 4, 6].map(|it| rows[rows.len() * it / 7].key.clone());
+                for key in &keys {
+                    admin.split_range(key.clone()).await.unwrap();
                 }
-                admin
-                    .set_span_mode(
-                        rows[rows.len() * 4 / 7].key.clone()..,
-                        [Mode::Chain, Mode::Raft][usize::from(round % 2)],
-                    )
-                    .await
-                    .unwrap();
-                progress().await;
+                let mode = [Mode::Chain, Mode::Raft][usize::from(round % 2)];
+                admin.set_span_mode(keys[1].clone().., mode).await.unwrap();
+                lists.progress().await;
                 cluster.kill(1 + round % 2).unwrap();
-                progress().await;
+                lists.progress().await;
                 cluster.start_node(1 + round % 2).unwrap();
                 cluster.wait_until_serving().await.unwrap();
             }
-            is_over.set(true);
         };
-        tokio::join!(join_all((0..6).map(work)), faults);
-        assert!(check_appends(&history.borrow()).unwrap() > 100);
+        lists.run_beside(faults).await;
+        assert!(check_appends(&lists.history.borrow()).unwrap() > 100);
         let rows = async |condition: &str| {
-            ask(&owner, &format!("SELECT k || ':' || last FROM lists WHERE {condition} ORDER BY 1"))
-                .await
+            let query = format!("SELECT k || ':' || last FROM lists WHERE {condition} ORDER BY 1");
+            ask(&lists.owner, &query).await
         };
-        assert_eq!(
-            [rows("twin >= 0").await, rows("last >= 0").await],
-            [rows("true").await, rows("true").await]
-        );
+        let all = rows("true").await;
+        assert_eq!([rows("twin >= 0").await, rows("last >= 0").await], [&*all; 2]);
     });
+}
+
+#[cfg(feature = "planted-faults")]
+#[test]
+fn history_shows_each_planted_fault() {
+    use palisade_postgres::{Metrics, Options, Source, serve};
+    use palisade_sql::Fault;
+
+    for fault in [Fault::UncheckedGuard, Fault::IgnoredDigest, Fault::WriteWithoutReplay] {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let source = Source::Client(palisade::DatabaseBuilder::new().open_memory().unwrap());
+        let options = Options::new(source, 2, Metrics::new(&mut Default::default()));
+        serve(listener, Options { planted: palisade_base::Planted::new(fault), ..options })
+            .unwrap();
+        let is_caught = async || {
+            let lists = Lists::create(&[port]).await;
+            let ddl = async {
+                lists.rebuild_indexes().await;
+                lists.progress().await;
+            };
+            lists.run_beside(ddl).await;
+            ask(&lists.owner, "DROP TABLE lists").await;
+            check_appends(&lists.history.borrow()).is_err()
+        };
+        assert!((0..50).any(|_| run(is_caught())), "{fault:?}");
+    }
 }

@@ -48,20 +48,11 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     database
         .with(Access::Write, async |client| {
             let threads = thread::available_parallelism().map_or(1, usize::from).div_ceil(2);
-            let (metrics, slow_statement) =
-                (Metrics::new(&mut Registry::default()), limit(slow_statement_ms));
-            serve(
-                listener,
-                Options {
-                    source: Source::Client(client.clone()),
-                    tls: None,
-                    threads,
-                    slow_statement,
-                    metrics,
-                    planted: Default::default(),
-                },
-            )
-            .map_err(failed)?;
+            let (source, metrics) =
+                (Source::Client(client.clone()), Metrics::new(&mut Registry::default()));
+            let slow_statement = limit(slow_statement_ms);
+            serve(listener, Options { slow_statement, ..Options::new(source, threads, metrics) })
+                .map_err(failed)?;
             output.result(
                 format!("SQL is served until Ctrl-C: {}", psql_line(&address)),
                 &json!({ "sql": address.to_string() }),
@@ -98,16 +89,7 @@ pub(crate) fn prepare(
     Ok(Some(move |StartedNode { builder, addresses, identity }| {
         let builder = Box::new(builder.timeout(palisade::ClientOptions::default().timeout));
         let tls = identity.map(|identity| Box::new(move || identity.http_port()) as TlsSource);
-        serve(
-            listener,
-            Options {
-                source: Source::Cluster { builder, addresses, needs_token },
-                tls,
-                threads,
-                slow_statement,
-                metrics,
-                planted: Default::default(),
-            },
-        )
+        let source = Source::Cluster { builder, addresses, needs_token };
+        serve(listener, Options { tls, slow_statement, ..Options::new(source, threads, metrics) })
     }))
 }

@@ -58,6 +58,11 @@ impl Drop for Registration {
 }
 
 impl Registration {
+    /// Waits for a cancel request, or for a timeout that begins at the first poll.
+    pub(crate) async fn stop_after(&self, timeout: Option<Duration>) -> Error {
+        self.stop(timeout, &Cell::new(Some(Instant::now()))).await
+    }
+
     /// Waits for a cancel request, or for the timeout. `since` is `None` while the portal pauses.
     pub(crate) async fn stop(
         &self,
@@ -67,8 +72,8 @@ impl Registration {
         loop {
             let deadline = || Some(since.get().unwrap_or_else(Instant::now) + timeout?);
             let cause = tokio::select! {
-                            () = self.signal.notified() => "user request",
-                            () = sleep_until_any(deadline()) => "statement timeout",
+                () = self.signal.notified() => "user request",
+                () = sleep_until_any(deadline()) => "statement timeout",
             };
             if since.get().is_some()
                 && (cause == "user request" || deadline() <= Some(Instant::now()))

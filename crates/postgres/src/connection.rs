@@ -111,6 +111,14 @@ impl Connection<'_> {
         }
     }
 
+    fn statement_timeout(&self) -> Option<Duration> {
+        self.session.settings().timeout("statement_timeout")
+    }
+
+    async fn sync(&mut self) -> Result<(), Error> {
+        self.session.sync(self.registration.stop_after(self.statement_timeout())).await
+    }
+
     fn idle_limit(&self) -> Option<Duration> {
         let is_in_block = self.session.status() != Status::Idle;
         is_in_block
@@ -154,7 +162,7 @@ impl Connection<'_> {
                 Signal::CloseComplete
             }
             Request::Flush => return self.stream.flush().await,
-            Request::Sync => return self.session.sync().await,
+            Request::Sync => return self.sync().await,
             // The rest of a `COPY` that has failed.
             _ => return Ok(()),
         };
@@ -186,7 +194,12 @@ impl Connection<'_> {
                 "cannot insert multiple commands into a prepared statement",
             ));
         };
-        self.session.prepare(&mut statement, type_oids).await?;
+        let stop = self.registration.stop_after(self.statement_timeout());
+        tokio::select! {
+            biased;
+            prepared = self.session.prepare(&mut statement, type_oids) => prepared?,
+            error = stop => return Err(error),
+        }
         self.objects.add_statement(name, statement)
     }
 
@@ -222,8 +235,7 @@ impl Connection<'_> {
         is_last: bool,
     ) -> Result<(), Error> {
         let (since, status) = (Cell::new(Some(Instant::now())), self.session.status());
-        let stop =
-            self.registration.stop(self.session.settings().timeout("statement_timeout"), &since);
+        let stop = self.registration.stop(self.statement_timeout(), &since);
         let mut results = Results {
             idle_limit: self.idle_limit(),
             stream: self.stream,
@@ -240,7 +252,7 @@ impl Connection<'_> {
             ended = self.objects.release(release).and(ended);
         }
         if name.is_none() && is_last && ended.is_ok() && self.stream.failure.is_none() {
-            ended = self.session.sync().await.and(ended);
+            ended = self.sync().await.and(ended);
         }
         self.observe(
             &portal.statement,

@@ -54,6 +54,20 @@ pub struct Options {
     pub planted: Planted<Fault>,
 }
 
+impl Options {
+    /// Returns the settings without TLS and without a log.
+    pub fn new(source: Source, threads: usize, metrics: Metrics) -> Self {
+        Self {
+            source,
+            tls: None,
+            threads,
+            slow_statement: None,
+            metrics,
+            planted: Planted::default(),
+        }
+    }
+}
+
 pub(crate) struct Worker {
     pub(crate) options: Arc<Options>,
     pub(crate) connections: Connections,

@@ -6,7 +6,7 @@ use crate::error::Result;
 pub const STACK_BYTES: usize = 256 << 20;
 
 /// The memory for the sorts, hash tables and other intermediate results of a statement.
-pub(crate) const MAX_MEMORY_BYTES: usize = 256 << 20;
+const MAX_MEMORY_BYTES: usize = 256 << 20;
 
 /// The data of one `COPY FROM`.
 pub const MAX_COPY_BYTES: usize = 256 << 20;
@@ -25,6 +25,9 @@ pub(crate) const MAX_TOKENS: usize = 1 << 20;
 
 /// The queries and the items of `FROM` in a statement, with those in its views.
 pub(crate) const MAX_RELATIONS: usize = 2000;
+
+/// The columns of all those relations, and the references to them.
+pub(crate) const MAX_SLOTS: usize = 1 << 20;
 
 /// The columns of a table or a result.
 pub(crate) const MAX_COLUMNS: usize = 1600;
@@ -45,5 +48,13 @@ pub(crate) fn check_work(size: usize, other: usize) -> Result<()> {
     Ok(())
 }
 
-/// The columns of all those relations, and the references to them.
-pub(crate) const MAX_SLOTS: usize = 1 << 20;
+pub(crate) fn check_memory(bytes: usize) -> Result<()> {
+    if bytes > MAX_MEMORY_BYTES {
+        fail!(
+            OutOfMemory,
+            "a statement may use {} MiB for its intermediate results",
+            MAX_MEMORY_BYTES >> 20
+        );
+    }
+    Ok(())
+}

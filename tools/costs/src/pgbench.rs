@@ -1,4 +1,4 @@
-//! The default transaction of pgbench, as prepared statements in sessions without a socket.
+//! Scripts on the tables of pgbench, as prepared statements in sessions without a socket.
 
 use std::{cell::RefCell, future::pending, rc::Rc};
 
@@ -14,8 +14,18 @@ const TABLES: &str = "
     CREATE TABLE branches (bid int PRIMARY KEY, bbalance int, filler char(88));
     CREATE TABLE history (tid int, bid int, aid int, delta int, mtime timestamp, filler char(22))";
 
-/// Each has the positions of its parameters among account, teller, branch and amount.
-const SCRIPT: [(&str, &[usize]); 7] = [
+/// Statements, each with the positions of its parameters among account, teller, branch and amount.
+type Script = &'static [(&'static str, &'static [usize])];
+
+/// These take one, two, one and two round trips.
+pub(crate) const BY_KEY: Script = &[
+    ("SELECT abalance FROM accounts WHERE aid = $1", &[0]),
+    ("DELETE FROM accounts WHERE aid = $1", &[0]),
+    ("INSERT INTO accounts VALUES ($1, $2, 0, '')", &[0, 2]),
+    ("UPDATE accounts SET abalance = abalance + $1 WHERE aid = $2", &[3, 0]),
+];
+
+pub(crate) const DEFAULT_SCRIPT: Script = &[
     ("BEGIN", &[]),
     ("UPDATE accounts SET abalance = abalance + $1 WHERE aid = $2", &[3, 0]),
     ("SELECT abalance FROM accounts WHERE aid = $1", &[0]),
@@ -44,7 +54,7 @@ impl Output for Discard {
 
 pub(crate) struct Pgbench {
     sessions: Vec<RefCell<Session>>,
-    script: Vec<Rc<Statement>>,
+    script: Vec<(Rc<Statement>, &'static [usize])>,
 }
 
 async fn run(
@@ -71,6 +81,7 @@ impl Pgbench {
     /// Creates so many accounts, tellers and branches, and a session for each caller.
     pub(crate) async fn prepare(
         db: &Client,
+        texts: Script,
         rows: [usize; 3],
         callers: usize,
     ) -> Result<Self, Failure> {
@@ -94,10 +105,10 @@ impl Pgbench {
         for statement in Statement::parse(&(TABLES.to_owned() + &String::from_iter(fill)))? {
             run(&mut sessions[0], Rc::new(statement), [].into_iter()).await?;
         }
-        for (text, _) in SCRIPT {
+        for &(text, positions) in texts {
             let mut statement = Statement::parse(text)?.remove(0);
             sessions[0].prepare(&mut statement, &[]).await?;
-            script.push(Rc::new(statement));
+            script.push((Rc::new(statement), positions));
         }
         Ok(Self { sessions: sessions.into_iter().map(RefCell::new).collect(), script })
     }
@@ -105,7 +116,7 @@ impl Pgbench {
     #[expect(clippy::await_holding_refcell_ref, reason = "each caller has its own session")]
     pub(crate) async fn transact(&self, caller: usize, values: [usize; 4]) -> Result<(), Failure> {
         let session = &mut *self.sessions[caller].borrow_mut();
-        for (statement, (_, positions)) in self.script.iter().zip(SCRIPT) {
+        for (statement, positions) in &self.script {
             run(session, statement.clone(), positions.iter().map(|at| values[*at])).await?;
         }
         Ok(())

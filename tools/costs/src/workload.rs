@@ -9,7 +9,10 @@ use bytes::Bytes;
 use clap::ValueEnum;
 use palisade::{Client, ClientError, Commit, Index, Table, Transaction};
 
-use crate::{failure::Failure, pgbench::Pgbench};
+use crate::{
+    failure::Failure,
+    pgbench::{BY_KEY, DEFAULT_SCRIPT, Pgbench},
+};
 
 /// The largest batch.
 pub(crate) const MAX_BATCH: usize = 64;
@@ -48,6 +51,8 @@ pub(crate) enum Workload {
     Tpcb,
     /// The same through SQL, in one range, as pgbench does it
     Pgbench,
+    /// Selects, deletes, inserts and updates a row through SQL, in a transaction each
+    SqlByKey,
     /// Replaces a row of a typed table, which moves its entry in an index
     TypedPut,
     /// Replaces a value in a directory. A batch is one commit
@@ -72,7 +77,9 @@ impl Workload {
     /// a checkpoint holds.
     pub(crate) fn fixed_operations(self) -> Option<usize> {
         match self {
-            Self::Get | Self::Scan | Self::TransferOverTwo | Self::Pgbench => Some(4_096),
+            Self::Get | Self::Scan | Self::TransferOverTwo | Self::Pgbench | Self::SqlByKey => {
+                Some(4_096)
+            }
             Self::PutOverTwelve | Self::Tpcb => Some(24_576),
             Self::Put | Self::Transfer | Self::TypedPut | Self::EmbeddedPut => None,
         }
@@ -134,9 +141,10 @@ impl Load {
         };
         match workload {
             Workload::TypedPut => load.players = Some(load.fill_players().await?),
-            Workload::Pgbench => {
+            Workload::Pgbench | Workload::SqlByKey => {
                 let rows = [workload.rows(), TELLERS, BRANCHES];
-                load.pgbench = Some(Pgbench::prepare(&load.db, rows, batch).await?);
+                let script = if workload == Workload::Pgbench { DEFAULT_SCRIPT } else { BY_KEY };
+                load.pgbench = Some(Pgbench::prepare(&load.db, script, rows, batch).await?);
             }
             Workload::Tpcb => {
                 load.users = load.fill("account", workload.rows(), &TPCB_ROW).await?;
@@ -204,7 +212,7 @@ impl Load {
                 };
                 db.run(deposit).await?;
             }
-            Workload::Pgbench => {
+            Workload::Pgbench | Workload::SqlByKey => {
                 let values = [row, self.choose(caller, TELLERS), self.choose(caller, BRANCHES), 7];
                 // Boxed, so that the futures of the other workloads keep their size.
                 Box::pin(self.pgbench.as_ref().expect("it was prepared").transact(caller, values))

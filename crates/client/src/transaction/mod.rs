@@ -425,6 +425,12 @@ impl Transaction {
     /// ```
     pub fn rollback(self) {}
 
+    /// States that the transaction removes data, so that a full database takes its few values.
+    #[doc(hidden)]
+    pub fn set_makes_room(&mut self) {
+        self.client.makes_room = true;
+    }
+
     /// Reads and locks a key, without a call if this function has done so before. For typed tables;
     /// no part of the public API.
     #[doc(hidden)]

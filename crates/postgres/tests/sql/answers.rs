@@ -44,11 +44,9 @@ fn transcript(port: u16, name: &str) -> String {
 fn sample(port: u16) -> String {
     let line = |seed| {
         let mut wire = Wire::fresh(port, "sample");
-        String::from_iter(
-            statements(seed)
-                .iter()
-                .map(|it| format!("{:04x}", crc32fast::hash(wire.answer(it).as_bytes()) >> 16)),
-        ) + "\n"
+        String::from_iter(statements(seed).iter().map(|it| {
+            format!("{:04x}", crc32fast::hash(without_modifiers(&wire.answer(it)).as_bytes()) >> 16)
+        })) + "\n"
     };
     SAMPLE_SEEDS.map(line).collect()
 }

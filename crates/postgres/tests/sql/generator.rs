@@ -136,8 +136,9 @@ impl Generator {
 
     /// Most of its parts suit an index.
     fn condition(&mut self, depth: u8) -> String {
-        self.some(3, " AND ", |it| match (it.kind(), it.random.u8(..5)) {
+        self.some(3, " AND ", |it| match (it.kind(), it.random.u8(..6)) {
             (_, 0) => it.expr('b', depth),
+            (kind, 5) => it.alternatives(kind),
             (kind, 1) => {
                 format!("{} IN ({})", it.column(kind), it.some(4, ", ", |it| it.constant(kind)))
             }
@@ -145,6 +146,24 @@ impl Generator {
                 format!("{} {} {}", it.column(kind), it.pick("=;=;<;<=;>;>="), it.expr(kind, 0))
             }
         })
+    }
+
+    /// Returns conditions on one column, of which any may hold.
+    fn alternatives(&mut self, kind: char) -> String {
+        let column = self.column(kind);
+        let branches = self.some(3, " OR ", |it| {
+            let test = match it.random.u8(..6) {
+                0 => "IS NULL".to_owned(),
+                1 | 2 if kind == 's' => {
+                    format!("LIKE {} || '{}'", it.constant(kind), it.pick("%;_;"))
+                }
+                1 | 3 => format!("BETWEEN {} AND {}", it.constant(kind), it.constant(kind)),
+                _ => format!("{} {}", it.pick("=;=;<;>="), it.constant(kind)),
+            };
+            let further = (it.random.u8(..4) == 0).then(|| format!(" AND {}", it.condition(0)));
+            format!("{column} {test}{}", further.unwrap_or_default())
+        });
+        format!("({branches})")
     }
 
     fn from(&mut self) -> String {
@@ -184,27 +203,14 @@ impl Generator {
         let kind = self.kind();
         let query = match self.random.u8(..6) {
             0 => {
-                self.select(
-                    &format!(
-                        "${kind}, count(*), sum($n), avg($i), max($s), count(DISTINCT $i) \
-    FILTER (WHERE $b)"
-                    )
-                    .replace("($", "(a0.id * 0 + $")
-                    .replace(
-                        "a0.id * 0 + $s",
-                        "a0.s1 || \
-    $s",
-                    ),
-                    1,
-                ) + " GROUP BY 1"
+                let aggregates = "count(*), sum(a0.id * 0 + $n), avg(a0.id * 0 + $i), \
+                    max(a0.s1 || $s), count(DISTINCT $i) FILTER (WHERE $b)";
+                self.select(&format!("${kind}, {aggregates}"), 1) + " GROUP BY 1"
             }
             1 => format!(
                 "{} {} {}",
                 self.select("$i, $s", 1),
-                self.pick(
-                    "UNION;UNION ALL;EXCEPT;EXCEPT \
-    ALL;INTERSECT;INTERSECT ALL"
-                ),
+                self.pick("UNION;UNION ALL;EXCEPT;EXCEPT ALL;INTERSECT;INTERSECT ALL"),
                 self.select("$i, $s", 1)
             ),
             2 => self.select(&format!("DISTINCT ${kind}, $b"), 1),

@@ -10,5 +10,6 @@ mod drivers;
 mod formats;
 mod generator;
 mod protocol;
+mod storage;
 mod support;
 mod transactions;

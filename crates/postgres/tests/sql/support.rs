@@ -20,18 +20,18 @@ pub(crate) fn server() -> u16 {
 
 /// Also returns the client of its database.
 pub(crate) fn server_with(planted: Planted<Fault>) -> (u16, palisade::Client) {
+    let client = palisade::DatabaseBuilder::new().open_memory().unwrap();
+    (server_of(&client, planted), client)
+}
+
+pub(crate) fn server_of(client: &palisade::Client, planted: Planted<Fault>) -> u16 {
     // Shows the panics of its threads.
     _ = tracing_subscriber::fmt().with_writer(std::io::stderr).try_init();
-    let client = palisade::DatabaseBuilder::new().open_memory().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (port, source) = (listener.local_addr().unwrap().port(), Source::Client(client.clone()));
-    let metrics = Metrics::new(&mut Default::default());
-    serve(
-        listener,
-        Options { source, tls: None, threads: 2, slow_statement: None, metrics, planted },
-    )
-    .unwrap();
-    (port, client)
+    let options = Options::new(source, 2, Metrics::new(&mut Default::default()));
+    serve(listener, Options { planted, ..options }).unwrap();
+    port
 }
 
 pub(crate) struct Wire {

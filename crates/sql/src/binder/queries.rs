@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     error::{Result, unsupported},
-    plan::{Cte, Expr, Node, Slot, SortKey, optimize},
+    plan::{Cte, Expr, Node, Slot, SortKey},
     syntax::ast::{self, Alias, Body, JoinKind, Lock, SetOperator},
     types::{Type, Value},
 };
@@ -328,7 +328,7 @@ impl Binder {
                 it.store_all(rows, first_slot)
             })?;
             let cte = Cte {
-                node: Some(optimize(rows.node)),
+                node: Some(rows.node),
                 columns,
                 is_shared: false,
                 is_correlated: !needs.is_empty(),
@@ -388,6 +388,33 @@ impl Binder {
                 alias.name
             );
         }
-        self.set_operation(*operator, *is_all, [left, right], work_table.and_then(|it| it.number))
+        let work_table = work_table.and_then(|it| it.number);
+        if let Some(number) = work_table
+            && !allows_recursion(&right.node, number)
+        {
+            fail!(
+                InvalidRecursion,
+                "recursive reference to query \"{}\" must not appear within an aggregate, a subquery, \
+                 an outer join, INTERSECT or EXCEPT",
+                alias.name
+            );
+        }
+        self.set_operation(*operator, *is_all, [left, right], work_table)
     }
+}
+
+/// Returns true if a node reads a work table in a place where PostgreSQL allows it.
+fn allows_recursion(node: &Node, work_table: usize) -> bool {
+    let inputs = match node {
+        // A `WITH` within the recursive term is not examined.
+        Node::Cte(number, _) => return *number >= work_table,
+        Node::Join(join) => join.preserved(),
+        Node::Set { operator: SetOperator::Except, is_all: false, sides, .. } => &sides[..1],
+        Node::Set {
+            operator: SetOperator::Except | SetOperator::Intersect, is_all: true, ..
+        } => &[],
+        Node::Aggregate { calls, .. } if !calls.is_empty() => &[],
+        _ => node.inputs(),
+    };
+    inputs.iter().any(|it| allows_recursion(it, work_table))
 }

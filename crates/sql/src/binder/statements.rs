@@ -5,7 +5,7 @@ use crate::{
     catalog::{Column, Namespace},
     copy::CopyFormat,
     error::Result,
-    plan::{Action, Expr, Node, Plan, explain, optimize},
+    plan::{Action, Expr, Node, Plan, explain, finish},
     syntax::ast::Statement,
     types::{Modifier, Type},
 };
@@ -24,6 +24,9 @@ pub(crate) fn bind(
         fail!(IndeterminateType, "could not determine data type of parameter ${}", at + 1);
     }
     binder.plan.reads_catalog |= binder.plan.parameters.iter().any(|ty| ty.scalar().is_oid_alias());
+    if !matches!(statement, Statement::Explain(_)) {
+        finish(&mut binder.plan, namespace);
+    }
     Ok(binder.plan)
 }
 
@@ -32,7 +35,7 @@ impl Binder {
         Ok(match statement {
             Statement::Query(query) => {
                 let rows = self.query(query, None)?;
-                Action::Rows(optimize(rows.node), self.result(rows.columns)?)
+                Action::Rows(rows.node, self.result(rows.columns)?)
             }
             Statement::Write(syntax) => {
                 let (mut write, returning) = self.write(syntax)?;
@@ -64,10 +67,11 @@ impl Binder {
                 let rows = self.query(query, None)?;
                 let exprs = self.result(rows.columns)?;
                 self.plan.copy = Some(CopyFormat::new(options)?).zip(self.plan.columns.take());
-                Action::Rows(optimize(rows.node), exprs)
+                Action::Rows(rows.node, exprs)
             }
             Statement::Explain(explained) => {
                 self.plan.action = self.statement(explained)?;
+                finish(&mut self.plan, &self.namespace);
                 let rows = explain(&self.plan, &self.namespace.clock.zone)
                     .into_iter()
                     .map(|line| vec![Expr::constant(line, Type::Text)])

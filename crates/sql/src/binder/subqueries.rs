@@ -5,7 +5,7 @@ use crate::{
     error::{Result, unsupported},
     functions::Callee,
     missing::Missing,
-    plan::{Expr, Kind, Slot, Subquery, optimize},
+    plan::{Expr, Kind, Slot, Subquery},
     syntax::ast::{self, Form, SubqueryKind},
     types::{Modifier, Type, Value},
 };
@@ -33,13 +33,8 @@ impl Binder {
         Ok((rows, needs))
     }
 
-    fn add_subquery(
-        &mut self,
-        Subquery { kind, node, columns }: Subquery,
-        needs: &[Slot],
-        ty: Type,
-    ) -> Expr {
-        self.plan.subqueries.push(Subquery { kind, node: optimize(node), columns });
+    fn add_subquery(&mut self, subquery: Subquery, needs: &[Slot], ty: Type) -> Expr {
+        self.plan.subqueries.push(subquery);
         Expr::new(
             Kind::Subquery(self.plan.subqueries.len() - 1),
             needs.iter().map(|it| Expr::slot(*it, Type::Void, Modifier::NONE)).collect(),

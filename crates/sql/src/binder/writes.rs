@@ -10,7 +10,7 @@ use super::{
 use crate::{
     catalog::{Column, Object, rows::Table},
     error::{Result, unsupported},
-    plan::{Expr, Node, OnConflict, Slot, Write, optimize},
+    plan::{Expr, Node, OnConflict, Slot, Write},
     syntax::ast::{self, Identity, Lock, Name, ObjectKind},
 };
 
@@ -72,7 +72,7 @@ impl Binder {
         );
         Ok(Write {
             table,
-            source: optimize(source),
+            source,
             slots,
             has_old_rows: false,
             new_row,

@@ -24,7 +24,7 @@ pub(crate) struct Table {
     pub(crate) keys: Keys,
 }
 
-fn is_integer(ty: Type) -> bool {
+fn is_stored_as_integer(ty: Type) -> bool {
     use Type::{Bool, Date, Oid, Time, Timestamp, Timestamptz};
     ty.is_integer() || matches!(ty, Bool | Oid | Date | Time | Timestamp | Timestamptz)
 }
@@ -82,7 +82,8 @@ impl Table {
         let columns = self.object.primary_key().into_iter().flat_map(|index| &index.columns);
         columns.map(|(column, _)| *column).take_while(|column| {
             let ty = self.object.columns[*column].ty;
-            is_integer(ty) || matches!(ty, Type::Text | Type::Varchar | Type::Bytea | Type::Uuid)
+            is_stored_as_integer(ty)
+                || matches!(ty, Type::Text | Type::Varchar | Type::Bytea | Type::Uuid)
         })
     }
 
@@ -138,7 +139,7 @@ impl Table {
         for (at, (slot, column)) in row.iter_mut().zip(&self.object.columns).enumerate() {
             *slot = if bits.get(at / 8).is_none_or(|byte| byte >> (at % 8) & 1 == 0) {
                 Value::Null
-            } else if is_integer(column.ty) {
+            } else if is_stored_as_integer(column.ty) {
                 read_integer(&mut value)?.into()
             } else {
                 let length = usize::try_from(read_integer(&mut value)?).ok()?;
@@ -160,7 +161,7 @@ impl Table {
         let mut key = self.row_key(key);
         for at in self.columns_in_key() {
             row[at] = match self.object.columns[at].ty {
-                ty if is_integer(ty) => read_integer(&mut key)?.into(),
+                ty if is_stored_as_integer(ty) => read_integer(&mut key)?.into(),
                 ty => binary::parse(&read_bytes(&mut key)?, ty).ok()?,
             };
         }

@@ -225,6 +225,7 @@ impl Definer<'_, '_> {
         );
         let plan =
             bind(&Statement::Query(Box::new(parse(&query, |it| it.query())?)), None, &namespace)?;
+        plan.failure.clone().map_or(Ok(()), Err)?;
         let Action::Rows(node, _) = &plan.action else { unreachable!("it is a query") };
         let (recorded, session) = (&mut Recorded::new(), &mut SessionValues::default());
         let execution = Execution::new(

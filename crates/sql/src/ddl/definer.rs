@@ -21,6 +21,7 @@ pub(crate) struct Definer<'a, 'e> {
 
 impl Definer<'_, '_> {
     pub(crate) async fn run(&mut self, ddl: &Ddl) -> Result<()> {
+        self.transaction.has_dropped |= matches!(ddl, Ddl::Drop { .. } | Ddl::Truncate { .. });
         match ddl {
             Ddl::CreateDatabase(_) | Ddl::Drop { kind: ObjectKind::Database, .. } => {}
             Ddl::Hint(_) => self.transaction.rely_on(&[], true),

@@ -4,7 +4,7 @@ use std::{rc::Rc, time::Duration};
 
 use super::execution::{Effects, Execution};
 use crate::{
-    catalog::{Body, Namespace, Object, Oid, Sequence},
+    catalog::{Body, Namespace, Object, Oid, Sequence, keys::ROWS},
     error::{Code, Result},
     functions::Effect,
     store::Transaction,
@@ -74,6 +74,9 @@ impl Execution<'_> {
                     })
                     .await
             }
+            Effect::Size { of_own, of_indexes } => {
+                effects.once(key, self.size(arguments[0].int() as Oid, of_own, of_indexes)).await
+            }
             Effect::LastValue => {
                 effects.session.last.map(Value::from).ok_or_else(|| undefined("lastval"))
             }
@@ -103,6 +106,21 @@ impl Execution<'_> {
                 Ok(effects.settings.get(name)?.1.into())
             }
         }
+    }
+
+    /// Returns the committed bytes of a table or an index, and those of a table's indexes.
+    async fn size(&self, id: Oid, of_own: bool, of_indexes: bool) -> Result<Value> {
+        let (catalog, store) = (&self.namespace.catalog, self.transaction.borrow().store.clone());
+        let Some(table) = catalog.get(id) else { return Ok(Value::Null) };
+        let indexes =
+            table.indexes.iter().filter(|it| !it.is_primary()).map(|it| (it.id, it.number));
+        let mut bytes = 0;
+        for (part, number) in indexes.chain([(table.id, ROWS)]) {
+            if part == id && of_own || part != id && table.id == id && of_indexes {
+                bytes += store.bytes(catalog.keys.prefix(&[table.id, number])).await?;
+            }
+        }
+        Ok(bytes.into())
     }
 
     /// Sees the changes of this statement too.

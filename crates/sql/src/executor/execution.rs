@@ -18,7 +18,7 @@ use crate::{
     catalog::{Namespace, Oid},
     error::Result,
     functions::Effect,
-    limits::MAX_MEMORY_BYTES,
+    limits::check_memory,
     plan::{Node, Plan, Slot},
     settings::Settings,
     store::{Pair, Transaction},
@@ -119,7 +119,7 @@ pub(crate) struct Execution<'a> {
     pub(super) slots: RefCell<Row>,
     pub(super) caches: RefCell<Caches>,
     has_row: Cell<bool>,
-    memory_bytes: Cell<usize>,
+    pub(super) memory_bytes: Cell<usize>,
     steps: Cell<u32>,
     slice_end: Cell<Option<Instant>>,
 }
@@ -163,14 +163,7 @@ impl Memory<'_> {
     pub(super) fn grow(&mut self, bytes: usize) -> Result<()> {
         self.own += bytes;
         self.total.update(|it| it + bytes);
-        if self.total.get() > MAX_MEMORY_BYTES {
-            fail!(
-                OutOfMemory,
-                "a statement may use {} MiB for its intermediate results",
-                MAX_MEMORY_BYTES >> 20
-            );
-        }
-        Ok(())
+        check_memory(self.total.get())
     }
 
     pub(super) fn hold(&mut self, row: Row) -> Result<Row> {

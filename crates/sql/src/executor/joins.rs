@@ -28,8 +28,7 @@ impl Execution<'_> {
         demand: Demand,
     ) -> Result<()> {
         let (outer, inner) = (self.carried(left), self.carried(right));
-        let lookup =
-            right.as_scan().filter(|it| it.is_by_key() && it.access.equal.iter().all(|it| !it.1));
+        let lookup = right.as_scan().filter(|it| it.is_by_one_key());
         let (mut rows, mut batch_rows) = (self.open(left, demand.as_hint()), demand.rows);
         loop {
             batch_rows = if lookup.is_some() { batch_rows.clamp(1, MAX_BATCH_ROWS) } else { 1 };

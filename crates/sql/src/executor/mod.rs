@@ -16,6 +16,7 @@ mod grouping;
 mod joins;
 mod nodes;
 mod scans;
+mod spans;
 mod writes;
 
 pub(crate) use batch::Batch;

@@ -3,21 +3,17 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use palisade_client::{ClientError, MAX_KEY_BYTES, MAX_PAGE_ROWS, Rejection};
+use palisade_client::{ClientError, MAX_PAGE_ROWS, Rejection};
 
 use super::execution::{Demand, Execution};
 use crate::{
-    catalog::{
-        Index, Object,
-        keys::{NULL_FIRST, NULL_LAST, ROWS, write_value},
-        system::SystemRows,
-    },
+    catalog::{Index, Object, system::SystemRows},
     error::{Field, Result},
     plan::{Node, Scan, Slot},
-    store::{Cursor, Pair},
+    store::Pair,
     syntax::ast::WaitPolicy,
     types::{
-        Type, Value,
+        Type,
         cast::{self, Coercion},
         text,
     },
@@ -73,65 +69,6 @@ impl Execution<'_> {
             self.emit().await;
         }
         Ok(())
-    }
-
-    /// Returns the beginnings of the keys that have the wanted values, in the order of the scan.
-    async fn prefixes(&self, scan: &Scan) -> Result<Vec<Vec<u8>>> {
-        let (mut prefixes, mut memory) =
-            (vec![scan.table.prefix(scan.index().map_or(ROWS, |it| it.number))], self.memory());
-        for ((expr, is_list), (_, direction)) in
-            scan.access.equal.iter().zip(scan.index().into_iter().flat_map(|it| &it.columns))
-        {
-            let value = self.eval(expr).await?;
-            let values = if *is_list { value.array() } else { std::slice::from_ref(&value) };
-            let pairs = prefixes.iter().flat_map(|prefix| {
-                values.iter().filter_map(Value::non_null).map(move |value| (prefix, value))
-            });
-            prefixes = pairs
-                .map(|(prefix, value)| {
-                    let mut key = Vec::with_capacity(prefix.len() + 16);
-                    key.extend(prefix);
-                    write_value(value, *direction, &mut key);
-                    memory.grow(key.len()).map(|()| key)
-                })
-                .collect::<Result<_>>()?;
-        }
-        prefixes.retain(|it| it.len() <= MAX_KEY_BYTES);
-        prefixes.sort_unstable_by(|a, b| if scan.access.is_backward { b.cmp(a) } else { a.cmp(b) });
-        prefixes.dedup();
-        Ok(prefixes)
-    }
-
-    pub(super) async fn keys(&self, scan: &Scan) -> Result<Vec<Bytes>> {
-        Ok(self.prefixes(scan).await?.into_iter().map(Bytes::from).collect())
-    }
-
-    async fn cursors(&self, scan: &Scan) -> Result<Vec<Cursor>> {
-        let has_bounds = scan.access.bounds.iter().any(Option::is_some);
-        // A bound excludes NULL at both ends.
-        let mut ends = [NULL_FIRST, NULL_LAST]
-            .map(|null| (Vec::from_iter(has_bounds.then_some(null)), !has_bounds));
-        for (at, (expr, is_included)) in
-            scan.access.bounds.iter().enumerate().filter_map(|(at, it)| Some((at, it.as_ref()?)))
-        {
-            let (value, mut bytes) = (self.eval(expr).await?, Vec::new());
-            if value.is_null() {
-                return Ok(Vec::new());
-            }
-            let (_, direction) =
-                scan.index().expect("bounds are of an index").columns[scan.access.equal.len()];
-            write_value(&value, direction, &mut bytes);
-            bytes.truncate(MAX_KEY_BYTES);
-            ends[at ^ usize::from(direction.is_descending)] = (bytes, *is_included);
-        }
-        let cursor = |prefix: Vec<u8>| {
-            Cursor::between(
-                ends.each_ref()
-                    .map(|(bytes, is_included)| ([&prefix[..], bytes].concat(), *is_included)),
-                scan.access.is_backward,
-            )
-        };
-        Ok(self.prefixes(scan).await?.into_iter().map(cursor).collect())
     }
 
     async fn look_up(&self, scan: &Scan, keys: &[Bytes]) -> Result<Vec<Option<Pair>>> {

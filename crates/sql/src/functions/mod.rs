@@ -5,6 +5,7 @@ mod arrays;
 mod logarithms;
 mod numbers;
 mod patterns;
+mod regex;
 mod resolution;
 mod strings;
 mod system;
@@ -15,6 +16,7 @@ mod to_char;
 use std::sync::LazyLock;
 
 pub(crate) use aggregates::Accumulator;
+pub(crate) use patterns::like_prefix;
 pub(crate) use resolution::{Callee, common_type, resolve};
 pub(crate) use table::{Aggregate, Body, Call, Effect, Function, Values};
 
@@ -29,12 +31,12 @@ pub(crate) fn named(name: &str) -> &'static [Function] {
             numbers::add,
             patterns::add,
             strings::add,
-            system::add,
             times::add,
             to_char::add,
         ] {
             add(&mut table);
         }
+        table.stable(system::add);
         table
     });
     TABLE.get(name)

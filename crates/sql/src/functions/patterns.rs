@@ -1,12 +1,13 @@
 //! `LIKE` and regular expressions.
 
-use std::{cell::RefCell, rc::Rc};
+use std::rc::Rc;
 
-use regex::{Captures, Regex, RegexBuilder};
-
-use super::table::{Call, Table};
+use super::{
+    regex::{Match, Regex},
+    table::{Call, Table},
+};
 use crate::{
-    error::{Result, unsupported},
+    error::Result,
     limits::{check_size, check_work},
     types::Value,
 };
@@ -25,25 +26,20 @@ pub(super) fn add(t: &mut Table) {
     t.add("regexp_like", "text text text? > bool", |c| {
         Ok(regex(c, c.text_or(2, ""))?.is_match(c[0].text()).into())
     });
-    t.add("regexp_match", "text text text? > _text", |c| {
-        Ok(extractor(c, c.text_or(2, ""))?
-            .captures(c[0].text())
-            .map(|it| Value::from_iter(groups(&it)))
-            .into())
-    });
+    t.add("regexp_match", "text text text? > _text", first_groups);
     t.add("substring", "text text > text", |c| {
-        Ok(extractor(c, "")?.captures(c[0].text()).and_then(|it| groups(&it).next()?).into())
+        Ok(first_groups(c)?.array().first().cloned().into())
     });
     t.add("regexp_replace", "text text text text? > text", replace);
     t.add("regexp_split_to_array", "text text text? > _text", |c| {
         let (text, mut parts, mut start) = (c[0].text(), Vec::new(), 0);
-        for found in extractor(c, c.text_or(2, ""))?.find_iter(text) {
-            if found.end() > start && found.start() < text.len() {
-                parts.push(&text[start..found.start()]);
-                start = found.end();
+        each_match(c, c.text_or(2, ""), |Match { span, .. }| {
+            if span.end > start && span.start < text.len() {
+                parts.push(&text[start..span.start]);
+                start = span.end;
             }
-            check_size(parts.len() * size_of::<Value>())?;
-        }
+            check_size(parts.len() * size_of::<Value>()).map(|()| true)
+        })?;
         Ok(parts.into_iter().chain([&text[start..]]).collect())
     });
 }
@@ -74,6 +70,17 @@ fn like(c: &Call<'_>, are_equal: fn(&u8, &u8) -> bool) -> Result<bool> {
     }
 }
 
+/// Returns the text with which all matches of a pattern begin.
+pub(crate) fn like_prefix(pattern: &str) -> String {
+    let mut rest = pattern.chars();
+    let literals = std::iter::from_fn(|| match rest.next()? {
+        '%' | '_' => None,
+        '\\' => rest.next(),
+        literal => Some(literal),
+    });
+    literals.collect()
+}
+
 /// Makes the backslash the escape character of a pattern.
 fn like_escape(c: &Call<'_>) -> Result<Value> {
     if c[1].text().chars().count() > 1 {
@@ -91,148 +98,54 @@ fn like_escape(c: &Call<'_>) -> Result<Value> {
     check_size(pattern.len()).map(|()| pattern.into())
 }
 
-/// Compiles the second argument, unless this thread has done so recently.
 fn regex(c: &Call<'_>, flags: &str) -> Result<Rc<Regex>> {
-    thread_local!(static RECENT: RefCell<Vec<(String, bool, Rc<Regex>)>> = RefCell::default());
-    if let Some(flag) = flags.chars().find(|it| *it != 'i') {
-        return unsupported(format_args!("the flag {flag} of a regular expression"));
-    }
-    let (pattern, ignores_case) = (c[1].text(), !flags.is_empty());
-    check_work(c[0].text().len().max(1 << 16), pattern.len())?;
-    RECENT.with_borrow_mut(|recent| {
-        if let Some((.., regex)) = recent.iter().find(|it| it.0 == pattern && it.1 == ignores_case)
-        {
-            return Ok(regex.clone());
-        }
-        let built = RegexBuilder::new(&translate(pattern)?)
-            .dot_matches_new_line(true)
-            .case_insensitive(ignores_case)
-            .size_limit(1 << 20)
-            .build();
-        let regex = Rc::new(built.map_err(|_| {
-            error!(InvalidRegex, "the regular expression is invalid, or too large")
-        })?);
-        recent.insert(0, (pattern.to_owned(), ignores_case, regex.clone()));
-        recent.truncate(16);
-        Ok(regex)
-    })
+    check_work(c[0].text().len().max(1 << 16), c[1].text().len())?;
+    Regex::cached(c[1].text(), flags)
 }
 
-/// Like [`regex`], for a caller that uses the extent of the match. PostgreSQL takes the longest
-/// alternative, and the library the first one. They agree if no alternative begins another.
-fn extractor(c: &Call<'_>, flags: &str) -> Result<Rc<Regex>> {
-    let pattern = c[1].text();
-    let parts = Vec::from_iter(
-        pattern.split(['(', '|', ')']).map(|it| it.trim_start_matches("?:").to_lowercase()),
-    );
-    let is_plain = |it: &str| !it.is_empty() && !it.contains(|c| "\\.[*+?{".contains(c));
-    let may_begin = |at: usize| {
-        parts[..at]
-            .iter()
-            .any(|it| is_plain(it) && parts[at].starts_with(&**it) && parts[at] != *it)
+/// Returns the groups of the first match, or the whole match if there are none.
+fn first_groups(c: &Call<'_>) -> Result<Value> {
+    let Some(found) = regex(c, c.text_or(2, ""))?.find(c[0].text(), 0)? else {
+        return Ok(Value::Null);
     };
-    let bars = pattern.matches(['(', '|', ')']).enumerate().filter(|it| it.1 == "|");
-    if bars.take(256).any(|(at, _)| parts[at].is_empty() || may_begin(at + 1)) {
-        return unsupported("an alternative that begins a later one, in the extent of a match,");
-    }
-    // In PostgreSQL, the first quantifier decides whether the whole match is greedy.
-    let lazy: usize = ["*?", "+?", "??", "}?"].iter().map(|it| pattern.matches(it).count()).sum();
-    if lazy > 0 && pattern.replace("(?", "").matches(['*', '+', '?', '}']).count() > 2 * lazy {
-        return unsupported("a mix of greedy and lazy quantifiers, in the extent of a match,");
-    }
-    regex(c, flags)
+    (found.groups().min(1)..=found.groups()).map(|number| found.group(number)).collect()
 }
 
-/// Writes a pattern of PostgreSQL in the syntax of the library.
-fn translate(pattern: &str) -> Result<String> {
-    let (mut out, mut rest, mut is_in_class) = (String::new(), pattern, false);
-    while let Some(first) = rest.chars().next() {
-        let begins =
-            |starts: &[&str]| starts.iter().find(|it| rest.starts_with(**it)).map(|it| it.len());
-        let (bytes, text) = match first {
-            '\\' if let Some(next) = rest[1..].chars().next() => {
-                (1 + next.len_utf8(), Some(escape(next)?))
-            }
-            _ if is_in_class && let Some(bytes) = begins(&["[.", "[=", "[:<:]", "[:>:]", "--"]) => {
-                return unsupported(format_args!("{} in a bracket expression", &rest[..bytes]));
-            }
-            '[' if is_in_class && rest.starts_with("[:") => {
-                (rest.find(":]").map_or(2, |at| at + 2), None)
-            }
-            '[' if !is_in_class => {
-                is_in_class = true;
-                (begins(&["[^]", "[]"]).unwrap_or(1), None)
-            }
-            ']' => {
-                is_in_class = false;
-                (1, None)
-            }
-            '[' | '&' | '~' if is_in_class => (1, Some(format!("\\{first}"))),
-            '{' if !is_in_class && !rest[1..].starts_with(|it: char| it.is_ascii_digit()) => {
-                (1, Some("\\{".to_owned()))
-            }
-            '(' if !is_in_class && rest.starts_with("(?") && begins(&["(?:", "(?i)"]).is_none() => {
-                return unsupported("a lookaround or an embedded option");
-            }
-            _ => (first.len_utf8(), None),
-        };
-        out += text.as_deref().unwrap_or(&rest[..bytes]);
-        rest = &rest[bytes..];
-    }
-    Ok(out)
-}
-
-fn escape(letter: char) -> Result<String> {
-    Ok(match letter {
-        'd' => "[0-9]",
-        'D' => "[^0-9]",
-        's' => "[[:space:]]",
-        'S' => "[^[:space:]]",
-        'w' => "[[:word:]]",
-        'W' => "[^[:word:]]",
-        'y' => r"(?-u:\b)",
-        'Y' => r"(?-u:\B)",
-        'm' => r"(?-u:\<)",
-        'M' => r"(?-u:\>)",
-        'Z' => r"\z",
-        'A' | 'n' | 'r' | 't' | 'f' | 'v' => return Ok(format!("\\{letter}")),
-        _ if letter.is_ascii_alphanumeric() => {
-            return unsupported(format_args!("\\{letter} in a regular expression"));
+/// Calls `visit` with each match, until that returns false.
+fn each_match<'a>(
+    c: &'a Call<'_>,
+    flags: &str,
+    mut visit: impl FnMut(&Match<'a>) -> Result<bool>,
+) -> Result<()> {
+    let (regex, text, mut at) = (regex(c, flags)?, c[0].text(), 0);
+    while let Some(found) = regex.find(text, at)?
+        && visit(&found)?
+    {
+        at = found.span.end;
+        if found.span.is_empty() {
+            let Some(next) = text[at..].chars().next() else { break };
+            at += next.len_utf8();
         }
-        _ => return Ok(regex::escape(&letter.to_string())),
     }
-    .to_owned())
-}
-
-/// Returns the groups, or the whole match if there are none.
-fn groups<'a>(found: &Captures<'a>) -> impl Iterator<Item = Option<&'a str>> {
-    found.iter().skip((found.len() > 1).into()).map(|it| Some(it?.as_str()))
+    Ok(())
 }
 
 fn replace(c: &Call<'_>) -> Result<Value> {
     let (text, flags, mut out, mut start) = (c[0].text(), c.text_or(3, ""), String::new(), 0);
-    let regex = extractor(c, &flags.replace('g', ""))?;
-    let mut at = Some(0);
-    while let Some(found) = at.and_then(|at| regex.captures_at(text, at)) {
-        let (whole, mut replacement) = (found.get_match(), c[2].text().chars());
-        out += &text[start..whole.start()];
+    each_match(c, &flags.replace('g', ""), |found| {
+        let mut replacement = c[2].text().chars();
+        out += &text[start..found.span.start];
         while let Some(character) = replacement.next() {
-            let group = |number: u32| found.get(number as usize).map_or("", |it| it.as_str());
             match (character == '\\').then(|| replacement.next()).flatten() {
                 None | Some('\\') => out.push(character),
-                Some('&') => out += whole.as_str(),
-                Some(digit @ '1'..='9') => out += group(u32::from(digit) - u32::from('0')),
+                Some('&') => out += &text[found.span.clone()],
+                Some(digit @ '1'..='9') => out.extend(found.group(digit as usize - '0' as usize)?),
                 Some(other) => out.extend([character, other]),
             }
             check_size(out.len())?;
         }
-        start = whole.end();
-        at = if whole.is_empty() {
-            text[start..].chars().next().map(|it| start + it.len_utf8())
-        } else {
-            Some(start)
-        };
-        at = at.filter(|_| flags.contains('g'));
-    }
+        start = found.span.end;
+        Ok(flags.contains('g'))
+    })?;
     Ok((out + &text[start..]).into())
 }

@@ -63,6 +63,12 @@ impl Function {
                 _ => {}
             }
         }
+        // Comparisons convert no arrays, unlike concatenations.
+        if self.result == Parameter::Exact(Type::Bool)
+            && elements.iter().any(|it| *it != elements[0])
+        {
+            return None;
+        }
         let element = common_type(elements.iter().copied(), "")
             .ok()
             .filter(|to| elements.iter().all(|ty| is_implicit(*ty, *to)))?;

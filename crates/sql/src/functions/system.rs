@@ -8,7 +8,7 @@ use crate::{
     types::{Modifier, Type, Value},
 };
 
-const EFFECTS: [(&str, &str, Effect); 12] = [
+const EFFECTS: [(&str, &str, Effect); 15] = [
     ("random", "> float8", Effect::Random),
     ("gen_random_uuid", "> uuid", Effect::Uuid),
     ("clock_timestamp", "> timestamptz", Effect::Clock),
@@ -21,6 +21,13 @@ const EFFECTS: [(&str, &str, Effect); 12] = [
     ("current_setting", "text bool? > text", Effect::GetSetting),
     ("set_config", "text text bool > text", Effect::SetSetting),
     ("pg_backend_pid", "> int4", Effect::ProcessId),
+    (
+        "pg_table_size pg_relation_size",
+        "regclass > int8",
+        Effect::Size { of_own: true, of_indexes: false },
+    ),
+    ("pg_indexes_size", "regclass > int8", Effect::Size { of_own: false, of_indexes: true }),
+    ("pg_total_relation_size", "regclass > int8", Effect::Size { of_own: true, of_indexes: true }),
 ];
 
 pub(super) fn add(t: &mut Table) {
@@ -132,7 +139,12 @@ fn add_catalog(t: &mut Table) {
     t.add("pg_relation_is_publishable", "regclass > bool", |c| {
         Ok(c.namespace.object(oid(c), crate::syntax::ast::ObjectKind::Table).is_ok().into())
     });
-    // There are no comments, statistics, triggers or partitions.
+    t.add("pg_size_pretty", "int8 > text, numeric > text", |c| {
+        Ok(pretty_size(c.cast(0, Type::Int8)?.int()).into())
+    });
+    // There are no comments, statistics, triggers, partitions or functions of users.
+    t.add("pg_get_function_result pg_get_function_arguments", "oid > text", |_| Ok(Value::Null));
+    t.add("pg_function_is_visible", "oid > bool", |_| Ok(Value::Null));
     t.add("obj_description shobj_description", "oid name? > text", |_| Ok(Value::Null));
     t.add("col_description", "oid int4 > text", |_| Ok(Value::Null));
     t.add(
@@ -140,6 +152,14 @@ fn add_catalog(t: &mut Table) {
         "oid bool? > text",
         |_| Ok(Value::Null),
     );
+}
+
+/// Takes the least unit of which there are fewer than 10,240.
+fn pretty_size(bytes: i64) -> String {
+    let rounded = |shift: u32| (bytes.unsigned_abs() + (1 << shift >> 1)) >> shift;
+    let mut units = ["bytes", "kB", "MB", "GB", "TB", "PB"].into_iter().zip((0..).step_by(10));
+    let (unit, shift) = units.find(|it| rounded(it.1) < 10_240).expect("8,192 PB are the most");
+    format!("{} {unit}", bytes.signum() * rounded(shift) as i64)
 }
 
 fn column_names(table: &Object, index: &Index) -> Vec<String> {

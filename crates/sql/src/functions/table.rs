@@ -81,6 +81,7 @@ pub(crate) enum Effect {
     GetSetting,
     SetSetting,
     ProcessId,
+    Size { of_own: bool, of_indexes: bool },
 }
 
 /// The type of a parameter or a result. The last three share one type of elements in a call.
@@ -102,10 +103,15 @@ pub(crate) struct Function {
     pub(super) is_variadic: bool,
     pub(super) result: Parameter,
     pub(crate) body: Body,
+    /// True if its result depends on the time, the session or the catalog.
+    pub(crate) is_stable: bool,
 }
 
 #[derive(Default)]
-pub(super) struct Table(HashMap<&'static str, Vec<Function>>);
+pub(super) struct Table {
+    functions: HashMap<&'static str, Vec<Function>>,
+    adds_stable: bool,
+}
 
 /// Letters that stand for each of several types.
 const FAMILIES: [(&str, &str); 5] = [
@@ -122,7 +128,14 @@ const FAMILIES: [(&str, &str); 5] = [
 
 impl Table {
     pub(super) fn get(&self, name: &str) -> &[Function] {
-        self.0.get(name).map_or(&[], |it| it)
+        self.functions.get(name).map_or(&[], |it| it)
+    }
+
+    /// Adds functions that are [stable](Function::is_stable).
+    pub(super) fn stable(&mut self, add: impl FnOnce(&mut Self)) {
+        self.adds_stable = true;
+        add(self);
+        self.adds_stable = false;
     }
 
     pub(super) fn add(&mut self, names: &'static str, signatures: &str, body: Scalar) {
@@ -154,12 +167,13 @@ impl Table {
             for count in all.len() - list.matches('?').count()..=all.len() {
                 for name in names.split(' ') {
                     let parameters = all[..count].to_vec();
-                    self.0.entry(name).or_default().push(Function {
+                    self.functions.entry(name).or_default().push(Function {
                         name,
                         parameters,
                         is_variadic,
                         result,
                         body,
+                        is_stable: self.adds_stable,
                     });
                 }
             }

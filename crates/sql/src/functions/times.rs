@@ -16,16 +16,8 @@ use crate::{
 
 pub(super) fn add(t: &mut Table) {
     add_operators(t);
-    for (names, signature) in [
-        ("now current_timestamp transaction_timestamp", "> timestamptz"),
-        ("localtimestamp", "> timestamp"),
-        ("localtime", "> time"),
-        ("current_date", "> date"),
-    ] {
-        t.add(names, signature, |c| {
-            cast(&c.namespace.clock.now_us.into(), Type::Timestamptz, c.result, &c.namespace.clock)
-        });
-    }
+    t.stable(add_present);
+
     t.add(
         "extract",
         "text T > numeric, text date > numeric, text time > numeric, text interval > numeric",
@@ -54,10 +46,7 @@ pub(super) fn add(t: &mut Table) {
     t.add("age", "T T > interval", |c| {
         age(zone(c, 0).to_local(finite(c, 0)?), zone(c, 1).to_local(finite(c, 1)?))
     });
-    t.add("age", "T > interval", |c| {
-        let (today, _) = calendar::split(c.namespace.clock.zone.to_local(c.namespace.clock.now_us));
-        age(today * DAY_US, zone(c, 0).to_local(finite(c, 0)?))
-    });
+
     t.add("to_timestamp", "float8 > timestamptz", |c| {
         match (c[0].float() + (UNIX_EPOCH_US / SECOND_US) as f64) * 1e6 {
             time_us if c[0].float().is_infinite() => Ok((time_us as i64).into()),
@@ -81,6 +70,23 @@ pub(super) fn add(t: &mut Table) {
             series(c, step.total_us().signum() as i64, move |it| plus(it.int(), step, &zone).ok())
         }),
     );
+}
+
+fn add_present(t: &mut Table) {
+    for (names, signature) in [
+        ("now current_timestamp transaction_timestamp", "> timestamptz"),
+        ("localtimestamp", "> timestamp"),
+        ("localtime", "> time"),
+        ("current_date", "> date"),
+    ] {
+        t.add(names, signature, |c| {
+            cast(&c.namespace.clock.now_us.into(), Type::Timestamptz, c.result, &c.namespace.clock)
+        });
+    }
+    t.add("age", "T > interval", |c| {
+        let (today, _) = calendar::split(c.namespace.clock.zone.to_local(c.namespace.clock.now_us));
+        age(today * DAY_US, zone(c, 0).to_local(finite(c, 0)?))
+    });
 }
 
 fn add_operators(t: &mut Table) {

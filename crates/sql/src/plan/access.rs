@@ -5,7 +5,8 @@ use std::ops::Range;
 use super::expr::{Expr, Kind, Slot};
 use crate::{
     catalog::{Index, rows::Table},
-    syntax::ast::{Direction, Lock},
+    syntax::ast::{Direction, Form, Lock},
+    types::{Type, Value},
 };
 
 #[derive(Debug)]
@@ -22,11 +23,40 @@ pub(crate) struct Scan {
 pub(crate) struct Access {
     /// The position among the indexes of the table, or `None` for all rows.
     pub(crate) index: Option<usize>,
-    /// The values of its first columns. One may be an array of values, and then has true.
-    pub(crate) equal: Vec<(Expr, bool)>,
-    /// The least and the greatest value of the next column, each with true if it is included.
-    pub(crate) bounds: [Option<(Expr, bool)>; 2],
+    /// The parts of the index. They may overlap.
+    pub(crate) spans: Vec<Span>,
     pub(crate) is_backward: bool,
+}
+
+/// The entries of an index that fit some conditions.
+#[derive(Debug, Default)]
+pub(crate) struct Span {
+    /// The values of the first columns. One may be an array of values, and then has true.
+    pub(crate) equal: Vec<(Expr, bool)>,
+    pub(crate) next: Restriction,
+}
+
+/// The values of the column that follows the equal ones.
+#[derive(Debug, Default)]
+pub(crate) enum Restriction {
+    #[default]
+    None,
+    Null,
+    /// The least and the greatest value, each with true if it is included.
+    Between(Box<[Option<(Expr, bool)>; 2]>),
+    /// The texts that begin like this pattern.
+    Like(Box<Expr>),
+}
+
+impl Span {
+    fn has_list(&self) -> bool {
+        self.equal.iter().any(|it| it.1)
+    }
+
+    pub(super) fn values(&self) -> impl Iterator<Item = &Expr> {
+        let bounds = if let Restriction::Between(bounds) = &self.next { &bounds[..] } else { &[] };
+        self.equal.iter().chain(bounds.iter().flatten()).map(|it| &it.0)
+    }
 }
 
 /// The order that is wanted of a node.
@@ -39,6 +69,15 @@ pub(super) struct Order<'a> {
 
 /// The rows that are assumed of a table, for lack of statistics.
 pub(super) const TABLE_ROWS: f64 = 10_000.0;
+
+/// The rows that are assumed of a list of values, or of more alternatives than these.
+const LIST_ROWS: usize = 5;
+
+/// The conditions with `OR` that are tried for an index.
+const MAX_DISJUNCTIONS: usize = 4;
+
+/// The branches of an `OR` times the size of the other conditions, of which each gets a copy.
+const MAX_COPIED_NODES: usize = 100_000;
 
 impl Scan {
     /// Returns the slot of the row's key. The next one has its stored value.
@@ -54,25 +93,38 @@ impl Scan {
         self.names_keys(&self.access)
     }
 
+    pub(crate) fn is_by_one_key(&self) -> bool {
+        self.is_by_key() && matches!(&self.access.spans[..], [span] if !span.has_list())
+    }
+
     /// Returns true if an access needs no scan of a span.
     pub(super) fn names_keys(&self, access: &Access) -> bool {
-        access
-            .index
-            .map(|at| &self.table.object.indexes[at])
-            .is_some_and(|it| it.is_unique() && it.columns.len() == access.equal.len())
+        access.index.map(|at| &self.table.object.indexes[at]).is_some_and(|it| {
+            it.is_unique() && access.spans.iter().all(|span| span.equal.len() == it.columns.len())
+        })
     }
 
     pub(super) fn estimate_rows(&self, access: &Access) -> f64 {
-        let list_rows = if access.equal.iter().any(|it| it.1) { 5.0 } else { 1.0 };
-        let bounds = access.bounds.iter().flatten().count();
-        let is_secondary =
-            access.index.is_some_and(|at| !self.table.object.indexes[at].is_primary());
-        let rows = match access.equal.len() {
-            _ if self.names_keys(access) => 1.0,
-            0 => TABLE_ROWS / 10_f64.powi(bounds as i32),
-            columns => 10.0 + 20.0 / (2 * columns + bounds) as f64,
+        let Some(at) = access.index else { return TABLE_ROWS };
+        let names_keys = self.names_keys(access);
+        let rows_of = |span: &Span| {
+            let bounds = match &span.next {
+                Restriction::None => 0.0,
+                // Often, most rows have a NULL.
+                Restriction::Null => 0.1,
+                Restriction::Between(bounds) => bounds.iter().flatten().count() as f64,
+                Restriction::Like(_) => 1.5,
+            };
+            let rows = match span.equal.len() {
+                _ if names_keys => 1.0,
+                0 => TABLE_ROWS / 10_f64.powf(bounds),
+                columns => 10.0 + 20.0 / (2.0 * columns as f64 + bounds),
+            };
+            if span.has_list() { LIST_ROWS as f64 * rows } else { rows }
         };
-        list_rows * rows * if is_secondary { 1.01 } else { 1.0 }
+        let rows = access.spans.iter().map(rows_of);
+        let rows = rows.clone().sum::<f64>().min(LIST_ROWS as f64 * rows.fold(0.0, f64::max));
+        if self.table.object.indexes[at].is_primary() { rows } else { 1.01 * rows }
     }
 
     /// Returns the access that reads the fewest rows. Among equal ones it prefers the order.
@@ -93,25 +145,57 @@ impl Scan {
         best.map(|it| it.1).unwrap_or_default()
     }
 
+    /// Returns one span, or one for each branch of an `OR` if those are narrower.
     fn access_by(&self, index: usize, conditions: &[&Expr]) -> Access {
-        let mut access = Access { index: Some(index), ..Access::default() };
-        for (column, _) in &self.table.object.indexes[index].columns {
-            let find = |wanted| {
-                conditions
-                    .iter()
-                    .find_map(|it| self.compared(it, self.slots.start + column, wanted))
+        let access = |spans| Access { index: Some(index), spans, is_backward: false };
+        let is_or = |it: &&&Expr| it.kind == Kind::Form(Form::Or);
+        let unions = conditions.iter().filter(is_or).take(MAX_DISJUNCTIONS).filter_map(|or| {
+            let (branches, others) =
+                (or.flattened(Form::Or), conditions.iter().filter(|it| !is_or(it)).copied());
+            let copied = branches.len() * others.clone().map(Expr::size).sum::<usize>();
+            let others = Vec::from_iter(others);
+            let span = |branch: &Expr| {
+                self.span(index, &[&branch.flattened(Form::And), &others[..]].concat())
             };
-            let list = || find("in").filter(|_| access.equal.iter().all(|it| !it.1));
-            let Some(equal) = find("=").map(|it| (it, false)).or_else(|| Some((list()?, true)))
-            else {
-                access.bounds = [[">", ">="], ["<", "<="]].map(|[strict, inclusive]| {
-                    find(strict).map(|it| (it, false)).or_else(|| Some((find(inclusive)?, true)))
-                });
-                break;
+            (copied <= MAX_COPIED_NODES).then(|| access(branches.into_iter().map(span).collect()))
+        });
+        // An `OR` that uses more columns is narrower, however many branches it has.
+        let columns = |it: &Access| it.spans.iter().map(|span| span.values().count()).min();
+        unions.fold(access(vec![self.span(index, conditions)]), |best, it| {
+            let is_better = columns(&it) > columns(&best)
+                || self.estimate_rows(&it) < self.estimate_rows(&best);
+            if is_better { it } else { best }
+        })
+    }
+
+    fn span(&self, index: usize, conditions: &[&Expr]) -> Span {
+        let mut span = Span::default();
+        for &(column, _) in &self.table.object.indexes[index].columns {
+            let slot = self.slots.start + column;
+            let find = |wanted| conditions.iter().find_map(|it| self.compared(it, slot, wanted));
+            let list = || find("in").filter(|_| !span.has_list());
+            if let Some(equal) = find("=").map(|it| (it, false)).or_else(|| Some((list()?, true))) {
+                span.equal.push(equal);
+                continue;
+            }
+            let bounds = [[">", ">="], ["<", "<="]].map(|[strict, inclusive]| {
+                find(strict).map(|it| (it, false)).or_else(|| Some((find(inclusive)?, true)))
+            });
+            let is_text =
+                matches!(self.table.object.columns[column].ty, Type::Text | Type::Varchar);
+            let wants_null = |it: &&Expr| {
+                it.kind == Kind::Form(Form::IsNull) && it.operands[0].as_slot() == Some(slot)
             };
-            access.equal.push(equal);
+            if bounds.iter().any(Option::is_some) {
+                span.next = Restriction::Between(Box::new(bounds));
+            } else if let Some(pattern) = find("~~").filter(|it| is_text && may_have_prefix(it)) {
+                span.next = Restriction::Like(Box::new(pattern));
+            } else if conditions.iter().any(wants_null) {
+                span.next = Restriction::Null;
+            }
+            break;
         }
-        access
+        span
     }
 
     /// Returns `value`, if a condition means `column operator value`.
@@ -148,7 +232,12 @@ impl Scan {
             .iter()
             .chain(table.primary_key().into_iter().flat_map(|it| &it.columns));
         let is_fixed = |column| {
-            columns.clone().zip(&access.equal).any(|(it, (_, is_list))| it.0 == column && !is_list)
+            let mut values = columns.clone().zip(&access.spans[0].equal).enumerate();
+            values.any(|(at, (it, value))| {
+                it.0 == column
+                    && !value.1
+                    && access.spans[1..].iter().all(|span| span.equal.get(at) == Some(value))
+            })
         };
         let (mut free, mut is_backward) = (columns.clone().filter(|it| !is_fixed(it.0)), None);
         for &(slot, wanted) in keys {
@@ -165,5 +254,14 @@ impl Scan {
             }
         }
         (!keys.is_empty()).then_some(is_backward == Some(true))
+    }
+}
+
+/// Returns false if a pattern of `LIKE` is known to begin with a wildcard.
+fn may_have_prefix(pattern: &Expr) -> bool {
+    match (pattern.as_constant(), pattern.as_binary()) {
+        (Some(Value::Text(text)), _) => !text.starts_with(['%', '_']),
+        (_, Some(("||" | "like_escape", [first, _]))) => may_have_prefix(first),
+        _ => true,
     }
 }

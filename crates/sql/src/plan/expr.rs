@@ -45,9 +45,10 @@ pub(crate) enum Kind {
 /// A cast that changes no value changes only `ty`, and does not count.
 impl PartialEq for Expr {
     fn eq(&self, other: &Self) -> bool {
-        // Equal constants may differ, as `1.0` and `1.00` or a month and 30 days do.
-        let exact = |it: &Self| it.as_constant().map(|value| format!("{value:?}"));
-        self.kind == other.kind && self.operands == other.operands && exact(self) == exact(other)
+        let constants = self.as_constant().zip(other.as_constant());
+        self.kind == other.kind
+            && self.operands == other.operands
+            && constants.is_none_or(|(a, b)| a.is_identical(b))
     }
 }
 
@@ -106,6 +107,20 @@ impl Expr {
             Kind::Call(callee) => matches!(callee.function.body, Body::Effect(_)),
             _ => false,
         })
+    }
+
+    /// Returns the number of its nodes.
+    pub(super) fn size(&self) -> usize {
+        1 + self.operands.iter().map(Self::size).sum::<usize>()
+    }
+
+    /// Returns the operands of nested `AND`s, or of nested `OR`s.
+    pub(super) fn flattened(&self, form: Form) -> Vec<&Self> {
+        if self.kind == Kind::Form(form) {
+            self.operands.iter().flat_map(|it| it.flattened(form)).collect()
+        } else {
+            vec![self]
+        }
     }
 
     /// Returns the conditions that must all hold.

@@ -6,14 +6,17 @@
 
 mod access;
 mod display;
+mod evaluation;
 mod expr;
+mod folding;
 mod node;
 mod planner;
 mod statement;
 
-pub(crate) use access::{Access, Scan};
+pub(crate) use access::{Access, Restriction, Scan, Span};
 pub(crate) use display::{explain, show};
+pub(crate) use evaluation::{Evaluation, Stop, has_null};
 pub(crate) use expr::{Expr, Kind, Slot};
+pub(crate) use folding::finish;
 pub(crate) use node::{AggregateCall, Join, Node, SortKey};
-pub(crate) use planner::optimize;
 pub(crate) use statement::{Action, Cte, OnConflict, Plan, Subquery, Write};

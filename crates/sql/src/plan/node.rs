@@ -10,6 +10,7 @@ use crate::{
     catalog::Object,
     functions::{Aggregate, Callee},
     syntax::ast::{Direction, JoinKind, SetOperator},
+    types::Type,
 };
 
 pub(crate) type SortKey = (Slot, Direction);
@@ -82,6 +83,18 @@ pub(crate) struct AggregateCall {
     pub(crate) filter: Option<Expr>,
 }
 
+impl Join {
+    /// Returns the sides that are never filled with NULLs.
+    pub(crate) fn preserved(&self) -> &[Node] {
+        match self.kind {
+            JoinKind::Inner => &self.sides,
+            JoinKind::Left => &self.sides[..1],
+            JoinKind::Right => &self.sides[1..],
+            JoinKind::Full => &[],
+        }
+    }
+}
+
 impl Default for Node {
     /// Returns one row without columns.
     fn default() -> Self {
@@ -102,7 +115,12 @@ impl Node {
         Self::Join(Box::new(Join { kind, sides, conditions, keys: None }))
     }
 
-    pub(super) fn inputs(&self) -> &[Self] {
+    pub(super) fn limit(self, rows: i32) -> Self {
+        let bounds = Box::new([rows, 0].map(|it| Expr::constant(it, Type::Int8)));
+        Self::Limit { input: Box::new(self), bounds }
+    }
+
+    pub(crate) fn inputs(&self) -> &[Self] {
         match self {
             Self::Lateral(input, _)
             | Self::Filter(input, _)
@@ -115,6 +133,22 @@ impl Node {
             Self::Join(join) => &join.sides,
             Self::Set { sides, .. } => &sides[..],
             _ => &[],
+        }
+    }
+
+    pub(super) fn inputs_mut(&mut self) -> &mut [Self] {
+        match self {
+            Self::Lateral(input, _)
+            | Self::Filter(input, _)
+            | Self::Project(input, _)
+            | Self::Aggregate { input, .. }
+            | Self::Distinct(input, _)
+            | Self::Sort(input, _)
+            | Self::SkipLocked(input, _)
+            | Self::Limit { input, .. } => std::slice::from_mut(input),
+            Self::Join(join) => &mut join.sides,
+            Self::Set { sides, .. } => &mut sides[..],
+            _ => &mut [],
         }
     }
 
@@ -149,9 +183,7 @@ impl Node {
     pub(crate) fn reads_one_key(&self) -> bool {
         match (self, self.inputs()) {
             (Self::Scan(scan), _) => {
-                scan.is_by_key()
-                    && scan.index().is_some_and(|it| it.is_primary())
-                    && scan.access.equal.iter().all(|it| !it.1)
+                scan.is_by_one_key() && scan.index().is_some_and(|it| it.is_primary())
             }
             (_, [input]) => input.reads_one_key(),
             _ => false,

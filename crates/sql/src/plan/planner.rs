@@ -1,19 +1,16 @@
 //! Moves conditions down to the scans, orders joins, and removes the sorts that an index saves.
 
 use super::{
-    access::{Order, TABLE_ROWS},
+    access::{Order, Span, TABLE_ROWS},
     expr::{Expr, Slot},
     node::{AggregateCall, Join, Node},
 };
-use crate::{
-    syntax::ast::{Direction, Form, JoinKind},
-    types::Type,
-};
+use crate::syntax::ast::{Direction, Form, JoinKind};
 
 /// Up to this many rows, a scan of an index for each is taken to be faster than one of the table.
 const FEW_ROWS: f64 = 500.0;
 
-pub(crate) fn optimize(node: Node) -> Node {
+pub(super) fn optimize(node: Node) -> Node {
     plan(node, Vec::new(), &mut Order::default())
 }
 
@@ -86,14 +83,7 @@ fn plan_aggregated(input: Node, keys: &[Slot], calls: &[AggregateCall]) -> Node 
     let direction = Direction { is_descending: name == "max", has_nulls_first: name == "max" };
     let mut order = Order { keys: &[(slot, direction)], is_limited: true, is_met: false };
     let input = plan(input, vec![Expr::test(Form::IsNotNull, vec![inputs[0].clone()])], &mut order);
-    if order.is_met {
-        Node::Limit {
-            input: Box::new(input),
-            bounds: Box::new([1, 0].map(|it| Expr::constant(it, Type::Int8))),
-        }
-    } else {
-        input
-    }
+    if order.is_met { input.limit(1) } else { input }
 }
 
 fn flatten(node: Node, items: &mut Vec<(Node, Vec<Slot>)>, conditions: &mut Vec<Expr>) {
@@ -194,8 +184,7 @@ fn join(kind: JoinKind, (left, rows): (Node, f64), right: Node, mut conditions: 
     let outer = left.outputs();
     let has_lookup = right.as_scan().is_some_and(|scan| {
         let access = scan.choose(&Vec::from_iter(&conditions), &mut Order::default());
-        let mut values = access.equal.iter().chain(access.bounds.iter().flatten());
-        values.any(|it| it.0.uses(|slot| outer.contains(&slot)))
+        access.spans.iter().flat_map(Span::values).any(|it| it.uses(|slot| outer.contains(&slot)))
             && (rows <= FEW_ROWS || scan.names_keys(&access))
     });
     if has_lookup || matches!(right, Node::Lateral(..)) || right.needs(&outer) {

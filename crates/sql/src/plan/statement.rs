@@ -9,6 +9,7 @@ use super::{
 use crate::{
     catalog::{Column, Oid, rows::Table},
     copy::CopyFormat,
+    error::Error,
     syntax::ast::{Ddl, SubqueryKind},
     types::Type,
 };
@@ -16,6 +17,8 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
     pub(crate) action: Action,
+    /// The error of a constant expression, with which each execution fails.
+    pub(crate) failure: Option<Error>,
     pub(crate) parameters: Vec<Type>,
     /// `None` if the statement returns no rows.
     pub(crate) columns: Option<Vec<Column>>,

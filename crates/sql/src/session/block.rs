@@ -174,10 +174,7 @@ impl Block {
                 })
                 .await
             };
-            let result = match select(pin!(attempt), &mut stop).await {
-                Either::Left((result, _)) => result,
-                Either::Right((error, _)) => Err(error.retried(Retry::AfterRollback)),
-            };
+            let result = until(&mut stop, pin!(attempt)).await;
             let result = match result {
                 Ok(outcome) if is_lone => self.transaction.commit().await.map(|()| outcome),
                 other => other,
@@ -218,14 +215,30 @@ impl Block {
         Ok(())
     }
 
-    pub(super) async fn commit(&mut self, session: &mut SessionValues) -> Result<()> {
-        let mut deadline = None;
+    /// `stop` ends a replay, but never the commit itself.
+    pub(super) async fn commit(
+        &mut self,
+        session: &mut SessionValues,
+        stop: impl Future<Output = Error>,
+    ) -> Result<()> {
+        let (mut stop, mut deadline) = (pin!(stop), None);
         loop {
-            self.repair(session).await?;
+            until(&mut stop, pin!(self.repair(session))).await?;
             match self.transaction.commit().await {
                 Ok(()) => return Ok(()),
                 Err(error) => self.retry(error, &mut deadline)?,
             }
         }
+    }
+}
+
+/// Returns the result of some work, or the error of `stop` if that comes first.
+async fn until<T>(
+    stop: impl Future<Output = Error> + Unpin,
+    work: impl Future<Output = Result<T>> + Unpin,
+) -> Result<T> {
+    match select(work, stop).await {
+        Either::Left((result, _)) => result,
+        Either::Right((error, _)) => Err(error.retried(Retry::AfterRollback)),
     }
 }

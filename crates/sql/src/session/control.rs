@@ -3,7 +3,11 @@
 use std::rc::Rc;
 
 use super::state::{Completion, Release, Session, Status};
-use crate::{error::Result, executor::SessionValues, syntax::ast::Control};
+use crate::{
+    error::{Error, Result},
+    executor::SessionValues,
+    syntax::ast::Control,
+};
 
 const MAX_SAVEPOINTS: usize = 100_000;
 
@@ -13,6 +17,7 @@ impl Session {
         tag: &str,
         control: &Control,
         is_last: bool,
+        stop: impl Future<Output = Error>,
     ) -> Result<Completion> {
         let (mut done, is_in_block) = (
             Completion { tag: Some(tag.to_owned()), ..Completion::default() },
@@ -44,7 +49,7 @@ impl Session {
                 );
                 let ended = self.settings.present.clone();
                 if *commits && self.status != Status::Failed {
-                    self.commit().await?;
+                    self.commit(stop).await?;
                 } else {
                     done.tag = Some("ROLLBACK".to_owned());
                     self.end(false);

@@ -147,7 +147,7 @@ impl Session {
     }
 
     /// Finds the types of a statement's parameters and columns. A given OID of 0 leaves a type
-    /// open.
+    /// open. The future may be dropped.
     ///
     /// # Errors
     ///
@@ -210,7 +210,7 @@ impl Session {
     ) -> Result<Completion> {
         self.admit(&portal.statement)?;
         if let ast::Statement::Control(tag, control) = &portal.statement.syntax {
-            return self.control(tag, control, is_last).await;
+            return self.control(tag, control, is_last, stop).await;
         }
         let step = Step {
             portal: portal.clone(),
@@ -246,13 +246,13 @@ impl Session {
     /// # Errors
     ///
     /// As for [`Session::execute`].
-    pub async fn sync(&mut self) -> Result<()> {
-        if self.status == Status::Idle { self.commit().await } else { Ok(()) }
+    pub async fn sync(&mut self, stop: impl Future<Output = Error>) -> Result<()> {
+        if self.status == Status::Idle { self.commit(stop).await } else { Ok(()) }
     }
 
-    pub(super) async fn commit(&mut self) -> Result<()> {
+    pub(super) async fn commit(&mut self, stop: impl Future<Output = Error>) -> Result<()> {
         let committed = match &mut self.block {
-            Some(block) => block.commit(&mut self.values).await,
+            Some(block) => block.commit(&mut self.values, stop).await,
             None => Ok(()),
         };
         self.end(committed.is_ok());

@@ -215,6 +215,7 @@ impl Step {
             Namespace::new(cx.transaction.catalog.clone(), self.settings.clone(), cx.now_us);
         let plan = self.plan(&namespace, cx.transaction).await?;
         cx.transaction.rely_on(&plan.guards, plan.reads_catalog);
+        plan.failure.clone().map_or(Ok(()), Err)?;
         if plan.needs_locks && self.settings.is_read_only() {
             fail!(ReadOnlyTransaction, "cannot write or lock in a read-only transaction");
         }

@@ -188,8 +188,20 @@ impl Store {
         (value? == catalog.get(id)?.version.to_be_bytes()[..]).then_some(until_ts)
     }
 
+    /// Returns the size of the keys with a prefix, and of their values. Reads them all.
+    pub(crate) async fn bytes(&self, prefix: Vec<u8>) -> Result<usize> {
+        let (mut scan, mut bytes) = (self.client.scan(Prefix(prefix)), 0);
+        while let Some(rows) = scan.next_page().await? {
+            bytes += rows.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
+            tokio::task::yield_now().await;
+        }
+        Ok(bytes)
+    }
+
     pub(crate) async fn new_id(&self, keys: Keys) -> Result<Oid> {
-        let number = reserve(&self.client, keys.counter(0), 1).await?.start;
+        // `TRUNCATE` may need one, also in a full database.
+        let number =
+            reserve(&self.client.internal().making_room(), keys.counter(0), 1).await?.start;
         Oid::try_from(number.saturating_add(i64::from(FIRST_OID) - 1))
             .map_err(|_| error!(LimitExceeded, "the database has used up its object ids"))
     }

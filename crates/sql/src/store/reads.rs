@@ -29,10 +29,7 @@ pub(crate) struct Cursor {
 impl Cursor {
     /// Reads from the first key with one prefix to the last key with another, or from behind the
     /// one or until before the other, where the flag is false.
-    pub(crate) fn between(
-        [(first, has_first), (last, has_last)]: [(Vec<u8>, bool); 2],
-        is_backward: bool,
-    ) -> Self {
+    pub(crate) fn between([(first, has_first), (last, has_last)]: [(Vec<u8>, bool); 2]) -> Self {
         // No key is longer, so a cut bound must be included.
         let bound = |prefix: &[u8], is_after: bool| {
             let (begin, end) = Prefix(&prefix[..prefix.len().min(MAX_KEY_BYTES)]).into_bounds();
@@ -43,12 +40,30 @@ impl Cursor {
                 bound(&first, !has_first && first.len() <= MAX_KEY_BYTES),
                 bound(&last, has_last || last.len() > MAX_KEY_BYTES),
             ],
-            is_backward,
+            is_backward: false,
         }
     }
 
     pub(crate) fn over(prefix: Vec<u8>) -> Self {
-        Self::between([(prefix.clone(), true), (prefix, true)], false)
+        Self::between([(prefix.clone(), true), (prefix, true)])
+    }
+
+    /// Returns cursors that read each key of these once, in order.
+    pub(crate) fn union(mut cursors: Vec<Self>, is_backward: bool) -> Vec<Self> {
+        cursors.retain(|it| !it.has_ended());
+        cursors.sort_unstable_by(|a, b| a.bounds[0].cmp(&b.bounds[0]));
+        cursors.dedup_by(|Self { bounds: [begin, end], .. }, earlier| {
+            let touches = *begin <= earlier.bounds[1];
+            if touches && *end > earlier.bounds[1] {
+                earlier.bounds[1] = end.clone();
+            }
+            touches
+        });
+        if is_backward {
+            cursors.reverse();
+            cursors.iter_mut().for_each(|it| it.is_backward = true);
+        }
+        cursors
     }
 
     pub(crate) fn has_ended(&self) -> bool {

@@ -57,6 +57,9 @@ pub(crate) struct Transaction {
     checked: Vec<Oid>,
     /// True once it has locked the version of the catalog, which makes all guards needless.
     pub(crate) has_ddl: bool,
+    /// A full database takes a transaction that drops or truncates, unless it also writes rows.
+    pub(crate) has_dropped: bool,
+    has_new_rows: bool,
     savepoints: Vec<(Option<Savepoint>, Rc<Catalog>)>,
 }
 
@@ -78,6 +81,8 @@ impl Transaction {
             unchecked,
             checked,
             has_ddl: false,
+            has_dropped: false,
+            has_new_rows: false,
             savepoints,
         }
     }
@@ -180,8 +185,9 @@ impl Transaction {
         {
             return Ok(Some(at));
         }
-        let tx = self.locking().await?;
         for (at, (key, value)) in writes.enumerate() {
+            self.has_new_rows |= value.is_some();
+            let tx = self.locking().await?;
             match value {
                 Some(value) => tx.put(key, value)?,
                 None => tx.delete(key)?,
@@ -232,6 +238,9 @@ impl Transaction {
             Access::Snapshot(_) => {}
             Access::Locking(mut tx) => {
                 tx.set_call_timeout(timeout);
+                if self.has_dropped && !self.has_new_rows {
+                    tx.set_makes_room();
+                }
                 tx.commit().await.map_err(of_commit)?;
             }
             Access::Blind(commit) => {

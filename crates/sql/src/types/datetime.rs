@@ -104,6 +104,13 @@ impl<'a> Fields<'a> {
                 set_once(&mut self.time, calendar::parse_time(&word[..time_bytes])?)?;
                 self.add(&word[time_bytes..], today)
             }
+            _ if self.numbers.len() == 3
+                && let 4 | 6 = word.find(|c: char| !c.is_ascii_digit()).unwrap_or(word.len()) =>
+            {
+                let time = format!("{}:{}:0{}", &word[..2], &word[2..4], &word[4..time_bytes]);
+                set_once(&mut self.time, calendar::parse_time(&time)?)?;
+                self.add(&word[time_bytes..], today)
+            }
             _ if is_number(word) && matches!(word.len(), 6 | 8) && self.numbers.is_empty() => {
                 let (year, rest) = word.split_at(word.len() - 4);
                 self.numbers = vec![&rest[..2], &rest[2..], year];

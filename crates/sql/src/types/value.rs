@@ -68,6 +68,22 @@ impl Value {
         (!self.is_null()).then_some(self)
     }
 
+    /// Returns true if it is equal and also has the same text, unlike `1.0` and `1.00`.
+    pub(crate) fn is_identical(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Float(a), Self::Float(b)) => a.to_bits() == b.to_bits(),
+            (Self::Numeric(a), Self::Numeric(b)) => {
+                a.as_bigint_and_scale() == b.as_bigint_and_scale()
+            }
+            (Self::Padded(a), Self::Padded(b)) => a == b,
+            (Self::Interval(a), Self::Interval(b)) => a.parts() == b.parts(),
+            (Self::Array(a), Self::Array(b)) => {
+                a.len() == b.len() && a.iter().zip(b.iter()).all(|(a, b)| a.is_identical(b))
+            }
+            _ => self == other,
+        }
+    }
+
     /// Returns about how much memory it takes.
     pub(crate) fn memory_bytes(&self) -> usize {
         size_of::<Self>()

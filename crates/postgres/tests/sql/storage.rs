@@ -1,0 +1,119 @@
+//! The requests that statements send to the store, and their answers in a full database.
+
+use std::sync::Arc;
+
+use palisade::{Client, ClientError, DatabaseBuilder, Timestamp};
+use palisade_client::{
+    Command, InProcess,
+    routing::{Call, ScanSpan},
+};
+use palisade_embedded::Database;
+use palisade_sync::Submission;
+use palisade_wire::{Outcome, ReadKind};
+use parking_lot::Mutex;
+
+use crate::support::{Wire, server_of};
+
+/// A database that notes each request, with the number of rows of a scan.
+#[derive(Debug)]
+struct Observed {
+    database: Database,
+    requests: Mutex<Vec<String>>,
+}
+
+impl InProcess for Observed {
+    fn get(&self, _: &[u8], _: ReadKind, _: bool) -> Option<Outcome> {
+        None
+    }
+
+    fn page(&self, _: &ScanSpan, _: ReadKind, _: bool) -> Option<Outcome> {
+        None
+    }
+
+    fn keep_versions(&self, at_ts: Timestamp) {
+        self.database.keep_versions(at_ts);
+    }
+
+    fn call(&self, command: Command) -> Result<Outcome, ClientError> {
+        let kind = match &command.call {
+            // The key of a guard ends in the integer 0, which no row here has.
+            Call::Get { key, .. } if key.ends_with(&[0x20]) => "guard",
+            Call::Get { .. } => "get",
+            Call::Commit { .. } => "commit",
+            _ => "other",
+        };
+        let outcome = self.database.call(command);
+        self.requests.lock().push(match &outcome {
+            Ok(Outcome::Page { page, .. }) => format!("scan:{}", page.rows.len()),
+            _ => kind.to_owned(),
+        });
+        outcome
+    }
+
+    fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
+        Submission::ready(self.call(command))
+    }
+
+    fn close(&self) -> Result<(), ClientError> {
+        self.database.close()
+    }
+}
+
+/// The table is not busy, so its guard has no lease. `cargo costs` counts the requests with one.
+#[test]
+fn statements_send_only_the_requests_that_they_need() {
+    let state = Arc::default();
+    let database = Database::in_memory(&Default::default(), &state).unwrap();
+    let observed = Arc::new(Observed { database, requests: Mutex::default() });
+    let client = Client::in_process(observed.clone(), state, Default::default()).unwrap();
+    let mut wire = Wire::connect(server_of(&client, Default::default()), "postgres");
+    wire.ask("CREATE TABLE t (id int PRIMARY KEY, name text UNIQUE, n int)");
+    wire.ask("INSERT INTO t SELECT i, 'n' || nullif(i, 7), 0 FROM generate_series(1, 100) i");
+    for (statement, expected) in [
+        ("SELECT n FROM t WHERE id = 1", "get guard"),
+        ("SELECT n FROM t WHERE id = 101", "get guard guard"),
+        ("INSERT INTO t VALUES (101, 'x', 0)", "commit"),
+        ("UPDATE t SET n = 1 WHERE id = 1", "guard get commit"),
+        ("DELETE FROM t WHERE id = 101", "guard get commit"),
+        (
+            "BEGIN; UPDATE t SET n = 2 WHERE id = 1; SELECT n FROM t WHERE id = 1; END",
+            "guard get commit",
+        ),
+        ("SELECT n FROM t WHERE id = 1 OR id = 9", "get get guard"),
+        ("SELECT n FROM t WHERE id < 3 OR id BETWEEN 2 AND 4 OR id > 98", "scan:4 scan:2 guard"),
+        ("SELECT n FROM t WHERE name LIKE 'n10%'", "scan:2 get get guard"),
+        ("SELECT n FROM t WHERE name IS NULL", "scan:1 get guard"),
+        ("SELECT n FROM t ORDER BY id DESC LIMIT 3", "scan:3 guard"),
+        ("SELECT n FROM t WHERE 1 = 0", "guard"),
+    ] {
+        observed.requests.lock().clear();
+        wire.ask(statement);
+        assert_eq!(observed.requests.lock().join(" "), expected, "{statement}");
+    }
+}
+
+#[test]
+fn full_database_refuses_rows_and_takes_all_removals() {
+    let dir = tempfile::tempdir().unwrap();
+    let builder = DatabaseBuilder::new().data_limit_bytes(1 << 20).log_limit_bytes(0);
+    let client = builder.open_directory(dir.path()).unwrap();
+    let mut wire = Wire::connect(server_of(&client, Default::default()), "postgres");
+    wire.ask("CREATE DATABASE other");
+    wire.ask("CREATE TABLE t (id serial PRIMARY KEY, n int); CREATE INDEX i ON t (n)");
+    wire.ask("INSERT INTO t (n) VALUES (1), (2); CREATE TABLE large (id int PRIMARY KEY, v text)");
+    let mut answers = (0..500)
+        .map(|id| wire.ask(&format!("INSERT INTO large VALUES ({id}, repeat('x', 500000))")));
+    assert_eq!(answers.find(|it| it != "INSERT 0 1").unwrap(), "53100");
+    for (statement, answer) in [
+        ("TRUNCATE t; INSERT INTO t VALUES (3, 3)", "53100"),
+        ("CREATE TABLE u ()", "53100"),
+        ("DELETE FROM t WHERE n = 1", "DELETE 1"),
+        ("TABLE t", "2|2"),
+        ("DROP INDEX i", "DROP INDEX"),
+        ("TRUNCATE t RESTART IDENTITY", "TRUNCATE TABLE"),
+        ("DROP DATABASE other", "DROP DATABASE"),
+        ("DROP TABLE large", "DROP TABLE"),
+    ] {
+        assert_eq!(wire.ask(statement), answer, "{statement}");
+    }
+}

@@ -1,0 +1,117 @@
+//! Computes the keys that a scan reads.
+
+use std::slice;
+
+use bytes::Bytes;
+use palisade_client::MAX_KEY_BYTES;
+
+use super::execution::{Execution, Memory};
+use crate::{
+    catalog::{
+        Index,
+        keys::{NULL_FIRST, NULL_LAST, ROWS, write_value},
+    },
+    error::Result,
+    functions::like_prefix,
+    plan::{Restriction, Scan, Span},
+    store::Cursor,
+    types::Value,
+};
+
+impl Execution<'_> {
+    /// Returns the keys of a lookup, in the order of the scan.
+    pub(super) async fn keys(&self, scan: &Scan) -> Result<Vec<Bytes>> {
+        let (mut keys, mut memory) = (Vec::new(), self.memory());
+        for span in &scan.access.spans {
+            keys.extend(self.prefixes(scan, span, &mut memory).await?.into_iter().map(Bytes::from));
+        }
+        keys.sort_unstable_by(|a, b| if scan.access.is_backward { b.cmp(a) } else { a.cmp(b) });
+        keys.dedup();
+        Ok(keys)
+    }
+
+    /// Returns disjoint spans, in the order of the scan.
+    pub(super) async fn cursors(&self, scan: &Scan) -> Result<Vec<Cursor>> {
+        let Some(index) = scan.index() else {
+            return Ok(vec![Cursor::over(scan.table.prefix(ROWS))]);
+        };
+        let (mut cursors, mut memory) = (Vec::new(), self.memory());
+        for span in &scan.access.spans {
+            let Some(ends) = self.ends(index, span).await? else { continue };
+            for prefix in self.prefixes(scan, span, &mut memory).await? {
+                let ends = ends
+                    .each_ref()
+                    .map(|(end, is_included)| ([&prefix[..], end].concat(), *is_included));
+                memory.grow(ends[0].0.len() + ends[1].0.len())?;
+                cursors.push(Cursor::between(ends));
+            }
+        }
+        Ok(Cursor::union(cursors, scan.access.is_backward))
+    }
+
+    /// Returns the beginnings of the keys that have the equal values of a span.
+    async fn prefixes(
+        &self,
+        scan: &Scan,
+        span: &Span,
+        memory: &mut Memory<'_>,
+    ) -> Result<Vec<Vec<u8>>> {
+        let index = scan.index().expect("a span is of an index");
+        let mut prefixes = vec![scan.table.prefix(index.number)];
+        for ((expr, is_list), (_, direction)) in span.equal.iter().zip(&index.columns) {
+            let value = self.eval(expr).await?;
+            let values = if *is_list { value.array() } else { slice::from_ref(&value) };
+            let values = values.iter().filter_map(Value::non_null);
+            // Only one column has a list, so the prefixes or the values are at most one.
+            let count = prefixes.len() * values.clone().count();
+            prefixes.truncate(count);
+            while prefixes.len() < count {
+                memory.grow(prefixes[0].len())?;
+                prefixes.push(prefixes[0].clone());
+            }
+            for (prefix, value) in prefixes.iter_mut().zip(values.cycle()) {
+                write_value(value, *direction, prefix);
+                memory.grow(value.memory_bytes())?;
+            }
+        }
+        prefixes.retain(|it| it.len() <= MAX_KEY_BYTES);
+        Ok(prefixes)
+    }
+
+    /// Returns the bytes that follow a prefix in the first and in the last key, each with true if
+    /// those keys are included. Returns `None` if no key fits.
+    async fn ends(&self, index: &Index, span: &Span) -> Result<Option<[(Vec<u8>, bool); 2]>> {
+        let direction = || index.columns[span.equal.len()].1;
+        let encode = |value: &Value| {
+            let mut bytes = Vec::new();
+            write_value(value, direction(), &mut bytes);
+            bytes.truncate(MAX_KEY_BYTES);
+            bytes
+        };
+        let common = match &span.next {
+            Restriction::None => Vec::new(),
+            Restriction::Null => encode(&Value::Null),
+            Restriction::Like(pattern) => {
+                let Value::Text(pattern) = self.eval(pattern).await? else { return Ok(None) };
+                let mut bytes = encode(&like_prefix(&pattern).into());
+                // The last byte ends the text.
+                bytes.pop();
+                bytes
+            }
+            Restriction::Between(bounds) => {
+                let mut ends = [NULL_FIRST, NULL_LAST].map(|null| (vec![null], false));
+                for (at, bound) in bounds.iter().enumerate() {
+                    let Some((expr, is_included)) = bound else { continue };
+                    let value = self.eval(expr).await?;
+                    if value.is_null() {
+                        return Ok(None);
+                    }
+                    ends[at ^ usize::from(direction().is_descending)] =
+                        (encode(&value), *is_included);
+                }
+                return Ok(Some(ends));
+            }
+        };
+        Ok(Some([(common.clone(), true), (common, true)]))
+    }
+}
