@@ -52,16 +52,16 @@ pub(crate) async fn run(mut stream: Stream, worker: &Worker) {
         .unwrap_or_else(|_| Err(Error::new(Code::CannotConnect, "the login has taken too long")))
     {
         Ok(Some((session, registration, store))) => {
-            let ended = Connection {
+            let mut connection = Connection {
                 stream: &mut stream,
                 worker,
                 registration,
                 session,
                 objects: Objects::default(),
                 reported: None,
-            }
-            .serve()
-            .await;
+            };
+            let ended = connection.serve().await;
+            connection.session.close().await;
             linger(store);
             ended
         }
@@ -75,7 +75,7 @@ pub(crate) async fn run(mut stream: Stream, worker: &Worker) {
 }
 
 impl Connection<'_> {
-    async fn serve(mut self) -> Result<(), Error> {
+    async fn serve(&mut self) -> Result<(), Error> {
         self.stream.max_message_bytes = MAX_MESSAGE_BYTES;
         self.stream.replies.accept_login();
         self.stream.replies.cancel_key(self.registration.process_id, self.registration.secret);
@@ -126,6 +126,7 @@ impl Connection<'_> {
     }
 
     async fn ready(&mut self) -> Result<(), Error> {
+        self.session.release_locks().await;
         let settings = self.session.settings();
         if !self.reported.as_ref().is_some_and(|it| Rc::ptr_eq(it, settings)) {
             let known = Vec::from_iter(self.reported.iter().flat_map(|it| it.reported()));
@@ -174,12 +175,7 @@ impl Connection<'_> {
         [true, false].into_iter().for_each(|is_portal| self.objects.close(is_portal, ""));
         let mut statements = Statement::parse(text)?.into_iter();
         while let Some(statement) = statements.next() {
-            let portal = Portal {
-                statement: Rc::new(statement),
-                parameters: Vec::new(),
-                binary_columns: Vec::new(),
-            };
-            self.run(&portal, None, u64::MAX, statements.len() == 0).await?;
+            self.run(&statement.into(), None, u64::MAX, statements.len() == 0).await?;
         }
         Ok(())
     }
@@ -204,7 +200,9 @@ impl Connection<'_> {
     }
 
     fn describe(&mut self, is_portal: bool, name: &str) -> Result<(), Error> {
-        if is_portal {
+        if is_portal && let Some(columns) = self.session.cursor_columns(name) {
+            self.stream.replies.columns(Some(columns), &[]);
+        } else if is_portal {
             let portal = &self.objects.portal(name)?.portal;
             self.stream.replies.columns(portal.statement.columns(), &portal.binary_columns);
         } else {
@@ -222,8 +220,10 @@ impl Connection<'_> {
             return rest.fetch(max_rows, &mut self.stream.replies);
         }
         let portal = open.portal.clone();
-        // A `Sync` before the data of `COPY` does not count.
-        let is_last = self.stream.next_tag() == Some(b'S') && !portal.statement.receives_data();
+        // A `Sync` before the data of an atomic `COPY` does not count.
+        let is_atomic_copy =
+            portal.statement.receives_data() && self.session.settings().copy_batch_rows().is_none();
+        let is_last = self.stream.next_tag() == Some(b'S') && !is_atomic_copy;
         self.run(&portal, Some(name), max_rows, is_last).await
     }
 

@@ -2,7 +2,7 @@
 
 use std::{io, net, panic, rc::Rc, sync::Arc, thread, time::Duration};
 
-use palisade_sql::{Counters, STACK_BYTES};
+use palisade_sql::{STACK_BYTES, Shared};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     net::TcpStream,
@@ -42,19 +42,18 @@ pub fn serve(listener: net::TcpListener, options: Options) -> io::Result<()> {
             earlier(panic);
         }
     }));
-    let (options, connections, counters) =
-        (Arc::new(options), Connections::default(), Counters::default());
+    let (options, connections, shared) =
+        (Arc::new(options), Connections::default(), Shared::default());
     let start = |_| {
         let (runtime, (sender, sockets)) = (
             runtime::Builder::new_current_thread().enable_all().build()?,
             mpsc::unbounded_channel(),
         );
-        let (options, connections, counters) =
-            (options.clone(), connections.clone(), counters.clone());
+        let (options, connections, shared) = (options.clone(), connections.clone(), shared.clone());
         let work = move || {
             LocalSet::new().block_on(
                 &runtime,
-                work(Rc::new(Worker::new(options, connections, counters)), sockets),
+                work(Rc::new(Worker::new(options, connections, shared)), sockets),
             );
         };
         thread::Builder::new()

@@ -5,7 +5,6 @@
 
 use std::{cell::Cell, time::Duration};
 
-use bytes::Bytes;
 use palisade_sql::{Code, Error, Header, MAX_COPY_BYTES, Output, Statement, Status};
 use tokio::time::Instant;
 
@@ -107,22 +106,28 @@ impl Output for Results<'_> {
         }
     }
 
-    async fn receive(&mut self, columns: usize) -> Result<Bytes, Error> {
+    fn request_data(&mut self, columns: usize) {
         self.stream.replies.begin_copy(true, columns);
-        let mut data = Vec::new();
+    }
+
+    async fn receive(&mut self, data: &mut Vec<u8>) -> Result<bool, Error> {
         loop {
             let (tag, body) = self.stream.take().await?;
             match Request::decode(Some(tag), &body)? {
                 Request::CopyData(part) if data.len() + part.len() <= MAX_COPY_BYTES => {
                     data.extend(part);
+                    return Ok(true);
                 }
                 Request::CopyData(_) => {
                     return Err(Error::new(
                         Code::LimitExceeded,
-                        format!("COPY takes at most {} MiB: divide the data", MAX_COPY_BYTES >> 20),
+                        format!(
+                            "COPY takes at most {} MiB: set palisade.copy_batch_rows",
+                            MAX_COPY_BYTES >> 20
+                        ),
                     ));
                 }
-                Request::CopyDone => return Ok(data.into()),
+                Request::CopyDone => return Ok(false),
                 Request::CopyFail(reason) => {
                     return Err(Error::new(
                         Code::Canceled,

@@ -11,7 +11,7 @@ use std::{
 use palisade_base::Planted;
 use palisade_client::{Client, ClientBuilder, Token};
 use palisade_map::Endpoint;
-use palisade_sql::{Code, Counters, Error, Fault, Store};
+use palisade_sql::{Code, Error, Fault, Shared, Store};
 use rustls::ServerConfig;
 
 use crate::{cancellation::Connections, metrics::Metrics};
@@ -71,14 +71,14 @@ impl Options {
 pub(crate) struct Worker {
     pub(crate) options: Arc<Options>,
     pub(crate) connections: Connections,
-    counters: Counters,
+    shared: Shared,
     /// By the hash of their token.
     stores: RefCell<BTreeMap<Option<String>, Weak<Store>>>,
 }
 
 impl Worker {
-    pub(crate) fn new(options: Arc<Options>, connections: Connections, counters: Counters) -> Self {
-        Self { options, connections, counters, stores: RefCell::default() }
+    pub(crate) fn new(options: Arc<Options>, connections: Connections, shared: Shared) -> Self {
+        Self { options, connections, shared, stores: RefCell::default() }
     }
 
     pub(crate) fn needs_token(&self) -> bool {
@@ -107,7 +107,7 @@ impl Worker {
             }
         };
         let store = known().unwrap_or_else(|| {
-            Rc::new(Store::new(&client, self.counters.clone(), self.options.planted))
+            Rc::new(Store::new(&client, self.shared.clone(), self.options.planted))
         });
         let mut stores = self.stores.borrow_mut();
         stores.retain(|_, it| it.strong_count() > 0);

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use bytes::Bytes;
+
 use crate::{
     error::{Result, unsupported},
     syntax::{ast::Options, unescape},
@@ -19,6 +21,39 @@ pub(crate) struct CopyFormat {
 
 /// The content of a field, or `None` for NULL.
 pub(crate) type CopyField<'a> = Option<Cow<'a, [u8]>>;
+
+/// Whole lines of a `COPY FROM`.
+#[derive(Clone, Default)]
+pub(crate) struct CopyData {
+    pub(crate) bytes: Bytes,
+    pub(crate) earlier_lines: usize,
+}
+
+/// Finds the ends of lines in data that arrives in any parts.
+#[derive(Default)]
+pub(crate) struct LineFinder {
+    /// The bytes that it has passed.
+    pub(crate) at: usize,
+    is_quoted: bool,
+    is_escaped: bool,
+}
+
+impl LineFinder {
+    /// Moves behind the next line. Returns false if the data ends before.
+    pub(crate) fn next_line(&mut self, format: &CopyFormat, data: &[u8]) -> bool {
+        while let Some(&byte) = data.get(self.at) {
+            self.at += 1;
+            match format.quotes {
+                _ if self.is_escaped => self.is_escaped = false,
+                _ if byte == b'\n' && !self.is_quoted => return true,
+                Some((quote, _)) if byte == quote => self.is_quoted ^= true,
+                Some((_, escape)) => self.is_escaped = self.is_quoted && byte == escape,
+                None => self.is_escaped = byte == b'\\',
+            }
+        }
+        false
+    }
+}
 
 impl CopyFormat {
     pub(crate) fn new(options: &Options) -> Result<Self> {

@@ -49,7 +49,10 @@ codes! {
     SequenceLimit "2200H",
     SubstringError "22011",
     DivisionByZero "22012",
+    InvalidFrameOffset "22013",
+    InvalidNtile "22014",
     IntervalOverflow "22015",
+    InvalidNthValue "22016",
     InvalidRegex "2201B",
     InvalidLogarithm "2201E",
     InvalidPower "2201F",
@@ -61,7 +64,9 @@ codes! {
     InvalidText "22P02",
     InvalidBinary "22P03",
     BadCopyFormat "22P04",
+    UntranslatableCharacter "22P05",
     NotNullViolation "23502",
+    ForeignKeyViolation "23503",
     UniqueViolation "23505",
     CheckViolation "23514",
     ActiveTransaction "25001",
@@ -92,6 +97,7 @@ codes! {
     Grouping "42803",
     DatatypeMismatch "42804",
     WrongObjectType "42809",
+    InvalidForeignKey "42830",
     CannotCoerce "42846",
     UndefinedFunction "42883",
     GeneratedAlways "428C9",
@@ -106,8 +112,10 @@ codes! {
     AmbiguousParameter "42P08",
     InvalidColumnReference "42P10",
     InvalidTableDefinition "42P16",
+    InvalidObjectDefinition "42P17",
     IndeterminateType "42P18",
     InvalidRecursion "42P19",
+    Windowing "42P20",
     InsufficientResources "53000",
     DiskFull "53100",
     OutOfMemory "53200",
@@ -122,6 +130,7 @@ codes! {
     Canceled "57014",
     CannotConnect "57P03",
     System "58000",
+    SnapshotTooOld "72000",
     DataCorrupted "XX001",
 }
 
@@ -148,6 +157,8 @@ pub struct Report {
 pub enum Field {
     /// A second sentence.
     Detail = b'D',
+    /// Advice, or the state that the statement has left.
+    Hint = b'H',
     /// The number of a character of the statement, from 1 on.
     Position = b'P',
     /// The line of `COPY` data.

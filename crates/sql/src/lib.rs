@@ -39,5 +39,5 @@ pub use session::{
     Completion, Description, Header, Output, Portal, Release, Session, Statement, Status,
 };
 pub use settings::Settings;
-pub use store::{Counters, Fault, Store};
+pub use store::{Fault, Shared, Store};
 pub use types::text::utf8;

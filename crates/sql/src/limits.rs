@@ -14,8 +14,18 @@ pub const MAX_COPY_BYTES: usize = 256 << 20;
 /// The record of a transaction's statements. A larger transaction can't be replayed.
 pub(crate) const MAX_RECORD_BYTES: usize = 320 << 20;
 
+/// The keys that a transaction checks at its commit.
+pub(crate) const MAX_DEFERRED_BYTES: usize = 256 << 20;
+
+/// The rows of the cursors of a session. Its statements from `PREPARE` may take as much.
+pub(crate) const MAX_SESSION_BYTES: usize = 256 << 20;
+
 /// The size of a string or an array that a function returns.
 pub(crate) const MAX_VALUE_BYTES: usize = 64 << 20;
+
+/// The text of a JSON value, and the nesting of a `jsonb`.
+pub(crate) const MAX_JSON_BYTES: usize = 16 << 20;
+pub(crate) const MAX_JSON_DEPTH: usize = 128;
 
 /// The height of a syntax tree. Each operator of a chain counts, except for `AND` and `OR`.
 pub(crate) const MAX_DEPTH: usize = 1000;

@@ -28,6 +28,6 @@ pub(crate) fn check(kind: Missing, name: &str) -> Result<()> {
 pub(crate) fn has_other_signatures(name: &str) -> bool {
     let names = "to_timestamp timezone date_trunc regexp_replace substring position overlay \
         btrim ltrim rtrim gcd lcm array_position pg_get_viewdef generate_subscripts to_char \
-        isfinite";
+        isfinite row_to_json array_to_json";
     names.split(' ').any(|it| it == name)
 }

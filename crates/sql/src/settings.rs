@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, time::Duration};
 use crate::{
     error::{Result, unsupported},
     missing::{self, Missing},
-    types::{Zone, text::parse_bool},
+    types::{
+        Clock, Type, Zone, calendar, datetime,
+        text::{self, parse_bool},
+    },
 };
 
 #[derive(Clone, Copy)]
@@ -13,6 +16,8 @@ enum Values {
     Fixed,
     Any,
     Boolean,
+    Count,
+    Time,
     Milliseconds,
     Zone,
     Path,
@@ -39,13 +44,17 @@ const SETTINGS: &[(&str, &str, Values)] = &[
     ("standard_conforming_strings", "on", ON),
     ("TimeZone", "UTC", Values::Zone),
     ("bytea_output", "hex", Values::Default(&["hex"])),
+    ("check_function_bodies", "on", Values::Boolean),
     (
         "client_min_messages",
         "notice",
         Values::OneOf(&["debug", "log", "notice", "warning", "error"]),
     ),
+    ("default_table_access_method", "heap", Values::Default(&["heap"])),
+    ("default_tablespace", "", Values::Default(&[""])),
     ("default_transaction_deferrable", "off", Values::Boolean),
     ("default_transaction_isolation", "serializable", LEVELS),
+    ("default_with_oids", "off", Values::Default(&["off", "false"])),
     ("extra_float_digits", "1", Values::OneOf(&["1", "2", "3"])),
     ("idle_in_transaction_session_timeout", "0", Values::Milliseconds),
     ("jit", "off", Values::Boolean),
@@ -53,13 +62,19 @@ const SETTINGS: &[(&str, &str, Values)] = &[
     ("lc_ctype", "C", Values::Fixed),
     ("lock_timeout", "0", Values::Default(&["0"])),
     ("max_identifier_length", "63", Values::Fixed),
+    ("max_index_keys", "32", Values::Fixed),
+    ("palisade.copy_batch_rows", "0", Values::Count),
+    ("palisade.read_time", "", Values::Time),
+    ("row_security", "on", Values::Boolean),
     ("search_path", "\"$user\", public", Values::Path),
     ("server_version_num", "150000", Values::Fixed),
     ("statement_timeout", "0", Values::Milliseconds),
+    ("synchronize_seqscans", "on", Values::Boolean),
     ("synchronous_commit", "on", ON),
     ("transaction_deferrable", "", Values::Boolean),
     ("transaction_isolation", "", LEVELS),
     ("transaction_read_only", "", Values::Boolean),
+    ("xmloption", "content", Values::OneOf(&["content", "document"])),
 ];
 
 const REPORTED: usize = 11;
@@ -79,17 +94,23 @@ pub struct Settings {
     pub(crate) zone: Zone,
     /// The schemas of `search_path`.
     pub(crate) path: Vec<String>,
+    /// The past time at which transactions read.
+    pub(crate) read_time_us: Option<i64>,
 }
 
 fn definition(name: &str) -> Result<(&str, &'static str, Values)> {
     match SETTINGS.iter().find(|it| it.0.eq_ignore_ascii_case(name)) {
         Some(definition) => Ok(*definition),
-        None if name.contains('.') => Ok((name, "", Values::Any)),
+        None if is_custom(name) => Ok((name, "", Values::Any)),
         None => {
             missing::check(Missing::Setting, &name.to_lowercase())?;
             fail!(UndefinedObject, "unrecognized configuration parameter \"{name}\"")
         }
     }
+}
+
+fn is_custom(name: &str) -> bool {
+    name.split_once('.').is_some_and(|it| !it.0.eq_ignore_ascii_case("palisade"))
 }
 
 fn parse_ms(text: &str) -> Option<u64> {
@@ -106,6 +127,7 @@ impl Settings {
             values: BTreeMap::new(),
             user: user.to_owned(),
             zone: Zone::UTC,
+            read_time_us: None,
             path: vec![user.to_owned(), "public".to_owned()],
         }
     }
@@ -117,7 +139,7 @@ impl Settings {
             name,
             match self.values.get(&name.to_lowercase()) {
                 Some(value) => value,
-                None if name.contains('.') => {
+                None if is_custom(name) => {
                     fail!(UndefinedObject, "unrecognized configuration parameter \"{name}\"")
                 }
                 None if let Some(it) =
@@ -172,6 +194,15 @@ impl Settings {
                     UNITS_MS.into_iter().find(|it| ms > 0 && ms % it.1 == 0).unwrap_or(("", 1));
                 &format!("{}{unit}", ms / unit_ms)
             }
+            Values::Count => &value.parse::<u32>().map_err(|_| invalid())?.to_string(),
+            Values::Time => {
+                self.read_time_us =
+                    (!value.is_empty()).then(|| self.parse_past(value)).transpose()?;
+                &self
+                    .read_time_us
+                    .map(|it| datetime::format(it, Type::Timestamptz, &Zone::UTC))
+                    .unwrap_or_default()
+            }
             Values::Zone => {
                 self.zone = value.parse().map_or_else(
                     |_| Zone::named(value),
@@ -186,6 +217,21 @@ impl Settings {
         };
         self.values.insert(name.to_lowercase(), value.to_owned());
         Ok(())
+    }
+
+    /// Parses a timestamp, or a negative interval such as `-90 s`.
+    fn parse_past(&self, text: &str) -> Result<i64> {
+        let clock = Clock { zone: self.zone.clone(), now_us: calendar::now_us() };
+        let time_us = if text.starts_with('-') {
+            i128::from(clock.now_us)
+                + text::parse(text, Type::Interval, &clock)?.interval().total_us()
+        } else {
+            datetime::parse(text, Type::Timestamptz, &clock)?.into()
+        };
+        if !(0..=clock.now_us.into()).contains(&time_us) {
+            fail!(InvalidParameter, "palisade.read_time must lie in the recent past");
+        }
+        Ok(time_us as i64)
     }
 
     fn parse_path(&self, text: &str) -> Option<Vec<String>> {
@@ -207,7 +253,20 @@ impl Settings {
 
     /// Returns the settings of which the protocol reports each change.
     pub fn reported(&self) -> impl Iterator<Item = (&str, &str)> {
-        SETTINGS[..REPORTED].iter().flat_map(|(name, ..)| self.get(name))
+        self.all().take(REPORTED)
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&str, &str)> {
+        SETTINGS.iter().flat_map(|(name, ..)| self.get(name))
+    }
+
+    /// Returns the rows after which a lone `COPY` commits, unless it is atomic.
+    pub fn copy_batch_rows(&self) -> Option<usize> {
+        self.values.get("palisade.copy_batch_rows")?.parse().ok().filter(|rows| *rows > 0)
+    }
+
+    pub(crate) fn may_write(&self) -> bool {
+        !self.is_read_only() && self.read_time_us.is_none()
     }
 
     /// Returns a setting such as `statement_timeout`, unless it is 0.

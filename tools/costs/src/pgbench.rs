@@ -2,9 +2,8 @@
 
 use std::{cell::RefCell, future::pending, rc::Rc};
 
-use bytes::Bytes;
 use palisade::Client;
-use palisade_sql::{Error, Header, Output, Portal, Session, Settings, Statement, Store};
+use palisade_sql::{Header, Output, Portal, Session, Settings, Statement, Store};
 
 use crate::failure::Failure;
 
@@ -39,16 +38,8 @@ pub(crate) const DEFAULT_SCRIPT: Script = &[
 struct Discard;
 
 impl Output for Discard {
-    fn wanted_rows(&self) -> u64 {
-        u64::MAX
-    }
-
     async fn send(&mut self, _: Option<Header<'_>>, _: &[u8], _: u64) -> bool {
         true
-    }
-
-    async fn receive(&mut self, _: usize) -> Result<Bytes, Error> {
-        unreachable!("nothing is copied")
     }
 }
 

@@ -51,7 +51,17 @@ fn sample(port: u16) -> String {
     SAMPLE_SEEDS.map(line).collect()
 }
 
-const TRANSCRIPTS: [&str; 4] = ["values", "queries", "writes", "objects"];
+const TRANSCRIPTS: [&str; 9] = [
+    "sessions",
+    "values",
+    "queries",
+    "writes",
+    "objects",
+    "json",
+    "windows",
+    "foreign_keys",
+    "alterations",
+];
 
 #[test]
 fn transcripts_have_the_recorded_answers() {

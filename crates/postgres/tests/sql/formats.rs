@@ -1,18 +1,21 @@
-//! Stored keys and values keep their meaning. `format_1.txt` has all that [`SCRIPT`] has stored.
+//! Stored keys and values keep their meaning. `format_2.txt` has all that [`SCRIPT`] has stored.
 
 use palisade::Prefix;
 
 use crate::support::{Wire, server_with};
 
 const SCRIPT: &str = "
+    CREATE TYPE mood AS ENUM ('sad', 'glad');
     CREATE TABLE t (
         a serial, b text, c numeric(6, 2) DEFAULT 1.5 CHECK (c <> 0), d float8, e interval, f int[],
-        g char(2), h uuid, i timestamptz, PRIMARY KEY (a, b), UNIQUE (c, d));
-    CREATE INDEX ON t (e DESC, f, g, h, i NULLS FIRST);
+        g char(2), h uuid, i timestamptz, j jsonb, k mood, l int GENERATED ALWAYS AS (a) STORED,
+        PRIMARY KEY (a, b), UNIQUE (c, d), FOREIGN KEY (l, b) REFERENCES t DEFERRABLE);
+    CREATE INDEX ON t (e DESC, f, g, h, i NULLS FIRST, j, k, upper(b)) WHERE a < 9;
+    COMMENT ON COLUMN t.a IS 'first';
     CREATE VIEW v AS SELECT * FROM t WHERE c < 2;
     INSERT INTO t (b) VALUES ('');
     INSERT INTO t VALUES (-300, 'é', -20.5, 0.25, '1 day 1 s', '{1,NULL}', 'x',
-        'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '2020-01-01Z')";
+        'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '2020-01-01Z', '[1.0, {\"a\": null}]', 'glad')";
 
 #[test]
 fn stored_tables_keep_their_bytes_and_their_meaning() {
@@ -22,7 +25,7 @@ fn stored_tables_keep_their_bytes_and_their_meaning() {
         palisade_client::block_on(written.scan(Prefix(b"\xff\xffpalisade/s/")).all()).unwrap();
     let lines =
         Vec::from_iter(rows.iter().map(|it| [&it.key, &it.value].map(hex::encode).join(" ")));
-    let recorded = Vec::from_iter(include_str!("format_1.txt").lines());
+    let recorded = Vec::from_iter(include_str!("format_2.txt").lines());
     // The two rows and their four entries come before the guards of the sequence and the view.
     // Guards and descriptors have random versions.
     let rows = lines.len() - 8..lines.len() - 2;
@@ -36,7 +39,8 @@ fn stored_tables_keep_their_bytes_and_their_meaning() {
     let mut wires = [new, old].map(|port| Wire::connect(port, "postgres"));
     for query in [
         "TABLE v",
-        "SELECT a FROM t WHERE e > '1 h'",
+        "SELECT a FROM t WHERE e > '1 h' AND a < 9",
+        "SELECT pg_get_constraintdef(oid), col_description(conrelid, 1) FROM pg_constraint",
         "UPDATE t SET c = 0",
         "INSERT INTO t (b) VALUES ('x') RETURNING c, a > 1",
     ] {

@@ -9,6 +9,7 @@ mod answers;
 mod drivers;
 mod formats;
 mod generator;
+mod large_tables;
 mod protocol;
 mod storage;
 mod support;

@@ -58,6 +58,7 @@ fn scripts_catch_planted_faults() {
         (Fault::UncheckedGuard, "# A new index"),
         (Fault::IgnoredDigest, "# P4"),
         (Fault::WriteWithoutReplay, "# G2-item"),
+        (Fault::UncheckedParent, "# A child waits"),
     ] {
         let script = scripts().find(|it| it.starts_with(title)).unwrap();
         assert!(run(server_with(Planted::new(fault)).0, script).is_some(), "{fault:?}");

@@ -7,7 +7,7 @@ use crate::{
     missing::{self, Missing},
     plan::{AggregateCall, Expr, Kind},
     syntax::ast,
-    types::{Modifier, Type},
+    types::{Modifier, Type, Value},
 };
 
 /// Returns the one function or operator that fits.
@@ -31,7 +31,7 @@ pub(super) fn callee(name: &str, types: &[Type], kind: Missing) -> Result<Callee
 }
 
 impl Binder {
-    fn apply(
+    pub(super) fn apply(
         &mut self,
         name: &str,
         mut arguments: Vec<Expr>,
@@ -67,10 +67,13 @@ impl Binder {
             fail!(UndefinedFunction, "function {} does not exist", syntax.name);
         }
         let body = functions::named(name).first().map(|it| it.body);
+        if let Some(window) = &syntax.window {
+            return self.window_call(syntax, window);
+        }
         if let Some(Body::Aggregate(_)) = body {
             return self.aggregate(syntax);
         }
-        let (sets, mut arguments) = (self.scope().sets.len(), self.exprs(&syntax.arguments)?);
+        let (sets, mut arguments) = (self.scope().sets.len(), self.arguments(syntax)?);
         let bound = match Type::named(name) {
             Some(ty) if body.is_none() && arguments.len() == 1 => {
                 self.explicit(arguments.remove(0), (ty, Modifier::NONE))?
@@ -84,14 +87,27 @@ impl Binder {
         {
             fail!(WrongObjectType, "{name} is not an aggregate function");
         }
-        self.plan.reads_catalog |= ["pg_get_", "to_reg", "pg_table_", "current_schema"]
-            .iter()
-            .any(|it| name.starts_with(it));
+        let about_catalog = [
+            "pg_get_",
+            "to_reg",
+            "_is_visible",
+            "_size",
+            "_description",
+            "format_type",
+            "current_schema",
+        ];
+        self.plan.reads_catalog |= about_catalog.iter().any(|it| name.contains(it));
         self.volatile_calls += usize::from(matches!(body, Some(Body::Effect(_))));
         match body {
             Some(Body::Effect(Effect::SetValue)) => self.plan.needs_locks = true,
+            Some(Body::Window(_)) => {
+                fail!(WrongObjectType, "window function {name} requires an OVER clause")
+            }
             Some(Body::Set(_)) => {
                 let clause = self.scope().clause;
+                if name.contains("_each") {
+                    return unsupported(format_args!("{name} as a value"));
+                }
                 if !matches!(clause, "SELECT" | "ORDER BY" | "GROUP BY" | "FROM") {
                     fail!(NotSupported, "set-returning functions are not allowed in {clause}");
                 }
@@ -109,11 +125,42 @@ impl Binder {
         Ok(bound)
     }
 
+    /// The functions that build JSON also take whole rows.
+    pub(super) fn arguments(&mut self, syntax: &ast::Call) -> Result<Vec<Expr>> {
+        let takes_rows = syntax.name.name.contains("json");
+        let argument = |expr: &ast::Expr| match expr {
+            ast::Expr::Star(table) if takes_rows => self.whole_row(table),
+            ast::Expr::Column(name) if takes_rows && self.qualified(name).is_ok() => {
+                self.column(name).or_else(|_| self.whole_row(name))
+            }
+            _ => self.expr(expr),
+        };
+        syntax.arguments.iter().map(argument).collect()
+    }
+
+    fn whole_row(&mut self, table: &[String]) -> Result<Expr> {
+        let fields = self
+            .star(table)?
+            .into_iter()
+            .flat_map(|(name, value)| [Expr::constant(name, Type::Text), value]);
+        let (row, relation) = (self.function("row", fields.collect())?, self.qualified(table)?);
+        if !relation.is_nullable {
+            return Ok(row);
+        }
+        let key = relation.columns.iter().find(|it| it.1.uses(|slot| relation.key.contains(&slot)));
+        let Some((_, key)) = key else {
+            return unsupported("a whole row without a primary key, in an outer join,");
+        };
+        let exists = Expr::test(ast::Form::IsNotNull, vec![key.clone()]);
+        let branches = vec![exists, row, Expr::constant(Value::Null, Type::Record)];
+        Ok(Expr::new(Kind::Form(ast::Form::Case { has_subject: false }), branches, Type::Record))
+    }
+
     fn aggregate(&mut self, syntax: &ast::Call) -> Result<Expr> {
         let (name, clause) = (&*syntax.name.name, self.scope().clause);
         let (arguments, keys) = self.in_clause("aggregate function calls", |it| {
             Ok((
-                it.exprs(&syntax.arguments)?,
+                it.arguments(syntax)?,
                 syntax.order.iter().map(|key| it.expr(&key.0)).collect::<Result<Vec<_>>>()?,
             ))
         })?;
@@ -144,8 +191,10 @@ impl Binder {
             );
         }
         for key in keys {
+            key.ty.check_comparable()?;
             inputs.push(self.known(key)?);
         }
+        inputs.iter().filter(|_| syntax.is_distinct).try_for_each(|it| it.ty.check_comparable())?;
         let filter = syntax
             .filter
             .is_some()
@@ -159,7 +208,7 @@ impl Binder {
         if uses(false) && !uses(true) {
             return unsupported("an aggregate over an enclosing query");
         }
-        if !matches!(clause, "SELECT" | "HAVING" | "ORDER BY") {
+        if !matches!(clause, "SELECT" | "HAVING" | "ORDER BY" | "window functions") {
             fail!(Grouping, "aggregate functions are not allowed in {clause}");
         }
         let Body::Aggregate(aggregate) = callee.function.body else {

@@ -26,7 +26,12 @@ impl Binder {
                 let (id, _) = self.object(&Namespace::parse_name(name.text())?)?;
                 return Ok(Expr::constant(self.namespace.cast(&id.into(), Type::Oid, to)?, to));
             }
-            (_, Type::Regclass | Type::Regnamespace) => self.plan.reads_catalog = true,
+            (Kind::Constant(Type::Unknown, Value::Text(label)), Type::Enum(id)) => {
+                return Ok(Expr::constant(self.label(id, label)?, to));
+            }
+            (_, Type::Regclass | Type::Regnamespace | Type::Regtype) => {
+                self.plan.reads_catalog = true
+            }
             _ => {}
         }
         match &expr.kind {
@@ -34,7 +39,10 @@ impl Binder {
                 return Ok(Expr::constant(self.namespace.cast(value, from, to)?, to));
             }
             Kind::Constant(_, value)
-                if to.scalar().category() != Category::Datetime
+                if !self.keeps_constants
+                    && ![from, to].iter().any(|it| {
+                        matches!(it.scalar().category(), Category::Datetime | Category::Enum)
+                    })
                     && let Ok(value) = self.namespace.cast(value, from, to) =>
             {
                 return Ok(Expr::constant(value, to));

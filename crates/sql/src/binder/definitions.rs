@@ -1,55 +1,127 @@
-//! Defaults, checks and views, which are stored as text.
+//! The expressions and queries that descriptors store as text.
 
-use std::{collections::BTreeMap, mem, rc::Rc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 use super::{
+    expressions::column_name,
     queries::Rows,
     scope::{Relation, Scope},
-    state::Binder,
+    state::{Binder, Parts},
 };
 use crate::{
-    catalog::{Column, Definition, Namespace, Object},
-    error::Result,
-    plan::{Expr, Kind, Slot, show},
+    catalog::{Column, Definition, Mention, Namespace, Object, Oid},
+    error::{Code, Result},
+    plan::{Deparser, Expr},
+    settings::Settings,
     syntax::{
-        ast::{Form, Lock},
-        parse, quote_identifier,
+        ast::{Lock, Name},
+        parse,
     },
-    types::{Clock, Type, Value, Zone},
+    types::{Clock, Type, Value},
 };
 
+/// The use of an expression in its table.
+#[derive(Clone, Copy)]
+pub(crate) enum Role<'a> {
+    /// The default of a column, or the value of a generated one.
+    Value(&'a Column),
+    Condition,
+    Key,
+}
+
+/// The clause of all these expressions, in which no subquery is allowed.
+pub(super) const DEFINITION: &str = "the definition of a table";
+
 impl Binder {
-    /// Binds a definition as it was meant when it was made. It sees only these relations.
+    /// Binds a definition as it was meant when it was made.
     fn stored<T>(
         &mut self,
         definition: &Definition,
-        relations: Vec<Relation>,
-        bind: impl FnOnce(&mut Self, &str) -> Result<T>,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let mut settings = crate::Settings::new(&self.namespace.settings.user);
+        let mut settings = Settings::new(&self.namespace.settings.user);
         settings.set("timezone", &definition.zone)?;
         let clock = Clock { zone: settings.zone, now_us: definition.created_us };
         let outer = (
-            mem::replace(&mut self.scopes, vec![Scope { relations, ..Scope::default() }]),
+            mem::replace(&mut self.scopes, vec![Scope::default()]),
             mem::take(&mut self.ctes),
             mem::replace(&mut self.relations, definition.relations.clone()),
+            mem::replace(
+                &mut self.parts,
+                Parts::Stored(definition.parts.iter().cloned().collect()),
+            ),
             mem::replace(&mut self.namespace.clock, clock),
         );
-        let bound = bind(self, &definition.text);
-        (self.scopes, self.ctes, self.relations, self.namespace.clock) = outer;
+        let bound = bind(self);
+        (self.scopes, self.ctes, self.relations, self.parts, self.namespace.clock) = outer;
         bound
     }
 
-    pub(super) fn view(&mut self, definition: &Definition, lock: Option<Lock>) -> Result<Rows> {
-        self.stored(definition, Vec::new(), |it, text| {
-            it.query(&parse(text, |it| it.query())?, lock)
-        })
+    /// Gives the relation of a table or a view the columns that the text knows. `is_positional`
+    /// states that the text renames them by their positions.
+    pub(super) fn name_columns(
+        &mut self,
+        object: &Object,
+        relation: &mut Relation,
+        is_positional: bool,
+    ) {
+        let has_own_columns = !object.is_system() && object.sequence().is_none();
+        let mut parts = object.live_columns().map(|(at, _)| (object.id, at));
+        match &mut self.parts {
+            Parts::Noted(noted, _) if has_own_columns => {
+                for (part, (name, expr)) in parts.zip(&relation.columns) {
+                    noted.push((part, name.clone(), expr.as_slot().filter(|_| !is_positional)));
+                }
+            }
+            Parts::Stored(names) if has_own_columns => relation.columns.retain_mut(|column| {
+                parts
+                    .next()
+                    .and_then(|it| names.get(&it))
+                    .inspect(|it| column.0.clone_from(it))
+                    .is_some()
+            }),
+            _ => {}
+        }
     }
 
+    pub(super) fn mention(&mut self, name: &Name, id: Oid, is_known_by_name: bool) {
+        if let Parts::Noted(_, mentions) = &mut self.parts
+            && !name.bytes.is_empty()
+        {
+            mentions.push(Mention {
+                bytes: name.bytes.clone(),
+                id,
+                known_as: is_known_by_name.then(|| name.name.clone()),
+            });
+        }
+    }
+
+    /// Returns the value of an enum that the text means by a label.
+    pub(super) fn label(&mut self, id: Oid, label: &str) -> Result<Value> {
+        if let Parts::Stored(names) = &self.parts
+            && let Some(((_, rank), _)) = names.iter().find(|it| it.0.0 == id && it.1 == label)
+        {
+            return Ok(self.namespace.catalog.enum_value(id, *rank as u32).expect("labels stay"));
+        }
+        let value = self.namespace.cast(&label.into(), Type::Unknown, Type::Enum(id))?;
+        if let Parts::Noted(noted, _) = &mut self.parts {
+            noted.push(((id, value.int() as usize), label.to_owned(), None));
+        }
+        Ok(value)
+    }
+
+    pub(super) fn view(&mut self, definition: &Definition, lock: Option<Lock>) -> Result<Rows> {
+        self.stored(definition, |it| it.query(&parse(&definition.text, |it| it.query())?, lock))
+    }
+
+    /// A generated column is NULL until its row is complete.
     pub(super) fn default(&mut self, column: &Column) -> Result<Expr> {
-        match &column.default {
-            Some(definition) => {
-                self.stored(definition, Vec::new(), |it, text| it.default_of(text, column))
+        match column.default.as_ref().filter(|_| !column.is_generated) {
+            Some(default) => {
+                self.stored(default, |it| it.in_role(&default.text, Role::Value(column)))
             }
             None => {
                 Ok(Expr { modifier: column.modifier, ..Expr::constant(Value::Null, column.ty) })
@@ -57,105 +129,106 @@ impl Binder {
         }
     }
 
-    fn default_of(&mut self, text: &str, column: &Column) -> Result<Expr> {
-        let expr =
-            self.in_clause("DEFAULT expressions", |it| it.expr(&parse(text, |it| it.expr())?))?;
-        self.assign(expr, column)
+    pub(super) fn in_role(&mut self, text: &str, role: Role<'_>) -> Result<Expr> {
+        let expr = self.in_clause(DEFINITION, |it| it.expr(&parse(text, |it| it.expr())?))?;
+        match role {
+            // PostgreSQL does not show the casts of the assignment.
+            Role::Value(_) if self.keeps_constants && expr.ty != Type::Unknown => Ok(expr),
+            Role::Value(column) if self.keeps_constants => self.convert(expr, column.ty),
+            Role::Value(column) => self.assign(expr, column),
+            Role::Condition => self.argument(expr, Type::Bool, "a condition"),
+            Role::Key => self.known(expr),
+        }
     }
 
-    pub(super) fn checks(&mut self, table: &Object, first_slot: Slot) -> Result<Vec<Expr>> {
-        table
-            .checks
-            .iter()
-            .map(|check| {
-                self.stored(
-                    &check.condition,
-                    vec![Relation::of_table(table, first_slot)],
-                    Self::check_of,
-                )
-            })
-            .collect()
+    /// Binds an expression over the first slots. The first relation of the text is the table.
+    fn in_table(&mut self, table: &Object, text: &str, role: Role<'_>) -> Result<Expr> {
+        let mut relation = Relation::of_table(table, self.new_slots(table.columns.len()).start);
+        relation.name = Some(self.relations[0].0.name.clone());
+        self.name_columns(table, &mut relation, false);
+        self.scope().add(relation)?;
+        self.in_role(text, role)
     }
 
-    fn check_of(&mut self, text: &str) -> Result<Expr> {
-        Ok(Expr::test(
-            Form::And,
-            self.conditions(Some(&parse(text, |it| it.expr())?), "check constraints")?,
-        ))
+    fn defining(namespace: &Namespace) -> Self {
+        let mut binder = Self::new(namespace);
+        binder.parts = Parts::Noted(Vec::new(), Vec::new());
+        binder
     }
 
-    fn into_definition(self, text: &str, shown: Option<String>) -> Result<Definition> {
-        let (zone, created_us) =
-            (self.namespace.settings.get("timezone")?.1.to_owned(), self.namespace.clock.now_us);
+    fn into_definition(self, text: &str) -> Result<Definition> {
+        let Parts::Noted(noted, mut mentions) = self.parts else { unreachable!("it was defining") };
+        mentions.sort_by_key(|it| it.bytes.start);
+        mentions.dedup_by_key(|it| it.bytes.start);
+        let first_uses = BTreeMap::from_iter(
+            self.references.iter().enumerate().rev().map(|(at, slot)| (slot, at)),
+        );
+        let used = noted.into_iter().filter_map(|(part, name, slot)| {
+            Some((slot.map_or(Some(0), |it| first_uses.get(&it).copied())?, part, name))
+        });
+        let mut seen = BTreeSet::new();
+        let used = BTreeSet::from_iter(used).into_iter().filter(|it| seen.insert(it.1));
         Ok(Definition {
+            mentions,
             text: text.to_owned(),
-            shown: shown.unwrap_or_else(|| text.to_owned()),
             relations: self.relations,
-            zone,
-            created_us,
+            parts: used.map(|(_, part, name)| (part, name)).collect(),
+            zone: self.namespace.settings.get("timezone")?.1.to_owned(),
+            created_us: self.namespace.clock.now_us,
         })
     }
-
-    fn zone(&self) -> &Zone {
-        &self.namespace.clock.zone
-    }
 }
 
-pub(crate) fn define_default(
+/// Checks a new expression of a table. Also returns it bound, and the name of its column.
+pub(crate) fn define(
     namespace: &Namespace,
+    table: &Object,
     text: &str,
-    column: &Column,
-) -> Result<Definition> {
-    let mut binder = Binder::new(namespace);
-    let bound = binder.default_of(text, column).map_err(|error| match error.code {
-        crate::Code::UndefinedColumn => {
-            error!(NotSupported, "cannot use column reference in DEFAULT expression")
+    role: Role<'_>,
+) -> Result<(Definition, Expr, String)> {
+    let mut binder = Binder::defining(namespace);
+    let schema = namespace.catalog.name(table.schema).map(str::to_owned);
+    binder.relations.push((Name { schema, ..table.name.as_str().into() }, table.id));
+    let expr = match role {
+        Role::Value(column) if !column.is_generated => {
+            binder.in_role(text, role).map_err(|error| match error.code {
+                Code::UndefinedColumn => error!(NotSupported, "cannot use a column in a DEFAULT"),
+                _ => error,
+            })
         }
-        _ => error,
-    })?;
-    // PostgreSQL does not show the casts of the assignment.
-    let mut expr = &bound;
-    while let Kind::Fit(..) | Kind::Cast { .. } = expr.kind {
-        expr = &expr.operands[0];
-    }
-    let is_number = text.parse::<f64>().is_ok_and(|it| it.is_finite() && it >= 0.0);
-    let shown = show(expr, &BTreeMap::new(), binder.zone()).filter(|_| !is_number);
-    binder.into_definition(text, shown)
+        _ => binder.in_table(table, text, role),
+    }?;
+    let name = column_name(&parse(text, |it| it.expr())?).replace("?column?", "expr");
+    Ok((binder.into_definition(text)?, expr, name))
 }
 
-/// Also returns the columns that the check reads.
-pub(crate) fn define_check(
+/// The slots of the result are the positions of the table's columns.
+pub(crate) fn bind_definition(
     namespace: &Namespace,
-    text: &str,
-    table: &Rc<Object>,
-) -> Result<(Definition, Vec<usize>)> {
-    let mut binder = Binder::new(namespace);
-    binder.new_slots(table.columns.len());
-    binder.scope().add(Relation::of_table(table, 0))?;
-    let (condition, mut columns) = (binder.check_of(text)?, Vec::new());
-    for slot in condition.slots() {
-        if !columns.contains(&slot) {
-            columns.push(slot);
-        }
-    }
-    let names = table.columns.iter().map(|it| quote_identifier(&it.name)).enumerate().collect();
-    let shown = show(
-        if let [only] = &condition.operands[..] { only } else { &condition },
-        &names,
-        binder.zone(),
-    );
-    Ok((binder.into_definition(text, shown)?, columns))
+    table: &Object,
+    definition: &Definition,
+    role: Role<'_>,
+) -> Result<Expr> {
+    Binder::new(namespace).stored(definition, |it| it.in_table(table, &definition.text, role))
+}
+
+/// Returns an expression with the present names.
+pub(crate) fn show_definition(
+    namespace: &Namespace,
+    table: &Object,
+    (definition, role): (&Definition, Role<'_>),
+    is_pretty: bool,
+) -> Result<String> {
+    let (mut binder, mut deparser) = (Binder::new(namespace), Deparser::new(namespace, is_pretty));
+    binder.keeps_constants = true;
+    deparser.add_table(table, 0);
+    Ok(deparser.show(&binder.stored(definition, |it| it.in_table(table, &definition.text, role))?))
 }
 
 pub(crate) fn define_view(namespace: &Namespace, text: &str) -> Result<(Definition, Vec<Column>)> {
-    let mut binder = Binder::new(namespace);
+    let mut binder = Binder::defining(namespace);
     let rows = binder.query(&parse(text, |it| it.query())?, None)?;
-    let columns = rows
-        .columns
-        .iter()
-        .map(|(name, it)| {
-            Column::new(name, if it.ty == Type::Unknown { Type::Text } else { it.ty }, it.modifier)
-        })
-        .collect();
-    Ok((binder.into_definition(text, None)?, columns))
+    let (rows, _) = binder.store_all(rows, 0)?;
+    let columns = rows.columns.iter().map(|(name, it)| Column::new(name, it.ty, it.modifier));
+    Ok((binder.into_definition(text)?, columns.collect()))
 }

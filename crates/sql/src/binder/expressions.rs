@@ -30,6 +30,9 @@ impl Binder {
                     Type::Numeric,
                 ),
             }),
+            ast::Expr::Parameter(at) if let Some(argument) = self.arguments.get(*at) => {
+                Ok(argument.clone())
+            }
             ast::Expr::Parameter(at) => {
                 if !self.may_add_parameters {
                     fail!(UndefinedParameter, "there is no parameter ${}", at + 1);
@@ -101,8 +104,33 @@ impl Binder {
         }
     }
 
+    /// Makes the plan rely on the descriptor of an enum.
+    fn data_type(&mut self, syntax: &TypeName) -> Result<(Type, Modifier)> {
+        let known = self
+            .relations
+            .iter()
+            .find(|it| it.0 == syntax.name)
+            .and_then(|it| self.namespace.catalog.get(it.1));
+        let found = match known.filter(|it| it.labels().is_some() && !syntax.is_array) {
+            Some(object) => (Type::Enum(object.id), Modifier::NONE),
+            None => self.namespace.data_type(syntax)?,
+        };
+        if let Type::Enum(id) = found.0 {
+            self.mention(&syntax.name, id, false);
+            self.object(&syntax.name)?;
+        }
+        Ok(found)
+    }
+
+    fn array(&self, elements: Vec<Expr>, ty: Type) -> Expr {
+        match elements.iter().map(|it| it.as_constant().cloned()).collect::<Option<Value>>() {
+            Some(constant) if !self.keeps_constants => Expr::constant(constant, ty),
+            _ => Expr::new(Kind::Form(Form::Array), elements, ty),
+        }
+    }
+
     fn cast(&mut self, operand: &ast::Expr, name: &TypeName) -> Result<Expr> {
-        let to @ (ty, _) = self.namespace.data_type(name)?;
+        let to @ (ty, _) = self.data_type(name)?;
         let operand = match operand {
             ast::Expr::Form(Form::Array, elements) if ty.is_array() => {
                 let elements = self
@@ -110,7 +138,7 @@ impl Binder {
                     .into_iter()
                     .map(|it| self.explicit(it, (ty.scalar(), Modifier::NONE)))
                     .collect::<Result<_>>()?;
-                array(elements, ty)
+                self.array(elements, ty)
             }
             _ => self.expr(operand)?,
         };
@@ -190,6 +218,9 @@ impl Binder {
             }
             Form::Coalesce | Form::Greatest | Form::Least => {
                 let (ty, modifier) = self.unify(operands.iter_mut().collect(), &construct)?;
+                if form != Form::Coalesce {
+                    ty.check_comparable()?;
+                }
                 Ok(Expr { kind: Kind::Form(form), operands, ty, modifier })
             }
             Form::Array if operands.is_empty() => {
@@ -197,7 +228,7 @@ impl Binder {
             }
             Form::Array => {
                 let (ty, modifier) = self.unify(operands.iter_mut().collect(), &construct)?;
-                Ok(Expr { modifier, ..array(operands, ty.array()?) })
+                Ok(Expr { modifier, ..self.array(operands, ty.array()?) })
             }
             Form::Subscript | Form::Slice => self.subscript(form, operands),
             Form::Collate => match self.known(operands.remove(0))? {
@@ -238,7 +269,7 @@ impl Binder {
             Some(ty) if operands.len() > 1 && !operands.iter().any(|it| it.uses(|_| true)) => {
                 let elements =
                     operands.into_iter().map(|it| self.convert(it, ty)).collect::<Result<_>>()?;
-                self.compare_with_array("=", false, left, array(elements, ty.array()?))
+                self.compare_with_array("=", false, left, self.array(elements, ty.array()?))
             }
             _ => self.with_subject(left, |it, left| {
                 let mut tests: Vec<_> = operands
@@ -275,9 +306,23 @@ impl Binder {
 
     fn subscript(&mut self, form: Form, mut operands: Vec<Expr>) -> Result<Expr> {
         let array = operands.remove(0);
+        if (array.ty, form) == (Type::Jsonb, Form::Subscript) {
+            let key = self.known(operands.remove(0))?;
+            if !matches!(key.ty, Type::Int2 | Type::Int4) && key.ty.category() != Category::String {
+                fail!(DatatypeMismatch, "subscript type {} is not supported", key.ty);
+            }
+            let key = self.convert(key, Type::Text)?;
+            return self.function("jsonb_extract_path", vec![array, key]);
+        }
+        if (array.ty, form) == (Type::Name, Form::Subscript) {
+            return self.function("pg_name_byte", vec![array, operands.remove(0)]);
+        }
+        if matches!(array.kind, Kind::Form(Form::Subscript | Form::Slice)) {
+            return unsupported("a second subscript");
+        }
         let ty = match (array.ty, form) {
             (Type::Array(_), Form::Slice) => array.ty,
-            (Type::Name, _) | (Type::Int2vector, Form::Slice) => {
+            (Type::Name, _) | (Type::Int2vector | Type::Oidvector, Form::Slice) => {
                 return unsupported(format_args!("this subscript of type {}", array.ty));
             }
             (ty, _) => ty.element().ok_or_else(|| {
@@ -343,11 +388,8 @@ impl Binder {
     }
 }
 
-fn array(elements: Vec<Expr>, ty: Type) -> Expr {
-    match elements.iter().map(|it| it.as_constant().cloned()).collect::<Option<Value>>() {
-        Some(constant) => Expr::constant(constant, ty),
-        None => Expr::new(Kind::Form(Form::Array), elements, ty),
-    }
+pub(super) fn column_name(expr: &ast::Expr) -> &str {
+    own_name(expr).unwrap_or_else(|| weak_name(expr))
 }
 
 /// Returns the name that a result column gets, also through a cast.
@@ -373,9 +415,11 @@ fn own_name(expr: &ast::Expr) -> Option<&str> {
 
 fn first_name(query: &ast::Query) -> Option<&str> {
     match &query.body {
-        ast::Body::Select(select) => select.targets.first().map(|(expr, alias)| {
-            alias.as_deref().or_else(|| own_name(expr)).unwrap_or_else(|| weak_name(expr))
-        }),
+        ast::Body::Select(select) => select
+            .targets
+            .first()
+            .map(|(expr, alias)| alias.as_deref().unwrap_or_else(|| column_name(expr))),
+        ast::Body::Write(_) => None,
         ast::Body::Values(_) => Some("column1"),
         ast::Body::Set { sides, .. } => first_name(&sides[0]),
     }

@@ -6,9 +6,10 @@ use super::{
     queries::Rows,
     scope::{self, Named, Relation},
     state::Binder,
+    tables::bind_indexes,
 };
 use crate::{
-    catalog::{Body, Object, SYSTEM_SCHEMA, rows::Table},
+    catalog::{Body, Object, rows::Table},
     error::{Result, unsupported},
     plan::{Access, Expr, Kind, Node, Scan},
     syntax::ast::{self, Form, FromItem, JoinCondition, JoinKind, Lock, Name, Source, WaitPolicy},
@@ -60,7 +61,9 @@ impl Binder {
         let name = alias.as_ref().map(|it| &*it.name);
         let (start, first_slot) = (self.scope().relations.len(), self.next_slot());
         let (node, mut relation) = match source {
-            Source::Relation(table) => self.relation(table, locks(name.unwrap_or(&table.name)))?,
+            Source::Relation(table) => {
+                self.relation(table, locks(name.unwrap_or(&table.name)), alias.as_ref())?
+            }
             Source::Query { query, is_lateral } => {
                 self.scope().hidden = if *is_lateral { 0 } else { start };
                 let ((rows, _), needs) = self.with_needs(|it| {
@@ -103,7 +106,12 @@ impl Binder {
         self.scope().add(relation).map(|()| node)
     }
 
-    fn relation(&mut self, name: &Name, lock: Option<Lock>) -> Result<(Node, Relation)> {
+    fn relation(
+        &mut self,
+        name: &Name,
+        lock: Option<Lock>,
+        alias: Option<&ast::Alias>,
+    ) -> Result<(Node, Relation)> {
         if let Some(at) =
             self.ctes.iter().rposition(|it| name.schema.is_none() && it.name == name.name)
         {
@@ -114,6 +122,9 @@ impl Binder {
                     "a reference to a later query of WITH, or recursion without UNION,",
                 );
             };
+            if cte.columns.is_empty() && self.plan.ctes[number].node.is_none() {
+                fail!(NotSupported, "WITH query \"{name}\" does not have a RETURNING clause");
+            }
             cte.uses += 1;
             self.plan.ctes[number].is_shared |= cte.uses > 1 || self.loops > cte.loops;
             if self.plan.ctes[number].is_shared && cte.is_volatile && !cte.needs.is_empty() {
@@ -138,27 +149,37 @@ impl Binder {
         let mut relation = Relation::of_table(&object, self.next_slot());
         let node = match &object.body {
             _ if id != object.id => fail!(WrongObjectType, "\"{name}\" is an index"),
-            Body::Table if object.schema == SYSTEM_SCHEMA => {
-                Node::System(object.clone(), self.new_slots(object.columns.len()))
+            Body::Table if object.is_system() => {
+                let slots = self.new_slots(object.columns.len() + 1);
+                relation.hidden = Some((
+                    "tableoid".to_owned(),
+                    Expr::slot(slots.end - 1, Type::Oid, Modifier::NONE),
+                ));
+                Node::System(object.clone(), slots, None)
             }
-            Body::Table => self.scan(object, lock),
-            Body::View(definition) => {
+            Body::Table => self.scan(object.clone(), lock)?,
+            _ if let Some(query) = object.query() => {
                 let first_slot = self.next_slot();
-                let rows = self.view(definition, lock)?;
+                let rows = self.view(&query, lock)?;
                 let (Rows { node, columns }, _) = self.store_all(rows, first_slot)?;
+                relation.columns = columns;
                 relation
                     .columns
                     .iter_mut()
-                    .zip(columns)
-                    .for_each(|(column, bound)| column.1 = bound.1);
+                    .zip(&object.columns)
+                    .for_each(|(it, own)| it.0.clone_from(&own.name));
                 node
             }
-            Body::Sequence(_) | Body::Schema => return unsupported("a sequence in FROM"),
+            _ => fail!(UndefinedTable, "relation \"{name}\" does not exist"),
         };
+        relation.name = Some(name.name.clone());
+        self.mention(name, id, alias.is_none());
+        let is_positional = alias.is_some_and(|it| !it.columns.is_empty());
+        self.name_columns(&object, &mut relation, is_positional);
         Ok((node, relation))
     }
 
-    pub(super) fn scan(&mut self, object: Rc<Object>, lock: Option<Lock>) -> Node {
+    pub(super) fn scan(&mut self, object: Rc<Object>, lock: Option<Lock>) -> Result<Node> {
         let slots = self.next_slot()..self.next_slot() + object.columns.len();
         self.plan.is_used.resize(slots.end + 2, false);
         if lock.is_some_and(|it| it.policy == WaitPolicy::SkipLocked) {
@@ -167,12 +188,13 @@ impl Binder {
         }
         self.plan.scans += 1;
         self.plan.needs_locks |= lock.is_some();
-        Node::Scan(Box::new(Scan {
-            table: Table { object, keys: self.namespace.catalog.keys },
+        Ok(Node::Scan(Box::new(Scan {
+            indexes: bind_indexes(&self.namespace, &object, slots.start)?,
+            table: Table { object, catalog: self.namespace.catalog.clone() },
             slots,
             lock,
             access: Access::default(),
-        }))
+        })))
     }
 
     fn function_item(
@@ -183,21 +205,33 @@ impl Binder {
     ) -> Result<(Node, Relation)> {
         let ast::Expr::Call(syntax) = call else { return unsupported("this expression in FROM") };
         let (name, mut columns) = (&syntax.name.name, Vec::new());
-        if name == "unnest" && syntax.arguments.len() > 1 {
-            for argument in &syntax.arguments {
-                let (array, slot) = (
-                    self.in_clause("functions in FROM", |it| it.expr(argument))?,
-                    self.new_slots(1).start,
-                );
-                let call = self.function(name, vec![array])?;
-                columns.push((name.clone(), Expr::slot(slot, call.ty, Modifier::NONE)));
-                self.scope().sets.push((slot, call));
+        // Some calls stand for one call for each column.
+        let parts = match (name.split_once('_'), &syntax.arguments[..]) {
+            (_, all @ [_, _, ..]) if name == "unnest" => {
+                Vec::from_iter(all.iter().map(|it| ("unnest", name.clone(), it)))
             }
-        } else {
-            columns.push((
-                alias.unwrap_or(name).to_owned(),
-                self.in_clause("FROM", |it| it.expr(call))?,
-            ));
+            (Some((ty @ ("json" | "jsonb"), "each" | "each_text")), [object]) => {
+                vec![("key", format!("{ty}_object_keys"), object), ("value", name.clone(), object)]
+            }
+            (_, [options]) if name == "pg_options_to_table" => vec![
+                ("option_name", "pg_option_names".to_owned(), options),
+                ("option_value", "pg_option_values".to_owned(), options),
+            ],
+            _ => Vec::new(),
+        };
+        for (column, function, argument) in parts {
+            let argument = self.in_clause("functions in FROM", |it| it.expr(argument))?;
+            if name != "unnest" && argument.is_volatile() {
+                return unsupported(format_args!("a volatile argument of {name}"));
+            }
+            let (call, slot) = (self.function(&function, vec![argument])?, self.new_slots(1).start);
+            columns.push((column.to_owned(), Expr::slot(slot, call.ty, Modifier::NONE)));
+            self.scope().sets.push((slot, call));
+        }
+        if columns.is_empty() {
+            let column =
+                if name.contains("_array_elements") { "value" } else { alias.unwrap_or(name) };
+            columns.push((column.to_owned(), self.in_clause("FROM", |it| it.expr(call))?));
         }
         let (mut calls, ordinality) = (mem::take(&mut self.scope().sets), self.new_slots(1).start);
         let node = match calls.len() {
@@ -214,7 +248,15 @@ impl Binder {
         columns.extend(has_ordinality.then(|| {
             ("ordinality".to_owned(), Expr::slot(ordinality, Type::Int8, Modifier::NONE))
         }));
-        Ok((node, Relation { name: Some(name.clone()), columns, ..Relation::default() }))
+        Ok((
+            node,
+            Relation {
+                name: Some(name.clone()),
+                columns,
+                is_function: true,
+                ..Relation::default()
+            },
+        ))
     }
 
     fn join(
@@ -231,6 +273,10 @@ impl Binder {
                 InvalidColumnReference,
                 "the combining JOIN type must be INNER or LEFT for a LATERAL reference"
             );
+        }
+        for (at, relation) in self.scope().relations.iter_mut().enumerate().skip(start) {
+            let other = if at < middle { JoinKind::Right } else { JoinKind::Left };
+            relation.is_nullable |= kind == JoinKind::Full || kind == other;
         }
         let conditions = if let JoinCondition::On(expr) = condition {
             self.scope().hidden = start;

@@ -3,7 +3,7 @@
 use super::{scope::Named, state::Binder};
 use crate::{
     error::Result,
-    plan::{Expr, Kind, Node, Slot},
+    plan::{Expr, Kind, Node, Slot, Window},
     syntax::ast,
 };
 
@@ -54,7 +54,10 @@ impl Binder {
                 if self.scope().aggregates.iter().any(|it| key.uses(|slot| slot == it.slot)) {
                     fail!(Grouping, "aggregate functions are not allowed in GROUP BY");
                 }
-                Ok(key)
+                if self.scope().window_slots().any(|it| key.uses(|slot| slot == it)) {
+                    fail!(Windowing, "window functions are not allowed in GROUP BY");
+                }
+                key.ty.check_comparable().map(|()| key)
             })
             .collect()
     }
@@ -89,6 +92,7 @@ impl Binder {
         let readable = determined
             .chain(calls.iter().map(|it| it.slot))
             .chain(scope.sets.iter().map(|it| it.0))
+            .chain(scope.window_slots())
             .collect();
         let keys =
             slots.iter().copied().zip(keys).filter(|it| it.1.as_constant().is_none()).collect();
@@ -98,6 +102,7 @@ impl Binder {
             .iter_mut()
             .map(|it| &mut it.1)
             .chain([&mut having])
+            .chain(scope.windows.iter_mut().flat_map(Window::exprs_mut))
             .chain(scope.sets.iter_mut().flat_map(|it| &mut it.1.operands))
             .try_for_each(|it| groups.rewrite(it));
         if let Err(slot) = rewritten {

@@ -11,7 +11,10 @@ mod scope;
 mod state;
 mod statements;
 mod subqueries;
+mod tables;
+mod windows;
 mod writes;
 
-pub(crate) use definitions::{define_check, define_default, define_view};
-pub(crate) use statements::bind;
+pub(crate) use definitions::{Role, bind_definition, define, define_view, show_definition};
+pub(crate) use statements::{Prepared, bind, bind_over_keys};
+pub(crate) use tables::{bind_rewrite, bind_target};

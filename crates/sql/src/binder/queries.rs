@@ -58,12 +58,21 @@ impl Binder {
 
     fn bound(&mut self, expr: Option<&ast::Expr>, clause: &'static str) -> Result<Expr> {
         let Some(expr) = expr else { return Ok(Expr::constant(Value::Null, Type::Int8)) };
+        let bound = self.without_variables(expr, clause)?;
+        self.argument(bound, Type::Int8, clause)
+    }
+
+    pub(super) fn without_variables(
+        &mut self,
+        expr: &ast::Expr,
+        clause: &'static str,
+    ) -> Result<Expr> {
         let (bound, first_slot) =
             (self.in_clause(clause, |it| it.expr(expr))?, self.scope().first_slot);
         if bound.uses(|slot| slot >= first_slot) {
             fail!(InvalidColumnReference, "argument of {clause} must not contain variables");
         }
-        self.argument(bound, Type::Int8, clause)
+        Ok(bound)
     }
 
     /// Replaces an expression by a slot from `first_slot` on, and adds its evaluation to a list.
@@ -104,10 +113,12 @@ impl Binder {
         lock: Option<Lock>,
     ) -> Result<Rows> {
         let node = self.from(None, &select.from, &query.locks, lock)?;
+        self.name_windows(&select.windows)?;
         let mut columns = self.in_clause("SELECT", |it| it.targets(&select.targets))?;
         let node = node.filter(self.conditions(select.filter.as_ref(), "WHERE")?);
         let (count, having) = (columns.len(), self.conditions(select.having.as_ref(), "HAVING")?);
-        let order = self.order(query, &mut columns)?;
+        let mut order = self.order(query, &mut columns)?;
+        let distinct_on = self.distinct_on(select, &mut order, (&mut columns, count))?;
         if select.is_distinct && columns.len() > count {
             fail!(
                 InvalidColumnReference,
@@ -117,18 +128,52 @@ impl Binder {
         let keys = self.group_keys(select, &columns[..count])?;
         let is_grouped =
             !keys.is_empty() || select.having.is_some() || !self.scope().aggregates.is_empty();
-        if (is_grouped || select.is_distinct) && (lock.is_some() || !query.locks.is_empty()) {
-            fail!(NotSupported, "a locking clause is not allowed with DISTINCT or aggregates");
+        let combines_rows = is_grouped
+            || select.is_distinct
+            || !distinct_on.is_empty()
+            || !self.scope().windows.is_empty();
+        if combines_rows && (lock.is_some() || !query.locks.is_empty()) {
+            fail!(NotSupported, "a locking clause is not allowed with DISTINCT, groups or windows");
         }
         let node = if is_grouped { self.group(node, keys, having, &mut columns)? } else { node };
+        let node = self.windows(node)?;
         let sets = std::mem::take(&mut self.scope().sets);
         let mut rows = Rows { node: self.expand(node, sets), columns };
         if select.is_distinct {
+            rows.columns.iter().try_for_each(|it| it.1.ty.check_comparable())?;
             let first_slot = self.scope().first_slot;
             let (Rows { node, columns }, slots) = self.store_all(rows, first_slot)?;
             rows = Rows { node: Node::Distinct(Box::new(node), slots), columns };
         }
-        self.sort(rows, &order, count)
+        self.sort(rows, &order, &distinct_on, count)
+    }
+
+    /// Returns the columns of `DISTINCT ON`, and completes the order by them.
+    fn distinct_on(
+        &mut self,
+        select: &ast::Select,
+        order: &mut Vec<SortKey>,
+        (columns, count): (&mut Vec<Named>, usize),
+    ) -> Result<Vec<usize>> {
+        let keys = select
+            .distinct_on
+            .iter()
+            .map(|it| self.sort_column(it, &select.targets, (columns, count)));
+        let keys: Vec<_> = keys.collect::<Result<_>>()?;
+        for &key in &keys {
+            let first = order.iter().take_while(|it| keys.contains(&it.0));
+            if first.clone().any(|it| it.0 == key) {
+                continue;
+            }
+            if first.count() < order.len() {
+                fail!(
+                    InvalidColumnReference,
+                    "DISTINCT ON must match initial ORDER BY expressions"
+                );
+            }
+            order.push((key, Default::default()));
+        }
+        Ok(keys)
     }
 
     /// Repeats each row for the results of functions that return sets.
@@ -184,17 +229,25 @@ impl Binder {
             .order
             .iter()
             .map(|(key, direction)| {
-                if let Some(at) =
-                    Self::result_column(key, (&columns[..count], targets), "ORDER BY")?
-                {
-                    return Ok((at, *direction));
-                }
-                let key = self.in_clause("ORDER BY", |it| it.expr(key))?;
-                let at = columns.iter().position(|it| it.1 == key).unwrap_or(columns.len());
-                columns.extend((at == columns.len()).then(|| (String::new(), key)));
-                Ok((at, *direction))
+                Ok((self.sort_column(key, targets, (columns, count))?, *direction))
             })
             .collect()
+    }
+
+    /// The first `count` columns are those of the result.
+    fn sort_column(
+        &mut self,
+        key: &ast::Expr,
+        targets: &[ast::Target],
+        (columns, count): (&mut Vec<Named>, usize),
+    ) -> Result<usize> {
+        if let Some(at) = Self::result_column(key, (&columns[..count], targets), "ORDER BY")? {
+            return Ok(at);
+        }
+        let key = self.in_clause("ORDER BY", |it| it.expr(key))?;
+        let at = columns.iter().position(|it| it.1 == key).unwrap_or(columns.len());
+        columns.extend((at == columns.len()).then(|| (String::new(), key)));
+        Ok(at)
     }
 
     /// Sorts by columns, and then keeps only the first `count` of them.
@@ -202,24 +255,26 @@ impl Binder {
         &mut self,
         Rows { node, mut columns }: Rows,
         order: &[SortKey],
+        distinct_on: &[usize],
         count: usize,
     ) -> Result<Rows> {
         let (mut stored, first_slot) = (Vec::new(), self.scope().first_slot);
         let keys: Vec<_> = order
             .iter()
             .map(|&(at, direction)| {
+                columns[at].1.ty.check_comparable()?;
                 Ok((self.store(&mut columns[at].1, first_slot, &mut stored)?, direction))
             })
             .collect::<Result<_>>()?;
+        let mut node = node.project(stored).sort(keys);
+        if !distinct_on.is_empty() {
+            node = Node::Distinct(
+                Box::new(node),
+                distinct_on.iter().flat_map(|at| columns[*at].1.as_slot()).collect(),
+            );
+        }
         columns.truncate(count);
-        Ok(Rows {
-            node: if keys.is_empty() {
-                node
-            } else {
-                Node::Sort(Box::new(node.project(stored)), keys)
-            },
-            columns,
-        })
+        Ok(Rows { node, columns })
     }
 
     /// Binds `VALUES` or a set operation, whose `ORDER BY` can name only its result.
@@ -232,7 +287,7 @@ impl Binder {
                 let sides = [self.query(&sides[0], None)?, self.query(&sides[1], None)?];
                 self.set_operation(*operator, *is_all, sides, None)?
             }
-            Body::Select(_) => unreachable!("it orders its own result"),
+            Body::Write(_) | Body::Select(_) => unreachable!("it has its own function"),
         };
         let count = rows.columns.len();
         self.scope().add(Relation { columns: rows.columns.clone(), ..Relation::default() })?;
@@ -241,11 +296,12 @@ impl Binder {
         if rows.columns.len() > count
             && (matches!(query.body, Body::Set { .. })
                 || !scope.aggregates.is_empty()
-                || !scope.sets.is_empty())
+                || !scope.sets.is_empty()
+                || !scope.windows.is_empty())
         {
             fail!(NotSupported, "this ORDER BY can name only result columns");
         }
-        self.sort(rows, &order, count)
+        self.sort(rows, &order, &[], count)
     }
 
     pub(super) fn values(&mut self, mut rows: Vec<Vec<Expr>>) -> Result<Rows> {
@@ -285,6 +341,9 @@ impl Binder {
             .map(|((left, right), slot)| {
                 let first_type = left.1.ty;
                 let (ty, modifier) = self.unify(vec![&mut left.1, &mut right.1], &name)?;
+                if (operator, is_all) != (SetOperator::Union, true) {
+                    ty.check_comparable()?;
+                }
                 if work_table.is_some() && ty != first_type {
                     fail!(
                         DatatypeMismatch,
@@ -304,6 +363,7 @@ impl Binder {
     }
 
     pub(super) fn with(&mut self, with: &ast::With) -> Result<()> {
+        let is_at_top = std::mem::take(&mut self.is_at_top);
         for (alias, _) in with.queries.iter().filter(|_| with.is_recursive) {
             self.ctes.push(NamedCte { name: alias.name.clone(), ..NamedCte::default() });
         }
@@ -314,6 +374,13 @@ impl Binder {
                     "WITH query name \"{}\" specified more than once",
                     alias.name
                 );
+            }
+            if let Body::Write(write) = &query.body {
+                if !is_at_top {
+                    fail!(NotSupported, "a WITH that writes must be at the top level");
+                }
+                self.cte_write(alias, write)?;
+                continue;
             }
             let (first_slot, volatile_calls) = (self.next_slot(), self.volatile_calls);
             let ((rows, columns), needs) = self.with_needs(|it| {
@@ -340,7 +407,7 @@ impl Binder {
         Ok(())
     }
 
-    fn name_cte(
+    pub(super) fn name_cte(
         &mut self,
         alias: &Alias,
         cte: Cte,

@@ -1,9 +1,12 @@
 //! The relations and columns of one query.
 
+use std::rc::Rc;
+
 use crate::{
-    catalog::{Object, Oid},
+    catalog::{Index, Object, Oid},
     error::Result,
-    plan::{AggregateCall, Expr, Slot},
+    plan::{AggregateCall, Expr, Slot, Window},
+    syntax::ast,
 };
 
 /// A column with its name.
@@ -18,6 +21,11 @@ pub(super) struct Relation {
     pub(super) columns: Vec<Named>,
     /// True if a join with `USING` has replaced it, so that its columns must be qualified.
     pub(super) is_joined: bool,
+    /// True if an outer join may fill it with NULLs.
+    pub(super) is_nullable: bool,
+    pub(super) is_function: bool,
+    /// A column that `*` leaves out.
+    pub(super) hidden: Option<Named>,
     /// The slots of its primary key.
     pub(super) key: Vec<Slot>,
 }
@@ -31,6 +39,8 @@ pub(super) struct Scope {
     pub(super) first_slot: Slot,
     pub(super) clause: &'static str,
     pub(super) aggregates: Vec<AggregateCall>,
+    pub(super) windows: Vec<Window>,
+    pub(super) named_windows: Vec<(String, Rc<ast::Window>)>,
     /// The calls of functions that return sets.
     pub(super) sets: Vec<(Slot, Expr)>,
     /// The key slots of the scans with `SKIP LOCKED`.
@@ -40,18 +50,20 @@ pub(super) struct Scope {
 impl Relation {
     pub(super) fn of_table(table: &Object, first_slot: Slot) -> Self {
         let columns = table
-            .columns
-            .iter()
-            .zip(first_slot..)
-            .map(|(it, slot)| (it.name.clone(), Expr::slot(slot, it.ty, it.modifier)));
-        let key =
-            table.primary_key().into_iter().flat_map(|it| &it.columns).map(|it| first_slot + it.0);
+            .live_columns()
+            .map(|(at, it)| (it.name.clone(), Expr::slot(first_slot + at, it.ty, it.modifier)));
+        let key = table
+            .primary_key()
+            .filter(|it| it.is_valid)
+            .into_iter()
+            .flat_map(Index::columns)
+            .map(|at| first_slot + at);
         Self {
             name: Some(table.name.clone()),
             schema: Some(table.schema),
             columns: columns.collect(),
-            is_joined: false,
             key: key.collect(),
+            ..Self::default()
         }
     }
 }
@@ -61,12 +73,16 @@ impl Scope {
         &self.relations[self.hidden..]
     }
 
+    pub(super) fn window_slots(&self) -> impl Iterator<Item = Slot> {
+        self.windows.iter().flat_map(|it| &it.calls).map(|it| it.slot)
+    }
+
     pub(super) fn columns(&self) -> impl Iterator<Item = &Named> {
         unqualified(self.visible())
     }
 
     pub(super) fn find(&self, name: &str) -> Result<Option<&Named>> {
-        find(self.columns(), name)
+        find(self.columns().chain(self.visible().iter().flat_map(|it| &it.hidden)), name)
     }
 
     pub(super) fn add(&mut self, relation: Relation) -> Result<()> {

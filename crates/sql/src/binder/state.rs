@@ -1,10 +1,10 @@
 //! The state of the binder, and the names that it knows.
 
-use std::{ops::Range, rc::Rc};
+use std::{collections::BTreeMap, ops::Range, rc::Rc};
 
 use super::scope::{Named, Relation, Scope};
 use crate::{
-    catalog::{Namespace, Object, Oid, SYSTEM_SCHEMA},
+    catalog::{Mention, Namespace, Object, Oid},
     error::{Result, unsupported},
     limits::{MAX_RELATIONS, MAX_SLOTS},
     plan::{Expr, Plan, Slot},
@@ -27,7 +27,25 @@ pub(super) struct Binder {
     pub(super) loops: usize,
     pub(super) volatile_calls: usize,
     pub(super) may_add_parameters: bool,
+    /// True until the first `WITH`, which alone may have writes.
+    pub(super) is_at_top: bool,
+    /// True if constants stay as they are written, because the expression is to be shown.
+    pub(super) keeps_constants: bool,
+    pub(super) parts: Parts,
+    /// Those of `EXECUTE`.
+    pub(super) arguments: Vec<Expr>,
     relation_count: usize,
+}
+
+/// The columns and labels of a [definition](crate::catalog::Definition).
+#[derive(Default)]
+pub(super) enum Parts {
+    /// The text is a statement.
+    #[default]
+    Current,
+    /// The text is a new definition. It uses a part if it reads that slot, or if there is no slot.
+    Noted(Vec<((Oid, usize), String, Option<Slot>)>, Vec<Mention>),
+    Stored(BTreeMap<(Oid, usize), String>),
 }
 
 #[derive(Default)]
@@ -58,6 +76,10 @@ impl Binder {
             volatile_calls: 0,
             may_add_parameters: false,
             relation_count: 0,
+            is_at_top: false,
+            keeps_constants: false,
+            parts: Parts::Current,
+            arguments: Vec::new(),
         }
     }
 
@@ -142,9 +164,8 @@ impl Binder {
             .get(id)
             .cloned()
             .ok_or_else(|| error!(UndefinedTable, "relation \"{name}\" does not exist"))?;
-        // A change of a table's own sequence replaces the guard of the table too.
-        let guard = object.sequence().and_then(|it| it.owner).map_or(object.id, |it| it.0);
-        if object.schema == SYSTEM_SCHEMA {
+        let guard = object.guard();
+        if object.is_system() {
             self.plan.reads_catalog = true;
         } else if !self.plan.guards.contains(&guard) {
             self.plan.guards.push(guard);
@@ -164,9 +185,19 @@ impl Binder {
         Ok(expr.clone())
     }
 
-    fn qualified(&self, parts: &[String]) -> Result<&Relation> {
+    pub(super) fn qualified(&self, parts: &[String]) -> Result<&Relation> {
         let (name, path) = parts.split_last().expect("the name is qualified");
-        let schema = path.last().map(|it| self.namespace.catalog.schema(it));
+        // The table of a stored definition may have moved to another schema.
+        let named = self.relations.iter().filter(|(it, _)| {
+            it.name == *name && (it.schema.is_none() || it.schema.as_ref() == path.last())
+        });
+        let moved = named
+            .max_by_key(|it| it.0.schema.is_some())
+            .filter(|_| matches!(self.parts, Parts::Stored(_)))
+            .and_then(|it| self.namespace.catalog.get(it.1));
+        let schema = path
+            .last()
+            .map(|it| moved.map(|it| it.schema).or_else(|| self.namespace.catalog.schema(it)));
         let is_meant = |it: &&Relation| {
             it.name.as_ref() == Some(name)
                 && schema.is_none_or(|id| id.is_some() && id == it.schema)
@@ -187,12 +218,19 @@ impl Binder {
                 .rev()
                 .find_map(|scope| scope.find(name).transpose())
                 .transpose()?,
-            _ => super::scope::find(&self.qualified(table)?.columns, name)?,
+            _ => self
+                .qualified(table)
+                .and_then(|it| super::scope::find(it.columns.iter().chain(&it.hidden), name))?,
         };
         match found.cloned() {
             Some(column) => self.refer(&column),
-            None if table.is_empty() && self.qualified(parts).is_ok() => {
-                unsupported("a whole row as a value")
+            None if table.is_empty()
+                && let Ok(relation) = self.qualified(parts) =>
+            {
+                match &relation.columns[..] {
+                    [only] if relation.is_function => self.refer(&only.clone()),
+                    _ => unsupported("a whole row as a value"),
+                }
             }
             None if ["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(&&**name) => {
                 unsupported(format_args!("the system column {name}"))

@@ -1,6 +1,6 @@
 //! Subqueries in expressions, and `ANY` and `ALL`.
 
-use super::{calls::callee, queries::Rows, state::Binder};
+use super::{calls::callee, definitions::DEFINITION, queries::Rows, state::Binder};
 use crate::{
     error::{Result, unsupported},
     functions::Callee,
@@ -23,7 +23,7 @@ impl Binder {
     /// reads.
     fn nested_query(&mut self, query: &ast::Query) -> Result<(Rows, Vec<Slot>)> {
         let clause = self.scope().clause;
-        if matches!(clause, "check constraints" | "DEFAULT expressions") {
+        if clause == DEFINITION {
             fail!(NotSupported, "cannot use subquery in {clause}");
         }
         let (mut rows, needs) = self.with_needs(|it| it.query(query, None))?;
@@ -126,7 +126,9 @@ impl Binder {
             self.convert(array, operator.types[1].array()?)?,
         );
         let is_sorted = matches!(array.kind, Kind::Constant(_, Value::Array(_)));
-        if let Kind::Constant(_, Value::Array(elements)) = &mut array.kind {
+        if let Kind::Constant(_, Value::Array(elements)) = &mut array.kind
+            && !self.keeps_constants
+        {
             std::rc::Rc::make_mut(elements).sort();
         }
         Ok(Expr::new(

@@ -6,12 +6,14 @@ use super::{
     queries::Rows,
     scope::{Named, Relation},
     state::Binder,
+    tables::{bind_indexes, bind_target},
 };
 use crate::{
-    catalog::{Column, Object, rows::Table},
+    catalog::{Column, Object},
     error::{Result, unsupported},
-    plan::{Expr, Node, OnConflict, Slot, Write},
+    plan::{Cte, Expr, Node, OnConflict, Slot, Write},
     syntax::ast::{self, Identity, Lock, Name, ObjectKind},
+    types::Value,
 };
 
 impl Binder {
@@ -22,6 +24,16 @@ impl Binder {
         }
         self.plan.needs_locks = true;
         self.namespace.object(id, ObjectKind::Table)
+    }
+
+    pub(super) fn cte_write(&mut self, alias: &ast::Alias, syntax: &ast::Write) -> Result<()> {
+        let (mut write, mut columns) = self.in_scope(|it| it.write(syntax))?;
+        for (_, column) in &mut columns {
+            *column = self.known(column.clone())?;
+            write.returning.push(column.clone());
+        }
+        self.plan.cte_writes.push((self.plan.ctes.len(), write));
+        self.name_cte(alias, Cte::default(), columns, Vec::new())
     }
 
     /// Also returns the columns of `RETURNING`.
@@ -46,7 +58,7 @@ impl Binder {
             }
             ast::Action::Change { assignments, from, filter } => {
                 let slots = self.next_slot()..self.next_slot() + table.columns.len();
-                let scan = self.scan(table.clone(), Some(Lock::EXCLUSIVE));
+                let scan = self.scan(table.clone(), Some(Lock::EXCLUSIVE))?;
                 self.plan.is_used[slots.start..=slots.end].fill(true);
                 self.scope().add(relation(slots.start))?;
                 let source = self
@@ -59,24 +71,19 @@ impl Binder {
         Ok((write, self.in_clause("RETURNING", |it| it.targets(&syntax.returning))?))
     }
 
-    fn write_of(
-        &mut self,
+    pub(super) fn write_of(
+        &self,
         table: &Rc<Object>,
         source: Node,
         slots: Range<Slot>,
         new_row: Option<Vec<Expr>>,
     ) -> Result<Write> {
-        let (checks, table) = (
-            self.checks(table, slots.start)?,
-            Table { object: table.clone(), keys: self.namespace.catalog.keys },
-        );
         Ok(Write {
-            table,
+            target: bind_target(&self.namespace, table)?,
             source,
             slots,
             has_old_rows: false,
             new_row,
-            checks,
             on_conflict: None,
             returning: Vec::new(),
         })
@@ -85,7 +92,7 @@ impl Binder {
     /// Returns the positions of some columns, or of all.
     pub(super) fn listed(table: &Object, names: &[String]) -> Result<Vec<usize>> {
         if names.is_empty() {
-            return Ok((0..table.columns.len()).collect());
+            return Ok(table.live_columns().map(|it| it.0).collect());
         }
         let position = |(at, name): (usize, &String)| {
             if names[..at].contains(name) {
@@ -194,7 +201,13 @@ impl Binder {
             .columns
             .iter()
             .zip(slots.clone())
-            .map(|(it, slot)| Expr::slot(slot, it.ty, it.modifier))
+            .map(|(it, slot)| {
+                if it.is_dropped {
+                    Expr::constant(Value::Null, it.ty)
+                } else {
+                    Expr::slot(slot, it.ty, it.modifier)
+                }
+            })
             .collect();
         for (number, (name, value)) in assignments.iter().enumerate() {
             if assignments[..number].iter().any(|it| it.0 == *name) {
@@ -212,26 +225,21 @@ impl Binder {
         clause: &ast::OnConflict,
         slots: &Range<Slot>,
     ) -> Result<OnConflict> {
-        let columns =
-            clause.columns.iter().map(|name| table.column(name)).collect::<Result<Vec<_>>>()?;
-        let arbiters = Vec::from_iter(
-            table
-                .indexes
-                .iter()
-                .enumerate()
-                .filter(|(_, index)| match &clause.constraint {
+        let columns = self.in_clause("ON CONFLICT", |it| it.exprs(&clause.keys))?;
+        let predicate = self.conditions(clause.predicate.as_ref(), "ON CONFLICT")?;
+        let bound = bind_indexes(&self.namespace, table, slots.start)?;
+        let has_all = |all: &[Expr], some: &[Expr]| some.iter().all(|it| all.contains(it));
+        let arbiters = Vec::from_iter((0..bound.len()).filter(|at| {
+            let (index, bound) = (&table.indexes[*at], &bound[*at]);
+            let fits = has_all(&columns, &bound.keys)
+                && has_all(&bound.keys, &columns)
+                && bound.covers(&Vec::from_iter(&predicate));
+            index.is_valid
+                && match &clause.constraint {
                     Some(name) => index.is_constraint() && index.name == *name,
-                    None => {
-                        index.is_unique()
-                            && (columns.is_empty()
-                                || index.columns.iter().all(|it| columns.contains(&it.0))
-                                    && columns
-                                        .iter()
-                                        .all(|at| index.columns.iter().any(|it| it.0 == *at)))
-                    }
-                })
-                .map(|it| it.0),
-        );
+                    None => index.is_unique() && (columns.is_empty() || fits),
+                }
+        }));
         match &clause.constraint {
             Some(name) if arbiters.is_empty() => fail!(
                 UndefinedObject,
@@ -264,10 +272,10 @@ impl Binder {
 }
 
 fn check_identity(column: &Column, is_overridden: bool) -> Result<()> {
-    if column.identity == Some(Identity::Always) && !is_overridden {
+    if column.identity == Some(Identity::Always) && !is_overridden || column.is_generated {
         fail!(
             GeneratedAlways,
-            "column \"{}\" is an identity column, and can only be set to DEFAULT",
+            "column \"{}\" is generated, and can only be set to DEFAULT",
             column.name
         );
     }

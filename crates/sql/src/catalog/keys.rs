@@ -5,6 +5,7 @@
 //! database  0       0      counter     the last number that was reserved
 //! database  0       1                  the version of the catalog
 //! database  0       1      object      a descriptor
+//! database  0       2      numbers     an advisory lock
 //! database  object  0                  the guard: the version of that descriptor
 //! database  object  1      row key     the columns that the key does not give
 //! database  object  index  columns     the row key, which also ends the key unless that is unique
@@ -17,11 +18,8 @@ use palisade_wire::SQL_PREFIX;
 use super::Oid;
 use crate::{
     syntax::ast::Direction,
-    types::{Value, numeric},
+    types::{Value, jsonb_key, numeric},
 };
-
-/// The number of the index that holds the rows.
-pub(crate) const ROWS: u32 = 1;
 
 /// The first byte of any other value lies between these two, also if it is inverted.
 pub(crate) const NULL_FIRST: u8 = 0x01;
@@ -34,7 +32,7 @@ const ZERO: u8 = 0x20;
 const SMALL: u8 = 0xc0;
 
 /// The keys of the database with this id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Keys(pub(crate) Oid);
 
 impl Keys {
@@ -60,6 +58,12 @@ impl Keys {
 
     pub(crate) fn descriptor(self, id: Oid) -> Bytes {
         self.prefix(&[0, 1, id]).into()
+    }
+
+    pub(crate) fn advisory_lock(self, numbers: &[Value]) -> Bytes {
+        let mut key = self.prefix(&[0, 2]);
+        numbers.iter().for_each(|it| write_integer(it.int(), &mut key));
+        key.into()
     }
 
     pub(crate) fn guard(self, id: Oid) -> Bytes {
@@ -109,6 +113,7 @@ pub(crate) fn write_value(value: &Value, direction: Direction, out: &mut Vec<u8>
         Value::Numeric(number) => write_numeric(number, out),
         Value::Text(_) | Value::Bytes(_) => write_bytes(value.bytes(), out),
         Value::Padded(text) => write_bytes(text.trim_end_matches(' ').as_bytes(), out),
+        Value::Jsonb(text) => write_value(&jsonb_key(text), Direction::default(), out),
         Value::Interval(interval) => {
             out.push(ZERO);
             out.put_i128(interval.total_us() ^ i128::MIN);

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::{Catalog, Object, Oid, SYSTEM_SCHEMA};
+use super::{Catalog, Object, Oid, SYSTEM_SCHEMA, system::ARRAY_IN};
 use crate::{
     error::{Code, Result, unsupported},
     missing::{self, Missing},
@@ -45,7 +45,7 @@ impl Namespace {
     pub(crate) fn schema(&self, name: &str) -> Result<Oid> {
         match self.catalog.schema(name) {
             Some(id) => Ok(id),
-            None if matches!(name, "information_schema" | "pg_temp") => unsupported(name),
+            None if name == "pg_temp" => unsupported(name),
             None => fail!(UndefinedSchema, "schema \"{name}\" does not exist"),
         }
     }
@@ -68,6 +68,9 @@ impl Namespace {
             Err(error) if error.code == Code::UndefinedSchema => return Ok(None),
             schema => schema?.map_or_else(|| self.path(true).find_map(find), find),
         };
+        if found.is_none() && name.schema.as_deref() == Some("information_schema") {
+            return unsupported(format_args!("the relation {name}"));
+        }
         if found.is_none() && self.is_builtin(name)? {
             missing::check(Missing::Relation, &name.name)?;
         }
@@ -86,7 +89,7 @@ impl Namespace {
         if kind != if object.id == id { object.kind() } else { ObjectKind::Index } {
             fail!(WrongObjectType, "\"{name}\" is no {kind}");
         }
-        if object.schema == SYSTEM_SCHEMA || id == SYSTEM_SCHEMA {
+        if object.is_system() {
             fail!(InsufficientPrivilege, "permission denied: \"{name}\" is a system catalog");
         }
         Ok(object.clone())
@@ -115,19 +118,30 @@ impl Namespace {
         }
     }
 
-    pub(crate) fn data_type(
-        &self,
-        TypeName { name, modifiers, is_array }: &TypeName,
-    ) -> Result<(Type, Modifier)> {
-        let is_builtin = self.is_builtin(name)?;
-        let Some(ty) = Type::named(&name.name).filter(|_| is_builtin) else {
-            missing::check(Missing::Type, name.name.trim_start_matches('_'))?;
-            if self.find(name)?.is_some() {
-                return unsupported("a composite type");
-            }
-            fail!(UndefinedObject, "type \"{name}\" does not exist")
+    pub(crate) fn data_type(&self, syntax: &TypeName) -> Result<(Type, Modifier)> {
+        let name = &syntax.name;
+        let ty = match Type::named(&name.name) {
+            Some(ty) if self.is_builtin(name)? => ty,
+            _ => match self.find(name)?.and_then(|id| self.catalog.get(id)) {
+                Some(object) if object.labels().is_some() => Type::Enum(object.id),
+                Some(_) => return unsupported("a composite type"),
+                None => {
+                    self.schema_of(name)?;
+                    missing::check(Missing::Type, name.name.trim_start_matches('_'))?;
+                    fail!(UndefinedObject, "type \"{name}\" does not exist")
+                }
+            },
         };
-        Ok((if *is_array { ty.array()? } else { ty }, Modifier::new(ty, modifiers)?))
+        Ok((if syntax.is_array { ty.array()? } else { ty }, Modifier::new(ty, &syntax.modifiers)?))
+    }
+
+    /// Returns the name of a type in SQL.
+    pub(crate) fn type_name(&self, ty: Type, modifier: Option<Modifier>) -> String {
+        match (ty, modifier) {
+            (Type::Enum(id), _) => self.shortest_name(id).unwrap_or_else(|| "???".to_owned()),
+            (_, Some(modifier)) => ty.format(modifier),
+            (_, None) => ty.to_string(),
+        }
     }
 
     /// Does any cast that exists.
@@ -139,6 +153,15 @@ impl Namespace {
                 let from = from.element().expect("the value has this type");
                 elements.iter().map(|element| self.cast(element, from, *to)).collect()
             }
+            (_, Type::Enum(id)) => {
+                let (label, labels) =
+                    (value.text(), self.catalog.get(id).and_then(|it| it.labels()));
+                let Some((rank, _)) = labels.into_iter().flatten().find(|it| it.1 == label) else {
+                    let name = self.type_name(to, None);
+                    fail!(InvalidText, "invalid input value for enum {name}: \"{label}\"")
+                };
+                Ok(Value::Named(*rank, label.into()))
+            }
             _ if to.is_oid_alias() => {
                 let oid = if is_text {
                     self.oid_of(value.text(), to)?
@@ -147,7 +170,8 @@ impl Namespace {
                 };
                 let name = match to {
                     _ if oid == 0 => Some("-".to_owned()),
-                    Type::Regtype => Some(Type::try_from(oid)?.to_string()),
+                    Type::Regtype => Some(self.type_name(Type::try_from(oid)?, None)),
+                    Type::Regproc => (oid == ARRAY_IN).then(|| "array_in".to_owned()),
                     Type::Regclass => self.shortest_name(oid),
                     _ => self.catalog.name(oid).map(quote_identifier),
                 };
@@ -165,6 +189,8 @@ impl Namespace {
     fn oid_of(&self, text: &str, alias: Type) -> Result<Oid> {
         text.parse().or_else(|_| match alias {
             Type::Regtype => Ok(self.data_type(&parse(text, |it| it.type_name())?)?.0.oid()),
+            Type::Regproc if text.trim_start_matches("pg_catalog.") == "array_in" => Ok(ARRAY_IN),
+            Type::Regproc => unsupported("the OID of a function"),
             Type::Regclass => self.relation(&Self::parse_name(text)?),
             _ => self.schema(&Self::parse_name(text)?.to_string()),
         })

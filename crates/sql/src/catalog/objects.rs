@@ -1,10 +1,14 @@
 //! All objects of a database at one version, and the list of databases.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Object, Oid, keys::Keys, system};
+use super::{ForeignKey, Object, Oid, keys::Keys, system};
+use crate::types::Value;
 
 /// The one record that lies outside all databases.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -14,7 +18,7 @@ pub(crate) struct Databases {
     pub(crate) ids: BTreeMap<String, Oid>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     pub(crate) database: String,
     pub(crate) keys: Keys,
@@ -24,20 +28,48 @@ pub(crate) struct Catalog {
     objects: BTreeMap<Oid, Rc<Object>>,
     /// The ids by schema and name.
     ids: BTreeMap<Oid, BTreeMap<Rc<str>, Oid>>,
+    /// The parent and the child of each foreign key.
+    references: BTreeSet<(Oid, Oid)>,
+    /// The table of each constraint.
+    constraints: BTreeMap<Oid, Oid>,
 }
 
 impl Catalog {
-    /// Returns a catalog that has only `pg_catalog`.
+    /// Returns a catalog that has only the objects of the system.
     pub(crate) fn new(database: &str, keys: Keys, version: u64) -> Self {
-        let mut catalog = Self {
-            database: database.to_owned(),
-            keys,
-            version,
-            objects: BTreeMap::new(),
-            ids: BTreeMap::new(),
-        };
+        thread_local!(static SYSTEM: Catalog = Catalog::of_system());
+        Self { database: database.to_owned(), keys, version, ..SYSTEM.with(Self::clone) }
+    }
+
+    fn of_system() -> Self {
+        let mut catalog = Self::default();
         system::objects().for_each(|object| catalog.insert(object));
         catalog
+    }
+
+    /// Returns the foreign keys that refer to a table, each with its own table.
+    pub(crate) fn references_to(
+        &self,
+        parent: Oid,
+    ) -> impl Iterator<Item = (&Rc<Object>, &ForeignKey)> {
+        let children =
+            self.references.range((parent, 0)..=(parent, Oid::MAX)).map(|it| &self.objects[&it.1]);
+        let keys =
+            children.flat_map(|child| child.foreign_keys.iter().map(move |key| (child, key)));
+        keys.filter(move |it| it.1.parent == parent)
+    }
+
+    pub(crate) fn table_of_constraint(&self, id: Oid) -> Option<&Rc<Object>> {
+        self.get(*self.constraints.get(&id)?)
+    }
+
+    pub(crate) fn foreign_key(&self, id: Oid) -> Option<(&Rc<Object>, &ForeignKey)> {
+        let table = self.table_of_constraint(id)?;
+        Some((table, table.foreign_keys.iter().find(|it| it.id == id)?))
+    }
+
+    pub(crate) fn enum_value(&self, id: Oid, rank: u32) -> Option<Value> {
+        Some(Value::Named(rank, self.get(id)?.labels()?.get(&rank)?.as_str().into()))
     }
 
     /// Returns an object, or the table of an index.
@@ -70,6 +102,8 @@ impl Catalog {
     pub(crate) fn insert(&mut self, object: Object) {
         self.remove(object.id);
         let object = Rc::new(object);
+        self.references.extend(object.foreign_keys.iter().map(|it| (it.parent, object.id)));
+        self.constraints.extend(object.constraints().map(|it| (it.0, object.id)));
         for (id, name) in object.names() {
             self.objects.insert(id, object.clone());
             self.ids.entry(object.schema).or_default().insert(name.into(), id);
@@ -78,6 +112,8 @@ impl Catalog {
 
     pub(crate) fn remove(&mut self, id: Oid) {
         let Some(object) = self.objects.remove(&id) else { return };
+        object.foreign_keys.iter().for_each(|it| _ = self.references.remove(&(it.parent, id)));
+        object.constraints().for_each(|it| _ = self.constraints.remove(&it.0));
         for (id, name) in object.names() {
             self.objects.remove(&id);
             self.ids.entry(object.schema).or_default().remove(name);

@@ -1,7 +1,8 @@
 //! Rows and index entries as keys and values.
 //!
 //! A value has the number of columns, a bit for each column that it holds, and those columns. It
-//! holds neither NULLs nor the columns that can be read from the key.
+//! holds neither NULLs nor the columns that can be read from the key. Later columns take their
+//! value from the descriptor.
 
 use std::rc::Rc;
 
@@ -9,8 +10,8 @@ use bigdecimal::num_bigint::BigInt;
 use bytes::Bytes;
 
 use super::{
-    Index, Object,
-    keys::{Keys, ROWS, read_bytes, read_integer, write_integer, write_value},
+    Catalog, Index, Object, ROWS,
+    keys::{read_bytes, read_integer, write_integer, write_value},
 };
 use crate::{
     error::{Field, Result},
@@ -21,7 +22,7 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
     pub(crate) object: Rc<Object>,
-    pub(crate) keys: Keys,
+    pub(crate) catalog: Rc<Catalog>,
 }
 
 fn is_stored_as_integer(ty: Type) -> bool {
@@ -29,9 +30,30 @@ fn is_stored_as_integer(ty: Type) -> bool {
     ty.is_integer() || matches!(ty, Bool | Oid | Date | Time | Timestamp | Timestamptz)
 }
 
+/// Writes an integer, or a length and bytes. Writes nothing for NULL.
+pub(crate) fn write_column(value: &Value, ty: Type, out: &mut Vec<u8>) {
+    let mut encoded = Vec::new();
+    let bytes = match value {
+        Value::Null => return,
+        Value::Int(_) | Value::Named(..) => return write_integer(value.int(), out),
+        Value::Text(text) | Value::Padded(text) if ty != Type::Char => text.as_bytes(),
+        Value::Numeric(number) => {
+            write_integer(numeric::scale(number), &mut encoded);
+            encoded.extend(number.as_bigint_and_scale().0.to_signed_bytes_be());
+            &encoded
+        }
+        _ => {
+            binary::write(value, ty, &mut encoded);
+            &encoded
+        }
+    };
+    write_integer(bytes.len() as i64, out);
+    out.extend(bytes);
+}
+
 impl Table {
     pub(crate) fn prefix(&self, index_number: u32) -> Vec<u8> {
-        self.keys.prefix(&[self.object.id, index_number])
+        self.catalog.keys.prefix(&[self.object.id, index_number])
     }
 
     /// Returns the part of a row's key behind the prefix of the table.
@@ -49,12 +71,17 @@ impl Table {
         key.into()
     }
 
-    /// Returns the key of a row in an index, and true if no other row may have that key.
-    pub(crate) fn entry(&self, index: &Index, row: &[Value], row_key: &[u8]) -> (Bytes, bool) {
+    /// Returns the key in an index for the values of a row, and true if no other row may have it.
+    pub(crate) fn entry<'a>(
+        &self,
+        index: &Index,
+        values: impl IntoIterator<Item = &'a Value>,
+        row_key: &[u8],
+    ) -> (Bytes, bool) {
         let (mut key, mut is_unique) = (self.prefix(index.number), index.is_unique());
-        for &(column, direction) in &index.columns {
-            write_value(&row[column], direction, &mut key);
-            is_unique &= !row[column].is_null();
+        for (part, value) in index.keys.iter().zip(values) {
+            write_value(value, part.direction, &mut key);
+            is_unique &= !value.is_null();
         }
         if !is_unique {
             key.extend(row_key);
@@ -79,8 +106,8 @@ impl Table {
 
     /// Returns the first columns of the primary key, as long as the key loses nothing of them.
     fn columns_in_key(&self) -> impl Iterator<Item = usize> {
-        let columns = self.object.primary_key().into_iter().flat_map(|index| &index.columns);
-        columns.map(|(column, _)| *column).take_while(|column| {
+        let columns = self.object.clustered_index().into_iter().flat_map(Index::columns);
+        columns.take_while(|column| {
             let ty = self.object.columns[*column].ty;
             is_stored_as_integer(ty)
                 || matches!(ty, Type::Text | Type::Varchar | Type::Bytea | Type::Uuid)
@@ -88,7 +115,7 @@ impl Table {
     }
 
     pub(crate) fn encode(&self, row: &[Value]) -> Bytes {
-        let (mut out, mut bytes) = (Vec::with_capacity(32), Vec::new());
+        let mut out = Vec::with_capacity(64);
         write_integer(row.len() as i64, &mut out);
         let bits = out.len();
         out.resize(bits + row.len().div_ceil(8), 0);
@@ -97,19 +124,7 @@ impl Table {
                 continue;
             }
             out[bits + at / 8] |= 1 << (at % 8);
-            match value {
-                Value::Int(number) => {
-                    write_integer(*number, &mut out);
-                    continue;
-                }
-                Value::Numeric(number) => {
-                    write_integer(numeric::scale(number), &mut bytes);
-                    bytes.extend(number.as_bigint_and_scale().0.to_signed_bytes_be());
-                }
-                _ => binary::write(value, column.ty, &mut bytes),
-            }
-            write_integer(bytes.len() as i64, &mut out);
-            out.append(&mut bytes);
+            write_column(value, column.ty, &mut out);
         }
         out.into()
     }
@@ -137,24 +152,33 @@ impl Table {
         let count = usize::try_from(read_integer(&mut value)?).ok()?;
         let bits = value.split_off(..count.div_ceil(8))?;
         for (at, (slot, column)) in row.iter_mut().zip(&self.object.columns).enumerate() {
-            *slot = if bits.get(at / 8).is_none_or(|byte| byte >> (at % 8) & 1 == 0) {
-                Value::Null
-            } else if is_stored_as_integer(column.ty) {
-                read_integer(&mut value)?.into()
+            *slot = if at < count && bits[at / 8] >> (at % 8) & 1 == 1 {
+                self.read_column(&mut value, column.ty, is_wanted(at))?
+            } else if at >= count && !column.missing.is_empty() {
+                self.read_column(&mut &column.missing[..], column.ty, is_wanted(at))?
             } else {
-                let length = usize::try_from(read_integer(&mut value)?).ok()?;
-                let mut bytes = value.split_off(..length)?;
-                match column.ty {
-                    _ if !is_wanted(at) => Value::Null,
-                    Type::Numeric => {
-                        let scale = read_integer(&mut bytes)?.try_into().ok()?;
-                        numeric::scaled(BigInt::from_signed_bytes_be(bytes), scale)
-                    }
-                    ty => binary::parse(bytes, ty).ok()?,
-                }
+                Value::Null
             };
         }
         value.is_empty().then_some(())
+    }
+
+    fn read_column(&self, rest: &mut &[u8], ty: Type, is_wanted: bool) -> Option<Value> {
+        let number = read_integer(rest)?;
+        let mut bytes = match ty {
+            Type::Enum(id) => return self.catalog.enum_value(id, number.try_into().ok()?),
+            _ if is_stored_as_integer(ty) => return Some(number.into()),
+            _ => rest.split_off(..usize::try_from(number).ok()?)?,
+        };
+        Some(match ty {
+            _ if !is_wanted => Value::Null,
+            Type::Numeric => {
+                let scale = read_integer(&mut bytes)?.try_into().ok()?;
+                numeric::scaled(BigInt::from_signed_bytes_be(bytes), scale)
+            }
+            Type::Jsonb => Value::Jsonb(str::from_utf8(bytes.get(1..)?).ok()?.into()),
+            _ => binary::parse(bytes, ty).ok()?,
+        })
     }
 
     fn decode_key(&self, key: &[u8], row: &mut [Value]) -> Option<()> {

@@ -1,49 +1,32 @@
-//! New indexes and constraints, with the work on the rows that exist.
+//! Keys, checks and foreign keys.
 
 use std::rc::Rc;
 
 use super::definer::Definer;
 use crate::{
-    binder::{bind, define_check},
-    catalog::{Check, Index, IndexKind, Object, Oid, keys::ROWS, rows::Table},
-    error::Result,
-    executor::{Batch, Demand, Effects, Execution, Inputs, Recorded, SessionValues},
-    plan::Action,
-    store::Cursor,
-    syntax::{
-        ast::{Constraint, Direction, Name, Rule, Statement},
-        parse,
-    },
-    types::Value,
+    binder::{Role, define, show_definition},
+    catalog::{Check, ForeignKey, Index, IndexKey, IndexKind, KeyValue, Object, Oid},
+    error::{Field, Result, unsupported},
+    syntax::ast::{Constraint, Deferral, Name, Reference, ReferentialAction, Rule},
+    types::{Type, cast},
 };
 
-const MAX_INDEX_COLUMNS: usize = 32;
+fn positions(table: &Object, names: &[String]) -> Result<Vec<usize>> {
+    names.iter().map(|name| table.column(name)).collect()
+}
+
+pub(super) fn check_name(table: &Object, name: &str) -> Result<()> {
+    if table.constraint(name).is_ok() {
+        fail!(
+            DuplicateObject,
+            "constraint \"{name}\" for relation \"{}\" already exists",
+            table.name
+        );
+    }
+    Ok(())
+}
 
 impl Definer<'_, '_> {
-    pub(super) async fn create_index(
-        &mut self,
-        name: Option<&str>,
-        may_exist: bool,
-        table: &Name,
-        is_unique: bool,
-        columns: &[(String, Direction)],
-    ) -> Result<()> {
-        let table = self.outer.table(table)?;
-        if let Some(name) = name
-            && !self.is_free(table.schema, name, may_exist)?
-        {
-            return Ok(());
-        }
-        self.add_index(
-            &table,
-            name,
-            if is_unique { IndexKind::Unique } else { IndexKind::Plain },
-            columns,
-            true,
-        )
-        .await
-    }
-
     pub(super) async fn add_constraints(
         &mut self,
         id: Oid,
@@ -51,190 +34,251 @@ impl Definer<'_, '_> {
         has_rows: bool,
     ) -> Result<()> {
         let mut constraints = Vec::from_iter(constraints);
-        constraints.sort_by_key(|it| !matches!(it.rule, Rule::Key { is_primary: true, .. }));
-        for Constraint { name, rule } in constraints {
-            let table = self.object(id);
-            let is_taken = |name: &&String| {
-                table.checks.iter().any(|it| it.name == **name)
-                    || has_rows
-                        && table.indexes.iter().any(|it| {
-                            it.is_constraint()
-                                && it.name == **name
-                                && matches!(rule, Rule::Check(_))
-                        })
-            };
-            if let Some(name) = name.as_ref().filter(is_taken) {
-                fail!(
-                    DuplicateObject,
-                    "constraint \"{name}\" for relation \"{}\" already exists",
-                    table.name
-                );
+        constraints.sort_by_key(|it| match it.rule {
+            Rule::Key { is_primary: true, .. } => 0,
+            Rule::Key { .. } | Rule::Check(_) => 1,
+            Rule::Foreign(_) => 2,
+        });
+        for Constraint { name, rule, is_valid } in constraints {
+            let (table, name, is_valid) =
+                (self.object(id), name.as_deref(), *is_valid || !has_rows);
+            if let (Some(name), Rule::Key { .. }) = (name, rule) {
+                self.is_free(table.schema, name, false)?;
             }
-            match rule {
-                Rule::Check(text) => self.add_check(&table, name.clone(), text, has_rows).await?,
-                Rule::Key { is_primary, columns } => {
-                    if columns.iter().enumerate().any(|(at, it)| columns[..at].contains(it)) {
-                        fail!(DuplicateColumn, "a column appears twice in a constraint");
-                    }
-                    let is_same = |index: &Index| {
-                        index.columns.iter().map(|it| &table.columns[it.0].name).eq(columns)
-                    };
-                    if !has_rows
-                        && !is_primary
-                        && name.is_none()
-                        && table.indexes.iter().any(is_same)
-                    {
-                        continue;
-                    }
-                    let columns =
-                        Vec::from_iter(columns.iter().map(|it| (it.clone(), Direction::default())));
-                    self.add_index(
-                        &table,
-                        name.as_deref(),
-                        if *is_primary {
-                            IndexKind::PrimaryKey
-                        } else {
-                            IndexKind::UniqueConstraint
-                        },
-                        &columns,
-                        has_rows,
-                    )
-                    .await?;
+            name.map_or(Ok(()), |name| check_name(&table, name))?;
+            let added = match rule {
+                Rule::Check(text) => self.add_check(&table, name, text, is_valid).await?,
+                Rule::Foreign(reference) => {
+                    self.add_foreign_key(&table, name, reference, is_valid).await?
                 }
+                Rule::Key { is_primary, columns } => {
+                    self.add_key(&table, name, *is_primary, &positions(&table, columns)?, has_rows)
+                        .await?;
+                    continue;
+                }
+            };
+            if has_rows && is_valid {
+                self.check_rows(id, added).await?;
             }
         }
         Ok(())
     }
 
-    async fn add_index(
+    async fn add_key(
         &mut self,
         table: &Rc<Object>,
         name: Option<&str>,
-        kind: IndexKind,
-        named: &[(String, Direction)],
+        is_primary: bool,
+        columns: &[usize],
         has_rows: bool,
     ) -> Result<()> {
-        let is_primary = kind == IndexKind::PrimaryKey;
+        if columns.iter().enumerate().any(|(at, it)| columns[..at].contains(it)) {
+            fail!(DuplicateColumn, "a column appears twice in a constraint");
+        }
         if is_primary && table.primary_key().is_some() {
-            fail!(
-                InvalidTableDefinition,
-                "multiple primary keys for table \"{}\" are not allowed",
-                table.name
-            );
+            fail!(InvalidTableDefinition, "table \"{}\" has a primary key already", table.name);
         }
-        if named.len() > MAX_INDEX_COLUMNS {
-            fail!(TooManyColumns, "cannot use more than {MAX_INDEX_COLUMNS} columns in an index");
+        let is_same = |index: &Index| index.columns().eq(columns.iter().copied());
+        if !has_rows && !is_primary && name.is_none() && table.indexes.iter().any(is_same) {
+            return Ok(());
         }
-        let columns: Vec<_> = named
-            .iter()
-            .map(|(name, direction)| Ok((table.column(name)?, *direction)))
-            .collect::<Result<_>>()?;
-        let joined = Vec::from_iter(named.iter().map(|it| &*it.0)).join("_");
-        let name = match (name, kind) {
-            (Some(name), _) => self.is_free(table.schema, name, false).map(|_| name.to_owned())?,
-            (None, IndexKind::PrimaryKey) => self.choose_name(table, "", "pkey"),
-            (None, IndexKind::UniqueConstraint) => self.choose_name(table, &joined, "key"),
-            (None, _) => self.choose_name(table, &joined, "idx"),
+        let key = |at: &usize| IndexKey {
+            value: KeyValue::Column(*at),
+            direction: Default::default(),
+            operator_class: None,
         };
-        let mut changed = (**table).clone();
-        columns
-            .iter()
-            .filter(|_| is_primary)
-            .for_each(|it| changed.columns[it.0].is_nullable = false);
-        let number = if is_primary {
-            ROWS
-        } else {
-            table.indexes.iter().map(|it| it.number).fold(ROWS, u32::max) + 1
-        };
-        changed.indexes.push(Index { id: self.new_id().await?, name, kind, number, columns });
-        self.transaction.put_object(changed).await?;
-        if has_rows { self.build_last_index(table).await } else { Ok(()) }
-    }
-
-    /// A primary key gives all rows new keys, and so all indexes new entries.
-    async fn build_last_index(&mut self, before: &Rc<Object>) -> Result<()> {
-        let [old, new] = [before.clone(), self.object(before.id)]
-            .map(|object| Table { object, keys: self.transaction.catalog.keys });
-        let (index, mut row) = (
-            new.object.indexes.last().expect("it was added"),
-            vec![Value::Null; before.columns.len()],
-        );
-        let (mut batch, mut cursor, mut is_empty) =
-            (Batch::new(&new, &self.outer.clock.zone), Cursor::over(old.prefix(ROWS)), true);
-        while !cursor.has_ended() {
-            for (key, value) in self.transaction.page(&mut cursor, u32::MAX, None).await? {
-                old.decode((&key, &value), |_| true, &mut row)?;
-                new.check_nulls(&row)?;
-                if index.is_primary() {
-                    batch.change(None, Some((&new.entry(index, &row, &[]).0, &row)))?;
-                } else {
-                    batch.add_entry(index, (&key, &row))?;
-                }
-                is_empty = false;
-            }
-            tokio::task::yield_now().await;
-        }
-        // The checks of uniqueness need no reads in a span that the transaction has cleared.
-        match index.kind {
-            _ if is_empty => {}
-            IndexKind::PrimaryKey => self.transaction.clear_table(before.id).await?,
-            _ => self.transaction.clear_index(before.id, index.number).await?,
-        }
-        batch.apply(self.transaction).await
+        let kind = if is_primary { IndexKind::PrimaryKey } else { IndexKind::UniqueConstraint };
+        let mut index =
+            self.new_index(table, name, kind, columns.iter().map(key).collect()).await?;
+        index.is_valid = !has_rows || !self.is_built_online(table, is_primary).await?;
+        self.add_index(table, index, has_rows).await
     }
 
     async fn add_check(
         &mut self,
-        table: &Rc<Object>,
-        name: Option<String>,
+        table: &Object,
+        name: Option<&str>,
         text: &str,
-        has_rows: bool,
-    ) -> Result<()> {
-        let (condition, columns) = define_check(&self.namespace(), text, table)?;
-        let name = name.unwrap_or_else(|| {
-            self.choose_name(
-                table,
-                if let [only] = columns[..] { &table.columns[only].name } else { "" },
-                "check",
-            )
-        });
-        let mut changed = (**table).clone();
-        changed.checks.push(Check {
-            id: self.new_id().await?,
-            name: name.clone(),
-            columns,
-            condition,
-        });
-        changed.checks.sort_by(|a, b| a.name.cmp(&b.name));
-        self.transaction.put_object(changed).await?;
-        if has_rows && self.has_violation(table.id, text).await? {
+        is_valid: bool,
+    ) -> Result<Oid> {
+        let (condition, ..) = define(&self.namespace(), table, text, Role::Condition)?;
+        let column = match Vec::from_iter(condition.columns(table.id))[..] {
+            [only] => &table.columns[only].name,
+            _ => "",
+        };
+        let name = name.map_or_else(|| self.choose_name(table, column, "check"), str::to_owned);
+        // Checks run in the order of their names.
+        let (id, at) = (self.new_id().await?, table.checks.partition_point(|it| it.name < name));
+        self.update(table.id, |it| it.checks.insert(at, Check { id, name, condition, is_valid }))
+            .await
+            .map(|()| id)
+    }
+
+    async fn add_foreign_key(
+        &mut self,
+        table: &Object,
+        name: Option<&str>,
+        reference: &Reference,
+        is_valid: bool,
+    ) -> Result<Oid> {
+        let (parent, columns) =
+            (self.namespace().table(&reference.parent)?, positions(table, &reference.columns)?);
+        let parent_columns = match (&reference.parent_columns[..], parent.primary_key()) {
+            ([], Some(index)) => index.columns().collect(),
+            ([], None) => {
+                fail!(UndefinedObject, "referenced table \"{}\" has no primary key", parent.name)
+            }
+            (names, _) => positions(&parent, names)?,
+        };
+        let fits = |it: &&Index| {
+            it.is_valid
+                && it.is_unique()
+                && it.definitions().next().is_none()
+                && it.keys.len() == parent_columns.len()
+                && it.columns().all(|at| parent_columns.contains(&at))
+                && parent_columns.iter().all(|at| it.columns().any(|it| it == *at))
+        };
+        let Some(index) =
+            parent.indexes.iter().find(fits).filter(|_| columns.len() == parent_columns.len())
+        else {
             fail!(
-                CheckViolation,
-                "check constraint \"{name}\" of relation \"{}\" is violated by some row",
-                table.name
-            );
+                InvalidForeignKey,
+                "no unique constraint of \"{}\" matches the given keys",
+                parent.name
+            )
+        };
+        let name = name.map_or_else(
+            || self.choose_name(table, &reference.columns.join("_"), "fkey"),
+            str::to_owned,
+        );
+        let (id, options) = (self.new_id().await?, reference.options);
+        let key = ForeignKey {
+            id,
+            name,
+            columns,
+            parent: parent.id,
+            parent_columns,
+            parent_index: index.id,
+            options,
+            is_valid,
+        };
+        self.update(table.id, |it| it.foreign_keys.push(key)).await?;
+        self.check_foreign_key(id).map(|()| id)
+    }
+
+    /// Checks that its columns and its options suit each other.
+    pub(super) fn check_foreign_key(&self, id: Oid) -> Result<()> {
+        let (child, key) =
+            self.transaction.catalog.foreign_key(id).expect("the caller has found it");
+        let (parent, options) = (self.object(key.parent), key.options);
+        if options.is_full_match
+            && key.columns.len() > 1
+            && options.deferral != Deferral::NotDeferrable
+        {
+            return unsupported("MATCH FULL in a deferrable foreign key");
+        }
+        use ReferentialAction::{Cascade, SetDefault, SetNull};
+        let writes = matches!(options.on_update, Cascade | SetNull | SetDefault)
+            || matches!(options.on_delete, SetNull | SetDefault);
+        for (own, other) in key.columns.iter().zip(&key.parent_columns) {
+            match (child.columns[*own].ty, parent.columns[*other].ty) {
+                _ if writes && child.columns[*own].is_generated => {
+                    fail!(Syntax, "a foreign key cannot change a generated column")
+                }
+                (from, to) if from == to || from.is_integer() && to.is_integer() => {}
+                (Type::Text | Type::Varchar, Type::Text | Type::Varchar) => {}
+                (from, to) if cast::is_implicit(from, to) => {
+                    return unsupported(format_args!("a foreign key from {from} to {to}"));
+                }
+                (from, to) => {
+                    fail!(DatatypeMismatch, "a foreign key cannot lead from {from} to {to}")
+                }
+            }
         }
         Ok(())
     }
 
-    async fn has_violation(&mut self, table: Oid, condition: &str) -> Result<bool> {
-        let namespace = self.namespace();
-        let query = format!(
-            "SELECT FROM {} WHERE NOT ({condition})",
-            namespace.qualified_name(table).expect("it exists")
-        );
-        let plan =
-            bind(&Statement::Query(Box::new(parse(&query, |it| it.query())?)), None, &namespace)?;
-        plan.failure.clone().map_or(Ok(()), Err)?;
-        let Action::Rows(node, _) = &plan.action else { unreachable!("it is a query") };
-        let (recorded, session) = (&mut Recorded::new(), &mut SessionValues::default());
-        let execution = Execution::new(
-            &plan,
-            &namespace,
-            self.transaction,
-            Effects::new(recorded, session, &namespace),
-            Inputs::default(),
-        );
-        execution.open(node, Demand::ALL).next().await
+    /// Checks all rows against a check or a foreign key.
+    pub(super) async fn check_rows(&mut self, table: Oid, constraint: Oid) -> Result<()> {
+        let table = self.object(table);
+        let Some(Check { name, condition, .. }) =
+            table.checks.iter().find(|it| it.id == constraint)
+        else {
+            return Box::pin(self.nested().validate(constraint)).await;
+        };
+        let text = show_definition(&self.namespace(), &table, (condition, Role::Condition), false)?;
+        if !self.has_row(table.id, &format!("NOT ({text})")).await? {
+            return Ok(());
+        }
+        let error = error!(CheckViolation, "check constraint \"{name}\" is violated by some row");
+        Err(error.with(Field::Table, &table.name).with(Field::Constraint, name))
+    }
+
+    pub(super) async fn validate_constraint(&mut self, table: &Object, name: &str) -> Result<()> {
+        let id = table.constraint(name)?;
+        if table.index(id).is_some() {
+            fail!(WrongObjectType, "constraint \"{name}\" is not a foreign key or a check");
+        }
+        let validate = |table: &mut Object| {
+            table.checks.iter_mut().for_each(|it| it.is_valid |= it.id == id);
+            table.foreign_keys.iter_mut().for_each(|it| it.is_valid |= it.id == id);
+        };
+        self.update(table.id, validate).await?;
+        self.check_rows(table.id, id).await
+    }
+
+    pub(super) async fn set_deferral(
+        &mut self,
+        table: &Object,
+        name: &str,
+        deferral: Deferral,
+    ) -> Result<()> {
+        let id = table.constraint(name)?;
+        let Some(at) = table.foreign_keys.iter().position(|it| it.id == id) else {
+            fail!(WrongObjectType, "constraint \"{name}\" is not a foreign key")
+        };
+        self.update(table.id, |it| it.foreign_keys[at].options.deferral = deferral).await?;
+        self.check_foreign_key(id)
+    }
+
+    pub(super) async fn set_constraints(
+        &mut self,
+        names: &[Name],
+        is_deferred: bool,
+    ) -> Result<()> {
+        let (catalog, mut ids) =
+            (&self.outer.catalog, Vec::from_iter(names.is_empty().then_some(None)));
+        for name in names {
+            let schemas = self
+                .outer
+                .schema_of(name)?
+                .map_or_else(|| self.outer.path(false).collect(), |it| vec![it]);
+            let mut found = schemas.into_iter().map(|schema| {
+                let all = catalog
+                    .objects()
+                    .filter(|it| it.schema == schema)
+                    .flat_map(|it| it.constraints());
+                Vec::from_iter(all.filter(|it| it.1 == name.name).map(|it| it.0))
+            });
+            let Some(found) = found.find(|it| !it.is_empty()) else {
+                fail!(UndefinedObject, "constraint \"{name}\" does not exist")
+            };
+            let is_fixed = |id: &Oid| {
+                catalog
+                    .foreign_key(*id)
+                    .is_none_or(|it| it.1.options.deferral == Deferral::NotDeferrable)
+            };
+            if is_deferred && found.iter().any(is_fixed) {
+                fail!(WrongObjectType, "constraint \"{name}\" is not deferrable");
+            }
+            ids.extend(found.into_iter().map(Some));
+        }
+        for id in ids {
+            if !is_deferred {
+                Box::pin(self.nested().check_pending(id)).await?;
+            }
+            self.transaction.deferred.set_mode(id, is_deferred)?;
+        }
+        Ok(())
     }
 }

@@ -3,11 +3,12 @@
 use std::rc::Rc;
 
 use crate::{
-    catalog::{Namespace, Object, Oid, SYSTEM_SCHEMA},
+    binder::bind_rewrite,
+    catalog::{INFORMATION_SCHEMA, Namespace, Object, Oid, SYSTEM_SCHEMA},
     error::{Code, Error, Result},
-    executor::Effects,
+    executor::{Effects, Nested},
     store::Transaction,
-    syntax::ast::{Ddl, Name, ObjectKind},
+    syntax::ast::{BuildPhase, BuildStep, Ddl, Name, ObjectKind},
     types::text,
 };
 
@@ -17,14 +18,26 @@ pub(crate) struct Definer<'a, 'e> {
     pub(crate) transaction: &'a mut Transaction,
     pub(crate) effects: &'a mut Effects<'e>,
     pub(crate) notices: &'a mut Vec<Error>,
+    /// True if the statement may take further transactions.
+    pub(crate) may_continue: bool,
+    pub(crate) next: Option<BuildStep>,
 }
 
 impl Definer<'_, '_> {
     pub(crate) async fn run(&mut self, ddl: &Ddl) -> Result<()> {
-        self.transaction.has_dropped |= matches!(ddl, Ddl::Drop { .. } | Ddl::Truncate { .. });
+        self.transaction.has_dropped |= matches!(
+            ddl,
+            Ddl::Drop { .. }
+                | Ddl::Truncate { .. }
+                | Ddl::Build(BuildStep { phase: BuildPhase::Abandon, .. })
+        );
         match ddl {
-            Ddl::CreateDatabase(_) | Ddl::Drop { kind: ObjectKind::Database, .. } => {}
-            Ddl::Hint(_) => self.transaction.rely_on(&[], true),
+            Ddl::Build(BuildStep { phase: BuildPhase::Fill(_), .. })
+            | Ddl::CreateDatabase(_)
+            | Ddl::Drop { kind: ObjectKind::Database, .. } => {}
+            Ddl::SetConstraints { .. } | Ddl::Lock { .. } | Ddl::Hint(_) => {
+                self.transaction.rely_on(&[], true)
+            }
             _ => self.transaction.lock_catalog().await?,
         }
         match ddl {
@@ -36,9 +49,10 @@ impl Definer<'_, '_> {
             Ddl::CreateView { name, replaces, columns, query } => {
                 self.create_view(name, *replaces, columns, query).await
             }
-            Ddl::CreateIndex { name, may_exist, table, is_unique, columns } => {
-                self.create_index(name.as_deref(), *may_exist, table, *is_unique, columns).await
-            }
+            Ddl::CreateIndex(index) => self.create_index(index).await,
+            Ddl::Build(step) => self.build(step).await,
+            Ddl::Lock { tables, is_exclusive } => self.lock(tables, *is_exclusive).await,
+            Ddl::CreateEnum { name, labels } => self.create_enum(name, labels).await,
             Ddl::CreateSequence { name, may_exist, options } => {
                 match self.schema_for(name, *may_exist)? {
                     Some(schema) => {
@@ -47,24 +61,43 @@ impl Definer<'_, '_> {
                     None => Ok(()),
                 }
             }
-            Ddl::AlterTable { name, may_be_absent: true, .. }
-                if self.outer.find(name)?.is_none() =>
-            {
-                self.skip(Code::Success, format_args!("relation \"{name}\" does not exist"))
+            Ddl::Alter { kind, name, may_be_absent, actions } => {
+                match self.find(*kind, name, *may_be_absent)? {
+                    Some(id) => self.alter(*kind, id, actions).await,
+                    None => Ok(()),
+                }
             }
-            Ddl::AlterTable { name, constraints, .. } => {
-                self.add_constraints(self.outer.table(name)?.id, constraints, true).await
+            Ddl::Comment { kind, name, part, text } => {
+                self.comment(*kind, name, part.as_ref(), text).await
+            }
+            Ddl::SetConstraints { names, is_deferred } => {
+                self.set_constraints(names, *is_deferred).await
             }
             Ddl::Drop { kind, names, may_be_absent, cascades } => {
                 self.drop(*kind, names, *may_be_absent, *cascades).await
             }
-            Ddl::Truncate { tables, restarts_identity } => {
-                self.truncate(tables, *restarts_identity).await
+            Ddl::Truncate { tables, restarts_identity, cascades } => {
+                self.truncate(tables, *restarts_identity, *cascades).await
             }
             Ddl::Hint(names) => {
                 names.iter().try_for_each(|name| self.outer.relation(name).map(drop))
             }
         }
+    }
+
+    async fn lock(&mut self, tables: &[Name], is_exclusive: bool) -> Result<()> {
+        if self.may_continue {
+            fail!(NoTransaction, "LOCK TABLE can only be used in transaction blocks");
+        }
+        for name in tables {
+            let id = self.outer.table(name)?.id;
+            if is_exclusive {
+                self.transaction.lock_table(id).await?;
+            } else {
+                self.transaction.rely_on(&[id], false);
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn namespace(&self) -> Namespace {
@@ -73,6 +106,85 @@ impl Definer<'_, '_> {
 
     pub(super) fn object(&self, id: Oid) -> Rc<Object> {
         self.transaction.catalog.get(id).expect("the catalog is locked").clone()
+    }
+
+    /// Stores a changed copy of an object.
+    pub(super) async fn update(&mut self, id: Oid, change: impl FnOnce(&mut Object)) -> Result<()> {
+        let mut object = (*self.object(id)).clone();
+        change(&mut object);
+        self.transaction.put_object(object).await
+    }
+
+    pub(super) fn nested(&mut self) -> Nested<'_> {
+        Nested::new(self.outer, self.transaction, self.effects.nested())
+    }
+
+    pub(super) async fn has_row(&mut self, table: Oid, condition: &str) -> Result<bool> {
+        let name = self.namespace().qualified_name(table).expect("it exists");
+        Ok(self
+            .nested()
+            .first_row(&format!("SELECT FROM {name} WHERE {condition}"))
+            .await?
+            .is_some())
+    }
+
+    /// Converts the rows of a table from an older descriptor to the present one.
+    pub(super) async fn rewrite(
+        &mut self,
+        old: &Rc<Object>,
+        using: Option<(usize, &str)>,
+    ) -> Result<()> {
+        let plan = bind_rewrite(&self.namespace(), old, &self.object(old.id), using)?;
+        Box::pin(self.nested().replace_rows(&plan)).await
+    }
+
+    /// Returns the id for a name. It may be that of another kind of relation.
+    pub(super) fn find(
+        &mut self,
+        kind: ObjectKind,
+        name: &Name,
+        may_be_absent: bool,
+    ) -> Result<Option<Oid>> {
+        let (found, code) = match kind {
+            ObjectKind::Database => (None, Code::UndefinedDatabase),
+            ObjectKind::Schema => {
+                (self.outer.catalog.schema(&name.to_string()), Code::UndefinedSchema)
+            }
+            ObjectKind::Index | ObjectKind::Type => (self.outer.find(name)?, Code::UndefinedObject),
+            _ => (self.outer.find(name)?, Code::UndefinedTable),
+        };
+        self.unless_skipped(
+            found.ok_or_else(|| Error::new(code, format!("{kind} \"{name}\" does not exist"))),
+            may_be_absent,
+        )
+    }
+
+    /// Turns an error into a notice, for `IF EXISTS` or `IF NOT EXISTS`.
+    pub(super) fn unless_skipped<T>(
+        &mut self,
+        result: Result<T>,
+        may_fail: bool,
+    ) -> Result<Option<T>> {
+        match result {
+            Err(error) if may_fail => self.skip(Code::Success, error).map(|()| None),
+            other => other.map(Some),
+        }
+    }
+
+    /// Fails if a change of the table's rows awaits its check.
+    pub(super) fn refuse_pending(&self, table: Oid) -> Result<()> {
+        let mut written = self.transaction.deferred.pending().filter_map(|check| {
+            let (child, key) = self.transaction.catalog.foreign_key(check.foreign_key)?;
+            Some(if check.is_removal { key.parent } else { child.id })
+        });
+        if written.any(|id| id == table) {
+            fail!(
+                ObjectInUse,
+                "table \"{}\" has pending checks of foreign keys",
+                self.object(table).name
+            );
+        }
+        Ok(())
     }
 
     pub(super) async fn new_id(&mut self) -> Result<Oid> {
@@ -86,6 +198,9 @@ impl Definer<'_, '_> {
 
     /// Returns true if a name is free in a schema. Otherwise fails, or adds a notice.
     pub(super) fn is_free(&mut self, schema: Oid, name: &str, may_exist: bool) -> Result<bool> {
+        if schema == 0 && name.starts_with("pg_") {
+            fail!(ReservedName, "unacceptable schema name \"{name}\"");
+        }
         let (code, kind) = if schema == 0 {
             (Code::DuplicateSchema, "schema")
         } else {
@@ -106,7 +221,7 @@ impl Definer<'_, '_> {
     pub(super) fn schema_of(&self, name: &Name) -> Result<Oid> {
         match self.outer.schema_of(name)?.or_else(|| self.outer.path(false).next()) {
             None => fail!(UndefinedSchema, "no schema has been selected to create in"),
-            Some(SYSTEM_SCHEMA) => {
+            Some(SYSTEM_SCHEMA | INFORMATION_SCHEMA) => {
                 fail!(InsufficientPrivilege, "permission denied to create \"{name}\"")
             }
             Some(schema) => Ok(schema),
@@ -119,7 +234,7 @@ impl Definer<'_, '_> {
         Ok(self.is_free(schema, &name.name, may_exist)?.then_some(schema))
     }
 
-    /// Returns a name such as `orders_id_key` that no relation or check in the table's schema has.
+    /// Returns a name such as `orders_id_key` that no relation or constraint in the schema has.
     pub(super) fn choose_name(&self, table: &Object, columns: &str, label: &str) -> String {
         let catalog = &self.transaction.catalog;
         let names = (0..).map(|number| {
@@ -138,13 +253,13 @@ impl Definer<'_, '_> {
                 *longer = &longer[..longer.floor_char_boundary(longer.len() - 1)];
             }
         });
-        let has_check = |name: &str| {
+        let has_constraint = |name: &str| {
             catalog
                 .objects()
-                .any(|it| it.schema == table.schema && it.checks.iter().any(|it| it.name == name))
+                .any(|it| it.schema == table.schema && it.constraints().any(|it| it.1 == name))
         };
         { names }
-            .find(|name| catalog.find(table.schema, name).is_none() && !has_check(name))
+            .find(|name| catalog.find(table.schema, name).is_none() && !has_constraint(name))
             .expect("numbers do not end")
     }
 }

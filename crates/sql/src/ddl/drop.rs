@@ -1,35 +1,41 @@
 //! `DROP` and `TRUNCATE`.
 
+use std::collections::BTreeSet;
+
 use super::definer::Definer;
 use crate::{
-    catalog::{Body, Object, Oid},
-    error::{Code, Error, Result},
+    binder::bind_over_keys,
+    catalog::{Catalog, Column, Item, Object, Oid},
+    error::Result,
     syntax::ast::{Name, ObjectKind},
+    types::{Modifier, Type},
 };
 
-impl Definer<'_, '_> {
-    /// Adds the objects that can't exist without these: sequences, views, and a schema's content.
-    pub(super) fn dependents(&self, mut ids: Vec<Oid>) -> Vec<Oid> {
-        let mut at = 0;
-        while let Some(&id) = ids.get(at) {
-            let depends = |it: &Object| {
-                it.schema == id
-                    || is_owned_by(it, &[id])
-                    || it.kind() == ObjectKind::View && it.uses(id)
-            };
-            let new = Vec::from_iter(
-                self.transaction
-                    .catalog
-                    .objects()
-                    .filter(|it| depends(it) && !ids.contains(&it.id))
-                    .map(|it| it.id),
-            );
-            ids.extend(new);
-            at += 1;
-        }
-        ids
-    }
+/// Returns the object that an item is or belongs to.
+fn holder(catalog: &Catalog, item: Item) -> Option<&Object> {
+    let (Item::Object(id) | Item::Constraint(id) | Item::Column(id, _) | Item::Default(id, _)) =
+        item;
+    catalog.get(id).or_else(|| catalog.table_of_constraint(id)).map(|it| &**it)
+}
 
+/// Returns a table without some of its parts. Rows keep the values of dropped columns.
+fn without(mut table: Object, doomed: &BTreeSet<Item>) -> Object {
+    table.indexes.retain(|it| !doomed.contains(&Item::Object(it.id)));
+    table.checks.retain(|it| !doomed.contains(&Item::Constraint(it.id)));
+    table.foreign_keys.retain(|it| !doomed.contains(&Item::Constraint(it.id)));
+    table.comments.retain(|item, _| !doomed.contains(item));
+    for (at, column) in table.columns.iter_mut().enumerate() {
+        column.default.take_if(|_| doomed.contains(&Item::Default(table.id, at)));
+        if doomed.contains(&Item::Column(table.id, at)) {
+            let name = format!("........pg.dropped.{}........", at + 1);
+            let ty = if let Type::Enum(_) = column.ty { Type::Int8 } else { column.ty };
+            *column = Column { is_dropped: true, ..Column::new(&name, ty, Modifier::NONE) };
+        }
+    }
+    table
+}
+
+impl Definer<'_, '_> {
     pub(super) async fn drop(
         &mut self,
         kind: ObjectKind,
@@ -37,118 +43,117 @@ impl Definer<'_, '_> {
         may_be_absent: bool,
         cascades: bool,
     ) -> Result<()> {
-        let mut named = Vec::new();
+        let mut items = Vec::new();
         for name in names {
-            let (found, code) = match kind {
-                ObjectKind::Database
-                    if self.transaction.drop_database(&name.to_string()).await? =>
-                {
-                    continue;
-                }
-                ObjectKind::Database => (None, Code::UndefinedDatabase),
-                ObjectKind::Schema => {
-                    (self.outer.catalog.schema(&name.to_string()), Code::UndefinedSchema)
-                }
-                ObjectKind::Index => (self.outer.find(name)?, Code::UndefinedObject),
-                _ => (self.outer.find(name)?, Code::UndefinedTable),
-            };
-            match (found, format!("{kind} \"{name}\" does not exist")) {
-                (Some(id), _) => {
-                    self.outer.object(id, kind)?;
-                    named.extend(Some(id).filter(|id| !named.contains(id)));
-                }
-                (None, message) if may_be_absent => self.skip(Code::Success, message)?,
-                (None, message) => return Err(Error::new(code, message)),
+            if kind == ObjectKind::Database
+                && self.transaction.drop_database(&name.to_string()).await?
+            {
+                continue;
             }
-        }
-        let (catalog, doomed) = (self.transaction.catalog.clone(), self.dependents(named.clone()));
-        let is_doomed = |it: &Object| doomed.contains(&it.id);
-        let users = Vec::from_iter(
-            catalog.objects().filter(|it| !is_doomed(it) && doomed.iter().any(|id| it.uses(*id))),
-        );
-        let implied = doomed[named.len()..]
-            .iter()
-            .filter_map(|id| catalog.get(*id))
-            .filter(|it| !is_owned_by(it, &named));
-        if let Some(other) = implied.chain(users.iter().copied()).next().filter(|_| !cascades) {
-            fail!(
-                DependentObjects,
-                "cannot drop {kind} {} because {} {} depends on it",
-                names[0],
-                other.kind(),
-                other.name
-            );
-        }
-        for user in users {
-            let mut table = (**user).clone();
-            table.checks.retain(|check| !doomed.iter().any(|id| check.condition.uses(*id)));
-            for column in &mut table.columns {
-                let lost =
-                    column.default.take_if(|default| doomed.iter().any(|id| default.uses(*id)));
-                if lost.is_some() && column.identity.is_some() {
-                    fail!(
-                        DependentObjects,
-                        "column {} of table {} requires its sequence",
-                        column.name,
-                        table.name
-                    );
-                }
+            let Some(id) = self.find(kind, name, may_be_absent)? else { continue };
+            let table = self.object(self.outer.object(id, kind)?.guard());
+            if table.index(id).is_some_and(|it| it.is_constraint())
+                || table.columns.iter().any(|it| it.identity_sequence() == Some(id))
+            {
+                fail!(
+                    DependentObjects,
+                    "cannot drop {kind} {name} because {} requires it",
+                    table.name
+                );
             }
-            self.transaction.put_object(table).await?;
+            items.push(Item::Object(id));
         }
-        for id in doomed {
-            self.remove(id).await?;
-        }
-        Ok(())
+        self.drop_items(&items, &format!("{kind} {}", names[0]), cascades).await
     }
 
-    async fn remove(&mut self, id: Oid) -> Result<()> {
-        let object = self.object(id);
-        let Some(index) = object.indexes.iter().find(|it| it.id == id) else {
-            if let Body::Table = object.body {
+    pub(super) async fn drop_items(
+        &mut self,
+        items: &[Item],
+        title: &str,
+        cascades: bool,
+    ) -> Result<()> {
+        let catalog = self.transaction.catalog.clone();
+        let (doomed, allowed) =
+            (catalog.with_dependents(items, true), catalog.with_dependents(items, cascades));
+        if let Some(other) = doomed.difference(&allowed).find_map(|it| holder(&catalog, *it)) {
+            fail!(DependentObjects, "cannot drop {title} because {} depends on it", other.name);
+        }
+        let ids =
+            BTreeSet::from_iter(doomed.iter().filter_map(|it| Some(holder(&catalog, *it)?.id)));
+        let (whole, partly): (Vec<_>, Vec<_>) =
+            ids.into_iter().partition(|id| doomed.contains(&Item::Object(*id)));
+        whole.iter().try_for_each(|id| self.refuse_pending(*id))?;
+        // A rewrite still needs the types of the old columns.
+        for id in partly {
+            self.drop_parts(id, &doomed).await?;
+        }
+        for id in whole {
+            let object = self.object(id);
+            if object.kind() == ObjectKind::Table {
                 self.transaction.clear_table(id).await?;
             }
-            return self.transaction.remove_object(&object).await;
-        };
-        if index.is_constraint() {
-            fail!(
-                DependentObjects,
-                "cannot drop index {} because a constraint on table {} requires it",
-                index.name,
-                object.name
-            );
+            self.transaction.remove_object(&object).await?;
         }
-        let mut table = (*object).clone();
-        table.indexes.retain(|it| it.id != id);
-        self.transaction.put_object(table).await?;
-        self.transaction.clear_index(object.id, index.number).await
+        Ok(())
     }
 
-    pub(super) async fn truncate(&mut self, names: &[Name], restarts_identity: bool) -> Result<()> {
-        for name in names {
-            let id = self.outer.table(name)?.id;
-            self.transaction.put_object((*self.object(id)).clone()).await?;
-            self.transaction.clear_table(id).await?;
-            for object in self
-                .outer
-                .catalog
-                .objects()
-                .filter(|it| restarts_identity && is_owned_by(it, &[id]))
-            {
-                let object = self.object(object.id);
-                self.effects
-                    .restart(
-                        self.transaction,
-                        &object,
-                        object.sequence().expect("it is owned").start.into(),
-                    )
-                    .await?;
+    async fn drop_parts(&mut self, id: Oid, doomed: &BTreeSet<Item>) -> Result<()> {
+        let old = self.object(id);
+        self.transaction.put_object(without((*old).clone(), doomed)).await?;
+        for index in old.indexes.iter().filter(|it| doomed.contains(&Item::Object(it.id))) {
+            if index.is_primary() {
+                self.check_views(id, doomed)?;
+            }
+            if index.holds_rows() {
+                self.rewrite(&old, None).await?;
+            } else {
+                self.transaction.clear_index(id, index.number).await?;
             }
         }
         Ok(())
     }
-}
 
-fn is_owned_by(object: &Object, tables: &[Oid]) -> bool {
-    object.sequence().and_then(|it| it.owner).is_some_and(|(table, _)| tables.contains(&table))
+    /// The `GROUP BY` of a view may rely on the primary key of a table.
+    fn check_views(&self, table: Oid, doomed: &BTreeSet<Item>) -> Result<()> {
+        let namespace = self.namespace();
+        let views = namespace.catalog.objects().filter(|it| it.kind() == ObjectKind::View);
+        for view in views
+            .filter(|it| it.uses(Item::Object(table)) && !doomed.contains(&Item::Object(it.id)))
+        {
+            let name = namespace.qualified_name(view.id).expect("it is in the catalog");
+            if bind_over_keys(&format!("TABLE {name}"), &[], &namespace).is_err() {
+                fail!(DependentObjects, "view {name} depends on the primary key: drop it first");
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn truncate(
+        &mut self,
+        names: &[Name],
+        restarts_identity: bool,
+        cascades: bool,
+    ) -> Result<()> {
+        let catalog = &self.outer.catalog;
+        let mut all: BTreeSet<_> =
+            names.iter().map(|it| Ok(self.outer.table(it)?.id)).collect::<Result<_>>()?;
+        let mut left = all.clone();
+        while let Some(id) = left.pop_first() {
+            for (child, _) in catalog.references_to(id).filter(|it| all.insert(it.0.id)) {
+                if !cascades {
+                    fail!(NotSupported, "cannot truncate a table that {} references", child.name);
+                }
+                left.insert(child.id);
+            }
+            self.refuse_pending(id)?;
+            self.transaction.invalidate([id].into()).await?;
+            self.transaction.clear_table(id).await?;
+            for object in catalog.objects().filter(|it| restarts_identity && it.guard() == id) {
+                if let Some(sequence) = object.sequence() {
+                    self.effects.restart(self.transaction, object, (sequence.start, false)).await?;
+                }
+            }
+        }
+        Ok(())
+    }
 }

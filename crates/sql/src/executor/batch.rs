@@ -7,25 +7,48 @@ use palisade_client::MAX_KEY_BYTES;
 use palisade_wire::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS};
 
 use crate::{
-    catalog::{Index, rows::Table},
+    catalog::{ForeignKey, Namespace, Oid},
     error::{Error, Field, Result},
+    plan::Target,
     store::Transaction,
-    types::{Value, Zone, text},
+    syntax::ast::Lock,
+    types::{Row, Value, text},
 };
 
+/// A change of a row that a foreign key must follow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum KeyEvent {
+    ParentDeleted,
+    /// Its values are the old key, followed by the new one.
+    ParentUpdated,
+    ChildWritten,
+}
+
+/// The values of the events of each foreign key.
+pub(crate) type KeyEvents = BTreeMap<(Oid, KeyEvent), Vec<Row>>;
+
 pub(crate) struct Batch<'a> {
-    table: &'a Table,
-    zone: &'a Zone,
+    pub(super) target: &'a Target,
+    namespace: &'a Namespace,
+    /// The foreign keys that refer to the table.
+    referring: Vec<&'a ForeignKey>,
+    events: KeyEvents,
     /// The new value of each key, and true if a row of this statement has left the key.
     writes: BTreeMap<Bytes, (Option<Bytes>, bool)>,
     /// The new keys of unique indexes, in the order of their rows, each with the key of its row.
-    unique: Vec<(&'a Index, Bytes, Bytes)>,
+    unique: Vec<(usize, Bytes, Bytes)>,
+    /// Old entries of invalid unique indexes, with their row keys. Such an entry may be that of
+    /// another row with the same values, and then stays.
+    doubtful: Vec<(Bytes, Bytes)>,
     bytes: usize,
 }
 
 impl<'a> Batch<'a> {
-    pub(crate) fn new(table: &'a Table, zone: &'a Zone) -> Self {
-        Self { table, zone, writes: BTreeMap::new(), unique: Vec::new(), bytes: 0 }
+    pub(crate) fn new(target: &'a Target, namespace: &'a Namespace) -> Self {
+        let referring =
+            namespace.catalog.references_to(target.table.object.id).map(|it| it.1).collect();
+        let (events, writes, unique, doubtful) = Default::default();
+        Self { target, namespace, referring, events, writes, unique, doubtful, bytes: 0 }
     }
 
     /// Returns the value that it gives a key, if it writes the key.
@@ -44,35 +67,81 @@ impl<'a> Batch<'a> {
         old: Option<(&Bytes, &[Value])>,
         new: Option<(&Bytes, &[Value])>,
     ) -> Result<()> {
-        let table = self.table;
+        let (target, table, namespace) = (self.target, &self.target.table, self.namespace);
+        let primary = table.object.indexes.iter().position(|it| it.holds_rows());
         if let Some((key, _)) = old {
             self.remove(key.clone())?;
         }
         if let Some((key, row)) = new {
-            self.add(table.object.primary_key(), (key.clone(), table.encode(row)), (key, row))?;
+            self.add(primary, (key.clone(), table.encode(row)), (key, row))?;
         }
-        for index in table.object.indexes.iter().filter(|it| !it.is_primary()) {
-            let old_entry = old.map(|(key, row)| table.entry(index, row, table.row_key(key)).0);
-            let is_same = old.zip(new).is_some_and(|(old, new)| {
-                old.0 == new.0 && index.columns.iter().all(|it| old.1[it.0] == new.1[it.0])
-            });
-            if let Some(entry) = old_entry.filter(|_| !is_same) {
-                self.remove(entry)?;
-            }
-            if let Some(new) = new.filter(|_| !is_same) {
-                self.add_entry(index, new)?;
+        for index in (0..target.indexes.len()).filter(|at| Some(*at) != primary) {
+            let entry =
+                |(key, row): (&Bytes, _)| target.entry(index, (table.row_key(key), row), namespace);
+            let (before, after) = (old.map_or(Ok(None), entry)?, new.map_or(Ok(None), entry)?);
+            if before != after || old.map(|it| it.0) != new.map(|it| it.0) {
+                before
+                    .zip(old)
+                    .map_or(Ok(()), |(entry, (key, _))| self.remove_entry(index, entry, key))?;
+                after.zip(new).map_or(Ok(()), |(entry, new)| self.add_entry(index, entry, new))?;
             }
         }
+        self.note_events(old.map(|it| it.1), new.map(|it| it.1));
+        Ok(())
+    }
+
+    fn note_events(&mut self, old: Option<&[Value]>, new: Option<&[Value]>) {
+        let values = |columns: &[usize], row: &[Value]| {
+            Vec::from_iter(columns.iter().map(|at| row[*at].clone()))
+        };
+        let stays = |columns: &[usize]| {
+            old.zip(new)
+                .is_some_and(|(old, new)| columns.iter().all(|at| old[*at].is_identical(&new[*at])))
+        };
+        for key in self.target.table.object.foreign_keys.iter().filter(|it| !stays(&it.columns)) {
+            if let Some(new) =
+                new.map(|row| values(&key.columns, row)).filter(|it| key.applies_to(it))
+            {
+                self.events.entry((key.id, KeyEvent::ChildWritten)).or_default().push(new);
+            }
+        }
+        for key in self.referring.iter().filter(|it| !stays(&it.parent_columns)) {
+            let old = old.map(|row| values(&key.parent_columns, row));
+            if let Some(mut all) = old.filter(|it| !it.iter().any(Value::is_null)) {
+                all.extend(new.into_iter().flat_map(|row| values(&key.parent_columns, row)));
+                let event =
+                    if new.is_some() { KeyEvent::ParentUpdated } else { KeyEvent::ParentDeleted };
+                self.events.entry((key.id, event)).or_default().push(all);
+            }
+        }
+    }
+
+    pub(crate) fn remove_entry(
+        &mut self,
+        index: usize,
+        (entry, is_unique): (Bytes, bool),
+        key: &Bytes,
+    ) -> Result<()> {
+        let table = &self.target.table;
+        if table.object.indexes[index].is_valid || !is_unique {
+            return self.remove(entry);
+        }
+        self.count(&entry, 0)?;
+        self.doubtful.push((entry, key.slice_ref(table.row_key(key))));
         Ok(())
     }
 
     pub(crate) fn add_entry(
         &mut self,
-        index: &'a Index,
+        index: usize,
+        (entry, is_unique): (Bytes, bool),
         (key, row): (&Bytes, &[Value]),
     ) -> Result<()> {
-        let row_key = key.slice_ref(self.table.row_key(key));
-        let (entry, is_unique) = self.table.entry(index, row, &row_key);
+        let row_key = key.slice_ref(self.target.table.row_key(key));
+        let own = &self.target.table.object.indexes[index];
+        if own.is_primary() && !is_unique {
+            fail!(NotNullViolation, "a column of primary key \"{}\" is null", own.name);
+        }
         self.add(is_unique.then_some(index), (entry, row_key), (key, row))
     }
 
@@ -84,7 +153,7 @@ impl<'a> Batch<'a> {
 
     fn add(
         &mut self,
-        unique: Option<&'a Index>,
+        unique: Option<usize>,
         (key, value): (Bytes, Bytes),
         (row_key, row): (&Bytes, &[Value]),
     ) -> Result<()> {
@@ -108,7 +177,7 @@ impl<'a> Batch<'a> {
             fail!(
                 LimitExceeded,
                 "a key of \"{}\" has {} bytes, and must have fewer than {MAX_KEY_BYTES}",
-                self.table.object.name,
+                self.target.table.object.name,
                 key.len()
             );
         }
@@ -117,22 +186,20 @@ impl<'a> Batch<'a> {
             fail!(
                 LimitExceeded,
                 "a transaction may write {MAX_TRANSACTION_PARTS} rows and index entries, with {} \
-                 MiB",
+                 MiB: for COPY, set palisade.copy_batch_rows",
                 MAX_TRANSACTION_BYTES >> 20
             );
         }
         Ok(())
     }
 
-    fn duplicate(&self, index: &Index, row: &[Value]) -> Error {
-        let table = &self.table.object;
-        let (names, values): (Vec<_>, Vec<_>) = index
-            .columns
-            .iter()
-            .map(|&(at, _)| {
-                (&*table.columns[at].name, text::format(&row[at], table.columns[at].ty, self.zone))
-            })
-            .unzip();
+    fn duplicate(&self, at: usize, row: &[Value]) -> Error {
+        let (table, zone) = (&self.target.table.object, &self.namespace.clock.zone);
+        let (index, values) = (&table.indexes[at], self.target.indexed(at, row, self.namespace));
+        let columns =
+            index.keys.iter().map(|it| it.described(table)).zip(values.iter().flatten().flatten());
+        let (names, values): (Vec<_>, Vec<_>) =
+            columns.map(|(it, value)| (it.name, text::format(value, it.ty, zone))).unzip();
         error!(UniqueViolation, "duplicate key value violates unique constraint \"{}\"", index.name)
             .with(
                 Field::Detail,
@@ -142,7 +209,14 @@ impl<'a> Batch<'a> {
             .with(Field::Constraint, &index.name)
     }
 
-    pub(crate) async fn apply(mut self, transaction: &mut Transaction) -> Result<()> {
+    pub(crate) async fn apply(mut self, transaction: &mut Transaction) -> Result<KeyEvents> {
+        let (entries, row_keys): (Vec<_>, Vec<_>) = self.doubtful.drain(..).unzip();
+        let stored = transaction.get_many(&entries, Some(Lock::EXCLUSIVE)).await?;
+        for ((entry, row_key), stored) in entries.into_iter().zip(row_keys).zip(stored) {
+            if stored == Some(row_key) {
+                self.remove(entry)?;
+            }
+        }
         let writes = &self.writes;
         self.unique.retain(|(_, key, _)| !writes[key].1);
         let keys = Vec::from_iter(self.unique.iter().map(|it| it.1.clone()));
@@ -150,13 +224,17 @@ impl<'a> Batch<'a> {
             .write(writes.iter().map(|(key, (value, _))| (key.clone(), value.clone())), &keys)
             .await?
         else {
-            return Ok(());
+            return Ok(self.events);
         };
         let ((index, _, key), mut row) =
-            (&self.unique[at], vec![Value::Null; self.table.object.columns.len()]);
-        if let Some(Some(value)) = self.get(key) {
-            self.table.decode((key, value), |_| true, &mut row)?;
+            (&self.unique[at], vec![Value::Null; self.target.table.object.columns.len()]);
+        let value = match self.get(key) {
+            Some(own) => own.clone(),
+            None => transaction.get_many(std::slice::from_ref(key), None).await?.remove(0),
+        };
+        if let Some(value) = &value {
+            self.target.table.decode((key, value), |_| true, &mut row)?;
         }
-        Err(self.duplicate(index, &row))
+        Err(self.duplicate(*index, &row))
     }
 }

@@ -2,9 +2,12 @@
 
 use std::{rc::Rc, time::Duration};
 
-use super::execution::{Effects, Execution};
+use super::{
+    descriptions,
+    execution::{Effects, Execution},
+};
 use crate::{
-    catalog::{Body, Namespace, Object, Oid, Sequence, keys::ROWS},
+    catalog::{Body, Namespace, Object, Oid, ROWS, Sequence},
     error::{Code, Result},
     functions::Effect,
     store::Transaction,
@@ -28,13 +31,14 @@ impl Effects<'_> {
         &mut self,
         transaction: &mut Transaction,
         object: &Object,
-        first: i128,
+        (value, is_called): (i64, bool),
     ) -> Result<()> {
         let (old, counter) =
             (object.sequence().expect("it is a sequence"), self.new_id(transaction).await?);
+        let first = i128::from(value) + i128::from(is_called) * i128::from(old.increment);
         transaction
             .put_object(Object {
-                body: Body::Sequence(Sequence { counter, first, ..old }),
+                body: Body::Sequence(Sequence { counter, first, is_called, ..old }),
                 ..object.clone()
             })
             .await
@@ -77,6 +81,14 @@ impl Execution<'_> {
             Effect::Size { of_own, of_indexes } => {
                 effects.once(key, self.size(arguments[0].int() as Oid, of_own, of_indexes)).await
             }
+            Effect::ShowExpression => descriptions::expression(self.namespace, arguments),
+            Effect::ShowIndex => descriptions::index(self.namespace, arguments),
+            Effect::ShowConstraint => descriptions::constraint(self.namespace, arguments),
+            Effect::ShowView => descriptions::view(self.namespace, arguments),
+            Effect::ReservedValue => self.reserved_value(effects, &arguments[0]).await,
+            Effect::Lock { .. } | Effect::Unlock | Effect::UnlockAll => {
+                self.advisory(effects, effect, arguments).await
+            }
             Effect::LastValue => {
                 effects.session.last.map(Value::from).ok_or_else(|| undefined("lastval"))
             }
@@ -84,7 +96,7 @@ impl Execution<'_> {
                 let current = effects.session.current.get(&self.sequence(&arguments[0])?.id);
                 current.map(|it| Value::from(*it)).ok_or_else(|| undefined("currval"))
             }
-            Effect::NextValue | Effect::SetValue if effects.settings.is_read_only() => {
+            Effect::NextValue | Effect::SetValue if !effects.settings.may_write() => {
                 fail!(ReadOnlyTransaction, "cannot change a sequence in a read-only transaction")
             }
             Effect::NextValue => self.next_value(effects, &arguments[0]).await,
@@ -113,11 +125,13 @@ impl Execution<'_> {
         let (catalog, store) = (&self.namespace.catalog, self.transaction.borrow().store.clone());
         let Some(table) = catalog.get(id) else { return Ok(Value::Null) };
         let indexes =
-            table.indexes.iter().filter(|it| !it.is_primary()).map(|it| (it.id, it.number));
+            table.indexes.iter().filter(|it| !it.holds_rows()).map(|it| (it.id, it.number));
         let mut bytes = 0;
         for (part, number) in indexes.chain([(table.id, ROWS)]) {
             if part == id && of_own || part != id && table.id == id && of_indexes {
-                bytes += store.bytes(catalog.keys.prefix(&[table.id, number])).await?;
+                bytes += store
+                    .measure(catalog.keys.prefix(&[table.id, number]), [usize::MAX; 2])
+                    .await?[1];
             }
         }
         Ok(bytes.into())
@@ -132,6 +146,43 @@ impl Execution<'_> {
         namespace.object(name.int() as Oid, ObjectKind::Sequence)
     }
 
+    async fn advisory(
+        &self,
+        effects: &mut Effects<'_>,
+        effect: Effect,
+        arguments: &[Value],
+    ) -> Result<Value> {
+        let (locks, store) =
+            (effects.session.locks.clone(), self.transaction.borrow().store.clone());
+        let key = self.namespace.catalog.keys.advisory_lock(arguments);
+        let call = async {
+            Ok(match effect {
+                Effect::Lock { waits: true, is_of_session } => {
+                    locks.lock(&store, &key, is_of_session).await.map(|()| "")?.into()
+                }
+                Effect::Lock { is_of_session, .. } => {
+                    locks.try_lock(&store, &key, is_of_session).await?.into()
+                }
+                Effect::Unlock => locks.unlock(Some(&key)).into(),
+                _ => {
+                    locks.unlock(None);
+                    "".into()
+                }
+            })
+        };
+        // A replay must not take the answer for one lock as that for another.
+        let name = arguments.iter().fold(0, |name, it| name << 64 ^ i128::from(it.int()));
+        effects.once((effect, name), call).await
+    }
+
+    async fn reserved_value(&self, effects: &mut Effects<'_>, name: &Value) -> Result<Value> {
+        let sequence = self.sequence(name)?.sequence().expect("it is one");
+        let (store, keys) = (self.transaction.borrow().store.clone(), self.namespace.catalog.keys);
+        let last =
+            async { Ok(sequence.last(store.reserved(keys, sequence.counter).await?).into()) };
+        effects.once((Effect::ReservedValue, sequence.counter.into()), last).await
+    }
+
     async fn next_value(&self, effects: &mut Effects<'_>, name: &Value) -> Result<Value> {
         let (object, store) = (self.sequence(name)?, self.transaction.borrow().store.clone());
         let sequence = object.sequence().expect("it is one");
@@ -143,7 +194,7 @@ impl Execution<'_> {
                 error!(SequenceLimit, "nextval: reached the limit of sequence \"{}\"", object.name)
             })
         };
-        let value = effects.once((Effect::NextValue, sequence.counter), next).await?;
+        let value = effects.once((Effect::NextValue, sequence.counter.into()), next).await?;
         effects.session.current.insert(object.id, *effects.session.last.insert(value.int()));
         Ok(value)
     }
@@ -154,7 +205,7 @@ impl Execution<'_> {
             arguments[1].int(),
             arguments.get(2).is_none_or(Value::is_true),
         );
-        let Sequence { min, max, increment, .. } = object.sequence().expect("it is one");
+        let Sequence { min, max, .. } = object.sequence().expect("it is one");
         if !(min..=max).contains(&value) {
             fail!(
                 OutOfRange,
@@ -164,13 +215,7 @@ impl Execution<'_> {
         }
         let transaction = &mut **self.transaction.borrow_mut();
         transaction.lock_catalog().await?;
-        effects
-            .restart(
-                transaction,
-                &object,
-                i128::from(value) + i128::from(is_called) * i128::from(increment),
-            )
-            .await?;
+        effects.restart(transaction, &object, (value, is_called)).await?;
         if is_called {
             effects.session.current.insert(object.id, value);
         }

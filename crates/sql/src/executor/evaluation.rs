@@ -10,11 +10,16 @@ use crate::{
 };
 
 impl Execution<'_> {
-    pub(crate) async fn eval(&self, expr: &Expr) -> Result<Value> {
+    pub(crate) fn eval(&self, expr: &Expr) -> impl Future<Output = Result<Value>> {
+        self.eval_over(expr, None)
+    }
+
+    /// A row takes the place of the slots.
+    pub(super) async fn eval_over(&self, expr: &Expr, row: Option<&[Value]>) -> Result<Value> {
         let mut awaited = Vec::new();
         loop {
             let attempt = Evaluation {
-                slots: &self.slots.borrow(),
+                slots: row.unwrap_or(&self.slots.borrow()),
                 parameters: &self.inputs.parameters,
                 subqueries: &self.caches.borrow().subqueries,
                 awaited: &awaited,

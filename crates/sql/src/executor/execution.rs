@@ -16,20 +16,22 @@ use hashbrown::HashMap;
 
 use crate::{
     catalog::{Namespace, Oid},
+    copy::CopyData,
     error::Result,
     functions::Effect,
     limits::check_memory,
     plan::{Node, Plan, Slot},
     settings::Settings,
-    store::{Pair, Transaction},
+    store::{AdvisoryLocks, Pair, Transaction},
     types::{Row, Value, row_bytes},
 };
 
 /// The time after which a statement lets the other connections of its thread run.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 
-/// The results of volatile functions, by function and sequence, for the later tries.
-pub(crate) type Recorded = BTreeMap<(Effect, Oid), Row>;
+/// The results of volatile functions, by function and object, for the later tries. Each list
+/// has the number of its values that the present try has used.
+pub(crate) type Recorded = BTreeMap<(Effect, i128), (Row, usize)>;
 
 /// What functions read and change of a session, outside of its transactions.
 #[derive(Clone, Debug, Default)]
@@ -37,14 +39,15 @@ pub(crate) struct SessionValues {
     pub(crate) process_id: u32,
     pub(crate) current: BTreeMap<Oid, i64>,
     pub(crate) last: Option<i64>,
+    /// A replay does not set these back.
+    pub(crate) locks: Rc<AdvisoryLocks>,
 }
 
 /// The effects of one try of a statement.
 pub(crate) struct Effects<'a> {
     recorded: &'a mut Recorded,
     pub(super) session: &'a mut SessionValues,
-    /// How many of the recorded values it has used.
-    used: BTreeMap<(Effect, Oid), usize>,
+
     pub(super) settings: Rc<Settings>,
     /// The calls of `set_config`: a name, a value, and true if it is local.
     pub(crate) changes: Vec<(String, String, bool)>,
@@ -56,11 +59,16 @@ impl<'a> Effects<'a> {
         session: &'a mut SessionValues,
         namespace: &Namespace,
     ) -> Self {
-        Self {
-            recorded,
-            session,
-            used: BTreeMap::new(),
-            settings: namespace.settings.clone(),
+        recorded.values_mut().for_each(|it| it.1 = 0);
+        Self { recorded, session, settings: namespace.settings.clone(), changes: Vec::new() }
+    }
+
+    /// Returns those of a statement that this one runs.
+    pub(crate) fn nested(&mut self) -> Effects<'_> {
+        Effects {
+            recorded: self.recorded,
+            session: self.session,
+            settings: self.settings.clone(),
             changes: Vec::new(),
         }
     }
@@ -68,11 +76,10 @@ impl<'a> Effects<'a> {
     /// Returns the next value of an earlier try, or computes and records one.
     pub(crate) async fn once(
         &mut self,
-        key: (Effect, Oid),
+        key: (Effect, i128),
         compute: impl Future<Output = Result<Value>>,
     ) -> Result<Value> {
-        let (values, used) =
-            (self.recorded.entry(key).or_default(), self.used.entry(key).or_default());
+        let (values, used) = self.recorded.entry(key).or_default();
         let value = match values.get(*used) {
             Some(value) => value.clone(),
             None => compute.await?,
@@ -89,7 +96,7 @@ impl<'a> Effects<'a> {
 #[derive(Default)]
 pub(crate) struct Inputs {
     pub(crate) parameters: Row,
-    pub(crate) copy_data: Bytes,
+    pub(crate) copy_data: CopyData,
     pub(crate) started_us: i64,
 }
 
@@ -124,11 +131,15 @@ pub(crate) struct Execution<'a> {
     slice_end: Cell<Option<Instant>>,
 }
 
+pub(super) type Grouped = HashMap<Value, Vec<Row>>;
+
 #[derive(Default)]
 pub(super) struct Caches {
     /// The values of the subqueries that are not correlated.
     pub(super) subqueries: BTreeMap<usize, Value>,
     pub(super) ctes: BTreeMap<usize, Rc<Vec<Row>>>,
+    /// The rows of a table of the catalog, by the values of a column or all under NULL.
+    pub(super) system: BTreeMap<(Oid, Option<usize>), Rc<Grouped>>,
     /// For the first slot of a scan, the rows that a join has fetched, by their keys in the index.
     pub(super) prefetched: BTreeMap<Slot, HashMap<Bytes, Option<Pair>>>,
 }

@@ -84,6 +84,7 @@ impl Execution<'_> {
             }
             built.push((memory.hold(self.save(inner.iter().copied()))?, false));
         }
+        has_probe &= !built.is_empty() || *kind != JoinKind::Inner;
         while has_probe {
             let mut has_match = false;
             for at in positions.get(&self.eval_all(&keys[0]).await?).into_iter().flatten() {

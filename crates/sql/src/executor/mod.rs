@@ -9,15 +9,21 @@
 )]
 
 mod batch;
+mod descriptions;
 mod effects;
 mod evaluation;
 mod execution;
+mod foreign_keys;
 mod grouping;
 mod joins;
+mod nested;
 mod nodes;
 mod scans;
 mod spans;
+mod windows;
 mod writes;
 
 pub(crate) use batch::Batch;
 pub(crate) use execution::{Demand, Effects, Execution, Inputs, Recorded, SessionValues};
+pub(crate) use foreign_keys::check_deferred;
+pub(crate) use nested::Nested;

@@ -38,7 +38,9 @@ impl Execution<'_> {
                 Ok(())
             }),
             Node::Scan(scan) => Box::pin(self.scan(scan, demand)),
-            Node::System(table, slots) => Box::pin(self.system_table(table, slots)),
+            Node::System(table, slots, lookup) => {
+                Box::pin(self.system_table(table, slots, lookup.as_deref()))
+            }
             Node::Copy(slots) => Box::pin(self.copied_rows(slots)),
             Node::Cte(number, slots) => Box::pin(self.cte(*number, slots, demand)),
             Node::Functions { calls, ordinality } => Box::pin(self.functions(calls, *ordinality)),
@@ -82,6 +84,7 @@ impl Execution<'_> {
                 }
                 Ok(())
             }),
+            Node::Window(input, window) => Box::pin(self.window(input, window)),
             Node::Sort(input, keys) => Box::pin(self.sort(input, keys, demand)),
             Node::SkipLocked(input, keys) => Box::pin(self.skip_locked(input, keys, demand)),
             Node::Limit { input, bounds } => Box::pin(self.limit(input, bounds, demand)),

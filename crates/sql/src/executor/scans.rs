@@ -5,15 +5,15 @@ use std::ops::Range;
 use bytes::Bytes;
 use palisade_client::{ClientError, MAX_PAGE_ROWS, Rejection};
 
-use super::execution::{Demand, Execution};
+use super::execution::{Demand, Execution, Grouped};
 use crate::{
-    catalog::{Index, Object, system::SystemRows},
+    catalog::{Index, Object, SystemRows},
     error::{Field, Result},
-    plan::{Node, Scan, Slot},
+    plan::{Expr, Node, Scan, Slot},
     store::Pair,
     syntax::ast::WaitPolicy,
     types::{
-        Type,
+        Type, Value,
         cast::{self, Coercion},
         text,
     },
@@ -95,7 +95,7 @@ impl Execution<'_> {
         scan: &Scan,
         mut entries: Vec<Option<Pair>>,
     ) -> Result<Vec<Option<Pair>>> {
-        if scan.index().is_none_or(Index::is_primary) {
+        if scan.index().is_none_or(Index::holds_rows) {
             return Ok(entries);
         }
         let keys = Vec::from_iter(
@@ -150,34 +150,51 @@ impl Execution<'_> {
         Ok(())
     }
 
-    pub(super) async fn system_table(&self, table: &Object, slots: &Range<Slot>) -> Result<()> {
-        let (catalog, store) = (&self.namespace.catalog, self.transaction.borrow().store.clone());
-        let mut rows =
-            SystemRows::new(table, &self.namespace.settings.user, &self.namespace.clock)?;
-        if table.name == "pg_database" {
-            store.databases().await?.ids.iter().for_each(|(name, id)| rows.add_database(*id, name));
-        }
-        for object in catalog.objects() {
-            rows.add_object(object);
-            let owner =
-                object.sequence().and_then(|it| it.owner).filter(|_| table.name == "pg_depend");
-            if let Some((owner, column)) =
-                owner.and_then(|(id, column)| Some((catalog.get(id)?, column)))
-            {
-                rows.add_ownership(object.id, owner, column);
+    pub(super) async fn system_table(
+        &self,
+        table: &Object,
+        slots: &Range<Slot>,
+        lookup: Option<&(usize, Expr)>,
+    ) -> Result<()> {
+        let (column, store) = (lookup.map(|it| it.0), self.transaction.borrow().store.clone());
+        if !self.caches.borrow().system.contains_key(&(table.id, column)) {
+            let (mut rows, mut grouped) = (SystemRows::new(table, self.namespace)?, Grouped::new());
+            if table.name == "pg_database" {
+                store
+                    .databases()
+                    .await?
+                    .ids
+                    .iter()
+                    .for_each(|(name, id)| rows.add_database(*id, name));
             }
+            let catalog = &self.namespace.catalog;
+            for (process_id, progress) in store.shared.progress(catalog.keys.0) {
+                rows.add_progress(catalog, process_id, progress);
+            }
+            for row in rows.rows {
+                grouped.entry(column.map(|at| row[at].clone()).into()).or_default().push(row);
+            }
+            self.caches.borrow_mut().system.insert((table.id, column), grouped.into());
         }
-        self.emit_all(&Vec::from_iter(slots.clone()), &rows.rows).await;
+        let grouped = self.caches.borrow().system[&(table.id, column)].clone();
+        let wanted = match lookup {
+            Some((_, value)) if !grouped.is_empty() => self.eval(value).await?,
+            _ => Value::Null,
+        };
+        self.emit_all(&Vec::from_iter(slots.clone()), grouped.get(&wanted).map_or(&[], |it| it))
+            .await;
         Ok(())
     }
 
     pub(super) async fn copied_rows(&self, slots: &Range<Slot>) -> Result<()> {
         let ((format, columns), mut data) =
-            (self.plan.copy.as_ref().expect("the plan copies"), &self.inputs.copy_data[..]);
-        if format.has_header {
+            (self.plan.copy.as_ref().expect("the plan copies"), &self.inputs.copy_data.bytes[..]);
+        let earlier = self.inputs.copy_data.earlier_lines;
+        let has_header = format.has_header && earlier == 0;
+        if has_header {
             format.read_line(&mut data, 1 << 16)?;
         }
-        for line in 1 + u64::from(format.has_header).. {
+        for line in earlier + 1 + usize::from(has_header).. {
             let mut read = || {
                 let Some(fields) = format.read_line(&mut data, columns.len())? else {
                     return Ok(false);

@@ -8,8 +8,8 @@ use palisade_client::MAX_KEY_BYTES;
 use super::execution::{Execution, Memory};
 use crate::{
     catalog::{
-        Index,
-        keys::{NULL_FIRST, NULL_LAST, ROWS, write_value},
+        Index, ROWS,
+        keys::{NULL_FIRST, NULL_LAST, write_value},
     },
     error::Result,
     functions::like_prefix,
@@ -58,7 +58,7 @@ impl Execution<'_> {
     ) -> Result<Vec<Vec<u8>>> {
         let index = scan.index().expect("a span is of an index");
         let mut prefixes = vec![scan.table.prefix(index.number)];
-        for ((expr, is_list), (_, direction)) in span.equal.iter().zip(&index.columns) {
+        for ((expr, is_list), key) in span.equal.iter().zip(&index.keys) {
             let value = self.eval(expr).await?;
             let values = if *is_list { value.array() } else { slice::from_ref(&value) };
             let values = values.iter().filter_map(Value::non_null);
@@ -70,7 +70,7 @@ impl Execution<'_> {
                 prefixes.push(prefixes[0].clone());
             }
             for (prefix, value) in prefixes.iter_mut().zip(values.cycle()) {
-                write_value(value, *direction, prefix);
+                write_value(value, key.direction, prefix);
                 memory.grow(value.memory_bytes())?;
             }
         }
@@ -81,7 +81,7 @@ impl Execution<'_> {
     /// Returns the bytes that follow a prefix in the first and in the last key, each with true if
     /// those keys are included. Returns `None` if no key fits.
     async fn ends(&self, index: &Index, span: &Span) -> Result<Option<[(Vec<u8>, bool); 2]>> {
-        let direction = || index.columns[span.equal.len()].1;
+        let direction = || index.keys[span.equal.len()].direction;
         let encode = |value: &Value| {
             let mut bytes = Vec::new();
             write_value(value, direction(), &mut bytes);

@@ -7,14 +7,12 @@ use palisade_client::MAX_KEY_BYTES;
 use super::{
     batch::Batch,
     execution::{Demand, Execution, Memory},
+    nested::Nested,
 };
 use crate::{
-    catalog::{
-        keys::{ROWS, write_integer},
-        rows::Table,
-    },
+    catalog::{ROWS, keys::write_integer, rows::Table},
     error::{Field, Result},
-    plan::{OnConflict, Write},
+    plan::{Action, OnConflict, Write},
     syntax::ast::Lock,
     types::{Row, Value},
 };
@@ -23,20 +21,66 @@ use crate::{
 const CONFLICT_ROWS: usize = 1024;
 
 /// What a statement has changed so far.
-struct Changes<'x> {
+struct Changes<'b, 'x> {
     write: &'x Write,
-    batch: Batch<'x>,
+    batch: &'b mut Batch<'x>,
     count: u64,
     returned: Vec<Row>,
     memory: Memory<'x>,
 }
 
 impl Execution<'_> {
-    /// Returns the number of rows, and those of `RETURNING`.
-    pub(crate) async fn write(&self, write: &Write) -> Result<(u64, Vec<Row>)> {
+    /// Runs a statement that writes, with its foreign keys. Returns its count and its rows.
+    pub(crate) async fn modify(&self) -> Result<(u64, Vec<Row>)> {
+        let (mut batches, mut events) = (Vec::new(), Vec::new());
+        let answer = self.collect(&mut batches).await?;
+        let transaction = &mut **self.transaction.borrow_mut();
+        for batch in batches {
+            events.extend(batch.apply(transaction).await?);
+        }
+        if !events.is_empty() {
+            let mut effects = self.effects.borrow_mut();
+            Box::pin(Nested::new(self.namespace, transaction, effects.nested()).enforce(events))
+                .await?;
+        }
+        Ok(answer)
+    }
+
+    /// Runs all parts of a statement, and leaves a batch for each table that it writes.
+    pub(super) async fn collect<'x>(
+        &'x self,
+        batches: &mut Vec<Batch<'x>>,
+    ) -> Result<(u64, Vec<Row>)> {
+        for (number, write) in &self.plan.cte_writes {
+            let (_, rows) = self.write(write, batches).await?;
+            self.caches.borrow_mut().ctes.insert(*number, rows.into());
+        }
+        match &self.plan.action {
+            Action::Write(write) => self.write(write, batches).await,
+            Action::Rows(node, exprs) => {
+                let (mut rows, mut all, mut memory) =
+                    (self.open(node, Demand::ALL), Vec::new(), self.memory());
+                while rows.next().await? {
+                    all.push(memory.hold(self.eval_all(exprs).await?)?);
+                }
+                Ok((all.len() as u64, all))
+            }
+            Action::Ddl(_) | Action::Nothing => unreachable!("it has no rows"),
+        }
+    }
+
+    async fn write<'x>(
+        &'x self,
+        write: &'x Write,
+        batches: &mut Vec<Batch<'x>>,
+    ) -> Result<(u64, Vec<Row>)> {
+        let known =
+            batches.iter().position(|it| it.target.table.object.id == write.target.table.object.id);
+        let at = known.unwrap_or(batches.len());
+        batches.extend(known.is_none().then(|| Batch::new(&write.target, self.namespace)));
         let mut changes = Changes {
             write,
-            batch: Batch::new(&write.table, &self.namespace.clock.zone),
+            batch: &mut batches[at],
             count: 0,
             returned: Vec::new(),
             memory: self.memory(),
@@ -56,8 +100,8 @@ impl Execution<'_> {
                 None => None,
             };
             match (&write.on_conflict, new) {
-                (Some(_), Some(row)) => {
-                    self.check(write, &row).await?;
+                (Some(_), Some(mut row)) => {
+                    self.complete(write, &mut row).await?;
                     proposed.push(memory.hold(row)?);
                 }
                 (_, new) => self.change(&mut changes, old_key, new).await?,
@@ -71,17 +115,19 @@ impl Execution<'_> {
             )
             .await?;
         }
-        changes.batch.apply(&mut self.transaction.borrow_mut()).await?;
+        changes.memory.keep();
         Ok((changes.count, changes.returned))
     }
 
-    /// Sets the slots of the table to a new row, and checks its constraints.
-    async fn check(&self, write: &Write, row: &[Value]) -> Result<()> {
-        let table = &write.table.object;
-        write.table.check_nulls(row)?;
-        self.set(write.slots.clone(), row.iter().cloned());
-        for (check, condition) in table.checks.iter().zip(&write.checks) {
-            if self.eval(condition).await? == false.into() {
+    /// Computes the generated columns of a new row, and checks its constraints.
+    async fn complete(&self, write: &Write, row: &mut [Value]) -> Result<()> {
+        let table = &write.target.table.object;
+        for (at, expr) in &write.target.generated {
+            row[*at] = self.eval_over(expr, Some(row)).await?;
+        }
+        write.target.table.check_nulls(row)?;
+        for (check, condition) in table.checks.iter().zip(&write.target.checks) {
+            if self.eval_over(condition, Some(row)).await? == false.into() {
                 return Err(error!(
                     CheckViolation,
                     "new row for relation \"{}\" violates check constraint \"{}\"",
@@ -98,23 +144,26 @@ impl Execution<'_> {
     /// If there is an old row, the slots of the table have it, before and afterwards.
     async fn change(
         &self,
-        changes: &mut Changes<'_>,
+        changes: &mut Changes<'_, '_>,
         old_key: Option<Bytes>,
-        new: Option<Row>,
+        mut new: Option<Row>,
     ) -> Result<()> {
         let write = changes.write;
         let old = old_key.map(|key| (key, self.save(write.slots.clone())));
-        if let Some(row) = &new {
-            self.check(write, row).await?;
+        if let Some(row) = &mut new {
+            self.complete(write, row).await?;
         }
-        if self.plan.columns.is_some() {
+        if !write.returning.is_empty() {
+            self.set(write.slots.clone(), new.iter().flatten().cloned());
             changes.returned.push(changes.memory.hold(self.eval_all(&write.returning).await?)?);
         }
-        let new_key = match (&new, write.table.object.primary_key(), &old) {
+        let new_key = match (&new, write.target.table.object.clustered_index(), &old) {
             (None, ..) => None,
-            (Some(row), Some(index), _) => Some(write.table.entry(index, row, &[]).0),
+            (Some(row), Some(index), _) => {
+                Some(write.target.table.entry(index, index.columns().map(|at| &row[at]), &[]).0)
+            }
             (_, None, Some((key, _))) => Some(key.clone()),
-            (_, None, None) => Some(self.hidden_key(&write.table).await?),
+            (_, None, None) => Some(self.hidden_key(&write.target.table).await?),
         };
         changes.batch.change(
             old.as_ref().map(|(key, row)| (key, &row[..])),
@@ -129,7 +178,7 @@ impl Execution<'_> {
     async fn hidden_key(&self, table: &Table) -> Result<Bytes> {
         let (store, mut key) = (self.transaction.borrow().store.clone(), table.prefix(ROWS));
         let (count, tag) =
-            store.count(table.keys, table.object.id, &self.namespace.settings.user).await?;
+            store.count(table.catalog.keys, table.object.id, &self.namespace.settings.user).await?;
         write_integer(count, &mut key);
         key.put_u32(tag);
         Ok(key.into())
@@ -137,24 +186,25 @@ impl Execution<'_> {
 
     async fn upsert(
         &self,
-        changes: &mut Changes<'_>,
+        changes: &mut Changes<'_, '_>,
         clause: &OnConflict,
         rows: &[Row],
     ) -> Result<()> {
-        let Write { table, slots, .. } = changes.write;
-        let keys_of = |row| {
-            clause
-                .arbiters
-                .iter()
-                .map(|at| &table.object.indexes[*at])
-                .map(move |index| (index, table.entry(index, row, &[])))
-                .filter(|(_, (key, is_unique))| *is_unique && key.len() < MAX_KEY_BYTES)
-                .map(|(index, (key, _))| (index, key))
-        };
-        let keys = Vec::from_iter(rows.iter().flat_map(|row| keys_of(&row[..])).map(|it| it.1));
-        let stored: HashMap<_, _> = keys.iter().zip(self.locked(&keys).await?).collect();
+        let (Write { target, slots, .. }, mut entries) = (changes.write, Vec::new());
+        let table = &target.table;
         for row in rows {
-            let conflict = keys_of(row).find_map(|(index, key)| {
+            let own = entries.push_mut(Vec::new());
+            for &at in &clause.arbiters {
+                let entry = target.entry(at, (&[], row), self.namespace)?;
+                let entry =
+                    entry.filter(|(key, is_unique)| *is_unique && key.len() < MAX_KEY_BYTES);
+                own.extend(entry.map(|(key, _)| (&table.object.indexes[at], key)));
+            }
+        }
+        let keys = Vec::from_iter(entries.iter().flatten().map(|it| it.1.clone()));
+        let stored: HashMap<_, _> = keys.iter().zip(self.locked(&keys).await?).collect();
+        for (row, entries) in rows.iter().zip(entries) {
+            let conflict = entries.into_iter().find_map(|(index, key)| {
                 Some((index, changes.batch.get(&key).unwrap_or(&stored[&key]).clone()?, key))
             });
             let Some((index, found, entry)) = conflict else {
@@ -162,14 +212,14 @@ impl Execution<'_> {
                 continue;
             };
             let Some(exprs) = &clause.new_row else { continue };
-            let key = if index.is_primary() { entry.clone() } else { table.key_of_row(&found) };
+            let key = if index.holds_rows() { entry.clone() } else { table.key_of_row(&found) };
             if changes.batch.get(&key).is_some() {
                 fail!(
                     CardinalityViolation,
                     "ON CONFLICT DO UPDATE command cannot affect row a second time"
                 );
             }
-            let value = if index.is_primary() {
+            let value = if index.holds_rows() {
                 Some(found.clone())
             } else {
                 self.locked(std::slice::from_ref(&key)).await?.remove(0)

@@ -36,7 +36,11 @@ pub(super) fn add(t: &mut Table) {
     add("bool_or", "bool > bool", or);
     add("bit_and", "I > I", and);
     add("bit_or", "I > I", or);
-    add("array_agg", "element > array", Aggregate::Array);
+    add(
+        "array_agg",
+        "element > array",
+        Aggregate::Collect(|c| Ok(Value::Array(c.arguments.into()))),
+    );
     add("string_agg", "text text > text, bytea bytea > bytea", Aggregate::Join);
     for (names, is_sample, takes_root) in [
         ("var_pop", false, false),
@@ -68,7 +72,7 @@ impl Accumulator {
     /// Adds the arguments of a row. Returns the bytes by which the state has grown.
     pub(crate) fn add(&mut self, aggregate: Aggregate, c: &Call<'_>) -> Result<usize> {
         let value = c.arguments.first().unwrap_or(&Value::Int(0));
-        if value.is_null() && !matches!(aggregate, Aggregate::Array) {
+        if value.is_null() && !matches!(aggregate, Aggregate::Collect(_)) {
             return Ok(0);
         }
         self.count += 1;
@@ -79,7 +83,11 @@ impl Accumulator {
                 return Ok(value.memory_bytes());
             }
             Aggregate::Fold(fold) => self.value = fold(std::mem::take(&mut self.value), value),
-            Aggregate::Array | Aggregate::Join => {
+            Aggregate::Collect(_) => {
+                self.parts.extend_from_slice(c.arguments);
+                return Ok(c.arguments.iter().map(Value::memory_bytes).sum());
+            }
+            Aggregate::Join => {
                 let separator =
                     c.arguments.get(1).and_then(Value::non_null).filter(|_| self.count > 1);
                 self.parts.extend(separator.into_iter().chain([value]).cloned());
@@ -110,12 +118,12 @@ impl Accumulator {
     }
 
     /// `c` has no arguments.
-    pub(crate) fn finish(self, aggregate: Aggregate, c: &Call<'_>) -> Result<Value> {
+    pub(crate) fn finish(&self, aggregate: Aggregate, c: &Call<'_>) -> Result<Value> {
         let count = BigDecimal::from(self.count);
         Ok(match (aggregate, &self.value) {
             (Aggregate::Count, _) => self.count.into(),
             _ if self.count == 0 => Value::Null,
-            (Aggregate::Array, _) => Value::Array(self.parts.into()),
+            (Aggregate::Collect(finish), _) => finish(&Call { arguments: &self.parts, ..*c })?,
             (Aggregate::Join, _) => {
                 let bytes = Vec::from_iter(self.parts.iter().map(Value::bytes)).concat();
                 check_size(bytes.len())?;
@@ -125,7 +133,7 @@ impl Accumulator {
                 numeric::integer(self.total.try_into().ok(), c.result)?
             }
             (Aggregate::Sum, Value::Null) => numeric::scaled(self.total, 0),
-            (Aggregate::Sum | Aggregate::Fold(_), _) => self.value,
+            (Aggregate::Sum | Aggregate::Fold(_), _) => self.value.clone(),
             (Aggregate::Average, Value::Null) => numeric::divide(&self.total.into(), &count)?,
             (Aggregate::Average, Value::Float(sum)) => ((sum + 0.0) / self.count as f64).into(),
             (Aggregate::Average, Value::Interval(sum)) => {

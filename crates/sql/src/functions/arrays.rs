@@ -66,6 +66,8 @@ pub(super) fn add(t: &mut Table) {
         "vector > element",
         Body::Set(|c| Ok(Box::new(c[0].array().to_vec().into_iter()))),
     );
+    let from_zero = Body::Set(|c| Ok(Box::new((0..length(c).unwrap_or(0)).map(Value::from))));
+    t.add_body("generate_subscripts", "int2vector int4 > int4, oidvector int4 > int4", from_zero);
     t.add_body(
         "generate_subscripts",
         "array int4 > int4",

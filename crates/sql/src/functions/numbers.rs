@@ -14,7 +14,7 @@ use crate::{
 };
 
 const COMPARABLE: &str = "O O > bool, bool bool > bool, bytea bytea > bool, uuid uuid > bool, \
-    name name > bool, \
+    name name > bool, jsonb jsonb > bool, \
     char char > bool, float4 float8 > bool, float8 float4 > bool, int2vector int2vector > bool";
 
 const FLOATS: &str = "F F > F, float4 float8 > float8, float8 float4 > float8";

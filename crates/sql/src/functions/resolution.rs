@@ -58,7 +58,7 @@ impl Function {
                 Parameter::Exact(to) if !is_implicit(ty, to) => return None,
                 Parameter::Element | Parameter::NonArray if ty.element().is_some() => return None,
                 Parameter::Array if !ty.is_array() => return None,
-                Parameter::Element => elements.push(ty),
+                Parameter::Enum | Parameter::Element => elements.push(ty),
                 Parameter::Array | Parameter::Vector => elements.push(ty.element()?),
                 _ => {}
             }
@@ -76,6 +76,7 @@ impl Function {
             Parameter::Exact(ty) => Some(ty),
             Parameter::Any | Parameter::NonArray => Some(argument),
             Parameter::Element => Some(element),
+            Parameter::Enum => Some(element).filter(|it| matches!(it, Type::Enum(_))),
             Parameter::Array | Parameter::Vector => element.array().ok(),
         };
         let types = arguments.iter().enumerate().map(|(at, ty)| actual(self.parameter(at), *ty));

@@ -68,12 +68,19 @@ pub(super) fn join<T: AsRef<str>>(
     separator: &str,
     parts: impl IntoIterator<Item = T>,
 ) -> Result<Value> {
+    try_join(separator, parts.into_iter().map(Ok)).map(Value::from)
+}
+
+pub(super) fn try_join<T: AsRef<str>>(
+    separator: &str,
+    parts: impl Iterator<Item = Result<T>>,
+) -> Result<String> {
     let mut text = String::new();
-    for (at, part) in parts.into_iter().enumerate() {
-        text.extend([if at > 0 { separator } else { "" }, part.as_ref()]);
+    for (at, part) in parts.enumerate() {
+        text.extend([if at > 0 { separator } else { "" }, part?.as_ref()]);
         check_size(text.len())?;
     }
-    Ok(text.into())
+    Ok(text)
 }
 
 /// Returns the characters with these numbers, as far as they exist. The first one is 0.

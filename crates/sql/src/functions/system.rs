@@ -1,14 +1,20 @@
 //! Functions about the session and the catalog.
 
-use super::table::{Body, Call, Effect, Table};
+use super::table::{Body, Call, Effect, Table, Values};
 use crate::{
-    catalog::{Body as ObjectBody, Index, Namespace, Object, Oid, system::OWNER},
+    catalog::{
+        Item, Namespace, Oid,
+        system::{DATABASE_OWNER, OWNER},
+    },
     error::{Code, unsupported},
     syntax::quote_identifier,
     types::{Modifier, Type, Value},
 };
 
-const EFFECTS: [(&str, &str, Effect); 15] = [
+const LOCK: &str = "int8 > void, int4 int4 > void";
+const TRY_LOCK: &str = "int8 > bool, int4 int4 > bool";
+
+const EFFECTS: &[(&str, &str, Effect)] = &[
     ("random", "> float8", Effect::Random),
     ("gen_random_uuid", "> uuid", Effect::Uuid),
     ("clock_timestamp", "> timestamptz", Effect::Clock),
@@ -21,6 +27,17 @@ const EFFECTS: [(&str, &str, Effect); 15] = [
     ("current_setting", "text bool? > text", Effect::GetSetting),
     ("set_config", "text text bool > text", Effect::SetSetting),
     ("pg_backend_pid", "> int4", Effect::ProcessId),
+    ("pg_get_viewdef", "oid bool? > text, text bool? > text", Effect::ShowView),
+    ("pg_sequence_last_value", "regclass > int8", Effect::ReservedValue),
+    ("pg_advisory_lock", LOCK, Effect::Lock { waits: true, is_of_session: true }),
+    ("pg_advisory_xact_lock", LOCK, Effect::Lock { waits: true, is_of_session: false }),
+    ("pg_try_advisory_lock", TRY_LOCK, Effect::Lock { waits: false, is_of_session: true }),
+    ("pg_try_advisory_xact_lock", TRY_LOCK, Effect::Lock { waits: false, is_of_session: false }),
+    ("pg_advisory_unlock", TRY_LOCK, Effect::Unlock),
+    ("pg_advisory_unlock_all", "> void", Effect::UnlockAll),
+    ("pg_get_expr", "pg_node_tree oid bool? > text", Effect::ShowExpression),
+    ("pg_get_indexdef", "oid > text, oid int4 bool > text", Effect::ShowIndex),
+    ("pg_get_constraintdef", "oid bool? > text", Effect::ShowConstraint),
     (
         "pg_table_size pg_relation_size",
         "regclass > int8",
@@ -32,8 +49,8 @@ const EFFECTS: [(&str, &str, Effect); 15] = [
 
 pub(super) fn add(t: &mut Table) {
     EFFECTS
-        .into_iter()
-        .for_each(|(name, signature, effect)| t.add_body(name, signature, Body::Effect(effect)));
+        .iter()
+        .for_each(|&(name, signature, effect)| t.add_body(name, signature, Body::Effect(effect)));
     t.add("version", "> text", |_| {
         Ok(concat!("PostgreSQL 15.0 (Palisade ", env!("CARGO_PKG_VERSION"), ")").into())
     });
@@ -59,9 +76,44 @@ pub(super) fn add(t: &mut Table) {
         Ok(c.arguments.iter().filter_map(Value::non_null).count().into())
     });
     t.add("pg_is_in_recovery", "> bool", |_| Ok(false.into()));
-    // No session has an advisory lock.
-    t.add("pg_advisory_unlock_all", "> void", |_| Ok("".into()));
+    add_for_dumps(t);
     add_catalog(t);
+}
+
+fn add_for_dumps(t: &mut Table) {
+    t.add("acldefault", "char oid > _aclitem", |c| {
+        let (of_all, of_owner) = match c[0].text() {
+            "r" => ("", "arwdDxt"),
+            "s" => ("", "rwU"),
+            "n" => ("", "UC"),
+            "d" => ("Tc", "CTc"),
+            "T" => ("U", "U"),
+            other => return unsupported(format_args!("the default rights of the kind {other}")),
+        };
+        let owner = quote_identifier(&role_name(c, 1));
+        let items = [("", of_all), (&owner, of_owner)].into_iter().filter(|it| !it.1.is_empty());
+        Ok(items.map(|(role, rights)| format!("{role}={rights}/{owner}")).collect())
+    });
+    // The binder calls these for a subscript of a name, and for `pg_options_to_table`.
+    t.add("pg_name_byte", "name int4 > char", |c| {
+        let at = usize::try_from(c[1].int()).ok().filter(|at| *at < 64);
+        Ok(at.map(|at| c[0].text().get(at..=at).unwrap_or("")).into())
+    });
+    t.add_body("pg_option_names", "_text > text", Body::Set(|c| Ok(option_parts(c, 0))));
+    t.add_body("pg_option_values", "_text > text", Body::Set(|c| Ok(option_parts(c, 1))));
+}
+
+fn option_parts(c: &Call<'_>, at: usize) -> Values {
+    let parts = c[0].array().iter().map(|it| it.non_null()?.text().splitn(2, '=').nth(at));
+    Box::new(Vec::from_iter(parts.map(Value::from)).into_iter())
+}
+
+fn role_name(c: &Call<'_>, at: usize) -> String {
+    match c[at].int() as Oid {
+        OWNER => c.namespace.settings.user.clone(),
+        DATABASE_OWNER => "pg_database_owner".to_owned(),
+        other => format!("unknown (OID={other})"),
+    }
 }
 
 fn oid(c: &Call<'_>) -> Oid {
@@ -90,42 +142,27 @@ fn add_catalog(t: &mut Table) {
         if c[0].is_null() {
             return Ok(Value::Null);
         }
-        let ty = Type::try_from(oid(c))?;
-        Ok(c[1]
-            .non_null()
-            .map_or_else(|| ty.to_string(), |it| ty.format(Modifier(it.int() as i32)))
-            .into())
-    });
-    t.add("pg_table_is_visible", "oid > bool", |c| Ok(c.namespace.is_visible(oid(c)).into()));
-    t.add("pg_type_is_visible", "oid > bool", |c| {
-        Ok(Type::try_from(oid(c)).ok().map(|_| true).into())
-    });
-    t.add("pg_get_userbyid", "oid > name", |c| {
-        Ok(if oid(c) == OWNER {
-            c.namespace.settings.user.clone()
+        let modifier = c[1].non_null().map(|it| Modifier(it.int() as i32));
+        Ok(if oid(c) == 0 {
+            "-".to_owned()
         } else {
-            format!("unknown (OID={})", oid(c))
+            c.namespace.type_name(Type::try_from(oid(c))?, modifier)
         }
         .into())
     });
+    t.add("pg_table_is_visible", "oid > bool", |c| Ok(c.namespace.is_visible(oid(c)).into()));
+    t.add("pg_type_is_visible", "oid > bool", |c| {
+        Ok(c.namespace
+            .is_visible(oid(c))
+            .or(Type::all().any(|it| it.oid() == oid(c)).then_some(true))
+            .into())
+    });
+    t.add("pg_collation_is_visible", "oid > bool", |_| Ok(true.into()));
+    t.add("pg_get_userbyid", "oid > name", |c| Ok(role_name(c, 0).into()));
     t.add("pg_encoding_to_char", "int4 > name", |c| {
         if c[0].int() == 6 { Ok("UTF8".into()) } else { unsupported("an encoding other than UTF8") }
     });
-    t.add("pg_get_expr", "pg_node_tree oid bool? > text", |c| Ok(c[0].clone()));
-    t.add("pg_get_viewdef", "oid bool? > text", |c| {
-        Ok(match c.namespace.catalog.get(oid(c)).map(|it| &it.body) {
-            Some(ObjectBody::View(query)) => format!(" {};", query.shown).into(),
-            _ => Value::Null,
-        })
-    });
-    t.add(
-        "pg_get_indexdef",
-        "oid > text, oid int4 bool > text",
-        |c| Ok(index_definition(c).into()),
-    );
-    t.add("pg_get_constraintdef", "oid bool? > text", |c| {
-        Ok(c.namespace.catalog.objects().find_map(|table| constraint_definition(table, c)).into())
-    });
+
     t.add("pg_get_serial_sequence", "text text > text", |c| {
         let table = c.namespace.table(&Namespace::parse_name(c[0].text())?)?;
         let owner = Some((table.id, table.column(c[1].text())?));
@@ -142,11 +179,29 @@ fn add_catalog(t: &mut Table) {
     t.add("pg_size_pretty", "int8 > text, numeric > text", |c| {
         Ok(pretty_size(c.cast(0, Type::Int8)?.int()).into())
     });
-    // There are no comments, statistics, triggers, partitions or functions of users.
+    t.add("obj_description", "oid name? > text", |c| {
+        let of_object =
+            comment(c, Item::Object(oid(c))).filter(|_| c.text_or(1, "") != "pg_constraint");
+        let of_constraint =
+            comment(c, Item::Constraint(oid(c))).filter(|_| c.text_or(1, "") != "pg_class");
+        Ok(of_object.or(of_constraint).into())
+    });
+    t.add("col_description", "oid int4 > text", |c| {
+        Ok(usize::try_from(c[1].int() - 1)
+            .ok()
+            .and_then(|at| comment(c, Item::Column(oid(c), at)))
+            .into())
+    });
+    // There are no statistics, triggers, partitions, functions of users, or comments on databases.
+    t.add_body(
+        "pg_partition_ancestors",
+        "regclass > regclass",
+        Body::Set(|_| Ok(Box::new([].into_iter()))),
+    );
     t.add("pg_get_function_result pg_get_function_arguments", "oid > text", |_| Ok(Value::Null));
     t.add("pg_function_is_visible", "oid > bool", |_| Ok(Value::Null));
-    t.add("obj_description shobj_description", "oid name? > text", |_| Ok(Value::Null));
-    t.add("col_description", "oid int4 > text", |_| Ok(Value::Null));
+    t.add("shobj_description", "oid name? > text", |_| Ok(Value::Null));
+
     t.add(
         "pg_get_statisticsobjdef_columns pg_get_triggerdef pg_get_partkeydef",
         "oid bool? > text",
@@ -162,50 +217,12 @@ fn pretty_size(bytes: i64) -> String {
     format!("{} {unit}", bytes.signum() * rounded(shift) as i64)
 }
 
-fn column_names(table: &Object, index: &Index) -> Vec<String> {
-    index
-        .columns
-        .iter()
-        .map(|(at, direction)| format!("{}{direction}", quote_identifier(&table.columns[*at].name)))
-        .collect()
-}
-
-fn index_definition(c: &Call<'_>) -> Option<String> {
-    let table = c.namespace.catalog.get(oid(c))?;
-    let index = table.indexes.iter().find(|it| it.id == oid(c))?;
-    if let Some(at) = (c.int_or(1, 0) as usize).checked_sub(1) {
-        return Some(
-            index
-                .columns
-                .get(at)
-                .map_or(String::new(), |it| quote_identifier(&table.columns[it.0].name)),
-        );
-    }
-    let on = if c.int_or(2, 0) == 1 {
-        c.namespace.shortest_name(table.id)
-    } else {
-        c.namespace.qualified_name(table.id)
-    }?;
-    let (unique, name) =
-        (if index.is_unique() { "UNIQUE " } else { "" }, quote_identifier(&index.name));
-    Some(format!(
-        "CREATE {unique}INDEX {name} ON {on} USING btree ({})",
-        column_names(table, index).join(", ")
-    ))
-}
-
-fn constraint_definition(table: &Object, c: &Call<'_>) -> Option<String> {
-    if let Some(index) = table.indexes.iter().find(|it| it.id == oid(c) && it.is_constraint()) {
-        return Some(format!(
-            "{} ({})",
-            if index.is_primary() { "PRIMARY KEY" } else { "UNIQUE" },
-            column_names(table, index).join(", ")
-        ));
-    }
-    let condition = &table.checks.iter().find(|it| it.id == oid(c))?.condition.shown;
-    Some(if c.int_or(1, 0) == 1 {
-        format!("CHECK ({condition})")
-    } else {
-        format!("CHECK (({condition}))")
-    })
+fn comment(c: &Call<'_>, item: Item) -> Option<String> {
+    let catalog = &c.namespace.catalog;
+    catalog
+        .get(oid(c))
+        .or_else(|| catalog.table_of_constraint(oid(c)))?
+        .comments
+        .get(&item)
+        .cloned()
 }

@@ -1,13 +1,13 @@
 //! The description of a function.
 
-use std::ops::Index;
+use std::ops::{Index, Range};
 
 use hashbrown::HashMap;
 
 use crate::{
     catalog::Namespace,
     error::Result,
-    types::{Type, Value},
+    types::{Row, Type, Value},
 };
 
 /// The arguments of a call.
@@ -40,6 +40,17 @@ impl Call<'_> {
     }
 }
 
+/// The place of a row in its partition, for a window function.
+pub(crate) struct Position<'a> {
+    /// Those of each row of the partition.
+    pub(crate) arguments: &'a [Row],
+    pub(crate) row: usize,
+    /// The rows that are equal to it in the order, and the number of such groups before them.
+    pub(crate) peers: Range<usize>,
+    pub(crate) group: usize,
+    pub(crate) frame: Range<usize>,
+}
+
 pub(super) type Scalar = fn(&Call<'_>) -> Result<Value>;
 
 pub(crate) type Values = Box<dyn Iterator<Item = Value>>;
@@ -53,6 +64,7 @@ pub(crate) enum Body {
     Set(fn(&Call<'_>) -> Result<Values>),
     Aggregate(Aggregate),
     Effect(Effect),
+    Window(fn(&Position<'_>) -> Result<Value>),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -61,12 +73,16 @@ pub(crate) enum Aggregate {
     Sum,
     Average,
     Fold(fn(Value, &Value) -> Value),
-    Array,
+    /// Receives the arguments of all rows, with their NULLs.
+    Collect(Scalar),
     Join,
-    Variance { is_sample: bool, takes_root: bool },
+    Variance {
+        is_sample: bool,
+        takes_root: bool,
+    },
 }
 
-/// A volatile function, which the executor evaluates.
+/// A function that the executor evaluates. It counts as volatile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Effect {
     Random,
@@ -81,15 +97,24 @@ pub(crate) enum Effect {
     GetSetting,
     SetSetting,
     ProcessId,
+    ShowExpression,
+    ShowIndex,
+    ShowConstraint,
+    ShowView,
+    ReservedValue,
+    Lock { waits: bool, is_of_session: bool },
+    Unlock,
+    UnlockAll,
     Size { of_own: bool, of_indexes: bool },
 }
 
-/// The type of a parameter or a result. The last three share one type of elements in a call.
+/// The type of a parameter or a result. The last four share one type of elements in a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Parameter {
     Exact(Type),
     Any,
     NonArray,
+    Enum,
     Element,
     Array,
     Vector,
@@ -114,7 +139,8 @@ pub(super) struct Table {
 }
 
 /// Letters that stand for each of several types.
-const FAMILIES: [(&str, &str); 5] = [
+const FAMILIES: [(&str, &str); 6] = [
+    ("J", "json jsonb"),
     ("I", "int2 int4 int8"),
     ("F", "float4 float8"),
     ("N", "int2 int4 int8 float4 float8 numeric"),
@@ -122,7 +148,7 @@ const FAMILIES: [(&str, &str); 5] = [
     (
         "O",
         "int2 int4 int8 float4 float8 numeric text bpchar oid date time timestamp timestamptz \
-         interval array",
+         interval array enum",
     ),
 ];
 
@@ -149,6 +175,13 @@ impl Table {
         body: Scalar,
     ) {
         self.add_body(names, signatures, Body::CalledOnNull(body));
+    }
+
+    /// Adds a function for both types of JSON. `J` stands for the type, also in the name.
+    pub(super) fn add_for_json(&mut self, name: &str, signatures: &str, body: Body) {
+        for ty in ["json", "jsonb"] {
+            self.add_body(name.replace('J', ty).leak(), &signatures.replace('J', ty), body);
+        }
     }
 
     /// Adds each name with each signature of a list such as `I I > I, text int4? any* > text`. A
@@ -185,6 +218,7 @@ fn parameter(word: &str) -> Parameter {
     match word.trim_end_matches(['?', '*']) {
         "any" => Parameter::Any,
         "nonarray" => Parameter::NonArray,
+        "enum" => Parameter::Enum,
         "element" => Parameter::Element,
         "array" => Parameter::Array,
         "vector" => Parameter::Vector,

@@ -2,7 +2,10 @@
 
 use std::ops::Range;
 
-use super::expr::{Expr, Kind, Slot};
+use super::{
+    expr::{Expr, Kind, Slot},
+    table::BoundIndex,
+};
 use crate::{
     catalog::{Index, rows::Table},
     syntax::ast::{Direction, Form, Lock},
@@ -14,6 +17,8 @@ pub(crate) struct Scan {
     pub(crate) table: Table,
     /// Those of the columns.
     pub(crate) slots: Range<Slot>,
+    /// Those of the table, over these slots.
+    pub(crate) indexes: Vec<BoundIndex>,
     pub(crate) lock: Option<Lock>,
     pub(crate) access: Access,
 }
@@ -100,7 +105,7 @@ impl Scan {
     /// Returns true if an access needs no scan of a span.
     pub(super) fn names_keys(&self, access: &Access) -> bool {
         access.index.map(|at| &self.table.object.indexes[at]).is_some_and(|it| {
-            it.is_unique() && access.spans.iter().all(|span| span.equal.len() == it.columns.len())
+            it.is_unique() && access.spans.iter().all(|span| span.equal.len() == it.keys.len())
         })
     }
 
@@ -124,12 +129,19 @@ impl Scan {
         };
         let rows = access.spans.iter().map(rows_of);
         let rows = rows.clone().sum::<f64>().min(LIST_ROWS as f64 * rows.fold(0.0, f64::max));
-        if self.table.object.indexes[at].is_primary() { rows } else { 1.01 * rows }
+        match &self.table.object.indexes[at] {
+            index if index.holds_rows() => rows,
+            index if index.predicate.is_some() && !names_keys => 0.2 * rows,
+            _ => 1.01 * rows,
+        }
     }
 
     /// Returns the access that reads the fewest rows. Among equal ones it prefers the order.
     pub(super) fn choose(&self, conditions: &[&Expr], order: &mut Order<'_>) -> Access {
-        let candidates = (0..self.table.object.indexes.len()).map(|at| {
+        let usable = (0..self.indexes.len()).filter(|at| {
+            self.table.object.indexes[*at].is_valid && self.indexes[*at].covers(conditions)
+        });
+        let candidates = usable.map(|at| {
             let mut access = self.access_by(at, conditions);
             let direction = self.direction(at, &access, order.keys);
             access.is_backward = direction == Some(true);
@@ -170,9 +182,8 @@ impl Scan {
 
     fn span(&self, index: usize, conditions: &[&Expr]) -> Span {
         let mut span = Span::default();
-        for &(column, _) in &self.table.object.indexes[index].columns {
-            let slot = self.slots.start + column;
-            let find = |wanted| conditions.iter().find_map(|it| self.compared(it, slot, wanted));
+        for key in &self.indexes[index].keys {
+            let find = |wanted| conditions.iter().find_map(|it| self.compared(it, key, wanted));
             let list = || find("in").filter(|_| !span.has_list());
             if let Some(equal) = find("=").map(|it| (it, false)).or_else(|| Some((list()?, true))) {
                 span.equal.push(equal);
@@ -181,11 +192,9 @@ impl Scan {
             let bounds = [[">", ">="], ["<", "<="]].map(|[strict, inclusive]| {
                 find(strict).map(|it| (it, false)).or_else(|| Some((find(inclusive)?, true)))
             });
-            let is_text =
-                matches!(self.table.object.columns[column].ty, Type::Text | Type::Varchar);
-            let wants_null = |it: &&Expr| {
-                it.kind == Kind::Form(Form::IsNull) && it.operands[0].as_slot() == Some(slot)
-            };
+            let is_text = matches!(key.ty, Type::Text | Type::Varchar);
+            let wants_null =
+                |it: &&Expr| it.kind == Kind::Form(Form::IsNull) && it.operands[0] == *key;
             if bounds.iter().any(Option::is_some) {
                 span.next = Restriction::Between(Box::new(bounds));
             } else if let Some(pattern) = find("~~").filter(|it| is_text && may_have_prefix(it)) {
@@ -198,8 +207,8 @@ impl Scan {
         span
     }
 
-    /// Returns `value`, if a condition means `column operator value`.
-    fn compared(&self, condition: &Expr, column: Slot, wanted: &str) -> Option<Expr> {
+    /// Returns `value`, if a condition means `key operator value`.
+    fn compared(&self, condition: &Expr, key: &Expr, wanted: &str) -> Option<Expr> {
         let (name, [left, right]) = match &condition.kind {
             Kind::Quantified { operator, is_all: false, .. } if operator.function.name == "=" => {
                 ("in", [&condition.operands[0], &condition.operands[1]])
@@ -214,9 +223,9 @@ impl Scan {
             "=" => "=",
             _ => "",
         };
-        let value = if name == wanted && left.as_slot() == Some(column) {
+        let value = if name == wanted && left == key {
             right
-        } else if mirrored == wanted && right.as_slot() == Some(column) {
+        } else if mirrored == wanted && right == key {
             left
         } else {
             return None;
@@ -227,25 +236,24 @@ impl Scan {
     /// Returns false if an access yields the order, and true if it does when read backward.
     fn direction(&self, index: usize, access: &Access, keys: &[(Slot, Direction)]) -> Option<bool> {
         let table = &self.table.object;
-        let columns = table.indexes[index]
-            .columns
-            .iter()
-            .chain(table.primary_key().into_iter().flat_map(|it| &it.columns));
+        let indexes = [&table.indexes[index]].into_iter().chain(table.clustered_index());
+        let columns = indexes.flat_map(|it| &it.keys).map(|it| (it.column(), it.direction));
         let is_fixed = |column| {
             let mut values = columns.clone().zip(&access.spans[0].equal).enumerate();
             values.any(|(at, (it, value))| {
-                it.0 == column
+                it.0 == Some(column)
                     && !value.1
                     && access.spans[1..].iter().all(|span| span.equal.get(at) == Some(value))
             })
         };
-        let (mut free, mut is_backward) = (columns.clone().filter(|it| !is_fixed(it.0)), None);
+        let (mut free, mut is_backward) =
+            (columns.clone().filter(|it| !it.0.is_some_and(is_fixed)), None);
         for &(slot, wanted) in keys {
             let column = slot.checked_sub(self.slots.start)?;
             if is_fixed(column) {
                 continue;
             }
-            let (_, stored) = free.next().filter(|it| it.0 == column)?;
+            let (_, stored) = free.next().filter(|it| it.0 == Some(column))?;
             let is_reversed = wanted.is_descending != stored.is_descending;
             let has_nulls_in_place = !table.columns[column].is_nullable
                 || is_reversed == (wanted.has_nulls_first != stored.has_nulls_first);

@@ -1,104 +1,24 @@
-//! Expressions and plans as text.
-
-use std::collections::BTreeMap;
+//! The output of `EXPLAIN`.
 
 use super::{
-    expr::{Expr, Kind, Slot},
+    deparse::Deparser,
+    expr::{Expr, Slot},
     node::Node,
-    statement::{Action, Plan},
+    statement::{Action, Plan, Write},
 };
-use crate::{
-    syntax::{
-        ast::{Form, JoinKind},
-        quote_identifier,
-    },
-    types::{Type, Value, Zone, text},
-};
-
-type Names = BTreeMap<Slot, String>;
-
-/// Returns an expression as PostgreSQL shows it, or `None` for a kind that it would rewrite.
-pub(crate) fn show(expr: &Expr, names: &Names, zone: &Zone) -> Option<String> {
-    let strength = |expr: &Expr| match (&expr.kind, expr.as_binary()) {
-        (Kind::Form(Form::Or), _) => 0,
-        (Kind::Form(Form::And), _) => 1,
-        (Kind::Form(Form::Not), _) => 2,
-        (_, Some(("+" | "-", _))) => 4,
-        (_, Some(("*" | "/" | "%", _))) => 5,
-        (Kind::Call(callee), _) if !callee.function.name.starts_with(char::is_alphabetic) => 3,
-        (Kind::Form(Form::IsNull | Form::IsNotNull) | Kind::Quantified { .. }, _) => 3,
-        _ => 6,
-    };
-    let operand = |at: usize, least| {
-        show(&expr.operands[at], names, zone).map(|text| {
-            if strength(&expr.operands[at]) < least { format!("({text})") } else { text }
-        })
-    };
-    let list = |separator, least| {
-        Some(
-            (0..expr.operands.len())
-                .map(|at| operand(at, least))
-                .collect::<Option<Vec<_>>>()?
-                .join(separator),
-        )
-    };
-    Some(match &expr.kind {
-        Kind::Constant(ty, Value::Null) => format!("NULL::{ty}"),
-        Kind::Constant(Type::Bool, value) => value.is_true().to_string(),
-        Kind::Constant(ty, value) => match text::format(value, *ty, zone) {
-            text if !text.starts_with('-')
-                && (*ty == Type::Int4 || *ty == Type::Numeric && text.contains('.')) =>
-            {
-                text.into_owned()
-            }
-            text => format!("'{}'::{}", text.replace('\'', "''"), expr.ty.format(expr.modifier)),
-        },
-        Kind::Slot(slot) => names.get(slot)?.clone(),
-        Kind::Parameter(at) => format!("${}", at + 1),
-        Kind::Subquery(number) => format!("(Subquery {})", number + 1),
-        Kind::Call(callee) => match (callee.function.name, strength(expr)) {
-            (
-                name @ ("current_timestamp" | "current_date" | "localtimestamp" | "localtime"
-                | "current_user"),
-                _,
-            ) => name.to_uppercase(),
-            (name, 6) => format!("{name}({})", list(", ", 0)?),
-            (name, _) if expr.operands.len() == 1 => format!("{name} {}", operand(0, 6)?),
-            (name, 3) => format!("{} {name} {}", operand(0, 6)?, operand(1, 6)?),
-            (name, own) => format!("{} {name} {}", operand(0, own)?, operand(1, own + 1)?),
-        },
-        Kind::Cast { to, .. } => format!("{}::{to}", operand(0, 6)?),
-        Kind::Quantified { operator, is_all, .. } => format!(
-            "{} {} {} ({})",
-            operand(0, 4)?,
-            operator.function.name,
-            if *is_all { "ALL" } else { "ANY" },
-            operand(1, 0)?
-        ),
-        Kind::Form(Form::Or) => list(" OR ", 0)?,
-        Kind::Form(Form::And) => list(" AND ", 1)?,
-        Kind::Form(Form::Not) => format!("NOT {}", operand(0, 2)?),
-        Kind::Form(Form::IsNull) => format!("{} IS NULL", operand(0, 4)?),
-        Kind::Form(Form::IsNotNull) => format!("{} IS NOT NULL", operand(0, 4)?),
-        _ => return None,
-    })
-}
+use crate::{catalog::Namespace, syntax::ast::JoinKind};
 
 /// Returns a line for each node, and for each of its details.
-pub(crate) fn explain(plan: &Plan, zone: &Zone) -> Vec<String> {
-    let (mut names, mut lines) = (Names::new(), Vec::new());
-    match &plan.action {
-        Action::Rows(node, _) => lines = describe(node, &mut names, zone),
-        Action::Write(write) => {
-            lines.push(format!(
-                "{}{} on {}",
-                &write.verb()[..1],
-                write.verb()[1..].to_lowercase(),
-                write.table.object.name
-            ));
-            lines.extend(indented(describe(&write.source, &mut names, zone)));
-        }
-        Action::Nothing | Action::Ddl(_) => {}
+pub(crate) fn explain(plan: &Plan, namespace: &Namespace) -> Vec<String> {
+    let mut names = Deparser::new(namespace, true);
+    let mut lines = match &plan.action {
+        Action::Rows(node, _) => describe(node, &mut names),
+        Action::Write(write) => describe_write(write, &mut names),
+        Action::Nothing | Action::Ddl(_) => Vec::new(),
+    };
+    for (number, write) in &plan.cte_writes {
+        lines.push(format!("CTE {}", number + 1));
+        lines.extend(indented(describe_write(write, &mut names)));
     }
     let ctes = plan
         .ctes
@@ -109,7 +29,7 @@ pub(crate) fn explain(plan: &Plan, zone: &Zone) -> Vec<String> {
         .chain(plan.subqueries.iter().zip(1..).map(|(it, number)| ("Subquery", number, &it.node)))
     {
         lines.push(format!("{title} {number}"));
-        lines.extend(indented(describe(node, &mut names, zone)));
+        lines.extend(indented(describe(node, &mut names)));
     }
     lines
 }
@@ -121,18 +41,24 @@ fn indented(lines: Vec<String>) -> impl Iterator<Item = String> {
         .map(|(at, line)| [if at == 0 { "  ->  " } else { "      " }, &line].concat())
 }
 
-fn describe(node: &Node, names: &mut Names, zone: &Zone) -> Vec<String> {
-    let mut inputs: Vec<_> = node.inputs().iter().map(|it| describe(it, names, zone)).collect();
-    let shown = |expr: &Expr, names: &Names| show(expr, names, zone).unwrap_or("...".to_owned());
+fn describe_write(write: &Write, names: &mut Deparser<'_>) -> Vec<String> {
+    let (first, rest) = write.verb().split_at(1);
+    let title = format!("{first}{} on {}", rest.to_lowercase(), write.target.table.object.name);
+    [title].into_iter().chain(indented(describe(&write.source, names))).collect()
+}
+
+fn describe(node: &Node, names: &mut Deparser<'_>) -> Vec<String> {
+    let mut inputs: Vec<_> = node.inputs().iter().map(|it| describe(it, names)).collect();
+
     let list = |exprs: &[Expr], separator| {
-        Vec::from_iter(exprs.iter().map(|it| shown(it, names))).join(separator)
+        Vec::from_iter(exprs.iter().map(|it| names.show(it))).join(separator)
     };
-    let name = |slot: &Slot| names.get(slot).map_or("...", |it| it);
+    let name = |slot: &Slot| names.name(*slot);
     let title = match node {
         Node::Lateral(..) => return inputs.remove(0),
         Node::Project(_, exprs) => {
             for (slot, expr) in exprs {
-                names.insert(*slot, shown(expr, names));
+                names.add_result(*slot, expr);
             }
             return inputs.remove(0);
         }
@@ -142,9 +68,7 @@ fn describe(node: &Node, names: &mut Names, zone: &Zone) -> Vec<String> {
         }
         Node::Scan(scan) => {
             let table = &scan.table.object;
-            names.extend(
-                scan.slots.clone().zip(table.columns.iter().map(|it| quote_identifier(&it.name))),
-            );
+            names.add_table(table, scan.slots.start);
             match scan.index() {
                 None => format!("Seq Scan on {}", table.name),
                 Some(index) if scan.is_by_key() => {
@@ -159,7 +83,7 @@ fn describe(node: &Node, names: &mut Names, zone: &Zone) -> Vec<String> {
             }
         }
         Node::Values { .. } | Node::Copy(_) => "Values".to_owned(),
-        Node::System(table, _) => format!("Catalog Scan on {}", table.name),
+        Node::System(table, ..) => format!("Catalog Scan on {}", table.name),
         Node::Cte(number, _) => format!("Scan on CTE {}", number + 1),
         Node::Functions { .. } => "Function Scan".to_owned(),
         Node::Join(join) => {
@@ -176,6 +100,7 @@ fn describe(node: &Node, names: &mut Names, zone: &Zone) -> Vec<String> {
             }
         }
         Node::Aggregate { .. } => "Aggregate".to_owned(),
+        Node::Window(..) => "Window".to_owned(),
         Node::Distinct(..) => "Distinct".to_owned(),
         Node::Sort(_, keys) => format!(
             "Sort by {}",

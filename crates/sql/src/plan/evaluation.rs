@@ -67,6 +67,14 @@ impl<'a> Evaluation<'a> {
         }
     }
 
+    /// Evaluates an expression that has neither a subquery nor a volatile function.
+    pub(crate) fn immediate(&self, expr: &Expr) -> Result<Value> {
+        self.value(expr).map_err(|stop| match stop {
+            Stop::Failed(error) => error,
+            Stop::Awaits(..) => unreachable!("it needs no future"),
+        })
+    }
+
     pub(crate) fn value<'e>(&self, expr: &'e Expr) -> Result<Value, Stop<'e>> {
         let operand = |at: usize| self.value(&expr.operands[at]);
         let known = || self.awaited.iter().find(|it| ptr::eq(it.0, expr)).map(|it| it.1.clone());

@@ -3,7 +3,7 @@
 use crate::{
     functions::{Body, Callee},
     syntax::ast::Form,
-    types::{Modifier, Type, Value, cast::Coercion},
+    types::{Category, Modifier, Type, Value, cast::Coercion},
 };
 
 pub(crate) type Slot = usize;
@@ -109,8 +109,37 @@ impl Expr {
         })
     }
 
+    /// Returns true if its value depends only on its slots: not on the time, the zone or a name.
+    pub(crate) fn is_immutable(&self) -> bool {
+        let varies = |ty: &Type| {
+            matches!(ty.scalar(), Type::Timestamptz | Type::Enum(_)) || ty.scalar().is_oid_alias()
+        };
+        let is_text_of_time = |a: &Type, b: &Type| {
+            a.scalar().category() == Category::String && b.scalar().category() == Category::Datetime
+        };
+        !self.any(&mut |it| match &it.kind {
+            Kind::Call(Callee { function, types, result }) => match function.name {
+                "=" | "<>" | "<" | "<=" | ">" | ">=" | "timezone" | "isfinite" => false,
+                "-" if *result == Type::Interval => false,
+                "concat" | "concat_ws" | "format" | "to_char" | "array_to_string" => true,
+                _ => function.is_stable || types.iter().any(varies),
+            },
+            Kind::Cast { from, to } => {
+                varies(from) || varies(to) || is_text_of_time(from, to) || is_text_of_time(to, from)
+            }
+            _ => false,
+        })
+    }
+
+    pub(crate) fn shift_slots(&mut self, distance: usize) {
+        if let Kind::Slot(slot) = &mut self.kind {
+            *slot += distance;
+        }
+        self.operands.iter_mut().for_each(|it| it.shift_slots(distance));
+    }
+
     /// Returns the number of its nodes.
-    pub(super) fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         1 + self.operands.iter().map(Self::size).sum::<usize>()
     }
 

@@ -5,11 +5,11 @@
 use std::{collections::BTreeSet, mem};
 
 use super::{
-    evaluation::{Evaluation, Stop},
+    evaluation::Evaluation,
     expr::{Expr, Kind},
     node::Node,
     planner::optimize,
-    statement::{Action, Plan},
+    statement::{Action, Plan, Write},
 };
 use crate::{
     catalog::Namespace,
@@ -41,18 +41,23 @@ struct Folder<'a> {
 
 impl Folder<'_> {
     fn action(&mut self, action: &mut Action) -> Result<()> {
+        let mut writes = mem::take(&mut self.plan.cte_writes);
+        writes.iter_mut().try_for_each(|it| self.write(&mut it.1))?;
+        self.plan.cte_writes = writes;
         match action {
             Action::Rows(node, exprs) => self.query(node, exprs),
-            Action::Write(write) => {
-                if let Some(clause) = &mut write.on_conflict {
-                    self.conditions(&mut clause.filter)?;
-                }
-                let updates = write.on_conflict.iter_mut().flat_map(|it| &mut it.new_row);
-                let rows = write.new_row.iter_mut().chain(updates).chain([&mut write.returning]);
-                self.query(&mut write.source, rows.flatten())
-            }
+            Action::Write(write) => self.write(write),
             Action::Nothing | Action::Ddl(_) => Ok(()),
         }
+    }
+
+    fn write(&mut self, write: &mut Write) -> Result<()> {
+        if let Some(clause) = &mut write.on_conflict {
+            self.conditions(&mut clause.filter)?;
+        }
+        let updates = write.on_conflict.iter_mut().flat_map(|it| &mut it.new_row);
+        let rows = write.new_row.iter_mut().chain(updates).chain([&mut write.returning]);
+        self.query(&mut write.source, rows.flatten())
     }
 
     fn query<'e>(
@@ -72,6 +77,7 @@ impl Folder<'_> {
 
     fn node(&mut self, node: &mut Node) -> Result<()> {
         match node {
+            Node::Scan(scan) => self.all(scan.indexes.iter_mut().flat_map(|it| it.exprs_mut()))?,
             Node::Values { rows, .. } => self.all(rows.iter_mut().flatten())?,
             Node::Functions { calls: exprs, .. } | Node::Project(_, exprs) => {
                 self.all(exprs.iter_mut().map(|it| &mut it.1))?;
@@ -81,6 +87,7 @@ impl Folder<'_> {
                     calls.iter_mut().flat_map(|it| it.inputs.iter_mut().chain(&mut it.filter)),
                 )?;
             }
+            Node::Window(_, window) => self.all(window.exprs_mut())?,
             Node::Limit { bounds, .. } => self.all(&mut **bounds)?,
             Node::Join(join) => self.conditions(&mut join.conditions)?,
             Node::Filter(input, conditions) => {
@@ -197,11 +204,7 @@ impl Folder<'_> {
             _ => true,
         };
         if is_immutable && self.bytes < MAX_FOLDED_BYTES && constants.all(|it| it.is_some()) {
-            let value = match Evaluation::without_inputs(self.namespace).value(expr) {
-                Ok(value) => value,
-                Err(Stop::Failed(error)) => return Err(error),
-                Err(Stop::Awaits(..)) => unreachable!("it has only constants"),
-            };
+            let value = Evaluation::without_inputs(self.namespace).immediate(expr)?;
             self.bytes += value.memory_bytes() - size_of::<Value>();
             if self.bytes < MAX_FOLDED_BYTES {
                 replace(expr, value);

@@ -5,6 +5,7 @@
 //! correlated subquery or the inner side of a join reads the outer row like its own.
 
 mod access;
+mod deparse;
 mod display;
 mod evaluation;
 mod expr;
@@ -12,11 +13,14 @@ mod folding;
 mod node;
 mod planner;
 mod statement;
+mod table;
 
 pub(crate) use access::{Access, Restriction, Scan, Span};
-pub(crate) use display::{explain, show};
+pub(crate) use deparse::Deparser;
+pub(crate) use display::explain;
 pub(crate) use evaluation::{Evaluation, Stop, has_null};
 pub(crate) use expr::{Expr, Kind, Slot};
 pub(crate) use folding::finish;
-pub(crate) use node::{AggregateCall, Join, Node, SortKey};
+pub(crate) use node::{AggregateCall, Join, Node, SortKey, Window, WindowCall};
 pub(crate) use statement::{Action, Cte, OnConflict, Plan, Subquery, Write};
+pub(crate) use table::{BoundIndex, Target};

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     catalog::Object,
     functions::{Aggregate, Callee},
-    syntax::ast::{Direction, JoinKind, SetOperator},
+    syntax::ast::{Direction, Edge, FrameUnit, JoinKind, SetOperator},
     types::Type,
 };
 
@@ -22,8 +22,8 @@ pub(crate) enum Node {
         slots: Range<Slot>,
     },
     Scan(Box<Scan>),
-    /// A table of `pg_catalog`.
-    System(Rc<Object>, Range<Slot>),
+    /// A table of `pg_catalog`, or its rows with a value in a column.
+    System(Rc<Object>, Range<Slot>, Option<Box<(usize, Expr)>>),
     /// The data of `COPY FROM`.
     Copy(Range<Slot>),
     /// The rows of the `WITH` query with this number.
@@ -46,6 +46,8 @@ pub(crate) enum Node {
     },
     Distinct(Box<Node>, Vec<Slot>),
     Sort(Box<Node>, Vec<SortKey>),
+    /// Its input is sorted by the keys of the window.
+    Window(Box<Node>, Box<Window>),
     /// Locks the rows that these [key slots](Scan::key_slot) name, and skips those that are locked.
     SkipLocked(Box<Node>, Vec<Slot>),
     Limit {
@@ -83,6 +85,37 @@ pub(crate) struct AggregateCall {
     pub(crate) filter: Option<Expr>,
 }
 
+/// The calls of window functions that share their partitions and their order.
+#[derive(Debug)]
+pub(crate) struct Window {
+    pub(crate) partition: Vec<Expr>,
+    pub(crate) order: Vec<Expr>,
+    pub(crate) directions: Vec<Direction>,
+    pub(crate) calls: Vec<WindowCall>,
+}
+
+#[derive(Debug)]
+pub(crate) struct WindowCall {
+    pub(crate) slot: Slot,
+    pub(crate) callee: Callee,
+    pub(crate) arguments: Vec<Expr>,
+    pub(crate) filter: Vec<Expr>,
+    pub(crate) unit: FrameUnit,
+    /// A bound with an offset has that offset. In `RANGE`, the key and the shifted key follow.
+    pub(crate) bounds: [(Edge, Vec<Expr>); 2],
+}
+
+impl Window {
+    pub(crate) fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let of_calls = self.calls.iter_mut().flat_map(
+            |WindowCall { arguments, filter, bounds: [start, end], .. }| {
+                [arguments, filter, &mut start.1, &mut end.1]
+            },
+        );
+        [&mut self.partition, &mut self.order].into_iter().chain(of_calls).flatten()
+    }
+}
+
 impl Join {
     /// Returns the sides that are never filled with NULLs.
     pub(crate) fn preserved(&self) -> &[Node] {
@@ -115,6 +148,10 @@ impl Node {
         Self::Join(Box::new(Join { kind, sides, conditions, keys: None }))
     }
 
+    pub(crate) fn sort(self, keys: Vec<SortKey>) -> Self {
+        if keys.is_empty() { self } else { Self::Sort(Box::new(self), keys) }
+    }
+
     pub(super) fn limit(self, rows: i32) -> Self {
         let bounds = Box::new([rows, 0].map(|it| Expr::constant(it, Type::Int8)));
         Self::Limit { input: Box::new(self), bounds }
@@ -128,6 +165,7 @@ impl Node {
             | Self::Aggregate { input, .. }
             | Self::Distinct(input, _)
             | Self::Sort(input, _)
+            | Self::Window(input, _)
             | Self::SkipLocked(input, _)
             | Self::Limit { input, .. } => std::slice::from_ref(input),
             Self::Join(join) => &join.sides,
@@ -144,6 +182,7 @@ impl Node {
             | Self::Aggregate { input, .. }
             | Self::Distinct(input, _)
             | Self::Sort(input, _)
+            | Self::Window(input, _)
             | Self::SkipLocked(input, _)
             | Self::Limit { input, .. } => std::slice::from_mut(input),
             Self::Join(join) => &mut join.sides,
@@ -156,7 +195,7 @@ impl Node {
     pub(crate) fn outputs(&self) -> Vec<Slot> {
         let mut slots: Vec<_> = match self {
             Self::Values { slots, .. }
-            | Self::System(_, slots)
+            | Self::System(_, slots, _)
             | Self::Copy(slots)
             | Self::Cte(_, slots)
             | Self::Set { slots, .. } => return slots.clone().collect(),
@@ -165,6 +204,7 @@ impl Node {
                 calls.iter().map(|it| it.0).chain([*ordinality]).collect()
             }
             Self::Project(_, exprs) => exprs.iter().map(|it| it.0).collect(),
+            Self::Window(_, window) => window.calls.iter().map(|it| it.slot).collect(),
             Self::Aggregate { calls, .. } => calls.iter().map(|it| it.slot).collect(),
             _ => Vec::new(),
         };
@@ -183,7 +223,7 @@ impl Node {
     pub(crate) fn reads_one_key(&self) -> bool {
         match (self, self.inputs()) {
             (Self::Scan(scan), _) => {
-                scan.is_by_one_key() && scan.index().is_some_and(|it| it.is_primary())
+                scan.is_by_one_key() && scan.index().is_some_and(|it| it.holds_rows())
             }
             (_, [input]) => input.reads_one_key(),
             _ => false,

@@ -1,11 +1,17 @@
 //! Moves conditions down to the scans, orders joins, and removes the sorts that an index saves.
 
+use std::ops::Range;
+
 use super::{
     access::{Order, Span, TABLE_ROWS},
     expr::{Expr, Slot},
     node::{AggregateCall, Join, Node},
 };
-use crate::syntax::ast::{Direction, Form, JoinKind};
+use crate::{
+    catalog::Object,
+    syntax::ast::{Direction, Form, JoinKind},
+    types::Type,
+};
 
 /// Up to this many rows, a scan of an index for each is taken to be faster than one of the table.
 const FEW_ROWS: f64 = 500.0;
@@ -36,6 +42,10 @@ fn plan(node: Node, mut conditions: Vec<Expr>, order: &mut Order<'_>) -> Node {
             scan.access = scan.choose(&Vec::from_iter(&conditions), order);
             Node::Scan(scan)
         }
+        Node::System(table, slots, _) => {
+            let lookup = catalog_lookup(&table, &slots, &conditions);
+            Node::System(table, slots, lookup)
+        }
         Node::Lateral(input, needed) => {
             Node::Lateral(Box::new(plan(*input, std::mem::take(&mut conditions), order)), needed)
         }
@@ -57,6 +67,7 @@ fn plan(node: Node, mut conditions: Vec<Expr>, order: &mut Order<'_>) -> Node {
         Node::Aggregate { input, keys, calls } => {
             Node::Aggregate { input: Box::new(plan_aggregated(*input, &keys, &calls)), keys, calls }
         }
+        Node::Window(input, window) => Node::Window(boxed(*input), window),
         Node::Distinct(input, slots) => Node::Distinct(boxed(*input), slots),
         Node::Set { operator, is_all, sides, slots, work_table } => {
             Node::Set { operator, is_all, sides: Box::new(sides.map(optimize)), slots, work_table }
@@ -64,6 +75,25 @@ fn plan(node: Node, mut conditions: Vec<Expr>, order: &mut Order<'_>) -> Node {
         leaf => leaf,
     }
     .filter(conditions)
+}
+
+/// Returns a column of the catalog that identifies rows, with the value that it must have.
+fn catalog_lookup(
+    table: &Object,
+    slots: &Range<Slot>,
+    conditions: &[Expr],
+) -> Option<Box<(usize, Expr)>> {
+    let equalities = conditions.iter().filter_map(Expr::as_binary).filter(|it| it.0 == "=");
+    let lookups =
+        equalities.flat_map(|(_, [a, b])| [(a, b), (b, a)]).filter_map(|(column, value)| {
+            let at = column.as_slot().filter(|it| slots.contains(it))? - slots.start;
+            let is_key = matches!(table.columns.get(at)?.ty, Type::Oid | Type::Name);
+            (is_key && !value.uses(|it| slots.contains(&it)) && !value.is_volatile())
+                .then_some((at, value))
+        });
+    lookups
+        .min_by_key(|it| it.1.as_constant().is_some())
+        .map(|(at, value)| Box::new((at, value.clone())))
 }
 
 fn limited(node: Node) -> Node {
@@ -155,7 +185,7 @@ fn plan_inner_joins(node: Node, conditions: &mut Vec<Expr>, order: &mut Order<'_
             take_without(conditions, &Vec::from_iter(items.iter().flat_map(|it| &it.1).copied()));
         joined = Some(match joined {
             None => plan(item, usable, order),
-            Some(left) => join(JoinKind::Inner, (left, rows), item, usable),
+            Some(left) => join(JoinKind::Inner, (left, rows), item, usable, order),
         });
         rows *= factor;
     }
@@ -176,17 +206,27 @@ fn plan_outer_join(
     let [left, right] = sides;
     let below = take_without(conditions, &right.outputs());
     let rows = estimate_rows(&left, &Vec::from_iter(&below));
-    join(JoinKind::Left, (plan(left, below, order), rows), right, own)
+    join(JoinKind::Left, (plan(left, below, order), rows), right, own, order)
 }
 
-/// Joins a node to one that is planned, and has about so many rows. Keeps the order of that one.
-fn join(kind: JoinKind, (left, rows): (Node, f64), right: Node, mut conditions: Vec<Expr>) -> Node {
+/// Joins a node to one that is planned, and has about so many rows. Keeps an order that is met.
+fn join(
+    kind: JoinKind,
+    (left, rows): (Node, f64),
+    right: Node,
+    mut conditions: Vec<Expr>,
+    order: &Order<'_>,
+) -> Node {
     let outer = left.outputs();
+    let is_outer = |slot| outer.contains(&slot);
     let has_lookup = right.as_scan().is_some_and(|scan| {
         let access = scan.choose(&Vec::from_iter(&conditions), &mut Order::default());
-        access.spans.iter().flat_map(Span::values).any(|it| it.uses(|slot| outer.contains(&slot)))
+        access.spans.iter().flat_map(Span::values).any(|it| it.uses(is_outer))
             && (rows <= FEW_ROWS || scan.names_keys(&access))
     });
+    let has_lookup = has_lookup
+        || matches!(&right, Node::System(table, slots, _)
+            if catalog_lookup(table, slots, &conditions).is_some_and(|it| it.1.uses(is_outer)));
     if has_lookup || matches!(right, Node::Lateral(..)) || right.needs(&outer) {
         return Node::join(
             kind,
@@ -194,8 +234,14 @@ fn join(kind: JoinKind, (left, rows): (Node, f64), right: Node, mut conditions: 
             Vec::new(),
         );
     }
-    let right = plan(right, take_without(&mut conditions, &outer), &mut Order::default());
-    hash_join(kind, [left, right], conditions)
+    let own = take_without(&mut conditions, &outer);
+    let is_larger = estimate_rows(&right, &Vec::from_iter(&own)) > rows;
+    let mut sides = [left, plan(right, own, &mut Order::default())];
+    // The second side is held in memory.
+    if kind == JoinKind::Inner && is_larger && !order.is_met {
+        sides.reverse();
+    }
+    hash_join(kind, sides, conditions)
 }
 
 fn hash_join(kind: JoinKind, sides: [Node; 2], mut conditions: Vec<Expr>) -> Node {

@@ -5,9 +5,10 @@ use std::{ops::Range, rc::Rc};
 use super::{
     expr::{Expr, Slot},
     node::Node,
+    table::Target,
 };
 use crate::{
-    catalog::{Column, Oid, rows::Table},
+    catalog::{Column, Oid},
     copy::CopyFormat,
     error::Error,
     syntax::ast::{Ddl, SubqueryKind},
@@ -27,6 +28,8 @@ pub(crate) struct Plan {
     pub(crate) is_used: Vec<bool>,
     pub(crate) subqueries: Vec<Subquery>,
     pub(crate) ctes: Vec<Cte>,
+    /// The writes in `WITH`, each with the number of its query.
+    pub(crate) cte_writes: Vec<(usize, Write)>,
     /// The objects whose descriptors it relies on.
     pub(crate) guards: Vec<Oid>,
     /// True if it relies on all descriptors, and on the absence of others.
@@ -56,7 +59,7 @@ pub(crate) struct Subquery {
 /// A query of `WITH`, or the work table of a recursive one.
 #[derive(Debug, Default)]
 pub(crate) struct Cte {
-    /// A work table has none.
+    /// `None` if the executor supplies its rows.
     pub(crate) node: Option<Node>,
     pub(crate) columns: Vec<Slot>,
     /// True if it is read more than once, so that its rows must be kept.
@@ -67,13 +70,13 @@ pub(crate) struct Cte {
 /// An insert has only new rows, and a delete only old ones.
 #[derive(Debug)]
 pub(crate) struct Write {
-    pub(crate) table: Table,
+    pub(crate) target: Target,
     pub(crate) source: Node,
-    /// The row that checks and `RETURNING` see. The source sets it to the old row, if there is one.
+    /// The row that `RETURNING` sees. The source sets it to the old row, if there is one.
     pub(crate) slots: Range<Slot>,
     pub(crate) has_old_rows: bool,
     pub(crate) new_row: Option<Vec<Expr>>,
-    pub(crate) checks: Vec<Expr>,
+
     pub(crate) on_conflict: Option<OnConflict>,
     pub(crate) returning: Vec<Expr>,
 }

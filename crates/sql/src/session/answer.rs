@@ -2,11 +2,11 @@
 
 use std::hash::{DefaultHasher, Hasher};
 
-use bytes::{BufMut, Bytes};
+use bytes::{Buf, BufMut};
 
 use super::statement::{Description, describe};
 use crate::{
-    error::Result,
+    error::{Result, unsupported},
     plan::Plan,
     types::{Value, Zone, binary, text},
 };
@@ -24,29 +24,28 @@ pub enum Header<'a> {
 #[expect(async_fn_in_trait, reason = "a session stays on its thread")]
 pub trait Output {
     /// Returns the number of rows after which the client wants a pause.
-    fn wanted_rows(&self) -> u64;
+    fn wanted_rows(&self) -> u64 {
+        u64::MAX
+    }
 
     /// Takes so many messages `DataRow` or `CopyData`. The first call has the header. Returns false
     /// if the client wants no further row.
     async fn send(&mut self, header: Option<Header<'_>>, messages: &[u8], rows: u64) -> bool;
 
-    /// Requests and returns all data of `COPY FROM`, for so many columns.
-    async fn receive(&mut self, columns: usize) -> Result<Bytes>;
+    /// Requests the data of `COPY FROM`, for so many columns.
+    fn request_data(&mut self, _columns: usize) {}
+
+    /// Appends the next part of that data. Returns false at its end.
+    async fn receive(&mut self, _data: &mut Vec<u8>) -> Result<bool> {
+        unsupported("COPY FROM in this interface")
+    }
 }
 
 /// The output of a replay, which has none.
 pub(super) enum Replayed {}
 
 impl Output for Replayed {
-    fn wanted_rows(&self) -> u64 {
-        match *self {}
-    }
-
     async fn send(&mut self, _: Option<Header<'_>>, _: &[u8], _: u64) -> bool {
-        match *self {}
-    }
-
-    async fn receive(&mut self, _: usize) -> Result<Bytes> {
         match *self {}
     }
 }
@@ -132,5 +131,47 @@ impl Held {
         let wants_more = output.send(header, &self.messages, self.rows).await;
         self.clear();
         wants_more
+    }
+}
+
+/// Keeps the messages `DataRow` of an answer, up to a size.
+pub(crate) struct Collector {
+    messages: Vec<u8>,
+    /// The place of each row.
+    pub(crate) starts: Vec<usize>,
+    max_bytes: usize,
+}
+
+impl Collector {
+    pub(crate) fn new(max_bytes: usize) -> Self {
+        Self { messages: Vec::new(), starts: Vec::new(), max_bytes }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.messages.len() + size_of_val(&self.starts[..])
+    }
+
+    pub(crate) fn message(&self, row: usize) -> &[u8] {
+        &self.messages[self.starts[row]..*self.starts.get(row + 1).unwrap_or(&self.messages.len())]
+    }
+
+    /// Returns the fields of a row in the text format.
+    pub(crate) fn fields(&self, row: usize) -> impl Iterator<Item = Option<&str>> {
+        let mut rest = &self.message(row)[5..];
+        (0..rest.get_u16()).map(move |_| {
+            let length = usize::try_from(rest.get_i32()).ok()?;
+            str::from_utf8(rest.split_off(..length)?).ok()
+        })
+    }
+}
+
+impl Output for Collector {
+    async fn send(&mut self, _: Option<Header<'_>>, mut messages: &[u8], _: u64) -> bool {
+        while let Some(mut length) = messages.get(1..5) {
+            self.starts.push(self.messages.len());
+            self.messages
+                .extend(messages.split_off(..=length.get_u32() as usize).expect("it is whole"));
+        }
+        self.bytes() <= self.max_bytes
     }
 }

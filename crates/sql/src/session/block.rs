@@ -20,7 +20,7 @@ use super::{
 use crate::{
     catalog::Catalog,
     error::{Error, Result, Retry},
-    executor::SessionValues,
+    executor::{SessionValues, check_deferred},
     limits::MAX_RECORD_BYTES,
     store::{Store, Transaction},
     types::calendar,
@@ -41,6 +41,8 @@ pub(super) struct Block {
     /// `None` once it has grown too large.
     record: Option<Vec<Entry>>,
     record_bytes: usize,
+    /// The setting `palisade.read_time` of its statements, once it has one.
+    read_time_us: Option<Option<i64>>,
     /// The statements that the record keeps alive, which count once.
     statements: BTreeSet<*const Statement>,
     /// Those of the session at the beginning, to which each replay returns.
@@ -59,6 +61,7 @@ impl Block {
             now_us: calendar::now_us(),
             record: Some(Vec::new()),
             record_bytes: 0,
+            read_time_us: None,
             statements: BTreeSet::new(),
             first_values,
             broken: None,
@@ -158,6 +161,11 @@ impl Block {
         is_lone: bool,
         stop: impl Future<Output = Error>,
     ) -> Result<Outcome> {
+        if *self.read_time_us.get_or_insert(step.settings.read_time_us)
+            != step.settings.read_time_us
+        {
+            fail!(ActiveTransaction, "palisade.read_time must be set before any query");
+        }
         let (mut stop, mut deadline) = (pin!(stop), None);
         let mut result = loop {
             let attempt = async {
@@ -224,7 +232,9 @@ impl Block {
         let (mut stop, mut deadline) = (pin!(stop), None);
         loop {
             until(&mut stop, pin!(self.repair(session))).await?;
-            match self.transaction.commit().await {
+            let checked = until(&mut stop, pin!(check_deferred(&mut self.transaction))).await;
+            let committed = if checked.is_ok() { self.transaction.commit().await } else { checked };
+            match committed {
                 Ok(()) => return Ok(()),
                 Err(error) => self.retry(error, &mut deadline)?,
             }
@@ -233,7 +243,7 @@ impl Block {
 }
 
 /// Returns the result of some work, or the error of `stop` if that comes first.
-async fn until<T>(
+pub(super) async fn until<T>(
     stop: impl Future<Output = Error> + Unpin,
     work: impl Future<Output = Result<T>> + Unpin,
 ) -> Result<T> {

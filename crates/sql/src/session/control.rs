@@ -2,11 +2,16 @@
 
 use std::rc::Rc;
 
-use super::state::{Completion, Release, Session, Status};
+use super::{
+    cursors::Cursor,
+    state::{Completion, Release, Session, Status, Stop},
+    statement::Portal,
+    step::Outcome,
+};
 use crate::{
+    catalog::Namespace,
     error::{Error, Result},
-    executor::SessionValues,
-    syntax::ast::Control,
+    syntax::ast::{Control, CursorOptions},
 };
 
 const MAX_SAVEPOINTS: usize = 100_000;
@@ -19,10 +24,7 @@ impl Session {
         is_last: bool,
         stop: impl Future<Output = Error>,
     ) -> Result<Completion> {
-        let (mut done, is_in_block) = (
-            Completion { tag: Some(tag.to_owned()), ..Completion::default() },
-            self.status != Status::Idle,
-        );
+        let (mut done, is_in_block) = (Completion::of(tag), self.status != Status::Idle);
         match control {
             Control::Savepoint(_)
             | Control::Release(_)
@@ -77,6 +79,7 @@ impl Session {
                 };
                 let rolls_back = matches!(control, Control::RollbackTo(_));
                 self.block().unwind(depth, rolls_back);
+                self.cursors.unwind(depth, rolls_back);
                 if rolls_back {
                     (self.settings, self.status) =
                         (self.savepoints[depth].1.clone(), Status::InBlock);
@@ -103,18 +106,51 @@ impl Session {
                     (self.defaults.clone(), self.defaults.clone());
                 self.keep_read_only(was_read_only)?;
                 if let Control::DiscardAll = control {
-                    self.values = SessionValues {
-                        process_id: self.values.process_id,
-                        ..SessionValues::default()
-                    };
+                    (self.values.current, self.values.last, self.cursors, self.prepared) =
+                        Default::default();
+                    self.values.locks.unlock(None);
                     done.release = Some(Release::All);
                 }
             }
-            Control::Deallocate(name) => done.release = Some(Release::Statement(name.clone())),
-            Control::Close(name) => done.release = Some(Release::Portal(name.clone())),
+            Control::Deallocate(Some(name)) if self.prepared.remove(name).is_some() => {}
+            Control::Deallocate(name) => {
+                self.prepared.retain(|_, _| name.is_some());
+                done.release = Some(Release::Statement(name.clone()));
+            }
+            Control::Close(name) => {
+                if !self.cursors.close(name.as_deref()) || name.is_none() {
+                    done.release = Some(Release::Portal(name.clone()));
+                }
+            }
             Control::Nothing => {}
         }
         Ok(done)
+    }
+
+    pub(super) async fn declare(
+        &mut self,
+        portal: &Portal,
+        name: &str,
+        options: CursorOptions,
+        is_last: bool,
+        stop: Stop<'_>,
+    ) -> Result<Outcome> {
+        if is_last && self.is_between_transactions() && !options.is_held {
+            fail!(NoTransaction, "DECLARE CURSOR can only be used in transaction blocks");
+        }
+        let mut rows = self.cursors.collector(name)?;
+        let outcome = self.run(portal.clone(), None, &mut rows, false, stop).await?;
+        let catalog = self.block().transaction.catalog.clone();
+        let cursor = Cursor {
+            plan: outcome.plan.clone(),
+            namespace: Namespace::new(catalog, self.settings.present.clone(), 0),
+            bytes: rows.bytes() + portal.statement.bytes(),
+            rows,
+            options,
+            position: 0,
+            depth: Some(self.savepoints.len()),
+        };
+        self.cursors.add(name, cursor).map(|()| outcome)
     }
 
     fn begin(&mut self) {

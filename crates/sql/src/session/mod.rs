@@ -1,8 +1,11 @@
 //! Sessions: their statements, their transaction blocks, and the replay of those.
 
 mod answer;
+mod batches;
 mod block;
 mod control;
+mod cursors;
+mod prepared;
 mod state;
 mod statement;
 mod step;

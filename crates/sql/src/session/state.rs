@@ -1,20 +1,28 @@
 //! The session of one connection.
 
-use std::{mem, rc::Rc};
+use std::{
+    collections::BTreeMap,
+    mem,
+    pin::{Pin, pin},
+    rc::Rc,
+};
 
 use super::{
     answer::{Output, Seen},
-    block::Block,
-    statement::{Portal, Statement},
-    step::Step,
+    block::{Block, until},
+    cursors::Cursors,
+    statement::{Description, Portal, Statement, describe},
+    step::{Outcome, Step, of_time},
 };
 use crate::{
-    binder::bind,
+    binder::Prepared,
     catalog::{Catalog, Namespace},
+    copy::CopyData,
     error::{Error, Result, Retry},
     executor::{Recorded, SessionValues},
+    plan::Plan,
     settings::Settings,
-    store::Store,
+    store::{Store, Transaction},
     syntax::ast,
     types::{Type, calendar},
 };
@@ -53,6 +61,15 @@ pub struct Completion {
     pub notices: Vec<(Error, bool)>,
 }
 
+impl Completion {
+    pub(super) fn of(tag: impl Into<String>) -> Self {
+        Self { tag: Some(tag.into()), ..Self::default() }
+    }
+}
+
+/// Ends a statement early, with its error.
+pub(super) type Stop<'a> = Pin<&'a mut (dyn Future<Output = Error> + 'a)>;
+
 /// The present settings, and those that a commit leaves.
 #[derive(Clone, Debug)]
 pub(super) struct Scoped {
@@ -65,9 +82,9 @@ pub(super) struct Scoped {
 /// A statement outside of `BEGIN` opens an implicit transaction, which [`Session::sync`] commits.
 /// After any error, also one of the protocol, the caller must call [`Session::fail`].
 pub struct Session {
-    store: Rc<Store>,
+    pub(super) store: Rc<Store>,
     /// Any catalog of its database.
-    catalog: Rc<Catalog>,
+    pub(super) catalog: Rc<Catalog>,
     pub(super) status: Status,
     pub(super) block: Option<Block>,
     pub(super) savepoints: Vec<(String, Scoped)>,
@@ -76,6 +93,9 @@ pub struct Session {
     pub(super) committed: Rc<Settings>,
     pub(super) defaults: Rc<Settings>,
     pub(super) values: SessionValues,
+    pub(super) cursors: Cursors,
+    /// Those from `PREPARE`. The connection has those of the protocol.
+    pub(super) prepared: BTreeMap<String, Rc<Prepared>>,
     replays: u64,
 }
 
@@ -106,6 +126,8 @@ impl Session {
             committed: defaults.clone(),
             defaults,
             values,
+            cursors: Cursors::default(),
+            prepared: BTreeMap::new(),
             replays: 0,
         })
     }
@@ -163,12 +185,17 @@ impl Session {
         {
             block.repair(&mut self.values).await?;
         }
-        let own = self
-            .block
-            .as_ref()
-            .map(|it| &it.transaction)
-            .filter(|it| it.has_ddl)
-            .map(|it| it.catalog.clone());
+        let transaction = self.block.as_ref().map(|it| &it.transaction);
+        let mut own = transaction.filter(|it| it.has_own_catalog()).map(|it| it.catalog.clone());
+        if let (None, Some(time_us), false) =
+            (&own, self.settings.present.read_time_us, statement.is_control())
+        {
+            let mut past = Transaction::new(self.store.clone(), self.catalog.clone(), None);
+            Box::pin(past.go_back(time_us))
+                .await
+                .map_err(|it| of_time(it, &self.settings.present))?;
+            own = Some(past.catalog);
+        }
         let (mut is_current, now_us) =
             (own.is_some(), self.block.as_ref().map_or_else(calendar::now_us, |it| it.now_us));
         let mut namespace = Namespace::new(
@@ -176,7 +203,8 @@ impl Session {
             self.settings.present.clone(),
             now_us,
         );
-        let mut bound = bind(&statement.syntax, Some(&types), &namespace);
+        statement.executed = self.executed(statement).ok().flatten();
+        let mut bound = statement.bind(Some(&types), &namespace);
         if let Ok(plan) = &bound
             && !is_current
         {
@@ -190,7 +218,10 @@ impl Session {
             && current.version != namespace.catalog.version
         {
             namespace.catalog = current;
-            bound = bind(&statement.syntax, Some(&types), &namespace);
+            bound = statement.bind(Some(&types), &namespace);
+        }
+        if let ast::Statement::Fetch(name, _, true) = &*statement.syntax {
+            bound = Ok(Plan { columns: self.cursors.columns(name).cloned(), ..Plan::default() });
         }
         bound.map(|plan| statement.set_prepared(namespace, plan))
     }
@@ -209,21 +240,67 @@ impl Session {
         stop: impl Future<Output = Error>,
     ) -> Result<Completion> {
         self.admit(&portal.statement)?;
-        if let ast::Statement::Control(tag, control) = &portal.statement.syntax {
-            return self.control(tag, control, is_last, stop).await;
+        if !portal.statement.is_exit() {
+            self.values.locks.check()?;
         }
+        let (mut stop, is_lone) = (pin!(stop), is_last && self.is_between_transactions());
+        let outcome = match &*portal.statement.syntax {
+            ast::Statement::Control(tag, control) => {
+                return self.control(tag, control, is_last, stop).await;
+            }
+            ast::Statement::Fetch(name, movement, returns_rows) => {
+                let fetched =
+                    self.cursors.fetch(portal, name, *movement, returns_rows.then_some(output));
+                return Ok(Completion { tag: Box::pin(fetched).await?, ..Completion::default() });
+            }
+            ast::Statement::Prepare { name, types, statement } => {
+                let statement =
+                    Statement::new(statement.clone(), portal.statement.text().to_owned());
+                return until(stop, Box::pin(self.add_prepared(name, types, statement))).await;
+            }
+            ast::Statement::Declare { name, options, .. } => {
+                Box::pin(self.declare(portal, name, *options, is_last, stop.as_mut())).await?
+            }
+            ast::Statement::CopyFrom { .. }
+                if is_lone && let Some(rows) = self.settings.present.copy_batch_rows() =>
+            {
+                return Box::pin(self.copy_in_batches(portal, rows, output, stop)).await;
+            }
+            _ => self.run(self.resolved(portal)?, None, output, is_last, stop.as_mut()).await?,
+        };
+        if let Some(step) = outcome.next {
+            Box::pin(self.build_index(step, output, stop)).await?;
+        }
+        let notices = outcome.notices.into_iter().map(|it| (it, false)).collect();
+        Ok(Completion { tag: outcome.tag, release: None, notices })
+    }
+
+    pub(super) fn is_between_transactions(&self) -> bool {
+        self.status == Status::Idle && self.block.as_ref().is_none_or(Block::is_empty)
+    }
+
+    /// Runs a statement in the transaction, and commits it if it is lone.
+    pub(super) async fn run(
+        &mut self,
+        portal: Portal,
+        copy_data: Option<CopyData>,
+        output: &mut impl Output,
+        is_last: bool,
+        stop: Stop<'_>,
+    ) -> Result<Outcome> {
+        let is_first = self.is_between_transactions();
         let step = Step {
-            portal: portal.clone(),
+            portal,
             settings: self.settings.present.clone(),
             started_us: calendar::now_us(),
-            copy_data: None,
+            copy_data,
             recorded: Recorded::new(),
             seen: Seen::default(),
         };
         let block = self
             .block
             .get_or_insert_with(|| Block::new(&self.store, &self.catalog, self.values.clone()));
-        let is_first = self.status == Status::Idle && block.is_empty();
+
         if !is_first && step.must_be_alone() {
             fail!(ActiveTransaction, "this statement cannot run inside a transaction block");
         }
@@ -234,11 +311,24 @@ impl Session {
         if is_first && is_last {
             self.end(true);
         }
-        Ok(Completion {
-            tag: outcome.tag,
-            release: None,
-            notices: outcome.notices.into_iter().map(|it| (it, false)).collect(),
-        })
+        Ok(outcome)
+    }
+
+    /// Frees the advisory locks that have ended. Call it before the client learns of that end.
+    pub async fn release_locks(&self) {
+        self.values.locks.release(&self.store).await;
+    }
+
+    /// Rolls back its transaction, and frees its advisory locks.
+    pub async fn close(&mut self) {
+        self.end(false);
+        self.values.locks.unlock(None);
+        self.release_locks().await;
+    }
+
+    /// Returns the columns of a cursor.
+    pub fn cursor_columns(&self, name: &str) -> Option<Vec<Description<'_>>> {
+        Some(describe(self.cursors.columns(name)?))
     }
 
     /// Commits the implicit transaction, if there is one.
@@ -252,6 +342,7 @@ impl Session {
 
     pub(super) async fn commit(&mut self, stop: impl Future<Output = Error>) -> Result<()> {
         let committed = match &mut self.block {
+            Some(_) if let Err(error) = self.values.locks.check() => Err(error),
             Some(block) => block.commit(&mut self.values, stop).await,
             None => Ok(()),
         };
@@ -269,6 +360,8 @@ impl Session {
             Scoped { present: self.committed.clone(), lasting: self.committed.clone() },
         );
         self.savepoints.clear();
+        self.cursors.end_transaction(has_committed);
+        self.values.locks.end_transaction();
     }
 
     /// Rolls back an implicit transaction, or marks a block as failed.

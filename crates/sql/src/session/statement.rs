@@ -5,7 +5,7 @@ use std::{cell::RefCell, rc::Rc};
 use bytes::Bytes;
 
 use crate::{
-    binder::bind,
+    binder::{Prepared, bind},
     catalog::{Column, Namespace},
     error::{Field, Result},
     plan::Plan,
@@ -19,7 +19,9 @@ use crate::{
 /// One statement of a text.
 #[derive(Debug)]
 pub struct Statement {
-    pub(super) syntax: ast::Statement,
+    pub(super) syntax: Rc<ast::Statement>,
+    /// The statement that an `EXECUTE` names.
+    pub(super) executed: Option<Rc<Prepared>>,
     text: String,
     /// What the client knows of it, once it is prepared.
     pub(super) prepared: Option<Rc<Plan>>,
@@ -62,10 +64,19 @@ impl Statement {
         if parsed.is_empty() {
             parsed.push((ast::Statement::Control("", Control::Nothing), String::new()));
         }
-        Ok(parsed
-            .into_iter()
-            .map(|(syntax, text)| Self { syntax, text, prepared: None, cached: RefCell::default() })
-            .collect())
+        Ok(parsed.into_iter().map(|(syntax, text)| Self::new(Rc::new(syntax), text)).collect())
+    }
+
+    pub(super) fn new(syntax: Rc<ast::Statement>, text: String) -> Self {
+        Self { syntax, text, executed: None, prepared: None, cached: RefCell::default() }
+    }
+
+    pub(super) fn is_control(&self) -> bool {
+        matches!(*self.syntax, ast::Statement::Control(..))
+    }
+
+    pub(super) fn bind(&self, parameters: Option<&[Type]>, namespace: &Namespace) -> Result<Plan> {
+        bind(&self.syntax, self.executed.as_deref(), parameters, namespace)
     }
 
     /// Returns its text.
@@ -75,12 +86,12 @@ impl Statement {
 
     /// Returns about how much memory it takes, with its tree and its plan.
     pub fn bytes(&self) -> usize {
-        1024 + 32 * self.text.len()
+        1024 + 32 * self.text.len() + self.executed.as_ref().map_or(0, |it| it.bytes)
     }
 
     /// Returns true for `COPY FROM`.
     pub fn receives_data(&self) -> bool {
-        matches!(self.syntax, ast::Statement::CopyFrom { .. })
+        matches!(*self.syntax, ast::Statement::CopyFrom { .. })
     }
 
     /// Returns the OIDs of the types of its parameters, once it is prepared.
@@ -90,13 +101,17 @@ impl Statement {
 
     /// Returns the columns of its result, if it is prepared and returns rows.
     pub fn columns(&self) -> Option<Vec<Description<'_>>> {
-        Some(describe(self.prepared.as_ref()?.columns.as_ref()?))
+        let plan = self
+            .prepared
+            .as_ref()
+            .filter(|_| !matches!(*self.syntax, ast::Statement::Declare { .. }))?;
+        Some(describe(plan.columns.as_ref()?))
     }
 
     /// Returns true for `COMMIT`, `ROLLBACK` and `ROLLBACK TO`, which a failed transaction accepts.
     pub fn is_exit(&self) -> bool {
         matches!(
-            self.syntax,
+            *self.syntax,
             ast::Statement::Control("", _)
                 | ast::Statement::Control(_, Control::End { .. } | Control::RollbackTo(_))
         )
@@ -104,12 +119,26 @@ impl Statement {
 
     /// Returns true for `COMMIT` and `ROLLBACK`.
     pub fn ends_transaction(&self) -> bool {
-        matches!(self.syntax, ast::Statement::Control(_, Control::End { .. }))
+        matches!(*self.syntax, ast::Statement::Control(_, Control::End { .. }))
     }
 
     pub(super) fn set_prepared(&mut self, namespace: Namespace, plan: Plan) {
         let plan = self.prepared.insert(Rc::new(plan));
         *self.cached.get_mut() = Some((namespace, plan.clone()));
+    }
+
+    /// Fails if the client expects other columns.
+    pub(super) fn check_columns(&self, plan: &Plan) -> Result<()> {
+        let types = |plan: &Plan| {
+            Vec::from_iter(
+                plan.columns.iter().flatten().map(|it| (it.name.clone(), it.ty, it.modifier)),
+            )
+        };
+        if self.prepared.as_ref().is_some_and(|it| types(it) != types(plan)) {
+            return Err(error!(NotSupported, "cached plan must not change result type")
+                .with(Field::Routine, "RevalidateCachedQuery"));
+        }
+        Ok(())
     }
 
     /// Returns the cached plan, unless the text may have another meaning by now.
@@ -119,20 +148,10 @@ impl Statement {
         {
             return Ok(plan.clone());
         }
-        let plan = Rc::new(bind(
-            &self.syntax,
-            self.prepared.as_ref().map(|it| &it.parameters[..]),
-            namespace,
-        )?);
-        let types = |plan: &Plan| {
-            Vec::from_iter(
-                plan.columns.iter().flatten().map(|it| (it.name.clone(), it.ty, it.modifier)),
-            )
-        };
-        if self.prepared.as_ref().is_some_and(|it| types(it) != types(&plan)) {
-            return Err(error!(NotSupported, "cached plan must not change result type")
-                .with(Field::Routine, "RevalidateCachedQuery"));
-        }
+        let plan =
+            Rc::new(self.bind(self.prepared.as_ref().map(|it| &it.parameters[..]), namespace)?);
+
+        self.check_columns(&plan)?;
         *self.cached.borrow_mut() = Some((namespace.clone(), plan.clone()));
         Ok(plan)
     }
@@ -149,6 +168,12 @@ pub struct Portal {
     pub binary_columns: Vec<bool>,
 }
 
+impl From<Statement> for Portal {
+    fn from(statement: Statement) -> Self {
+        Self { statement: Rc::new(statement), parameters: Vec::new(), binary_columns: Vec::new() }
+    }
+}
+
 impl Portal {
     pub(super) fn values(&self, types: &[Type], namespace: &Namespace) -> Result<Row> {
         self.parameters
@@ -156,7 +181,7 @@ impl Portal {
             .zip(types)
             .map(|((bytes, is_binary), &ty)| match bytes {
                 None => Ok(Value::Null),
-                Some(bytes) if !is_binary => {
+                Some(bytes) if !is_binary || matches!(ty, Type::Enum(_)) => {
                     namespace.cast(&text::utf8(bytes)?.into(), Type::Unknown, ty)
                 }
                 Some(bytes) if ty.is_oid_alias() => {

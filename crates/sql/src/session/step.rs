@@ -13,25 +13,26 @@ use super::{
 };
 use crate::{
     catalog::Namespace,
+    copy::CopyData,
     ddl::Definer,
     error::{Error, Result, Retry},
-    executor::{Demand, Effects, Execution, Inputs, Recorded, SessionValues},
+    executor::{Demand, Effects, Execution, Inputs, Recorded, SessionValues, check_deferred},
     plan::{Action, Plan},
     settings::Settings,
     store::{Fault, Shortcut, Transaction},
-    syntax::ast::Statement,
+    syntax::ast::{BuildStep, Ddl, Statement},
     types::Value,
 };
 
 /// The output that is held back, so that another try can replace it.
-const HELD_BYTES: usize = 512 << 10;
+pub(super) const HELD_BYTES: usize = 512 << 10;
 
 /// A statement of a transaction, with all that another try needs.
 pub(super) struct Step {
     pub(super) portal: Portal,
     pub(super) settings: Rc<Settings>,
     pub(super) started_us: i64,
-    pub(super) copy_data: Option<Bytes>,
+    pub(super) copy_data: Option<CopyData>,
     pub(super) recorded: Recorded,
     pub(super) seen: Seen,
 }
@@ -53,13 +54,27 @@ pub(super) struct Outcome {
     pub(super) plan: Rc<Plan>,
     /// `None` if the client has not wanted all rows.
     pub(super) tag: Option<String>,
+    pub(super) count: u64,
     pub(super) held: Held,
     pub(super) notices: Vec<Error>,
+    /// The next transaction of an online build.
+    pub(super) next: Option<BuildStep>,
     pub(super) settings: Vec<(String, String, bool)>,
 }
 
 pub(super) fn differs() -> Error {
     Error::from(Retry::Conflict).retried(Retry::AfterRollback)
+}
+
+/// A read of the past has no conflicts: its snapshot has expired, and another try would not help.
+pub(super) fn of_time(error: Error, settings: &Settings) -> Error {
+    match (error.retry, settings.read_time_us) {
+        (Some(Retry::Conflict), Some(_)) => {
+            error!(SnapshotTooOld, "palisade.read_time lies beyond the retention of the database")
+                .retried(Retry::AfterRollback)
+        }
+        _ => error,
+    }
 }
 
 /// Passes the rows of a try to the client, beyond those that it has seen.
@@ -119,22 +134,19 @@ impl<O: Output> Sink<'_, O> {
 
     /// Returns the number of rows for the command tag, unless the client has not wanted them all.
     async fn run(&mut self, execution: &Execution<'_>) -> Result<Option<u64>> {
+        if let Some((format, columns)) =
+            execution.plan.copy.as_ref().filter(|it| it.0.has_header && !execution.plan.is_write())
+        {
+            self.held.push_message(execution.plan, |out| {
+                format.write_line(columns.iter().map(|it| Some(it.name.as_str().into())), out);
+            });
+            if !self.pass(execution).await? {
+                return Ok(None);
+            }
+        }
         let mut count = 0;
         match &execution.plan.action {
-            Action::Rows(node, exprs) => {
-                if let Some((format, columns)) =
-                    execution.plan.copy.as_ref().filter(|it| it.0.has_header)
-                {
-                    self.held.push_message(execution.plan, |out| {
-                        format.write_line(
-                            columns.iter().map(|it| Some(it.name.as_str().into())),
-                            out,
-                        );
-                    });
-                    if !self.pass(execution).await? {
-                        return Ok(None);
-                    }
-                }
+            Action::Rows(node, exprs) if execution.plan.cte_writes.is_empty() => {
                 let wanted =
                     self.output.as_ref().map_or(usize::MAX, |it| it.wanted_rows() as usize);
                 let mut rows = execution.open(node, Demand { rows: wanted, is_limit: false });
@@ -145,9 +157,9 @@ impl<O: Output> Sink<'_, O> {
                     }
                 }
             }
-            Action::Write(write) => {
+            Action::Rows(..) | Action::Write(_) => {
                 let rows;
-                (count, rows) = execution.write(write).await?;
+                (count, rows) = Box::pin(execution.modify()).await?;
                 for row in rows {
                     if !self.push(&row, execution).await? {
                         return Ok(None);
@@ -167,15 +179,16 @@ impl Step {
             self.portal.parameters.iter().map(|it| 48 + it.0.as_ref().map_or(0, Bytes::len)).sum();
         size_of::<Self>()
             + parameters
-            + self.copy_data.as_ref().map_or(0, Bytes::len)
-            + 32 * self.recorded.values().map(Vec::len).sum::<usize>()
+            + self.copy_data.as_ref().map_or(0, |it| it.bytes.len())
+            + 32 * self.recorded.values().map(|it| it.0.len()).sum::<usize>()
     }
 
     /// No error leaves before the descriptors are known to be current, because it may stem from
     /// them.
     pub(super) async fn run(&mut self, mut cx: Context<'_, impl Output>) -> Result<Outcome> {
         let mut unrepeated = self.seen.rows;
-        let outcome = self.execute(&mut cx, &mut unrepeated).await;
+        let outcome =
+            self.execute(&mut cx, &mut unrepeated).await.map_err(|it| of_time(it, &self.settings));
         if outcome.as_ref().err().is_none_or(|error| error.is_repeatable() || *error == differs()) {
             cx.transaction.check_guards().await?;
         }
@@ -186,7 +199,7 @@ impl Step {
     async fn plan(&self, namespace: &Namespace, transaction: &Transaction) -> Result<Rc<Plan>> {
         let planned = self.portal.statement.plan(namespace);
         if let Err(error) = &planned
-            && !transaction.has_ddl
+            && !transaction.has_own_catalog()
         {
             let current = Namespace {
                 catalog: transaction.store.current(&namespace.catalog).await?,
@@ -211,42 +224,50 @@ impl Step {
         cx: &mut Context<'_, O>,
         unrepeated: &mut u64,
     ) -> Result<Outcome> {
+        if let (Some(time_us), None) = (self.settings.read_time_us, cx.transaction.past_us) {
+            Box::pin(cx.transaction.go_back(time_us)).await?;
+        }
         let namespace =
             Namespace::new(cx.transaction.catalog.clone(), self.settings.clone(), cx.now_us);
         let plan = self.plan(&namespace, cx.transaction).await?;
         cx.transaction.rely_on(&plan.guards, plan.reads_catalog);
         plan.failure.clone().map_or(Ok(()), Err)?;
-        if plan.needs_locks && self.settings.is_read_only() {
+        if plan.needs_locks && !self.settings.may_write() {
             fail!(ReadOnlyTransaction, "cannot write or lock in a read-only transaction");
         }
         if let (Some((_, columns)), true, None, Some(output)) =
             (&plan.copy, plan.is_write(), &self.copy_data, &mut cx.output)
         {
             cx.transaction.check_guards().await?;
-            self.copy_data = Some(output.receive(columns.len()).await?);
+            output.request_data(columns.len());
+            let mut data = Vec::new();
+            while output.receive(&mut data).await? {}
+            self.copy_data = Some(CopyData { bytes: data.into(), earlier_lines: 0 });
         }
         let inputs = Inputs {
             parameters: self.portal.values(&plan.parameters, &namespace)?,
             copy_data: self.copy_data.clone().unwrap_or_default(),
             started_us: self.started_us,
         };
-        cx.transaction.shortcut = shortcut(&plan).filter(|_| cx.is_lone && cx.is_first_try);
+        cx.transaction.shortcut = shortcut(&plan)
+            .filter(|_| cx.is_lone && cx.is_first_try && self.settings.read_time_us.is_none());
         if plan.needs_locks && cx.transaction.shortcut.is_none() {
             cx.transaction.locking().await?;
         }
         let (mut effects, mut notices) =
             (Effects::new(&mut self.recorded, cx.session, &namespace), Vec::new());
+        let mut next = None;
         if let Action::Ddl(ddl) = &plan.action {
-            Box::pin(
-                Definer {
-                    outer: &namespace,
-                    transaction: cx.transaction,
-                    effects: &mut effects,
-                    notices: &mut notices,
-                }
-                .run(ddl),
-            )
-            .await?;
+            let mut definer = Definer {
+                outer: &namespace,
+                transaction: cx.transaction,
+                effects: &mut effects,
+                notices: &mut notices,
+                may_continue: cx.is_lone,
+                next: None,
+            };
+            Box::pin(definer.run(ddl)).await?;
+            next = definer.next;
         }
         let execution = Execution::new(&plan, &namespace, cx.transaction, effects, inputs);
         let mut sink = Sink {
@@ -258,24 +279,39 @@ impl Step {
             held: Held::default(),
             digest: DefaultHasher::new(),
         };
-        let tag = sink
-            .run(&execution)
-            .await?
-            .map(|count| tag(&self.portal.statement.syntax, &plan, count));
+        let count = sink.run(&execution).await?;
+        let tag = count.map(|count| tag(&self.portal.statement.syntax, &plan, count));
         let settings = execution.effects.into_inner().changes;
-        Ok(Outcome { plan, tag, held: sink.held, notices, settings })
+        if cx.is_lone {
+            check_deferred(cx.transaction).await?;
+        }
+        Ok(Outcome {
+            plan,
+            tag,
+            count: count.unwrap_or(0),
+            held: sink.held,
+            notices,
+            next,
+            settings,
+        })
     }
 
     /// Returns true for a statement that PostgreSQL refuses within a transaction block.
     pub(super) fn must_be_alone(&self) -> bool {
-        let Statement::Ddl(tag, _) = &self.portal.statement.syntax else { return false };
-        tag == "VACUUM" || tag == "CREATE DATABASE" || tag == "DROP DATABASE"
+        let Statement::Ddl(tag, ddl) = &*self.portal.statement.syntax else { return false };
+        matches!(&**tag, "VACUUM" | "CREATE DATABASE" | "DROP DATABASE")
+            || matches!(&**ddl, Ddl::CreateIndex(it) if it.is_concurrent)
     }
 }
 
 fn shortcut(plan: &Plan) -> Option<Shortcut> {
     match &plan.action {
-        Action::Write(write) if plan.scans == 0 && write.on_conflict.is_none() => {
+        Action::Write(write)
+            if plan.scans == 0
+                && write.on_conflict.is_none()
+                && plan.cte_writes.is_empty()
+                && write.target.table.object.foreign_keys.is_empty() =>
+        {
             Some(Shortcut::BlindInsert)
         }
         Action::Rows(node, _)
@@ -294,6 +330,7 @@ fn tag(syntax: &Statement, plan: &Plan, count: u64) -> String {
     match (syntax, &plan.action) {
         (Statement::Ddl(tag, _), _) => tag.clone(),
         (Statement::Explain(_), _) => "EXPLAIN".to_owned(),
+        (Statement::Declare { .. }, _) => "DECLARE CURSOR".to_owned(),
         (Statement::Show(_), _) => "SHOW".to_owned(),
         _ if plan.copy.is_some() => format!("COPY {count}"),
         (_, Action::Write(write)) if write.has_old_rows => format!("{} {count}", write.verb()),

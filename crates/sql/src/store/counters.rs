@@ -25,7 +25,7 @@ type SharedBlock = Arc<tokio::sync::Mutex<Block>>;
 /// The numbers that a process has reserved. Its threads share them, so that they count without
 /// gaps. Users do not, because the store checks the right to write only in a reservation.
 #[derive(Clone, Debug, Default)]
-pub struct Counters(Arc<Mutex<BTreeMap<(Bytes, String), SharedBlock>>>);
+pub(super) struct Counters(Arc<Mutex<BTreeMap<(Bytes, String), SharedBlock>>>);
 
 #[derive(Debug, Default)]
 struct Block {

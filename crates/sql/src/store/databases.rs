@@ -4,18 +4,19 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
 use bytes::Bytes;
 use palisade_base::Planted;
-use palisade_client::{Client, Prefix};
+use palisade_client::{Client, Prefix, Snapshot};
 use palisade_wire::{ClusterVersion, SQL_PREFIX};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::counters::{Counters, reserve};
+use super::{counters::reserve, shared::Shared};
 use crate::{
-    catalog::{Body, Catalog, Databases, FIRST_OID, Object, Oid, PUBLIC_SCHEMA, keys::Keys},
+    catalog::{Body, Catalog, Databases, Item, Object, Oid, PUBLIC_SCHEMA, keys::Keys},
     error::{Result, Retry},
+    types::FIRST_OID,
 };
 
 /// The first byte of each stored record.
-const FORMAT: u8 = 1;
+const FORMAT: u8 = 2;
 
 /// The time for which a read waits for a lock, or for a range that is unavailable.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -29,13 +30,15 @@ pub enum Fault {
     IgnoredDigest,
     /// The first write of a transaction does not lock what its snapshot has read.
     WriteWithoutReplay,
+    /// A new child of a foreign key does not read its parent.
+    UncheckedParent,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.
 #[derive(Debug)]
 pub struct Store {
     pub(super) client: Client,
-    counters: Counters,
+    pub(crate) shared: Shared,
     catalogs: RefCell<BTreeMap<Oid, Rc<Catalog>>>,
     pub(crate) planted: Planted<Fault>,
 }
@@ -47,7 +50,7 @@ pub(super) fn encode(record: &impl Serialize) -> Bytes {
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     let record = bytes.strip_prefix(&[FORMAT]).and_then(|it| postcard::from_bytes(it).ok());
     record.ok_or_else(|| {
-        error!(DataCorrupted, "the catalog is damaged, or has the format of a later release")
+        error!(DataCorrupted, "the catalog is damaged, or has the format of another release")
     })
 }
 
@@ -74,18 +77,17 @@ pub(super) fn add_database(
     let keys = Keys(databases.last_id);
     tx.put(Keys::of_databases(), encode(&databases))?;
     tx.put(keys.version(), version_bytes(rand::random()))?;
-    Ok(tx.put(
-        keys.descriptor(PUBLIC_SCHEMA),
-        encode(&Object::new(PUBLIC_SCHEMA, 0, "public", Body::Schema)),
-    )?)
+    let mut public = Object::new(PUBLIC_SCHEMA, 0, "public", Body::Schema);
+    public.comments.insert(Item::Object(PUBLIC_SCHEMA), "standard public schema".to_owned());
+    Ok(tx.put(keys.descriptor(PUBLIC_SCHEMA), encode(&public))?)
 }
 
 impl Store {
     /// Reads nothing yet.
-    pub fn new(client: &Client, counters: Counters, planted: Planted<Fault>) -> Self {
+    pub fn new(client: &Client, shared: Shared, planted: Planted<Fault>) -> Self {
         Self {
             client: client.with_timeout(READ_TIMEOUT),
-            counters,
+            shared,
             catalogs: RefCell::default(),
             planted,
         }
@@ -160,22 +162,28 @@ impl Store {
 
     /// Returns the present catalog of the same database.
     pub(crate) async fn current(&self, known: &Rc<Catalog>) -> Result<Rc<Catalog>> {
-        let (keys, version) = (known.keys, self.client.get(known.keys.version()).await?);
+        let version = self.client.get(known.keys.version()).await?;
         let cached = self.cached(known);
         if version.is_some_and(|it| it.value == version_bytes(cached.version)) {
             return Ok(cached);
         }
-        let rows = self.client.scan(Prefix(keys.version())).all().await?;
+        self.cache(Self::load(known, &self.client.snapshot()).await?);
+        Ok(self.cached(known))
+    }
+
+    /// Reads the catalog of the same database in a snapshot.
+    pub(super) async fn load(known: &Catalog, snapshot: &Snapshot) -> Result<Rc<Catalog>> {
+        let keys = known.keys;
+        let rows = snapshot.scan(Prefix(keys.version())).all().await?;
         let Some(version) = rows.first().and_then(|it| <[u8; 8]>::try_from(&it.value[..]).ok())
         else {
-            fail!(UndefinedDatabase, "database \"{}\" was dropped", known.database)
+            fail!(UndefinedDatabase, "database \"{}\" does not exist", known.database)
         };
         let mut catalog = Catalog::new(&known.database, keys, u64::from_be_bytes(version));
         for row in &rows[1..] {
             catalog.insert(decode(&row.value)?);
         }
-        self.cache(Rc::new(catalog));
-        Ok(self.cached(known))
+        Ok(Rc::new(catalog))
     }
 
     /// Returns the timestamp below which a read lease shows that a descriptor stays current.
@@ -188,14 +196,18 @@ impl Store {
         (value? == catalog.get(id)?.version.to_be_bytes()[..]).then_some(until_ts)
     }
 
-    /// Returns the size of the keys with a prefix, and of their values. Reads them all.
-    pub(crate) async fn bytes(&self, prefix: Vec<u8>) -> Result<usize> {
-        let (mut scan, mut bytes) = (self.client.scan(Prefix(prefix)), 0);
-        while let Some(rows) = scan.next_page().await? {
+    /// Counts the keys with a prefix, and their bytes with the values, until one exceeds its limit.
+    pub(crate) async fn measure(&self, prefix: Vec<u8>, most: [usize; 2]) -> Result<[usize; 2]> {
+        let (mut scan, mut count, mut bytes) = (self.client.scan(Prefix(prefix)), 0, 0);
+        while count <= most[0]
+            && bytes <= most[1]
+            && let Some(rows) = scan.next_page().await?
+        {
+            count += rows.len();
             bytes += rows.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
             tokio::task::yield_now().await;
         }
-        Ok(bytes)
+        Ok([count, bytes])
     }
 
     pub(crate) async fn new_id(&self, keys: Keys) -> Result<Oid> {
@@ -206,7 +218,13 @@ impl Store {
             .map_err(|_| error!(LimitExceeded, "the database has used up its object ids"))
     }
 
+    /// Returns the last number of a counter that any process has reserved.
+    pub(crate) async fn reserved(&self, keys: Keys, counter: Oid) -> Result<i64> {
+        let stored = self.client.get(keys.counter(counter)).await?;
+        Ok(stored.and_then(|it| it.value.first_chunk().copied()).map_or(0, i64::from_be_bytes))
+    }
+
     pub(crate) async fn count(&self, keys: Keys, counter: Oid, user: &str) -> Result<(i64, u32)> {
-        self.counters.next(&self.client, keys.counter(counter), user).await
+        self.shared.counters.next(&self.client, keys.counter(counter), user).await
     }
 }

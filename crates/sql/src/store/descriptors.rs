@@ -1,6 +1,6 @@
 //! Changes of the catalog. The transactions of a database make them one at a time.
 
-use std::rc::Rc;
+use std::{collections::BTreeSet, rc::Rc};
 
 use palisade_client::Prefix;
 
@@ -9,7 +9,7 @@ use super::{
     transaction::Transaction,
 };
 use crate::{
-    catalog::{Object, Oid, SYSTEM_SCHEMA, keys::Keys},
+    catalog::{Object, Oid, keys::Keys},
     error::{Result, Retry},
 };
 
@@ -51,23 +51,42 @@ impl Transaction {
         Ok(())
     }
 
-    /// Also replaces the guards of the objects that a new name may hide, and that of an owner.
-    pub(crate) async fn put_object(&mut self, object: Object) -> Result<()> {
-        let new_names =
-            object.names().filter(|(id, _)| self.catalog.get(*id).is_none() && object.schema != 0);
-        let hidden = new_names.flat_map(|(_, name)| self.catalog.namesakes(name));
-        let affected = hidden
-            .chain(object.sequence().and_then(|it| Some(it.owner?.0)))
-            .filter_map(|id| self.catalog.get(id));
-        let owners = affected
-            .map(|it| it.sequence().and_then(|it| self.catalog.get(it.owner?.0)).unwrap_or(it));
-        for other in Vec::from_iter(owners.filter(|it| it.schema != SYSTEM_SCHEMA).cloned()) {
-            self.replace(other.id, Some((*other).clone())).await?;
+    /// Replaces the guards of objects whose meaning changes although their descriptors stay.
+    pub(crate) async fn invalidate(&mut self, ids: BTreeSet<Oid>) -> Result<()> {
+        for id in ids {
+            let guarded = self.catalog.get(id).and_then(|it| self.catalog.get(it.guard()));
+            if let Some(object) = guarded.filter(|it| !it.is_system()).map(|it| (**it).clone()) {
+                self.replace(object.id, Some(object)).await?;
+            }
         }
+        Ok(())
+    }
+
+    /// Returns the other objects that a change affects: those that a new name may hide, the owner
+    /// of a sequence, and the parents of changed foreign keys.
+    fn affected(&self, id: Oid, new: Option<&Object>) -> BTreeSet<Oid> {
+        let (old, mut ids) = (self.catalog.get(id).map(|it| &**it), BTreeSet::new());
+        if let Some(new) = new.filter(|it| it.schema != 0) {
+            let names =
+                new.names().filter(|(id, name)| self.catalog.find(new.schema, name) != Some(*id));
+            ids.extend(names.flat_map(|(_, name)| self.catalog.namesakes(name)));
+        }
+        for (one, other) in [(old, new), (new, old)] {
+            let keys = one.into_iter().flat_map(|it| &it.foreign_keys);
+            let changed = keys.filter(|key| other.is_none_or(|it| !it.foreign_keys.contains(key)));
+            ids.extend(changed.map(|it| it.parent).chain(one.map(Object::guard)));
+        }
+        ids.remove(&id);
+        ids
+    }
+
+    pub(crate) async fn put_object(&mut self, object: Object) -> Result<()> {
+        self.invalidate(self.affected(object.id, Some(&object))).await?;
         self.replace(object.id, Some(object)).await
     }
 
     pub(crate) async fn remove_object(&mut self, object: &Object) -> Result<()> {
+        self.invalidate(self.affected(object.id, None)).await?;
         self.replace(object.id, None).await?;
         // The counter of a sequence stays: a transaction with an older snapshot may still draw from
         // it.

@@ -1,13 +1,18 @@
 //! Reads and writes the keys of SQL through a client.
 
+mod advisory;
 mod counters;
 mod databases;
+mod deferred;
 mod descriptors;
 mod errors;
 mod reads;
+mod shared;
 mod transaction;
 
-pub use counters::Counters;
+pub(crate) use advisory::AdvisoryLocks;
 pub use databases::{Fault, Store};
+pub(crate) use deferred::KeyCheck;
 pub(crate) use reads::{Cursor, Pair};
+pub use shared::Shared;
 pub(crate) use transaction::{Shortcut, Transaction};

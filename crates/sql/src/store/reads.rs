@@ -71,7 +71,7 @@ impl Cursor {
     }
 
     /// Moves behind a key, or to the end. Returns the span that it has passed.
-    fn advance(&mut self, last: Option<&Bytes>) -> [Bytes; 2] {
+    pub(crate) fn advance(&mut self, last: Option<&Bytes>) -> [Bytes; 2] {
         let (mut passed, own) = (self.bounds.clone(), usize::from(self.is_backward));
         self.bounds[own] = match last {
             None => passed[1 - own].clone(),

@@ -4,16 +4,20 @@
 use std::{mem, rc::Rc, time::Duration};
 
 use bytes::Bytes;
-use palisade_client::{ClientOptions, Commit, Expected, Savepoint, Snapshot, TransactionPriority};
+use palisade_client::{
+    ClientOptions, Commit, Expected, Savepoint, Snapshot, Timestamp, TransactionPriority,
+};
 
 use super::{
     databases::{Fault, READ_TIMEOUT, Store, version_bytes},
+    deferred::{Deferred, Mark},
     errors::of_commit,
 };
 use crate::{
     catalog::{Catalog, Oid},
     error::{Result, Retry},
     syntax::ast::Lock,
+    types::calendar::UNIX_EPOCH_US,
 };
 
 /// Stands for the version of the whole catalog among the guards.
@@ -56,11 +60,14 @@ pub(crate) struct Transaction {
     pub(super) unchecked: Vec<Oid>,
     checked: Vec<Oid>,
     /// True once it has locked the version of the catalog, which makes all guards needless.
-    pub(crate) has_ddl: bool,
+    pub(super) has_ddl: bool,
     /// A full database takes a transaction that drops or truncates, unless it also writes rows.
     pub(crate) has_dropped: bool,
     has_new_rows: bool,
-    savepoints: Vec<(Option<Savepoint>, Rc<Catalog>)>,
+    pub(crate) deferred: Deferred,
+    /// The time of its snapshot and of its catalog, if they are past ones.
+    pub(crate) past_us: Option<i64>,
+    savepoints: Vec<(Option<Savepoint>, Rc<Catalog>, Mark)>,
 }
 
 impl Transaction {
@@ -83,14 +90,41 @@ impl Transaction {
             has_ddl: false,
             has_dropped: false,
             has_new_rows: false,
+            deferred: Deferred::default(),
+            past_us: None,
             savepoints,
         }
+    }
+
+    /// Moves a transaction that has read nothing to a past time.
+    pub(crate) async fn go_back(&mut self, time_us: i64) -> Result<()> {
+        let snapshot = self
+            .store
+            .client
+            .snapshot_at(Timestamp::from_physical_us((time_us - UNIX_EPOCH_US) as u64));
+        self.catalog = Store::load(&self.catalog, &snapshot).await?;
+        self.savepoints.iter_mut().for_each(|it| it.1 = self.catalog.clone());
+        (self.access, self.past_us) = (Access::Snapshot(snapshot), Some(time_us));
+        Ok(())
+    }
+
+    /// Returns true if no other transaction can outdate its catalog.
+    pub(crate) fn has_own_catalog(&self) -> bool {
+        self.has_ddl || self.past_us.is_some()
+    }
+
+    /// Makes the transactions that lock rows of a table wait for this one.
+    pub(crate) async fn lock_table(&mut self, id: Oid) -> Result<()> {
+        let (guard, version) = self.guard(id);
+        let found = self.locking().await?.get_for_update(guard).await?;
+        if found == Some(version) { Ok(()) } else { Err(Retry::StaleCatalog.into()) }
     }
 
     /// Begins to lock, unless it does. Fails if what its snapshot has read is not known to be
     /// current.
     pub(crate) async fn locking(&mut self) -> Result<&mut palisade_client::Transaction> {
         if !matches!(self.access, Access::Locking(_)) {
+            assert!(self.past_us.is_none(), "the past is read-only");
             let client = self.store.client.with_timeout(Duration::MAX);
             let mut tx = Box::new(
                 self.priority.map_or_else(|| client.begin(), |it| client.begin_with_priority(it)),
@@ -117,8 +151,9 @@ impl Transaction {
     /// of its answer leaves.
     pub(crate) fn rely_on(&mut self, guards: &[Oid], whole_catalog: bool) {
         for id in guards.iter().copied().chain(whole_catalog.then_some(WHOLE_CATALOG)) {
-            let is_known =
-                self.has_ddl || self.checked.contains(&id) || self.unchecked.contains(&id);
+            let is_known = self.has_own_catalog()
+                || self.checked.contains(&id)
+                || self.unchecked.contains(&id);
             if !is_known && !self.store.planted.is(Fault::UncheckedGuard) {
                 self.unchecked.push(id);
             }
@@ -202,18 +237,19 @@ impl Transaction {
     pub(crate) fn savepoint(&mut self) {
         let mark =
             if let Access::Locking(tx) = &mut self.access { Some(tx.savepoint()) } else { None };
-        self.savepoints.push((mark, self.catalog.clone()));
+        self.savepoints.push((mark, self.catalog.clone(), self.deferred.mark()));
     }
 
     /// Rolls back to the savepoint with so many before it, or releases that one.
     pub(crate) fn unwind(&mut self, depth: usize, rolls_back: bool) {
-        let Some((mark, catalog)) = self.savepoints.get(depth).cloned() else { return };
+        let Some((mark, catalog, deferred)) = self.savepoints.get(depth).cloned() else { return };
         if let (Access::Locking(tx), Some(mark)) = (&mut self.access, mark) {
             if rolls_back { tx.rollback_to(mark) } else { tx.release_savepoint(mark) }
                 .expect("both have the same savepoints");
         }
         if rolls_back {
             self.catalog = catalog;
+            self.deferred.roll_back(deferred);
         }
         self.savepoints.truncate(depth + usize::from(rolls_back));
     }

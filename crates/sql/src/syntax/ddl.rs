@@ -2,10 +2,11 @@
 
 use std::rc::Rc;
 
-use super::{Parser, ast::*, expressions::Precedence};
+use super::{Parser, ast::*};
 use crate::error::{Result, unsupported};
 
-const KINDS: [(&str, ObjectKind); 6] = [
+const KINDS: [(&str, ObjectKind); 7] = [
+    ("type", ObjectKind::Type),
     ("database", ObjectKind::Database),
     ("schema", ObjectKind::Schema),
     ("table", ObjectKind::Table),
@@ -18,7 +19,7 @@ const KINDS: [(&str, ObjectKind); 6] = [
 const OTHER_KINDS: &str = "access aggregate cast collation constraint conversion default domain \
     event extension foreign function global group language large local materialized operator \
     owned policy procedure publication recursive role routine rule server statistics \
-    subscription system tablespace temp temporary text transform trigger type unlogged user";
+    subscription system tablespace temp temporary text transform trigger unlogged user";
 
 impl Parser<'_> {
     pub(super) fn ddl(&mut self) -> Result<Statement> {
@@ -26,17 +27,18 @@ impl Parser<'_> {
             "truncate" => ("truncate table".to_owned(), self.truncate()?),
             "vacuum" => ("vacuum".to_owned(), self.maintenance()?),
             "analyze" | "analyse" => ("analyze".to_owned(), self.maintenance()?),
+            "comment" => ("comment".to_owned(), self.comment()?),
+            "lock" => ("lock table".to_owned(), self.lock()?),
+            "set" => ("set constraints".to_owned(), self.set_constraints()?),
             verb => {
                 let replaces = verb == "create" && self.eat("or replace");
                 let is_unique = verb == "create" && self.ahead(1) == "index" && self.eat("unique");
-                if OTHER_KINDS.split(' ').any(|word| word == self.peek()) {
-                    return unsupported(format!("{verb} {}", self.peek()).to_uppercase());
-                }
-                let Some(kind) =
-                    self.choose(&KINDS).filter(|it| !replaces || *it == ObjectKind::View)
-                else {
+                let kind = self.object_kind(verb)?;
+                if replaces && kind != ObjectKind::View {
                     return self.unexpected();
-                };
+                }
+                // Dropping an index takes no longer than other DDL.
+                _ = (verb, kind) == ("drop", ObjectKind::Index) && self.eat("concurrently");
                 let ddl = match (verb, kind) {
                     ("alter", _) => self.alter(kind)?,
                     ("drop", _) => Ddl::Drop {
@@ -50,6 +52,7 @@ impl Parser<'_> {
                         may_exist: self.eat("if not exists"),
                         name: self.identifier()?,
                     },
+                    (_, ObjectKind::Type) => self.create_enum()?,
                     (_, ObjectKind::Table) => self.create_table()?,
                     (_, ObjectKind::View) => self.create_view(replaces)?,
                     (_, ObjectKind::Index) => self.create_index(is_unique)?,
@@ -63,11 +66,83 @@ impl Parser<'_> {
             }
         };
         let tag = tag.to_uppercase();
-        self.refuse(&tag, &["with", "using", "where", "nulls", "not valid"])?;
+        self.refuse(&tag, &["with", "using", "nulls"])?;
         Ok(Statement::Ddl(tag, Rc::new(ddl)))
     }
 
-    fn cascades(&mut self) -> bool {
+    fn object_kind(&mut self, verb: &str) -> Result<ObjectKind> {
+        if OTHER_KINDS.split(' ').any(|word| word == self.peek()) {
+            return unsupported(format!("{verb} {}", self.peek()).to_uppercase());
+        }
+        self.one_of(&KINDS)
+    }
+
+    fn comment(&mut self) -> Result<Ddl> {
+        self.expect("on")?;
+        self.refuse("COMMENT", &["database"])?;
+        let (kind, name, part) =
+            if let Some((table, column)) = self.after("column", Self::table_and_column)? {
+                (ObjectKind::Table, table, Some(Part::Column(column)))
+            } else if let Some(name) = self.after("constraint", Self::identifier)? {
+                self.expect("on")?;
+                (ObjectKind::Table, self.name()?, Some(Part::Constraint(name)))
+            } else {
+                (self.object_kind("comment on")?, self.name()?, None)
+            };
+        self.expect("is")?;
+        let text = if self.eat("null") { String::new() } else { self.literal()? };
+        Ok(Ddl::Comment { kind, name, part, text })
+    }
+
+    fn table_and_column(&mut self) -> Result<(Name, String)> {
+        let mut parts = self.dotted()?;
+        let Some(column) = parts.pop().filter(|_| !parts.is_empty()) else {
+            fail!(Syntax, "column name must be qualified")
+        };
+        Ok((Self::name_of(parts)?, column))
+    }
+
+    fn set_constraints(&mut self) -> Result<Ddl> {
+        self.expect("constraints")?;
+        let names = if self.eat("all") { Vec::new() } else { self.list(Self::name)? };
+        Ok(Ddl::SetConstraints {
+            names,
+            is_deferred: self.one_of(&[("deferred", true), ("immediate", false)])?,
+        })
+    }
+
+    /// The modes that conflict with writes are exclusive.
+    fn lock(&mut self) -> Result<Ddl> {
+        self.eat("table");
+        let tables = self.list(Self::table_name)?;
+        let weak = ["access share", "row share", "row exclusive"].map(|it| (it, false));
+        let strong = [
+            "share update exclusive",
+            "share row exclusive",
+            "share",
+            "exclusive",
+            "access exclusive",
+        ];
+        let mode = |it: &mut Self| {
+            let is_exclusive = it.one_of(&[&weak[..], &strong.map(|it| (it, true))].concat())?;
+            it.expect("mode").map(|()| is_exclusive)
+        };
+        let is_exclusive = self.after("in", mode)?.unwrap_or(true);
+        self.refuse("LOCK", &["nowait"]).map(|()| Ddl::Lock { tables, is_exclusive })
+    }
+
+    fn create_enum(&mut self) -> Result<Ddl> {
+        let name = self.name()?;
+        if !self.eat("as enum") {
+            return unsupported("a type other than an enum");
+        }
+        Ok(Ddl::CreateEnum {
+            name,
+            labels: if self.eat("( )") { Vec::new() } else { self.tuple(Self::literal)? },
+        })
+    }
+
+    pub(super) fn cascades(&mut self) -> bool {
         !self.eat("restrict") && self.eat("cascade")
     }
 
@@ -75,9 +150,7 @@ impl Parser<'_> {
         self.eat("table");
         let tables = self.list(Self::table_name)?;
         let restarts_identity = !self.eat("continue identity") && self.eat("restart identity");
-        // It follows foreign keys, of which there are none.
-        self.cascades();
-        Ok(Ddl::Truncate { tables, restarts_identity })
+        Ok(Ddl::Truncate { tables, restarts_identity, cascades: self.cascades() })
     }
 
     fn maintenance(&mut self) -> Result<Ddl> {
@@ -106,92 +179,6 @@ impl Parser<'_> {
         Ok(Ddl::CreateDatabase(name))
     }
 
-    fn create_table(&mut self) -> Result<Ddl> {
-        let (may_exist, name) = (self.eat("if not exists"), self.name()?);
-        let (mut columns, mut constraints) = (Vec::new(), Vec::new());
-        self.refuse("CREATE TABLE", &["as"])?;
-        if !self.eat("( )") {
-            self.tuple(|it| {
-                it.refuse("CREATE TABLE", &["like", "exclude using", "exclude ("])?;
-                if it.is_at_identifier() {
-                    columns.push(it.column(&mut constraints)?);
-                } else {
-                    constraints.push(it.table_constraint()?);
-                }
-                Ok(())
-            })?;
-        }
-        self.storage_hints()?;
-        Ok(Ddl::CreateTable { name, may_exist, columns, constraints })
-    }
-
-    fn storage_hints(&mut self) -> Result<()> {
-        let options = self.after("with", |it| it.tuple(Self::option))?.unwrap_or_default();
-        match options.iter().find(|(name, _)| name != "fillfactor" && !name.contains("autovacuum_"))
-        {
-            Some((name, _)) => unsupported(format_args!("the storage parameter {name}")),
-            None => Ok(()),
-        }
-    }
-
-    fn column(&mut self, constraints: &mut Vec<Constraint>) -> Result<ColumnDefinition> {
-        let (name, ty) = (self.identifier()?, self.type_name()?);
-        let (mut is_nullable, mut default, mut identity) = (None, None, None);
-        while !matches!(self.peek(), "," | ")") {
-            let constraint = self.after("constraint", Self::identifier)?;
-            let has_default = default.is_some() || identity.is_some();
-            if let Some(wanted) = self.choose(&[("null", true), ("not null", false)]) {
-                if is_nullable.replace(wanted) == Some(!wanted) {
-                    fail!(Syntax, "conflicting NULL/NOT NULL declarations for column \"{name}\"");
-                }
-            } else if !has_default && self.eat("default") {
-                default = Some(self.with_text(|it| it.above(Precedence::Is))?.1);
-            } else if !has_default && self.eat("generated") {
-                identity = Some(self.identity()?);
-            } else if self.after("collate", Self::collation)?.is_none() {
-                constraints.push(Constraint {
-                    name: constraint,
-                    rule: self.rule(|_| Ok(vec![name.clone()]))?,
-                });
-            }
-        }
-        Ok(ColumnDefinition { name, ty, is_nullable, default, identity })
-    }
-
-    fn identity(&mut self) -> Result<(Identity, SequenceOptions)> {
-        if self.eat("always as (") {
-            return unsupported("a generated column");
-        }
-        let Some(identity) =
-            self.choose(&[("always", Identity::Always), ("by default", Identity::ByDefault)])
-        else {
-            return self.unexpected();
-        };
-        self.expect("as identity")?;
-        let options = (self.peek() == "(").then(|| self.parenthesized(Self::sequence_options));
-        Ok((identity, options.transpose()?.unwrap_or_default()))
-    }
-
-    fn table_constraint(&mut self) -> Result<Constraint> {
-        Ok(Constraint {
-            name: self.after("constraint", Self::identifier)?,
-            rule: self.rule(|it| it.tuple(Self::identifier))?,
-        })
-    }
-
-    fn rule(&mut self, columns: impl FnOnce(&mut Self) -> Result<Vec<String>>) -> Result<Rule> {
-        let Some(is_primary) = self.choose(&[("primary key", true), ("unique", false)]) else {
-            self.expect("check")?;
-            return Ok(Rule::Check(self.parenthesized(|it| it.with_text(Self::expr))?.1));
-        };
-        self.refuse("a constraint", &["nulls", "using index"])?;
-        let columns = columns(self)?;
-        self.storage_hints()?;
-        self.eat("not deferrable");
-        self.eat("initially immediate");
-        Ok(Rule::Key { is_primary, columns })
-    }
-
     fn create_view(&mut self, replaces: bool) -> Result<Ddl> {
         let (name, columns) = (self.name()?, self.optional_columns()?);
         self.refuse("CREATE VIEW", &["with"])?;
@@ -200,6 +187,7 @@ impl Parser<'_> {
     }
 
     fn create_index(&mut self, is_unique: bool) -> Result<Ddl> {
+        let is_concurrent = self.eat("concurrently");
         let may_exist = self.eat("if not exists");
         let name = (may_exist || self.peek() != "on").then(|| self.identifier()).transpose()?;
         self.expect("on")?;
@@ -207,61 +195,64 @@ impl Parser<'_> {
         if let Some(method) = self.after("using", Self::identifier)?.filter(|it| it != "btree") {
             return unsupported(format_args!("the index method {method}"));
         }
-        let columns = self.tuple(|it| match (it.expr()?, it.direction()) {
-            _ if it.is_at_identifier() => unsupported("an operator class"),
-            (Expr::Column(mut parts), direction) if parts.len() == 1 => {
-                Ok((parts.remove(0), direction))
-            }
-            _ => unsupported("an index on an expression"),
+        let keys = self.tuple(|it| {
+            let text = it.with_text(Self::primary)?.1;
+            it.after("collate", Self::collation)?;
+            let has_class = it.is_at_identifier() && it.peek() != "nulls";
+            let operator_class = has_class.then(|| it.identifier()).transpose()?;
+            Ok(KeyDefinition { text, operator_class, direction: it.direction() })
         })?;
+        self.eat("nulls distinct");
         self.storage_hints()?;
-        Ok(Ddl::CreateIndex { name, may_exist, table, is_unique, columns })
+        let predicate = self.after("where", Self::expr_text)?;
+        Ok(Ddl::CreateIndex(IndexDefinition {
+            name,
+            may_exist,
+            table,
+            is_unique,
+            is_concurrent,
+            keys,
+            predicate,
+        }))
     }
 
-    fn sequence_options(&mut self) -> Result<SequenceOptions> {
+    pub(super) fn sequence_options(&mut self) -> Result<SequenceOptions> {
         let mut options = SequenceOptions::default();
-        loop {
-            self.refuse("a sequence", &["owned by", "sequence name", "restart"])?;
-            let SequenceOptions { ty, start, increment, min, max, cache, cycles } = &mut options;
-            let numbers = [
-                ("start", start),
-                ("increment", increment),
-                ("minvalue", min),
-                ("maxvalue", max),
-                ("cache", cache),
-            ];
-            if let Some((_, number)) =
-                numbers.into_iter().find(|(word, it)| it.is_none() && self.eat(word))
-            {
-                _ = self.eat("with") || self.eat("by");
-                *number = Some(self.number()?);
-            } else if self.eat("as") {
-                *ty = Some(self.type_name()?);
-            } else if self.eat("cycle") {
-                *cycles = true;
-            } else if !["no minvalue", "no maxvalue", "no cycle"]
-                .iter()
-                .any(|words| self.eat(words))
-            {
-                return Ok(options);
-            }
-        }
+        while self.sequence_option(&mut options)? {}
+        Ok(options)
     }
 
-    fn alter(&mut self, kind: ObjectKind) -> Result<Ddl> {
-        let (may_be_absent, name) = (self.eat("if exists"), self.table_name()?);
-        if self.after("owner to", Self::label)?.is_some() {
-            let is_needed =
-                !may_be_absent && !matches!(kind, ObjectKind::Database | ObjectKind::Schema);
-            return Ok(Ddl::Hint(Vec::from_iter(is_needed.then_some(name))));
-        }
-        let constraints = self.list(|it| match &*it.label()? {
-            "add" if it.peek() == "column" || it.is_at_identifier() => {
-                unsupported("ALTER TABLE ADD COLUMN")
+    /// Returns false if no option comes next.
+    pub(super) fn sequence_option(&mut self, options: &mut SequenceOptions) -> Result<bool> {
+        let number = |it: &mut Self| {
+            _ = it.eat("with") || it.eat("by");
+            it.number()
+        };
+        let is_repeated = match self.peek() {
+            _ if self.eat("as") => options.ty.replace(self.type_name()?).is_some(),
+            _ if self.eat("sequence name") => options.name.replace(self.name()?).is_some(),
+            _ if self.eat("start") => options.start.replace(number(self)?).is_some(),
+            _ if self.eat("increment") => options.increment.replace(number(self)?).is_some(),
+            _ if self.eat("cache") => options.cache.replace(self.number()?).is_some(),
+            _ if self.eat("minvalue") => options.min.replace(Some(self.number()?)).is_some(),
+            _ if self.eat("maxvalue") => options.max.replace(Some(self.number()?)).is_some(),
+            _ if self.eat("no minvalue") => options.min.replace(None).is_some(),
+            _ if self.eat("no maxvalue") => options.max.replace(None).is_some(),
+            word if self.eat("cycle") || self.eat("no cycle") => {
+                options.cycles.replace(word != "no").is_some()
             }
-            "add" if kind == ObjectKind::Table => it.table_constraint(),
-            action => unsupported(format!("alter {kind} {action}").to_uppercase()),
-        })?;
-        Ok(Ddl::AlterTable { name, may_be_absent, constraints })
+            _ if self.eat("owned by none") => options.owner.replace(None).is_some(),
+            _ if self.eat("owned by") => {
+                options.owner.replace(Some(self.table_and_column()?)).is_some()
+            }
+            _ if self.eat("restart") => {
+                options.restart.replace(self.attempt(|it| Ok(number(it).ok()))?).is_some()
+            }
+            _ => return Ok(false),
+        };
+        if is_repeated {
+            fail!(Syntax, "conflicting or redundant options");
+        }
+        Ok(true)
     }
 }

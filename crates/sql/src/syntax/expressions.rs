@@ -40,6 +40,10 @@ impl Parser<'_> {
         self.above(Precedence::None)
     }
 
+    pub(super) fn expr_text(&mut self) -> Result<String> {
+        Ok(self.with_text(Self::expr)?.1)
+    }
+
     /// Parses an expression whose operators all bind more tightly than `least`.
     pub(super) fn above(&mut self, least: Precedence) -> Result<Expr> {
         self.nested(|it| {
@@ -236,7 +240,8 @@ impl Parser<'_> {
     }
 
     fn subscripted(&mut self, mut expr: Expr) -> Result<Expr> {
-        if self.eat("[") {
+        while self.eat("[") {
+            self.deepen()?;
             let bound = |it: &mut Self, end, default: i32| {
                 if it.peek() == end { Ok(Expr::Number(default.to_string())) } else { it.expr() }
             };
@@ -247,11 +252,7 @@ impl Parser<'_> {
             };
             self.expect("]")?;
         }
-        match self.peek() {
-            "[" => unsupported("a second subscript"),
-            "." => unsupported("a field of a composite value"),
-            _ => Ok(expr),
-        }
+        if self.peek() == "." { unsupported("a field of a composite value") } else { Ok(expr) }
     }
 
     fn word(&mut self) -> Result<Expr> {
@@ -290,6 +291,7 @@ impl Parser<'_> {
             call.filter = Some(self.expr()?);
             self.expect(")")?;
         }
+        call.window = self.after("over", Self::window)?;
         Ok(Expr::Call(Box::new(call)))
     }
 

@@ -55,9 +55,8 @@ pub(super) fn unsupported_feature(word: &str) -> Option<String> {
         exclude include inherits initially of overlaps partition search similar tablesample \
         tablespace uescape variadic";
     Some(match word {
-        "over" | "window" => "a window function".to_owned(),
         "within" => "WITHIN GROUP".to_owned(),
-        "references" | "foreign" => "a foreign key".to_owned(),
+
         "=>" | ":=" => "a named argument".to_owned(),
         _ => CLAUSES.split(' ').find(|it| *it == word)?.to_uppercase(),
     })

@@ -1,6 +1,8 @@
 //! The grammar of PostgreSQL, as far as it is supported. The tree has no field that is ignored.
 
+mod alterations;
 pub(crate) mod ast;
+mod cursors;
 mod ddl;
 mod expressions;
 mod keywords;
@@ -8,7 +10,9 @@ mod lexer;
 mod parser;
 mod queries;
 mod statements;
+mod tables;
 mod type_names;
+mod windows;
 
 pub(crate) use keywords::{quote_identifier, quote_literal};
 pub(crate) use lexer::unescape;

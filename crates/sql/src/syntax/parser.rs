@@ -113,6 +113,11 @@ impl<'a> Parser<'a> {
         choices.iter().find(|(words, _)| self.eat(words)).map(|(_, choice)| *choice)
     }
 
+    /// Like [`Parser::choose`], where one must come.
+    pub(super) fn one_of<T: Copy>(&mut self, choices: &[(&str, T)]) -> Result<T> {
+        self.choose(choices).map_or_else(|| self.unexpected(), Ok)
+    }
+
     /// Fails if one of these valid sequences comes next.
     pub(super) fn refuse(&mut self, context: &str, clauses: &[&str]) -> Result<()> {
         match clauses.iter().find(|words| self.eat(words)) {
@@ -190,6 +195,10 @@ impl<'a> Parser<'a> {
         self.parenthesized(|it| it.list(rule))
     }
 
+    pub(super) fn optional_tuple<T>(&mut self, rule: fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        if self.peek() == "(" { self.tuple(rule) } else { Ok(Vec::new()) }
+    }
+
     /// Applies a rule, and also returns the text that it has taken.
     pub(super) fn with_text<T>(
         &mut self,
@@ -255,7 +264,8 @@ impl<'a> Parser<'a> {
 
     /// Parses a qualified name that may begin with any keyword.
     pub(crate) fn any_name(&mut self) -> Result<Name> {
-        self.dotted().and_then(Self::name_of)
+        let (start, name) = (self.token(0).span.start, Self::name_of(self.dotted()?)?);
+        Ok(Name { bytes: start..self.tokens[self.at - 1].span.end, ..name })
     }
 
     pub(super) fn dotted(&mut self) -> Result<Vec<String>> {
@@ -274,6 +284,7 @@ impl<'a> Parser<'a> {
             name: parts.pop().expect("it has a part"),
             schema: parts.pop(),
             database: parts.pop(),
+            bytes: 0..0,
         })
     }
 
@@ -281,6 +292,10 @@ impl<'a> Parser<'a> {
         let Kind::String(content) = &mut self.tokens.get_mut(self.at)?.kind else { return None };
         self.at += 1;
         Some(mem::take(content))
+    }
+
+    pub(super) fn literal(&mut self) -> Result<String> {
+        self.string().map_or_else(|| self.unexpected(), Ok)
     }
 
     /// Parses a number with an optional sign.

@@ -25,12 +25,11 @@ impl Parser<'_> {
             let alias = Alias { name: it.identifier()?, columns: it.optional_columns()? };
             it.expect("as")?;
             _ = it.eat("materialized") || it.eat("not materialized");
-            Ok((
-                alias,
-                it.parenthesized(|it| {
-                    it.refuse("WITH", &["insert", "update", "delete"]).and_then(|()| it.query())
-                })?,
-            ))
+            match it.parenthesized(|it| it.nested(Self::query_or_write))? {
+                Statement::Write(write) => Ok((alias, Body::Write(write).into())),
+                Statement::Query(query) => Ok((alias, *query)),
+                _ => unreachable!("it is one of these"),
+            }
         })?;
         Ok(With { is_recursive, queries })
     }
@@ -131,14 +130,15 @@ impl Parser<'_> {
     }
 
     fn select(&mut self) -> Result<Select> {
-        self.refuse("SELECT", &["distinct on"])?;
-        let is_distinct = !self.eat("all") && self.eat("distinct");
+        let distinct_on = self.after("distinct on", |it| it.tuple(Self::expr))?.unwrap_or_default();
+        let is_distinct = distinct_on.is_empty() && !self.eat("all") && self.eat("distinct");
         let has_no_target =
             !is_distinct && matches!(self.peek(), "" | ";" | ")" | "from" | "where" | "union");
         let targets = if has_no_target { Vec::new() } else { self.list(Self::target)? };
         self.refuse("SELECT", &["into"])?;
         Ok(Select {
             is_distinct,
+            distinct_on,
             targets,
             from: self.list_after("from", Self::joined_item)?,
             filter: self.after("where", Self::expr)?,
@@ -150,6 +150,7 @@ impl Parser<'_> {
                 it.expr()
             })?,
             having: self.after("having", Self::expr)?,
+            windows: self.list_after("window", Self::named_window)?,
         })
     }
 
@@ -310,10 +311,10 @@ impl Parser<'_> {
         let mut clause = OnConflict::default();
         if self.eat("on constraint") {
             clause.constraint = Some(self.identifier()?);
-        } else {
-            clause.columns = self.optional_columns()?;
+        } else if self.peek() == "(" {
+            clause.keys = self.tuple(Self::primary)?;
+            clause.predicate = self.after("where", Self::expr)?;
         }
-        self.refuse("the target of ON CONFLICT", &["where"])?;
         if !self.eat("do nothing") {
             self.expect("do update")?;
             (clause.assignments, clause.filter) =

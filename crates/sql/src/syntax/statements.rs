@@ -7,8 +7,8 @@ use super::{
 };
 use crate::error::{Result, unsupported};
 
-const OTHER_STATEMENTS: &str = "call checkpoint cluster comment declare do execute fetch grant \
-    import listen load lock merge move notify prepare reassign refresh reindex revoke security";
+const OTHER_STATEMENTS: &str = "call checkpoint cluster do grant import listen load merge notify \
+    reassign refresh reindex revoke security";
 
 impl Parser<'_> {
     /// Returns each statement with its text.
@@ -33,8 +33,14 @@ impl Parser<'_> {
             "select" | "insert" | "update" | "delete" | "with" | "values" | "table" | "(" => {
                 self.query_or_write()?
             }
-            "create" | "alter" | "drop" | "truncate" | "vacuum" | "analyze" | "analyse" => {
-                self.ddl()?
+            "set" if self.ahead(1) == "constraints" => self.ddl()?,
+            "create" | "alter" | "comment" | "lock" | "drop" | "truncate" | "vacuum"
+            | "analyze" | "analyse" => self.ddl()?,
+            "fetch" | "move" => self.fetch()?,
+            _ if self.eat("declare") => self.declare()?,
+            _ if self.eat("prepare") => self.prepare()?,
+            _ if self.eat("execute") => {
+                Statement::Execute(self.identifier()?, self.optional_tuple(Self::expr)?)
             }
             _ if self.eat("copy") => self.copy()?,
             _ if self.eat("show all") => return unsupported("SHOW ALL"),
@@ -147,7 +153,7 @@ impl Parser<'_> {
         let is_local = !self.eat("session") && self.eat("local");
         self.refuse(
             "SET",
-            &["constraints", "role", "authorization", "transaction snapshot", "time zone interval"],
+            &["role", "authorization", "transaction snapshot", "time zone interval"],
         )?;
         if let Some(prefix) =
             self.choose(&[("transaction", ""), ("characteristics as transaction", "default_")])
@@ -175,17 +181,17 @@ impl Parser<'_> {
     }
 
     fn copy(&mut self) -> Result<Statement> {
-        let query = if self.peek() == "(" {
-            self.parenthesized(Self::query)?
+        let (whole, query) = if self.peek() == "(" {
+            (None, self.parenthesized(Self::query)?)
         } else {
             let (table, columns) = (self.name()?, self.optional_columns()?);
             if self.eat("from") {
                 return Ok(Statement::CopyFrom { table, columns, options: self.copy_options()? });
             }
-            Self::query_of_table(table, columns)
+            (columns.is_empty().then(|| table.clone()), Self::query_of_table(table, columns))
         };
         self.expect("to")?;
-        Ok(Statement::CopyTo(Box::new(query), self.copy_options()?))
+        Ok(Statement::CopyTo(Box::new(query), whole, self.copy_options()?))
     }
 
     fn copy_options(&mut self) -> Result<Options> {

@@ -44,7 +44,11 @@ impl Parser<'_> {
                 TypeName { modifiers: vec![1], ..ty }
             }
             Some(ty) => ty,
-            None => TypeName { name: self.name()?, modifiers: self.modifiers()?, is_array: false },
+            None => TypeName {
+                name: self.name()?,
+                modifiers: self.optional_tuple(Self::number)?,
+                is_array: false,
+            },
         };
         if ty.name.name == "interval" {
             self.refuse("the type interval", &INTERVAL_FIELDS)?;
@@ -61,13 +65,9 @@ impl Parser<'_> {
         Ok(ty)
     }
 
-    fn modifiers(&mut self) -> Result<Vec<i32>> {
-        if self.peek() == "(" { self.tuple(Self::number) } else { Ok(Vec::new()) }
-    }
-
     fn standard_type(&mut self) -> Result<Option<TypeName>> {
         let Some(name) = self.choose(&STANDARD_NAMES) else { return Ok(None) };
-        let mut modifiers = self.modifiers()?;
+        let mut modifiers = self.optional_tuple(Self::number)?;
         let name = match name {
             "float" => match modifiers.pop() {
                 Some(1..=24) => "float4",

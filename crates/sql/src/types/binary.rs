@@ -3,13 +3,14 @@
 use bigdecimal::{BigDecimal, Signed, num_bigint::BigInt};
 use bytes::{Buf, BufMut, TryGetError};
 
-use super::{Interval, Type, Value, array::OTHER_SHAPES, calendar, numeric, text};
+use super::{Interval, Type, Value, array::OTHER_SHAPES, calendar, json, numeric, text};
 use crate::{
     error::{Error, Result, unsupported},
     limits::check_size,
 };
 
 const NEGATIVE: u16 = 0x4000;
+const JSONB_VERSION: u8 = 1;
 
 impl From<TryGetError> for Error {
     fn from(_: TryGetError) -> Self {
@@ -31,6 +32,7 @@ pub(crate) fn with_length(value: &Value, out: &mut Vec<u8>, write: impl FnOnce(&
 pub(crate) fn write(value: &Value, ty: Type, out: &mut Vec<u8>) {
     match (value, ty) {
         (Value::Null, _) => {}
+        (_, Type::Enum(_)) => out.put_slice(value.text().as_bytes()),
         (_, Type::Date) => out.put_i32(value.int().clamp(i32::MIN.into(), i32::MAX.into()) as i32),
         (_, Type::Char) => out.push(value.bytes().first().copied().unwrap_or(0)),
         (Value::Int(_) | Value::Named(..), _) => out.put_int(value.int(), ty.bytes() as usize),
@@ -38,6 +40,10 @@ pub(crate) fn write(value: &Value, ty: Type, out: &mut Vec<u8>) {
         (Value::Float(number), _) => out.put_f64(*number),
         (Value::Numeric(number), _) => write_numeric(number, out),
         (Value::Text(text) | Value::Padded(text), _) => out.put_slice(text.as_bytes()),
+        (Value::Jsonb(text), _) => {
+            out.push(JSONB_VERSION);
+            out.put_slice(text.as_bytes());
+        }
         (Value::Bytes(bytes), _) => out.put_slice(bytes),
         (Value::Interval(interval), _) => {
             out.put_i64(interval.micros);
@@ -91,6 +97,8 @@ pub(crate) fn parse(mut bytes: &[u8], ty: Type) -> Result<Value> {
             0 => "".into(),
             byte => text::utf8(&[byte])?.into(),
         },
+        Type::Jsonb if bytes.try_get_u8()? != JSONB_VERSION => return Err(invalid(ty)),
+        Type::Json | Type::Jsonb => return json::parse(text::utf8(bytes)?, ty),
         Type::Bytea => return Ok(bytes.into()),
         Type::Uuid => bytes.try_get_u128()?.to_be_bytes()[..].into(),
         Type::Bool => (bytes.try_get_u8()? != 0).into(),

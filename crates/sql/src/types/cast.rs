@@ -7,7 +7,7 @@ use super::{
     Type::{self, *},
     Value,
     calendar::{self, DAY_US, is_finite},
-    numeric, text,
+    json, numeric, text,
 };
 use crate::error::Result;
 
@@ -41,7 +41,10 @@ pub(crate) fn coercion(from: Type, to: Type) -> Option<Coercion> {
         (Text | Varchar | Bpchar, Char) | (Timestamp | Timestamptz | Interval, Time) => {
             Coercion::Assignment
         }
-        (Int4, Bool) | (Bool, Int4) => Coercion::Explicit,
+        (Json, Jsonb) | (Jsonb, Json) => Coercion::Assignment,
+        (Jsonb, Bool | Int2 | Int4 | Int8 | Numeric | Float4 | Float8)
+        | (Int4, Bool)
+        | (Bool, Int4) => Coercion::Explicit,
         _ if to.category() == Category::String => Coercion::Assignment,
         _ if from.category() == Category::String => Coercion::Explicit,
         _ => return None,
@@ -68,6 +71,15 @@ pub(crate) fn cast(value: &Value, from: Type, to: Type, clock: &Clock) -> Result
     let is_integer = matches!(value, Value::Int(_) | Value::Named(..));
     Ok(match (from, to) {
         _ if is_relabeling(from, to) => value.clone(),
+        (Jsonb, Bool | Int2 | Int4 | Int8 | Numeric | Float4 | Float8) => {
+            match json::Json::open(value.text())? {
+                json::Json::Bool(truth) if to == Bool => truth.into(),
+                json::Json::Number(digits) if to != Bool => {
+                    cast(&json::number(digits)?, Numeric, to, clock)?
+                }
+                other => fail!(InvalidParameter, "cannot cast jsonb {} to type {to}", other.kind()),
+            }
+        }
         (Int4, Bool) => (value.int() != 0).into(),
         (Int2 | Int4, Oid) => (value.int() as u32).into(),
         (Oid, Int4) => (value.int() as i32).into(),

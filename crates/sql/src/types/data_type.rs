@@ -13,6 +13,7 @@ pub(crate) enum Category {
     Array = b'A',
     Boolean = b'B',
     Datetime = b'D',
+    Enum = b'E',
     Number = b'N',
     Pseudo = b'P',
     String = b'S',
@@ -32,6 +33,19 @@ struct Facts {
     category: Category,
 }
 
+/// The first id of the objects that users create.
+pub(crate) const FIRST_OID: u32 = 16_384;
+
+const ENUM: Facts = Facts {
+    ty: Type::Enum(0),
+    name: "enum",
+    sql_name: "enum",
+    oid: 0,
+    array_oid: 0,
+    bytes: 4,
+    category: Category::Enum,
+};
+
 macro_rules! types {
     ($($ty:ident $name:literal $sql_name:literal $oid:literal $array_oid:literal
        $bytes:literal $category:ident,)*) => {
@@ -42,6 +56,8 @@ macro_rules! types {
             $(#[doc = $sql_name] $ty,)*
             /// An array of one dimension, whose subscripts begin at 1.
             Array(&'static Type),
+            /// With the id of its descriptor.
+            Enum(u32),
         }
 
         impl Type {
@@ -55,6 +71,7 @@ macro_rules! types {
                         array_oid: $array_oid, bytes: $bytes, category: Category::$category,
                     },)*
                     Self::Array(element) => element.facts(),
+                    Self::Enum(_) => &ENUM,
                 }
             }
         }
@@ -70,8 +87,12 @@ types! {
     Int2 "int2" "smallint" 21 1005 2 Number,
     Int2vector "int2vector" "int2vector" 22 1006 -1 Array,
     Int4 "int4" "integer" 23 1007 4 Number,
+    Regproc "regproc" "regproc" 24 1008 4 Number,
     Text "text" "text" 25 1009 -1 String,
     Oid "oid" "oid" 26 1028 4 Number,
+    Xid "xid" "xid" 28 1011 4 User,
+    Oidvector "oidvector" "oidvector" 30 1013 -1 Array,
+    Json "json" "json" 114 199 -1 User,
     NodeTree "pg_node_tree" "pg_node_tree" 194 0 -1 Internal,
     Float4 "float4" "real" 700 1021 4 Number,
     Float8 "float8" "double precision" 701 1022 8 Number,
@@ -87,8 +108,11 @@ types! {
     Numeric "numeric" "numeric" 1700 1231 -1 Number,
     Regclass "regclass" "regclass" 2205 2210 4 Number,
     Regtype "regtype" "regtype" 2206 2211 4 Number,
+    Record "record" "record" 2249 0 -1 Pseudo,
+    Anyarray "anyarray" "anyarray" 2277 0 -1 Pseudo,
     Void "void" "void" 2278 0 4 Pseudo,
     Uuid "uuid" "uuid" 2950 2951 16 User,
+    Jsonb "jsonb" "jsonb" 3802 3807 -1 User,
     Regnamespace "regnamespace" "regnamespace" 4089 4090 4 Number,
 }
 
@@ -112,7 +136,11 @@ impl Type {
 
     /// Returns its number in `pg_type`.
     pub(crate) fn oid(self) -> u32 {
-        if self.is_array() { self.facts().array_oid } else { self.facts().oid }
+        match self {
+            Self::Array(_) => self.facts().array_oid,
+            Self::Enum(id) => id,
+            _ => self.facts().oid,
+        }
     }
 
     /// Returns the size of its values in PostgreSQL, or a negative number if that varies.
@@ -130,6 +158,14 @@ impl Type {
         matches!(self, Bool | Float8 | Interval | Oid | Text | Timestamptz)
     }
 
+    /// Fails for a type whose values can't be sorted or grouped.
+    pub(crate) fn check_comparable(self) -> Result<()> {
+        if matches!(self.scalar(), Self::Json | Self::Void) {
+            fail!(UndefinedFunction, "could not identify an equality operator for type {self}");
+        }
+        Ok(())
+    }
+
     pub(crate) fn is_array(self) -> bool {
         matches!(self, Self::Array(_))
     }
@@ -140,20 +176,21 @@ impl Type {
 
     /// Returns true for an OID that is shown as the name of its object.
     pub(crate) fn is_oid_alias(self) -> bool {
-        matches!(self, Self::Regclass | Self::Regtype | Self::Regnamespace)
+        matches!(self, Self::Regclass | Self::Regtype | Self::Regnamespace | Self::Regproc)
     }
 
     pub(crate) fn element(self) -> Option<Self> {
         match self {
             Self::Array(element) => Some(*element),
             Self::Int2vector => Some(Self::Int2),
+            Self::Oidvector => Some(Self::Oid),
             _ => None,
         }
     }
 
     /// Returns the element of an array, and any other type itself.
     pub(crate) fn scalar(self) -> Self {
-        self.facts().ty
+        if let Self::Array(element) = self { *element } else { self }
     }
 
     pub(crate) fn array(self) -> Result<Self> {
@@ -197,7 +234,9 @@ impl TryFrom<u32> for Type {
     type Error = Error;
 
     fn try_from(oid: u32) -> Result<Self> {
-        let found = Self::all().find(|ty| ty.oid() == oid);
+        let found = Self::all()
+            .find(|ty| ty.oid() == oid)
+            .or((oid >= FIRST_OID).then_some(Self::Enum(oid)));
         found.ok_or_else(|| error!(NotSupported, "the type with OID {oid} is not supported"))
     }
 }

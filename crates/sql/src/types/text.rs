@@ -3,7 +3,7 @@
 use std::{borrow::Cow, num::IntErrorKind};
 
 use super::{
-    Clock, Interval, Type, Unit, Value, Zone, array, calendar::SECOND_US, datetime, numeric,
+    Clock, Interval, Type, Unit, Value, Zone, array, calendar::SECOND_US, datetime, json, numeric,
 };
 use crate::error::{Result, unsupported};
 
@@ -40,7 +40,9 @@ pub(crate) fn write(value: &Value, ty: Type, zone: &Zone, out: &mut Vec<u8>) {
 pub(crate) fn format<'a>(value: &'a Value, ty: Type, zone: &Zone) -> Cow<'a, str> {
     Cow::Owned(match (value, ty) {
         (Value::Null, _) => return "null".into(),
-        (Value::Text(_) | Value::Padded(_) | Value::Named(..), _) => return value.text().into(),
+        (Value::Text(_) | Value::Padded(_) | Value::Jsonb(_) | Value::Named(..), _) => {
+            return value.text().into();
+        }
         (_, Type::Bool) => return if value.is_true() { "t" } else { "f" }.into(),
         (_, Type::Date | Type::Time | Type::Timestamp | Type::Timestamptz) => {
             datetime::format(value.int(), ty, zone)
@@ -53,7 +55,7 @@ pub(crate) fn format<'a>(value: &'a Value, ty: Type, zone: &Zone) -> Cow<'a, str
         }
         (Value::Bytes(bytes), _) => format!("\\x{}", hex::encode(bytes)),
         (Value::Interval(interval), _) => interval.to_string(),
-        (Value::Array(elements), Type::Int2vector) => {
+        (Value::Array(elements), Type::Int2vector | Type::Oidvector) => {
             elements.iter().map(|it| it.int().to_string()).collect::<Vec<_>>().join(" ")
         }
         (Value::Array(elements), _) => {
@@ -101,6 +103,7 @@ pub(crate) fn parse(text: &str, ty: Type, clock: &Clock) -> Result<Value> {
         Type::Bytea if let Some(digits) = text.strip_prefix("\\x") => Some(parse_hex(digits)?),
         Type::Bytea => parse_escaped(text.as_bytes()),
         Type::Uuid => parse_uuid(text),
+        Type::Json | Type::Jsonb => Some(json::parse(text, ty)?),
         Type::Date | Type::Time | Type::Timestamp | Type::Timestamptz => {
             Some(datetime::parse(text, ty, clock)?.into())
         }

@@ -8,7 +8,8 @@ use std::{
 
 use bigdecimal::BigDecimal;
 
-use super::interval::Interval;
+use super::{interval::Interval, json_level::Json};
+use crate::error::Result;
 
 pub(crate) type Row = Vec<Value>;
 
@@ -26,10 +27,12 @@ pub(crate) enum Value {
     Text(Rc<str>),
     /// A `character(n)`, whose trailing spaces do not count.
     Padded(Rc<str>),
+    /// Its [normal text](super::json). A `json` is a text.
+    Jsonb(Rc<str>),
     /// A `bytea` or a `uuid`.
     Bytes(Rc<[u8]>),
     Interval(Interval),
-    /// An OID with the name of its object.
+    /// An OID with the name of its object, or the rank of an enum's label with that label.
     Named(u32, Rc<str>),
     Array(Rc<[Value]>),
 }
@@ -50,7 +53,9 @@ impl Value {
         int -> i64 { Self::Int(number) => *number, Self::Named(oid, _) => i64::from(*oid) }
         float -> f64 { Self::Float(number) => *number }
         numeric -> &BigDecimal { Self::Numeric(number) => number }
-        text -> &str { Self::Text(text) | Self::Padded(text) | Self::Named(_, text) => text }
+        text -> &str {
+            Self::Text(it) | Self::Padded(it) | Self::Jsonb(it) | Self::Named(_, it) => it
+        }
         bytes -> &[u8] { Self::Bytes(bytes) => bytes, Self::Text(text) => text.as_bytes() }
         interval -> Interval { Self::Interval(interval) => *interval }
         array -> &[Self] { Self::Array(elements) => elements, Self::Null => &[] }
@@ -75,7 +80,7 @@ impl Value {
             (Self::Numeric(a), Self::Numeric(b)) => {
                 a.as_bigint_and_scale() == b.as_bigint_and_scale()
             }
-            (Self::Padded(a), Self::Padded(b)) => a == b,
+            (Self::Padded(a), Self::Padded(b)) | (Self::Jsonb(a), Self::Jsonb(b)) => a == b,
             (Self::Interval(a), Self::Interval(b)) => a.parts() == b.parts(),
             (Self::Array(a), Self::Array(b)) => {
                 a.len() == b.len() && a.iter().zip(b.iter()).all(|(a, b)| a.is_identical(b))
@@ -90,7 +95,10 @@ impl Value {
             + match self {
                 Self::Null | Self::Int(_) | Self::Float(_) | Self::Interval(_) => 0,
                 Self::Numeric(number) => 64 + number.as_bigint_and_scale().0.bits() as usize / 8,
-                Self::Text(text) | Self::Padded(text) | Self::Named(_, text) => 16 + text.len(),
+                Self::Text(text)
+                | Self::Padded(text)
+                | Self::Jsonb(text)
+                | Self::Named(_, text) => 16 + text.len(),
                 Self::Bytes(bytes) => 16 + bytes.len(),
                 Self::Array(elements) => row_bytes(elements),
             }
@@ -123,6 +131,7 @@ impl Ord for Value {
             (Self::Padded(text), _) => {
                 text.trim_end_matches(' ').cmp(other.text().trim_end_matches(' '))
             }
+            (Self::Jsonb(text), _) => jsonb_key(text).cmp(&jsonb_key(other.text())),
             (Self::Interval(interval), _) => interval.total_us().cmp(&other.interval().total_us()),
             (Self::Array(_), _) => self.array().cmp(other.array()),
         }
@@ -153,6 +162,7 @@ impl Hash for Value {
             Self::Text(_) | Self::Bytes(_) => self.bytes().hash(hasher),
             Self::Padded(text) => text.trim_end_matches(' ').hash(hasher),
             Self::Interval(interval) => interval.total_us().hash(hasher),
+            Self::Jsonb(text) => jsonb_key(text).hash(hasher),
             Self::Array(elements) => elements.hash(hasher),
         }
     }
@@ -191,5 +201,33 @@ impl<T: Into<Self>> From<Option<T>> for Value {
 impl<T: Into<Self>> FromIterator<T> for Value {
     fn from_iter<I: IntoIterator<Item = T>>(elements: I) -> Self {
         Self::Array(elements.into_iter().map(T::into).collect())
+    }
+}
+
+/// Returns a value that has the order and the equality of a `jsonb`.
+pub(crate) fn jsonb_key(text: &str) -> Value {
+    // PostgreSQL sorts an empty array first, but only at the first level.
+    if text == "[]" { Value::Array([].into()) } else { key_of(text).unwrap_or_default() }
+}
+
+/// A key has the rank of the kind, and then a scalar, or a length and the parts.
+fn key_of(text: &str) -> Result<Value> {
+    let ranked = |rank: i32, value: Value| [Ok(rank.into()), Ok(value)].into_iter();
+    match Json::open(text)? {
+        Json::Null => ranked(0, Value::Null).collect(),
+        Json::String(text) => ranked(1, text.into()).collect(),
+        Json::Number(digits) => {
+            ranked(2, digits.parse().map_or(Value::Null, |it| Value::Numeric(Rc::new(it))))
+                .collect()
+        }
+        Json::Bool(truth) => ranked(3, truth.into()).collect(),
+        Json::Array(all) => {
+            ranked(4, all.len().into()).chain(all.into_iter().map(key_of)).collect()
+        }
+        Json::Object(all) => {
+            let parts =
+                all.iter().flat_map(|(key, value)| [Ok(key.as_str().into()), key_of(value)]);
+            ranked(5, all.len().into()).chain(parts).collect()
+        }
     }
 }

@@ -1,35 +1,11 @@
-//! The syntax tree. Names are in lower case unless they were quoted.
+//! Expressions, queries and whole statements.
 
-use std::{fmt, rc::Rc};
+use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Name {
-    pub(crate) database: Option<String>,
-    pub(crate) schema: Option<String>,
-    pub(crate) name: String,
-}
-
-impl From<&str> for Name {
-    fn from(name: &str) -> Self {
-        Self { database: None, schema: None, name: name.to_owned() }
-    }
-}
-
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.schema.iter().try_for_each(|schema| write!(f, "{schema}."))?;
-        f.write_str(&self.name)
-    }
-}
-
-#[derive(Debug, PartialEq)]
-pub(crate) struct TypeName {
-    pub(crate) name: Name,
-    pub(crate) modifiers: Vec<i32>,
-    pub(crate) is_array: bool,
-}
+use super::{
+    ddl::Ddl,
+    names::{Direction, Name, TypeName},
+};
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Expr {
@@ -104,6 +80,37 @@ pub(crate) struct Call {
     pub(crate) is_distinct: bool,
     pub(crate) order: Vec<(Expr, Direction)>,
     pub(crate) filter: Option<Expr>,
+    pub(crate) window: Option<Window>,
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Window {
+    /// The named window that it continues.
+    pub(crate) base: Option<String>,
+    /// True for `OVER name`, which also takes the frame of that window.
+    pub(crate) is_reference: bool,
+    pub(crate) partition: Vec<Expr>,
+    pub(crate) order: Vec<(Expr, Direction)>,
+    pub(crate) frame: Option<(FrameUnit, [FrameBound; 2])>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FrameUnit {
+    Rows,
+    Groups,
+    Range,
+}
+
+/// With the offset of `PRECEDING` or `FOLLOWING`.
+pub(crate) type FrameBound = (Edge, Option<Expr>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Edge {
+    First,
+    Preceding,
+    Current,
+    Following,
+    Last,
 }
 
 impl Call {
@@ -115,24 +122,8 @@ impl Call {
             is_distinct: false,
             order: Vec::new(),
             filter: None,
+            window: None,
         }
-    }
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Direction {
-    pub(crate) is_descending: bool,
-    pub(crate) has_nulls_first: bool,
-}
-
-impl fmt::Display for Direction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match (self.is_descending, self.has_nulls_first) {
-            (false, false) => "",
-            (false, true) => " NULLS FIRST",
-            (true, true) => " DESC",
-            (true, false) => " DESC NULLS LAST",
-        })
     }
 }
 
@@ -164,7 +155,13 @@ pub(crate) struct With {
 pub(crate) enum Body {
     Select(Box<Select>),
     Values(Vec<Vec<Expr>>),
-    Set { operator: SetOperator, is_all: bool, sides: Box<[Query; 2]> },
+    /// Only in `WITH`.
+    Write(Box<Write>),
+    Set {
+        operator: SetOperator,
+        is_all: bool,
+        sides: Box<[Query; 2]>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -198,11 +195,13 @@ pub(crate) type Target = (Expr, Option<String>);
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Select {
     pub(crate) is_distinct: bool,
+    pub(crate) distinct_on: Vec<Expr>,
     pub(crate) targets: Vec<Target>,
     pub(crate) from: Vec<FromItem>,
     pub(crate) filter: Option<Expr>,
     pub(crate) groups: Vec<Expr>,
     pub(crate) having: Option<Expr>,
+    pub(crate) windows: Vec<(String, Rc<Window>)>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -242,7 +241,7 @@ pub(crate) enum JoinCondition {
 }
 
 /// An `INSERT`, `UPDATE` or `DELETE`.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Write {
     pub(crate) with: With,
     pub(crate) table: Name,
@@ -251,7 +250,7 @@ pub(crate) struct Write {
     pub(crate) returning: Vec<Target>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) enum Action {
     Insert(Box<Insert>),
     /// A delete has no assignments.
@@ -264,7 +263,7 @@ pub(crate) enum Action {
 
 pub(crate) type Assignments = Vec<(String, Expr)>;
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Insert {
     pub(crate) columns: Vec<String>,
     pub(crate) overrides_identity: bool,
@@ -272,9 +271,11 @@ pub(crate) struct Insert {
     pub(crate) on_conflict: Option<OnConflict>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub(crate) struct OnConflict {
-    pub(crate) columns: Vec<String>,
+    /// The keys of an index, and a condition that implies its predicate.
+    pub(crate) keys: Vec<Expr>,
+    pub(crate) predicate: Option<Expr>,
     pub(crate) constraint: Option<String>,
     /// `DO NOTHING` has none.
     pub(crate) assignments: Assignments,
@@ -293,12 +294,41 @@ pub(crate) enum Statement {
         columns: Vec<String>,
         options: Options,
     },
-    CopyTo(Box<Query>, Options),
+    /// With the table, if the query stands for all of it.
+    CopyTo(Box<Query>, Option<Name>, Options),
     Explain(Box<Statement>),
     Show(String),
+    Prepare {
+        name: String,
+        types: Vec<TypeName>,
+        statement: Rc<Statement>,
+    },
+    Execute(String, Vec<Expr>),
+    Declare {
+        name: String,
+        options: CursorOptions,
+        query: Box<Query>,
+    },
+    /// `FETCH`, or `MOVE` with false.
+    Fetch(String, Movement, bool),
     /// With its command tag.
     Ddl(String, Rc<Ddl>),
     Control(&'static str, Control),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CursorOptions {
+    pub(crate) may_scroll: bool,
+    pub(crate) is_held: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Movement {
+    /// Returns so many rows, backward if it is negative.
+    Rows(i64),
+    /// These return one row.
+    Relative(i64),
+    Absolute(i64),
 }
 
 /// A statement about the session or its transaction.
@@ -326,108 +356,4 @@ pub(crate) enum Control {
     DiscardAll,
     /// An empty text, or `UNLISTEN`.
     Nothing,
-}
-
-#[derive(Debug)]
-pub(crate) enum Ddl {
-    CreateDatabase(String),
-    CreateSchema {
-        name: String,
-        may_exist: bool,
-    },
-    CreateTable {
-        name: Name,
-        may_exist: bool,
-        columns: Vec<ColumnDefinition>,
-        constraints: Vec<Constraint>,
-    },
-    CreateView {
-        name: Name,
-        replaces: bool,
-        columns: Vec<String>,
-        query: String,
-    },
-    CreateIndex {
-        name: Option<String>,
-        may_exist: bool,
-        table: Name,
-        is_unique: bool,
-        columns: Vec<(String, Direction)>,
-    },
-    CreateSequence {
-        name: Name,
-        may_exist: bool,
-        options: SequenceOptions,
-    },
-    AlterTable {
-        name: Name,
-        may_be_absent: bool,
-        constraints: Vec<Constraint>,
-    },
-    Drop {
-        kind: ObjectKind,
-        names: Vec<Name>,
-        may_be_absent: bool,
-        cascades: bool,
-    },
-    Truncate {
-        tables: Vec<Name>,
-        restarts_identity: bool,
-    },
-    /// `VACUUM`, `ANALYZE` or `OWNER TO`, with the relations that must exist.
-    Hint(Vec<Name>),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ObjectKind {
-    Database,
-    Schema,
-    Table,
-    View,
-    Index,
-    Sequence,
-}
-
-impl fmt::Display for ObjectKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&format!("{self:?}").to_lowercase())
-    }
-}
-
-#[derive(Debug)]
-pub(crate) struct ColumnDefinition {
-    pub(crate) name: String,
-    pub(crate) ty: TypeName,
-    pub(crate) is_nullable: Option<bool>,
-    pub(crate) default: Option<String>,
-    pub(crate) identity: Option<(Identity, SequenceOptions)>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Identity {
-    Always,
-    ByDefault,
-}
-
-#[derive(Debug)]
-pub(crate) struct Constraint {
-    pub(crate) name: Option<String>,
-    pub(crate) rule: Rule,
-}
-
-#[derive(Debug)]
-pub(crate) enum Rule {
-    Key { is_primary: bool, columns: Vec<String> },
-    Check(String),
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct SequenceOptions {
-    pub(crate) ty: Option<TypeName>,
-    pub(crate) start: Option<i64>,
-    pub(crate) increment: Option<i64>,
-    pub(crate) min: Option<i64>,
-    pub(crate) max: Option<i64>,
-    pub(crate) cache: Option<i64>,
-    pub(crate) cycles: bool,
 }

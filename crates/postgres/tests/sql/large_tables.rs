@@ -1,0 +1,68 @@
+//! The statements that take several transactions.
+
+use crate::support::{Wire, server};
+
+#[test]
+fn batches_of_copy_have_the_rows_of_an_atomic_copy() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("CREATE TABLE t (id int PRIMARY KEY, v text)");
+    for (options, data) in [
+        ("", "1\ta\\\nb\n2\t\\\\\n3\tc"),
+        ("", "1\ta\r\n2\tb\r\n3\tc\r\n\\.\r\nignored\r\n"),
+        ("CSV HEADER", "id,v\n1,\"a\n\"\"\nb\"\n2,\n3,\"c\""),
+        ("CSV ESCAPE '!'", "1,\"!\"\n!!\"\n2,!\n3,c\n"),
+    ] {
+        let tables = [0, 1, 2, 3].map(|batch_rows| {
+            wire.ask(&format!("TRUNCATE t; SET palisade.copy_batch_rows = {batch_rows}"));
+            wire.begin(&format!("COPY t FROM STDIN {options}"));
+            data.bytes().for_each(|byte| wire.send(b"d", &[byte]));
+            wire.send(b"c", b"");
+            assert_eq!(wire.end(), "COPY 3", "{data:?} by {batch_rows}");
+            wire.ask("TABLE t")
+        });
+        assert!(tables.iter().all(|it| *it == tables[0]), "{tables:?}");
+    }
+}
+
+#[test]
+fn only_a_lone_copy_with_the_setting_commits_batches_and_shows_them() {
+    let port = server();
+    let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    wire.ask("CREATE TABLE t (id int)");
+    for before in ["", "SET palisade.copy_batch_rows = 2; COMMIT; BEGIN"] {
+        wire.ask(before);
+        assert_eq!(wire.answer("COPY t FROM STDIN <<< 1↵2↵3↵x↵"), "22P02");
+        assert_eq!(wire.ask("ROLLBACK; TABLE t"), "");
+    }
+    wire.begin("COPY t FROM STDIN");
+    wire.send(b"d", b"1\n2\n3\n");
+    let progress = "SELECT relid::regclass, tuples_processed FROM pg_stat_progress_copy";
+    while other.ask(progress) != "t|2" {}
+    wire.send(b"d", b"x\n");
+    wire.send(b"c", b"");
+    assert_eq!([wire.end(), other.ask("TABLE t"), other.ask(progress)], ["22P02", "1 2", ""]);
+}
+
+#[test]
+fn index_that_is_built_beside_writes_equals_its_table() {
+    let port = server();
+    let [mut builder, mut wire] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    wire.ask("CREATE TABLE t (id int PRIMARY KEY, v int)");
+    wire.ask("INSERT INTO t SELECT i, i % 11000 FROM generate_series(0, 11000) i");
+    assert_eq!(builder.ask("CREATE UNIQUE INDEX i ON t (v)"), "23505");
+    assert_eq!(wire.ask("DELETE FROM t WHERE id = 0; SELECT to_regclass('i')"), "NULL");
+    builder.begin("CREATE UNIQUE INDEX i ON t (v)");
+    let is_valid = "SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('i')";
+    for id in (1..11_000).map(|it| it * 7919 % 11_000) {
+        assert_eq!(wire.ask(&format!("UPDATE t SET v = -v WHERE id = {id}")), "UPDATE 1");
+        wire.ask(&format!("UPDATE t SET id = -id WHERE id = {id} AND id % 2 = 0"));
+        wire.ask(&format!("DELETE FROM t WHERE id = {id} AND id % 3 = 0"));
+        if wire.ask(is_valid) == "t" {
+            break;
+        }
+    }
+    assert_eq!(builder.end(), "CREATE INDEX");
+    let by_index = "SELECT * FROM t WHERE v > -20000 ORDER BY v";
+    assert!(wire.ask(&format!("EXPLAIN {by_index}")).contains("using i "));
+    assert!(wire.ask(by_index) == wire.ask("SELECT * FROM t ORDER BY v + 0"));
+}

@@ -1,0 +1,330 @@
+//! New and changed columns.
+
+use super::definer::Definer;
+use crate::{
+    binder::{Role, bind_definition, define, show_definition},
+    catalog::{Column, Definition, Item, KeyValue, Object, Oid, rows::write_column},
+    error::{Field, Result, unsupported},
+    limits::MAX_COLUMNS,
+    plan::Evaluation,
+    syntax::{
+        ast::{
+            ColumnChange, ColumnDefinition, ColumnValue, Constraint, Identity, ObjectKind,
+            SequenceOptions, TypeName,
+        },
+        quote_identifier, quote_literal,
+    },
+    types::{Modifier, Type, cast},
+};
+
+pub(super) fn check_columns(columns: &[Column]) -> Result<()> {
+    if columns.len() > MAX_COLUMNS {
+        fail!(TooManyColumns, "tables can have at most {MAX_COLUMNS} columns");
+    }
+    for (at, Column { name, ty, .. }) in columns.iter().enumerate() {
+        if columns[..at].iter().any(|it| it.name == *name) {
+            fail!(DuplicateColumn, "column \"{name}\" specified more than once");
+        }
+        if matches!(ty, Type::Unknown | Type::Void | Type::Record | Type::Anyarray) {
+            fail!(InvalidTableDefinition, "column \"{name}\" has pseudo-type {ty}");
+        }
+    }
+    Ok(())
+}
+
+fn serial_type(column: &ColumnDefinition) -> Option<Type> {
+    let ty = match &*column.ty.name.name {
+        "smallserial" | "serial2" => Type::Int2,
+        "serial" | "serial4" => Type::Int4,
+        "bigserial" | "serial8" => Type::Int8,
+        _ => return None,
+    };
+    (!column.ty.is_array && column.ty.modifiers.is_empty()).then_some(ty)
+}
+
+/// Returns true if each stored value of one column is valid in the other, and has the same bytes.
+fn is_widening(old: &Column, new: &Column) -> bool {
+    let has_room = match (old.modifier.digits(), new.modifier.digits()) {
+        _ if new.modifier == Modifier::NONE || new.modifier == old.modifier => true,
+        (Some(old), Some(digits)) if new.ty == Type::Numeric => {
+            old.0 <= digits.0 && old.1 == digits.1
+        }
+        (Some(_), Some(_)) => new.ty == Type::Varchar && old.modifier.0 <= new.modifier.0,
+        _ => false,
+    };
+    old.ty != Type::Name && cast::is_relabeling(old.ty, new.ty) && has_room
+}
+
+impl Definer<'_, '_> {
+    fn column_type(&self, name: &TypeName) -> Result<(Type, Modifier)> {
+        let (ty, modifier) = self.outer.data_type(name)?;
+        if ty.scalar().is_oid_alias()
+            || matches!(
+                ty.scalar(),
+                Type::Int2vector | Type::Oidvector | Type::NodeTree | Type::Aclitem | Type::Xid
+            )
+        {
+            return unsupported(format_args!("a column of type {ty}"));
+        }
+        Ok((ty, modifier))
+    }
+
+    /// Returns a column that has no default yet.
+    pub(super) fn new_column(&self, definition: &ColumnDefinition) -> Result<Column> {
+        let ColumnDefinition { name, ty, is_nullable, value } = definition;
+        let serial = serial_type(definition);
+        let (ty, modifier) =
+            serial.map_or_else(|| self.column_type(ty), |ty| Ok((ty, Modifier::NONE)))?;
+        let has_sequence = serial.is_some() || matches!(value, Some(ColumnValue::Identity(..)));
+        if serial.is_some() && value.is_some() || has_sequence && *is_nullable == Some(true) {
+            fail!(Syntax, "conflicting declarations for column \"{name}\"");
+        }
+        Ok(Column {
+            is_nullable: is_nullable.unwrap_or(!has_sequence),
+            is_generated: matches!(value, Some(ColumnValue::Generated(_))),
+            ..Column::new(name, ty, modifier)
+        })
+    }
+
+    pub(super) async fn define_value(
+        &mut self,
+        id: Oid,
+        at: usize,
+        definition: &ColumnDefinition,
+    ) -> Result<()> {
+        match &definition.value {
+            Some(ColumnValue::Default(text) | ColumnValue::Generated(text)) => {
+                self.set_default(id, at, text).await
+            }
+            Some(ColumnValue::Identity(identity, options)) => {
+                self.add_sequence(id, at, Some(*identity), options).await
+            }
+            None if serial_type(definition).is_some() => {
+                self.add_sequence(id, at, None, &SequenceOptions::default()).await
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn set_default(&mut self, id: Oid, at: usize, text: &str) -> Result<()> {
+        let default = self.default_of(&self.object(id), at, text)?;
+        self.update(id, |it| it.columns[at].default = default).await
+    }
+
+    fn default_of(&self, table: &Object, at: usize, text: &str) -> Result<Option<Definition>> {
+        let column = &table.columns[at];
+        let (default, bound, _) = define(&self.namespace(), table, text, Role::Value(column))?;
+        if column.is_generated && !bound.is_immutable() {
+            fail!(InvalidObjectDefinition, "generation expression is not immutable");
+        }
+        if default.columns(table.id).any(|at| table.columns[at].is_generated) {
+            fail!(InvalidObjectDefinition, "a generated column cannot use a generated column");
+        }
+        Ok(Some(default)
+            .filter(|_| column.is_generated || !bound.as_constant().is_some_and(|it| it.is_null())))
+    }
+
+    async fn add_sequence(
+        &mut self,
+        id: Oid,
+        at: usize,
+        identity: Option<Identity>,
+        options: &SequenceOptions,
+    ) -> Result<()> {
+        let table = self.object(id);
+        let name = options.name.as_ref().map_or_else(
+            || self.choose_name(&table, &table.columns[at].name, "seq"),
+            |it| it.name.clone(),
+        );
+        self.is_free(table.schema, &name, false)?;
+        let sequence = self.create_sequence(table.schema, &name, options, Some((id, at))).await?;
+        let name = self.namespace().qualified_name(sequence).expect("it was created");
+        let default = self.default_of(&table, at, &format!("nextval({})", quote_literal(&name)))?;
+        self.update(id, |it| {
+            (it.columns[at].default, it.columns[at].identity) = (default, identity)
+        })
+        .await
+    }
+
+    /// Rewrites the rows only if they get different values.
+    pub(super) async fn add_column(
+        &mut self,
+        id: Oid,
+        definition: &ColumnDefinition,
+        constraints: &[Constraint],
+    ) -> Result<()> {
+        let (old, column) = (self.object(id), self.new_column(definition)?);
+        let at = old.columns.len();
+        self.update(id, |it| it.columns.push(column)).await?;
+        check_columns(&self.object(id).columns)?;
+        self.define_value(id, at, definition).await?;
+        let (table, namespace, mut missing) = (self.object(id), self.namespace(), Vec::new());
+        let column = &table.columns[at];
+        let default = column
+            .default
+            .as_ref()
+            .map(|it| bind_definition(&namespace, &table, it, Role::Value(column)));
+        match default.transpose()? {
+            Some(default) if column.is_generated || default.is_volatile() => {
+                self.rewrite(&old, None).await?
+            }
+            default => {
+                let value = default.map(|it| Evaluation::without_inputs(&namespace).immediate(&it));
+                write_column(&value.transpose()?.into(), column.ty, &mut missing);
+                if missing.is_empty() && !column.is_nullable {
+                    self.refuse_nulls(&table, at).await?;
+                }
+                self.update(id, |it| it.columns[at].missing = missing).await?;
+            }
+        }
+        self.add_constraints(id, constraints, true).await
+    }
+
+    async fn refuse_nulls(&mut self, table: &Object, at: usize) -> Result<()> {
+        let name = &table.columns[at].name;
+        if !self.has_row(table.id, &format!("{} IS NULL", quote_identifier(name))).await? {
+            return Ok(());
+        }
+        let error = error!(
+            NotNullViolation,
+            "column \"{name}\" of \"{}\" contains null values", table.name
+        );
+        Err(error.with(Field::Table, &table.name).with(Field::Column, name))
+    }
+
+    pub(super) async fn change_column(
+        &mut self,
+        id: Oid,
+        name: &str,
+        change: &ColumnChange,
+    ) -> Result<()> {
+        let table = self.object(id);
+        let at = table.column(name)?;
+        let (column, sequence) = (&table.columns[at], table.columns[at].identity_sequence());
+        let sequence =
+            sequence.ok_or_else(|| error!(WrongState, "column \"{name}\" is no identity column"));
+        match change {
+            ColumnChange::Default(_) | ColumnChange::Nullable(true) if sequence.is_ok() => {
+                fail!(Syntax, "column \"{name}\" is an identity column")
+            }
+            ColumnChange::Default(_) if column.is_generated => {
+                fail!(Syntax, "column \"{name}\" is a generated column")
+            }
+            ColumnChange::Default(Some(text)) => self.set_default(id, at, text).await,
+            ColumnChange::Default(None) => {
+                self.update(id, |it| it.columns[at].default = None).await
+            }
+            ColumnChange::Nullable(true)
+                if table.primary_key().is_some_and(|it| it.columns().any(|it| it == at)) =>
+            {
+                fail!(InvalidTableDefinition, "column \"{name}\" is in a primary key")
+            }
+            ColumnChange::Nullable(is_nullable) => {
+                self.update(id, |it| it.columns[at].is_nullable = *is_nullable).await?;
+                if column.is_nullable && !is_nullable {
+                    self.refuse_nulls(&table, at).await
+                } else {
+                    Ok(())
+                }
+            }
+            ColumnChange::Type(ty, using) => self.change_type(id, at, ty, using.as_deref()).await,
+            ColumnChange::AddIdentity(..) if column.is_nullable || column.default.is_some() => {
+                fail!(WrongState, "column \"{name}\" must be NOT NULL, and have no default")
+            }
+            ColumnChange::AddIdentity(identity, options) => {
+                self.add_sequence(id, at, Some(*identity), options).await
+            }
+            ColumnChange::SetIdentity(identity, options) => {
+                self.alter_sequence(sequence?, options).await?;
+                self.update(id, |it| it.columns[at].identity = identity.or(column.identity)).await
+            }
+            ColumnChange::DropIdentity { may_be_absent } => {
+                let Some(sequence) = self.unless_skipped(sequence, *may_be_absent)? else {
+                    return Ok(());
+                };
+                self.update(id, |it| {
+                    (it.columns[at].identity, it.columns[at].default) = (None, None)
+                })
+                .await?;
+                self.drop_items(&[Item::Object(sequence)], "the identity", false).await
+            }
+        }
+    }
+
+    async fn change_type(
+        &mut self,
+        id: Oid,
+        at: usize,
+        name: &TypeName,
+        using: Option<&str>,
+    ) -> Result<()> {
+        let (old, catalog) = (self.object(id), self.transaction.catalog.clone());
+        let uses = |it: &Definition| it.columns(id).any(|it| it == at);
+        if catalog
+            .objects()
+            .any(|it| it.kind() == ObjectKind::View && it.uses(Item::Column(id, at)))
+            || old.columns.iter().flat_map(|it| &it.default).any(uses)
+        {
+            fail!(NotSupported, "cannot alter type of a column that a view or a column uses");
+        }
+        let mut new = (*old).clone();
+        (new.columns[at].ty, new.columns[at].modifier) = self.column_type(name)?;
+        check_columns(&new.columns)?;
+        let has_expressions = self.redefine(&old, &mut new, at)?;
+        let rewrites =
+            has_expressions || using.is_some() || !is_widening(&old.columns[at], &new.columns[at]);
+        if rewrites {
+            new.columns[at].missing.clear();
+        }
+        let ty = new.columns[at].ty;
+        self.transaction.put_object(new).await?;
+        if let Some(sequence) = old.columns[at].identity_sequence() {
+            self.alter_sequence_to(sequence, Some(ty), &SequenceOptions::default()).await?;
+        }
+        if rewrites {
+            self.rewrite(
+                &old,
+                Some((at, using.unwrap_or(&quote_identifier(&old.columns[at].name)))),
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the expressions that use a column again, for its new type. Returns true if a check or
+    /// an index has one.
+    fn redefine(&self, old: &Object, new: &mut Object, at: usize) -> Result<bool> {
+        let (namespace, typed, mut has_any) = (self.namespace(), new.clone(), false);
+        if let Some(default) = &old.columns[at].default {
+            let text =
+                show_definition(&namespace, old, (default, Role::Value(&old.columns[at])), false)?;
+            new.columns[at].default = self.default_of(&typed, at, &text)?;
+        }
+        let mut text_of = |definition: &Definition, role| {
+            let uses = definition.columns(old.id).any(|it| it == at);
+            has_any |= uses;
+            uses.then(|| show_definition(&namespace, old, (definition, role), false)).transpose()
+        };
+        for check in &mut new.checks {
+            if let Some(text) = text_of(&check.condition, Role::Condition)? {
+                check.condition = define(&namespace, &typed, &text, Role::Condition)?.0;
+            }
+        }
+        for index in &mut new.indexes {
+            if let Some(predicate) = &mut index.predicate
+                && let Some(text) = text_of(predicate, Role::Condition)?
+            {
+                *predicate = self.index_expression(&typed, &text, Role::Condition)?.0;
+            }
+            for key in &mut index.keys {
+                if let KeyValue::Expression(definition, ..) = &key.value
+                    && let Some(text) = text_of(definition, Role::Key)?
+                {
+                    key.value = self.key_value(&typed, &text)?;
+                }
+                key.check(&typed)?;
+            }
+        }
+        Ok(has_any)
+    }
+}

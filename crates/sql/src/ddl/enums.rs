@@ -1,0 +1,95 @@
+//! Enum types.
+
+use std::collections::BTreeMap;
+
+use super::definer::Definer;
+use crate::{
+    catalog::{Body, Item, Object, Oid},
+    error::Result,
+    syntax::ast::Name,
+    types::text,
+};
+
+/// The distance between the ranks of new labels. So 18 labels fit between two, in the worst order.
+const RANK_STEP: u32 = 1 << 18;
+
+type Labels = BTreeMap<u32, String>;
+
+fn rank_of(labels: &Labels, label: &str) -> Result<u32> {
+    let found = labels.iter().find(|it| it.1 == label).map(|it| *it.0);
+    found.ok_or_else(|| error!(InvalidParameter, "\"{label}\" is not an existing enum label"))
+}
+
+fn check_new(labels: &Labels, label: &str) -> Result<()> {
+    if text::name(label) != label {
+        fail!(InvalidName, "an enum label must have at most 63 bytes");
+    }
+    if labels.values().any(|it| it == label) {
+        fail!(DuplicateObject, "enum label \"{label}\" already exists");
+    }
+    Ok(())
+}
+
+/// Adds a label before the one with a rank, or at the end.
+fn insert(labels: &mut Labels, label: &str, next: Option<u32>) -> Result<()> {
+    check_new(labels, label)?;
+    let next = next.unwrap_or(u32::MAX);
+    let previous = labels.range(..next).next_back().map_or(0, |it| *it.0);
+    match RANK_STEP.min((next - previous) / 2) {
+        0 => fail!(LimitExceeded, "the enum has no room for a label at this place"),
+        step => labels.insert(previous + step, label.to_owned()),
+    };
+    Ok(())
+}
+
+impl Definer<'_, '_> {
+    pub(super) async fn create_enum(&mut self, name: &Name, all: &[String]) -> Result<()> {
+        let (schema, mut labels) = (self.schema_of(name)?, Labels::new());
+        if self.outer.catalog.find(schema, &name.name).is_some() {
+            fail!(DuplicateObject, "type \"{name}\" already exists");
+        }
+        all.iter().try_for_each(|label| insert(&mut labels, label, None))?;
+        let object = Object::new(self.new_id().await?, schema, &name.name, Body::Enum(labels));
+        self.transaction.put_object(object).await
+    }
+
+    fn labels(&self, id: Oid) -> Labels {
+        self.object(id).labels().expect("the caller has checked it").clone()
+    }
+
+    pub(super) async fn add_label(
+        &mut self,
+        id: Oid,
+        label: &str,
+        may_exist: bool,
+        neighbour: Option<&(String, bool)>,
+    ) -> Result<()> {
+        let mut labels = self.labels(id);
+        if may_exist && rank_of(&labels, label).is_ok() {
+            return self.unless_skipped(check_new(&labels, label), true).map(drop);
+        }
+        let next = match neighbour {
+            Some((other, is_after)) => {
+                labels.range(rank_of(&labels, other)?..).nth((*is_after).into()).map(|it| *it.0)
+            }
+            None => None,
+        };
+        insert(&mut labels, label, next)?;
+        self.set_labels(id, labels).await
+    }
+
+    pub(super) async fn rename_label(&mut self, id: Oid, old: &str, new: &str) -> Result<()> {
+        let mut labels = self.labels(id);
+        let rank = rank_of(&labels, old)?;
+        check_new(&labels, new)?;
+        labels.insert(rank, new.to_owned());
+        self.set_labels(id, labels).await
+    }
+
+    /// The guard of a table covers the labels of its columns.
+    async fn set_labels(&mut self, id: Oid, labels: Labels) -> Result<()> {
+        let users = self.outer.catalog.objects().filter(|it| it.uses(Item::Object(id)));
+        self.transaction.invalidate(users.map(|it| it.id).collect()).await?;
+        self.update(id, |it| it.body = Body::Enum(labels)).await
+    }
+}

@@ -1,0 +1,243 @@
+//! New indexes, with the entries of the rows that exist.
+//!
+//! An online build commits the index as invalid, fills it in small transactions, and commits it as
+//! valid. Two states suffice, because the guard of the table admits one descriptor at a time.
+
+use std::rc::Rc;
+
+use palisade_client::MAX_PAGE_ROWS;
+
+use super::definer::Definer;
+use crate::{
+    binder::{Role, bind_target, define},
+    catalog::{Definition, Index, IndexKey, IndexKind, Item, KeyValue, Object, Oid, ROWS},
+    error::Result,
+    executor::Batch,
+    plan::Expr,
+    store::Cursor,
+    syntax::ast::{BuildPhase, BuildStep, IndexDefinition},
+    types::Value,
+};
+
+const MAX_INDEX_COLUMNS: usize = 32;
+
+/// A lone statement builds the index of a larger table online.
+const MAX_BLOCKING_ROWS: usize = 10_000;
+
+/// These leave room for the descriptors, and for longer keys, within the limits of a transaction.
+const MAX_REWRITTEN_ROWS: usize = 1_040_000;
+const MAX_REWRITTEN_BYTES: usize = 128 << 20;
+
+/// The rows of one transaction of an online build. Their entries fit into one entry of the log.
+const STEP_ROWS: usize = 1000;
+
+fn publish(table: &mut Object, id: Oid) {
+    let index = table.indexes.iter_mut().find(|it| it.id == id).expect("the table has it");
+    index.is_valid = true;
+    index.columns().for_each(|at| table.columns[at].is_nullable &= !index.is_primary());
+}
+
+impl Definer<'_, '_> {
+    pub(super) async fn create_index(&mut self, index: &IndexDefinition) -> Result<()> {
+        let table = self.outer.table(&index.table)?;
+        if let Some(name) = &index.name
+            && !self.is_free(table.schema, name, index.may_exist)?
+        {
+            return Ok(());
+        }
+        self.refuse_pending(table.id)?;
+        let keys = index.keys.iter().map(|it| {
+            Ok(IndexKey {
+                value: self.key_value(&table, &it.text)?,
+                direction: it.direction,
+                operator_class: it.operator_class.clone(),
+            })
+        });
+        let keys = keys.collect::<Result<_>>()?;
+        let predicate =
+            index.predicate.as_ref().map(|it| self.index_expression(&table, it, Role::Condition));
+        let kind = if index.is_unique { IndexKind::Unique } else { IndexKind::Plain };
+        let new = self.new_index(&table, index.name.as_deref(), kind, keys).await?;
+        let is_online =
+            index.is_concurrent && self.may_continue || self.is_built_online(&table, false).await?;
+        self.add_index(
+            &table,
+            Index { predicate: predicate.transpose()?.map(|it| it.0), is_valid: !is_online, ..new },
+            true,
+        )
+        .await
+    }
+
+    pub(super) fn index_expression(
+        &self,
+        table: &Object,
+        text: &str,
+        role: Role<'_>,
+    ) -> Result<(Definition, Expr, String)> {
+        match define(&self.namespace(), table, text, role)? {
+            (_, bound, _) if !bound.is_immutable() => {
+                fail!(InvalidObjectDefinition, "functions in an index must be immutable")
+            }
+            defined => Ok(defined),
+        }
+    }
+
+    pub(super) fn key_value(&self, table: &Object, text: &str) -> Result<KeyValue> {
+        let (definition, bound, name) = self.index_expression(table, text, Role::Key)?;
+        Ok(bound
+            .as_slot()
+            .map_or(KeyValue::Expression(definition, name, bound.ty), KeyValue::Column))
+    }
+
+    pub(super) async fn new_index(
+        &mut self,
+        table: &Object,
+        name: Option<&str>,
+        kind: IndexKind,
+        keys: Vec<IndexKey>,
+    ) -> Result<Index> {
+        if keys.len() > MAX_INDEX_COLUMNS {
+            fail!(TooManyColumns, "cannot use more than {MAX_INDEX_COLUMNS} columns in an index");
+        }
+        keys.iter().try_for_each(|it| it.check(table))?;
+        let names = Vec::from_iter(keys.iter().map(|it| it.described(table).name));
+        let numbered = names.iter().enumerate().map(|(at, name)| {
+            match names[..at].iter().filter(|it| *it == name).count() {
+                0 => name.clone(),
+                earlier => format!("{name}{earlier}"),
+            }
+        });
+        let joined = Vec::from_iter(numbered).join("_");
+        let name = match (name, kind) {
+            (Some(name), _) => self.is_free(table.schema, name, false).map(|_| name.to_owned())?,
+            (None, IndexKind::PrimaryKey) => self.choose_name(table, "", "pkey"),
+            (None, IndexKind::UniqueConstraint) => self.choose_name(table, &joined, "key"),
+            (None, _) => self.choose_name(table, &joined, "idx"),
+        };
+        let number = table.indexes.iter().map(|it| it.number).fold(ROWS, u32::max) + 1;
+        Ok(Index {
+            id: self.new_id().await?,
+            name,
+            kind,
+            number,
+            keys,
+            predicate: None,
+            is_valid: true,
+        })
+    }
+
+    /// A primary key that holds the rows saves each lookup a round trip, so it is built in one
+    /// transaction if the rows and all their entries fit into that.
+    pub(super) async fn is_built_online(&self, table: &Object, is_primary: bool) -> Result<bool> {
+        if !self.may_continue {
+            return Ok(false);
+        }
+        let share = 1 + table.indexes.len();
+        let most = if is_primary {
+            [MAX_REWRITTEN_ROWS, MAX_REWRITTEN_BYTES].map(|it| it / share)
+        } else {
+            [MAX_BLOCKING_ROWS, MAX_REWRITTEN_BYTES]
+        };
+        let [rows, bytes] = self
+            .transaction
+            .store
+            .measure(self.outer.catalog.keys.prefix(&[table.id, ROWS]), most)
+            .await?;
+        Ok(rows > most[0] || bytes > most[1])
+    }
+
+    /// An invalid index is left to later transactions.
+    pub(super) async fn add_index(
+        &mut self,
+        table: &Rc<Object>,
+        mut index: Index,
+        has_rows: bool,
+    ) -> Result<()> {
+        let (id, is_valid, holds_rows) =
+            (index.id, index.is_valid, index.is_valid && index.is_primary());
+        if holds_rows {
+            index.number = ROWS;
+        }
+        let add = |table: &mut Object| {
+            table.indexes.push(index);
+            if is_valid {
+                publish(table, id);
+            }
+        };
+        self.update(table.id, add).await?;
+        if !is_valid {
+            self.next = Some(BuildStep {
+                table: table.id,
+                index: id,
+                phase: BuildPhase::Fill(None),
+                rows: 0,
+            });
+        } else if has_rows && holds_rows {
+            self.rewrite(table, None).await?;
+        } else if has_rows {
+            self.fill(id, None, usize::MAX).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn build(&mut self, step: &BuildStep) -> Result<()> {
+        let Some(index) = self.outer.catalog.get(step.index).and_then(|it| it.index(step.index))
+        else {
+            self.transaction.rely_on(&[], true);
+            fail!(UndefinedObject, "the index was dropped while it was built")
+        };
+        self.transaction.rely_on(&[step.table], false);
+        match &step.phase {
+            _ if index.is_valid => Ok(()),
+            BuildPhase::Publish => self.update(step.table, |it| publish(it, step.index)).await,
+            BuildPhase::Abandon => {
+                self.drop_items(&[Item::Object(step.index)], "the index", false).await
+            }
+            BuildPhase::Fill(after) => {
+                let (rows, last) = self.fill(step.index, after.as_deref(), STEP_ROWS).await?;
+                let phase =
+                    if last.is_some() { BuildPhase::Fill(last) } else { BuildPhase::Publish };
+                self.next = Some(BuildStep { phase, rows: step.rows + rows, ..*step });
+                Ok(())
+            }
+        }
+    }
+
+    /// Locks rows and writes their entries. Returns their number, and the last key if more follow.
+    async fn fill(
+        &mut self,
+        id: Oid,
+        after: Option<&[u8]>,
+        max_rows: usize,
+    ) -> Result<(usize, Option<Vec<u8>>)> {
+        let (namespace, object) = (self.namespace(), self.object(id));
+        let (at, index) =
+            object.indexes.iter().enumerate().find(|it| it.1.id == id).expect("it has it");
+        let target = bind_target(&namespace, &object)?;
+        let (table, mut row) = (&target.table, vec![Value::Null; object.columns.len()]);
+        let mut cursor = Cursor::over(table.prefix(ROWS));
+        after.into_iter().for_each(|key| _ = cursor.advance(Some(&key.to_vec().into())));
+        let (mut batch, mut rows, mut last) = (Batch::new(&target, &namespace), 0, None);
+        while !cursor.has_ended() && rows < max_rows {
+            let page_rows = (max_rows - rows).min(MAX_PAGE_ROWS as usize) as u32;
+            for (key, value) in self.transaction.page(&mut cursor, page_rows, None).await? {
+                table.decode((&key, &value), |_| true, &mut row)?;
+                if let Some(entry) = target.entry(at, (table.row_key(&key), &row), &namespace)? {
+                    // A writer may have added it already.
+                    if !index.is_valid {
+                        batch.remove_entry(at, entry.clone(), &key)?;
+                    }
+                    batch.add_entry(at, entry, (&key, &row))?;
+                }
+                (rows, last) = (rows + 1, Some(key));
+            }
+            tokio::task::yield_now().await;
+        }
+        // The checks of uniqueness need no reads in a span that the transaction has cleared.
+        if index.is_valid && index.is_unique() && rows > 0 {
+            self.transaction.clear_index(object.id, index.number).await?;
+        }
+        batch.apply(self.transaction).await?;
+        Ok((rows, last.filter(|_| !cursor.has_ended()).map(Vec::from)))
+    }
+}

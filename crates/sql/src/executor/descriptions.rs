@@ -1,0 +1,220 @@
+//! The functions that show definitions, such as `pg_get_expr`. They need the binder.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    binder::{Role, bind_definition, define_view, show_definition},
+    catalog::{Body, Definition, ForeignKey, IndexKey, Mention, Namespace, Object, Oid},
+    error::{Result, unsupported},
+    plan::Kind,
+    syntax::{
+        ast::{Deferral, Form, ReferentialAction},
+        quote_identifier,
+    },
+    types::Value,
+};
+
+struct Describer<'a> {
+    namespace: &'a Namespace,
+    table: &'a Object,
+    is_pretty: bool,
+}
+
+fn columns(table: &Object, positions: impl IntoIterator<Item = usize>) -> String {
+    Vec::from_iter(positions.into_iter().map(|at| quote_identifier(&table.columns[at].name)))
+        .join(", ")
+}
+
+impl<'a> Describer<'a> {
+    fn new(namespace: &'a Namespace, table: &'a Object, is_pretty: Option<&Value>) -> Self {
+        Self { namespace, table, is_pretty: is_pretty.is_some_and(Value::is_true) }
+    }
+
+    fn show(&self, definition: &Definition, role: Role<'_>) -> Result<String> {
+        show_definition(self.namespace, self.table, (definition, role), self.is_pretty)
+    }
+
+    fn key(&self, key: &IndexKey) -> Result<String> {
+        let Some(definition) = key.expression() else {
+            return Ok(columns(self.table, key.column()));
+        };
+        let (text, bound) = (
+            self.show(definition, Role::Key)?,
+            bind_definition(self.namespace, self.table, definition, Role::Key)?,
+        );
+        Ok(match bound.kind {
+            Kind::Call(it)
+                if it.result == bound.ty && it.function.name.starts_with(char::is_alphabetic) =>
+            {
+                text
+            }
+            Kind::Form(Form::Coalesce | Form::NullIf | Form::Greatest | Form::Least) => text,
+            _ => format!("({text})"),
+        })
+    }
+
+    fn foreign_key(&self, key: &ForeignKey) -> Option<String> {
+        let (parent, options) = (self.namespace.catalog.get(key.parent)?, key.options);
+        let mut text = format!(
+            "FOREIGN KEY ({}) REFERENCES {}({})",
+            columns(self.table, key.columns.clone()),
+            self.namespace.shortest_name(key.parent)?,
+            columns(parent, key.parent_columns.clone())
+        );
+        text.extend(options.is_full_match.then_some(" MATCH FULL"));
+        for (event, action) in [("UPDATE", options.on_update), ("DELETE", options.on_delete)] {
+            let named = ReferentialAction::ALL
+                .iter()
+                .find(|it| it.1 == action && action != ReferentialAction::NoAction);
+            text.extend(named.map(|(words, _)| format!(" ON {event} {}", words.to_uppercase())));
+        }
+        Some(
+            text + match options.deferral {
+                Deferral::NotDeferrable => "",
+                Deferral::InitiallyImmediate => " DEFERRABLE",
+                Deferral::InitiallyDeferred => " DEFERRABLE INITIALLY DEFERRED",
+            },
+        )
+    }
+}
+
+/// A `pg_node_tree` has the id of a table, a kind, and a position within the table.
+pub(super) fn expression(namespace: &Namespace, arguments: &[Value]) -> Result<Value> {
+    let found = || {
+        let mut words = arguments[0].text().split(' ');
+        let table = namespace.catalog.get(words.next()?.parse().ok()?)?;
+        let (kind, at): (_, usize) = (words.next()?, words.next()?.parse().ok()?);
+        let (role, definitions) = match kind {
+            "default" => {
+                table.columns.get(at).map(|it| (Role::Value(it), Vec::from_iter(&it.default)))?
+            }
+            "check" => (Role::Condition, vec![&table.checks.get(at)?.condition]),
+            "predicate" => (Role::Condition, Vec::from_iter(&table.indexes.get(at)?.predicate)),
+            _ => (
+                Role::Key,
+                table.indexes.get(at)?.keys.iter().filter_map(IndexKey::expression).collect(),
+            ),
+        };
+        let describer = Describer::new(namespace, table, arguments.get(2));
+        Some(definitions.into_iter().map(|it| describer.show(it, role)).collect::<Result<Vec<_>>>())
+    };
+    Ok(found().transpose()?.map(|texts| texts.join(", ")).into())
+}
+
+pub(super) fn index(namespace: &Namespace, arguments: &[Value]) -> Result<Value> {
+    let id = arguments[0].int() as Oid;
+    let Some((table, index)) = namespace.catalog.get(id).and_then(|it| Some((it, it.index(id)?)))
+    else {
+        return Ok(Value::Null);
+    };
+    let describer = Describer::new(namespace, table, arguments.get(2));
+    if let Some(at) = arguments.get(1).and_then(|it| (it.int() as usize).checked_sub(1)) {
+        return index
+            .keys
+            .get(at)
+            .map_or(Ok(String::new()), |it| describer.key(it))
+            .map(Value::from);
+    }
+    let keys = index.keys.iter().map(|key| {
+        let class = key.operator_class.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
+        Ok(format!("{}{class}{}", describer.key(key)?, key.direction))
+    });
+    let on = if describer.is_pretty { Namespace::shortest_name } else { Namespace::qualified_name };
+    let mut text = format!(
+        "CREATE {}INDEX {} ON {} USING btree ({})",
+        if index.is_unique() { "UNIQUE " } else { "" },
+        quote_identifier(&index.name),
+        on(namespace, table.id).expect("it is in the catalog"),
+        keys.collect::<Result<Vec<_>>>()?.join(", ")
+    );
+    if let Some(predicate) = &index.predicate {
+        text += &format!(" WHERE {}", describer.show(predicate, Role::Condition)?);
+    }
+    Ok(text.into())
+}
+
+pub(super) fn constraint(namespace: &Namespace, arguments: &[Value]) -> Result<Value> {
+    let id = arguments[0].int() as Oid;
+    let Some(table) = namespace.catalog.table_of_constraint(id) else { return Ok(Value::Null) };
+    let describer = Describer::new(namespace, table, arguments.get(1));
+    let suffix = |is_valid| if is_valid { "" } else { " NOT VALID" };
+    Ok(if let Some(index) = table.index(id) {
+        let kind = if index.is_primary() { "PRIMARY KEY" } else { "UNIQUE" };
+        format!("{kind} ({})", columns(table, index.columns())).into()
+    } else if let Some(check) = table.checks.iter().find(|it| it.id == id) {
+        format!(
+            "CHECK ({}){}",
+            describer.show(&check.condition, Role::Condition)?,
+            suffix(check.is_valid)
+        )
+        .into()
+    } else {
+        let key = table.foreign_keys.iter().find(|it| it.id == id);
+        key.and_then(|it| Some(describer.foreign_key(it)? + suffix(it.is_valid))).into()
+    })
+}
+
+/// Returns the text of a view with the present names of its relations. If their columns have
+/// changed, subqueries restore the old ones. The result is checked to use the same columns.
+pub(super) fn view(namespace: &Namespace, arguments: &[Value]) -> Result<Value> {
+    let id = match &arguments[0] {
+        Value::Text(name) => namespace.relation(&Namespace::parse_name(name)?)?,
+        id => id.int() as Oid,
+    };
+    let Some(view @ Object { body: Body::View(query), .. }) =
+        namespace.catalog.get(id).map(|it| &**it)
+    else {
+        return Ok(Value::Null);
+    };
+    let used = |it: &Definition| BTreeSet::from_iter(it.parts.iter().map(|it| it.0));
+    let is_renamed = |((id, at), name): &((Oid, usize), String)| {
+        namespace
+            .catalog
+            .get(*id)
+            .and_then(|it| it.columns.get(*at))
+            .is_some_and(|it| it.name != *name)
+    };
+    for restores_columns in [query.parts.iter().any(is_renamed), true] {
+        let mut text = query.text.clone();
+        for mention in query.mentions.iter().rev() {
+            text.replace_range(
+                mention.bytes.clone(),
+                &mentioned(namespace, query, mention, restores_columns),
+            );
+        }
+        let Some((_, own)) =
+            define_view(namespace, &text).ok().filter(|it| used(&it.0) == used(query))
+        else {
+            continue;
+        };
+        if own.iter().zip(&view.columns).any(|(a, b)| a.name != b.name) {
+            text = format!("SELECT * FROM ({text}) v ({})", columns(view, 0..own.len()));
+        }
+        return Ok(format!(" {text};").into());
+    }
+    unsupported(format_args!("the text of view {} under the present names", view.name))
+}
+
+fn mentioned(
+    namespace: &Namespace,
+    query: &Definition,
+    mention: &Mention,
+    restores_columns: bool,
+) -> String {
+    let object = namespace.catalog.get(mention.id).expect("the view depends on it");
+    let mut text = namespace.shortest_name(mention.id).expect("it is in the catalog");
+    let is_replaced = restores_columns && !object.is_system() && !object.columns.is_empty();
+    if is_replaced {
+        let own = BTreeSet::from_iter(query.parts.iter().filter(|it| it.0.0 == mention.id));
+        let list = own.iter().map(|((_, at), name)| {
+            format!("{} AS {}", columns(object, [*at]), quote_identifier(name))
+        });
+        text = format!("(SELECT {} FROM {text})", Vec::from_iter(list).join(", "));
+    }
+    match &mention.known_as {
+        Some(name) if is_replaced || *name != object.name => {
+            format!("{text} {}", quote_identifier(name))
+        }
+        _ => text,
+    }
+}

@@ -1,0 +1,271 @@
+//! The actions and checks of foreign keys, after the writes of a statement.
+//!
+//! Invariant: at a commit, no value that the transaction has given to a child or taken from a
+//! parent has a child and no parent. One check serves both: it locks the keys of the parents, and
+//! searches for children only where a parent is absent. Actions come before checks.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    rc::Rc,
+};
+
+use palisade_client::MAX_KEY_BYTES;
+
+use super::{
+    batch::{KeyEvent, KeyEvents},
+    execution::{Effects, Recorded, SessionValues},
+    nested::Nested,
+};
+use crate::{
+    catalog::{ForeignKey, Namespace, Object, Oid, rows::Table},
+    error::{Error, Field, Result},
+    settings::Settings,
+    store::{Fault, KeyCheck, Transaction},
+    syntax::{ast::ReferentialAction, quote_identifier},
+    types::{Row, Type, Value, text},
+};
+
+/// The parents that one round trip locks, at most.
+const BATCH_KEYS: usize = 1024;
+
+/// A foreign key with its tables.
+struct Link {
+    key: ForeignKey,
+    child: Rc<Object>,
+    parent: Rc<Object>,
+    namespace: Namespace,
+}
+
+impl Link {
+    fn name_of(&self, table: &Object) -> String {
+        self.namespace.qualified_name(table.id).expect("it is in the catalog")
+    }
+
+    /// Returns the types of an old and of a new key. Their integers may be those of either table.
+    fn types(&self) -> Vec<Type> {
+        let types = self.key.columns.iter().map(|at| self.child.columns[*at].ty);
+        Vec::from_iter(types.map(|ty| if ty.is_integer() { Type::Int8 } else { ty })).repeat(2)
+    }
+
+    /// Joins a text for the number and the quoted name of each column of the child.
+    fn list(&self, separator: &str, item: impl Fn(usize, String) -> String) -> String {
+        let names =
+            self.key.columns.iter().map(|at| quote_identifier(&self.child.columns[*at].name));
+        Vec::from_iter(names.enumerate().map(|(number, name)| item(number, name))).join(separator)
+    }
+
+    fn matches_keys(&self) -> String {
+        self.list(" AND ", |number, name| format!("c.{name} = keys.k{number}"))
+    }
+
+    /// Returns a query for the keys of the children.
+    fn children(&self) -> String {
+        format!(
+            "SELECT {} FROM {} c",
+            self.list(", ", |_, name| format!("c.{name}")),
+            self.name_of(&self.child)
+        )
+    }
+
+    fn violation(&self, values: &[Value], is_removal: bool) -> Error {
+        let (name, child, parent) = (&self.key.name, &self.child.name, &self.parent.name);
+        let violates = format!("violates foreign key constraint \"{name}\"");
+        let (table, columns, message, reason) = if is_removal {
+            let message =
+                format!("update or delete on table \"{parent}\" {violates} on table \"{child}\"");
+            (
+                &self.parent,
+                &self.key.parent_columns,
+                message,
+                format!("still referenced from table \"{child}\""),
+            )
+        } else {
+            let message = format!("insert or update on table \"{child}\" {violates}");
+            (&self.child, &self.key.columns, message, format!("not present in table \"{parent}\""))
+        };
+        let (columns, zone) =
+            (columns.iter().map(|at| &table.columns[*at]), &self.namespace.clock.zone);
+        let names = Vec::from_iter(columns.clone().map(|it| &*it.name)).join(", ");
+        let values =
+            Vec::from_iter(columns.zip(values).map(|(it, value)| text::format(value, it.ty, zone)));
+        error!(ForeignKeyViolation, "{message}")
+            .with(Field::Detail, format_args!("Key ({names})=({}) is {reason}.", values.join(", ")))
+            .with(Field::Table, child)
+            .with(Field::Constraint, name)
+    }
+}
+
+/// Does the checks that have waited for the commit.
+pub(crate) async fn check_deferred(transaction: &mut Transaction) -> Result<()> {
+    if transaction.deferred.pending().next().is_none() {
+        return Ok(());
+    }
+    // The checks name their schemas, and call no function.
+    let namespace = Namespace::new(transaction.catalog.clone(), Rc::new(Settings::new("")), 0);
+    let (recorded, session) = (&mut Recorded::new(), &mut SessionValues::default());
+    let effects = Effects::new(recorded, session, &namespace);
+    Box::pin(Nested::new(&namespace, transaction, effects).check_pending(None)).await
+}
+
+impl Nested<'_> {
+    /// Returns `None` for a foreign key that was dropped.
+    fn link(&mut self, id: Oid) -> Option<Link> {
+        let (child, key) = self.namespace.catalog.foreign_key(id)?;
+        let parent = self.namespace.catalog.get(key.parent)?.clone();
+        self.transaction.rely_on(&[child.id, parent.id], false);
+        Some(Link {
+            key: key.clone(),
+            child: child.clone(),
+            parent,
+            namespace: self.namespace.clone(),
+        })
+    }
+
+    pub(super) async fn enforce(&mut self, events: Vec<((Oid, KeyEvent), Vec<Row>)>) -> Result<()> {
+        let (mut events, mut checks) = (VecDeque::from(events), Vec::new());
+        while let Some(((foreign_key, event), mut keys)) = events.pop_front() {
+            let link = self.link(foreign_key).expect("the catalog is that of the event");
+            let action = match event {
+                KeyEvent::ChildWritten => ReferentialAction::NoAction,
+                KeyEvent::ParentDeleted => link.key.options.on_delete,
+                KeyEvent::ParentUpdated => link.key.options.on_update,
+            };
+            events.extend(self.act(&link, action, event, &keys).await?);
+            // A default may be the key that has gone.
+            if matches!(action, ReferentialAction::NoAction | ReferentialAction::SetDefault) {
+                keys.iter_mut().for_each(|it| it.truncate(link.key.columns.len()));
+                let check =
+                    KeyCheck { foreign_key, is_removal: event != KeyEvent::ChildWritten, keys };
+                if action == ReferentialAction::NoAction
+                    && self.transaction.deferred.defers(&link.key)
+                {
+                    self.transaction.deferred.push(check)?;
+                } else {
+                    checks.push(check);
+                }
+            }
+        }
+        self.check_all(checks).await
+    }
+
+    async fn act(
+        &mut self,
+        link: &Link,
+        action: ReferentialAction,
+        event: KeyEvent,
+        keys: &[Row],
+    ) -> Result<KeyEvents> {
+        let update = |value: &dyn Fn(usize) -> String| {
+            let assignments = link.list(", ", |number, name| format!("{name} = {}", value(number)));
+            format!("UPDATE {} c SET {assignments} FROM keys", link.name_of(&link.child))
+        };
+        let change = match (action, event) {
+            (ReferentialAction::NoAction, _) => return Ok(KeyEvents::new()),
+            (ReferentialAction::Restrict, _) => {
+                return self
+                    .refuse_children(link, keys.to_vec(), true)
+                    .await
+                    .map(|()| KeyEvents::new());
+            }
+            (ReferentialAction::Cascade, KeyEvent::ParentDeleted) => {
+                format!("DELETE FROM {} c USING keys", link.name_of(&link.child))
+            }
+            (ReferentialAction::Cascade, _) => {
+                update(&|number| format!("keys.k{}", link.key.columns.len() + number))
+            }
+            (ReferentialAction::SetNull, _) => update(&|_| "NULL".to_owned()),
+            (ReferentialAction::SetDefault, _) => update(&|_| "DEFAULT".to_owned()),
+        };
+        // A cascade may be long, and read nothing but the transaction's own writes.
+        tokio::task::yield_now().await;
+        let text = format!("{change} WHERE {}", link.matches_keys());
+        Ok(self.run(&text, &link.types(), keys.to_vec()).await?.1)
+    }
+
+    /// Does the deferred checks of one foreign key, or of all.
+    pub(crate) async fn check_pending(&mut self, foreign_key: Option<Oid>) -> Result<()> {
+        let due = self
+            .transaction
+            .deferred
+            .pending()
+            .filter(|it| foreign_key.is_none_or(|id| id == it.foreign_key));
+        let checks = due.cloned().collect();
+        self.check_all(checks).await
+    }
+
+    async fn check_all(&mut self, checks: Vec<KeyCheck>) -> Result<()> {
+        let mut merged = BTreeMap::<_, Vec<Row>>::new();
+        for KeyCheck { foreign_key, is_removal, keys } in checks {
+            merged.entry((foreign_key, is_removal)).or_default().extend(keys);
+        }
+        for ((foreign_key, is_removal), keys) in merged {
+            let Some(link) = self.link(foreign_key) else { continue };
+            if is_removal || !self.transaction.store.planted.is(Fault::UncheckedParent) {
+                let orphaned = self.without_parent(&link, keys).await?;
+                self.refuse_children(&link, orphaned, is_removal).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Locks the parents of some keys, and returns the keys that have none.
+    async fn without_parent(&mut self, link: &Link, mut keys: Vec<Row>) -> Result<Vec<Row>> {
+        keys.sort_unstable();
+        keys.dedup();
+        let table = Table { object: link.parent.clone(), catalog: self.namespace.catalog.clone() };
+        let index =
+            link.parent.index(link.key.parent_index).expect("the foreign key depends on it");
+        let order = index
+            .columns()
+            .filter_map(|at| link.key.parent_columns.iter().position(|it| *it == at));
+        let mut absent = Vec::new();
+        for keys in keys.chunks(BATCH_KEYS) {
+            let entries = keys.iter().map(|key| {
+                match table.entry(index, order.clone().map(|at| &key[at]), &[]) {
+                    // No stored key is as long as a cut one.
+                    (entry, true) => Ok(entry.slice(..entry.len().min(MAX_KEY_BYTES))),
+                    // `MATCH FULL` refuses a key that is partly NULL.
+                    (_, false) => Err(link.violation(key, false)),
+                }
+            });
+            let parents =
+                self.transaction.get_many(&entries.collect::<Result<Vec<_>>>()?, None).await?;
+            absent.extend(
+                keys.iter().zip(parents).filter(|it| it.1.is_none()).map(|it| it.0.clone()),
+            );
+        }
+        Ok(absent)
+    }
+
+    async fn refuse_children(
+        &mut self,
+        link: &Link,
+        keys: Vec<Row>,
+        is_removal: bool,
+    ) -> Result<()> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let query = format!("{} JOIN keys ON {} LIMIT 1", link.children(), link.matches_keys());
+        let (rows, _) = self.run(&query, &link.types(), keys).await?;
+        rows.first().map_or(Ok(()), |row| Err(link.violation(row, is_removal)))
+    }
+
+    /// Checks all rows of the child.
+    pub(crate) async fn validate(&mut self, foreign_key: Oid) -> Result<()> {
+        let link = self.link(foreign_key).expect("the caller has found it");
+        let of_parent = |number: usize| {
+            quote_identifier(&link.parent.columns[link.key.parent_columns[number]].name)
+        };
+        let separator = if link.key.options.is_full_match { " OR " } else { " AND " };
+        let query = format!(
+            "{} LEFT JOIN {} p ON {} WHERE p.{} IS NULL AND ({})",
+            link.children(),
+            link.name_of(&link.parent),
+            link.list(" AND ", |number, name| format!("c.{name} = p.{}", of_parent(number))),
+            of_parent(0),
+            link.list(separator, |_, name| format!("c.{name} IS NOT NULL"))
+        );
+        self.first_row(&query).await?.map_or(Ok(()), |row| Err(link.violation(&row, false)))
+    }
+}

@@ -1,0 +1,63 @@
+//! `PREPARE` and `EXECUTE`.
+
+use std::rc::Rc;
+
+use super::{
+    state::{Completion, Session},
+    statement::{Portal, Statement},
+};
+use crate::{
+    binder::Prepared,
+    catalog::Namespace,
+    error::Result,
+    limits::MAX_SESSION_BYTES,
+    syntax::ast::{self, TypeName},
+};
+
+impl Session {
+    pub(super) async fn add_prepared(
+        &mut self,
+        name: &str,
+        types: &[TypeName],
+        mut statement: Statement,
+    ) -> Result<Completion> {
+        if self.prepared.contains_key(name) {
+            fail!(DuplicateStatement, "prepared statement \"{name}\" already exists");
+        }
+        let bytes = statement.bytes();
+        if self.prepared.values().map(|it| it.bytes).sum::<usize>() + bytes > MAX_SESSION_BYTES {
+            fail!(LimitExceeded, "the session has too many prepared statements");
+        }
+        let catalog = match self.block.as_ref().filter(|it| it.transaction.has_own_catalog()) {
+            Some(block) => block.transaction.catalog.clone(),
+            None => self.store.current(&self.catalog).await?,
+        };
+        let namespace = Namespace::new(catalog, self.settings.present.clone(), 0);
+        let oids = types.iter().map(|it| Ok(namespace.data_type(it)?.0.oid()));
+        self.prepare(&mut statement, &oids.collect::<Result<Vec<_>>>()?).await?;
+        let types = statement.prepared.expect("it was prepared").parameters.clone();
+        self.prepared
+            .insert(name.to_owned(), Rc::new(Prepared { syntax: statement.syntax, types, bytes }));
+        Ok(Completion::of("PREPARE"))
+    }
+
+    /// Returns the statement that an `EXECUTE` names at present.
+    pub(super) fn executed(&self, statement: &Statement) -> Result<Option<Rc<Prepared>>> {
+        let ast::Statement::Execute(name, _) = &*statement.syntax else { return Ok(None) };
+        let Some(prepared) = self.prepared.get(name) else {
+            fail!(UndefinedStatement, "prepared statement \"{name}\" does not exist")
+        };
+        Ok(Some(prepared.clone()))
+    }
+
+    /// Returns a portal that keeps its meaning in a replay, also after `DEALLOCATE`.
+    pub(super) fn resolved(&self, portal: &Portal) -> Result<Portal> {
+        let (written, mut resolved) = (&portal.statement, portal.clone());
+        if let Some(executed) = self.executed(written)? {
+            let mut statement = Statement::new(written.syntax.clone(), written.text().to_owned());
+            (statement.executed, statement.prepared) = (Some(executed), written.prepared.clone());
+            resolved.statement = Rc::new(statement);
+        }
+        Ok(resolved)
+    }
+}

@@ -1,0 +1,49 @@
+//! The state that the threads of a process share.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use parking_lot::Mutex;
+
+use super::counters::Counters;
+use crate::catalog::{Oid, Progress};
+
+/// The reserved numbers and the long statements of a process. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Shared {
+    pub(super) counters: Counters,
+    /// By the ids of the database and of the session.
+    progress: Arc<Mutex<BTreeMap<(Oid, u32), Progress>>>,
+}
+
+/// Shows the progress of a statement until it is dropped.
+pub(crate) struct Reporter {
+    shared: Shared,
+    key: (Oid, u32),
+}
+
+impl Shared {
+    pub(crate) fn reporter(&self, database: Oid, process_id: u32) -> Reporter {
+        Reporter { shared: self.clone(), key: (database, process_id) }
+    }
+
+    pub(crate) fn progress(&self, database: Oid) -> Vec<(u32, Progress)> {
+        self.progress
+            .lock()
+            .iter()
+            .filter(|it| it.0.0 == database)
+            .map(|(key, it)| (key.1, *it))
+            .collect()
+    }
+}
+
+impl Reporter {
+    pub(crate) fn report(&self, progress: Progress) {
+        self.shared.progress.lock().insert(self.key, progress);
+    }
+}
+
+impl Drop for Reporter {
+    fn drop(&mut self) {
+        self.shared.progress.lock().remove(&self.key);
+    }
+}
