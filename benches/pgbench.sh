@@ -12,16 +12,6 @@ runs=${2:-3}
 seconds=${3:-10}
 protocol=${4:-simple}
 source "$(dirname "$0")/postgres.sh"
-dev_port=$((PGPORT + 100))
-
-# Runs a command while only the servers of Palisade run.
-on_palisade() {
-    : >dev.log
-    "$palisade" dev --data-dir palisade --port $dev_port >>dev.log &
-    until grep -q psql dev.log; do kill -0 $! && sleep 0.2 || exit; done
-    PGPORT=$((dev_port + 900)) "$@"
-    kill $! && wait
-}
 
 rate() {
     local load=(pg pgbench --no-vacuum --jobs 2 --protocol "$protocol" "$@")

@@ -40,3 +40,14 @@ echo "synchronous_standby_names = 'ANY 1 (*)'" >>0/postgresql.conf
 stop_all
 
 row() { printf '%12s' "$@" && echo; }
+
+dev_port=$((PGPORT + 100))
+
+# Runs a command while only the servers of the program $palisade run.
+on_palisade() {
+    : >dev.log
+    "$palisade" dev --data-dir palisade --port $dev_port >>dev.log &
+    until grep -q psql dev.log; do kill -0 $! && sleep 0.2 || exit; done
+    PGPORT=$((dev_port + 900)) "$@"
+    kill $! && wait
+}

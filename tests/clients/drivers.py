@@ -34,6 +34,10 @@ with psycopg.connect() as db:
         pass
     with db.cursor().copy("COPY types FROM STDIN") as copy:
         copy.write_row(ROW)
+    with db.cursor("named", binary=True) as cursor:
+        assert list(cursor.execute("TABLE types")) == [ROW] * 13
+    for json in (psycopg.types.json.Json, psycopg.types.json.Jsonb):
+        assert db.execute("SELECT %b", [json({"é": [1]})], binary=True).fetchone() == ({"é": [1]},)
     assert psycopg.types.TypeInfo.fetch(db, "uuid").array_oid == 2951
 
 

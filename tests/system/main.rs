@@ -78,6 +78,7 @@ mod shell;
 mod silence;
 mod soak;
 mod sql;
+mod sql_applications;
 mod stopped_splits;
 mod suite;
 #[path = "../support/mod.rs"]

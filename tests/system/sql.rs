@@ -24,7 +24,7 @@ use tokio_rustls::TlsConnector;
 use crate::support::{self, job::Job, pause, run, shell::Shell};
 
 /// Logs in on loopback. With the file of an authority, it uses TLS.
-async fn connect(
+pub(crate) async fn connect(
     port: u16,
     login: &str,
     ca_file: Option<std::path::PathBuf>,
@@ -58,7 +58,7 @@ fn code<T>(result: Result<T, Error>) -> String {
 }
 
 /// Returns the first column of each row, or else the SQLSTATE.
-async fn ask(client: &Client, query: &str) -> String {
+pub(crate) async fn ask(client: &Client, query: &str) -> String {
     let first = |message| match message {
         SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
         _ => None,
@@ -69,7 +69,7 @@ async fn ask(client: &Client, query: &str) -> String {
     }
 }
 
-const ANY_USER: &str = "user=ada dbname=postgres";
+pub(crate) const ANY_USER: &str = "user=ada dbname=postgres";
 
 #[test]
 fn token_logs_in_over_tls_with_the_rights_of_its_roles() {
@@ -152,13 +152,13 @@ fn backup_of_a_cluster_restores_its_tables_into_a_directory() {
 }
 
 /// Starts three nodes that serve SQL, and returns their ports.
-async fn start_cluster() -> (Cluster, palisade::Client, [u16; 3]) {
+pub(crate) async fn start_cluster() -> (Cluster, palisade::Client, [u16; 3]) {
     let (mut cluster, first_port) =
         (Cluster::prepare(support::options()).unwrap(), free_ports(3).unwrap());
     for node in 0..3 {
         let address = Host::LOOPBACK.with_port(first_port + node);
         cluster.change_config(node, |it| {
-            it.sql = Some(SqlConfig { address, slow_statement_ms: None })
+            it.sql = Some(SqlConfig { address, slow_statement_ms: None });
         });
         cluster.start_node(node).unwrap();
     }
@@ -309,6 +309,17 @@ async fn transact(
     if is_lone { Ok(()) } else { client.batch_execute("COMMIT").await }
 }
 
+/// Splits the keys of SQL in three places, and changes the mode of their second half.
+pub(crate) async fn split_and_switch(admin: &palisade::Client, round: u16) {
+    let rows = admin.scan(Prefix(SQL_PREFIX)).all().await.unwrap();
+    let keys = [2, 4, 6].map(|it| rows[rows.len() * it / 7].key.clone());
+    for key in &keys {
+        admin.split_range(key.clone()).await.unwrap();
+    }
+    let mode = [Mode::Chain, Mode::Raft][usize::from(round % 2)];
+    admin.set_span_mode(keys[1].clone().., mode).await.unwrap();
+}
+
 #[test]
 fn history_is_strictly_serializable_under_kills_splits_and_ddl() {
     run(async {
@@ -317,13 +328,7 @@ fn history_is_strictly_serializable_under_kills_splits_and_ddl() {
         let faults = async {
             for round in 0..support::setting("PALISADE_ROUNDS", 2) as u16 {
                 lists.rebuild_indexes().await;
-                let rows = admin.scan(Prefix(SQL_PREFIX)).all().await.unwrap();
-                let keys = [2, 4, 6].map(|it| rows[rows.len() * it / 7].key.clone());
-                for key in &keys {
-                    admin.split_range(key.clone()).await.unwrap();
-                }
-                let mode = [Mode::Chain, Mode::Raft][usize::from(round % 2)];
-                admin.set_span_mode(keys[1].clone().., mode).await.unwrap();
+                split_and_switch(&admin, round).await;
                 lists.progress().await;
                 cluster.kill(1 + round % 2).unwrap();
                 lists.progress().await;

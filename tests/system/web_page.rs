@@ -11,8 +11,12 @@ use std::{
 
 use palisade_client::{Mode, NodeId};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
+use palisade_server::SqlConfig;
 
-use crate::support::{keys, options, run, wait_until_all_serve};
+use crate::{
+    sql::{ANY_USER, ask, connect},
+    support::{keys, options, run, wait_until_all_serve},
+};
 
 /// Returns the page as the browser shows it after the first pictures of the cluster.
 fn page(address: SocketAddr) -> String {
@@ -41,13 +45,17 @@ fn wait_for(address: SocketAddr, texts: &[&str]) {
 #[test]
 #[ignore = "needs a browser"]
 fn page_shows_nodes_ranges_and_decisions() {
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let [address, sql] = listeners.map(|it| it.local_addr().unwrap());
     run(async {
         let options = ClusterOptions { mode: ModeConfig::Chain, ..options() };
         let mut cluster = Cluster::start(options).unwrap();
         cluster.wait_until_serving().await.unwrap();
         cluster.stop(0).unwrap();
-        cluster.change_config(0, |config| config.metrics_address = Some(address.into()));
+        cluster.change_config(0, |config| {
+            config.metrics_address = Some(address.into());
+            config.sql = Some(SqlConfig { address: sql.into(), slow_statement_ms: None });
+        });
         cluster.start_node(0).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         let keys = keys(&client, Mode::Chain).await;
@@ -58,6 +66,10 @@ fn page_shows_nodes_ranges_and_decisions() {
             &["All nodes and ranges serve.", "seen by n0", "the control plane", " → "],
         );
         wait_for(address, &["title=\"r1 from the first key: 0 KiB", "moves by load are off."]);
+        let create =
+            r#"CREATE TABLE "<b>" (v text); INSERT INTO "<b>" VALUES (repeat('x', 77000))"#;
+        assert_eq!(ask(&connect(sql.port(), ANY_USER, None).await.unwrap(), create).await, "");
+        wait_for(address, &[r#"public.&lt;b&gt;</td><td class="number">75 KiB"#, "(repeat(?))"]);
         cluster.kill(2).unwrap();
         let lost = format!("{} leaves the chain", NodeId(2));
         wait_for(address, &["n2: does not answer", &lost, "is silent", "serves, 2 of 3 copies"]);

@@ -28,6 +28,7 @@ mod reference;
 mod security;
 mod signals;
 mod sql;
+mod sql_overview;
 mod start;
 mod version;
 

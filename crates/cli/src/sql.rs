@@ -4,7 +4,7 @@ use std::{net::TcpListener, thread, time::Duration};
 
 use clap::Args;
 use palisade_map::Endpoint;
-use palisade_postgres::{Metrics, Options, Source, TlsSource, serve};
+use palisade_postgres::{Metrics, Options, Source, StatementTimes, TlsSource, serve};
 use palisade_server::{Config, StartedNode, own_address};
 use prometheus_client::registry::Registry;
 use serde_json::json;
@@ -80,6 +80,7 @@ pub(crate) fn bind(address: &Endpoint) -> Result<TcpListener, Failure> {
 pub(crate) fn prepare(
     config: &Config,
     registry: &mut Registry,
+    times: StatementTimes,
 ) -> Result<Option<impl FnOnce(StartedNode) -> std::io::Result<()> + use<>>, Failure> {
     let Some(sql) = &config.sql else { return Ok(None) };
     let (listener, metrics) = (bind(&sql.address)?, Metrics::new(registry));
@@ -90,6 +91,9 @@ pub(crate) fn prepare(
         let builder = Box::new(builder.timeout(palisade::ClientOptions::default().timeout));
         let tls = identity.map(|identity| Box::new(move || identity.http_port()) as TlsSource);
         let source = Source::Cluster { builder, addresses, needs_token };
-        serve(listener, Options { tls, slow_statement, ..Options::new(source, threads, metrics) })
+        serve(
+            listener,
+            Options { tls, times, slow_statement, ..Options::new(source, threads, metrics) },
+        )
     }))
 }

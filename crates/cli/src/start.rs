@@ -7,7 +7,7 @@ use palisade_server::ConfigFile;
 use prometheus_client::registry::Registry;
 use tracing_subscriber::EnvFilter;
 
-use crate::{Failure, sql, version};
+use crate::{Failure, sql, sql_overview, version};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -57,13 +57,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
     let (node, shards) = (config.node, config.shards);
     let mut registry = Registry::default();
-    let start_sql = sql::prepare(&config, &mut registry)?;
+    let times = palisade_postgres::StatementTimes::default();
+    let start_sql = sql::prepare(&config, &mut registry, times.clone())?;
+    let overview = start_sql.is_some().then(|| sql_overview::of(times));
     let started = |started| {
         if let Some(Err(error)) = start_sql.map(|start| start(started)) {
             tracing::error!("SQL is not served: {error}");
         }
         tracing::info!("node {} listens, {shards} shards", node.0);
     };
-    palisade_server::run(config, registry, started)
+    palisade_server::run(config, registry, overview, started)
         .map_err(|error| Failure::Usage(error.to_string()))
 }

@@ -44,7 +44,7 @@
 //! | close, and learn of errors of the disk | [`Client::close`] |
 //!
 //! The features `embedded` and `remote` are on by default, and each can stand alone. `serde` adds
-//! structs in tables. `backup`, `mergeable` and `recipes` each add the module of that name.
+//! structs in tables. `backup`, `mergeable`, `recipes` and `sql` each add the module of that name.
 //!
 //! A program that builds with this release builds with all later ones.
 #![warn(clippy::missing_errors_doc, clippy::missing_panics_doc)]
@@ -87,6 +87,8 @@ pub use table::{SerdeFormat, SerdeValue};
 
 #[cfg(feature = "backup")]
 pub use palisade_backup as backup;
+#[cfg(feature = "sql")]
+pub use palisade_sql::api as sql;
 
 // Calls, and what they return.
 pub use palisade_client::{
@@ -169,6 +171,10 @@ struct MergeablePage;
 #[cfg(all(doctest, feature = "embedded", feature = "remote"))]
 #[doc = include_str!("../../../docs/start.md")]
 struct StartPage;
+
+#[cfg(all(doctest, feature = "sql"))]
+#[doc = include_str!("../../../docs/programming/sql.md")]
+struct SqlPage;
 
 #[cfg(all(doctest, feature = "embedded", feature = "remote"))]
 #[doc = include_str!("../../../docs/programming/transactions.md")]

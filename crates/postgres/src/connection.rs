@@ -292,6 +292,7 @@ impl Connection<'_> {
         let (options, duration) =
             (&self.worker.options, since.map_or(Duration::ZERO, |it| it.elapsed()));
         tag.iter().for_each(|tag| options.metrics.record(tag, duration));
+        options.times.record(statement.normalized_text(), duration);
         if options.slow_statement.is_some_and(|limit| duration > limit) {
             let text = &statement.text()[..statement.text().floor_char_boundary(LOGGED_BYTES)];
             tracing::warn!(

@@ -18,10 +18,12 @@ mod metrics;
 mod replies;
 mod requests;
 mod results;
+mod statement_times;
 mod stream;
 mod worker;
 
 pub use listener::serve;
 pub use metrics::Metrics;
 pub use requests::Request;
+pub use statement_times::StatementTimes;
 pub use worker::{Options, Source, TlsSource};

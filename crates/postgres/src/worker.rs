@@ -14,7 +14,7 @@ use palisade_map::Endpoint;
 use palisade_sql::{Code, Error, Fault, Shared, Store};
 use rustls::ServerConfig;
 
-use crate::{cancellation::Connections, metrics::Metrics};
+use crate::{cancellation::Connections, metrics::Metrics, statement_times::StatementTimes};
 
 /// How long a client stays connected after the last connection that has used it.
 const LINGER: Duration = Duration::from_secs(10);
@@ -50,6 +50,8 @@ pub struct Options {
     pub slow_statement: Option<Duration>,
     /// Where it counts.
     pub metrics: Metrics,
+    /// Where it adds up the time of each statement.
+    pub times: StatementTimes,
     /// For tests.
     pub planted: Planted<Fault>,
 }
@@ -63,6 +65,7 @@ impl Options {
             threads,
             slow_statement: None,
             metrics,
+            times: StatementTimes::default(),
             planted: Planted::default(),
         }
     }

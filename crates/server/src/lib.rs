@@ -58,3 +58,4 @@ pub use planted::FaultConfig;
 pub use reactor::{ExecutorChoice, ExecutorConfig, ExecutorKind, LogFile};
 pub use secrets::{SecretError, read_secrets};
 pub use stop_signals::stop_signals;
+pub use web::{RangeSizes, SqlOverview};

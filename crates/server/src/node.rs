@@ -64,7 +64,7 @@ use crate::{
     time::{ClockHandle, ClockThread, ShardClock},
     tls::NodeTls,
     versions::SharedVersions,
-    web::{Access, OverviewCache},
+    web::{Access, OverviewCache, SqlOverview},
 };
 
 /// Time between two ticks of a shard.
@@ -144,7 +144,7 @@ pub struct StartedNode {
 
 /// Runs a node until it receives one of the [`stop_signals`], and then drains it. Calls `started`
 /// once every shard listens. The node logs when it serves, which needs its peers. Its metrics
-/// include those in `registry`.
+/// include those in `registry`, and its web page includes `sql`.
 ///
 /// # Errors
 ///
@@ -152,6 +152,7 @@ pub struct StartedNode {
 pub fn run(
     config: Config,
     registry: Registry,
+    sql: Option<SqlOverview>,
     started: impl FnOnce(StartedNode),
 ) -> Result<(), StartError> {
     // Checks that can fail come before the panic hook and the threads.
@@ -197,7 +198,7 @@ pub fn run(
         let routes = Routes {
             guard: Guard::new(&config, identity, audit.log()),
             shards: Shards { senders: senders.clone(), opened: verdict.clone() },
-            overviews: OverviewCache::new(access),
+            overviews: OverviewCache::new(access, sql),
             registry,
         };
         net::TcpListener::bind(own_address(address)?)

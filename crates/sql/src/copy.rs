@@ -27,6 +27,8 @@ pub(crate) type CopyField<'a> = Option<Cow<'a, [u8]>>;
 pub(crate) struct CopyData {
     pub(crate) bytes: Bytes,
     pub(crate) earlier_lines: usize,
+    /// The table and the columns for which the client has sent them.
+    pub(crate) target: Option<(u32, Vec<String>)>,
 }
 
 /// Finds the ends of lines in data that arrives in any parts.

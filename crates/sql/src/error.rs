@@ -87,6 +87,7 @@ codes! {
     InsufficientPrivilege "42501",
     Syntax "42601",
     InvalidName "42602",
+    InvalidColumnDefinition "42611",
     DuplicateColumn "42701",
     AmbiguousColumn "42702",
     UndefinedColumn "42703",

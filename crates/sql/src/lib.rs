@@ -11,13 +11,14 @@
 //! - All that a client has received of it is what its last try has produced.
 //! - No clause is ignored. What is not supported fails with `0A000`.
 //!
-//! Left out: the protocol, which is `palisade-postgres`. These types are internal, and change with
-//! each release. See `docs/design/sql.md`.
+//! Left out: the protocol, which is `palisade-postgres`. Except for [`api`], these types are
+//! internal, and change with each release. See `docs/design/sql.md`.
 #![allow(clippy::disallowed_methods, reason = "a session reads the clock, like any client")]
 
 #[macro_use]
 mod error;
 
+pub mod api;
 mod binder;
 mod catalog;
 mod copy;
@@ -39,5 +40,5 @@ pub use session::{
     Completion, Description, Header, Output, Portal, Release, Session, Statement, Status,
 };
 pub use settings::Settings;
-pub use store::{Fault, Shared, Store};
+pub use store::{Fault, Shared, Store, StoredTable, stored_tables};
 pub use types::text::utf8;

@@ -3,6 +3,8 @@
 
 use crate::error::{Result, unsupported};
 
+const NAMES: &str = include_str!("postgres_names.txt");
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Missing {
     Function,
@@ -14,7 +16,7 @@ pub(crate) enum Missing {
 
 /// Fails if PostgreSQL has an object of this kind and name.
 pub(crate) fn check(kind: Missing, name: &str) -> Result<()> {
-    let section = include_str!("postgres_names.txt").split("\n\n").nth(kind as usize + 1);
+    let section = NAMES.split("\n\n").nth(kind as usize + 1);
     let mut words = section.expect("each kind has a section").split_ascii_whitespace();
     let title = words.next().expect("a section has a title").trim_end_matches(':');
     if words.any(|word| word == name) {
@@ -30,4 +32,8 @@ pub(crate) fn has_other_signatures(name: &str) -> bool {
         btrim ltrim rtrim gcd lcm array_position pg_get_viewdef generate_subscripts to_char \
         isfinite row_to_json array_to_json";
     names.split(' ').any(|it| it == name)
+}
+
+pub(crate) fn keywords() -> impl Iterator<Item = &'static str> {
+    NAMES.rsplit_once("keyword:").expect("it is the last section").1.split_ascii_whitespace()
 }

@@ -1,11 +1,19 @@
-//! Runs on another database than Palisade.
+//! Runs on another database than Palisade, or on any server of SQL.
 
 use std::{sync::Arc, time::Instant};
 
 use palisade_cluster::CpuMeter;
-use palisade_load::{Buckets, Database, Keys, Measured, Mix, Scenario, Schedule, StoreLoad};
+use palisade_history::History;
+use palisade_load::{Buckets, Cause, Database, Keys, Measured, Mix, Scenario, Schedule, StoreLoad};
+use palisade_tpcc::sql::SqlDataset;
 
-use crate::{cpu_use::CpuUse, error::TrialError, machine::cores, results::Run, trial::Trial};
+use crate::{
+    cpu_use::CpuUse,
+    error::TrialError,
+    machine::cores,
+    results::{Check, Run},
+    trial::{Finished, Trial},
+};
 
 /// Another database. Of a [`Trial`], only the workload and the schedule apply to it.
 #[derive(Debug)]
@@ -46,7 +54,7 @@ impl Peer {
         Ok(Run { key_bytes, ..self.figures(trial, &measured, &cpu) })
     }
 
-    /// Measures any scenario, such as that of TPC-C. The caller sets [`Run::check`].
+    /// Measures any scenario.
     ///
     /// # Errors
     ///
@@ -55,15 +63,38 @@ impl Peer {
         &self,
         scenario: Arc<impl Scenario>,
         trial: &Trial,
-    ) -> Result<Run, TrialError> {
+    ) -> Result<Finished, TrialError> {
         let (schedule, cpu) = (self.schedule(trial), CpuUse::new(self.servers.as_ref()));
         let measured =
             palisade_load::drive(scenario, &schedule, Instant::now(), async |_| cpu.read()).await?;
-        Ok(self.figures(trial, &measured, &cpu))
+        let run = self.figures(trial, &measured, &cpu);
+        Ok(Finished { run, history: History::Registers(Vec::new()), kinds: measured.kinds })
+    }
+
+    /// Measures TPC-C in SQL, and checks its consistency conditions. With `queues`, the writers of
+    /// a hot row queue for an advisory lock.
+    ///
+    /// # Errors
+    ///
+    /// A client cannot connect, or the check cannot read the tables.
+    pub async fn measure_sql(
+        &self,
+        dataset: &SqlDataset,
+        trial: &Trial,
+        queues: bool,
+    ) -> Result<Finished, Cause> {
+        let think_times = trial.tpcc.is_some_and(|it| it.think_times);
+        let scenario = Arc::new(dataset.scenario(trial.seed, think_times, queues));
+        let mut finished = self.measure_scenario(scenario, trial).await?;
+        if let Some(consistency) = trial.stop.unless_requested(dataset.check()).await.transpose()? {
+            let violation = (!consistency.holds()).then(|| consistency.to_string());
+            finished.run.check = Check::new("consistency conditions", violation);
+        }
+        Ok(finished)
     }
 
     fn schedule(&self, trial: &Trial) -> Schedule {
-        trial.schedule(cores(), self.servers.is_none())
+        trial.schedule(cores(), self.servers.is_none() && trial.tpcc.is_none())
     }
 
     fn figures(&self, trial: &Trial, measured: &Measured, cpu: &CpuUse<'_>) -> Run {

@@ -3,7 +3,7 @@
 //! A seed gives every database the same rows and inputs. No key lies outside of the prefix.
 //!
 //! [`spec`] has the rules, for any database. [`Dataset`] and [`PalisadeTpcc`] apply them to typed
-//! tables. `docs/testing/tpcc.md` lists the deviations from the specification.
+//! tables, and [`sql`] to SQL. `docs/testing/tpcc.md` lists the deviations from the specification.
 //!
 //! ```no_run
 //! use std::{sync::Arc, time::Instant};
@@ -30,6 +30,7 @@
 
 mod error;
 pub mod spec;
+pub mod sql;
 mod store;
 #[cfg(test)]
 mod tests;

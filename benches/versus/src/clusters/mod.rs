@@ -7,7 +7,6 @@ mod postgres;
 mod postgres_store;
 mod processes;
 mod redis;
-mod tpcc;
 
 use std::path::{Path, PathBuf};
 

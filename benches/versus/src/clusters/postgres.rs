@@ -11,20 +11,19 @@ use std::{
     sync::Arc,
 };
 
-use anyhow::{Context, ensure};
-use palisade_bench::{
-    Peer, Trial,
-    results::{Check, Run},
-};
+use anyhow::{Context, Error, ensure};
+use palisade_bench::{Peer, Trial, results::Run};
 use palisade_cluster::free_ports;
-use palisade_tpcc::{Population, Scale, Terminals};
+use palisade_tpcc::{
+    Population, Scale,
+    sql::{self, SqlDataset},
+};
 use rustix::process::Signal;
-use tokio_postgres::{Client, NoTls};
+use tokio_postgres::Client;
 
 use super::{
     postgres_store::{Pairs, SCHEMA},
     processes::Processes,
-    tpcc::{self, PostgresTpcc},
 };
 use crate::contest::Running;
 
@@ -51,6 +50,7 @@ pub(super) struct Postgres {
     primary: String,
     version: String,
     peer: Peer,
+    tpcc: Option<SqlDataset>,
     _processes: Processes,
 }
 
@@ -75,15 +75,17 @@ impl Postgres {
         processes.wait_for(async || check_standbys(&client).await).await?;
         let (version, peer) =
             (show(&client, "server_version").await?, processes.peer("PostgreSQL"));
-        let postgres = Self { primary, version, peer, _processes: processes };
+        let mut postgres = Self { primary, version, peer, tpcc: None, _processes: processes };
         postgres.load(&client, trial).await?;
         Ok(postgres)
     }
 
-    async fn load(&self, client: &Client, trial: &Trial) -> anyhow::Result<()> {
+    async fn load(&mut self, client: &Client, trial: &Trial) -> anyhow::Result<()> {
         if let Some(size) = trial.tpcc {
             let population = Population::new(Scale::new(size.warehouses)?, trial.seed);
-            return tpcc::load(&self.primary, &population).await;
+            let dataset =
+                SqlDataset::create(&self.primary, population).await.map_err(Error::from_boxed)?;
+            return self.tpcc.insert(dataset).load().await.map_err(Error::from_boxed);
         }
         client.batch_execute(SCHEMA).await?;
         self.peer.load(&Pairs(self.primary.clone()), trial).await?;
@@ -102,25 +104,16 @@ impl Running for Postgres {
     }
 
     async fn measure(&mut self, trial: &Trial) -> anyhow::Result<Run> {
-        let Some(size) = trial.tpcc else {
+        let Some(dataset) = &self.tpcc else {
             return Ok(self.peer.measure(Arc::new(Pairs(self.primary.clone())), trial).await?);
         };
-        let scale = Scale::new(size.warehouses)?;
-        let population = Population::new(scale, trial.seed);
-        let terminals = Terminals::new(&population, trial.seed, size.think_times);
-        let scenario = Arc::new(PostgresTpcc::new(&self.primary, terminals));
-        let run = self.peer.measure_scenario(scenario, trial).await?;
-        let consistency = tpcc::check(&self.primary, scale).await?;
-        let violation = (!consistency.holds()).then(|| consistency.to_string());
-        Ok(Run { check: Check::new("consistency conditions", violation), ..run })
+        Ok(self.peer.measure_sql(dataset, trial, true).await.map_err(Error::from_boxed)?.run)
     }
 }
 
 /// Opens a connection, which runs on the runtime of the caller.
 pub(super) async fn connect(server: &str) -> anyhow::Result<Client> {
-    let (client, connection) = tokio_postgres::connect(server, NoTls).await?;
-    tokio::spawn(connection);
-    Ok(client)
+    Ok(sql::connect(server).await?)
 }
 
 fn address(port: u16) -> String {

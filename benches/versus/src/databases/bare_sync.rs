@@ -20,7 +20,7 @@ pub(super) async fn table(dir: &Path, trial: &Trial) -> anyhow::Result<TextTable
     let (trial, mut rows) = (Trial { clients: 1, ..trial.clone() }, Vec::new());
     for (name, is_direct) in [("with O_DIRECT", true), ("through the page cache", false)] {
         let scenario = Arc::new(BareSync { path: dir.join(name), is_direct });
-        let run = Peer::new(name, None).measure_scenario(scenario, &trial).await?;
+        let run = Peer::new(name, None).measure_scenario(scenario, &trial).await?.run;
         if let Some(error) = run.first_error {
             anyhow::bail!("cannot write {name}: {error}");
         }

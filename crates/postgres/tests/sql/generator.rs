@@ -19,17 +19,20 @@ const COLUMNS: [(&str, &str); 7] = [
 const KINDS: [(char, &str, &str); 5] = [
     ('i', "0;1;2;3;5;(-1);(-4);7;300",
      "($i + $i);($i - $i);($i * 3);($i / nullif($i, 0));($i % 3);abs($i);length($s);($d - $d);\
-      strpos($s, $s);$n::int;extract(dow FROM $d)::int;$b::int"),
+      strpos($s, $s);$n::int;extract(dow FROM $d)::int;$b::int;\
+      (jsonb_build_array($i, $i) ->> $i::int)::int"),
     ('n', "0.00;1.50;(-2.25);3.00;10.10",
      "($n + $n);($n - $i);round($n * $n, 2);round($n / nullif($i, 0), 2);abs($n)"),
     ('s', "'';'a';'ab';'b';'B';'a b';'é';'abc'",
      "($s || $s);upper($s);substr($s, 2);left($s, $i::int);replace($s, 'a', $s);$i::text;\
-      concat($n, $b, $d);trim('a' FROM $s)"),
+      concat($n, $b, $d);trim('a' FROM $s);(jsonb_build_object('a', $s, 'b', $n) ->> $s);\
+      (jsonb_build_array($s, $b) || to_jsonb($d))::text"),
     ('b', "true;false",
      "($b AND $b);($b OR $b);(NOT $b);($i = $i);($i < $i);($i >= $n);($s <= $s);($s = $s);\
       ($d > $d);($i IS NULL);($s IS NOT NULL);($i BETWEEN $i AND $i);($i IN ($i, $i, 2));\
       ($s NOT IN ('a', $s));($s LIKE 'a%');($i IS DISTINCT FROM $i);($b IS NOT TRUE);\
-      ($i <> ALL (ARRAY[$i, $i]))"),
+      ($i <> ALL (ARRAY[$i, $i]));(jsonb_build_array($i, $s, 1) @> to_jsonb($n));\
+      (to_jsonb($i) < to_jsonb($n))"),
     ('d', "date '2020-02-28';date '2020-03-01';date '1999-12-31'",
      "($d + $i::int % 400);date_trunc('month', $d)::date;($d + interval '1 month')::date"),
 ];
@@ -198,10 +201,74 @@ impl Generator {
         self.pick(";; DESC; DESC; NULLS FIRST; DESC NULLS LAST")
     }
 
+    /// Only an order without ties fixes the positions of rows.
+    fn windows(&mut self) -> String {
+        self.aliases = vec!["a0".to_owned()];
+        let (unit, last_key, calls) = if self.random.bool() {
+            (
+                "ROWS",
+                ", id",
+                "row_number();lag($s, 2);lead($i, 1, 0);ntile(3);nth_value($d, 2);array_agg($i)",
+            )
+        } else {
+            (
+                self.pick("RANGE;GROUPS"),
+                "",
+                "rank();dense_rank();cume_dist();sum($n);min($s);count($i)",
+            )
+        };
+        let query = format!(
+            "SELECT id, {} OVER ({} ORDER BY i1{}{last_key} {unit} BETWEEN {} AND {}) FROM {} a0",
+            self.pick(calls),
+            self.pick(";PARTITION BY b1;PARTITION BY s1"),
+            self.direction(),
+            self.pick("UNBOUNDED PRECEDING;2 PRECEDING;CURRENT ROW;1 FOLLOWING"),
+            self.pick("1 PRECEDING;CURRENT ROW;2 FOLLOWING;UNBOUNDED FOLLOWING"),
+            self.pick("t0;t1;v")
+        );
+        self.fill(&query, 0)
+    }
+
+    /// Adds an index, changes a column, or uses the table `child` with its foreign key.
+    fn migration(&mut self) -> String {
+        let actions = "CASCADE;CASCADE;SET NULL;RESTRICT;NO ACTION";
+        let (table, column) = (self.pick("t0;t1;t2"), self.any_column());
+        match self.random.u8(..12) {
+            0 => format!(
+                "CREATE INDEX ON {table} ({column}) WHERE {}",
+                self.pick("i1 > 0;b1;s1 IS NOT NULL")
+            ),
+            1 => format!(
+                "CREATE INDEX ON {table} ({}, {column})",
+                self.pick("upper(s1);abs(i1);(id % 3)")
+            ),
+            2 => format!(
+                "ALTER TABLE {table} ALTER {}",
+                self.pick("i1 TYPE int8;i2 TYPE int USING -i1;id TYPE int8")
+            ),
+            3 => format!(
+                "ALTER TABLE child {}",
+                self.pick("ADD x int DEFAULT 4;DROP x;ALTER x TYPE text")
+            ),
+            4..7 => format!(
+                "DROP TABLE child; CREATE TABLE child (id int UNIQUE REFERENCES {table} (id) \
+                 ON DELETE {} ON UPDATE {} {}, g int GENERATED ALWAYS AS (-id) STORED); \
+                 INSERT INTO child SELECT id FROM {table} WHERE id % 5 < 3",
+                self.pick(actions),
+                self.pick(actions),
+                self.pick(";INITIALLY DEFERRED")
+            ),
+            7 => format!("INSERT INTO child VALUES ({})", self.random.u8(..40)),
+            _ => "TABLE child".to_owned(),
+        }
+    }
+
     /// A query with `ORDER BY` anywhere has a total order.
     fn query(&mut self) -> String {
         let kind = self.kind();
-        let query = match self.random.u8(..6) {
+        let query = match self.random.u8(..9) {
+            4 | 5 => self.windows(),
+            6 => self.select(&format!("DISTINCT ON (1) ${kind}, $i"), 1),
             0 => {
                 let aggregates = "count(*), sum(a0.id * 0 + $n), avg(a0.id * 0 + $i), \
                     max(a0.s1 || $s), count(DISTINCT $i) FILTER (WHERE $b)";
@@ -295,7 +362,9 @@ pub(crate) fn statements(seed: u64) -> Vec<String> {
         t0 WHERE id > 2"
             .to_owned(),
     );
-    all.extend((0..120).map(|_| match it.random.u8(..20) {
+    all.push("CREATE TABLE child (id int)".to_owned());
+    all.extend((0..140).map(|_| match it.random.u8(..23) {
+        20.. => it.migration(),
         0 => it.pick("BEGIN;BEGIN;COMMIT;COMMIT;ROLLBACK").to_owned(),
         1..5 => it.write(),
         _ => it.query(),

@@ -66,3 +66,16 @@ fn index_that_is_built_beside_writes_equals_its_table() {
     assert!(wire.ask(&format!("EXPLAIN {by_index}")).contains("using i "));
     assert!(wire.ask(by_index) == wire.ask("SELECT * FROM t ORDER BY v + 0"));
 }
+
+#[test]
+fn copy_ends_when_its_columns_change() {
+    let port = server();
+    let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    wire.ask("CREATE TABLE t (a text, b text); SET palisade.copy_batch_rows = 1");
+    wire.begin("COPY t FROM STDIN");
+    assert_eq!(wire.receive().unwrap().0, b'G');
+    other.ask("ALTER TABLE t DROP a, ADD c text");
+    wire.send(b"d", b"a\tb\n");
+    wire.send(b"c", b"");
+    assert_eq!([wire.end(), other.ask("TABLE t")], ["40001", ""]);
+}

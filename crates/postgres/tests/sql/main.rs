@@ -11,6 +11,7 @@ mod formats;
 mod generator;
 mod large_tables;
 mod protocol;
+mod rust_api;
 mod storage;
 mod support;
 mod transactions;

@@ -162,9 +162,20 @@ fn bad_messages_end_a_statement_or_a_connection() {
 fn mutated_statements_and_messages_end_no_connection() {
     let (mut wire, mut random) = (Wire::connect(server(), "postgres"), fastrand::Rng::with_seed(1));
     wire.ask("SET statement_timeout = '1s'");
-    let all = [include_str!("answers/queries.txt"), include_str!("answers/values.txt")].concat();
+    let all = [
+        include_str!("answers/queries.txt"),
+        include_str!("answers/values.txt"),
+        include_str!("answers/json.txt"),
+        include_str!("answers/windows.txt"),
+        include_str!("answers/foreign_keys.txt"),
+        include_str!("answers/alterations.txt"),
+    ]
+    .concat();
     let lines = Vec::from_iter(all.lines().filter(|it| {
-        !it.starts_with("    ") && !it.contains("series") && !it.contains("RECURSIVE")
+        !it.starts_with("    ")
+            && !it.contains("series")
+            && !it.contains("RECURSIVE")
+            && !it.contains("STDIN")
     }));
     lines.iter().for_each(|line| _ = wire.ask(line));
     let words =
@@ -176,8 +187,8 @@ fn mutated_statements_and_messages_end_no_connection() {
             parts[at] = random.choice(&words).unwrap();
         }
         let query = parts.concat();
-        wire.begin(&query);
-        assert!(!wire.messages().is_empty(), "{query}");
+        wire.begin(&format!("BEGIN; {query}"));
+        assert!(!wire.messages().is_empty() && wire.ask("ROLLBACK") == "ROLLBACK", "{query}");
         _ = Request::decode(
             random.choice(*b"PBDECQ"),
             &Vec::from_iter((0..random.u8(..20)).map(|_| random.u8(..3))),

@@ -69,7 +69,9 @@ fn statements_send_only_the_requests_that_they_need() {
     let mut wire = Wire::connect(server_of(&client, Default::default()), "postgres");
     wire.ask("CREATE TABLE t (id int PRIMARY KEY, name text UNIQUE, n int)");
     wire.ask("INSERT INTO t SELECT i, 'n' || nullif(i, 7), 0 FROM generate_series(1, 100) i");
+    wire.ask("CREATE TABLE u (a int, b int, PRIMARY KEY (a, b))");
     for (statement, expected) in [
+        ("SELECT FROM u JOIN unnest('{1}'::int[]) b USING (b) WHERE a = 1", "get guard"),
         ("SELECT n FROM t WHERE id = 1", "get guard"),
         ("SELECT n FROM t WHERE id = 101", "get guard guard"),
         ("INSERT INTO t VALUES (101, 'x', 0)", "commit"),

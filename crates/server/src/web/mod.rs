@@ -5,6 +5,7 @@
 //! once the page has not been requested for 30 s.
 
 use std::{
+    ops::Range,
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -38,6 +39,12 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// Further looks at the cluster for one response, at most, and the pause before each.
 const MAX_RECHECKS: usize = 2;
 const RECHECK_PAUSE: Duration = Duration::from_millis(100);
+
+/// The keys and the bytes of the ranges that have an end and a reported size, in their order.
+pub type RangeSizes = Vec<(Range<Bytes>, u64)>;
+
+/// Returns the part of the web page about SQL at once. It may spawn local tasks.
+pub type SqlOverview = Box<dyn Fn(&Client, RangeSizes) -> serde_json::Value + Send + Sync>;
 
 /// How the client reaches the cluster.
 #[derive(Debug)]
@@ -73,8 +80,8 @@ impl Access {
 }
 
 /// Reads the state of the cluster for the page, and keeps the latest response.
-#[derive(Debug)]
 pub(crate) struct OverviewCache {
+    sql: Option<SqlOverview>,
     access: Access,
     open: Mutex<CacheState>,
 }
@@ -105,6 +112,8 @@ struct ClusterOverview {
     is_automatic: bool,
     /// The reason of decisions that only continue a change. The page leaves them out.
     later_step_reason: String,
+    /// `None` if the node serves no SQL.
+    sql: Option<serde_json::Value>,
 }
 
 #[derive(Debug, Serialize)]
@@ -142,8 +151,8 @@ struct RangeOverview {
 }
 
 impl OverviewCache {
-    pub(crate) fn new(access: Access) -> Arc<Self> {
-        Arc::new(Self { access, open: Mutex::default() })
+    pub(crate) fn new(access: Access, sql: Option<SqlOverview>) -> Arc<Self> {
+        Arc::new(Self { sql, access, open: Mutex::default() })
     }
 
     /// Returns the state of the cluster, at most 0.9 s old, as JSON.
@@ -222,6 +231,12 @@ impl OverviewCache {
                 shards: shards.into_iter().map(|(_, status)| status).collect(),
             }
         });
+        let sizes = map.ranges().iter().filter_map(|it| {
+            Some((
+                it.start.clone().into()..it.end.clone()?.into(),
+                usages.get(&it.range)?.data_bytes,
+            ))
+        });
         Ok(ClusterOverview {
             cluster_id: self.access.cluster_id.to_string(),
             node: self.access.node,
@@ -230,6 +245,7 @@ impl OverviewCache {
             ranges: map.ranges().iter().map(overview).collect(),
             is_automatic: map.layout().is_automatic(),
             later_step_reason: Reason::StepDone.to_string(),
+            sql: self.sql.as_ref().map(|overview| overview(client, sizes.collect())),
             problems: health.problems,
         })
     }

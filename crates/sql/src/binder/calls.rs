@@ -1,6 +1,6 @@
 //! Calls of operators, functions and aggregates.
 
-use super::state::Binder;
+use super::state::{Binder, Parts};
 use crate::{
     error::{Result, unsupported},
     functions::{self, Body, Callee, Effect},
@@ -63,7 +63,12 @@ impl Binder {
 
     pub(super) fn call(&mut self, syntax: &ast::Call) -> Result<Expr> {
         let name = &*syntax.name.name;
-        if !self.namespace.is_builtin(&syntax.name)? {
+        let is_known = match name {
+            "_pg_expandarray" => syntax.name.schema.as_deref() == Some("information_schema"),
+            // Only the binder calls the functions whose names begin with a dot.
+            _ => self.namespace.is_builtin(&syntax.name)? && !name.starts_with('.'),
+        };
+        if !is_known {
             fail!(UndefinedFunction, "function {} does not exist", syntax.name);
         }
         let body = functions::named(name).first().map(|it| it.body);
@@ -99,7 +104,9 @@ impl Binder {
         self.plan.reads_catalog |= about_catalog.iter().any(|it| name.contains(it));
         self.volatile_calls += usize::from(matches!(body, Some(Body::Effect(_))));
         match body {
-            Some(Body::Effect(Effect::SetValue)) => self.plan.needs_locks = true,
+            Some(Body::Effect(Effect::NextValue | Effect::SetValue)) => {
+                self.plan.needs_locks = true;
+            }
             Some(Body::Window(_)) => {
                 fail!(WrongObjectType, "window function {name} requires an OVER clause")
             }
@@ -139,11 +146,15 @@ impl Binder {
     }
 
     fn whole_row(&mut self, table: &[String]) -> Result<Expr> {
+        // A definition knows only the columns of its time.
+        if let Parts::Noted(..) = self.parts {
+            return unsupported("a whole row in a view or in the definition of a table");
+        }
         let fields = self
             .star(table)?
             .into_iter()
             .flat_map(|(name, value)| [Expr::constant(name, Type::Text), value]);
-        let (row, relation) = (self.function("row", fields.collect())?, self.qualified(table)?);
+        let (row, relation) = (self.function(".row", fields.collect())?, self.qualified(table)?);
         if !relation.is_nullable {
             return Ok(row);
         }

@@ -30,7 +30,7 @@ impl Binder {
                 return Ok(Expr::constant(self.label(id, label)?, to));
             }
             (_, Type::Regclass | Type::Regnamespace | Type::Regtype) => {
-                self.plan.reads_catalog = true
+                self.plan.reads_catalog = true;
             }
             _ => {}
         }

@@ -315,7 +315,7 @@ impl Binder {
             return self.function("jsonb_extract_path", vec![array, key]);
         }
         if (array.ty, form) == (Type::Name, Form::Subscript) {
-            return self.function("pg_name_byte", vec![array, operands.remove(0)]);
+            return self.function(".byte", vec![array, operands.remove(0)]);
         }
         if matches!(array.kind, Kind::Form(Form::Subscript | Form::Slice)) {
             return unsupported("a second subscript");
@@ -397,6 +397,7 @@ fn own_name(expr: &ast::Expr) -> Option<&str> {
     Some(match expr {
         ast::Expr::Column(parts) => parts.last()?,
         ast::Expr::Call(call) => &call.name.name,
+        ast::Expr::Operator(name, _) => name.strip_prefix('.')?,
         ast::Expr::Cast(operand, _) => own_name(operand)?,
         ast::Expr::Subquery(SubqueryKind::Exists, _) => "exists",
         ast::Expr::Subquery(SubqueryKind::Array, _) | ast::Expr::Form(Form::Array, _) => "array",

@@ -213,9 +213,15 @@ impl Binder {
             (Some((ty @ ("json" | "jsonb"), "each" | "each_text")), [object]) => {
                 vec![("key", format!("{ty}_object_keys"), object), ("value", name.clone(), object)]
             }
+            _ if name == "_pg_expandarray" => return unsupported("_pg_expandarray in FROM"),
+            (_, []) if name == "pg_get_keywords" => {
+                ["word", "catcode", "barelabel", "catdesc", "baredesc"]
+                    .map(|it| (it, format!(".{it}"), &ast::Expr::Bool(true)))
+                    .into()
+            }
             (_, [options]) if name == "pg_options_to_table" => vec![
-                ("option_name", "pg_option_names".to_owned(), options),
-                ("option_value", "pg_option_values".to_owned(), options),
+                ("option_name", ".option_name".to_owned(), options),
+                ("option_value", ".option_value".to_owned(), options),
             ],
             _ => Vec::new(),
         };

@@ -461,8 +461,8 @@ impl Binder {
         {
             fail!(
                 InvalidRecursion,
-                "recursive reference to query \"{}\" must not appear within an aggregate, a subquery, \
-                 an outer join, INTERSECT or EXCEPT",
+                "recursive reference to query \"{}\" must not appear within an aggregate, \
+                 a subquery, an outer join, INTERSECT or EXCEPT",
                 alias.name
             );
         }

@@ -84,6 +84,7 @@ pub(crate) fn bind_rewrite(
     {
         *condition = Expr::constant(true, condition.ty);
     }
+    write.target.generated.retain(|it| it.0 >= old.columns.len());
     binder.plan.action = Action::Write(Box::new(write));
     finish(&mut binder.plan, namespace);
     Ok(binder.plan)

@@ -64,6 +64,8 @@ pub(crate) struct Column {
     pub(crate) name: String,
     pub(crate) ty: Type,
     pub(crate) modifier: Modifier,
+    /// Only the catalog shows it.
+    pub(crate) collation: Option<Oid>,
     pub(crate) is_nullable: bool,
     pub(crate) default: Option<Definition>,
     pub(crate) identity: Option<Identity>,
@@ -308,6 +310,7 @@ impl Column {
             name: name.to_owned(),
             ty,
             modifier,
+            collation: None,
             is_nullable: true,
             default: None,
             identity: None,

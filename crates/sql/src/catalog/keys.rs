@@ -5,7 +5,7 @@
 //! database  0       0      counter     the last number that was reserved
 //! database  0       1                  the version of the catalog
 //! database  0       1      object      a descriptor
-//! database  0       2      numbers     an advisory lock
+//! database  0       2      name        an advisory lock
 //! database  object  0                  the guard: the version of that descriptor
 //! database  object  1      row key     the columns that the key does not give
 //! database  object  index  columns     the row key, which also ends the key unless that is unique
@@ -60,9 +60,9 @@ impl Keys {
         self.prefix(&[0, 1, id]).into()
     }
 
-    pub(crate) fn advisory_lock(self, numbers: &[Value]) -> Bytes {
+    pub(crate) fn advisory_lock(self, name: i128) -> Bytes {
         let mut key = self.prefix(&[0, 2]);
-        numbers.iter().for_each(|it| write_integer(it.int(), &mut key));
+        key.put_i128(name);
         key.into()
     }
 

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     error::Result,
-    syntax::ast::{Deferral, Direction, Identity, ReferentialAction},
+    syntax::ast::{COLLATIONS, Deferral, Direction, Identity, ReferentialAction},
     types::{Category, FIRST_OID, Row, Type, Value, text},
 };
 
@@ -22,6 +22,9 @@ const CONSTRAINT: Oid = 2606;
 const NAMESPACE: Oid = 2615;
 const HEAP: Oid = 2;
 const BTREE: Oid = 403;
+
+/// PostgreSQL's default for the schema `public`. With other rights, a dump would revoke these.
+const PUBLIC_RIGHTS: [&str; 2] = ["pg_database_owner=UC/pg_database_owner", "=U/pg_database_owner"];
 
 /// The operator classes without their suffix `_ops`.
 #[rustfmt::skip]
@@ -149,14 +152,14 @@ impl<'a> SystemRows<'a> {
                 );
             }
             "pg_settings" => {
-                settings.all().for_each(|(name, value)| add!(rows, name = name, setting = value))
+                settings.all().for_each(|(name, value)| add!(rows, name = name, setting = value));
             }
             "pg_am" => {
                 add!(rows, oid = HEAP, amname = "heap", amtype = "t");
                 add!(rows, oid = BTREE, amname = "btree", amtype = "i");
             }
             "pg_collation" => {
-                for (oid, name) in [(100, "default"), (950, "C"), (951, "POSIX")] {
+                for (name, oid) in COLLATIONS {
                     add!(
                         rows,
                         oid = oid,
@@ -259,19 +262,26 @@ impl<'a> SystemRows<'a> {
                 self,
                 oid = id,
                 nspname = &**name,
-                nspowner = if id == PUBLIC_SCHEMA { DATABASE_OWNER } else { OWNER }
+                nspowner = if id == PUBLIC_SCHEMA { DATABASE_OWNER } else { OWNER },
+                nspacl = (id == PUBLIC_SCHEMA).then(|| Value::from_iter(PUBLIC_RIGHTS))
             ),
             ("pg_type", Body::Enum(_)) => self.add_type(Type::Enum(id), name, object.schema),
             ("pg_enum", Body::Enum(labels)) => self.add_labels(id, labels),
             ("pg_description", _) => self.add_comments(object, catalog),
             ("pg_depend", _) if !object.is_system() => {
-                object.dependencies().iter().for_each(|it| self.add_dependency(object, it, catalog))
+                object
+                    .dependencies()
+                    .iter()
+                    .for_each(|it| self.add_dependency(object, it, catalog));
             }
             (_, Body::Schema | Body::Enum(_)) => {}
             ("pg_class", _) => self.add_classes(object, catalog),
             ("pg_constraint", _) => self.add_constraints(object),
             ("pg_index", _) => {
-                indexes.iter().enumerate().for_each(|(at, index)| self.add_index(object, at, index))
+                indexes
+                    .iter()
+                    .enumerate()
+                    .for_each(|(at, index)| self.add_index(object, at, index));
             }
             ("pg_attribute", _) => {
                 columns
@@ -432,7 +442,7 @@ impl<'a> SystemRows<'a> {
             attnotnull = !column.is_nullable,
             atthasdef = column.has_default(),
             attidentity = identity,
-            attcollation = collation(ty)
+            attcollation = column.collation.unwrap_or(collation(ty))
         );
     }
 

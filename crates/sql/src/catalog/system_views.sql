@@ -17,6 +17,13 @@ SELECT nspname schemaname, c.relname tablename, i.relname indexname, NULL::name 
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_index ON indrelid = c.oid JOIN
   pg_class i ON i.oid = indexrelid;
 
+CREATE VIEW pg_sequences AS
+SELECT nspname schemaname, relname sequencename, pg_get_userbyid(relowner) sequenceowner,
+  seqtypid::regtype data_type, seqstart start_value, seqmin min_value, seqmax max_value,
+  seqincrement increment_by, seqcycle AS cycle, seqcache cache_size,
+  pg_sequence_last_value(c.oid) last_value
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_sequence ON seqrelid = c.oid;
+
 CREATE VIEW information_schema.schemata AS
 SELECT current_database() catalog_name, nspname schema_name, pg_get_userbyid(nspowner) schema_owner,
   NULL::name default_character_set_catalog, NULL::name default_character_set_schema,
@@ -60,8 +67,11 @@ SELECT current_database() table_catalog, n.nspname table_schema, c.relname table
   CASE WHEN typname = 'date' THEN 0 WHEN typcategory IN ('D', 'T') THEN coalesce(nullif(atttypmod,
     -1), 6) END datetime_precision,
   NULL::varchar interval_type, NULL::int interval_precision, NULL::name character_set_catalog,
-  NULL::name character_set_schema, NULL::name character_set_name, NULL::name collation_catalog,
-  NULL::name collation_schema, NULL::name collation_name, NULL::name domain_catalog,
+  NULL::name character_set_schema, NULL::name character_set_name,
+  CASE WHEN attcollation > 100 THEN current_database() END collation_catalog,
+  CASE WHEN attcollation > 100 THEN 'pg_catalog' END::name collation_schema,
+  (SELECT collname FROM pg_collation o WHERE o.oid = nullif(attcollation, 100)) collation_name,
+  NULL::name domain_catalog,
   NULL::name domain_schema, NULL::name domain_name,
   current_database() udt_catalog, u.nspname udt_schema, typname udt_name,
   NULL::name scope_catalog, NULL::name scope_schema, NULL::name scope_name,

@@ -21,7 +21,7 @@ fn pass(action: &Alteration) -> u8 {
             | ColumnChange::Nullable(true)
             | ColumnChange::DropIdentity { .. },
         ) => 0,
-        TableChange::Column(_, ColumnChange::Type(..)) => 1,
+        TableChange::Column(_, ColumnChange::Type { .. }) => 1,
         TableChange::AddColumn { .. } => 2,
         TableChange::Column(_, ColumnChange::Nullable(false)) => 3,
         TableChange::AddConstraint(it) if matches!(it.rule, Rule::Key { .. }) => 3,
@@ -67,10 +67,11 @@ impl Definer<'_, '_> {
                 Alteration::Sequence(options) => self.alter_sequence(id, options).await?,
                 Alteration::RenameLabel(old, new) => self.rename_label(id, old, new).await?,
                 Alteration::AddLabel { label, may_exist, neighbour } => {
-                    self.add_label(id, label, *may_exist, neighbour.as_ref()).await?
+                    self.add_label(id, label, *may_exist, neighbour.as_ref()).await?;
                 }
                 Alteration::Table(change) => {
-                    if let TableChange::Column(name, ColumnChange::Type(_, using)) = change {
+                    self.refuse_pending(id)?;
+                    if let TableChange::Column(name, ColumnChange::Type { using, .. }) = change {
                         self.note_retyped(id, name, using.as_deref(), &mut retyped)?;
                     }
                     Box::pin(self.change_table(id, change)).await?;
@@ -118,7 +119,6 @@ impl Definer<'_, '_> {
     }
 
     async fn change_table(&mut self, id: Oid, change: &TableChange) -> Result<()> {
-        self.refuse_pending(id)?;
         let table = self.object(id);
         match change {
             TableChange::Drop { part, may_be_absent, cascades } => {

@@ -14,14 +14,17 @@ use crate::{
         },
         quote_identifier, quote_literal,
     },
-    types::{Modifier, Type, cast},
+    types::{Category, Modifier, Type, cast},
 };
 
 pub(super) fn check_columns(columns: &[Column]) -> Result<()> {
     if columns.len() > MAX_COLUMNS {
         fail!(TooManyColumns, "tables can have at most {MAX_COLUMNS} columns");
     }
-    for (at, Column { name, ty, .. }) in columns.iter().enumerate() {
+    for (at, Column { name, ty, collation, .. }) in columns.iter().enumerate() {
+        if collation.is_some() && ty.scalar().category() != Category::String {
+            fail!(DatatypeMismatch, "collations are not supported by type {ty}");
+        }
         if columns[..at].iter().any(|it| it.name == *name) {
             fail!(DuplicateColumn, "column \"{name}\" specified more than once");
         }
@@ -71,7 +74,7 @@ impl Definer<'_, '_> {
 
     /// Returns a column that has no default yet.
     pub(super) fn new_column(&self, definition: &ColumnDefinition) -> Result<Column> {
-        let ColumnDefinition { name, ty, is_nullable, value } = definition;
+        let ColumnDefinition { name, ty, is_nullable, value, collation } = definition;
         let serial = serial_type(definition);
         let (ty, modifier) =
             serial.map_or_else(|| self.column_type(ty), |ty| Ok((ty, Modifier::NONE)))?;
@@ -82,6 +85,7 @@ impl Definer<'_, '_> {
         Ok(Column {
             is_nullable: is_nullable.unwrap_or(!has_sequence),
             is_generated: matches!(value, Some(ColumnValue::Generated(_))),
+            collation: *collation,
             ..Column::new(name, ty, modifier)
         })
     }
@@ -141,7 +145,7 @@ impl Definer<'_, '_> {
         let name = self.namespace().qualified_name(sequence).expect("it was created");
         let default = self.default_of(&table, at, &format!("nextval({})", quote_literal(&name)))?;
         self.update(id, |it| {
-            (it.columns[at].default, it.columns[at].identity) = (default, identity)
+            (it.columns[at].default, it.columns[at].identity) = (default, identity);
         })
         .await
     }
@@ -166,7 +170,7 @@ impl Definer<'_, '_> {
             .map(|it| bind_definition(&namespace, &table, it, Role::Value(column)));
         match default.transpose()? {
             Some(default) if column.is_generated || default.is_volatile() => {
-                self.rewrite(&old, None).await?
+                self.rewrite(&old, None).await?;
             }
             default => {
                 let value = default.map(|it| Evaluation::without_inputs(&namespace).immediate(&it));
@@ -227,7 +231,12 @@ impl Definer<'_, '_> {
                     Ok(())
                 }
             }
-            ColumnChange::Type(ty, using) => self.change_type(id, at, ty, using.as_deref()).await,
+            ColumnChange::Type { using: Some(_), .. } if column.is_generated => {
+                fail!(InvalidColumnDefinition, "cannot specify USING for a generated column")
+            }
+            ColumnChange::Type { name, collation, using } => {
+                self.change_type(id, at, (name, *collation), using.as_deref()).await
+            }
             ColumnChange::AddIdentity(..) if column.is_nullable || column.default.is_some() => {
                 fail!(WrongState, "column \"{name}\" must be NOT NULL, and have no default")
             }
@@ -243,7 +252,7 @@ impl Definer<'_, '_> {
                     return Ok(());
                 };
                 self.update(id, |it| {
-                    (it.columns[at].identity, it.columns[at].default) = (None, None)
+                    (it.columns[at].identity, it.columns[at].default) = (None, None);
                 })
                 .await?;
                 self.drop_items(&[Item::Object(sequence)], "the identity", false).await
@@ -255,7 +264,7 @@ impl Definer<'_, '_> {
         &mut self,
         id: Oid,
         at: usize,
-        name: &TypeName,
+        (name, collation): (&TypeName, Option<Oid>),
         using: Option<&str>,
     ) -> Result<()> {
         let (old, catalog) = (self.object(id), self.transaction.catalog.clone());
@@ -269,6 +278,7 @@ impl Definer<'_, '_> {
         }
         let mut new = (*old).clone();
         (new.columns[at].ty, new.columns[at].modifier) = self.column_type(name)?;
+        new.columns[at].collation = collation;
         check_columns(&new.columns)?;
         let has_expressions = self.redefine(&old, &mut new, at)?;
         let rewrites =

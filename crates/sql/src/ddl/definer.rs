@@ -36,7 +36,7 @@ impl Definer<'_, '_> {
             | Ddl::CreateDatabase(_)
             | Ddl::Drop { kind: ObjectKind::Database, .. } => {}
             Ddl::SetConstraints { .. } | Ddl::Lock { .. } | Ddl::Hint(_) => {
-                self.transaction.rely_on(&[], true)
+                self.transaction.rely_on(&[], true);
             }
             _ => self.transaction.lock_catalog().await?,
         }

@@ -86,6 +86,7 @@ impl Definer<'_, '_> {
         let (definition, bound, name) = self.index_expression(table, text, Role::Key)?;
         Ok(bound
             .as_slot()
+            .filter(|at| table.columns[*at].ty == bound.ty)
             .map_or(KeyValue::Expression(definition, name, bound.ty), KeyValue::Column))
     }
 

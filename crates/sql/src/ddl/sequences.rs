@@ -115,7 +115,7 @@ impl Definer<'_, '_> {
         let old = object.sequence().expect("the caller has checked it");
         let owner = self.owner(object.schema, options, old.owner)?;
         let new = Sequence { owner, ..configured(&old, false, ty.unwrap_or(old.ty), options)? };
-        // This waits for the transactions that write with its numbers.
+        // This waits for the transactions that have drawn its numbers.
         self.update(id, |it| it.body = Body::Sequence(Sequence { first: old.first, ..new }))
             .await?;
         let first = if options.restart.is_some() {
@@ -127,7 +127,8 @@ impl Definer<'_, '_> {
             if !(new.min..=new.max).contains(&last) {
                 fail!(InvalidParameter, "the present value {last} is beyond the new bounds");
             }
-            if new.increment == old.increment && !old.cycles && !new.cycles {
+            let steps = |it: &Sequence| (it.increment, it.cycles.then_some([it.min, it.max]));
+            if steps(&new) == steps(&old) {
                 return Ok(());
             }
             (last, drawn.is_some())

@@ -4,13 +4,13 @@ use std::{rc::Rc, time::Duration};
 
 use super::{
     descriptions,
-    execution::{Effects, Execution},
+    execution::{Effects, Execution, Recorded},
 };
 use crate::{
-    catalog::{Body, Namespace, Object, Oid, ROWS, Sequence},
+    catalog::{Body, Namespace, Object, Oid, ROWS, Sequence, keys::Keys},
     error::{Code, Result},
     functions::Effect,
-    store::Transaction,
+    store::{AdvisoryLocks, Transaction},
     syntax::ast::ObjectKind,
     types::{Value, calendar},
 };
@@ -43,6 +43,27 @@ impl Effects<'_> {
             })
             .await
     }
+}
+
+/// Gives up the advisory locks that only earlier tries of a statement have taken. Returns false if
+/// only those have given one up.
+pub(crate) fn undo_unused_locks(
+    recorded: &mut Recorded,
+    locks: &AdvisoryLocks,
+    keys: Keys,
+) -> bool {
+    for ((effect, name), (values, used)) in recorded {
+        let mut unused = values.iter().skip(*used).filter(|it| !matches!(it, Value::Int(0)));
+        match effect {
+            Effect::Lock { is_of_session: true, .. } => {
+                unused.for_each(|_| _ = locks.unlock(Some(&keys.advisory_lock(*name))));
+                values.truncate(*used);
+            }
+            Effect::Unlock | Effect::UnlockAll if unused.next().is_some() => return false,
+            _ => {}
+        }
+    }
+    true
 }
 
 impl Execution<'_> {
@@ -89,16 +110,16 @@ impl Execution<'_> {
             Effect::Lock { .. } | Effect::Unlock | Effect::UnlockAll => {
                 self.advisory(effects, effect, arguments).await
             }
-            Effect::LastValue => {
-                effects.session.last.map(Value::from).ok_or_else(|| undefined("lastval"))
-            }
+            Effect::LastValue => effects
+                .session
+                .last
+                .map(|id| effects.session.current[&id].into())
+                .ok_or_else(|| undefined("lastval")),
             Effect::CurrentValue => {
                 let current = effects.session.current.get(&self.sequence(&arguments[0])?.id);
                 current.map(|it| Value::from(*it)).ok_or_else(|| undefined("currval"))
             }
-            Effect::NextValue | Effect::SetValue if !effects.settings.may_write() => {
-                fail!(ReadOnlyTransaction, "cannot change a sequence in a read-only transaction")
-            }
+
             Effect::NextValue => self.next_value(effects, &arguments[0]).await,
             Effect::SetValue => self.set_value(effects, arguments).await,
             Effect::GetSetting => match effects.settings.get(arguments[0].text()) {
@@ -154,14 +175,18 @@ impl Execution<'_> {
     ) -> Result<Value> {
         let (locks, store) =
             (effects.session.locks.clone(), self.transaction.borrow().store.clone());
-        let key = self.namespace.catalog.keys.advisory_lock(arguments);
+        let name = match arguments {
+            [high, low] => {
+                1 << 64 | i128::from(high.int() as u32) << 32 | i128::from(low.int() as u32)
+            }
+            _ => arguments.first().map_or(0, Value::int).into(),
+        };
+        let key = self.namespace.catalog.keys.advisory_lock(name);
         let call = async {
             Ok(match effect {
-                Effect::Lock { waits: true, is_of_session } => {
-                    locks.lock(&store, &key, is_of_session).await.map(|()| "")?.into()
-                }
-                Effect::Lock { is_of_session, .. } => {
-                    locks.try_lock(&store, &key, is_of_session).await?.into()
+                Effect::Lock { waits, is_of_session } => {
+                    let is_held = locks.lock(&store, &key, waits, is_of_session).await?;
+                    if waits { "".into() } else { is_held.into() }
                 }
                 Effect::Unlock => locks.unlock(Some(&key)).into(),
                 _ => {
@@ -170,8 +195,7 @@ impl Execution<'_> {
                 }
             })
         };
-        // A replay must not take the answer for one lock as that for another.
-        let name = arguments.iter().fold(0, |name, it| name << 64 ^ i128::from(it.int()));
+
         effects.once((effect, name), call).await
     }
 
@@ -186,17 +210,15 @@ impl Execution<'_> {
     async fn next_value(&self, effects: &mut Effects<'_>, name: &Value) -> Result<Value> {
         let (object, store) = (self.sequence(name)?, self.transaction.borrow().store.clone());
         let sequence = object.sequence().expect("it is one");
-        let next = async {
-            let (count, _) = store
-                .count(self.namespace.catalog.keys, sequence.counter, &self.namespace.settings.user)
-                .await?;
-            sequence.value(count).map(Value::from).ok_or_else(|| {
-                error!(SequenceLimit, "nextval: reached the limit of sequence \"{}\"", object.name)
-            })
+        self.transaction.borrow_mut().rely_on(&[object.guard()], false);
+        let (keys, user) = (self.namespace.catalog.keys, &self.namespace.settings.user);
+        let next = async { Ok(store.count(keys, sequence.counter, user).await?.0.into()) };
+        let count = effects.once((Effect::NextValue, sequence.counter.into()), next).await?;
+        let Some(value) = sequence.value(count.int()) else {
+            fail!(SequenceLimit, "nextval: reached the limit of sequence \"{}\"", object.name)
         };
-        let value = effects.once((Effect::NextValue, sequence.counter.into()), next).await?;
-        effects.session.current.insert(object.id, *effects.session.last.insert(value.int()));
-        Ok(value)
+        effects.session.current.insert(*effects.session.last.insert(object.id), value);
+        Ok(value.into())
     }
 
     async fn set_value(&self, effects: &mut Effects<'_>, arguments: &[Value]) -> Result<Value> {

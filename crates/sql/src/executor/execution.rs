@@ -38,7 +38,8 @@ pub(crate) type Recorded = BTreeMap<(Effect, i128), (Row, usize)>;
 pub(crate) struct SessionValues {
     pub(crate) process_id: u32,
     pub(crate) current: BTreeMap<Oid, i64>,
-    pub(crate) last: Option<i64>,
+    /// The sequence of `lastval`.
+    pub(crate) last: Option<Oid>,
     /// A replay does not set these back.
     pub(crate) locks: Rc<AdvisoryLocks>,
 }

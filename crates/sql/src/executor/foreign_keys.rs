@@ -5,7 +5,7 @@
 //! searches for children only where a parent is absent. Actions come before checks.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     rc::Rc,
 };
 
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     catalog::{ForeignKey, Namespace, Object, Oid, rows::Table},
-    error::{Error, Field, Result},
+    error::{Error, Field, Result, unsupported},
     settings::Settings,
     store::{Fault, KeyCheck, Transaction},
     syntax::{ast::ReferentialAction, quote_identifier},
@@ -65,6 +65,29 @@ impl Link {
             self.list(", ", |_, name| format!("c.{name}")),
             self.name_of(&self.child)
         )
+    }
+
+    /// A cascade maps all old keys at once. If a new key is also an old one, a second foreign key
+    /// on the same columns could map it again.
+    fn refuse_repeated_cascade(&self, keys: &[Row]) -> Result<()> {
+        let pairs = keys.iter().map(|it| it.split_at(self.key.columns.len()));
+        let old = BTreeSet::from_iter(pairs.clone().map(|it| it.0));
+        let own = self
+            .child
+            .foreign_keys
+            .iter()
+            .filter(|it| it.id != self.key.id)
+            .flat_map(|it| &it.columns);
+        let referring =
+            self.namespace.catalog.references_to(self.child.id).flat_map(|it| &it.1.parent_columns);
+        if own.chain(referring).any(|at| self.key.columns.contains(at)) && { pairs }
+            .any(|it| old.contains(it.1))
+        {
+            return unsupported(
+                "a cascade through several foreign keys in which one row takes the key of another",
+            );
+        }
+        Ok(())
     }
 
     fn violation(&self, values: &[Value], is_removal: bool) -> Error {
@@ -131,8 +154,12 @@ impl Nested<'_> {
                 KeyEvent::ParentUpdated => link.key.options.on_update,
             };
             events.extend(self.act(&link, action, event, &keys).await?);
-            // A default may be the key that has gone.
-            if matches!(action, ReferentialAction::NoAction | ReferentialAction::SetDefault) {
+            // A default, or a new key after its rounding, may be the key that has gone.
+            if matches!(
+                (action, event),
+                (ReferentialAction::NoAction | ReferentialAction::SetDefault, _)
+                    | (ReferentialAction::Cascade, KeyEvent::ParentUpdated)
+            ) {
                 keys.iter_mut().for_each(|it| it.truncate(link.key.columns.len()));
                 let check =
                     KeyCheck { foreign_key, is_removal: event != KeyEvent::ChildWritten, keys };
@@ -171,6 +198,7 @@ impl Nested<'_> {
                 format!("DELETE FROM {} c USING keys", link.name_of(&link.child))
             }
             (ReferentialAction::Cascade, _) => {
+                link.refuse_repeated_cascade(keys)?;
                 update(&|number| format!("keys.k{}", link.key.columns.len() + number))
             }
             (ReferentialAction::SetNull, _) => update(&|_| "NULL".to_owned()),

@@ -24,6 +24,7 @@ mod windows;
 mod writes;
 
 pub(crate) use batch::Batch;
+pub(crate) use effects::undo_unused_locks;
 pub(crate) use execution::{Demand, Effects, Execution, Inputs, Recorded, SessionValues};
 pub(crate) use foreign_keys::check_deferred;
 pub(crate) use nested::Nested;

@@ -51,11 +51,12 @@ impl Execution<'_> {
         &'x self,
         batches: &mut Vec<Batch<'x>>,
     ) -> Result<(u64, Vec<Row>)> {
-        for (number, write) in &self.plan.cte_writes {
+        let cte_writes = self.plan.cte_writes.iter();
+        for (number, write) in cte_writes.clone().filter(|it| !it.1.returning.is_empty()) {
             let (_, rows) = self.write(write, batches).await?;
             self.caches.borrow_mut().ctes.insert(*number, rows.into());
         }
-        match &self.plan.action {
+        let answer = match &self.plan.action {
             Action::Write(write) => self.write(write, batches).await,
             Action::Rows(node, exprs) => {
                 let (mut rows, mut all, mut memory) =
@@ -66,7 +67,12 @@ impl Execution<'_> {
                 Ok((all.len() as u64, all))
             }
             Action::Ddl(_) | Action::Nothing => unreachable!("it has no rows"),
+        }?;
+        // This is the order of PostgreSQL.
+        for (_, write) in cte_writes.rev().filter(|it| it.1.returning.is_empty()) {
+            self.write(write, batches).await?;
         }
+        Ok(answer)
     }
 
     async fn write<'x>(

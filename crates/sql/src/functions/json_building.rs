@@ -18,7 +18,7 @@ pub(super) fn add(t: &mut Table) {
     t.add("array_to_json", "array > json", convert);
     t.add("row_to_json", "record > json", convert);
     // The binder calls this for a whole row. Its value is its JSON.
-    t.add_called_on_null("row", "> record, any* > record", |c| {
+    t.add_called_on_null(".row", "> record, any* > record", |c| {
         Ok(format!("{{{}}}", members(c, ":", ",")?).into())
     });
     let array = Body::CalledOnNull(|c| json::parse(&format!("[{}]", elements(c, ", ")?), c.result));

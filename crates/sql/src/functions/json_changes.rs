@@ -61,7 +61,7 @@ fn without_keys(c: &Call<'_>, keys: &[Value]) -> Result<Value> {
     match &mut json {
         Json::Object(members) => keys.for_each(|key| members.retain(|it| it.0 != key)),
         Json::Array(elements) => {
-            keys.map(json::quote).for_each(|key| elements.retain(|it| *it != key))
+            keys.map(json::quote).for_each(|key| elements.retain(|it| *it != key));
         }
         _ => fail!(InvalidParameter, "cannot delete from scalar"),
     }
@@ -97,7 +97,7 @@ fn changed(text: &str, path: &[Value], change: Change<'_>) -> Result<Value> {
                 fail!(InvalidParameter, "cannot replace existing key")
             }
             (None, [], Change::Set { new, creates: true } | Change::Insert { new, .. }) => {
-                members.push((key.to_owned(), new))
+                members.push((key.to_owned(), new));
             }
             (None, ..) => {}
         },
@@ -113,7 +113,7 @@ fn changed(text: &str, path: &[Value], change: Change<'_>) -> Result<Value> {
                 (Some(at), [], Change::Delete) => _ = elements.remove(at),
                 (Some(at), [], Change::Set { new, .. }) => elements[at] = new,
                 (Some(at), [], Change::Insert { new, is_after }) => {
-                    elements.insert(at + usize::from(is_after), new)
+                    elements.insert(at + usize::from(is_after), new);
                 }
                 (None, [], Change::Set { new, creates: true } | Change::Insert { new, .. }) => {
                     elements.insert(if index < 0 { 0 } else { elements.len() }, new);

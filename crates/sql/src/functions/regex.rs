@@ -158,7 +158,7 @@ fn translate(pattern: &str, ignores_case: bool) -> Result<(String, Shape)> {
                 out += &format!("{first}{bounds}{}", if is_lazy { "?" } else { "" });
             }
             'a'..='z' | 'A'..='Z' if ignores_case => {
-                out.extend(['[', first, other_case(first), ']'])
+                out.extend(['[', first, other_case(first), ']']);
             }
             _ => out.push(first),
         }

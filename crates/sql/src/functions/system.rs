@@ -7,7 +7,8 @@ use crate::{
         system::{DATABASE_OWNER, OWNER},
     },
     error::{Code, unsupported},
-    syntax::quote_identifier,
+    missing,
+    syntax::{category, needs_as, quote_identifier},
     types::{Modifier, Type, Value},
 };
 
@@ -77,6 +78,7 @@ pub(super) fn add(t: &mut Table) {
     });
     t.add("pg_is_in_recovery", "> bool", |_| Ok(false.into()));
     add_for_dumps(t);
+    add_for_jdbc(t);
     add_catalog(t);
 }
 
@@ -95,12 +97,51 @@ fn add_for_dumps(t: &mut Table) {
         Ok(items.map(|(role, rights)| format!("{role}={rights}/{owner}")).collect())
     });
     // The binder calls these for a subscript of a name, and for `pg_options_to_table`.
-    t.add("pg_name_byte", "name int4 > char", |c| {
+    t.add(".byte", "name int4 > char", |c| {
         let at = usize::try_from(c[1].int()).ok().filter(|at| *at < 64);
         Ok(at.map(|at| c[0].text().get(at..=at).unwrap_or("")).into())
     });
-    t.add_body("pg_option_names", "_text > text", Body::Set(|c| Ok(option_parts(c, 0))));
-    t.add_body("pg_option_values", "_text > text", Body::Set(|c| Ok(option_parts(c, 1))));
+    t.add_body(".option_name", "_text > text", Body::Set(|c| Ok(option_parts(c, 0))));
+    t.add_body(".option_value", "_text > text", Body::Set(|c| Ok(option_parts(c, 1))));
+}
+
+fn add_for_jdbc(t: &mut Table) {
+    let expand = Body::Set(|c| {
+        let pairs = c[0].array().iter().zip(1..).map(|(x, n)| format!("({},{n})", x.int()).into());
+        Ok(Box::new(Vec::from_iter(pairs).into_iter()))
+    });
+    t.add_body("_pg_expandarray", "int2vector > record", expand);
+    t.add(".x", "record > int2", |c| Ok(field(c, 1)));
+    t.add(".n", "record > int4", |c| Ok(field(c, 2)));
+    // These are the columns of `pg_get_keywords`.
+    t.add_body(".word", "bool > text", Body::Set(|_| Ok(of_keywords(|it| it.into()))));
+    t.add_body(
+        ".catcode",
+        "bool > char",
+        Body::Set(|_| Ok(of_keywords(|it| category(it)[0].into()))),
+    );
+    t.add_body(
+        ".catdesc",
+        "bool > text",
+        Body::Set(|_| Ok(of_keywords(|it| category(it)[1].into()))),
+    );
+    t.add_body(
+        ".barelabel",
+        "bool > bool",
+        Body::Set(|_| Ok(of_keywords(|it| (!needs_as(it)).into()))),
+    );
+    let bare = Body::Set(|_| {
+        Ok(of_keywords(|it| if needs_as(it) { "requires AS" } else { "can be bare label" }.into()))
+    });
+    t.add_body(".baredesc", "bool > text", bare);
+}
+
+fn field(c: &Call<'_>, number: usize) -> Value {
+    c[0].text().split(['(', ',', ')']).nth(number).and_then(|it| it.parse::<i32>().ok()).into()
+}
+
+fn of_keywords(column: fn(&str) -> Value) -> Values {
+    Box::new(missing::keywords().map(column))
 }
 
 fn option_parts(c: &Call<'_>, at: usize) -> Values {

@@ -164,7 +164,7 @@ impl Folder<'_> {
             match operands[at].as_constant().and_then(Value::non_null) {
                 Some(_) if form == Form::Coalesce => operands.truncate(at + 1),
                 Some(truth) if truth.is_true() == (form == Form::Or) => {
-                    *operands = vec![operands.swap_remove(at)]
+                    *operands = vec![operands.swap_remove(at)];
                 }
                 _ => continue,
             }

@@ -138,12 +138,17 @@ fn estimate_rows(node: &Node, conditions: &[&Expr]) -> f64 {
         |it: &&Expr| if it.as_binary().is_some_and(|(name, _)| name == "=") { 0.05 } else { 0.5 };
     let share: f64 = conditions.iter().map(share).product();
     match node {
-        Node::Scan(scan) => scan
-            .estimate_rows(&scan.choose(conditions, &mut Order::default()))
-            .min((TABLE_ROWS * share).max(2.0)),
+        Node::Scan(scan) => {
+            let access = scan.choose(conditions, &mut Order::default());
+            // The beginning of a longer key, such as a tenant, usually has many rows.
+            let columns = access.index.map_or(0, |at| scan.indexes[at].keys.len());
+            let fixed = access.spans.iter().map(|it| it.equal.len()).min().filter(|it| *it > 0);
+            scan.estimate_rows(&access).min((TABLE_ROWS * share).max(2.0))
+                * 4_f64.powi(fixed.map_or(0, |it| 2.min(columns - it)) as i32)
+        }
         Node::Values { rows, .. } => rows.len() as f64,
         Node::Aggregate { keys, .. } if keys.is_empty() => 1.0,
-        Node::Functions { .. } | Node::Limit { .. } | Node::Cte(..) => 50.0,
+        Node::Functions { .. } | Node::Limit { .. } | Node::Cte(..) => (50.0 * share).max(1.0),
         Node::Filter(input, own) => {
             estimate_rows(input, &Vec::from_iter(own.iter().chain(conditions.iter().copied())))
         }

@@ -92,6 +92,14 @@ pub(crate) struct OnConflict {
 }
 
 impl Plan {
+    /// Returns the table and the columns of a `COPY FROM`.
+    pub(crate) fn copy_target(&self) -> Option<(Oid, Vec<String>)> {
+        let (Some((_, columns)), Action::Write(write)) = (&self.copy, &self.action) else {
+            return None;
+        };
+        Some((write.target.table.object.id, columns.iter().map(|it| it.name.clone()).collect()))
+    }
+
     pub(crate) fn is_write(&self) -> bool {
         matches!(self.action, Action::Write(_))
     }

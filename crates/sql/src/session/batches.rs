@@ -107,7 +107,11 @@ impl Session {
                 }
             }
             let rest = data.split_off(finder.at);
-            let batch = CopyData { bytes: mem::replace(&mut data, rest).into(), earlier_lines };
+            let batch = CopyData {
+                bytes: mem::replace(&mut data, rest).into(),
+                earlier_lines,
+                target: plan.copy_target(),
+            };
             let rows =
                 self.run(portal.clone(), Some(batch), output, true, stop.as_mut()).await?.count
                     as usize;

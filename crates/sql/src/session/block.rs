@@ -184,7 +184,7 @@ impl Block {
             };
             let result = until(&mut stop, pin!(attempt)).await;
             let result = match result {
-                Ok(outcome) if is_lone => self.transaction.commit().await.map(|()| outcome),
+                Ok(outcome) if is_lone => self.commit_try(session).await.map(|()| outcome),
                 other => other,
             };
             match result.map_err(|error| self.retry(error, &mut deadline)) {
@@ -212,6 +212,11 @@ impl Block {
         result
     }
 
+    async fn commit_try(&mut self, session: &SessionValues) -> Result<()> {
+        session.locks.check()?;
+        self.transaction.commit().await
+    }
+
     /// Replays the record if the present try can't continue.
     pub(super) async fn repair(&mut self, session: &mut SessionValues) -> Result<()> {
         let mut deadline = None;
@@ -233,7 +238,7 @@ impl Block {
         loop {
             until(&mut stop, pin!(self.repair(session))).await?;
             let checked = until(&mut stop, pin!(check_deferred(&mut self.transaction))).await;
-            let committed = if checked.is_ok() { self.transaction.commit().await } else { checked };
+            let committed = if checked.is_ok() { self.commit_try(session).await } else { checked };
             match committed {
                 Ok(()) => return Ok(()),
                 Err(error) => self.retry(error, &mut deadline)?,

@@ -10,6 +10,7 @@ mod state;
 mod statement;
 mod step;
 
+pub(crate) use answer::Collector;
 pub use answer::{Header, Output};
 pub use state::{Completion, Release, Session, Status};
 pub use statement::{Description, Portal, Statement};

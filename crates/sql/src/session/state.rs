@@ -243,6 +243,7 @@ impl Session {
         if !portal.statement.is_exit() {
             self.values.locks.check()?;
         }
+        self.release_locks().await;
         let (mut stop, is_lone) = (pin!(stop), is_last && self.is_between_transactions());
         let outcome = match &*portal.statement.syntax {
             ast::Statement::Control(tag, control) => {
@@ -342,7 +343,6 @@ impl Session {
 
     pub(super) async fn commit(&mut self, stop: impl Future<Output = Error>) -> Result<()> {
         let committed = match &mut self.block {
-            Some(_) if let Err(error) = self.values.locks.check() => Err(error),
             Some(block) => block.commit(&mut self.values, stop).await,
             None => Ok(()),
         };
@@ -372,6 +372,7 @@ impl Session {
         self.status = Status::Failed;
         if self.savepoints.is_empty() {
             self.block().abandon(Retry::AfterRollback);
+            self.values.locks.end_transaction();
         }
     }
 }

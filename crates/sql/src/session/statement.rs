@@ -1,6 +1,9 @@
 //! Parsed statements, their cached plans, and their parameters.
 
-use std::{cell::RefCell, rc::Rc};
+use std::{
+    cell::{OnceCell, RefCell},
+    rc::Rc,
+};
 
 use bytes::Bytes;
 
@@ -11,7 +14,7 @@ use crate::{
     plan::Plan,
     syntax::{
         ast::{self, Control},
-        parse,
+        normalized, parse,
     },
     types::{Row, Type, Value, binary, text},
 };
@@ -23,8 +26,9 @@ pub struct Statement {
     /// The statement that an `EXECUTE` names.
     pub(super) executed: Option<Rc<Prepared>>,
     text: String,
+    normalized: OnceCell<String>,
     /// What the client knows of it, once it is prepared.
-    pub(super) prepared: Option<Rc<Plan>>,
+    pub(crate) prepared: Option<Rc<Plan>>,
     cached: RefCell<Option<(Namespace, Rc<Plan>)>>,
 }
 
@@ -68,7 +72,14 @@ impl Statement {
     }
 
     pub(super) fn new(syntax: Rc<ast::Statement>, text: String) -> Self {
-        Self { syntax, text, executed: None, prepared: None, cached: RefCell::default() }
+        Self {
+            syntax,
+            text,
+            normalized: OnceCell::new(),
+            executed: None,
+            prepared: None,
+            cached: RefCell::default(),
+        }
     }
 
     pub(super) fn is_control(&self) -> bool {
@@ -82,6 +93,11 @@ impl Statement {
     /// Returns its text.
     pub fn text(&self) -> &str {
         &self.text
+    }
+
+    /// Returns the beginning of its text, without constants and comments.
+    pub fn normalized_text(&self) -> &str {
+        self.normalized.get_or_init(|| normalized(&self.text))
     }
 
     /// Returns about how much memory it takes, with its tree and its plan.

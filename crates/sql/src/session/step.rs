@@ -16,7 +16,10 @@ use crate::{
     copy::CopyData,
     ddl::Definer,
     error::{Error, Result, Retry},
-    executor::{Demand, Effects, Execution, Inputs, Recorded, SessionValues, check_deferred},
+    executor::{
+        Demand, Effects, Execution, Inputs, Recorded, SessionValues, check_deferred,
+        undo_unused_locks,
+    },
     plan::{Action, Plan},
     settings::Settings,
     store::{Fault, Shortcut, Transaction},
@@ -193,7 +196,12 @@ impl Step {
             cx.transaction.check_guards().await?;
         }
         let has_ended = outcome.as_ref().err().is_none_or(Error::is_repeatable);
-        if has_ended && unrepeated > 0 { Err(differs()) } else { outcome }
+        let (locks, keys) = (&cx.session.locks, cx.transaction.catalog.keys);
+        if has_ended && (!undo_unused_locks(&mut self.recorded, locks, keys) || unrepeated > 0) {
+            Err(differs())
+        } else {
+            outcome
+        }
     }
 
     async fn plan(&self, namespace: &Namespace, transaction: &Transaction) -> Result<Rc<Plan>> {
@@ -242,14 +250,22 @@ impl Step {
             output.request_data(columns.len());
             let mut data = Vec::new();
             while output.receive(&mut data).await? {}
-            self.copy_data = Some(CopyData { bytes: data.into(), earlier_lines: 0 });
+            self.copy_data =
+                Some(CopyData { bytes: data.into(), earlier_lines: 0, target: plan.copy_target() });
+        }
+        if self
+            .copy_data
+            .as_ref()
+            .is_some_and(|it| !it.bytes.is_empty() && it.target != plan.copy_target())
+        {
+            return Err(differs());
         }
         let inputs = Inputs {
             parameters: self.portal.values(&plan.parameters, &namespace)?,
             copy_data: self.copy_data.clone().unwrap_or_default(),
             started_us: self.started_us,
         };
-        cx.transaction.shortcut = shortcut(&plan)
+        cx.transaction.shortcut = shortcut(&plan, &self.settings)
             .filter(|_| cx.is_lone && cx.is_first_try && self.settings.read_time_us.is_none());
         if plan.needs_locks && cx.transaction.shortcut.is_none() {
             cx.transaction.locking().await?;
@@ -304,10 +320,12 @@ impl Step {
     }
 }
 
-fn shortcut(plan: &Plan) -> Option<Shortcut> {
+fn shortcut(plan: &Plan, settings: &Settings) -> Option<Shortcut> {
     match &plan.action {
+        // It waits for locks within its commit, which no timeout ends.
         Action::Write(write)
             if plan.scans == 0
+                && settings.timeout("statement_timeout").is_none()
                 && write.on_conflict.is_none()
                 && plan.cte_writes.is_empty()
                 && write.target.table.object.foreign_keys.is_empty() =>

@@ -12,6 +12,7 @@ use std::{
 use bytes::Bytes;
 use palisade_client::{ClientError, Commit, Expected, Lease};
 use palisade_wire::{LEASE_LIVE, RecordKey};
+use tokio::sync::OwnedMutexGuard;
 
 use super::databases::Store;
 use crate::error::Result;
@@ -25,11 +26,17 @@ const PAUSES: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(2
 const MAX_LOCKS: usize = 1024;
 
 #[derive(Debug, Default)]
-pub(crate) struct AdvisoryLocks(RefCell<BTreeMap<Bytes, Held>>);
+pub(crate) struct AdvisoryLocks {
+    held: RefCell<BTreeMap<Bytes, Held>>,
+    /// A lease that no key names any more.
+    spare: RefCell<Option<Lease>>,
+}
 
 #[derive(Debug)]
 struct Held {
     lease: Lease,
+    /// Makes the other sessions of the process wait, so that they need not poll.
+    _turn: OwnedMutexGuard<()>,
     /// The calls for the session that are not undone.
     count: u64,
     is_of_transaction: bool,
@@ -40,54 +47,64 @@ fn key_of(lease: &Lease) -> Bytes {
 }
 
 impl AdvisoryLocks {
-    pub(crate) async fn lock(&self, store: &Store, key: &Bytes, is_of_session: bool) -> Result<()> {
-        let [mut pause, longest] = PAUSES;
-        while !self.try_lock(store, key, is_of_session).await? {
-            // The holder may wait for a lock that this session has given up.
-            self.release(store).await;
-            tokio::time::sleep(pause).await;
-            pause = longest.min(2 * pause);
-        }
-        Ok(())
-    }
-
-    pub(crate) async fn try_lock(
+    /// Returns false if another session has the lock, unless it `waits`.
+    pub(crate) async fn lock(
         &self,
         store: &Store,
         key: &Bytes,
+        waits: bool,
         is_of_session: bool,
     ) -> Result<bool> {
-        if !self.0.borrow().contains_key(key) {
-            if self.0.borrow().len() >= MAX_LOCKS {
+        if !self.held.borrow().contains_key(key) {
+            // The holder may wait for a lock that this session has given up.
+            self.release(store).await;
+            if self.held.borrow().len() >= MAX_LOCKS {
                 fail!(OutOfMemory, "a session may hold {MAX_LOCKS} advisory locks");
             }
-            let holder = store.client.get(key).await?.map(|it| it.value);
-            if let Some(holder) = &holder
-                && store.client.get(holder).await?.is_some_and(|it| it.value == LEASE_LIVE)
-            {
-                return Ok(false);
-            }
-            let lease = store.client.lease(TTL).await?;
-            let commit =
-                Commit::new().expect(key.clone(), holder.map_or(Expected::Absent, Expected::Value));
-            match store.client.commit(commit.put(key.clone(), key_of(&lease))).await {
-                Err(ClientError::ConditionFailed { .. }) => return Ok(false),
-                committed => committed?,
+            let queue = store.shared.lock_queue(key);
+            let turn = if waits { Ok(queue.lock_owned().await) } else { queue.try_lock_owned() };
+            let Ok(turn) = turn else { return Ok(false) };
+            let [mut pause, longest] = PAUSES;
+            let lease = loop {
+                match self.acquire(store, key).await? {
+                    Some(lease) => break lease,
+                    None if waits => tokio::time::sleep(pause).await,
+                    None => return Ok(false),
+                }
+                pause = longest.min(2 * pause);
             };
-            self.0
-                .borrow_mut()
-                .insert(key.clone(), Held { lease, count: 0, is_of_transaction: false });
+            let held = Held { lease, _turn: turn, count: 0, is_of_transaction: false };
+            self.held.borrow_mut().insert(key.clone(), held);
         }
-        let mut all = self.0.borrow_mut();
+        let mut all = self.held.borrow_mut();
         let held = all.get_mut(key).expect("it is held");
         held.count += u64::from(is_of_session);
         held.is_of_transaction |= !is_of_session;
         Ok(true)
     }
 
+    async fn acquire(&self, Store { client, .. }: &Store, key: &Bytes) -> Result<Option<Lease>> {
+        let holder = client.get(key).await?.map(|it| it.value);
+        if let Some(holder) = &holder
+            && client.get(holder).await?.is_some_and(|it| it.value == LEASE_LIVE)
+        {
+            return Ok(None);
+        }
+        let lease = match self.spare.take() {
+            Some(lease) if lease.valid_until() > Instant::now() + TTL / 2 => lease,
+            _ => client.lease(TTL).await?,
+        };
+        let commit = Commit::new().expect(key, holder.map_or(Expected::Absent, Expected::Value));
+        match client.commit(commit.put(key, key_of(&lease))).await {
+            Ok(_) => Ok(Some(lease)),
+            Err(ClientError::ConditionFailed { .. }) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     /// Undoes one call for the session, or all calls. Returns false if the lock had none.
     pub(crate) fn unlock(&self, key: Option<&Bytes>) -> bool {
-        let mut all = self.0.borrow_mut();
+        let mut all = self.held.borrow_mut();
         let Some(key) = key else {
             all.values_mut().for_each(|it| it.count = 0);
             return true;
@@ -96,27 +113,35 @@ impl AdvisoryLocks {
     }
 
     pub(crate) fn end_transaction(&self) {
-        self.0.borrow_mut().values_mut().for_each(|it| it.is_of_transaction = false);
+        self.held.borrow_mut().values_mut().for_each(|it| it.is_of_transaction = false);
     }
 
     /// Deletes the keys of the locks that are not needed any more. If that fails, their leases end.
     pub(crate) async fn release(&self, store: &Store) {
+        if !self.held.borrow().is_empty() {
+            Box::pin(self.delete_unused(store)).await;
+        }
+    }
+
+    async fn delete_unused(&self, store: &Store) {
         let unused = Vec::from_iter(
-            self.0.borrow_mut().extract_if(.., |_, it| it.count == 0 && !it.is_of_transaction),
+            self.held.borrow_mut().extract_if(.., |_, it| it.count == 0 && !it.is_of_transaction),
         );
         let deadline = Instant::now() + TTL;
         for (key, held) in unused {
             let commit = Commit::new().expect(key.clone(), Expected::Value(key_of(&held.lease)));
             let client =
                 store.client.with_timeout(deadline.saturating_duration_since(Instant::now()));
-            _ = Box::pin(client.commit(commit.delete(key))).await;
+            if client.commit(commit.delete(key)).await.is_ok() {
+                self.spare.replace(Some(held.lease));
+            }
         }
     }
 
     /// Fails once if another session may have got one of the locks.
     pub(crate) fn check(&self) -> Result<()> {
         if self
-            .0
+            .held
             .borrow_mut()
             .extract_if(.., |_, it| it.lease.valid_until() < Instant::now())
             .count()

@@ -47,7 +47,7 @@ pub(super) fn encode(record: &impl Serialize) -> Bytes {
     postcard::to_extend(record, vec![FORMAT]).expect("a record always encodes").into()
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     let record = bytes.strip_prefix(&[FORMAT]).and_then(|it| postcard::from_bytes(it).ok());
     record.ok_or_else(|| {
         error!(DataCorrupted, "the catalog is damaged, or has the format of another release")

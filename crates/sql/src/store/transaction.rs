@@ -268,22 +268,20 @@ impl Transaction {
             return Ok(());
         }
         self.check_guards().await?;
-        // With the default limit, a large commit continues while it makes progress.
-        let timeout = ClientOptions::default().timeout;
+
         match self.take_access() {
             Access::Snapshot(_) => {}
             Access::Locking(mut tx) => {
-                tx.set_call_timeout(timeout);
+                // With the default limit, a large commit continues while it makes progress.
+                tx.set_call_timeout(ClientOptions::default().timeout);
                 if self.has_dropped && !self.has_new_rows {
                     tx.set_makes_room();
                 }
                 tx.commit().await.map_err(of_commit)?;
             }
             Access::Blind(commit) => {
-                let (client, mut guards) = (
-                    self.store.client.with_timeout(timeout),
-                    self.unchecked.iter().map(|id| self.guard(*id)),
-                );
+                let (client, mut guards) =
+                    (&self.store.client, self.unchecked.iter().map(|id| self.guard(*id)));
                 let first = guards.next();
                 let commit = guards.fold(*commit, |commit, (key, version)| {
                     commit.expect(key, Expected::Value(version))

@@ -90,9 +90,9 @@ impl Parser<'_> {
     fn column_change(&mut self) -> Result<ColumnChange> {
         Ok(match (self.peek(), self.ahead(1)) {
             _ if self.eat("type") || self.eat("set data type") => {
-                let ty = self.type_name()?;
-                self.after("collate", Self::collation)?;
-                ColumnChange::Type(ty, self.after("using", Self::expr_text)?)
+                let (name, collation) =
+                    (self.type_name()?, self.after("collate", Self::collation)?);
+                ColumnChange::Type { name, collation, using: self.after("using", Self::expr_text)? }
             }
             _ if self.eat("set default") => ColumnChange::Default(Some(self.expr_text()?)),
             _ if self.eat("drop default") => ColumnChange::Default(None),

@@ -252,7 +252,12 @@ impl Parser<'_> {
             };
             self.expect("]")?;
         }
-        if self.peek() == "." { unsupported("a field of a composite value") } else { Ok(expr) }
+        // Only `_pg_expandarray` returns a composite value.
+        match self.after(".", |it| Ok(it.next()))? {
+            None => Ok(expr),
+            Some(field @ ("x" | "n")) => Ok(Expr::Operator(format!(".{field}"), vec![expr])),
+            Some(_) => unsupported("a field of a composite value"),
+        }
     }
 
     fn word(&mut self) -> Result<Expr> {

@@ -37,9 +37,19 @@ pub(super) fn usable(word: &str) -> Usable {
     }
 }
 
+/// Returns the code and the description that `pg_get_keywords` gives a word.
+pub(crate) fn category(word: &str) -> [&'static str; 2] {
+    match usable(word) {
+        Usable::Never => ["R", "reserved"],
+        Usable::AsFunction => ["T", "reserved (can be function or type name)"],
+        Usable::AsColumn => ["C", "unreserved (cannot be function or type name)"],
+        Usable::Always => ["U", "unreserved"],
+    }
+}
+
 /// Returns true if a word names a result column only after `AS`.
 #[rustfmt::skip]
-pub(super) fn needs_as(word: &str) -> bool {
+pub(crate) fn needs_as(word: &str) -> bool {
     matches!(word,
         "array" | "as" | "char" | "character" | "create" | "day" | "except" | "fetch" | "filter"
         | "for" | "from" | "grant" | "group" | "having" | "hour" | "intersect" | "into" | "isnull"

@@ -46,6 +46,29 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
     fail!(LimitExceeded, "a query may have at most {MAX_TOKENS} words, constants and signs")
 }
 
+/// Returns the beginning of a statement without its comments, and with `?` for each constant.
+pub(crate) fn normalized(text: &str) -> String {
+    const MAX_BYTES: usize = 1000;
+    let (mut lexer, mut end) = (Lexer { rest: text.as_bytes() }, 0);
+    let mut out = String::with_capacity(text.len().min(MAX_BYTES));
+    while out.len() < MAX_BYTES && lexer.skip_space().is_ok() {
+        let start = text.len() - lexer.rest.len();
+        let Some(kind) = lexer.token().ok().filter(|it| *it != Kind::End) else { break };
+        out.extend((start > end && end > 0).then_some(' '));
+        end = text.len() - lexer.rest.len();
+        if matches!(kind, Kind::Number | Kind::String(_)) {
+            // Signs and the lengths of lists do not tell statements apart.
+            let before =
+                out.strip_suffix('-').filter(|it| it.ends_with([' ', '(', '='])).unwrap_or(&out);
+            out.truncate(before.trim_end().strip_suffix("?,").unwrap_or(before).len());
+            out.push('?');
+        } else {
+            out += &text[start..text.floor_char_boundary(end.min(start + MAX_BYTES))];
+        }
+    }
+    out
+}
+
 struct Lexer<'a> {
     rest: &'a [u8],
 }

@@ -14,6 +14,7 @@ mod tables;
 mod type_names;
 mod windows;
 
-pub(crate) use keywords::{quote_identifier, quote_literal};
+pub(crate) use keywords::{category, needs_as, quote_identifier, quote_literal};
+pub(crate) use lexer::normalized;
 pub(crate) use lexer::unescape;
 pub(crate) use parser::{Parser, parse};

@@ -33,6 +33,7 @@ impl Parser<'_> {
     }
 
     pub(super) fn column(&mut self, constraints: &mut Vec<Constraint>) -> Result<ColumnDefinition> {
+        let mut collation = None;
         let (name, ty) = (self.identifier()?, self.type_name()?);
         let (mut is_nullable, mut value) = (None, None);
         while !matches!(self.peek(), "," | ")" | ";" | "") {
@@ -43,7 +44,9 @@ impl Parser<'_> {
                 }
             } else if value.is_none() && matches!(self.peek(), "default" | "generated") {
                 value = Some(self.column_value()?);
-            } else if self.after("collate", Self::collation)?.is_none() {
+            } else if collation.is_none() && self.eat("collate") {
+                collation = Some(self.collation()?);
+            } else {
                 constraints.push(Constraint {
                     name: constraint,
                     rule: self.rule(Some(&name))?,
@@ -51,7 +54,7 @@ impl Parser<'_> {
                 });
             }
         }
-        Ok(ColumnDefinition { name, ty, is_nullable, value })
+        Ok(ColumnDefinition { name, ty, is_nullable, value, collation })
     }
 
     fn column_value(&mut self) -> Result<ColumnValue> {

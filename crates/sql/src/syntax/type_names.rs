@@ -2,7 +2,7 @@
 
 use super::{
     Parser,
-    ast::{Expr, Name, TypeName},
+    ast::{COLLATIONS, Expr, Name, TypeName},
     lexer::Kind,
 };
 use crate::{
@@ -99,11 +99,10 @@ impl Parser<'_> {
         Expr::Cast(Box::new(expr), Box::new(TypeName { name, modifiers, is_array: false }))
     }
 
-    /// Parses the name of a collation, which must be the order of bytes.
-    pub(super) fn collation(&mut self) -> Result<()> {
-        match &*self.name()?.name {
-            "C" | "POSIX" | "default" | "ucs_basic" => Ok(()),
-            other => unsupported(format_args!("the collation \"{other}\"")),
-        }
+    /// Parses the name of a collation, which must be the order of bytes. Returns its OID.
+    pub(super) fn collation(&mut self) -> Result<u32> {
+        let name = self.name()?.name;
+        let found = COLLATIONS.iter().find(|it| it.0 == name);
+        found.map_or_else(|| unsupported(format_args!("the collation \"{name}\"")), |it| Ok(it.1))
     }
 }

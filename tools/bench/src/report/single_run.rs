@@ -6,7 +6,15 @@ use crate::results::{Large, Latency, Run};
 
 pub(super) fn write(f: &mut Formatter<'_>, run: &Run) -> fmt::Result {
     write_operations(f, run)?;
-    writeln!(f, "ranges: {} at the start, {} at the end", run.ranges_at_start, run.ranges_at_end)?;
+    // A server of SQL does not tell its mode, its ranges or its costs.
+    let is_peer = run.mode.is_empty();
+    if !is_peer {
+        writeln!(
+            f,
+            "ranges: {} at the start, {} at the end",
+            run.ranges_at_start, run.ranges_at_end
+        )?;
+    }
     if let Some(tpcc) = run.tpcc {
         writeln!(f, "{:.0} tpmC; warehouses: {}", tpcc.tpmc, tpcc.warehouses)?;
     }
@@ -21,7 +29,9 @@ pub(super) fn write(f: &mut Formatter<'_>, run: &Run) -> fmt::Result {
             lost.node, run.unavailable_ms
         )?;
     }
-    if run.is_embedded() {
+    if is_peer {
+        Ok(())
+    } else if run.is_embedded() {
         writeln!(f, "CPU per operation: {:.1} µs, with the clients", run.client_cpu_us_per_op)
     } else {
         write_cluster(f, run)
@@ -30,6 +40,7 @@ pub(super) fn write(f: &mut Formatter<'_>, run: &Run) -> fmt::Result {
 
 fn write_operations(f: &mut Formatter<'_>, run: &Run) -> fmt::Result {
     let Run { workload, mode, ops_per_s, ops, seconds, errors, retries, aborts, .. } = run;
+    let mode = if mode.is_empty() { &run.system } else { mode };
     writeln!(
         f,
         "{workload} on {mode}: {ops_per_s:.0} operations/s ({ops} in {seconds:.1} s, {errors} \

@@ -12,6 +12,7 @@ use super::{
     data::{self, Data},
     new_cluster::NewCluster,
     runner::{Measurement, Runner},
+    sql::Sql,
     target::{Kind, Target},
     values::refuse,
     workloads::WorkloadChoice,
@@ -41,13 +42,17 @@ enum Step {
     Run(Box<Run>),
     /// Remove the rows and the ranges that `bench` has created under a prefix, and no others
     Cleanup(Cleanup),
+    /// Run TPC-C through SQL, in a new schema `tpcc` that is dropped afterwards
+    Sql(Box<Sql>),
 }
 
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let stop = Stop::default();
-    let cleans_up = match arguments.step.as_deref() {
-        None => arguments.all_steps.target.kind()? == Kind::Existing,
-        Some(step) => matches!(step, Step::Load(_)),
+    let cleanup = match arguments.step.as_deref() {
+        None if arguments.all_steps.target.kind()? != Kind::Existing => None,
+        None | Some(Step::Load(_)) => Some("palisade bench cleanup"),
+        Some(Step::Sql(_)) => Some("DROP SCHEMA tpcc CASCADE"),
+        Some(_) => None,
     };
     let trial = Trial {
         stop: stop.clone(),
@@ -60,13 +65,14 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
             Some(Step::Load(load)) => load.run(trial).await,
             Some(Step::Run(run)) => run.run(trial).await,
             Some(Step::Cleanup(cleanup)) => cleanup.run().await,
+            Some(Step::Sql(sql)) => sql.run(trial).await,
         }
     };
     block_on(async {
         let signals = StopSignals::catch()?;
         tokio::select! {
             biased;
-            signaled = stop_at_signal(signals, &stop, cleans_up) => {
+            signaled = stop_at_signal(signals, &stop, cleanup) => {
                 signaled.and(Err(Failure::Interrupted))
             }
             result = Box::pin(work) => result,
@@ -74,18 +80,16 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     })
 }
 
-/// Returns at a signal. If the command `cleans_up`, the first one only requests its stop.
+/// Returns at a signal. If the command needs a `cleanup`, the first one only requests its stop.
 async fn stop_at_signal(
     mut signals: StopSignals,
     stop: &Stop,
-    cleans_up: bool,
+    cleanup: Option<&str>,
 ) -> Result<(), Failure> {
     signals.wait().await;
     stop.request();
-    if cleans_up {
-        print_error(format_args!(
-            "stopping; another Ctrl-C leaves the rows to `palisade bench cleanup`"
-        ));
+    if let Some(cleanup) = cleanup {
+        print_error(format_args!("stopping; another Ctrl-C leaves the rows to `{cleanup}`"));
         // A terminal that closes sends two hangups.
         StopSignals::of([SIGINT, SIGTERM])?.wait().await;
     }

@@ -6,6 +6,7 @@ mod new_cluster;
 mod operations;
 mod runner;
 mod schedule;
+mod sql;
 mod target;
 mod values;
 mod workloads;

@@ -115,7 +115,7 @@ impl<'a> Runner<'a> {
         self.measure(data_dir, measure).await
     }
 
-    async fn measure(
+    pub(super) async fn measure(
         &mut self,
         data_dir: &Path,
         mut measure: impl AsyncFnMut(&Trial) -> Result<Finished, Failure>,

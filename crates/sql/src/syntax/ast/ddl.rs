@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::names::{Direction, Name, TypeName};
 
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a statement has one")]
 pub(crate) enum Ddl {
     CreateDatabase(String),
     CreateSchema {
@@ -131,6 +132,7 @@ pub(crate) enum Alteration {
 }
 
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a statement has a few")]
 pub(crate) enum TableChange {
     Drop { part: Part, may_be_absent: bool, cascades: bool },
     AddColumn { column: Box<ColumnDefinition>, may_exist: bool, constraints: Vec<Constraint> },
@@ -143,7 +145,11 @@ pub(crate) enum TableChange {
 #[derive(Debug)]
 pub(crate) enum ColumnChange {
     /// With the expression of `USING`.
-    Type(TypeName, Option<String>),
+    Type {
+        name: TypeName,
+        collation: Option<u32>,
+        using: Option<String>,
+    },
     Default(Option<String>),
     Nullable(bool),
     AddIdentity(Identity, SequenceOptions),
@@ -159,6 +165,7 @@ pub(crate) struct ColumnDefinition {
     pub(crate) ty: TypeName,
     pub(crate) is_nullable: Option<bool>,
     pub(crate) value: Option<ColumnValue>,
+    pub(crate) collation: Option<u32>,
 }
 
 #[derive(Debug)]
@@ -268,3 +275,7 @@ pub(crate) struct SequenceOptions {
     pub(crate) cycles: Option<bool>,
     pub(crate) owner: Option<Option<(Name, String)>>,
 }
+
+/// The collations with their OIDs. All are the order of bytes.
+pub(crate) const COLLATIONS: [(&str, u32); 4] =
+    [("default", 100), ("C", 950), ("POSIX", 951), ("ucs_basic", 12340)];

@@ -1,13 +1,13 @@
 //! New-Order in two round trips: one reads, and one writes and commits.
 
 use futures_util::future::try_join4;
-use palisade_tpcc::spec::{NewOrder, NewOrderOutput, Offer, Order, OrderHeader, Placed};
 use tokio_postgres::{Client, Error, Row};
 
 use super::{
     columns::Columns,
     statements::{Params, Statements},
 };
+use crate::spec::{NewOrder, NewOrderOutput, Offer, Order, OrderHeader, Placed};
 
 pub(super) async fn run(
     client: &Client,
@@ -18,7 +18,7 @@ pub(super) async fn run(
     let (suppliers, items): (Vec<_>, Vec<_>) =
         items.iter().map(|it| (it.supply_warehouse, it.item)).unzip();
     let (_, _, first, offers) = try_join4(
-        client.execute(&sql.lock, &[warehouse, district]),
+        sql.lock(client, &[warehouse, district]),
         client.execute(&sql.begin, &[]),
         client.query_one(&sql.order_header, &[warehouse, district, customer]),
         client.query(&sql.offers, &[district, &suppliers, &items]),
@@ -30,7 +30,7 @@ pub(super) async fn run(
         update_stock(client, sql, &placed),
         insert_order(client, sql, input, &placed),
         client.execute(end, &[]),
-        client.execute(&sql.unlock, &[]),
+        sql.unlock(client),
     )
     .await?;
     Ok(placed.output)

@@ -3,10 +3,10 @@
 use std::pin::pin;
 
 use futures_util::TryStreamExt;
-use palisade_tpcc::{Consistency, Scale, spec::Audit};
+use tokio_postgres::Error;
 
-use super::columns::Columns;
-use crate::clusters::postgres::connect;
+use super::{columns::Columns, server::connect};
+use crate::{Consistency, Scale, spec::Audit};
 
 type Visit = fn(&mut Audit, &mut Columns<'_>);
 
@@ -25,7 +25,7 @@ const TABLES: [(&str, Visit); 8] = [
 ];
 
 /// Evaluates the consistency conditions.
-pub(crate) async fn check(server: &str, scale: Scale) -> anyhow::Result<Consistency> {
+pub(super) async fn check(server: &str, scale: Scale) -> Result<Consistency, Error> {
     let (client, mut audit) = (connect(server).await?, Audit::new(scale));
     client.batch_execute("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY DEFERRABLE").await?;
     for (table, visit) in TABLES {

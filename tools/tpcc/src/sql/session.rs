@@ -1,25 +1,25 @@
 //! One terminal's connection. Joined statements are pipelined in their order, so each transaction
 //! but New-Order takes one round trip.
 //!
-//! A serializable transaction that waits for a row's lock fails when the holder commits. So writers
-//! of one hot row queue for an advisory lock, before their transaction takes its snapshot.
+//! In PostgreSQL, a serializable transaction that waits for a row's lock fails when the holder
+//! commits. So writers of one hot row queue for an advisory lock, before they take their snapshot.
 
 use std::{array, cell::Cell};
 
 use futures_util::future::{try_join, try_join3};
 use palisade_load::Cause;
-use palisade_tpcc::spec::{
-    CustomerChoice, Delivery, Id, Input, OrderStatus, OrderStatusOutput, Output, Payment,
-    PaymentOutput, StockLevel, Transactions,
-};
 use tokio_postgres::{Client, Error, Row, Statement, error::SqlState};
 
 use super::{
     columns::Columns,
     new_order,
+    server::connect,
     statements::{Params, Statements},
 };
-use crate::clusters::postgres::connect;
+use crate::spec::{
+    CustomerChoice, Delivery, Id, Input, OrderStatus, OrderStatusOutput, Output, Payment,
+    PaymentOutput, StockLevel, Transactions,
+};
 
 /// The advisory locks of a warehouse. New-Order takes the id of its district.
 const PAYMENTS: Id = 0;
@@ -28,7 +28,7 @@ const DELIVERIES: Id = -1;
 const CONFLICTS: [SqlState; 2] =
     [SqlState::T_R_SERIALIZATION_FAILURE, SqlState::T_R_DEADLOCK_DETECTED];
 
-pub(crate) struct Session {
+pub struct Session {
     client: Client,
     sql: Statements,
 }
@@ -41,8 +41,7 @@ impl Transactions for Session {
                 Ok(output) => return Ok(output),
                 Err(error) => error,
             };
-            let release =
-                try_join(client.execute(&sql.rollback, &[]), client.execute(&sql.unlock, &[]));
+            let release = try_join(client.execute(&sql.rollback, &[]), sql.unlock(client));
             let released = release.await;
             match error.downcast_ref().and_then(Error::as_db_error) {
                 Some(cause) if CONFLICTS.contains(cause.code()) => aborts.update(|it| it + 1),
@@ -55,9 +54,9 @@ impl Transactions for Session {
 }
 
 impl Session {
-    pub(super) async fn connect(server: &str) -> anyhow::Result<Self> {
+    pub(super) async fn connect(server: &str, queues: bool) -> Result<Self, Error> {
         let client = connect(server).await?;
-        Ok(Self { sql: Statements::prepare(&client).await?, client })
+        Ok(Self { sql: Statements::prepare(&client, queues).await?, client })
     }
 
     async fn try_once(&self, input: &Input) -> Result<Output, Cause> {
@@ -126,7 +125,7 @@ impl Session {
         params: &Params<'_>,
     ) -> Result<Vec<Row>, Error> {
         let Self { client, sql } = self;
-        let (lock, unlock) = (client.execute(&sql.lock, lock), client.execute(&sql.unlock, &[]));
+        let (lock, unlock) = (sql.lock(client, lock), sql.unlock(client));
         Ok(try_join3(lock, client.query(statement, params), unlock).await?.1)
     }
 

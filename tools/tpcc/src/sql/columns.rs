@@ -1,9 +1,8 @@
-//! Decodes rows whose columns have the order of `sql/tables.sql`.
+//! Decodes rows whose columns have the order of `texts/tables.sql`.
 
-use palisade_tpcc::spec::{
-    Account, Address, Customer, History, Id, Item, Order, OrderLine, Site, Stock,
-};
 use tokio_postgres::{Row, types::FromSql};
+
+use crate::spec::{Account, Address, Customer, History, Id, Item, Order, OrderLine, Site, Stock};
 
 /// The unread columns of a row. A read panics if the statement has selected another type.
 pub(super) struct Columns<'a> {

@@ -23,8 +23,10 @@ pub(super) struct Statements {
     pub(super) begin_read_only: Statement,
     pub(super) commit: Statement,
     pub(super) rollback: Statement,
-    pub(super) lock: Statement,
-    pub(super) unlock: Statement,
+    lock: Statement,
+    unlock: Statement,
+    /// False if those two are not sent.
+    queues: bool,
     pub(super) order_header: Statement,
     pub(super) offers: Statement,
     pub(super) insert_order: Statement,
@@ -36,10 +38,18 @@ pub(super) struct Statements {
 }
 
 impl Statements {
-    pub(super) async fn prepare(client: &Client) -> Result<Self, Error> {
+    pub(super) async fn lock(&self, client: &Client, key: &Params<'_>) -> Result<u64, Error> {
+        if self.queues { client.execute(&self.lock, key).await } else { Ok(0) }
+    }
+
+    pub(super) async fn unlock(&self, client: &Client) -> Result<u64, Error> {
+        if self.queues { client.execute(&self.unlock, &[]).await } else { Ok(0) }
+    }
+
+    pub(super) async fn prepare(client: &Client, queues: bool) -> Result<Self, Error> {
         client.batch_execute(SETTINGS).await?;
         let of_customer =
-            async |rest| client.prepare(&[include_str!("sql/customer.sql"), rest].concat()).await;
+            async |rest| client.prepare(&[include_str!("texts/customer.sql"), rest].concat()).await;
         Ok(Self {
             begin: client.prepare("BEGIN").await?,
             begin_read_only: client.prepare("BEGIN READ ONLY").await?,
@@ -47,14 +57,15 @@ impl Statements {
             rollback: client.prepare("ROLLBACK").await?,
             lock: client.prepare("SELECT pg_advisory_lock($1::int, $2::int)").await?,
             unlock: client.prepare("SELECT pg_advisory_unlock_all()").await?,
-            order_header: client.prepare(include_str!("sql/order_header.sql")).await?,
-            offers: client.prepare(include_str!("sql/offers.sql")).await?,
-            insert_order: client.prepare(include_str!("sql/insert_order.sql")).await?,
-            update_stock: client.prepare(include_str!("sql/update_stock.sql")).await?,
-            payment: of_customer(include_str!("sql/payment.sql")).await?,
-            order_status: of_customer(include_str!("sql/order_status.sql")).await?,
-            delivery: client.prepare(include_str!("sql/delivery.sql")).await?,
-            stock_level: client.prepare(include_str!("sql/stock_level.sql")).await?,
+            queues,
+            order_header: client.prepare(include_str!("texts/order_header.sql")).await?,
+            offers: client.prepare(include_str!("texts/offers.sql")).await?,
+            insert_order: client.prepare(include_str!("texts/insert_order.sql")).await?,
+            update_stock: client.prepare(include_str!("texts/update_stock.sql")).await?,
+            payment: of_customer(include_str!("texts/payment.sql")).await?,
+            order_status: of_customer(include_str!("texts/order_status.sql")).await?,
+            delivery: client.prepare(include_str!("texts/delivery.sql")).await?,
+            stock_level: client.prepare(include_str!("texts/stock_level.sql")).await?,
         })
     }
 }

@@ -1,7 +1,7 @@
--- The partitions of tools/tpcc. The keys w, d, c, o and i are warehouse, district, customer, order
+-- The partitions of the typed tables. w, d, c, o and i are warehouse, district, customer, order
 -- and item. Free space in the tables that change keeps their updates out of the indexes.
-DROP SCHEMA IF EXISTS tpcc CASCADE;
 CREATE SCHEMA tpcc;
+SET search_path = tpcc;
 
 CREATE TABLE warehouse (
     w int, name text, tax int, street_1 text, street_2 text, city text, state text, zip text

@@ -1,0 +1,26 @@
+//! The public form of an error.
+
+use std::fmt;
+
+use crate::error::Field;
+
+/// The failure of a statement or of a conversion.
+#[derive(Clone, Debug, thiserror::Error)]
+pub struct Error(pub(super) crate::Error);
+
+impl Error {
+    /// Returns the code that PostgreSQL gives it, such as `23505` for a duplicate key.
+    ///
+    /// After `40001`, run the transaction again. Only after `40003` may it have committed.
+    pub fn sqlstate(&self) -> &str {
+        self.0.code.as_str()
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.message)?;
+        let mut details = self.0.fields.iter().filter(|it| it.0 == Field::Detail);
+        details.try_for_each(|(_, text)| write!(f, ": {text}"))
+    }
+}

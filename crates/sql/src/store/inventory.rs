@@ -1,0 +1,49 @@
+//! The tables of all databases, for operators.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use bytes::Bytes;
+use palisade_client::{Client, Prefix};
+
+use super::databases::decode;
+use crate::{
+    catalog::{Body, Databases, Object, ROWS, keys::Keys},
+    error::Result,
+};
+
+/// The place of a table.
+#[derive(Debug)]
+pub struct StoredTable {
+    /// Its name, after that of its schema.
+    pub name: String,
+    /// The keys of its rows and its indexes.
+    pub span: Range<Bytes>,
+}
+
+/// Returns the tables by the names of their databases. Writes nothing.
+///
+/// # Errors
+///
+/// Those of the store, or a descriptor is damaged.
+pub async fn stored_tables(client: &Client) -> Result<BTreeMap<String, Vec<StoredTable>>> {
+    let mut all = BTreeMap::new();
+    let Some(record) = client.get(Keys::of_databases()).await? else { return Ok(all) };
+    for (database, id) in decode::<Databases>(&record.value)?.ids {
+        let (keys, mut objects) = (Keys(id), BTreeMap::new());
+        for row in client.scan(Prefix(keys.version())).all().await?.iter().skip(1) {
+            let object: Object = decode(&row.value)?;
+            objects.insert(object.id, object);
+        }
+        let tables =
+            objects.values().filter(|it| matches!(it.body, Body::Table)).filter_map(|it| {
+                let [begin, end] =
+                    [ROWS, u32::MAX].map(|number| keys.prefix(&[it.id, number]).into());
+                Some(StoredTable {
+                    name: format!("{}.{}", objects.get(&it.schema)?.name, it.name),
+                    span: begin..end,
+                })
+            });
+        all.insert(database, tables.collect());
+    }
+    Ok(all)
+}

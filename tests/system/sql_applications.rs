@@ -1,0 +1,137 @@
+//! Foreign keys, online index builds, advisory locks and TPC-C on real nodes.
+
+use std::{cell::Cell, time::Duration};
+
+use futures_util::future::join_all;
+use palisade::sql::Connection;
+use palisade_bench::{Peer, Tpcc, Trial};
+use palisade_tpcc::{Population, Scale, sql::SqlDataset};
+use tokio_postgres::Client;
+
+use crate::{
+    sql::{ANY_USER, ask, connect, split_and_switch, start_cluster},
+    support::{self, pause, run},
+};
+
+const SCHEMA: &str = "
+    CREATE TABLE a (id int PRIMARY KEY);
+    CREATE TABLE b (a int REFERENCES a ON DELETE CASCADE ON UPDATE CASCADE, id int,
+        PRIMARY KEY (a, id));
+    CREATE TABLE c (a int, b int, tag uuid DEFAULT gen_random_uuid(), PRIMARY KEY (a, b),
+        FOREIGN KEY (a, b) REFERENCES b ON DELETE CASCADE ON UPDATE CASCADE INITIALLY DEFERRED);
+    INSERT INTO a SELECT generate_series(0, 999);
+    INSERT INTO b SELECT id, n FROM a, generate_series(0, 3) n;
+    INSERT INTO c TABLE b";
+
+/// Returns a change of a few parents, which are spread over the steps of a build.
+fn change(random: &mut fastrand::Rng) -> String {
+    let ([a, other], b) = ([(); 2].map(|()| 83 * random.u32(..12)), random.u32(..6));
+    match random.u8(..8) {
+        0 => format!("DELETE FROM a WHERE id = {a}"),
+        1 => format!("UPDATE a SET id = {other} WHERE id = {a}"),
+        2 | 3 => format!("INSERT INTO a VALUES ({a})"),
+        4 => format!("UPDATE c SET tag = DEFAULT WHERE a = {}", random.u32(..1000)),
+        _ => format!("INSERT INTO c VALUES ({a}, {b}); INSERT INTO b VALUES ({a}, {b})"),
+    }
+}
+
+/// Builds an index, and compares it and the foreign keys with the tables, each in one snapshot.
+async fn build_and_check(owner: &Client) {
+    while ask(owner, "DROP INDEX IF EXISTS i").await == "40003" {}
+    match &*ask(owner, "CREATE UNIQUE INDEX CONCURRENTLY i ON c (tag)").await {
+        "40003" => return,
+        answer => assert_eq!(answer, ""),
+    }
+    let indexed = "SELECT * FROM c WHERE tag >= repeat('0', 32)::uuid";
+    assert!(ask(owner, &format!("EXPLAIN {indexed}")).await.contains("using i "));
+    for query in [
+        &format!("TABLE c EXCEPT ALL {indexed}; {indexed} EXCEPT ALL TABLE c"),
+        "SELECT a FROM b EXCEPT TABLE a; SELECT a, b FROM c EXCEPT TABLE b",
+    ] {
+        assert_eq!(ask(owner, query).await, "", "{query}");
+    }
+}
+
+#[test]
+fn indexes_and_foreign_keys_agree_with_their_tables_under_kills_and_splits() {
+    run(async {
+        let (mut cluster, admin, ports) = start_cluster().await;
+        let owner = connect(ports[0], ANY_USER, None).await.unwrap();
+        assert_eq!(ask(&owner, SCHEMA).await, "");
+        let (commits, is_over) = (Cell::new(0), Cell::new(false));
+        let write = async |port: u16| {
+            let mut random = fastrand::Rng::with_seed(port.into());
+            while !is_over.get() {
+                pause(Duration::from_millis(20)).await;
+                let Ok(client) = connect(port, ANY_USER, None).await else { continue };
+                while !is_over.get() && !client.is_closed() {
+                    match &*ask(&client, &change(&mut random)).await {
+                        "" => commits.update(|it| it + 1),
+                        "23503" | "23505" | "40001" | "40003" => {}
+                        other => assert!(other.len() > 5, "{other}"),
+                    }
+                }
+            }
+        };
+        let builds = async {
+            while !is_over.get() {
+                build_and_check(&owner).await;
+            }
+        };
+        let faults = async {
+            let observer = connect(ports[0], ANY_USER, None).await.unwrap();
+            for round in 0..support::setting("PALISADE_ROUNDS", 2) as u16 {
+                split_and_switch(&admin, round).await;
+                while ask(&observer, "TABLE pg_stat_progress_create_index").await.is_empty() {}
+                cluster.kill(1 + round % 2).unwrap();
+                let goal = commits.get() + 50;
+                while commits.get() < goal {
+                    pause(Duration::from_millis(5)).await;
+                }
+                cluster.start_node(1 + round % 2).unwrap();
+                cluster.wait_until_serving().await.unwrap();
+            }
+            is_over.set(true);
+        };
+        tokio::join!(join_all(ports.map(&write)), builds, faults);
+    });
+}
+
+#[test]
+fn advisory_lock_of_a_killed_node_passes_to_a_rust_program() {
+    run(async {
+        let (mut cluster, admin, ports) = start_cluster().await;
+        let holder = connect(ports[2], ANY_USER, None).await.unwrap();
+        assert_eq!(ask(&holder, "SELECT pg_try_advisory_lock(7)").await, "t");
+        let mut sql = Connection::open(&admin, "postgres").await.unwrap();
+        assert_eq!(sql.execute("SELECT WHERE pg_try_advisory_lock(7)", &[]).await.unwrap(), 0);
+        cluster.kill(2).unwrap();
+        assert_eq!(sql.execute("SELECT pg_advisory_lock(7)", &[]).await.unwrap(), 1);
+    });
+}
+
+#[test]
+fn tpcc_keeps_its_conditions_and_replaces_no_schema() {
+    run(async {
+        let (_cluster, _, [port, ..]) = start_cluster().await;
+        let server = format!("host=127.0.0.1 port={port} {ANY_USER}");
+        let population = Population::new(Scale::small(1).unwrap(), 1);
+        let dataset = SqlDataset::create(&server, population).await.unwrap();
+        dataset.load().await.unwrap();
+        let again = SqlDataset::create(&server, population).await.unwrap_err();
+        assert!(again.to_string().contains("already exists"), "{again}");
+        let trial = Trial {
+            tpcc: Some(Tpcc::default()),
+            clients: 4,
+            operations: Some(100),
+            duration: Duration::from_hours(1),
+            ..Trial::default()
+        };
+        for queues in [true, false] {
+            let run =
+                Peer::new("SQL", None).measure_sql(&dataset, &trial, queues).await.unwrap().run;
+            assert_eq!((run.errors, &*run.check.verdict), (0, "ok"));
+        }
+        dataset.remove().await.unwrap();
+    });
+}
