@@ -635,7 +635,12 @@ impl Transaction {
     /// Checks that what was read in several ranges held at one time, because the transaction still
     /// has all of its locks. An error that the body derives from it is then a fact. In one range,
     /// each read checks that, unless it is leased or speculative.
-    async fn confirm_reads(&mut self) -> Result<(), ClientError> {
+    ///
+    /// # Errors
+    ///
+    /// As for a commit. With any result, the transaction must not be used again.
+    #[doc(hidden)]
+    pub async fn confirm_reads(&mut self) -> Result<(), ClientError> {
         if self.locks.tokens.len() <= 1 && self.leased.is_empty() && self.speculated.is_empty() {
             return Ok(());
         }

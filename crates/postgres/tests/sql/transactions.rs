@@ -3,7 +3,7 @@
 use palisade_base::Planted;
 use palisade_sql::Fault;
 
-use crate::support::{Wire, server, server_with};
+use crate::support::{Wire, server, server_of, server_with};
 
 /// Runs lines such as `a: SELECT 1 => 1` on connections `a`, `b` and `c`. A line that ends in `&`
 /// waits for a lock, and `a: => 1` takes its answer. Returns the first line with another answer.
@@ -92,4 +92,18 @@ fn conflicts_that_no_client_has_seen_are_retried() {
     });
     assert_eq!(wire.ask("SELECT v FROM t"), "240 240");
     assert_eq!(wire.ask("SELECT count(*), max(id) FROM log"), "240|240");
+}
+
+#[test]
+fn error_does_not_rest_on_a_lock_that_is_lost_in_another_range() {
+    // This lies between the rows and the index of the script's second table.
+    let split = [palisade_wire::SQL_PREFIX, b"\x22\xe2\x40\x02\x22"].concat();
+    let client = palisade::DatabaseBuilder::new().split_keys([split]).open_memory().unwrap();
+    let script = "
+        a: CREATE TABLE u (id int PRIMARY KEY, twin int UNIQUE)
+        a: BEGIN; SELECT FROM u WHERE twin = 1 FOR UPDATE
+        b: INSERT INTO u VALUES (1, 1) ON CONFLICT (id) DO NOTHING &
+        a: SELECT pg_sleep(0.2); INSERT INTO u VALUES (1, 1); COMMIT
+        b: => INSERT 0 0";
+    assert_eq!(run(server_of(&client, Planted::default()), script), None);
 }

@@ -185,6 +185,7 @@ impl Block {
             let result = until(&mut stop, pin!(attempt)).await;
             let result = match result {
                 Ok(outcome) if is_lone => self.commit_try(session).await.map(|()| outcome),
+                Err(error) => self.confirm(error, &mut stop).await,
                 other => other,
             };
             match result.map_err(|error| self.retry(error, &mut deadline)) {
@@ -210,6 +211,14 @@ impl Block {
             self.note(Entry::Statement(Box::new(step)), bytes);
         }
         result
+    }
+
+    async fn confirm<T>(
+        &mut self,
+        error: Error,
+        stop: impl Future<Output = Error> + Unpin,
+    ) -> Result<T> {
+        until(stop, Box::pin(async { Err(self.transaction.confirm(error).await) })).await
     }
 
     async fn commit_try(&mut self, session: &SessionValues) -> Result<()> {
@@ -238,7 +247,10 @@ impl Block {
         loop {
             until(&mut stop, pin!(self.repair(session))).await?;
             let checked = until(&mut stop, pin!(check_deferred(&mut self.transaction))).await;
-            let committed = if checked.is_ok() { self.commit_try(session).await } else { checked };
+            let committed = match checked {
+                Ok(()) => self.commit_try(session).await,
+                Err(error) => self.confirm(error, &mut stop).await,
+            };
             match committed {
                 Ok(()) => return Ok(()),
                 Err(error) => self.retry(error, &mut deadline)?,

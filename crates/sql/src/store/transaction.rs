@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     catalog::{Catalog, Oid},
-    error::{Result, Retry},
+    error::{Code, Error, Result, Retry},
     syntax::ast::Lock,
     types::calendar::UNIX_EPOCH_US,
 };
@@ -252,6 +252,20 @@ impl Transaction {
             self.deferred.roll_back(deferred);
         }
         self.savepoints.truncate(depth + usize::from(rolls_back));
+    }
+
+    /// Returns the error of a statement, or a conflict if that may stem from a lost lock. This ends
+    /// the try, unless it has a savepoint: its commit then confirms the error like any answer.
+    pub(crate) async fn confirm(&mut self, error: Error) -> Error {
+        if error.is_repeatable()
+            && self.savepoints.is_empty()
+            && let Access::Locking(mut tx) = self.take_access()
+            && let Err(failure) = tx.confirm_reads().await.map_err(of_commit)
+            && (failure.retry == Some(Retry::Conflict) || failure.code == Code::CompletionUnknown)
+        {
+            return Retry::Conflict.into();
+        }
+        error
     }
 
     /// Releases the locks. The try must not be used again.
