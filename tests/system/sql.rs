@@ -129,6 +129,11 @@ fn backup_of_a_cluster_restores_its_tables_into_a_directory() {
             "CREATE TABLE t (id serial PRIMARY KEY, v text UNIQUE); INSERT INTO t (v) VALUES ('a')",
         )
         .await;
+        let children = "CREATE TYPE mood AS ENUM ('ok');
+            CREATE TABLE u (t int REFERENCES t ON DELETE CASCADE, m mood, j jsonb);
+            CREATE UNIQUE INDEX ON u ((j ->> 0)) WHERE m = 'ok';
+            INSERT INTO u VALUES (1, 'ok', '[1]'); SELECT pg_try_advisory_lock(1)";
+        assert_eq!(ask(&client, children).await, "t");
         assert_eq!(
             shell.run(
                 "palisade scan; palisade backup create copy >&2; palisade backup \
@@ -145,6 +150,9 @@ fn backup_of_a_cluster_restores_its_tables_into_a_directory() {
                 .await,
             "1 2"
         );
+        assert_eq!(ask(&client, "INSERT INTO u VALUES (2, 'ok', '[1, 2]')").await, "23505");
+        assert_eq!(ask(&client, "DELETE FROM t; SELECT count(*) FROM u").await, "0");
+        assert_eq!(ask(&client, "SELECT 1 FROM pg_advisory_lock(1)").await, "1");
         server.stop(Signal::INT);
     });
     shell.expect("palisade sql --listen 0.0.0.0:0", 2, "loopback");
@@ -348,18 +356,24 @@ fn history_is_strictly_serializable_under_kills_splits_and_ddl() {
 }
 
 #[cfg(feature = "planted-faults")]
+pub(crate) fn server_with(fault: palisade_sql::Fault) -> u16 {
+    use palisade_postgres::{Metrics, Options, Source, serve};
+
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let source = Source::Client(palisade::DatabaseBuilder::new().open_memory().unwrap());
+    let options = Options::new(source, 2, Metrics::new(&mut Default::default()));
+    serve(listener, Options { planted: palisade_base::Planted::new(fault), ..options }).unwrap();
+    port
+}
+
+#[cfg(feature = "planted-faults")]
 #[test]
 fn history_shows_each_planted_fault() {
-    use palisade_postgres::{Metrics, Options, Source, serve};
     use palisade_sql::Fault;
 
     for fault in [Fault::UncheckedGuard, Fault::IgnoredDigest, Fault::WriteWithoutReplay] {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let source = Source::Client(palisade::DatabaseBuilder::new().open_memory().unwrap());
-        let options = Options::new(source, 2, Metrics::new(&mut Default::default()));
-        serve(listener, Options { planted: palisade_base::Planted::new(fault), ..options })
-            .unwrap();
+        let port = server_with(fault);
         let is_caught = async || {
             let lists = Lists::create(&[port]).await;
             let ddl = async {

@@ -36,19 +36,47 @@ fn change(random: &mut fastrand::Rng) -> String {
 }
 
 /// Builds an index, and compares it and the foreign keys with the tables, each in one snapshot.
-async fn build_and_check(owner: &Client) {
+/// Returns the differences.
+async fn build_and_check(owner: &Client) -> String {
     while ask(owner, "DROP INDEX IF EXISTS i").await == "40003" {}
     match &*ask(owner, "CREATE UNIQUE INDEX CONCURRENTLY i ON c (tag)").await {
-        "40003" => return,
+        "40003" => return String::new(),
         answer => assert_eq!(answer, ""),
     }
     let indexed = "SELECT * FROM c WHERE tag >= repeat('0', 32)::uuid";
     assert!(ask(owner, &format!("EXPLAIN {indexed}")).await.contains("using i "));
-    for query in [
-        &format!("TABLE c EXCEPT ALL {indexed}; {indexed} EXCEPT ALL TABLE c"),
-        "SELECT a FROM b EXCEPT TABLE a; SELECT a, b FROM c EXCEPT TABLE b",
-    ] {
-        assert_eq!(ask(owner, query).await, "", "{query}");
+    let index = format!("TABLE c EXCEPT ALL {indexed}; {indexed} EXCEPT ALL TABLE c");
+    let keys = "SELECT a FROM b EXCEPT TABLE a; SELECT a, b FROM c EXCEPT TABLE b";
+    ask(owner, &index).await + &ask(owner, keys).await
+}
+
+#[cfg(feature = "planted-faults")]
+#[test]
+fn comparison_with_the_tables_shows_each_planted_fault() {
+    use palisade_sql::Fault;
+
+    for fault in [Fault::UnlockedBuild, Fault::UncheckedParent] {
+        let port = crate::sql::server_with(fault);
+        run(async {
+            let owner = connect(port, ANY_USER, None).await.unwrap();
+            let writer = connect(port, ANY_USER, None).await.unwrap();
+            assert_eq!(ask(&owner, SCHEMA).await, "");
+            let mut random = fastrand::Rng::with_seed(1);
+            let writes = async {
+                loop {
+                    ask(&writer, &change(&mut random)).await;
+                }
+            };
+            let builds = async {
+                for _ in 0..100 {
+                    if !build_and_check(&owner).await.is_empty() {
+                        return;
+                    }
+                }
+                panic!("{fault:?} was not caught");
+            };
+            tokio::select! { () = writes => {}, () = builds => {} }
+        });
     }
 }
 
@@ -75,7 +103,7 @@ fn indexes_and_foreign_keys_agree_with_their_tables_under_kills_and_splits() {
         };
         let builds = async {
             while !is_over.get() {
-                build_and_check(&owner).await;
+                assert_eq!(build_and_check(&owner).await, "");
             }
         };
         let faults = async {
@@ -128,8 +156,7 @@ fn tpcc_keeps_its_conditions_and_replaces_no_schema() {
             ..Trial::default()
         };
         for queues in [true, false] {
-            let run =
-                Peer::new("SQL", None).measure_sql(&dataset, &trial, queues).await.unwrap().run;
+            let run = Peer::remote("SQL").measure_sql(&dataset, &trial, queues).await.unwrap().run;
             assert_eq!((run.errors, &*run.check.verdict), (0, "ok"));
         }
         dataset.remove().await.unwrap();

@@ -11,7 +11,8 @@ use crate::{
     cpu_use::CpuUse,
     error::TrialError,
     machine::cores,
-    results::{Check, Run},
+    results::Run,
+    tpcc::Tpcc,
     trial::{Finished, Trial},
 };
 
@@ -20,12 +21,18 @@ use crate::{
 pub struct Peer {
     system: String,
     servers: Option<CpuMeter>,
+    is_embedded: bool,
 }
 
 impl Peer {
     /// Creates a peer with its name in results, and the processes of its servers if it has any.
     pub fn new(system: impl Into<String>, servers: Option<CpuMeter>) -> Self {
-        Self { system: system.into(), servers }
+        Self { system: system.into(), is_embedded: servers.is_none(), servers }
+    }
+
+    /// Creates a peer whose servers run elsewhere, so that their use of the CPU is unknown.
+    pub fn remote(system: impl Into<String>) -> Self {
+        Self { is_embedded: false, ..Self::new(system, None) }
     }
 
     /// Writes the rows of a trial.
@@ -87,14 +94,13 @@ impl Peer {
         let scenario = Arc::new(dataset.scenario(trial.seed, think_times, queues));
         let mut finished = self.measure_scenario(scenario, trial).await?;
         if let Some(consistency) = trial.stop.unless_requested(dataset.check()).await.transpose()? {
-            let violation = (!consistency.holds()).then(|| consistency.to_string());
-            finished.run.check = Check::new("consistency conditions", violation);
+            finished.run.check = Tpcc::verdict(&consistency);
         }
         Ok(finished)
     }
 
     fn schedule(&self, trial: &Trial) -> Schedule {
-        trial.schedule(cores(), self.servers.is_none() && trial.tpcc.is_none())
+        trial.schedule(cores(), self.is_embedded)
     }
 
     fn figures(&self, trial: &Trial, measured: &Measured, cpu: &CpuUse<'_>) -> Run {

@@ -5,7 +5,8 @@ use std::ops::Range;
 use palisade_client::Client;
 use palisade_load::{Connector, Keys, Measured, Stop};
 use palisade_tpcc::{
-    Dataset, NEW_ORDER, PalisadeTpcc, Population, Scale, Terminals, TpccError, spec::DISTRICTS,
+    Consistency, Dataset, NEW_ORDER, PalisadeTpcc, Population, Scale, Terminals, TpccError,
+    spec::DISTRICTS,
 };
 
 use crate::results::{Check, TpccFigures};
@@ -64,11 +65,14 @@ impl Tpcc {
     }
 
     pub(crate) async fn check(client: &Client, keys: &Keys) -> Result<Check, TpccError> {
-        let consistency = dataset(keys)?.check(client).await?;
-        Ok(Check::new(
+        Ok(Self::verdict(&dataset(keys)?.check(client).await?))
+    }
+
+    pub(crate) fn verdict(consistency: &Consistency) -> Check {
+        Check::new(
             "consistency conditions",
             (!consistency.holds()).then(|| consistency.to_string()),
-        ))
+        )
     }
 
     pub(crate) fn figures(self, measured: &Measured) -> TpccFigures {

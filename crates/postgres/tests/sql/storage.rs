@@ -87,6 +87,17 @@ fn statements_send_only_the_requests_that_they_need() {
         ("SELECT n FROM t WHERE name IS NULL", "scan:1 get guard"),
         ("SELECT n FROM t ORDER BY id DESC LIMIT 3", "scan:3 guard"),
         ("SELECT n FROM t WHERE 1 = 0", "guard"),
+        // The second table is read ahead, so also if the first one has no row.
+        ("SELECT FROM t, t s WHERE t.id = -1 AND s.id = -2", "get get guard"),
+        ("SELECT FROM t, t s WHERE t.id = 1 AND s.id = 2", "get get guard"),
+        (
+            "SELECT FROM unnest('{-1}'::int[]) i JOIN t ON id = i JOIN t s ON s.id = -i",
+            "get get guard",
+        ),
+        (
+            "SELECT FROM unnest('{-1}'::int[]) i JOIN t ON id = i JOIN t s ON s.id = t.n",
+            "get guard",
+        ),
     ] {
         observed.requests.lock().clear();
         wire.ask(statement);
@@ -103,14 +114,21 @@ fn full_database_refuses_rows_and_takes_all_removals() {
     wire.ask("CREATE DATABASE other");
     wire.ask("CREATE TABLE t (id serial PRIMARY KEY, n int); CREATE INDEX i ON t (n)");
     wire.ask("INSERT INTO t (n) VALUES (1), (2); CREATE TABLE large (id int PRIMARY KEY, v text)");
+    wire.ask(
+        "CREATE TABLE c (t int REFERENCES t ON DELETE CASCADE); INSERT INTO c VALUES (1), (2)",
+    );
     let mut answers = (0..500)
         .map(|id| wire.ask(&format!("INSERT INTO large VALUES ({id}, repeat('x', 500000))")));
     assert_eq!(answers.find(|it| it != "INSERT 0 1").unwrap(), "53100");
     for (statement, answer) in [
-        ("TRUNCATE t; INSERT INTO t VALUES (3, 3)", "53100"),
+        ("TRUNCATE t, c; INSERT INTO t VALUES (3, 3)", "53100"),
         ("CREATE TABLE u ()", "53100"),
         ("DELETE FROM t WHERE n = 1", "DELETE 1"),
         ("TABLE t", "2|2"),
+        ("TABLE c", "2"),
+        ("CREATE INDEX CONCURRENTLY ON c (t)", "53100"),
+        ("SELECT pg_advisory_lock(1)", "53100"),
+        ("DROP TABLE c", "DROP TABLE"),
         ("DROP INDEX i", "DROP INDEX"),
         ("TRUNCATE t RESTART IDENTITY", "TRUNCATE TABLE"),
         ("DROP DATABASE other", "DROP DATABASE"),

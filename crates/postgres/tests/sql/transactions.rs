@@ -1,5 +1,7 @@
 //! Isolation, replay, and changes of the catalog beside other transactions.
 
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
+
 use palisade_base::Planted;
 use palisade_sql::Fault;
 
@@ -106,4 +108,46 @@ fn error_does_not_rest_on_a_lock_that_is_lost_in_another_range() {
         a: SELECT pg_sleep(0.2); INSERT INTO u VALUES (1, 1); COMMIT
         b: => INSERT 0 0";
     assert_eq!(run(server_of(&client, Planted::default()), script), None);
+}
+
+/// Each thread always has a waiting session, so it could pass the lock on for ever.
+#[test]
+fn busy_advisory_lock_has_one_holder_and_reaches_each_session() {
+    let (port, is_held, unserved) = (server(), AtomicBool::new(false), AtomicU32::new(6));
+    let overlaps = AtomicU32::new(0);
+    let contend = || {
+        let mut wire = Wire::connect(port, "postgres");
+        for round in (0..).take_while(|_| unserved.load(SeqCst) > 0) {
+            assert_eq!(wire.ask("SELECT 1 FROM pg_advisory_lock(1)"), "1");
+            let was_held = is_held.swap(true, SeqCst);
+            wire.ask("SELECT pg_sleep(0.005)");
+            is_held.store(false, SeqCst);
+            assert_eq!(wire.ask("SELECT pg_advisory_unlock(1)"), "t");
+            unserved.fetch_sub((round == 20).into(), SeqCst);
+            overlaps.fetch_add(was_held.into(), SeqCst);
+        }
+    };
+    std::thread::scope(|scope| (0..6).for_each(|_| _ = scope.spawn(contend)));
+    assert_eq!(overlaps.load(SeqCst), 0);
+    assert_eq!(Wire::connect(port, "postgres").ask("SELECT pg_try_advisory_lock(1)"), "t");
+}
+
+#[test]
+fn waiter_whose_lease_ends_gets_the_advisory_lock_and_leaves_no_key() {
+    let (port, client) = server_with(Planted::default());
+    let [mut holder, mut waiter] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let prefix = [palisade_wire::SQL_PREFIX, b"\x21\x20\x22"].concat();
+    let queues = || runtime.block_on(client.scan_prefix(&prefix).all()).unwrap();
+    holder.ask("SELECT pg_advisory_lock(1)");
+    waiter.begin("SELECT 1 FROM pg_advisory_lock(1)");
+    let mut second =
+        std::iter::repeat_with(|| palisade::LeaseId::from_bytes(&queues()[0].value[16..]))
+            .flatten();
+    runtime.block_on(client.revoke_lease(second.next().unwrap())).unwrap();
+    holder.ask("SELECT pg_advisory_unlock_all()");
+    assert_eq!(waiter.end(), "1");
+    assert_eq!(holder.ask("SET statement_timeout = 50; SELECT pg_advisory_lock(1)"), "57014");
+    waiter.ask("SELECT pg_advisory_unlock_all()");
+    assert_eq!(queues(), []);
 }

@@ -107,6 +107,7 @@ impl Binder {
             Some(Body::Effect(Effect::NextValue | Effect::SetValue)) => {
                 self.plan.needs_locks = true;
             }
+            Some(Body::Effect(Effect::Lock { .. })) => self.plan.locks_in_order = true,
             Some(Body::Window(_)) => {
                 fail!(WrongObjectType, "window function {name} requires an OVER clause")
             }

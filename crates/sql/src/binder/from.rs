@@ -187,6 +187,7 @@ impl Binder {
             self.scope().skipped.push(slots.end);
         }
         self.plan.scans += 1;
+        self.plan.locks_in_order |= lock.is_some_and(|it| it.policy != WaitPolicy::Wait);
         self.plan.needs_locks |= lock.is_some();
         Ok(Node::Scan(Box::new(Scan {
             indexes: bind_indexes(&self.namespace, &object, slots.start)?,

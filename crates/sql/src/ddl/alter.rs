@@ -124,6 +124,9 @@ impl Definer<'_, '_> {
             TableChange::Drop { part, may_be_absent, cascades } => {
                 let (Part::Column(name) | Part::Constraint(name)) = part;
                 let item = self.unless_skipped(item_of(&table, part), *may_be_absent)?;
+                let dropped =
+                    table.foreign_keys.iter().find(|it| item == Some(Item::Constraint(it.id)));
+                dropped.map_or(Ok(()), |it| self.refuse_pending(it.parent))?;
                 self.drop_items(
                     item.as_slice(),
                     &format!("{name} of table {}", table.name),

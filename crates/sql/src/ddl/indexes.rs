@@ -14,8 +14,8 @@ use crate::{
     error::Result,
     executor::Batch,
     plan::Expr,
-    store::Cursor,
-    syntax::ast::{BuildPhase, BuildStep, IndexDefinition},
+    store::{Cursor, Fault},
+    syntax::ast::{BuildPhase, BuildStep, IndexDefinition, Lock, WaitPolicy},
     types::Value,
 };
 
@@ -219,9 +219,11 @@ impl Definer<'_, '_> {
         let mut cursor = Cursor::over(table.prefix(ROWS));
         after.into_iter().for_each(|key| _ = cursor.advance(Some(&key.to_vec().into())));
         let (mut batch, mut rows, mut last) = (Batch::new(&target, &namespace), 0, None);
+        let is_planted = self.transaction.store.planted.is(Fault::UnlockedBuild);
+        let lock = is_planted.then_some(Lock { policy: WaitPolicy::SkipLocked, ..Lock::default() });
         while !cursor.has_ended() && rows < max_rows {
             let page_rows = (max_rows - rows).min(MAX_PAGE_ROWS as usize) as u32;
-            for (key, value) in self.transaction.page(&mut cursor, page_rows, None).await? {
+            for (key, value) in self.transaction.page(&mut cursor, page_rows, lock).await? {
                 table.decode((&key, &value), |_| true, &mut row)?;
                 if let Some(entry) = target.entry(at, (table.row_key(&key), &row), &namespace)? {
                     // A writer may have added it already.
@@ -238,7 +240,7 @@ impl Definer<'_, '_> {
         if index.is_valid && index.is_unique() && rows > 0 {
             self.transaction.clear_index(object.id, index.number).await?;
         }
-        batch.apply(self.transaction).await?;
+        Batch::apply(&mut [batch], self.transaction).await?;
         Ok((rows, last.filter(|_| !cursor.has_ended()).map(Vec::from)))
     }
 }

@@ -1,6 +1,9 @@
 //! The writes of one statement. They are applied after its reads, which so never see them.
 
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    iter::repeat,
+};
 
 use bytes::Bytes;
 use palisade_client::MAX_KEY_BYTES;
@@ -32,7 +35,7 @@ pub(crate) struct Batch<'a> {
     namespace: &'a Namespace,
     /// The foreign keys that refer to the table.
     referring: Vec<&'a ForeignKey>,
-    events: KeyEvents,
+    pub(super) events: KeyEvents,
     /// The new value of each key, and true if a row of this statement has left the key.
     writes: BTreeMap<Bytes, (Option<Bytes>, bool)>,
     /// The new keys of unique indexes, in the order of their rows, each with the key of its row.
@@ -209,7 +212,33 @@ impl<'a> Batch<'a> {
             .with(Field::Constraint, &index.name)
     }
 
-    pub(crate) async fn apply(mut self, transaction: &mut Transaction) -> Result<KeyEvents> {
+    /// Writes the batches of distinct tables. Their checks of uniqueness share a round trip.
+    pub(crate) async fn apply(batches: &mut [Self], transaction: &mut Transaction) -> Result<()> {
+        for batch in &mut *batches {
+            if !batch.doubtful.is_empty() {
+                batch.remove_doubtful(transaction).await?;
+            }
+            batch.unique.retain(|(_, key, _)| !batch.writes[key].1);
+        }
+        let mut unique = batches.iter().flat_map(|batch| repeat(batch).zip(&batch.unique));
+        let keys = Vec::from_iter(unique.clone().map(|(_, it)| it.1.clone()));
+        let count = batches.iter().map(|it| it.writes.len()).sum();
+        let writes = batches.iter().flat_map(|it| &it.writes);
+        let writes = writes.map(|(key, (value, _))| (key.clone(), value.clone()));
+        let Some(at) = transaction.write(count, writes, &keys).await? else { return Ok(()) };
+        let (batch, (index, _, key)) = unique.nth(at).expect("it is one of the keys");
+        let value = match batch.get(key) {
+            Some(own) => own.clone(),
+            None => transaction.get_many(std::slice::from_ref(key), None).await?.remove(0),
+        };
+        let mut row = vec![Value::Null; batch.target.table.object.columns.len()];
+        if let Some(value) = &value {
+            batch.target.table.decode((key, value), |_| true, &mut row)?;
+        }
+        Err(batch.duplicate(*index, &row))
+    }
+
+    async fn remove_doubtful(&mut self, transaction: &mut Transaction) -> Result<()> {
         let (entries, row_keys): (Vec<_>, Vec<_>) = self.doubtful.drain(..).unzip();
         let stored = transaction.get_many(&entries, Some(Lock::EXCLUSIVE)).await?;
         for ((entry, row_key), stored) in entries.into_iter().zip(row_keys).zip(stored) {
@@ -217,24 +246,6 @@ impl<'a> Batch<'a> {
                 self.remove(entry)?;
             }
         }
-        let writes = &self.writes;
-        self.unique.retain(|(_, key, _)| !writes[key].1);
-        let keys = Vec::from_iter(self.unique.iter().map(|it| it.1.clone()));
-        let Some(at) = transaction
-            .write(writes.iter().map(|(key, (value, _))| (key.clone(), value.clone())), &keys)
-            .await?
-        else {
-            return Ok(self.events);
-        };
-        let ((index, _, key), mut row) =
-            (&self.unique[at], vec![Value::Null; self.target.table.object.columns.len()]);
-        let value = match self.get(key) {
-            Some(own) => own.clone(),
-            None => transaction.get_many(std::slice::from_ref(key), None).await?.remove(0),
-        };
-        if let Some(value) = &value {
-            self.target.table.decode((key, value), |_| true, &mut row)?;
-        }
-        Err(self.duplicate(*index, &row))
+        Ok(())
     }
 }

@@ -18,16 +18,7 @@ impl Execution<'_> {
     pub(super) async fn eval_over(&self, expr: &Expr, row: Option<&[Value]>) -> Result<Value> {
         let mut awaited = Vec::new();
         loop {
-            let attempt = Evaluation {
-                slots: row.unwrap_or(&self.slots.borrow()),
-                parameters: &self.inputs.parameters,
-                subqueries: &self.caches.borrow().subqueries,
-                awaited: &awaited,
-                memory_bytes: self.memory_bytes.get(),
-                ..Evaluation::without_inputs(self.namespace)
-            }
-            .value(expr);
-            match attempt {
+            match self.attempt(expr, row, &awaited) {
                 Ok(value) => return Ok(value),
                 Err(Stop::Failed(error)) => return Err(error),
                 Err(Stop::Awaits(part, arguments)) => {
@@ -35,6 +26,23 @@ impl Execution<'_> {
                 }
             }
         }
+    }
+
+    pub(super) fn attempt<'e>(
+        &self,
+        expr: &'e Expr,
+        row: Option<&[Value]>,
+        awaited: &[(&Expr, Value)],
+    ) -> Result<Value, Stop<'e>> {
+        Evaluation {
+            slots: row.unwrap_or(&self.slots.borrow()),
+            parameters: &self.inputs.parameters,
+            subqueries: &self.caches.borrow().subqueries,
+            awaited,
+            memory_bytes: self.memory_bytes.get(),
+            ..Evaluation::without_inputs(self.namespace)
+        }
+        .value(expr)
     }
 
     pub(crate) async fn eval_all(&self, exprs: &[Expr]) -> Result<Row> {

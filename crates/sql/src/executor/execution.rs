@@ -141,7 +141,7 @@ pub(super) struct Caches {
     pub(super) ctes: BTreeMap<usize, Rc<Vec<Row>>>,
     /// The rows of a table of the catalog, by the values of a column or all under NULL.
     pub(super) system: BTreeMap<(Oid, Option<usize>), Rc<Grouped>>,
-    /// For the first slot of a scan, the rows that a join has fetched, by their keys in the index.
+    /// For the first slot of a scan, the rows that were fetched ahead, by their keys in the index.
     pub(super) prefetched: BTreeMap<Slot, HashMap<Bytes, Option<Pair>>>,
 }
 

@@ -6,7 +6,7 @@ use hashbrown::HashMap;
 
 use super::{
     execution::{Demand, Execution, Memory},
-    nodes::compare,
+    sort::compare,
 };
 use crate::{
     error::Result,

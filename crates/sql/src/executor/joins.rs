@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use super::execution::{Demand, Execution};
 use crate::{
     error::Result,
-    plan::{Expr, Join, Slot},
+    plan::{Expr, Join, Node, Scan, Slot},
     syntax::ast::JoinKind,
     types::{Row, Value, row_bytes},
 };
@@ -16,20 +16,34 @@ use crate::{
 const MAX_BATCH_ROWS: usize = 256;
 const MAX_BATCH_BYTES: usize = 1 << 20;
 
+/// A larger first batch does not read ahead for later joins, because this one may drop most rows.
+const MAX_READ_AHEAD_ROWS: usize = 32;
+
 impl Execution<'_> {
     async fn emit_with_nulls(&self, slots: &[Slot]) {
         self.set(slots.iter().copied(), repeat(Value::Null));
         self.emit().await;
     }
 
+    /// `later` has the lookups of the joins above this one, which it may read ahead.
     pub(super) async fn nested_loop(
         &self,
         Join { kind, sides: [left, right], .. }: &Join,
         demand: Demand,
+        mut later: Vec<&Scan>,
     ) -> Result<()> {
         let (outer, inner) = (self.carried(left), self.carried(right));
         let lookup = right.as_scan().filter(|it| it.is_by_one_key());
-        let (mut rows, mut batch_rows) = (self.open(left, demand.as_hint()), demand.rows);
+        later.retain(|it| !it.depends_on(|slot| inner.contains(&slot)));
+        let mut rows = match left {
+            Node::Join(join) if join.keys.is_none() => {
+                let own = lookup.filter(|it| !self.plan.locks_in_order && !it.is_exclusive());
+                let later = later.iter().copied().chain(own).collect();
+                self.rows(Box::pin(self.nested_loop(join, demand.as_hint(), later)))
+            }
+            _ => self.open(left, demand.as_hint()),
+        };
+        let mut batch_rows = demand.rows;
         loop {
             batch_rows = if lookup.is_some() { batch_rows.clamp(1, MAX_BATCH_ROWS) } else { 1 };
             let (mut batch, mut keys, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -45,7 +59,16 @@ impl Execution<'_> {
                 return Ok(());
             }
             if let Some(scan) = lookup {
-                self.prefetch(scan, keys).await?;
+                let reads_ahead = batch.len() <= MAX_READ_AHEAD_ROWS;
+                let mut lookups = vec![(scan, keys)];
+                for scan in later.drain(..).filter(|_| reads_ahead) {
+                    let (_, keys) = lookups.push_mut((scan, Vec::new()));
+                    for row in &batch {
+                        self.restore(&outer, row);
+                        keys.extend(self.known_keys(scan).await?);
+                    }
+                }
+                self.prefetch(lookups).await?;
             }
             // The last row is restored last, so the outer side continues with its own slots.
             for row in &batch {

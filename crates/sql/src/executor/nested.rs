@@ -1,7 +1,7 @@
 //! Statements that DDL and foreign keys run as a part of their own statement.
 
 use super::{
-    batch::KeyEvents,
+    batch::{Batch, KeyEvents},
     execution::{Effects, Execution, Inputs},
 };
 use crate::{
@@ -51,9 +51,10 @@ impl<'a> Nested<'a> {
         execution.caches.borrow_mut().ctes.insert(0, keys.into());
         let mut batches = Vec::new();
         let (_, rows) = execution.collect(&mut batches).await?;
-        let Some(batch) = batches.pop() else { return Ok((rows, KeyEvents::new())) };
-        let events = batch.apply(&mut execution.transaction.borrow_mut()).await?;
-        Ok((rows, events))
+        if !batches.is_empty() {
+            Batch::apply(&mut batches, &mut execution.transaction.borrow_mut()).await?;
+        }
+        Ok((rows, batches.pop().map(|it| it.events).unwrap_or_default()))
     }
 
     pub(crate) async fn first_row(&mut self, query: &str) -> Result<Option<Row>> {
@@ -65,9 +66,9 @@ impl<'a> Nested<'a> {
         let execution = self.execution(plan)?;
         let mut batches = Vec::new();
         if execution.collect(&mut batches).await?.0 > 0 {
-            let (batch, mut transaction) = (batches.remove(0), execution.transaction.borrow_mut());
-            transaction.clear_table(batch.target.table.object.id).await?;
-            batch.apply(&mut transaction).await?;
+            let mut transaction = execution.transaction.borrow_mut();
+            transaction.clear_table(batches[0].target.table.object.id).await?;
+            Batch::apply(&mut batches, &mut transaction).await?;
         }
         Ok(())
     }

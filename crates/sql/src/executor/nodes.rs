@@ -1,6 +1,6 @@
 //! The nodes that need neither a table nor a join nor groups.
 
-use std::{cmp::Ordering, iter::repeat, mem, ops::Range, rc::Rc};
+use std::{iter::repeat, mem, ops::Range, rc::Rc};
 
 use hashbrown::{HashMap, HashSet};
 
@@ -8,19 +8,10 @@ use super::execution::{Demand, Execution, Generator, Rows};
 use crate::{
     error::Result,
     functions::{Body, Values},
-    plan::{Expr, Kind, Node, Slot, SortKey},
-    syntax::ast::{Direction, SetOperator},
+    plan::{Expr, Kind, Node, Slot},
+    syntax::ast::SetOperator,
     types::{Row, Value},
 };
-
-pub(super) fn compare(a: &Value, b: &Value, direction: Direction) -> Ordering {
-    let is_reversed = if a.is_null() || b.is_null() {
-        direction.has_nulls_first
-    } else {
-        direction.is_descending
-    };
-    if is_reversed { b.cmp(a) } else { a.cmp(b) }
-}
 
 impl Execution<'_> {
     pub(crate) fn open<'x>(&'x self, node: &'x Node, demand: Demand) -> Rows<'x> {
@@ -69,7 +60,7 @@ impl Execution<'_> {
             }),
             Node::Join(join) => match &join.keys {
                 Some(keys) => Box::pin(self.hash_join(join, keys, demand)),
-                None => Box::pin(self.nested_loop(join, demand)),
+                None => Box::pin(self.nested_loop(join, demand, Vec::new())),
             },
             Node::Aggregate { input, keys, calls } => Box::pin(self.aggregate(input, keys, calls)),
             Node::Distinct(input, slots) => Box::pin(async move {
@@ -155,36 +146,6 @@ impl Execution<'_> {
             );
             self.emit().await;
         }
-        Ok(())
-    }
-
-    async fn sort(&self, input: &Node, keys: &[SortKey], demand: Demand) -> Result<()> {
-        let slots = self.carried(input);
-        let keys = Vec::from_iter(keys.iter().map(|(slot, direction)| {
-            (slots.binary_search(slot).expect("the input sets it"), *direction)
-        }));
-        let order = |a: &Row, b: &Row| {
-            keys.iter()
-                .map(|&(at, direction)| compare(&a[at], &b[at], direction))
-                .find(|it| it.is_ne())
-                .unwrap_or(Ordering::Equal)
-        };
-        let (mut rows, mut all, mut memory) =
-            (self.open(input, Demand::ALL), Vec::new(), self.memory());
-        while rows.next().await? {
-            all.push(memory.hold(self.save(slots.iter().copied()))?);
-            if demand.is_limit && all.len() / 2 > demand.rows.max(64) {
-                all.sort_by(order);
-                memory = self.memory();
-                all = all
-                    .into_iter()
-                    .take(demand.rows)
-                    .map(|it| memory.hold(it))
-                    .collect::<Result<_>>()?;
-            }
-        }
-        all.sort_by(order);
-        self.emit_all(&slots, &all).await;
         Ok(())
     }
 

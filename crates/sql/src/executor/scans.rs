@@ -1,6 +1,6 @@
 //! The nodes that read tables, the catalog, or the data of `COPY`.
 
-use std::ops::Range;
+use std::{ops::Range, vec};
 
 use bytes::Bytes;
 use palisade_client::{ClientError, MAX_PAGE_ROWS, Rejection};
@@ -24,15 +24,11 @@ impl Execution<'_> {
         let mut page_rows = demand.rows.clamp(1, MAX_PAGE_ROWS as usize);
         if scan.is_by_key() {
             for keys in self.keys(scan).await?.chunks(MAX_PAGE_ROWS as usize) {
-                let prefetched = self
-                    .caches
-                    .borrow()
-                    .prefetched
-                    .get(&scan.slots.start)
-                    .and_then(|rows| keys.iter().map(|key| rows.get(key).cloned()).collect());
-                let rows = match prefetched {
-                    Some(rows) => rows,
-                    None => self.look_up(scan, keys).await?,
+                let rows = if let Some(rows) = self.prefetched(scan, keys) {
+                    rows
+                } else {
+                    let values = self.transaction.borrow_mut().get_many(keys, scan.lock).await?;
+                    self.rows_of_keys(scan, keys, &mut values.into_iter()).await?
                 };
                 self.emit_rows(scan, rows.into_iter().flatten()).await?;
             }
@@ -71,22 +67,15 @@ impl Execution<'_> {
         Ok(())
     }
 
-    async fn look_up(&self, scan: &Scan, keys: &[Bytes]) -> Result<Vec<Option<Pair>>> {
-        let values = self.transaction.borrow_mut().get_many(keys, scan.lock).await?;
-        self.rows_of_entries(
-            scan,
-            keys.iter().zip(values).map(|(key, value)| Some((key.clone(), value?))).collect(),
-        )
-        .await
-    }
-
-    pub(super) async fn prefetch(&self, scan: &Scan, keys: Vec<Bytes>) -> Result<()> {
-        let rows = self.look_up(scan, &keys).await?;
-        self.caches
-            .borrow_mut()
-            .prefetched
-            .insert(scan.slots.start, keys.into_iter().zip(rows).collect());
-        Ok(())
+    /// Takes a value for each key of the scan's index, and returns its row.
+    pub(super) fn rows_of_keys<'x>(
+        &'x self,
+        scan: &'x Scan,
+        keys: &[Bytes],
+        values: &mut vec::IntoIter<Option<Bytes>>,
+    ) -> impl Future<Output = Result<Vec<Option<Pair>>>> {
+        let entries = keys.iter().zip(values).map(|(key, value)| Some((key.clone(), value?)));
+        self.rows_of_entries(scan, entries.collect())
     }
 
     /// Replaces each entry of the scan's index by its row.

@@ -4,7 +4,7 @@ use std::{cmp::Ordering, mem, ops::Range};
 
 use super::{
     execution::{Demand, Execution, Memory},
-    nodes::compare,
+    sort::compare,
 };
 use crate::{
     error::Result,

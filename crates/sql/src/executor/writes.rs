@@ -32,12 +32,11 @@ struct Changes<'b, 'x> {
 impl Execution<'_> {
     /// Runs a statement that writes, with its foreign keys. Returns its count and its rows.
     pub(crate) async fn modify(&self) -> Result<(u64, Vec<Row>)> {
-        let (mut batches, mut events) = (Vec::new(), Vec::new());
+        let mut batches = Vec::new();
         let answer = self.collect(&mut batches).await?;
         let transaction = &mut **self.transaction.borrow_mut();
-        for batch in batches {
-            events.extend(batch.apply(transaction).await?);
-        }
+        Batch::apply(&mut batches, transaction).await?;
+        let events = Vec::from_iter(batches.into_iter().flat_map(|it| it.events));
         if !events.is_empty() {
             let mut effects = self.effects.borrow_mut();
             Box::pin(Nested::new(self.namespace, transaction, effects.nested()).enforce(events))
@@ -51,8 +50,7 @@ impl Execution<'_> {
         &'x self,
         batches: &mut Vec<Batch<'x>>,
     ) -> Result<(u64, Vec<Row>)> {
-        let cte_writes = self.plan.cte_writes.iter();
-        for (number, write) in cte_writes.clone().filter(|it| !it.1.returning.is_empty()) {
+        for (number, write) in self.plan.cte_writes(true) {
             let (_, rows) = self.write(write, batches).await?;
             self.caches.borrow_mut().ctes.insert(*number, rows.into());
         }
@@ -68,8 +66,11 @@ impl Execution<'_> {
             }
             Action::Ddl(_) | Action::Nothing => unreachable!("it has no rows"),
         }?;
+        if self.plan.cte_writes.len() > 1 {
+            Box::pin(self.read_ahead(self.plan.cte_writes(false).map(|it| &it.1.source))).await?;
+        }
         // This is the order of PostgreSQL.
-        for (_, write) in cte_writes.rev().filter(|it| it.1.returning.is_empty()) {
+        for (_, write) in self.plan.cte_writes(false).rev() {
             self.write(write, batches).await?;
         }
         Ok(answer)

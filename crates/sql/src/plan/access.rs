@@ -23,7 +23,7 @@ pub(crate) struct Scan {
     pub(crate) access: Access,
 }
 
-/// The keys that may have the wanted rows. A filter above the scan still checks all conditions.
+/// The keys that may have the wanted rows. A filter above the scan checks the other conditions.
 #[derive(Debug, Default)]
 pub(crate) struct Access {
     /// The position among the indexes of the table, or `None` for all rows.
@@ -31,6 +31,8 @@ pub(crate) struct Access {
     /// The parts of the index. They may overlap.
     pub(crate) spans: Vec<Span>,
     pub(crate) is_backward: bool,
+    /// The conditions that need no check.
+    pub(crate) implied: Vec<Expr>,
 }
 
 /// The entries of an index that fit some conditions.
@@ -102,6 +104,29 @@ impl Scan {
         self.is_by_key() && matches!(&self.access.spans[..], [span] if !span.has_list())
     }
 
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.lock.is_some_and(|it| it.is_exclusive)
+    }
+
+    /// Returns the expressions in its keys.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Expr> {
+        self.access.spans.iter().flat_map(Span::values)
+    }
+
+    pub(crate) fn depends_on(&self, is_meant: impl Fn(Slot) -> bool) -> bool {
+        self.values().any(|it| it.uses(&is_meant))
+    }
+
+    /// Returns true if the keys that it reads make a condition hold. The row of another index than
+    /// the primary key may have changed since its entry was read, so it implies none.
+    pub(super) fn implies(&self, condition: &Expr) -> bool {
+        let (Some(at), [span]) = (self.access.index, &self.access.spans[..]) else { return false };
+        self.table.object.indexes[at].holds_rows()
+            && self.indexes[at].keys.iter().zip(&span.equal).any(|(key, (value, is_list))| {
+                self.compared(condition, key, if *is_list { "in" } else { "=" }) == Some(value)
+            })
+    }
+
     /// Returns true if an access needs no scan of a span.
     pub(super) fn names_keys(&self, access: &Access) -> bool {
         access.index.map(|at| &self.table.object.indexes[at]).is_some_and(|it| {
@@ -159,7 +184,7 @@ impl Scan {
 
     /// Returns one span, or one for each branch of an `OR` if those are narrower.
     fn access_by(&self, index: usize, conditions: &[&Expr]) -> Access {
-        let access = |spans| Access { index: Some(index), spans, is_backward: false };
+        let access = |spans| Access { index: Some(index), spans, ..Access::default() };
         let is_or = |it: &&&Expr| it.kind == Kind::Form(Form::Or);
         let unions = conditions.iter().filter(is_or).take(MAX_DISJUNCTIONS).filter_map(|or| {
             let (branches, others) =
@@ -183,7 +208,8 @@ impl Scan {
     fn span(&self, index: usize, conditions: &[&Expr]) -> Span {
         let mut span = Span::default();
         for key in &self.indexes[index].keys {
-            let find = |wanted| conditions.iter().find_map(|it| self.compared(it, key, wanted));
+            let find =
+                |wanted| conditions.iter().find_map(|it| self.compared(it, key, wanted)).cloned();
             let list = || find("in").filter(|_| !span.has_list());
             if let Some(equal) = find("=").map(|it| (it, false)).or_else(|| Some((list()?, true))) {
                 span.equal.push(equal);
@@ -208,7 +234,7 @@ impl Scan {
     }
 
     /// Returns `value`, if a condition means `key operator value`.
-    fn compared(&self, condition: &Expr, key: &Expr, wanted: &str) -> Option<Expr> {
+    fn compared<'e>(&self, condition: &'e Expr, key: &Expr, wanted: &str) -> Option<&'e Expr> {
         let (name, [left, right]) = match &condition.kind {
             Kind::Quantified { operator, is_all: false, .. } if operator.function.name == "=" => {
                 ("in", [&condition.operands[0], &condition.operands[1]])
@@ -230,7 +256,7 @@ impl Scan {
         } else {
             return None;
         };
-        (!value.uses(|it| self.slots.contains(&it)) && !value.is_volatile()).then(|| value.clone())
+        (!value.uses(|it| self.slots.contains(&it)) && !value.is_volatile()).then_some(value)
     }
 
     /// Returns false if an access yields the order, and true if it does when read backward.

@@ -69,7 +69,7 @@ fn describe(node: &Node, names: &mut Deparser<'_>) -> Vec<String> {
         Node::Scan(scan) => {
             let table = &scan.table.object;
             names.add_table(table, scan.slots.start);
-            match scan.index() {
+            let title = match scan.index() {
                 None => format!("Seq Scan on {}", table.name),
                 Some(index) if scan.is_by_key() => {
                     format!("Key Lookup using {} on {}", index.name, table.name)
@@ -80,7 +80,9 @@ fn describe(node: &Node, names: &mut Deparser<'_>) -> Vec<String> {
                     index.name,
                     table.name
                 ),
-            }
+            };
+            let implied = scan.access.implied.iter().map(|it| names.show(it));
+            return [title].into_iter().chain(implied.map(|it| format!("  Key: {it}"))).collect();
         }
         Node::Values { .. } | Node::Copy(_) => "Values".to_owned(),
         Node::System(table, ..) => format!("Catalog Scan on {}", table.name),

@@ -115,6 +115,10 @@ impl<'a> Evaluation<'a> {
                         found => found.is_ok().into(),
                     }
                 }
+                (left, array) if !is_all && operator.function.name == "=" => {
+                    let is_found = array.array().contains(&left);
+                    (is_found || !has_null(&array)).then_some(is_found).into()
+                }
                 (left, array) => combine(
                     !is_all,
                     array

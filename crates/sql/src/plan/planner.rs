@@ -40,6 +40,7 @@ fn plan(node: Node, mut conditions: Vec<Expr>, order: &mut Order<'_>) -> Node {
         }
         Node::Scan(mut scan) => {
             scan.access = scan.choose(&Vec::from_iter(&conditions), order);
+            scan.access.implied = conditions.extract_if(.., |it| scan.implies(it)).collect();
             Node::Scan(scan)
         }
         Node::System(table, slots, _) => {

@@ -36,6 +36,8 @@ pub(crate) struct Plan {
     pub(crate) reads_catalog: bool,
     /// True if it writes, or has a locking clause.
     pub(crate) needs_locks: bool,
+    /// True with an advisory lock, `NOWAIT` or `SKIP LOCKED`. It then locks no row before its turn.
+    pub(crate) locks_in_order: bool,
     /// The number of its scans of stored tables.
     pub(crate) scans: usize,
 }
@@ -98,6 +100,25 @@ impl Plan {
             return None;
         };
         Some((write.target.table.object.id, columns.iter().map(|it| it.name.clone()).collect()))
+    }
+
+    /// Returns the writes in `WITH` that run before the statement's own action, or those after it.
+    pub(crate) fn cte_writes(
+        &self,
+        are_early: bool,
+    ) -> impl DoubleEndedIterator<Item = &(usize, Write)> {
+        self.cte_writes.iter().filter(move |it| it.1.returning.is_empty() != are_early)
+    }
+
+    /// Returns its trees of nodes, without those of subqueries and of the late writes.
+    pub(crate) fn early_nodes(&self) -> impl Iterator<Item = &Node> {
+        let own = match &self.action {
+            Action::Rows(node, _) => Some(node),
+            Action::Write(write) => Some(&write.source),
+            Action::Nothing | Action::Ddl(_) => None,
+        };
+        let ctes = self.ctes.iter().filter_map(|it| it.node.as_ref());
+        self.cte_writes(true).map(|it| &it.1.source).chain(ctes).chain(own)
     }
 
     pub(crate) fn is_write(&self) -> bool {

@@ -147,6 +147,9 @@ impl<O: Output> Sink<'_, O> {
                 return Ok(None);
             }
         }
+        if execution.plan.scans > 1 {
+            Box::pin(execution.read_ahead(execution.plan.early_nodes())).await?;
+        }
         let mut count = 0;
         match &execution.plan.action {
             Action::Rows(node, exprs) if execution.plan.cte_writes.is_empty() => {

@@ -1,32 +1,56 @@
-//! The advisory locks of a session. Each is a key that names a lease of its own, and is free once
-//! that has ended.
+//! The advisory locks of a session.
 //!
-//! Dropping a lease revokes it, so a lock also ends with a cancelled request or a closed session.
+//! The sessions of one store take turns, and only the first one has a [`Claim`]. They pass it on
+//! for a short time, which saves two commits each.
 
 use std::{
     cell::RefCell,
     collections::BTreeMap,
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
-use palisade_client::{ClientError, Commit, Expected, Lease};
-use palisade_wire::{LEASE_LIVE, RecordKey};
-use tokio::sync::OwnedMutexGuard;
+use hashbrown::HashMap;
+use palisade_client::Lease;
+use tokio::{
+    sync::{Mutex, OwnedMutexGuard},
+    time::timeout_at,
+};
 
-use super::databases::Store;
+use super::{
+    claim::{Claim, StoredQueue, TTL, is_fresh},
+    databases::Store,
+};
 use crate::error::Result;
 
-/// The time after which the locks of a dead node are free.
-const TTL: Duration = Duration::from_secs(15);
-
-/// The first and the longest pause of a session that waits.
-const PAUSES: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(200)];
+/// An older claim is not passed on, so that the sessions of other stores get the lock too.
+const HANDOVER_TIME: Duration = Duration::from_millis(100);
 
 const MAX_LOCKS: usize = 1024;
 
+type Queue = Mutex<Option<Claim>>;
+
+/// The sessions that hold or await each lock. A claim ends with the last of them.
+#[derive(Debug, Default)]
+pub(super) struct LockQueues(RefCell<HashMap<Bytes, Weak<Queue>>>);
+
+impl LockQueues {
+    fn of(&self, key: &Bytes) -> Arc<Queue> {
+        let mut queues = self.0.borrow_mut();
+        if queues.len() == queues.capacity() {
+            queues.retain(|_, it| it.strong_count() > 0);
+        }
+        let known = queues.entry(key.clone()).or_default();
+        let queue = known.upgrade().unwrap_or_default();
+        *known = Arc::downgrade(&queue);
+        queue
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct AdvisoryLocks {
+    /// Includes a claim that still waits, so that `release` withdraws it after a cancellation.
     held: RefCell<BTreeMap<Bytes, Held>>,
     /// A lease that no key names any more.
     spare: RefCell<Option<Lease>>,
@@ -34,16 +58,16 @@ pub(crate) struct AdvisoryLocks {
 
 #[derive(Debug)]
 struct Held {
-    lease: Lease,
-    /// Makes the other sessions of the process wait, so that they need not poll.
-    _turn: OwnedMutexGuard<()>,
+    turn: OwnedMutexGuard<Option<Claim>>,
     /// The calls for the session that are not undone.
     count: u64,
     is_of_transaction: bool,
 }
 
-fn key_of(lease: &Lease) -> Bytes {
-    RecordKey::Lease(lease.id()).to_bytes()
+impl Held {
+    fn claim(&mut self) -> &mut Claim {
+        self.turn.as_mut().expect("it has a claim until its release")
+    }
 }
 
 impl AdvisoryLocks {
@@ -55,51 +79,49 @@ impl AdvisoryLocks {
         waits: bool,
         is_of_session: bool,
     ) -> Result<bool> {
-        if !self.held.borrow().contains_key(key) {
-            // The holder may wait for a lock that this session has given up.
-            self.release(store).await;
-            if self.held.borrow().len() >= MAX_LOCKS {
-                fail!(OutOfMemory, "a session may hold {MAX_LOCKS} advisory locks");
+        let stored = StoredQueue { client: &store.client, key };
+        loop {
+            let state = |it: &mut Held| (it.claim().lease.id(), it.claim().granted_at.is_some());
+            let claim = self.held.borrow_mut().get_mut(key).map(state);
+            if let Some((lease, is_granted)) = claim
+                && (is_granted || waits && Box::pin(stored.wait(lease)).await?)
+            {
+                break;
             }
-            let queue = store.shared.lock_queue(key);
-            let turn = if waits { Ok(queue.lock_owned().await) } else { queue.try_lock_owned() };
-            let Ok(turn) = turn else { return Ok(false) };
-            let [mut pause, longest] = PAUSES;
-            let lease = loop {
-                match self.acquire(store, key).await? {
-                    Some(lease) => break lease,
-                    None if waits => tokio::time::sleep(pause).await,
-                    None => return Ok(false),
-                }
-                pause = longest.min(2 * pause);
-            };
-            let held = Held { lease, _turn: turn, count: 0, is_of_transaction: false };
-            self.held.borrow_mut().insert(key.clone(), held);
+            if !Box::pin(self.enqueue(store, stored, waits)).await? {
+                return Ok(false);
+            }
         }
         let mut all = self.held.borrow_mut();
         let held = all.get_mut(key).expect("it is held");
+        held.claim().granted_at.get_or_insert_with(Instant::now);
         held.count += u64::from(is_of_session);
         held.is_of_transaction |= !is_of_session;
         Ok(true)
     }
 
-    async fn acquire(&self, Store { client, .. }: &Store, key: &Bytes) -> Result<Option<Lease>> {
-        let holder = client.get(key).await?.map(|it| it.value);
-        if let Some(holder) = &holder
-            && client.get(holder).await?.is_some_and(|it| it.value == LEASE_LIVE)
-        {
-            return Ok(None);
+    /// Takes the claim of the session before, or appends a new one.
+    async fn enqueue(&self, store: &Store, stored: StoredQueue<'_>, waits: bool) -> Result<bool> {
+        // The holder may wait for a lock that this session has given up.
+        self.release(store).await;
+        if self.held.borrow().len() >= MAX_LOCKS {
+            fail!(OutOfMemory, "a session may hold {MAX_LOCKS} advisory locks");
         }
-        let lease = match self.spare.take() {
-            Some(lease) if lease.valid_until() > Instant::now() + TTL / 2 => lease,
-            _ => client.lease(TTL).await?,
-        };
-        let commit = Commit::new().expect(key, holder.map_or(Expected::Absent, Expected::Value));
-        match client.commit(commit.put(key, key_of(&lease))).await {
-            Ok(_) => Ok(Some(lease)),
-            Err(ClientError::ConditionFailed { .. }) => Ok(None),
-            Err(error) => Err(error.into()),
+        let queue = store.lock_queues.of(stored.key);
+        let turn = if waits { Ok(queue.lock_owned().await) } else { queue.try_lock_owned() };
+        let Ok(mut turn) = turn else { return Ok(false) };
+        turn.take_if(|it| !is_fresh(&it.lease));
+        if turn.is_none() {
+            let mut spare = self.spare.take();
+            *turn = stored.append(waits, &mut spare).await?;
+            self.spare.replace(spare);
         }
+        if turn.is_none() {
+            return Ok(false);
+        }
+        let held = Held { turn, count: 0, is_of_transaction: false };
+        self.held.borrow_mut().insert(stored.key.clone(), held);
+        Ok(true)
     }
 
     /// Undoes one call for the session, or all calls. Returns false if the lock had none.
@@ -116,24 +138,29 @@ impl AdvisoryLocks {
         self.held.borrow_mut().values_mut().for_each(|it| it.is_of_transaction = false);
     }
 
-    /// Deletes the keys of the locks that are not needed any more. If that fails, their leases end.
+    /// Frees the locks that are not needed any more. If that fails, their leases end.
     pub(crate) async fn release(&self, store: &Store) {
         if !self.held.borrow().is_empty() {
-            Box::pin(self.delete_unused(store)).await;
+            Box::pin(self.release_unused(store)).await;
         }
     }
 
-    async fn delete_unused(&self, store: &Store) {
+    async fn release_unused(&self, store: &Store) {
         let unused = Vec::from_iter(
             self.held.borrow_mut().extract_if(.., |_, it| it.count == 0 && !it.is_of_transaction),
         );
-        let deadline = Instant::now() + TTL;
-        for (key, held) in unused {
-            let commit = Commit::new().expect(key.clone(), Expected::Value(key_of(&held.lease)));
-            let client =
-                store.client.with_timeout(deadline.saturating_duration_since(Instant::now()));
-            if client.commit(commit.delete(key)).await.is_ok() {
-                self.spare.replace(Some(held.lease));
+        let deadline = (Instant::now() + TTL).into();
+        for (key, Held { mut turn, .. }) in unused {
+            let is_awaited = Arc::strong_count(OwnedMutexGuard::mutex(&turn)) > 1;
+            let is_recent =
+                |it: &Claim| it.granted_at.is_some_and(|at| at.elapsed() < HANDOVER_TIME);
+            let stored = StoredQueue { client: &store.client, key: &key };
+            if let Some(Claim { lease, granted_at }) =
+                turn.take_if(|it| !is_awaited || !is_recent(it))
+                && let Ok(Ok(())) = timeout_at(deadline, stored.withdraw(lease.id())).await
+            {
+                // A claim that was never granted may have lost its lease.
+                self.spare.replace(granted_at.map(|_| lease));
             }
         }
     }
@@ -143,7 +170,7 @@ impl AdvisoryLocks {
         if self
             .held
             .borrow_mut()
-            .extract_if(.., |_, it| it.lease.valid_until() < Instant::now())
+            .extract_if(.., |_, it| it.claim().lease.valid_until() < Instant::now())
             .count()
             > 0
         {

@@ -8,7 +8,7 @@ use palisade_client::{Client, Prefix, Snapshot};
 use palisade_wire::{ClusterVersion, SQL_PREFIX};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{counters::reserve, shared::Shared};
+use super::{advisory::LockQueues, counters::reserve, shared::Shared};
 use crate::{
     catalog::{Body, Catalog, Databases, Item, Object, Oid, PUBLIC_SCHEMA, keys::Keys},
     error::{Result, Retry},
@@ -32,6 +32,8 @@ pub enum Fault {
     WriteWithoutReplay,
     /// A new child of a foreign key does not read its parent.
     UncheckedParent,
+    /// An online build indexes rows without locking them.
+    UnlockedBuild,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.
@@ -39,6 +41,7 @@ pub enum Fault {
 pub struct Store {
     pub(super) client: Client,
     pub(crate) shared: Shared,
+    pub(super) lock_queues: LockQueues,
     catalogs: RefCell<BTreeMap<Oid, Rc<Catalog>>>,
     pub(crate) planted: Planted<Fault>,
 }
@@ -88,6 +91,7 @@ impl Store {
         Self {
             client: client.with_timeout(READ_TIMEOUT),
             shared,
+            lock_queues: LockQueues::default(),
             catalogs: RefCell::default(),
             planted,
         }

@@ -1,6 +1,7 @@
 //! Reads and writes the keys of SQL through a client.
 
 mod advisory;
+mod claim;
 mod counters;
 mod databases;
 mod deferred;

@@ -152,6 +152,18 @@ impl Transaction {
         }
     }
 
+    /// Returns the values of `shared`, followed by those of `exclusive`.
+    pub(crate) async fn get_mixed(
+        &mut self,
+        shared: Vec<Bytes>,
+        exclusive: Vec<Bytes>,
+    ) -> Result<Vec<Option<Bytes>>> {
+        if exclusive.is_empty() {
+            return self.get_many(&shared, None).await;
+        }
+        Ok(self.locking().await?.get_many_mixed(shared, exclusive).await?)
+    }
+
     /// Reads the only key of a transaction, together with its only guard. The guard was current
     /// before, so it is current for a row that is older than its own check or the end of its lease.
     async fn read_alone(&mut self, key: &Bytes) -> Result<Option<Bytes>> {

@@ -2,21 +2,17 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use bytes::Bytes;
-use hashbrown::HashMap;
 use parking_lot::Mutex;
 
 use super::counters::Counters;
 use crate::catalog::{Oid, Progress};
 
-/// The reserved numbers, the long statements and the lock queues of a process. Clones share them.
+/// The reserved numbers and the long statements of a process. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Shared {
     pub(super) counters: Counters,
     /// By the ids of the database and of the session.
     progress: Arc<Mutex<BTreeMap<(Oid, u32), Progress>>>,
-    /// By the keys of advisory locks.
-    lock_queues: Arc<Mutex<HashMap<Bytes, Arc<tokio::sync::Mutex<()>>>>>,
 }
 
 /// Shows the progress of a statement until it is dropped.
@@ -26,14 +22,6 @@ pub(crate) struct Reporter {
 }
 
 impl Shared {
-    pub(super) fn lock_queue(&self, key: &Bytes) -> Arc<tokio::sync::Mutex<()>> {
-        let mut queues = self.lock_queues.lock();
-        if queues.len() == queues.capacity() {
-            queues.retain(|_, it| Arc::strong_count(it) > 1);
-        }
-        queues.entry(key.clone()).or_default().clone()
-    }
-
     pub(crate) fn reporter(&self, database: Oid, process_id: u32) -> Reporter {
         Reporter { shared: self.clone(), key: (database, process_id) }
     }

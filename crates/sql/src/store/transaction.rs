@@ -196,16 +196,15 @@ impl Transaction {
         Ok(())
     }
 
-    /// Writes or deletes keys. Returns the first of the `unique` keys that exists, and then writes
-    /// none.
+    /// Writes or deletes `count` keys. Returns the first of the `unique` keys that exists, and then
+    /// writes none.
     pub(crate) async fn write(
         &mut self,
-        writes: impl ExactSizeIterator<Item = (Bytes, Option<Bytes>)>,
+        count: usize,
+        writes: impl Iterator<Item = (Bytes, Option<Bytes>)>,
         unique: &[Bytes],
     ) -> Result<Option<usize>> {
-        if self.shortcut == Some(Shortcut::BlindInsert)
-            && (1..=MAX_BLIND_WRITES).contains(&writes.len())
-        {
+        if self.shortcut == Some(Shortcut::BlindInsert) && (1..=MAX_BLIND_WRITES).contains(&count) {
             let commit = unique
                 .iter()
                 .fold(Commit::new(), |commit, key| commit.expect(key.clone(), Expected::Absent));

@@ -1,4 +1,4 @@
-//! Loads a population , and builds the indexes afterwards.
+//! Loads a population, and builds the indexes afterwards.
 
 use tokio_postgres::{Client, Error, types::ToSql};
 

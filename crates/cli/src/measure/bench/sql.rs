@@ -50,7 +50,7 @@ impl Sql {
     async fn measure(&self, dataset: &SqlDataset, mut runner: Runner<'_>) -> Result<(), Failure> {
         let load = async |_: &Cell<_>| runner.trial().stop.unless_requested(dataset.load()).await;
         with_progress(runner.trial(), load).await.ok_or(Failure::Interrupted)?.map_err(failed)?;
-        let peer = Peer::new("SQL", None);
+        let peer = Peer::remote("SQL");
         let run = async |trial: &Trial| {
             peer.measure_sql(dataset, trial, !self.no_advisory_locks).await.map_err(failed)
         };
