@@ -213,7 +213,7 @@ fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
         });
     }
     assert!(text(&run(palisade(&cluster, &["user", "list"]))).contains("ada"));
-    let status = text(&run(palisade(&cluster, &["status"])));
+    let status = text(&run(palisade(&cluster, &["status", "--verbose"])));
     assert_eq!(status.matches("by the cluster's own time").count(), 3, "{status}");
     load.check();
     for status in run(async { cluster.wait_until_serving().await.unwrap().status().await }).unwrap()

@@ -4,6 +4,8 @@ use std::{
     env,
     path::{Path, PathBuf},
     process::Command,
+    thread,
+    time::{Duration, Instant},
 };
 
 use super::{
@@ -21,7 +23,7 @@ pub(crate) fn without_settings(command: &mut Command) -> &mut Command {
 pub(crate) struct Shell {
     pub(crate) dir: tempfile::TempDir,
     pub(crate) port: u16,
-    variables: Vec<(&'static str, &'static str)>,
+    variables: Vec<(&'static str, String)>,
 }
 
 impl Shell {
@@ -31,7 +33,8 @@ impl Shell {
 
     /// Starts a single node with TLS in a new shell, whose commands have the admin key.
     pub(crate) fn with_secure_node() -> (Self, Job) {
-        let variables = vec![("PALISADE_CA_FILE", "ca.crt"), ("PALISADE_KEY_FILE", "admin.key")];
+        let variables =
+            vec![("PALISADE_CA_FILE", "ca.crt".into()), ("PALISADE_KEY_FILE", "admin.key".into())];
         let shell = Self { variables, ..Self::new() };
         shell.run(&format!(
             "palisade init --tls --hosts 127.0.0.1 --shards 1 --port {}",
@@ -70,6 +73,21 @@ impl Shell {
         command.env("PALISADE_CONNECT", format!("127.0.0.1:{}", self.port));
         without_settings(&mut command).envs(self.variables.clone());
         command
+    }
+
+    /// Repeats a line until it succeeds, for two minutes at most.
+    pub(crate) fn wait_for(&self, line: &str) {
+        let deadline = Instant::now() + Duration::from_mins(2);
+        while !self.command(line).output().unwrap().status.success() {
+            if Instant::now() > deadline {
+                self.run(line);
+            }
+            thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    pub(crate) fn export(&mut self, name: &'static str, value: impl Into<String>) {
+        self.variables.push((name, value.into()));
     }
 
     /// Checks the exit status of a line, and a part of its output.

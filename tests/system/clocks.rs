@@ -20,17 +20,17 @@ async fn status(source: ClockSourceConfig, bound_us: u64) -> (String, serde_json
     let client = cluster.wait_until_serving().await.unwrap();
     // Each shard reads its clock in its first turn.
     let addresses = cluster.addresses();
-    let ask = |flag: Option<&str>| {
+    let ask = |flag: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
         let all: Vec<_> = addresses.iter().map(ToString::to_string).collect();
-        command.args(["status", "--connect", &all.join(",")]).args(flag);
+        command.args(["status", "--connect", &all.join(",")]).arg(flag);
         let output = command.output().unwrap();
         assert!(output.status.success(), "{output:?}");
         output.stdout
     };
     drop(client);
-    let json = serde_json::from_slice(&ask(Some("--json"))).unwrap();
-    (String::from_utf8(ask(None)).unwrap(), json)
+    let json = serde_json::from_slice(&ask("--json")).unwrap();
+    (String::from_utf8(ask("--verbose")).unwrap(), json)
 }
 
 #[test]

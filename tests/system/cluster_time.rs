@@ -82,7 +82,7 @@ fn check_skewed_nodes(rounds: u8) {
             });
             check(&history.await);
         }
-        let status = text(&palisade(&cluster, &["status"]).await);
+        let status = text(&palisade(&cluster, &["status", "--verbose"]).await);
         assert!(status.contains("its wall clock differs by"), "{status}");
         assert!(!status.contains("contradicted"), "{status}");
     });
@@ -161,7 +161,7 @@ fn broken_oscillator_stops_its_node_and_is_reported() {
         cluster.start_node(2).unwrap();
         let is_broken = |problem: String| problem.contains("contradicts the others");
         wait_until(&client, |status| status.clock_problem(NodeId(2)).is_some_and(is_broken)).await;
-        let status = palisade(&cluster, &["status"]).await;
+        let status = palisade(&cluster, &["status", "--verbose"]).await;
         assert_eq!(status.status.code(), Some(1));
         assert!(text(&status).contains("n2: serves nothing: its clock"), "{}", text(&status));
         client.with_timeout(Duration::from_secs(60)).put("user/42", "served").await.unwrap();

@@ -86,7 +86,7 @@ fn doctor_and_status_show_the_storage_of_a_running_cluster() {
         assert!(status.tables > 0 && status.runs > 0 && status.longest_turn_us > 0, "{status:?}");
         let checked = palisade(&cluster, &["doctor", "--json"]).await;
         assert_eq!(verdict(&checked, "storage"), "ok");
-        for printed in [text(&checked), text(&palisade(&cluster, &["status"]).await)] {
+        for printed in [text(&checked), text(&palisade(&cluster, &["status", "--verbose"]).await)] {
             for figure in ["runs", "of debt", "write amplification", "100.0% of reads"] {
                 assert!(printed.contains(figure), "{figure} is missing in\n{printed}");
             }

@@ -77,7 +77,8 @@ fn executor_falls_back_to_epoll_on_old_kernel() {
         assert!(doctor().contains(CHOICE), "{}", doctor());
         let mut cluster = start(ExecutorConfig::Auto);
         cluster.wait_until_serving().await.unwrap().put("key", "value").await.unwrap();
-        for command in [&["status"][..], &["bench", "--seconds", "1", "--keys", "10"]] {
+        for command in [&["status", "--verbose"][..], &["bench", "--seconds", "1", "--keys", "10"]]
+        {
             let printed = text(&palisade(&cluster, command).await);
             assert!(printed.contains(CHOICE), "{printed}");
         }
@@ -114,7 +115,7 @@ fn executor_falls_back_to_epoll_without_io_uring() {
         (0..3).for_each(|node| cluster.start_node(node).unwrap());
         let client = cluster.wait_until_serving().await.unwrap();
         assert_eq!(client.get("key").await.unwrap().unwrap().value, "value");
-        let status = text(&palisade(&cluster, &["status"]).await);
+        let status = text(&palisade(&cluster, &["status", "--verbose"]).await);
         assert!(status.contains("epoll, because") && status.contains(CAUSE), "{status}");
 
         for named in [ExecutorConfig::Ring, ExecutorConfig::Glommio] {
@@ -163,7 +164,7 @@ fn executor_keeps_heartbeats_going_under_load() {
             (0..3).for_each(|node| cluster.start_node(node).unwrap());
             let client = cluster.wait_until_serving().await.unwrap();
             wait_until_all_serve(&client).await;
-            let status = text(&palisade(&cluster, &["status"]).await);
+            let status = text(&palisade(&cluster, &["status", "--verbose"]).await);
             assert!(status.contains(&format!("{name}, because the configuration")), "{status}");
 
             let keys = Keys::new(&client.topology().await.unwrap(), None, 1_000).unwrap();

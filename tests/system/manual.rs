@@ -49,11 +49,7 @@ fn commands_of_the_tutorial_print_what_it_shows() {
         } else {
             shell.run(&command.replace("PID", &pid))
         };
-        let is_alike = |(shown, printed): (&&str, &String)| {
-            shown.strip_suffix("...").map_or(printed == shown, |start| printed.starts_with(start))
-        };
-        let is_shown = shown.len() == printed.len() && shown.iter().zip(&printed).all(is_alike);
-        assert!(is_shown, "{command}: {printed:#?}");
+        assert!(are_alike(shown, &printed), "{command}: {printed:#?}");
     }
     dev.expect("the tutorial starts a cluster").stop(Signal::INT);
 }
@@ -64,6 +60,30 @@ fn commands_of_the_page_on_users_succeed() {
     let script = shell.adapt(&blocks(&read("docs/operating/users.md"), "sh").concat());
     let printed = shell.run(&script.replace("db0.example.com", "127.0.0.1"));
     assert_eq!(printed.last().unwrap(), "added 0 users and 0 roles");
+}
+
+#[test]
+fn commands_of_the_pages_on_data_and_on_sizing_print_what_they_show() {
+    let (shell, _node) = Shell::with_secure_node();
+    for page in ["data", "sizing"].map(|it| read(format!("docs/operating/{it}.md"))) {
+        let (mut script, mut shown) = (String::new(), Vec::new());
+        for line in blocks(&page, "console\n").concat().lines() {
+            match line.strip_prefix("$ ").or(line.strip_prefix("> ")) {
+                Some(command) => script.extend([command, "\n"]),
+                None => shown.push(line.to_owned()),
+            }
+        }
+        let printed = shell.run(&script);
+        assert!(!shown.is_empty() && are_alike(&shown, &printed), "{printed:#?}");
+    }
+}
+
+/// A shown line that ends with three dots is only the beginning.
+fn are_alike(shown: &[impl AsRef<str>], printed: &[String]) -> bool {
+    shown.len() == printed.len()
+        && shown.iter().map(AsRef::as_ref).zip(printed).all(|(shown, printed)| {
+            shown.strip_suffix("...").map_or(printed == shown, |start| printed.starts_with(start))
+        })
 }
 
 #[test]

@@ -152,7 +152,7 @@ fn replicas_are_set_for_the_cluster_and_for_a_span() {
         }
         let drained = palisade(&cluster, &["node", "drain", "4"]).await;
         assert!(drained.status.success(), "{}", text(&drained));
-        let status = text(&palisade(&cluster, &["status"]).await);
+        let status = text(&palisade(&cluster, &["status", "--verbose"]).await);
         assert!(status.contains("more replicas than there are nodes"), "{status}");
         expect(&cluster, "replicas --reset --from a --json", 0, r#""spans":[]"#).await;
         // Range 0 can't grow to five while a node is down, and the command does not wait for that.

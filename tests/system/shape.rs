@@ -190,7 +190,7 @@ fn new_cluster_begins_at_the_newest_version() {
         let mut cluster = Cluster::start(ClusterOptions { shards: 1, ..options() }).unwrap();
         cluster.wait_until_serving().await.unwrap();
         let newest = ClusterVersion::NEWEST;
-        let status = text(&palisade(&cluster, &["status"]).await);
+        let status = text(&palisade(&cluster, &["status", "--verbose"]).await);
         assert_eq!(status.matches(&format!("uses cluster version {newest}\n")).count(), 3);
         assert!(!status.contains("finalize"), "{status}");
         let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;

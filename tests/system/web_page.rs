@@ -15,7 +15,7 @@ use palisade_server::SqlConfig;
 
 use crate::{
     sql::{ANY_USER, ask, connect},
-    support::{keys, options, run, wait_until_all_serve},
+    support::{keys, options, palisade, run, wait_until_all_serve},
 };
 
 /// Returns the page as the browser shows it after the first pictures of the cluster.
@@ -70,6 +70,14 @@ fn page_shows_nodes_ranges_and_decisions() {
             r#"CREATE TABLE "<b>" (v text); INSERT INTO "<b>" VALUES (repeat('x', 77000))"#;
         assert_eq!(ask(&connect(sql.port(), ANY_USER, None).await.unwrap(), create).await, "");
         wait_for(address, &[r#"public.&lt;b&gt;</td><td class="number">75 KiB"#, "(repeat(?))"]);
+        let place = tempfile::tempdir().unwrap();
+        palisade(
+            &cluster,
+            &["backup", "schedule", "--once", &format!("{}/<i>", place.path().display())],
+        )
+        .await;
+        let own = format!(">{}</td>", cluster.addresses()[0]);
+        wait_for(address, &[&own, "/&lt;i&gt;</td>", ">active</td>", "keys and values: 7"]);
         cluster.kill(2).unwrap();
         let lost = format!("{} leaves the chain", NodeId(2));
         wait_for(address, &["n2: does not answer", &lost, "is silent", "serves, 2 of 3 copies"]);

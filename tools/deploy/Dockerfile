@@ -11,11 +11,11 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     cargo install --locked --path crates/cli --root /out
 
 FROM docker.io/library/debian:trixie-slim
-# Health checks use curl. Its version is not pinned, because Debian removes replaced versions.
+# Health checks use curl, and S3 the certificates. Debian removes old versions, so none is pinned.
 # A new volume takes the owner and mode of the directory at which it is mounted.
 # hadolint ignore=DL3008
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends curl \
+    && apt-get install -y --no-install-recommends ca-certificates curl \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 palisade \
     && useradd --uid 10001 --gid palisade --no-log-init --home-dir /var/lib/palisade \

@@ -46,7 +46,7 @@ groups:
           severity: critical
         annotations:
           summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} holds the locks of an undecided transaction"
-          description: "Restart the nodes of the ranges that `palisade status` shows as not ready."
+          description: "Restart the nodes of the ranges that `palisade status -v` shows as not ready."
 
       - alert: PalisadeWritesRefused
         expr: rate(palisade_rejections_total{reason=~"log_full|state_too_large"}[2m]) > 0
@@ -74,6 +74,26 @@ groups:
         annotations:
           summary: "The change feed {{ $labels.feed }} has expired, has lost changes, or is incomplete"
           description: "Delete it, create it again, and continue its reader from a snapshot."
+
+      - alert: PalisadeBackupOverdue
+        expr: palisade_backup_age_seconds > 2 * palisade_backup_interval_seconds
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The last good backup of {{ $labels.feed }} is {{ $value | humanizeDuration }} old"
+          description: "Check that `palisade backup schedule` runs, and read its output."
+
+      - alert: PalisadeBackupFeedStalled
+        expr: >-
+          max by (feed) (max_over_time(palisade_backup_age_seconds[2d]))
+          unless on (feed) palisade_change_feed_lag_seconds < 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The change feed {{ $labels.feed }} lags by an hour, or was deleted"
+          description: "Check that `palisade backup schedule` runs, unless you have ended it."
 
       - alert: PalisadeDutyLapsed
         expr: palisade_duty_lapsed{duty=~"commits|writes|audit"} == 1

@@ -49,6 +49,7 @@ mod change;
 mod changes;
 mod create;
 mod database;
+mod dated;
 mod encrypted;
 mod expiries;
 mod feed;
@@ -62,6 +63,8 @@ use palisade_client::{Bytes, ClientError, ErrorKind, Timestamp};
 use thiserror::Error;
 
 pub use create::{create, create_from_rows, create_stream};
+#[doc(hidden)]
+pub use dated::Dated;
 #[doc(hidden)]
 pub use feed::FeedLines;
 pub use feed::{FeedFile, FeedFileError, PointInTime, restore_at};

@@ -9,12 +9,12 @@ use std::{
 use clap::Args;
 use palisade::{DatabaseBuilder, Error};
 use palisade_client::{
-    Client, ClientError, ClientState, Refusal, Rejection, resolver::look_up_any,
+    Client, ClientError, ClientOptions, ClientState, Refusal, Rejection, resolver::look_up_any,
 };
 use palisade_map::{Endpoint, Host};
 use palisade_server::DEFAULT_CLIENT_PORT;
 
-use crate::{Failure, address::Address, credentials::Credentials, failed};
+use crate::{Failure, address::Address, credentials::Credentials, failed, time};
 
 const ADDRESS_VARIABLE: &str = "PALISADE_CONNECT";
 
@@ -30,12 +30,20 @@ pub(crate) struct Connection {
     ))]
     connect: Vec<String>,
     #[command(flatten)]
-    credentials: Credentials,
+    pub(crate) credentials: Credentials,
+    /// Time limit of connecting and of each call, such as 500ms or 30s
+    #[arg(long, value_name = "DURATION", display_order = 104, value_parser = time::limit)]
+    pub(crate) timeout: Option<Duration>,
 }
 
 impl Connection {
     pub(crate) fn new(connect: Vec<String>, credentials: Credentials) -> Self {
-        Self { connect, credentials }
+        Self { connect, credentials, timeout: None }
+    }
+
+    /// Returns the time limit of a read or a write.
+    pub(crate) fn call_timeout(&self) -> Duration {
+        self.timeout.unwrap_or(ClientOptions::default().timeout)
     }
 
     /// Returns the address in the flags or in the environment, or `None` if the default applies.
@@ -70,7 +78,7 @@ impl Connection {
     /// Connects for reads and writes, which wait for the connections that they need.
     pub(crate) async fn open_for_data(&self) -> Result<Client, Failure> {
         let address = Address::Cluster(self.nodes()?).to_string();
-        let builder = self.credentials.builder()?.timeout(TIMEOUT);
+        let builder = self.credentials.builder()?.timeout(self.timeout.unwrap_or(TIMEOUT));
         match DatabaseBuilder::from(builder).open(&address).await {
             Err(error @ Error::Client(ClientError::Unreachable { .. }))
                 if self.given_address()?.is_none() =>

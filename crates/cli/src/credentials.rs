@@ -4,6 +4,7 @@ use std::{env, ffi::OsString, path::PathBuf};
 
 use clap::Args;
 use palisade_client::{ClientBuilder, TlsOptions};
+use palisade_wire::AccessKey;
 
 use crate::{Failure, credential_file::Kind, usage};
 
@@ -80,6 +81,15 @@ impl Credentials {
                 let tls = tls.ok_or_else(|| needs_tls("a certificate"))?;
                 Ok(builder.tls(tls.certificate_files(cert_file, key_file)))
             }
+        }
+    }
+
+    /// Returns the key with which the command logs in, or `None` if it does not log in.
+    pub(crate) fn required_key(&self) -> Result<Option<AccessKey>, Failure> {
+        match self.login()? {
+            Login::Anonymous => Ok(None),
+            Login::Key(file) => Kind::Key.read(&file).map(Some),
+            _ => Err(usage("no user may do this: name the admin key with --key-file")),
         }
     }
 

@@ -35,7 +35,7 @@ pub(crate) enum Access {
 #[derive(Debug, Args)]
 pub(crate) struct Database {
     #[command(flatten)]
-    connection: Connection,
+    pub(crate) connection: Connection,
     /// For file:DIRECTORY, the file with its encryption key
     #[arg(long, value_name = "FILE", display_order = 102)]
     storage_key_file: Option<PathBuf>,
@@ -62,12 +62,9 @@ impl Database {
                 return Err(Failure::Usage(cause.to_owned()));
             }
             Some(Address::Memory) => DatabaseBuilder::new().open_memory().map_err(failed)?,
-            Some(Address::Cluster(_)) | None => {
-                let client = self.connection.open_for_data().await?;
-                client.with_timeout(ClientOptions::default().timeout)
-            }
+            Some(Address::Cluster(_)) | None => self.connection.open_for_data().await?,
         };
-        let result = work(&client).await?;
+        let result = work(&client.with_timeout(self.connection.call_timeout())).await?;
         client.close().map_err(failed)?;
         Ok(result)
     }

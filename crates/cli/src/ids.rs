@@ -2,10 +2,6 @@
 
 use std::str::FromStr;
 
-use palisade_client::Timestamp;
-
-use crate::lifetime;
-
 /// Parses `2`, `n2`, or `node 2`.
 pub(crate) fn node(text: &str) -> Result<u16, String> {
     number(text, "node", 'n').ok_or_else(|| "a node is written as 2 or n2, up to 65535".to_owned())
@@ -29,21 +25,6 @@ fn number<N: FromStr>(text: &str, word: &str, letter: char) -> Option<N> {
     after_word.or_else(|| text.strip_prefix(letter)).unwrap_or(&text).parse().ok()
 }
 
-/// Parses microseconds since the Unix epoch, a dot, and the logical counter.
-pub(crate) fn timestamp(text: &str) -> Result<Timestamp, String> {
-    let expected = || "a timestamp is written as 1790000000000000.0000".to_owned();
-    Timestamp::from_text(text).ok_or_else(expected)
-}
-
-/// Parses a timestamp, or a date in UTC such as `2031-05-17T09:30:00Z`.
-pub(crate) fn time(text: &str) -> Result<Timestamp, String> {
-    let date_us = humantime::parse_rfc3339(text).ok().map(lifetime::unix_us);
-    let date_us = date_us.filter(|us| *us < Timestamp::MAX_COMMIT.physical_us());
-    let expected =
-        || "a time is written as 2031-05-17T09:30:00Z, or as 1790000000000000.0000".to_owned();
-    date_us.map(Timestamp::from_physical_us).or(Timestamp::from_text(text)).ok_or_else(expected)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -57,8 +38,5 @@ mod tests {
             assert!(node(text).is_err(), "{text}");
         }
         assert_eq!((node_of_replica("n2.1"), range("r7")), (Ok(2), Ok(7)));
-        let ts = Timestamp::from_physical_us(17).next();
-        assert_eq!(timestamp(&ts.to_string()), Ok(ts));
-        assert!(timestamp("17.4096").is_err() && timestamp("9999999999999999.0").is_err());
     }
 }

@@ -1,12 +1,14 @@
 //! The program `palisade`.
 //!
 //! Exit status: 0 success, 1 a check failed, a key is absent or the command could not finish, 2
-//! wrong usage, 130 Ctrl-C. `palisade lock` also returns the status of its command.
+//! wrong usage, 3 the condition of a write does not hold, 130 Ctrl-C. `palisade lock` also returns
+//! the status of its command.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
 
 mod address;
 mod allocator;
 mod cluster;
+mod command_line;
 mod completion;
 mod connection;
 mod credential_file;
@@ -15,6 +17,7 @@ mod data;
 mod database;
 mod decoding;
 mod file_argument;
+mod http_client;
 mod ids;
 mod key_arguments;
 mod lifetime;
@@ -30,9 +33,10 @@ mod signals;
 mod sql;
 mod sql_overview;
 mod start;
+mod time;
 mod version;
 
-use std::process::ExitCode;
+use std::{env, ffi::OsString, process::ExitCode};
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use palisade_wire::escape;
@@ -54,56 +58,64 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a local cluster until Ctrl-C
-    Dev(cluster::dev::Arguments),
     /// Store a value under a key
     Put(data::put::Arguments),
     /// Print the value of a key; exit status 1 if it is absent
     Get(data::get::Arguments),
-    /// Print the time that a key has left, or its lease; exit status 1 if it is absent
-    Ttl(data::ttl::Arguments),
     /// Delete a key, or all keys with a prefix or within bounds
     #[command(alias = "del")]
     Delete(data::delete::Arguments),
     /// Print keys and values in the order of the keys, from one snapshot
     Scan(data::scan::Arguments),
-    /// Serve any database in the protocol of PostgreSQL, until Ctrl-C
-    Sql(sql::Arguments),
-    /// Print the changes of keys in a cluster as they happen
-    Watch(data::watch::Arguments),
-    /// Create, read, list and delete change feeds: durable positions in the changes of keys
-    Feed(data::feed::Arguments),
+    /// Add to a counter, and print the result
+    Increment(data::increment::Arguments),
+    /// Run the reads and writes on standard input as one transaction
+    Txn(data::txn::Arguments),
+    /// Print the time that a key has left, or its lease; exit status 1 if it is absent
+    Ttl(data::ttl::Arguments),
+    /// Grant, renew, list and revoke leases, whose keys end with them
+    Lease(data::lease::Arguments),
     /// Run a command while holding a lock, and return its exit status
     Lock(data::lock::Arguments),
     /// Run the command of `palisade lock`, which starts this
     #[command(hide = true)]
     Supervise(data::lock::supervisor::Arguments),
-    /// Store the rows of a file of JSON lines or CSV
+    /// Print the changes of keys in a cluster as they happen
+    Watch(data::watch::Arguments),
+    /// Create, read, list and delete change feeds: durable positions in the changes of keys
+    Feed(data::feed::Arguments),
+    /// Store the rows of a JSON or CSV file, as keys or in an SQL table
     Import(data::import::Arguments),
-    /// Write the rows of one snapshot as JSON lines or CSV
+    /// Write the rows of one snapshot as JSON or CSV
     Export(data::export::Arguments),
-    /// Show the state of a running cluster; exit status 1 if it is not healthy
-    Status(cluster::status::Arguments),
+    /// Serve any database in the protocol of PostgreSQL, until Ctrl-C
+    Sql(sql::Arguments),
+    /// Run a local cluster until Ctrl-C
+    Dev(cluster::dev::Arguments),
     /// Write the config files, the secret and the certificates of a new cluster
     Init(cluster::init::Arguments),
     /// Run one node from a config file until SIGTERM or Ctrl-C
     Start(start::Arguments),
+    /// Run a new node that joins a cluster, until SIGTERM or Ctrl-C
+    Join(cluster::join::Arguments),
     /// Check what on this machine would make a node slow or unsafe
     Doctor(cluster::doctor::Arguments),
-    /// Create the secret of a cluster, or derive keys for its clients
-    Key(security::key::Arguments),
-    /// Create an authority, and issue, renew and show certificates for TLS
-    Cert(security::cert::command::Arguments),
-    /// Manage users, their tokens and their certificates
-    User(security::users::user::Arguments),
-    /// Manage roles, and the keys that they may read and write
-    Role(security::users::role::Arguments),
-    /// Back up a database, and restore or verify backups
-    Backup(data::backup::Arguments),
-    /// List, add, drain and remove nodes
+    /// Estimate the downtime and the chance of loss for a size of cluster
+    Availability(cluster::availability::Arguments),
+    /// Show the state of a running cluster; exit status 1 if it is not healthy
+    Status(cluster::status::Arguments),
+    /// List, invite, drain and remove nodes
     Node(cluster::node::Arguments),
     /// List, move and transfer ranges
     Range(cluster::range::Arguments),
+    /// Back up a database once or on a schedule, and restore or verify backups
+    Backup(data::backup::Arguments),
+    /// Keeps the suggestion of `recover` from those who look for `backup restore`
+    #[command(hide = true, disable_help_flag = true)]
+    Restore {
+        #[arg(allow_hyphen_values = true)]
+        _words: Vec<OsString>,
+    },
     /// Complete a rolling upgrade
     Upgrade(cluster::upgrade::Arguments),
     /// Continue a cluster whose majority is lost for good; may lose data
@@ -112,10 +124,18 @@ enum Command {
     Storage(offline::storage::Arguments),
     /// Inspect a log on disk
     Wal(offline::wal::Arguments),
-    /// Measure a workload on a new cluster, a running one or an embedded database
-    Bench(measure::bench::Arguments),
+    /// Manage users, their tokens and their certificates
+    User(security::users::user::Arguments),
+    /// Manage roles, and the keys that they may read and write
+    Role(security::users::role::Arguments),
+    /// Create the secret of a cluster, or derive keys for its clients
+    Key(security::key::Arguments),
+    /// Create an authority, and issue, renew and show certificates for TLS
+    Cert(security::cert::command::Arguments),
     /// Measure both replication modes on this machine, and say which to choose when (two minutes)
     Compare(measure::compare::Arguments),
+    /// Measure a workload on a new cluster, a running one or an embedded database
+    Bench(measure::bench::Arguments),
     /// Run the standard set of benchmarks on this machine, and write one report (ten minutes)
     Suite(measure::suite::Arguments),
     /// Test a hypothesis on a new local cluster, under load and faults
@@ -135,6 +155,8 @@ enum Failure {
     Usage(String),
     /// A check failed, or the work could not be done: exit status 1.
     Failed(String),
+    /// The condition of a write does not hold: exit status 3.
+    Unmet(String),
     /// Ctrl-C: exit status 130, the shells' convention.
     Interrupted,
     /// Another exit status of `palisade lock`, whose cause is already printed.
@@ -145,22 +167,46 @@ impl Failure {
     fn of_status(status: u8) -> Result<(), Self> {
         if status == 0 { Ok(()) } else { Err(Self::Status(status)) }
     }
+
+    /// Prints the cause, and returns the exit status.
+    fn report(self) -> u8 {
+        let (message, status) = match self {
+            Self::Failed(cause) => (format!("error: {}", connection::name_missing_right(cause)), 1),
+            Self::Usage(cause) => (format!("error: {cause}"), 2),
+            Self::Unmet(cause) => (format!("nothing was written: {cause}"), 3),
+            Self::Interrupted => ("interrupted".to_owned(), 130),
+            Self::Status(status) => return status,
+        };
+        output::print_error(format_args!("{message}"));
+        status
+    }
+}
+
+impl From<palisade::ClientError> for Failure {
+    fn from(error: palisade::ClientError) -> Self {
+        failed(error)
+    }
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::from_arg_matches(&command_line().get_matches());
+    let root = command_line();
+    let words = command_line::reorder(&root, env::args_os());
+    let arguments = Arguments::from_arg_matches(&root.get_matches_from(words));
     let result = match arguments.unwrap_or_else(|error| error.exit()).command {
         Command::Put(arguments) => data::put::run(arguments),
         Command::Get(arguments) => interruptible(data::get::run(arguments)),
         Command::Ttl(arguments) => interruptible(data::ttl::run(arguments)),
         Command::Delete(arguments) => interruptible(data::delete::run(arguments)),
         Command::Scan(arguments) => interruptible(data::scan::run(arguments)),
+        Command::Increment(arguments) => interruptible(data::increment::run(arguments)),
+        Command::Txn(arguments) => data::txn::run(&arguments),
+        Command::Lease(arguments) => interruptible(data::lease::run(arguments)),
         Command::Sql(arguments) => block_on(sql::run(arguments)),
         Command::Watch(arguments) => interruptible(data::watch::run(arguments)),
         Command::Feed(arguments) => interruptible(data::feed::run(arguments)),
         Command::Lock(arguments) => block_on(data::lock::run(arguments)),
         Command::Supervise(arguments) => block_on(data::lock::supervisor::run(arguments)),
-        Command::Import(arguments) => data::import::run(arguments),
+        Command::Import(arguments) => data::import::run(&arguments),
         Command::Export(arguments) => interruptible(data::export::run(arguments)),
         Command::Dev(arguments) => cluster::dev::run(&arguments),
         Command::Init(arguments) => cluster::init::run(&arguments),
@@ -170,6 +216,9 @@ fn main() -> ExitCode {
         Command::Suite(arguments) => measure::suite::run(&arguments),
         Command::Check(arguments) => measure::check::run(&arguments),
         Command::Start(arguments) => start::run(&arguments),
+        Command::Join(arguments) => cluster::join::run(&arguments),
+        Command::Availability(arguments) => cluster::availability::run(&arguments),
+        Command::Restore { .. } => Err(usage("to restore a backup, use `palisade backup restore`")),
         Command::Sim(arguments) => measure::sim::run(&arguments),
         Command::Status(arguments) => interruptible(cluster::status::run(arguments)),
         Command::Range(arguments) => interruptible(cluster::range::run(arguments)),
@@ -187,34 +236,12 @@ fn main() -> ExitCode {
         Command::Role(arguments) => interruptible(security::users::role::run(arguments)),
         Command::Completion(arguments) => completion::run(&arguments),
     };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(Failure::Usage(message)) => {
-            output::print_error(format_args!("error: {message}"));
-            ExitCode::from(2)
-        }
-        Err(Failure::Failed(message)) => {
-            let message = connection::name_missing_right(message);
-            output::print_error(format_args!("error: {message}"));
-            ExitCode::from(1)
-        }
-        Err(Failure::Interrupted) => {
-            output::print_error(format_args!("interrupted"));
-            ExitCode::from(130)
-        }
-        Err(Failure::Status(status)) => ExitCode::from(status),
-    }
+    result.map_or_else(Failure::report, |()| 0).into()
 }
 
-/// Returns the definition of all arguments. A value from a list of choices has any letter case.
+/// Returns the definition of all arguments.
 fn command_line() -> clap::Command {
-    fn ignore_case(command: clap::Command) -> clap::Command {
-        command.mut_subcommands(ignore_case).mut_args(|argument| {
-            let takes_values = argument.get_action().takes_values();
-            argument.ignore_case(takes_values)
-        })
-    }
-    ignore_case(Arguments::command())
+    command_line::complete(Arguments::command())
 }
 
 /// Runs a command until it ends, or drops it on Ctrl-C.
@@ -227,7 +254,7 @@ fn interruptible(command: impl Future<Output = Result<(), Failure>>) -> Result<(
     })
 }
 
-fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| Failure::Failed(format!("no runtime: {error}")))?.block_on(command)
 }

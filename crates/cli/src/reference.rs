@@ -2,9 +2,9 @@
 
 use std::{env, fs};
 
-use clap::{Arg, Args, Command};
+use clap::{Arg, Command};
 
-use crate::{command_line, database::Database, output::Output};
+use crate::command_line;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/commands.md");
 
@@ -14,8 +14,10 @@ const INTRODUCTION: &str = "\
 <!-- Generated: PALISADE_BLESS=1 cargo test --bin palisade reference -->
 
 - The exit status is 0 for success, 1 if a check fails, a key is absent or the command cannot finish, 2 for wrong
-  usage, and 130 after Ctrl-C. `palisade lock` has [more](../programming/coordination.md#from-the-shell).
+  usage, 3 if the condition of a write does not hold, and 130 after Ctrl-C. `palisade lock` has [more](../programming/coordination.md#from-the-shell).
 - With `--json`, standard output holds only JSON. Errors and progress are text on standard error.
+- The shared options may also precede the command.
+- A `TIME` is a timestamp, `'10min ago'`, or a date as `date` reads and writes it. Without a zone, it is in local time.
 - A node is `2` or `n2`, and a range `5` or `r5`. Values from a list of choices may have any letter case.
 - `palisade --version` prints the release, its commit, and its formats.
 
@@ -26,7 +28,7 @@ const INTRODUCTION: &str = "\
 ";
 
 fn page() -> String {
-    let shared = Output::augment_args(Database::augment_args(Command::new("shared")));
+    let shared = command_line::shared_flags();
     let shared: Vec<_> = shared.get_arguments().map(entry).collect();
     let mut page = INTRODUCTION.to_owned() + &shared.concat();
     let mut root = command_line().disable_help_subcommand(true).disable_help_flag(true);

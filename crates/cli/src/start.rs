@@ -13,16 +13,21 @@ use crate::{Failure, sql, sql_overview, version};
 pub(crate) struct Arguments {
     /// The node's config file (TOML)
     #[arg(long)]
-    config: PathBuf,
+    pub(crate) config: PathBuf,
     /// Stop as soon as standard input ends, for nodes that must not outlive their parent process
     #[arg(long)]
-    stop_with_parent: bool,
+    pub(crate) stop_with_parent: bool,
     /// Write the log as JSON lines
     #[arg(long)]
-    json: bool,
+    pub(crate) json: bool,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
+    serve(arguments, || {})
+}
+
+/// Runs a node, and calls `on_start` once it listens.
+pub(crate) fn serve(arguments: &Arguments, on_start: impl FnOnce()) -> Result<(), Failure> {
     let (filter, invalid) = match std::env::var("PALISADE_LOG").map(EnvFilter::try_new) {
         Ok(Ok(filter)) => (filter, None),
         other => (EnvFilter::new("info"), other.ok().and_then(Result::err)),
@@ -65,6 +70,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             tracing::error!("SQL is not served: {error}");
         }
         tracing::info!("node {} listens, {shards} shards", node.0);
+        on_start();
     };
     palisade_server::run(config, registry, overview, started)
         .map_err(|error| Failure::Usage(error.to_string()))

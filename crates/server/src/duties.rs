@@ -17,6 +17,7 @@ use palisade_sync::Sender;
 use tokio::{sync::oneshot, task::LocalSet, time::sleep};
 
 use crate::{
+    BackupRecord,
     duty_reports::{Needs, Progress},
     shard_command::ShardCommand,
     web::Access,
@@ -121,6 +122,9 @@ impl Duties {
         loop {
             if let Ok(client) = self.access.connect_local().await {
                 while let Ok(feeds) = client.change_feeds().await {
+                    if let Ok(backups) = BackupRecord::read_all(&client, &feeds).await {
+                        self.progress.borrow_mut().backups = backups;
+                    }
                     self.progress.borrow_mut().feeds = feeds;
                     sleep(FEEDS_INTERVAL).await;
                 }

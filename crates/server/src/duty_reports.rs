@@ -6,6 +6,8 @@ use palisade_client::{ChangeFeedInfo, ChangeFeedState};
 use palisade_shard::Shard;
 use palisade_wire::{ClusterVersion, Duty, Lapse};
 
+use crate::BackupRecord;
+
 /// A cluster whose reaper is further behind is not healthy.
 const MAX_EXPIRY_LAG: Duration = Duration::from_secs(60);
 
@@ -34,6 +36,7 @@ impl Needs {
 pub(crate) struct Progress {
     pub(crate) expiry_lag: Duration,
     pub(crate) feeds: Vec<ChangeFeedInfo>,
+    pub(crate) backups: Vec<BackupRecord>,
 }
 
 impl Progress {

@@ -12,6 +12,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
 
 mod access;
+mod backup_record;
 mod config;
 mod connections;
 mod duties;
@@ -20,6 +21,7 @@ mod executor;
 mod health_log;
 mod http;
 mod inbox;
+mod invitation;
 mod log_progress;
 mod log_sync;
 mod memory;
@@ -42,6 +44,7 @@ mod warnings;
 mod web;
 
 pub use access::audit::AuditError;
+pub use backup_record::BackupRecord;
 pub use config::{
     ClockConfig, ClockSourceConfig, Config, ConfigError, ConfigFile, DEFAULT_CLIENT_PORT,
     HttpConfig, ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig, NodeConfig,
@@ -49,9 +52,10 @@ pub use config::{
     access::{AuditConfig, LimitsConfig},
     new_cluster_id,
 };
+pub use invitation::{Invitation, Sealed, Ticket, Welcome};
 pub use memory::JEMALLOC_SETTINGS;
 pub use net::network::{ListenError, own_address};
-pub use node::{StartError, StartedNode, run};
+pub use node::{StartError, StartedNode, raise_file_limit, run};
 pub use palisade_shard::Compression;
 #[cfg(feature = "planted-faults")]
 pub use planted::FaultConfig;

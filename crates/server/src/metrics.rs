@@ -22,7 +22,7 @@ use prometheus_client::{
 };
 
 use crate::{
-    access::clients::ClientsReport, duty_reports::Progress, net::refusals::Cause,
+    BackupRecord, access::clients::ClientsReport, duty_reports::Progress, net::refusals::Cause,
     process_metrics::ProcessMetrics,
 };
 
@@ -355,6 +355,13 @@ impl Scrape {
         let lag = progress.map(|it| (Labels::new(), it.expiry_lag.as_secs()));
         let name = ("expiry_lag_seconds", "How far the deletes of expired keys are behind");
         values_of(out, name, MetricType::Gauge, lag)?;
+        let mut of_backups = |name, value_of: fn(&BackupRecord) -> u64| {
+            let backups = progress.iter().flat_map(|progress| &progress.backups);
+            let values = backups.map(|it| (vec![("feed", it.feed.clone())], value_of(it)));
+            values_of(out, name, MetricType::Gauge, values)
+        };
+        of_backups(("backup_age_seconds", "Age of the last good backup"), BackupRecord::age_s)?;
+        of_backups(("backup_interval_seconds", "Time between two backups"), |it| it.interval_s)?;
         let mut of_feeds = |name, value_of: fn(&ChangeFeedInfo) -> u64| {
             let feeds = progress.iter().flat_map(|progress| &progress.feeds);
             let values = feeds.map(|feed| (vec![("feed", feed.name.clone())], value_of(feed)));

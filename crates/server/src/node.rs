@@ -46,7 +46,8 @@ use crate::{
     duties,
     executor::Executor,
     health_log,
-    http::{Guard, Routes, Shards, serve},
+    http::{Guard, History, Routes, Shards, serve},
+    invitation::Invitations,
     log_progress::LogProgress,
     log_sync::sync_log,
     net::{
@@ -198,6 +199,12 @@ pub fn run(
         let routes = Routes {
             guard: Guard::new(&config, identity, audit.log()),
             shards: Shards { senders: senders.clone(), opened: verdict.clone() },
+            history: History::new(config.data_dir.clone()),
+            invitations: Invitations {
+                access: access.clone(),
+                config: config.clone(),
+                secrets: secrets.clone(),
+            },
             overviews: OverviewCache::new(access, sql),
             registry,
         };
@@ -416,7 +423,7 @@ fn check_clock(wall: Interval, last_ts: Timestamp, max_offset_us: u64) -> Result
 
 /// Raises the limit on open files as far as this process may. Connections must not take the files
 /// that the logs need.
-fn raise_file_limit() {
+pub fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     // Fails only if the limit cannot be raised. Then it stays as it is.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });

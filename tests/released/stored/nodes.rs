@@ -153,7 +153,7 @@ fn cluster_keeps_its_format_until_all_nodes_finalize() {
         assert_eq!(client.put_expiring("key", "", TIMEOUT).await.map(drop), refused);
         assert_eq!(client.grant_lease(TIMEOUT).await.map(drop), refused);
         assert_eq!(client.run(async |tx| tx.expire("key", TIMEOUT)).await, refused);
-        let (_, status) = command(&client, &["status"]).await;
+        let (_, status) = command(&client, &["status", "--verbose"]).await;
         assert_eq!(status.matches("version 19; the older program can be put back").count(), 3);
         assert!(status.contains("waits for `palisade upgrade finalize`"), "{status}");
         processes.pop();
@@ -170,7 +170,7 @@ fn cluster_keeps_its_format_until_all_nodes_finalize() {
 
         let (_processes, client) = start(&fixture, 3).await;
         compare(&client, &fixture.acknowledged).await;
-        let (_, status) = command(&client, &["status"]).await;
+        let (_, status) = command(&client, &["status", "--verbose"]).await;
         assert!(!status.contains("version 19") && !status.contains("finalize"), "{status}");
     });
 }

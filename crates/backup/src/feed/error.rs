@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use palisade_client::{ChangeFeedError, ErrorKind, Timestamp};
 use thiserror::Error;
 
-use crate::BackupError;
+use crate::{BackupError, Dated};
 
 /// Why a feed file can't be continued or restored.
 #[derive(Debug, Error)]
@@ -34,9 +34,11 @@ pub enum FeedFileError {
     },
     /// The feed was acknowledged beyond the end of the file. Not retryable.
     #[error(
-        "{path} ends at {end_ts}, and the change feed was acknowledged up to {position_ts}: the \
+        "{path} ends at {end}, and the change feed was acknowledged up to {position}: the \
          transactions in between went elsewhere. Name a new file",
-        path = path.display()
+        path = path.display(),
+        end = Dated(*end_ts),
+        position = Dated(*position_ts)
     )]
     Overtaken {
         /// The file.
@@ -67,9 +69,11 @@ pub enum FeedFileError {
     },
     /// No file has the transactions of a period after the backup. Not retryable.
     #[error(
-        "the transactions from {after_ts} to {until_ts} are missing: name the feed file before \
+        "the transactions from {after} to {until} are missing: name the feed file before \
          {path}, or a later backup",
-        path = path.display()
+        path = path.display(),
+        after = Dated(*after_ts),
+        until = Dated(*until_ts)
     )]
     Gap {
         /// The file that begins after the gap.
@@ -80,7 +84,11 @@ pub enum FeedFileError {
         until_ts: Timestamp,
     },
     /// The time lies before the last backup. Not retryable.
-    #[error("{at_ts} is before the backup, which has the data of {backup_ts}: name an earlier one")]
+    #[error(
+        "{at} is before the backup, which has the data of {backup}: name an earlier one",
+        at = Dated(*at_ts),
+        backup = Dated(*backup_ts)
+    )]
     BeforeBackup {
         /// The time to restore.
         at_ts: Timestamp,
@@ -88,7 +96,11 @@ pub enum FeedFileError {
         backup_ts: Timestamp,
     },
     /// The files end before the time to restore, or before the backup. Retryable once they grow.
-    #[error("the feed files end at {end_ts}, before {at_ts}")]
+    #[error(
+        "the feed files end at {end}, before {at}",
+        end = Dated(*end_ts),
+        at = Dated(*at_ts)
+    )]
     BeyondFeed {
         /// The time to restore, or else that of the backup.
         at_ts: Timestamp,

@@ -6,6 +6,7 @@ use std::{
 };
 
 use clap::Args;
+use palisade_backup::Dated;
 use palisade_client::{
     Client, ClientError, Refusal, Rejection,
     upgrade::{ask_at, endpoint_of},
@@ -219,10 +220,7 @@ fn describe(RangePlan { descriptor, loss, last_ts, .. }: &RangePlan) -> String {
     let loses = match (loss, last_ts.physical_us()) {
         (Loss::Nothing, _) => "nothing is lost".to_owned(),
         (Loss::LastWrites, 0) => "it has received no write, and any write may be lost".to_owned(),
-        (Loss::LastWrites, us) => {
-            let (seconds, rest_us) = (us / 1_000_000, us % 1_000_000);
-            format!("writes after Unix time {seconds}.{rest_us:06} may be lost")
-        }
+        (Loss::LastWrites, _) => format!("writes after {} may be lost", Dated(*last_ts)),
         (Loss::Everything, _) => "no replica survives, so ALL ROWS ARE LOST".to_owned(),
     };
     format!("{range} ({} to {end}): continues on {founder}; {loses}", quoted(&descriptor.start))

@@ -11,7 +11,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use palisade_backup::BackupError;
+use palisade_backup::{BackupError, Summary};
+use palisade_client::{ClientError, Rejection};
+use serde_json::{Value, json};
 
 use crate::{
     Failure, failed,
@@ -21,7 +23,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct BackupFiles {
     paths: Vec<PathBuf>,
-    /// The copies of pipes, each with the name that the user knows.
+    /// The copies of pipes and of stored objects, each with the name that the user knows.
     copies: Vec<(File, String)>,
 }
 
@@ -44,6 +46,13 @@ impl BackupFiles {
         Ok(files)
     }
 
+    /// Takes a backup that is followed by feed files, and also returns the paths of those.
+    pub(super) fn of_copies(copies: Vec<(File, String)>) -> (Self, Vec<PathBuf>) {
+        let mut paths = Vec::from_iter(copies.iter().map(|(copy, _)| path_of(copy)));
+        let feed_files = paths.split_off(1);
+        (Self { paths, copies }, feed_files)
+    }
+
     pub(crate) fn paths(&self) -> &[PathBuf] {
         &self.paths
     }
@@ -55,11 +64,17 @@ impl BackupFiles {
         | BackupError::WrongOrder { path }
         | BackupError::WrongKey { path }
         | BackupError::NotEncrypted { path } = &mut error
-            && let Some((_, name)) = self.copies.iter().find(|(copy, _)| path_of(copy) == *path)
         {
-            *path = name.into();
+            self.rename(path);
         }
         failed(error)
+    }
+
+    /// Replaces the path of a copy by the name that the user knows.
+    pub(super) fn rename(&self, path: &mut PathBuf) {
+        if let Some((_, name)) = self.copies.iter().find(|(copy, _)| path_of(copy) == *path) {
+            *path = name.into();
+        }
     }
 }
 
@@ -74,6 +89,20 @@ fn copy(path: &Path) -> Result<File, Failure> {
     })
 }
 
-fn path_of(file: &File) -> PathBuf {
+pub(super) fn path_of(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
+/// Describes an error, and names the `rights` that the command needs if they are its cause.
+pub(super) fn explain(error: BackupError, files: &BackupFiles, rights: &str) -> Failure {
+    match error {
+        BackupError::Client(ClientError::Rejected(Rejection::NotPermitted)) => {
+            failed(format!("{rights}: {error}"))
+        }
+        other => files.explain(other),
+    }
+}
+
+pub(super) fn to_json(Summary { at_ts, rows, changes }: Summary) -> Value {
+    json!({ "at_ts": at_ts.to_string(), "rows": rows, "changes": changes })
 }

@@ -10,17 +10,18 @@ use palisade::{
     ChangeFeedError, ChangeFeedInfo, ChangeFeedOptions, ChangeFeedState, Client, ClientError,
     Rejection, Timestamp,
 };
-use palisade_backup::{FeedFile, FeedFileError, FeedLines};
+use palisade_backup::{Dated, FeedFile, FeedFileError, FeedLines};
 use serde_json::{Value, json};
 
 use crate::{
     Failure,
     database::{Access, Database},
     escape::{escape, strings},
-    failed, ids,
+    failed,
     key_arguments::{Selection, Spelling},
     lifetime,
     output::{Output, print_bytes, print_error},
+    time,
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -42,7 +43,7 @@ enum Command {
         #[command(flatten)]
         selection: Selection,
         /// Begin after this timestamp or date, which the retention or another feed must still keep
-        #[arg(long, value_name = "TIME", value_parser = ids::time)]
+        #[arg(long, value_name = "TIME", value_parser = time::parse, allow_hyphen_values = true)]
         after: Option<Timestamp>,
         /// The feed expires once its position is older than this
         #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = lifetime::parse)]
@@ -91,7 +92,7 @@ pub(crate) async fn run(Arguments { command, output }: Arguments) -> Result<(), 
                 client.create_change_feed(&name, span.bounds(), options).await.map_err(explain)
             };
             let feed = database.with(Access::Delete, create).await?;
-            let text = format!("created the change feed {name}, after {}", feed.position_ts);
+            let text = format!("created the change feed {name}, after {}", Dated(feed.position_ts));
             output.result(text, &to_json(&feed))
         }
         Command::Read { name, file, until_now, peek, database } => {
@@ -127,7 +128,7 @@ fn explain(error: ChangeFeedError) -> Failure {
 
 async fn append(client: &Client, name: &str, path: &Path, until_now: bool) -> Result<(), Failure> {
     let mut file = FeedFile::open(client, name, path).await.map_err(failed)?;
-    print_error(format_args!("appending the transactions after {}", file.end_ts()));
+    print_error(format_args!("appending the transactions after {}", Dated(file.end_ts())));
     loop {
         match file.append_next().await {
             Ok(_) if until_now && file.has_caught_up() => break,
@@ -136,7 +137,11 @@ async fn append(client: &Client, name: &str, path: &Path, until_now: bool) -> Re
             Err(error) => return Err(failed(error)),
         }
     }
-    print_error(format_args!("{} has all transactions up to {}", path.display(), file.end_ts()));
+    print_error(format_args!(
+        "{} has all transactions up to {}",
+        path.display(),
+        Dated(file.end_ts())
+    ));
     Ok(())
 }
 
@@ -200,7 +205,7 @@ pub(crate) fn to_text(feed: &ChangeFeedInfo) -> String {
         (from, None) => format!("keys from \"{from}\""),
         (from, Some(to)) => format!("keys from \"{from}\" to \"{to}\""),
     };
-    let (name, state, position_ts) = (&feed.name, state_of(feed), feed.position_ts);
+    let (name, state, position_ts) = (&feed.name, state_of(feed), Dated(feed.position_ts));
     let (lag, max_age) = (seconds(feed.lag), seconds(feed.max_age));
     format!("{name}: {state}, {keys}, position {position_ts}, lag {lag} of at most {max_age}")
 }

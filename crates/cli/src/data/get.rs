@@ -6,9 +6,9 @@ use std::{
 };
 
 use clap::Args;
-use palisade::Versioned;
+use palisade::Client;
 
-use super::formats::json::JsonRow;
+use super::{formats::json::JsonRow, increment::digits, read_time::ReadTime};
 use crate::{
     Failure,
     database::{Access, Database},
@@ -26,6 +26,14 @@ pub(crate) struct Arguments {
     /// Print exactly the bytes of the value, without a line break after them
     #[arg(long, conflicts_with = "json")]
     raw: bool,
+    /// Print the value as the number that `increment` keeps
+    #[arg(long)]
+    counter: bool,
+    /// Print this for an absent key, so that exit status 1 always means a failure
+    #[arg(long, value_name = "VALUE")]
+    default: Option<OsString>,
+    #[command(flatten)]
+    time: ReadTime,
     #[command(flatten)]
     spelling: Spelling,
     #[command(flatten)]
@@ -35,15 +43,23 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let Arguments { key, raw, spelling, database, output } = arguments;
+    let Arguments { key, raw, counter, default, time, spelling, database, output } = arguments;
     let key = spelling.key(&key)?;
-    let found = database.with(Access::Read, async |client| client.get(&key).await.map_err(failed));
-    let Some(Versioned { value, version_ts }) = found.await? else {
-        output.json_result(&serde_json::Value::Null)?;
-        return Err(failed(format!("the key \"{}\" is absent", escape(&key))));
+    let read = async |client: &Client| match time.at {
+        Some(_) => time.snapshot(client).get(&key).await.map_err(|error| time.explain(error)),
+        None => Ok(client.get(&key).await?),
+    };
+    let (value, version_ts) = match (database.with(Access::Read, read).await?, default) {
+        (Some(found), _) if counter => (digits(&key, &found.value)?, Some(found.version_ts)),
+        (Some(found), _) => (found.value, Some(found.version_ts)),
+        (None, Some(default)) => (spelling.bytes("--default", &default)?, None),
+        (None, None) => {
+            output.json_result(&serde_json::Value::Null)?;
+            return Err(failed(format!("the key \"{}\" is absent", escape(&key))));
+        }
     };
     if output.json {
-        output.json_result(&JsonRow::new(&key, &value, Some(version_ts)))
+        output.json_result(&JsonRow::new(&key, &value, version_ts))
     } else if raw {
         print_bytes(&value).map(drop)
     } else if spelling.escaped || (io::stdout().is_terminal() && !is_printable(&value)) {

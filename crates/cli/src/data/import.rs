@@ -1,9 +1,15 @@
 //! `palisade import`.
 //!
-//! One commit runs at a time, in the order of the input. So the last row of a key wins, and after a
-//! failure the imported rows are exactly those up to some line.
+//! A file is checked as a whole before its first row is written. One commit runs at a time, in the
+//! order of the input. So the last row of a key wins, and after a failure the imported rows are
+//! exactly those up to some line.
 
-use std::{io::IsTerminal, path::PathBuf, time::Duration};
+use std::{
+    fs::File,
+    io::{IsTerminal, Seek, SeekFrom},
+    path::PathBuf,
+    time::Duration,
+};
 
 use clap::Args;
 use palisade::{Client, ClientError, Commit, Rejection};
@@ -12,6 +18,7 @@ use super::{
     formats::{options::InputOptions, reader::Reader, record::Record},
     progress::Progress,
     read_ahead::{Batch, ReadAhead},
+    sql_table::{SqlDatabase, SqlTable},
 };
 use crate::{
     Failure,
@@ -32,6 +39,8 @@ pub(crate) struct Arguments {
     file: PathBuf,
     #[command(flatten)]
     options: InputOptions,
+    #[command(flatten)]
+    sql: SqlDatabase,
     /// Check the whole input, and open no database
     #[arg(long)]
     dry_run: bool,
@@ -41,30 +50,25 @@ pub(crate) struct Arguments {
     output: Output,
 }
 
-pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
-    let Arguments { file, options, dry_run, database, output } = arguments;
-    let (input, name) = (file_argument::open(&file)?, input_name(&file));
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
+    let (input, name) = (file_argument::open(&arguments.file)?, input_name(&arguments.file));
     if input.is_terminal() {
         return Err(Failure::Usage(format!("{name} is a terminal: name a file, or use a pipe")));
     }
-    let input_bytes = input.metadata().ok().filter(|it| it.is_file()).map(|it| it.len());
-    let progress = Progress::new(input_bytes);
-    let bar = progress.bar().clone();
-    let warn = move |text: &str| bar.suspend(|| print_error(format_args!("warning: {text}")));
-    let input = Box::new(progress.bar().wrap_read(input));
-    let reader = Reader::open(input, &file, &options, Box::new(warn));
-    let mut import = Import { name, progress, last_line: 0, unknown_line: None };
-    let result = match reader {
-        Err(error) => Err(failed(format!("{}, {error}", import.name))),
-        Ok(reader) if dry_run => import.check(reader),
-        Ok(reader) => interruptible(database.with(Access::Write, async |client| {
-            import.write(&client.with_timeout(COMMIT_TIMEOUT), reader).await
-        })),
+    let file_bytes = input.metadata().ok().filter(|it| it.is_file()).map(|it| it.len());
+    let mut import = Import {
+        arguments,
+        name,
+        progress: Progress::new(file_bytes),
+        last_line: 0,
+        unknown_line: None,
     };
-    import.report(result, if dry_run { "checked" } else { "imported" }, output)
+    let result = import.run(input, file_bytes.is_some());
+    import.report(result, if arguments.dry_run { "checked" } else { "imported" }, arguments.output)
 }
 
-struct Import {
+struct Import<'a> {
+    arguments: &'a Arguments,
     /// The input, as messages name it.
     name: String,
     progress: Progress,
@@ -74,13 +78,75 @@ struct Import {
     unknown_line: Option<u64>,
 }
 
-impl Import {
-    fn check(&mut self, mut reader: Reader) -> Result<(), Failure> {
-        let invalid = |error| failed(format!("{}, {error}", self.name));
-        while let Some(record) = reader.next().map_err(invalid)? {
-            self.last_line = record.line;
-            self.progress.add(1, record.bytes());
+impl Import<'_> {
+    fn run(&mut self, mut input: File, is_file: bool) -> Result<(), Failure> {
+        let Arguments { options, dry_run, database, .. } = self.arguments;
+        if *dry_run {
+            let mut reader = self.open(&input, true)?;
+            while let Some(record) = reader.next().map_err(|it| self.invalid(it))? {
+                self.count(&[record]);
+            }
+            return Ok(());
         }
+        if is_file {
+            let (start, mut reader) =
+                (input.stream_position().map_err(failed)?, self.open(&input, true)?);
+            while reader.next().map_err(|it| self.invalid(it))?.is_some() {}
+            input.seek(SeekFrom::Start(start)).map_err(failed)?;
+            self.progress.bar().set_position(0);
+        }
+        let reader = self.open(&input, !is_file)?;
+        interruptible(database.with(Access::Write, async |client| {
+            let client = client.with_timeout(database.connection.timeout.unwrap_or(COMMIT_TIMEOUT));
+            match &options.table {
+                Some(name) => self.insert(&client, name, reader).await,
+                None => self.write(&client, reader).await,
+            }
+        }))
+    }
+
+    fn open(&self, input: &File, warns: bool) -> Result<Reader, Failure> {
+        let (Arguments { file, options, .. }, bar) = (self.arguments, self.progress.bar().clone());
+        let input = Box::new(bar.wrap_read(input.try_clone().map_err(failed)?));
+        let warn = move |text: &str| {
+            if warns {
+                bar.suspend(|| print_error(format_args!("warning: {text}")));
+            }
+        };
+        Reader::open(input, file, options, Box::new(warn)).map_err(|it| self.invalid(it))
+    }
+
+    fn invalid(&self, cause: impl std::fmt::Display) -> Failure {
+        failed(format!("{}, {cause}", self.name))
+    }
+
+    fn count(&mut self, rows: &[Record]) {
+        self.last_line = rows.last().map_or(self.last_line, |it| it.line);
+        self.progress.add(rows.len(), rows.iter().map(Record::bytes).sum());
+    }
+
+    /// No row counts before the commit of all.
+    async fn insert(&mut self, client: &Client, name: &str, reader: Reader) -> Result<(), Failure> {
+        let mut table = SqlTable::open(client, &self.arguments.sql, name).await?;
+        let (has_types, mut input) = (reader.is_json(), ReadAhead::start(reader).map_err(failed)?);
+        let (mut rows, mut bytes, mut last_line) = (0, 0, 0);
+        loop {
+            let Batch { records, end } = input.next().await;
+            table.insert(&records, has_types).await.map_err(|it| self.invalid(it))?;
+            for record in records {
+                (rows, bytes, last_line) = (rows + 1, bytes + record.bytes(), record.line);
+            }
+            if let Some(end) = end {
+                break end.map_err(|it| self.invalid(it))?;
+            }
+        }
+        self.unknown_line = Some(last_line);
+        let committed = table.commit().await;
+        self.unknown_line
+            .take_if(|_| !committed.as_ref().is_err_and(|it| it.sqlstate() == "40003"));
+        committed?;
+        self.last_line = last_line;
+        self.progress.add(rows, bytes);
         Ok(())
     }
 
@@ -90,7 +156,7 @@ impl Import {
             let Batch { records, end } = input.next().await;
             self.commit(client, &records).await.map_err(failed)?;
             if let Some(end) = end {
-                return end.map_err(|error| failed(format!("{}, {error}", self.name)));
+                return end.map_err(|it| self.invalid(it));
             }
         }
     }
@@ -107,8 +173,8 @@ impl Import {
             }
             match result {
                 Ok(_) => {
-                    (self.last_line, left) = (last.line, rest);
-                    self.progress.add(rows.len(), rows.iter().map(Record::bytes).sum());
+                    self.count(rows);
+                    left = rest;
                 }
                 // The rows lie in too many ranges.
                 Err(ClientError::Rejected(Rejection::CommitSize { .. })) if rows.len() > 1 => {

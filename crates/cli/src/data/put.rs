@@ -8,9 +8,10 @@ use std::{
 };
 
 use clap::Args;
-use palisade::{Bytes, MAX_VALUE_BYTES};
+use palisade::{Bytes, Commit, Expiry, LeaseId, MAX_VALUE_BYTES};
 use serde_json::json;
 
+use super::condition::{Condition, commit_if};
 use crate::{
     Failure,
     database::{Access, Database},
@@ -35,6 +36,11 @@ pub(crate) struct Arguments {
     /// Delete the key after this time, such as 10s or 12h. A later write replaces or removes it
     #[arg(long, value_name = "DURATION", value_parser = lifetime::parse)]
     ttl: Option<Duration>,
+    /// Delete the key when this lease ends
+    #[arg(long, value_name = "ID", conflicts_with = "ttl")]
+    lease: Option<LeaseId>,
+    #[command(flatten)]
+    condition: Condition,
     #[command(flatten)]
     spelling: Spelling,
     #[command(flatten)]
@@ -44,19 +50,20 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
-    let Arguments { key, value, ttl, spelling, database, output } = arguments;
+    let Arguments { key, value, ttl, lease, condition, spelling, database, output } = arguments;
     let key = spelling.key(&key)?;
     let value = match value.filter(|value| !is_stream(value.as_ref())) {
         Some(value) => spelling.bytes("the value", &value)?,
         None => read_value(spelling)?,
     };
     check_value(&value).map_err(Failure::Usage)?;
+    let expected = condition.expected(spelling)?;
+    let write = match ttl.map(Expiry::After).or(lease.map(Expiry::Lease)) {
+        Some(expiry) => Commit::new().put_expiring(&key, value, expiry),
+        None => Commit::new().put(&key, value),
+    };
     interruptible(database.with(Access::Write, async |client| {
-        let committed = match ttl {
-            Some(ttl) => client.put_expiring(key, value, ttl).await,
-            None => client.put(key, value).await,
-        };
-        let committed = committed.map_err(failed)?;
+        let committed = commit_if(client, write, &key, expected).await?;
         output.result("OK", &json!({ "commit_ts": committed.commit_ts.to_string() }))
     }))
 }

@@ -3,7 +3,8 @@
 use std::{ffi::OsString, time::Duration};
 
 use clap::Args;
-use palisade::{ClientOptions, DataChange, Span, Timestamp, Watch, WatchEvent};
+use palisade::{DataChange, Span, Timestamp, Watch, WatchEvent};
+use palisade_backup::Dated;
 use serde_json::{Value, json};
 
 use super::formats::{
@@ -14,9 +15,10 @@ use crate::{
     Failure,
     connection::Connection,
     escape::escape,
-    failed, ids,
+    failed,
     key_arguments::{Selection, Spelling},
     output::{Output, json_line, print_bytes, print_error},
+    time,
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -29,8 +31,8 @@ pub(crate) struct Arguments {
     key: Option<OsString>,
     #[command(flatten)]
     selection: Selection,
-    /// Begin after this timestamp, which must lie within the cluster's retention
-    #[arg(long, value_name = "TIMESTAMP", value_parser = ids::timestamp)]
+    /// Begin after this timestamp or date, which must lie within the cluster's retention
+    #[arg(long, value_name = "TIME", value_parser = time::parse, allow_hyphen_values = true)]
     after: Option<Timestamp>,
     /// Stop after this many changes
     #[arg(long, value_name = "N")]
@@ -49,13 +51,13 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Some(key) => Span::key(&spelling.key(&key)?),
         None => selection.span(spelling)?,
     };
-    let client = connection.open_for_data().await?.with_timeout(ClientOptions::default().timeout);
+    let client = connection.open_for_data().await?.with_timeout(connection.call_timeout());
     let watch = match after {
         Some(seen_ts) => client.watch_after(span.bounds(), seen_ts),
         None => client.watch(span.bounds()).await,
     };
     let mut watch = watch.map_err(failed)?;
-    print_error(format_args!("watching the changes after {}", watch.seen_ts()));
+    print_error(format_args!("watching the changes after {}", Dated(watch.seen_ts())));
     let mut left = limit.unwrap_or(usize::MAX);
     while left > 0 {
         let mut lines = String::new();

@@ -380,7 +380,7 @@ fn is_false(value: &bool) -> bool {
 
 impl Config {
     /// Returns this node's entry in `nodes`.
-    pub(crate) fn own(&self) -> &NodeConfig {
+    pub fn own(&self) -> &NodeConfig {
         self.nodes.iter().find(|node| node.node == self.node).expect("checked when it was read")
     }
 

@@ -143,6 +143,10 @@ impl Guard {
         }
     }
 
+    pub(super) fn refuse_join(&self, caller: Caller, message: &'static str) -> Answer {
+        self.refuse(caller, None, Refusal { message, ..Refusal::NOT_PERMITTED })
+    }
+
     fn refuse(&self, caller: Caller, actor: Option<&Actor>, refusal: Refusal) -> Answer {
         let Refusal { status, reason, message } = refusal;
         let event = Event::ConnectionRefused { reason, detail: message.to_owned() };

@@ -10,6 +10,7 @@
 mod connections;
 mod exchange;
 mod guard;
+mod history;
 mod routes;
 mod shards;
 
@@ -27,6 +28,7 @@ use tokio_rustls::TlsAcceptor;
 use connections::Connections;
 use guard::Caller;
 pub(crate) use guard::Guard;
+pub(crate) use history::History;
 pub(crate) use routes::Routes;
 pub(crate) use shards::Shards;
 
@@ -50,6 +52,8 @@ async fn accept(listener: TcpListener, routes: Rc<Routes>) {
         Ok(listener) => listener,
         Err(error) => return tracing::error!("the HTTP endpoint does not serve: {error}"),
     };
+    let sampled = routes.clone();
+    tokio::task::spawn_local(async move { sampled.history.record(&sampled.shards).await });
     let mut connections = Connections::default();
     loop {
         match listener.accept().await {

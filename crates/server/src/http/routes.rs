@@ -11,9 +11,11 @@ use prometheus_client::registry::Registry;
 use super::{
     exchange::{Answer, Question},
     guard::{Caller, Content, Guard},
+    history::History,
     shards::Shards,
 };
 use crate::{
+    invitation::{Invitations, JoinError},
     metrics::{ShardReport, text},
     web::{OverviewCache, PAGE},
 };
@@ -27,6 +29,8 @@ const OPENING: &str = "the logs are being opened";
 pub(crate) struct Routes {
     pub(crate) guard: Guard,
     pub(crate) shards: Shards,
+    pub(crate) history: History,
+    pub(crate) invitations: Invitations,
     pub(crate) overviews: Arc<OverviewCache>,
     /// The metrics of the other parts of the process.
     pub(crate) registry: Registry,
@@ -52,11 +56,30 @@ impl Routes {
                 let overview = overview.map_err(|error| unavailable(&error.to_string()))?;
                 Ok(Answer::ok("application/json", overview))
             }
+            "/history.json" => {
+                admit(Content::Metrics).await?;
+                Ok(Answer::ok("application/json", self.history.to_json()))
+            }
+            path if let Some(ticket) = path.strip_prefix("/join/") => {
+                admit(Content::Page).await?;
+                self.join(caller, ticket).await
+            }
             "/metrics" => {
                 admit(Content::Metrics).await?;
                 self.metrics().await
             }
             _ => Err(Answer::text(StatusCode::NOT_FOUND, "see /, /metrics, /healthz and /readyz")),
+        }
+    }
+
+    async fn join(&self, caller: Caller, ticket: &str) -> Result<Answer, Answer> {
+        match self.invitations.redeem(ticket).await {
+            Ok((node, welcome)) => {
+                tracing::info!("{} has used the token of {node}", caller.address);
+                Ok(Answer::ok("text/plain", welcome))
+            }
+            Err(JoinError::Refused(message)) => Err(self.guard.refuse_join(caller, message)),
+            Err(other) => Err(unavailable(&other.to_string())),
         }
     }
 

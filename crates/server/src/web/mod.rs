@@ -4,14 +4,19 @@
 //! so the page shows what clients see. Viewers share one response for 0.9 s. The client is closed
 //! once the page has not been requested for 30 s.
 
+mod records;
+
 use std::{
+    collections::BTreeMap,
     ops::Range,
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
 use hyper::body::Bytes;
-use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions, TlsOptions};
+use palisade_client::{
+    Client, ClientBuilder, ClientError, ClientOptions, TlsOptions, upgrade::versions_at,
+};
 use palisade_control::{ClockVerdict, RangeUsage, Reason};
 use palisade_map::{Endpoint, Health, RangeDescriptor, RangeMap, ReplicaTargets, Topology};
 use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId, ShardStatus};
@@ -47,7 +52,7 @@ pub type RangeSizes = Vec<(Range<Bytes>, u64)>;
 pub type SqlOverview = Box<dyn Fn(&Client, RangeSizes) -> serde_json::Value + Send + Sync>;
 
 /// How the client reaches the cluster.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Access {
     cluster_id: u64,
     /// The node that serves the page.
@@ -114,11 +119,17 @@ struct ClusterOverview {
     later_step_reason: String,
     /// `None` if the node serves no SQL.
     sql: Option<serde_json::Value>,
+    /// Feeds, backups and expiries. `None` if they can't be read.
+    records: Option<serde_json::Value>,
 }
 
 #[derive(Debug, Serialize)]
 struct NodeOverview {
     node: NodeId,
+    /// Where clients reach its first shard.
+    address: Option<String>,
+    /// The version of its program. `None` if it does not answer.
+    version: Option<String>,
     is_drained: bool,
     /// Empty for none.
     zone: String,
@@ -209,6 +220,13 @@ impl OverviewCache {
             let client = client.clone();
             asked.spawn_local(async move { (at, client.internal().shard_status(at).await.ok()) });
         }
+        let versions =
+            JoinSet::from_iter(shards(&topology).filter(|at| at.shard.0 == 0).map(|at| {
+                let client = client.clone();
+                async move { Some((at.node, versions_at(&client, at).await.ok()?.program)) }
+            }));
+        let records = timeout(TIMEOUT, records::overview(client)).await.ok().and_then(Result::ok);
+        let versions = BTreeMap::from_iter(versions.join_all().await.into_iter().flatten());
         let mut answers = asked.join_all().await;
         let taken_us = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_micros());
         let health =
@@ -225,6 +243,8 @@ impl OverviewCache {
             let descriptor = topology.ranges.node(known.node);
             NodeOverview {
                 node: known.node,
+                address: known.client.first().map(ToString::to_string),
+                version: versions.get(&known.node).map(ToString::to_string),
                 is_drained: descriptor.is_some_and(|known| known.is_drained),
                 zone: descriptor.map_or(String::new(), |known| known.zone.clone()),
                 clock: shards.iter().find_map(|(_, status)| status.as_ref()).map(ClockVerdict::of),
@@ -246,6 +266,7 @@ impl OverviewCache {
             is_automatic: map.layout().is_automatic(),
             later_step_reason: Reason::StepDone.to_string(),
             sql: self.sql.as_ref().map(|overview| overview(client, sizes.collect())),
+            records,
             problems: health.problems,
         })
     }

@@ -51,7 +51,8 @@ impl Zone {
     pub(crate) fn named(name: &str) -> Result<Self> {
         let posix = |_| TimeZone::posix(name);
         let offset = |_| TimeZone::posix(&format!("UTC{name}"));
-        let found = TimeZone::get(name).or_else(posix).or_else(offset);
+        // The zones of the system could differ between nodes.
+        let found = jiff::tz::TimeZoneDatabase::bundled().get(name).or_else(posix).or_else(offset);
         found.map(Self).map_err(|_| error!(InvalidParameter, "time zone \"{name}\" not recognized"))
     }
 

@@ -4,11 +4,12 @@ use palisade_clock::BoundSource;
 use palisade_wire::{ClockStatus, LoadStatus, NodeId, NodeStatus, ShardStatus};
 use serde::Serialize;
 
-use crate::cluster::upgrade::Versions;
+use crate::cluster::{node_list::address_of, survey::Survey, upgrade::Versions};
 
 #[derive(Debug, Serialize)]
 struct Node<'a> {
     node: NodeId,
+    address: String,
     shards: Vec<Shard<'a>>,
     versions: serde_json::Value,
 }
@@ -25,9 +26,10 @@ struct Shard<'a> {
 }
 
 /// Returns the status of the nodes that answer, with their versions.
-pub(crate) fn to_json(nodes: &[NodeStatus], versions: &Versions) -> String {
+pub(crate) fn to_json(Survey { topology, nodes, .. }: &Survey, versions: &Versions) -> String {
     let nodes = nodes.iter().map(|NodeStatus { node, shards }| Node {
         node: *node,
+        address: address_of(topology, *node),
         shards: shards.iter().map(Shard::of).collect(),
         versions: versions.json_of(*node),
     });

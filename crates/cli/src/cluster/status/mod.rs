@@ -16,6 +16,7 @@ use palisade_wire::{
 use crate::{
     Failure,
     cluster::{
+        node_list,
         survey::{Survey, check_health},
         upgrade::Versions,
     },
@@ -35,6 +36,9 @@ pub(crate) struct Arguments {
     /// Print JSON
     #[arg(long)]
     json: bool,
+    /// Also print replicas, latencies, storage, clocks, versions and the latest decisions
+    #[arg(long, short)]
+    verbose: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
@@ -42,15 +46,22 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let survey = Survey::take(&client).await?;
     let versions = Versions::ask(&survey.topology, &client).await;
     if arguments.json {
-        print_line(format_args!("{}", to_json(&survey.nodes, &versions)))?;
+        print_line(format_args!("{}", to_json(&survey, &versions)))?;
     } else {
         print_line(format_args!("{}\n", summary(&survey, &versions)))?;
-        print(&survey, &versions)?;
+        let nodes = node_list::list(&survey.topology, &survey.nodes, &versions);
+        print_line(format_args!("{}", node_list::table(&nodes)))?;
+        if arguments.verbose {
+            print_details(&survey, &versions)?;
+        }
+        print_clocks(&survey.nodes, arguments.verbose)?;
+        print_if_partial(&survey.topology.ranges)?;
+        print_warnings(&survey)?;
     }
     check_health(&survey.problems)
 }
 
-fn print(
+fn print_details(
     Survey { topology: known, nodes, .. }: &Survey,
     versions: &Versions,
 ) -> Result<(), Failure> {
@@ -89,7 +100,7 @@ fn print(
         }
     }
     print_line(format_args!("{table}"))?;
-    print_if_partial(&known.ranges)?;
+
     print_line(format_args!("{}", stages(nodes)))?;
     for shard in &shards {
         print_line(format_args!("{}: {}", shard.at, shard.storage))?;
@@ -100,13 +111,25 @@ fn print(
     }
     for node in nodes {
         if let Some(shard) = node.shards.first() {
-            let clock = ClockVerdict::of(shard);
-            print_line(format_args!("node {}: its clock is {clock}", node.node.0))?;
             print_line(format_args!("{}: its executor is {}", node.node, shard.executor))?;
         }
     }
     versions.lines().iter().try_for_each(|line| print_line(format_args!("{line}")))?;
-    for shard in shards {
+    print_decisions(nodes, |_| true)
+}
+
+fn print_clocks(nodes: &[NodeStatus], includes_good: bool) -> Result<(), Failure> {
+    for shard in nodes.iter().filter_map(|node| node.shards.first()) {
+        let clock = ClockVerdict::of(shard);
+        if includes_good || clock.advice.is_some() {
+            print_line(format_args!("node {}: its clock is {clock}", shard.at.node.0))?;
+        }
+    }
+    Ok(())
+}
+
+fn print_warnings(Survey { topology: known, nodes, .. }: &Survey) -> Result<(), Failure> {
+    for shard in nodes.iter().flat_map(|node| &node.shards) {
         match shard.admission {
             Admission::Admitted => {}
             Admission::Joining => {
@@ -115,7 +138,7 @@ fn print(
             Admission::Refused => {
                 print_line(format_args!(
                     "{} is refused by its peers: the data directory of its node was lost, or is an \
-                     older copy. Add a node with a new number, then drain and remove this one",
+                     older copy. Replace it with `palisade node token --replace`",
                     shard.at
                 ))?;
             }
@@ -153,7 +176,7 @@ fn print(
         }
     }
     print_hot_keys(nodes)?;
-    print_decisions(nodes, |_| true)?;
+
     for node in known.members() {
         if !nodes.iter().any(|answered| answered.node == node.node) {
             print_line(format_args!("node {} does not answer", node.node.0))?;

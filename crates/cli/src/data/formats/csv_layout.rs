@@ -15,6 +15,9 @@ use super::{
 
 const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
 
+const COLUMN_NAMES: &str = "id key k name code sku user username email value v val data title \
+    description text price amount count quantity status date url city country age phone address";
+
 /// Lines that are searched for a header.
 const SAMPLE_LINES: usize = 20;
 
@@ -23,20 +26,20 @@ pub(super) struct Layout {
     pub(super) dialect: Dialect,
     /// Empty if there is no header.
     pub(super) header: Vec<String>,
-    pub(super) key_column: usize,
-    pub(super) value_column: usize,
+    /// The columns of the key and of the value. `None` if each row is taken as a whole.
+    pub(super) pair: Option<[usize; 2]>,
     pub(super) escaped_column: Option<usize>,
 }
 
 impl Layout {
     /// Consumes the lines before the first row. `format` is `None` if neither a flag nor the name
-    /// of the file states it.
+    /// of the file states it. Returns `None` for the output of `scan`.
     pub(super) fn detect(
         lines: &mut Lines,
         format: Option<Format>,
         options: &InputOptions,
         warn: &Warn,
-    ) -> Result<Self, InputError> {
+    ) -> Result<Option<Self>, InputError> {
         let stated = options.delimiter.or(take_declared_delimiter(lines)?);
         let stated = stated.or((format == Some(Format::Tsv)).then_some('\t'));
         let delimiters = if stated.is_some() { stated.as_slice() } else { &DELIMITERS };
@@ -44,25 +47,40 @@ impl Layout {
         while sample.len() < SAMPLE_LINES
             && let Some(line) = lines.peek(sample.len())?.cloned()
         {
-            let header = delimiters.iter().find_map(|it| Self::of_header(&line, *it, options));
+            let headers =
+                delimiters.iter().rev().filter_map(|it| Self::of_header(&line, *it, options));
+            let header =
+                headers.max_by_key(|it| it.header.len()).filter(|_| !is_comment(&line, options));
             if let Some(layout) = header.filter(|_| !options.no_header) {
-                layout.check_titles(&sample, line.number, warn)?;
+                layout.check_titles(&sample, line.number, options, warn)?;
                 layout.check_header(line.number, options, warn)?;
                 for _ in 0..=sample.len() {
                     lines.next()?;
                 }
-                return Ok(layout);
+                return Ok(Some(layout));
             }
             sample.push(line);
         }
+        sample.retain(|line| !options.comments || !is_comment(line, options));
         let Some(first) = sample.first() else {
-            return Ok(Self::without_header(Dialect::new(',', options)));
+            return Ok(Some(Self::without_header(Dialect::new(',', options))));
         };
         let invalid = |cause| InputError::new(first.number, cause);
         let delimiter = delimiter_of_pairs(&sample, delimiters, options).map_err(invalid)?;
+        let dialect = Dialect::new(delimiter, options);
+        if !options.no_header
+            && let Some(name) = key_name_in(first, dialect)
+        {
+            return Err(invalid(format!(
+                "{} looks like a header: use --key-column {name}, or --no-header",
+                excerpt(first.content())
+            )));
+        }
         if delimiter == '\t' && format.is_none() && stated.is_none() {
-            let advice = "use --format text for the output of `scan`, or else --format tsv";
-            return Err(invalid(format!("the rows have tabs and no header: {advice}")));
+            warn(
+                "the rows are read as the output of `scan`, with its escapes. If not, use --format tsv",
+            );
+            return Ok(None);
         }
         if !options.no_header {
             warn(&format!(
@@ -72,11 +90,11 @@ impl Layout {
                 excerpt(first.content())
             ));
         }
-        Ok(Self::without_header(Dialect::new(delimiter, options)))
+        Ok(Some(Self::without_header(dialect)))
     }
 
     fn without_header(dialect: Dialect) -> Self {
-        Self { dialect, header: Vec::new(), key_column: 0, value_column: 1, escaped_column: None }
+        Self { dialect, header: Vec::new(), pair: Some([0, 1]), escaped_column: None }
     }
 
     fn of_header(line: &Line, delimiter: char, options: &InputOptions) -> Option<Self> {
@@ -86,7 +104,11 @@ impl Layout {
         let [key, value, escaped_column] =
             options.names().map(|name| header.iter().position(|cell| is_name(cell, name)));
         let dialect = Dialect { is_padded: split(false).ok()? != header, ..plain };
-        Some(Self { dialect, header, key_column: key?, value_column: value?, escaped_column })
+        if options.takes_whole_rows(value.is_some()) {
+            let is_header = key.is_some() || options.table.is_some() && width(&header) > 0;
+            return is_header.then_some(Self { dialect, header, pair: None, escaped_column: None });
+        }
+        Some(Self { dialect, header, pair: Some([key?, value?]), escaped_column })
     }
 
     /// Fails if a line above the header could be a row.
@@ -94,13 +116,14 @@ impl Layout {
         &self,
         above: &[Line],
         header_line: u64,
+        options: &InputOptions,
         warn: &Warn,
     ) -> Result<(), InputError> {
         for line in above {
             let cells = self.dialect.split(line.clone(), || Ok(None));
             match cells.map(|cells| cells.iter().filter(|cell| !cell.trim().is_empty()).count()) {
                 Ok(0) => {}
-                Ok(1) => {
+                cells if matches!(cells, Ok(1)) || is_comment(line, options) => {
                     let title = excerpt(line.content());
                     warn(&format!("line {}: {title} above the header is skipped", line.number));
                 }
@@ -123,8 +146,10 @@ impl Layout {
         options: &InputOptions,
         warn: &Warn,
     ) -> Result<(), InputError> {
-        for (_, name) in self.header.iter().enumerate().filter(|(at, _)| !self.uses(*at)) {
-            if options.names().iter().any(|wanted| is_name(name, wanted)) {
+        for (at, name) in self.header.iter().enumerate().filter(|(_, name)| !name.is_empty()) {
+            let is_needed =
+                self.pair.is_none() || options.names().iter().any(|it| is_name(name, it));
+            if is_needed && self.header[..at].iter().any(|earlier| is_name(earlier, name)) {
                 let cause = format!("the column {} occurs twice", excerpt(name));
                 return Err(InputError::new(line, cause));
             }
@@ -136,9 +161,23 @@ impl Layout {
     }
 
     pub(super) fn uses(&self, column: usize) -> bool {
-        [self.key_column, self.value_column].contains(&column)
+        self.pair.map_or(!self.header[column].is_empty(), |pair| pair.contains(&column))
             || self.escaped_column == Some(column)
     }
+}
+
+/// Without `--comments`, a key such as `#7` is no comment.
+pub(super) fn is_comment(line: &Line, options: &InputOptions) -> bool {
+    line.text.starts_with(if options.comments { "#" } else { "# " })
+}
+
+/// Returns the first of two cells that are the usual names of columns, such as `user_id,email`.
+fn key_name_in(line: &Line, dialect: Dialect) -> Option<String> {
+    let cells = dialect.split(line.clone(), || Ok(None)).ok()?;
+    let [key, value] = cells.first_chunk()?.each_ref().map(|it| it.trim().to_lowercase());
+    let is_usual =
+        |name: &str| COLUMN_NAMES.split(' ').any(|it| name.rsplit(['_', ' ']).next() == Some(it));
+    (is_usual(&key) && is_usual(&value)).then(|| excerpt(&key))
 }
 
 /// Consumes a first line such as `sep=;`, which states the delimiter for Excel.
@@ -165,11 +204,14 @@ fn delimiter_of_pairs(
     let ([key, value, _], found) = (options.names(), excerpt(sample[0].content()));
     let no_header = format!("{found} is no header with the columns {key:?} and {value:?}");
     match counts[..] {
+        _ if options.takes_whole_rows(false) => {
+            Err(format!("{found} is no header with the column {key:?}"))
+        }
         _ if options.key_column.is_some() || options.value_column.is_some() => Err(no_header),
         [(_, stated)] if options.no_header => Ok(stated),
         [] | [.., (0, _)] => Err(format!(
-            "{no_header}, and no row of two cells: use --key-column and --value-column, or \
-             --no-header with --delimiter"
+            "{no_header}, and no row of two cells: use --key-column, or --no-header with \
+             --delimiter"
         )),
         [.., (second, other), (most, best)] if second == most => {
             Err(format!("the delimiter may be {other:?} or {best:?}: use --delimiter"))

@@ -4,15 +4,19 @@ use std::collections::BTreeSet;
 
 use super::{
     csv_cells::{QUOTES_ADVICE, width},
-    csv_layout::Layout,
+    csv_layout::{Layout, is_comment},
     csv_writer::TEXT_MARK,
+    json_shape::document,
     lines::{Line, Lines},
+    object::Object,
+    options::InputOptions,
     record::{InputError, Record, Warn, excerpt},
 };
 
 pub(crate) struct CsvReader {
     lines: Lines,
     layout: Layout,
+    options: InputOptions,
     warn: Warn,
     /// The unused columns that a warning has named.
     reported_columns: BTreeSet<usize>,
@@ -21,25 +25,39 @@ pub(crate) struct CsvReader {
 }
 
 impl CsvReader {
-    pub(super) fn new(lines: Lines, layout: Layout, warn: Warn) -> Self {
+    pub(super) fn new(lines: Lines, layout: Layout, options: &InputOptions, warn: Warn) -> Self {
         // Many programs write TSV without quoting. An export quotes, and has the column `escaped`.
         let must_report_quotes =
             layout.dialect.delimiter == '\t' && layout.escaped_column.is_none();
-        Self { lines, layout, warn, reported_columns: BTreeSet::new(), must_report_quotes }
+        Self {
+            lines,
+            layout,
+            options: options.clone(),
+            warn,
+            reported_columns: BTreeSet::new(),
+            must_report_quotes,
+        }
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Record>, InputError> {
         while let Some(first) = self.lines.next()? {
             let line = first.number;
+            if is_comment(&first, &self.options) && self.options.comments {
+                continue;
+            }
+            if is_comment(&first, &self.options) && self.layout.dialect.has_quoting {
+                return Err(InputError::new(
+                    line,
+                    "this looks like a comment: use --comments, or quote its first cell",
+                ));
+            }
             self.report_quotes(&first);
             let cells = self.layout.dialect.split(first, || self.lines.next())?;
             if cells == self.layout.header {
                 self.repeated_header(line)?;
             } else if width(&cells) > 0 {
-                let (key, value, is_escaped) =
-                    self.row(&cells).map_err(|cause| InputError::new(line, cause))?;
                 self.report_unused(line, &cells);
-                return Record::new(line, key, value, is_escaped).map(Some);
+                return self.record(line, &cells).map(Some);
             }
         }
         Ok(None)
@@ -56,20 +74,44 @@ impl CsvReader {
         Ok(())
     }
 
-    /// Returns the key, the value, and whether they are escaped.
-    fn row<'a>(&self, cells: &'a [String]) -> Result<(&'a str, &'a str, bool), String> {
-        let Layout { dialect, header, key_column, value_column, escaped_column } = &self.layout;
-        let (delimiter, columns) = (dialect.delimiter, width(header).max(2));
+    fn record(&self, line: u64, cells: &[String]) -> Result<Record, InputError> {
+        let invalid = |cause| InputError::new(line, cause);
+        self.check_width(cells).map_err(invalid)?;
+        if let Some(pair) = self.layout.pair {
+            let (key, value, is_escaped) = self.row(pair, cells).map_err(invalid)?;
+            return Record::new(line, key, value, is_escaped);
+        }
+        let fields = self.layout.header.iter().zip(cells).filter(|(name, _)| !name.is_empty());
+        let object = Object::of_texts(fields.map(|(name, cell)| (&**name, &**cell)));
+        let [key, value] = document(&object, &self.options).map_err(invalid)?;
+        Ok(Record { line, key: key.into(), value: value.into() })
+    }
+
+    fn check_width(&self, cells: &[String]) -> Result<(), String> {
+        let Layout { dialect, header, pair, .. } = &self.layout;
+        let (delimiter, columns) =
+            (dialect.delimiter, if pair.is_some() { width(header).max(2) } else { width(header) });
         if width(cells) > columns {
             return Err(format!(
                 "the row has {} cells instead of {columns}: quote a cell that holds {delimiter:?}",
                 width(cells)
             ));
         }
-        let (Some(key), Some(value)) = (cells.get(*key_column), cells.get(*value_column)) else {
+        if cells.len() < pair.map_or(columns, |[key, value]| key.max(value) + 1) {
             let first = excerpt(&cells[0]);
             return Err(format!("the row {first} has too few cells: {delimiter:?} separates them"));
-        };
+        }
+        Ok(())
+    }
+
+    /// Returns the key, the value, and whether they are escaped.
+    fn row<'a>(
+        &self,
+        pair: [usize; 2],
+        cells: &'a [String],
+    ) -> Result<(&'a str, &'a str, bool), String> {
+        let ([key, value], escaped_column) =
+            (pair.map(|at| &cells[at]), self.layout.escaped_column);
         let unmarked = |cell: &'a str| cell.strip_prefix(TEXT_MARK).unwrap_or(cell);
         let escaped = escaped_column.and_then(|at| cells.get(at)).map_or("", |cell| cell.trim());
         match escaped.to_ascii_lowercase().as_str() {

@@ -75,14 +75,29 @@ fn survives(text: &str) -> bool {
     }
 }
 
-/// Returns true if a formula follows a semicolon, at which spreadsheets split in many locales.
-fn hides_formula(text: &str) -> bool {
-    let mut parts = text.split(';').skip(1);
-    parts.any(|part| part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@']))
+/// Puts an apostrophe before each formula in a cell. A number stays as it is.
+pub(super) fn without_formulas(text: &str) -> String {
+    let marked = text.split_inclusive([';', '\n', '\r', '\t']).map(|part| {
+        let is_marked = begins_formula(part) && part.parse::<f64>().is_err();
+        if is_marked { format!("{TEXT_MARK}{part}") } else { part.to_owned() }
+    });
+    marked.collect()
 }
 
-fn quoted(text: &str) -> String {
-    if text.contains([',', ';', '"']) || text.ends_with(' ') {
+fn begins_formula(text: &str) -> bool {
+    text.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@'])
+}
+
+/// Returns true if a formula follows a semicolon, at which spreadsheets split in many locales.
+fn hides_formula(text: &str) -> bool {
+    text.split(';').skip(1).any(begins_formula)
+}
+
+pub(super) fn quoted(text: &str) -> String {
+    if text.contains([',', ';', '"', '\t', '\n', '\r'])
+        || text.starts_with('#')
+        || text.ends_with(' ')
+    {
         format!("\"{}\"", text.replace('"', "\"\""))
     } else {
         text.to_owned()

@@ -9,6 +9,8 @@ pub(crate) enum Format {
     /// One JSON object on each line
     #[value(aliases = ["json", "ndjson"])]
     Jsonl,
+    /// One JSON document: an array of those objects
+    JsonArray,
     /// Comma-separated values
     Csv,
     /// CSV with tabs
@@ -28,7 +30,7 @@ impl Format {
         match self {
             Self::Csv => Some(','),
             Self::Tsv => Some('\t'),
-            Self::Jsonl | Self::Text => None,
+            Self::Jsonl | Self::JsonArray | Self::Text => None,
         }
     }
 }

@@ -3,17 +3,13 @@
 //! A string is stored as its text. Any other value is stored as it is written, so `1.50` and
 //! integers of any size keep their digits.
 
-use std::{fmt, mem};
-
-use serde::{
-    Deserialize, Deserializer,
-    de::{MapAccess, Visitor},
-};
-use serde_json::value::RawValue;
+use std::{mem, vec};
 
 use super::{
+    json_shape::{Pair, Shape, document, of_consul, of_etcd, of_map},
     lines::{Lines, MAX_TEXT_BYTES},
-    options::{InputOptions, is_name},
+    object::{Object, cause_of},
+    options::InputOptions,
     record::{InputError, Record, Warn, excerpt},
 };
 
@@ -31,6 +27,10 @@ pub(crate) struct JsonReader {
     /// The line of the bracket, while an array is open.
     array_line: Option<u64>,
     names: [String; 3],
+    options: InputOptions,
+    shape: Option<Shape>,
+    /// The line of an object with several rows, and those that are left.
+    pending: (u64, vec::IntoIter<Pair>),
     warn: Warn,
     has_warned: bool,
 }
@@ -44,18 +44,53 @@ impl JsonReader {
             line: 1,
             array_line: None,
             names: options.names().map(str::to_owned),
+            options: options.clone(),
+            shape: None,
+            pending: Default::default(),
             warn,
             has_warned: false,
         }
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Record>, InputError> {
-        if !self.find_object()? {
-            let unclosed = |line| Err(InputError::new(line, "the input ends inside this array"));
-            return self.array_line.map_or(Ok(None), unclosed);
+        loop {
+            if let Some([key, value]) = self.pending.1.next() {
+                return Ok(Some(Record {
+                    line: self.pending.0,
+                    key: key.into(),
+                    value: value.into(),
+                }));
+            }
+            if !self.find_object()? {
+                let unclosed =
+                    |line| Err(InputError::new(line, "the input ends inside this array"));
+                return self.array_line.map_or(Ok(None), unclosed);
+            }
+            let (line, object) = (self.line, self.parse_object()?);
+            let pairs = match self.shape(&object, line)? {
+                Shape::Pairs => return self.pair(&object, line).map(Some),
+                Shape::Documents => document(&object, &self.options).map(|it| vec![it]),
+                Shape::Map => of_map(object),
+                Shape::Etcd => of_etcd(&object),
+                Shape::Consul => of_consul(&object).map(|it| vec![it]),
+            };
+            self.pending = (line, pairs.map_err(|cause| InputError::new(line, cause))?.into_iter());
         }
-        let line = self.line;
-        let object = self.parse_object()?;
+    }
+
+    fn shape(&mut self, object: &Object, line: u64) -> Result<Shape, InputError> {
+        if let Some(known) = self.shape {
+            return Ok(known);
+        }
+        let shape = match Shape::of(object, self.array_line.is_some(), &self.options) {
+            Shape::Map if self.find_object()? => Shape::Pairs,
+            shape => shape,
+        };
+        shape.warning().into_iter().for_each(|it| (self.warn)(&format!("line {line}: {it}")));
+        Ok(*self.shape.insert(shape))
+    }
+
+    fn pair(&mut self, object: &Object, line: u64) -> Result<Record, InputError> {
         let (key, value, is_escaped) =
             object.row(&self.names).map_err(|cause| InputError::new(line, cause))?;
         if let Some(name) = object.other_field(&self.names)
@@ -64,7 +99,7 @@ impl JsonReader {
             let name = excerpt(name);
             (self.warn)(&format!("line {line}: other fields, such as {name}, are not imported"));
         }
-        Record::new(line, &key, &value, is_escaped).map(Some)
+        Record::new(line, &key, &value, is_escaped)
     }
 
     fn unparsed(&self) -> &str {
@@ -136,75 +171,5 @@ impl JsonReader {
         while bytes > SMALL_OBJECT_BYTES && self.unparsed().len() < 2 * bytes && self.read_line()? {
         }
         Ok(())
-    }
-}
-
-/// Returns the parser's message without its position, which counts from the object.
-fn cause_of(error: &serde_json::Error) -> String {
-    let position = format!(" at line {} column {}", error.line(), error.column());
-    error.to_string().trim_end_matches(&position).to_owned()
-}
-
-/// The fields of an object. Unlike a map, it keeps a name that occurs twice.
-struct Object(Vec<(String, Box<RawValue>)>);
-
-impl Object {
-    /// Returns the key, the value, and whether they are escaped.
-    fn row(&self, [key, value, escaped]: &[String; 3]) -> Result<(String, String, bool), String> {
-        let is_escaped = match self.field(escaped)? {
-            None | Some("false" | "null") => false,
-            Some("true") => true,
-            Some(other) => {
-                return Err(format!("{escaped:?} is true or false, not {}", excerpt(other)));
-            }
-        };
-        Ok((self.text(key, "--key-column")?, self.text(value, "--value-column")?, is_escaped))
-    }
-
-    fn text(&self, name: &str, flag: &str) -> Result<String, String> {
-        match self.field(name)? {
-            None => Err(format!("the object has no field {name:?}: name another with {flag}")),
-            Some("null") => {
-                Err(format!("the field {name:?} is null: give a text, or drop the row"))
-            }
-            Some(json) if json.starts_with('"') => serde_json::from_str(json)
-                .map_err(|error| format!("the field {name:?} is no text: {}", cause_of(&error))),
-            Some(json) => Ok(json.to_owned()),
-        }
-    }
-
-    fn field(&self, name: &str) -> Result<Option<&str>, String> {
-        let mut found = self.0.iter().filter(|(found, _)| is_name(found, name));
-        match (found.next(), found.next()) {
-            (first, None) => Ok(first.map(|(_, json)| json.get())),
-            _ => Err(format!("the field {name:?} occurs twice")),
-        }
-    }
-
-    /// Returns a field that is not imported. The timestamp from `scan --json` does not count.
-    fn other_field(&self, names: &[String]) -> Option<&str> {
-        let mut found = self.0.iter().map(|(found, _)| found.as_str());
-        found.find(|it| *it != "version_ts" && !names.iter().any(|name| is_name(it, name)))
-    }
-}
-
-impl<'de> Deserialize<'de> for Object {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Self(Vec::new()))
-    }
-}
-
-impl<'de> Visitor<'de> for Object {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self, A::Error> {
-        while let Some(field) = fields.next_entry()? {
-            self.0.push(field);
-        }
-        Ok(self)
     }
 }

@@ -1,11 +1,13 @@
 //! The flags that describe the input of an import.
 
+use std::ffi::OsString;
+
 use clap::Args;
 use encoding_rs::Encoding;
 
 use super::format::Format;
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct InputOptions {
     /// Format of the rows [default: by the file's extension, then by its content]
     #[arg(long)]
@@ -16,9 +18,21 @@ pub(crate) struct InputOptions {
     /// Name of the column or JSON field with the keys [default: key]
     #[arg(long, value_name = "NAME")]
     pub(super) key_column: Option<String>,
-    /// Name of the column or JSON field with the values [default: value]
+    /// Name of the column or JSON field with the values [default: value, or else the whole row]
     #[arg(long, value_name = "NAME")]
     pub(super) value_column: Option<String>,
+    /// Store each row as a JSON object, although it has a column `value`
+    #[arg(long, conflicts_with_all = ["value_column", "no_header"])]
+    whole_rows: bool,
+    /// Put this before each key, such as user/
+    #[arg(long)]
+    pub(super) prefix: Option<OsString>,
+    /// Insert the rows into this SQL table, in one transaction
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["key_column", "value_column", "no_header", "prefix"])]
+    pub(crate) table: Option<String>,
+    /// Skip the lines of a CSV that begin with #
+    #[arg(long)]
+    pub(super) comments: bool,
     /// The CSV has two columns and no header
     #[arg(long, conflicts_with_all = ["key_column", "value_column"])]
     pub(super) no_header: bool,
@@ -34,6 +48,12 @@ pub(crate) struct InputOptions {
 }
 
 impl InputOptions {
+    pub(super) fn takes_whole_rows(&self, has_value_column: bool) -> bool {
+        let is_implied =
+            self.key_column.is_some() && self.value_column.is_none() && !has_value_column;
+        self.whole_rows || self.table.is_some() || is_implied
+    }
+
     /// Returns the names of the columns with the key, the value, and the mark of an escaped row.
     pub(super) fn names(&self) -> [&str; 3] {
         let (key, value) = (self.key_column.as_deref(), self.value_column.as_deref());

@@ -14,7 +14,12 @@ use super::{
 };
 use crate::decoding::Utf8Reader;
 
-pub(crate) enum Reader {
+pub(crate) struct Reader {
+    source: Source,
+    options: InputOptions,
+}
+
+enum Source {
     Json(JsonReader),
     Csv(CsvReader),
     Text(Lines),
@@ -29,7 +34,40 @@ impl Reader {
         warn: Warn,
     ) -> Result<Self, InputError> {
         let text = Utf8Reader::new(input, options.encoding);
-        let mut lines = Lines::new(text.map_err(|error| InputError::new(1, error.to_string()))?);
+        let lines = Lines::new(text.map_err(|error| InputError::new(1, error.to_string()))?);
+        let source = Source::detect(lines, name, options, warn)?;
+        if matches!(source, Source::Text(_)) && options.takes_whole_rows(true) {
+            return Err(InputError::new(1, "the format text has no columns"));
+        }
+        Ok(Self { source, options: options.clone() })
+    }
+
+    /// Returns true if its values have types, and false if all are texts.
+    pub(crate) fn is_json(&self) -> bool {
+        matches!(self.source, Source::Json(_))
+    }
+
+    /// Returns the next row, or `None` after the last one.
+    pub(crate) fn next(&mut self) -> Result<Option<Record>, InputError> {
+        let record = match &mut self.source {
+            Source::Json(reader) => reader.next()?,
+            Source::Csv(reader) => reader.next()?,
+            Source::Text(lines) => text::read(lines)?,
+        };
+        let prefix = self.options.prefix.as_deref().unwrap_or_default().as_encoded_bytes();
+        record
+            .map(|it| if self.options.table.is_some() { Ok(it) } else { it.stored(prefix) })
+            .transpose()
+    }
+}
+
+impl Source {
+    fn detect(
+        mut lines: Lines,
+        name: &Path,
+        options: &InputOptions,
+        warn: Warn,
+    ) -> Result<Self, InputError> {
         lines.skip_while(|line| line.number <= options.skip_lines)?;
         let format = options.format.or_else(|| Format::of_name(name));
         if format == Some(Format::Text) {
@@ -37,23 +75,16 @@ impl Reader {
         }
         lines.skip_while(|line| line.text.trim().is_empty())?;
         let is_json = match format {
-            Some(format) => format == Format::Jsonl,
+            Some(format) => format.delimiter().is_none(),
             None => lines.peek(0)?.is_some_and(begins_json),
         };
         if is_json {
             return Ok(Self::Json(JsonReader::new(lines, options, warn)));
         }
-        let layout = Layout::detect(&mut lines, format, options, &warn)?;
-        Ok(Self::Csv(CsvReader::new(lines, layout, warn)))
-    }
-
-    /// Returns the next row, or `None` after the last one.
-    pub(crate) fn next(&mut self) -> Result<Option<Record>, InputError> {
-        match self {
-            Self::Json(reader) => reader.next(),
-            Self::Csv(reader) => reader.next(),
-            Self::Text(lines) => text::read(lines),
-        }
+        Ok(match Layout::detect(&mut lines, format, options, &warn)? {
+            Some(layout) => Self::Csv(CsvReader::new(lines, layout, options, warn)),
+            None => Self::Text(lines),
+        })
     }
 }
 

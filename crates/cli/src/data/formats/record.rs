@@ -13,7 +13,7 @@ use crate::{
 /// Receives the warnings of a reader.
 pub(crate) type Warn = Box<dyn Fn(&str) + Send>;
 
-/// A row whose key and value are within the limits of the database.
+/// A row. For an SQL table, the key is empty, and the value is a JSON object.
 #[derive(Debug)]
 pub(crate) struct Record {
     /// The line on which it begins, from 1.
@@ -35,15 +35,25 @@ impl Record {
             false => Ok(text.into()),
         };
         let (key, value) = (bytes("key", key)?, bytes("value", value)?);
-        check_key(&key).and(check_value(&value)).map_err(|cause| InputError::new(line, cause))?;
-        if is_system_key(&key) {
+        Ok(Self { line, key: key.into(), value: value.into() })
+    }
+
+    /// Puts a prefix before the key, and checks the limits of the database.
+    pub(super) fn stored(mut self, prefix: &[u8]) -> Result<Self, InputError> {
+        if !prefix.is_empty() && !self.key.is_empty() {
+            self.key = [prefix, &self.key].concat().into();
+        }
+        check_key(&self.key)
+            .and(check_value(&self.value))
+            .map_err(|cause| InputError::new(self.line, cause))?;
+        if is_system_key(&self.key) {
             // The record of an expiry would apply to the imported value of its key.
             return Err(InputError::new(
-                line,
+                self.line,
                 "the key is one of the database's own: remove the row",
             ));
         }
-        Ok(Self { line, key: key.into(), value: value.into() })
+        Ok(self)
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -83,7 +93,10 @@ mod tests {
 
     #[test]
     fn system_key_is_refused() {
-        let error = Record::new(3, r"\xff\xffpalisade/e/user/42", "", true).unwrap_err();
+        let error = Record::new(3, r"\xff\xffpalisade/e/user/42", "", true)
+            .unwrap()
+            .stored(b"")
+            .unwrap_err();
         assert!(error.to_string().starts_with("line 3: the key is one of the database's own"));
     }
 }

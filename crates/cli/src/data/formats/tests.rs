@@ -32,6 +32,20 @@ fn read(input: impl AsRef<[u8]>, flags: &str) -> Result<(Vec<[Bytes; 2]>, String
 #[test]
 fn saved_forms_give_the_same_rows() {
     let forms = [
+        ("# a, b\nkey;value\nZoë;1,5\n#c;d\nb;2\n", "--comments", "above the header"),
+        ("Zo\\xc3\\xab\t1,5\nb\t2\n", "", "output of `scan`"),
+        ("{\n\"Zoë\": \"1,5\",\n\"b\": 2\n}", "", "each field"),
+        (
+            r#"[{"key":"Zoë","flags":0,"value":"MSw1"},{"key":"b","flags":7,"value":"Mg=="}]"#,
+            "",
+            "Consul",
+        ),
+        (
+            r#"{"header":{"cluster_id":1},"count":2,"kvs":[
+                {"key":"Wm/Dqw==","version":1,"value":"MSw1"},{"key":"Yg==","value":"Mg=="}]}"#,
+            "",
+            "etcd",
+        ),
         ("key,value\nZoë,\"1,5\"\nb,2", "", ""),
         ("\nValue;KEY;;\n1,5;Zoë;;\n;;;\n\n2;b;;\n", "", ""),
         ("sep=:\nkey:value\nZoë:1,5\nb:2\n", "", ""),
@@ -102,7 +116,11 @@ fn errors_name_the_line_and_the_cause() {
         (b"a,1\nkey,value\n", "line 2: this looks like a header"),
         (b"id,name,age\n", "line 1: \"id,name,age\" is no header"),
         (b"a;1,5\n", "line 1: the delimiter may be"),
-        (b"a\t\\xff\n", "line 1: the rows have tabs"),
+        (b"id,name\na,1\n", "line 1: \"id,name\" looks like a header"),
+        (b"key,value\n# note, later\n", "line 2: this looks like a comment"),
+        (br#"{"header":{"cluster_id":1},"more":true}"#, "line 1: this is no complete export"),
+        (br#"[{"key":"a","flags":0,"value":"?"}]"#, "line 1: the value \"?\" is not base64"),
+        (br#"{"a":1} {"a":2}"#, "line 1: the object has no field \"key\""),
         (b"PK\x03\x04", "line 1: it is a workbook"),
         (b"\n{\"key\":1,\n\"value\":1}\n{\"key\":1}", "line 4: the object has no field \"value\""),
         (b"{\"key\":1,\"value\":null}", "line 1: the field \"value\" is null"),
@@ -160,5 +178,22 @@ fn messages_about_any_input_are_plain_text() {
         let result = read(hostile_bytes(&mut random, 16), "");
         let (Ok((_, message)) | Err(message)) = result;
         assert!(!message.contains(char::is_control), "{message:?}");
+    }
+}
+
+#[test]
+fn row_with_several_columns_becomes_a_document() {
+    for input in [
+        "id,name,zip\n42,\"Zoë, A.\",007\n",
+        "\u{feff}Users;;\r\nid;name;zip;;\r\n42;Zoë, A.;007;;\r\n",
+        "id\tname\tzip\r42\tZoë, A.\t007",
+        "[{\n  \"id\": \"42\",\n  \"name\": \"Zoë, A.\", \"zip\": \"007\"}]",
+    ] {
+        let (rows, _) = read(input, "--key-column ID --prefix user/").unwrap();
+        assert_eq!(rows, [["user/42", r#"{"id":"42","name":"Zoë, A.","zip":"007"}"#]]);
+    }
+    for (input, cause) in [("id,a,a\n", "twice"), ("id,a,b\n1,2", "too few"), ("id,a\n,1", "empty")]
+    {
+        assert!(read(input, "--key-column id --prefix user/").unwrap_err().contains(cause));
     }
 }

@@ -41,7 +41,7 @@ impl Issuer {
     }
 
     /// Reads an authority that has not expired.
-    pub(super) fn load(dir: &Path) -> Result<Self, Failure> {
+    pub(crate) fn load(dir: &Path) -> Result<Self, Failure> {
         if !dir.is_dir() {
             return Err(usage(format_args!(
                 "{} is no directory: name the one with {CA_CERT} and {CA_KEY} with --authority, \

@@ -1,0 +1,34 @@
+//! The change feeds, the backups and the expiries on the web page.
+
+use palisade_client::{ChangeFeedError, Client};
+use palisade_wire::RecordKey;
+use serde_json::{Value, json};
+
+use crate::BackupRecord;
+
+/// The page counts at most so many records of each kind.
+const MAX_COUNTED: usize = 1000;
+
+pub(super) async fn overview(client: &Client) -> Result<Value, ChangeFeedError> {
+    let feeds = client.change_feeds().await?;
+    let count = async |prefix| {
+        let rows = client.scan_prefix(prefix).limit(MAX_COUNTED).all().await?;
+        let records = rows.iter().filter_map(|it| RecordKey::parse(&it.key));
+        let count = records.filter(|it| !matches!(it, RecordKey::Renewal(_))).count();
+        Ok::<_, ChangeFeedError>(json!({ "count": count, "has_more": rows.len() == MAX_COUNTED }))
+    };
+    let described = feeds.iter().map(|feed| {
+        json!({
+            "name": feed.name,
+            "state": format!("{:?}", feed.state).to_lowercase(),
+            "lag_s": feed.lag.as_secs(),
+            "max_age_s": feed.max_age.as_secs(),
+        })
+    });
+    Ok(json!({
+        "feeds": Vec::from_iter(described),
+        "backups": BackupRecord::read_all(client, &feeds).await?,
+        "expiries": count(RecordKey::EXPIRIES).await?,
+        "leases": count(RecordKey::LEASES).await?,
+    }))
+}

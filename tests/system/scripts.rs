@@ -1,0 +1,77 @@
+//! Conditions, transactions, past reads and tables, as scripts use them.
+
+use std::fs;
+
+use palisade::sql::Connection;
+
+use crate::support::{run, shell::Shell};
+
+fn with_directory() -> Shell {
+    let mut shell = Shell::new();
+    shell.export("PALISADE_CONNECT", "file:db");
+    shell
+}
+
+#[test]
+fn exit_status_tells_a_condition_from_a_failure() {
+    let shell = with_directory();
+    shell.run("palisade put k v --retention-s 3600 --json | cut -d'\"' -f4 >version");
+    for (line, status, part) in [
+        ("palisade put k w --if-version $(cat version)", 0, "OK"),
+        ("palisade delete k --if-version $(cat version)", 3, "expected version"),
+        ("palisade put k x --if-absent --ttl 1h", 3, "exists"),
+        ("palisade delete --prefix k --if-value w", 2, "single key"),
+        ("palisade scan --at $(cat version)", 0, "k\tv"),
+        ("palisade export --at $(cat version)", 0, r#""value":"v""#),
+        ("palisade get k --at tomorrow", 2, "future"),
+        ("palisade get k --counter", 1, "no counter"),
+        ("palisade increment k", 1, "integer"),
+        ("palisade increment k --min 0", 1, "integer"),
+        ("palisade increment n -1 --min 0", 3, "below"),
+        (r"printf 'put a 1\r\nif-absent k' | palisade txn", 3, "exists"),
+        (r"printf 'put a 1\rput b 1 2' | palisade txn", 2, "line 2"),
+        (r"printf 'put a 1\nincrement n -1 0' | palisade txn", 3, "minimum"),
+        ("palisade --json --timeout=9s feed --connect file:db list", 0, "[]"),
+        ("palisade --connect file:none get k --default x", 2, "no database"),
+        ("palisade restore x --replace", 2, "palisade backup restore"),
+        ("palisade --help", 0, "Data:\n  put"),
+        (r"printf 'key,value\na,1\nZo\353,2' >old.csv; palisade import old.csv", 1, "no rows"),
+        ("palisade import <old.csv", 1, "no rows"),
+        ("palisade delete --all", 0, "deleted keys: 1\n"),
+    ] {
+        shell.expect(line, status, part);
+    }
+}
+
+#[test]
+fn sql_table_is_equal_after_an_export_and_an_import() {
+    let shell = with_directory();
+    let count = |text: &str| {
+        run(async {
+            let client = palisade::DatabaseBuilder::new().open_directory(shell.file("db")).unwrap();
+            let mut sql = Connection::open(&client, "postgres").await.unwrap();
+            let count = sql.execute(text, &[]).await.unwrap();
+            sql.close().await;
+            client.close().unwrap();
+            count
+        })
+    };
+    let columns = r#"(id int PRIMARY KEY GENERATED ALWAYS AS IDENTITY, "A b" text NOT NULL,
+        n numeric, j jsonb, tags int[], at timestamptz, g int GENERATED ALWAYS AS (-id) STORED)"#;
+    count(&format!(
+        r#"CREATE TABLE t {columns}; CREATE TABLE u {columns};
+        INSERT INTO t VALUES (DEFAULT, E'=1,"\n', -12.50, '{{"a": [1]}}', '{{1,NULL}}', now());
+        INSERT INTO t ("A b") SELECT '' FROM generate_series(2, 600)"#
+    ));
+    for format in ["csv --plain", "json-array"] {
+        shell.run(&format!(
+            "palisade export --table t --format {format} >rows; palisade import rows --table u"
+        ));
+        assert_eq!([count("TABLE t EXCEPT TABLE u"), count("DELETE FROM u")], [0, 600]);
+    }
+    shell.expect("palisade export --table t --format csv", 0, "1,\"'=1,\"\"\n\",-12.50,");
+    shell.expect("cat rows rows | palisade import --table u", 1, "duplicate key");
+    fs::write(shell.file("rows"), "ID;other\n1;2\n").unwrap();
+    shell.expect("palisade import rows --table u", 1, "line 2: the table has no column \"other\"");
+    assert_eq!(count("TABLE u"), 0);
+}
