@@ -386,7 +386,7 @@ fn commands_create_and_use_keys() {
         let mut cluster = Cluster::start(options).unwrap();
         cluster.wait_until_serving().await.unwrap();
         let address = cluster.addresses()[0].to_string();
-        let status = palisade(&["status", "--connect", &address, "--key-file", "key"]);
+        let status = palisade(&["status", "-v", "--connect", &address, "--key-file", "key"]);
         assert!(status.status.success(), "{}", String::from_utf8_lossy(&status.stderr));
         assert!(String::from_utf8_lossy(&status.stdout).contains("log sync"));
         let status = palisade(&["status", "--connect", &address]);

@@ -154,7 +154,7 @@ fn commands_reach_all_shards_of_a_node_through_one_forwarded_port() {
             client.put([first], "value").await.unwrap();
         }
         assert_eq!(client.topology().await.unwrap().nodes[0].client[0].port(), silent);
-        let status = succeed(&format!("status --connect {forwarded}"));
+        let status = succeed(&format!("status -v --connect {forwarded}"));
         assert!(status.contains("uses cluster version"), "{status}");
     });
 }

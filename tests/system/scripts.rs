@@ -38,6 +38,9 @@ fn exit_status_tells_a_condition_from_a_failure() {
         (r"printf 'key,value\na,1\nZo\353,2' >old.csv; palisade import old.csv", 1, "no rows"),
         ("palisade import <old.csv", 1, "no rows"),
         ("palisade delete --all", 0, "deleted keys: 1\n"),
+        // A pipe is imported as it arrives.
+        (r"printf 'key,value\na,1\nb,2\nc\nd,4' | palisade import", 1, "up to line 3"),
+        ("palisade scan | xargs", 0, "a 1 b 2\n"),
     ] {
         shell.expect(line, status, part);
     }

@@ -133,15 +133,15 @@ fn import_streams_and_export_reads_one_snapshot() {
 }
 
 #[test]
-fn failed_import_reports_the_line_and_the_imported_rows() {
+fn refused_file_reports_the_line_and_writes_nothing() {
     let (shell, input) = (Shell::new("file:~/db"), b"key,value\na,1\nb,2\nc\nd,4\n");
     shell.feed("import --dry-run", input, 1);
     assert!(!shell.dir.path().join("db").exists());
     let words = text(&shell.feed("import", input, 1));
-    for part in ["standard input, line 4", "imported 2 rows", "up to line 3"] {
+    for part in ["standard input, line 4", "imported no rows"] {
         assert!(words.contains(part), "{words}");
     }
-    assert_eq!(shell.ok("scan --connect file:db"), "a\t1\nb\t2\n");
+    assert!(!shell.dir.path().join("db").exists());
 }
 
 #[test]

@@ -61,7 +61,8 @@ mod tests {
         let now = "2026-12-29T21:15:00+08:00[Asia/Shanghai]".parse().unwrap();
         let forms = "2026-12-29T13:05:00Z|2026-12-29T14:05:00+01:00|2026-12-29 13:05:00Z|\
             2026-12-29T13:05Z|2026-12-29 21:05|2026-12-29T13:05:00,000000000+00:00|21:05|\
-            Tue Dec 29 21:05:00 CST 2026|Tue Dec 29 01:05:00 PM UTC 2026|Tue Dec 29 09:05:00 PM CST 2026|\
+            Tue Dec 29 21:05:00 CST 2026|Tue Dec 29 01:05:00 PM UTC 2026|\
+            Tue Dec 29 09:05:00 PM CST 2026|\
             Tue Dec 29 14:05:00 CET 2026|Tue, 29 Dec 2026 14:05:00 +0100|10 minutes ago|10m ago|\
             -10min|@1798549500|1798549500|1798549500.000000|1798549500000000.0000";
         let expected = Some(Timestamp::from_physical_us(1_798_549_500_000_000));

@@ -59,9 +59,12 @@ impl Program {
         let mut entry = String::new();
         for line in help.lines() {
             let mut words = line.split_whitespace().peekable();
+            // The first level has them in groups.
+            let lists_commands = section == "Commands:"
+                || command == "palisade" && !["Options:", "First steps:"].contains(&section);
             match (section, words.peek().copied()) {
                 _ if !line.starts_with(' ') => section = line,
-                ("Commands:", Some(name)) if name != "help" => {
+                (_, Some(name)) if lists_commands && name != "help" => {
                     self.add_command(&format!("{command} {name}"), names);
                 }
                 ("Arguments:", Some(name)) if name.starts_with(['<', '[']) => {

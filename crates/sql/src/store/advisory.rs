@@ -6,17 +6,13 @@
 use std::{
     cell::RefCell,
     collections::BTreeMap,
-    sync::{Arc, Weak},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
-use hashbrown::HashMap;
 use palisade_client::Lease;
-use tokio::{
-    sync::{Mutex, OwnedMutexGuard},
-    time::timeout_at,
-};
+use tokio::{sync::OwnedMutexGuard, time::timeout_at};
 
 use super::{
     claim::{Claim, StoredQueue, TTL, is_fresh},
@@ -28,25 +24,6 @@ use crate::error::Result;
 const HANDOVER_TIME: Duration = Duration::from_millis(100);
 
 const MAX_LOCKS: usize = 1024;
-
-type Queue = Mutex<Option<Claim>>;
-
-/// The sessions that hold or await each lock. A claim ends with the last of them.
-#[derive(Debug, Default)]
-pub(super) struct LockQueues(RefCell<HashMap<Bytes, Weak<Queue>>>);
-
-impl LockQueues {
-    fn of(&self, key: &Bytes) -> Arc<Queue> {
-        let mut queues = self.0.borrow_mut();
-        if queues.len() == queues.capacity() {
-            queues.retain(|_, it| it.strong_count() > 0);
-        }
-        let known = queues.entry(key.clone()).or_default();
-        let queue = known.upgrade().unwrap_or_default();
-        *known = Arc::downgrade(&queue);
-        queue
-    }
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct AdvisoryLocks {

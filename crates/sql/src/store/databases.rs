@@ -8,7 +8,7 @@ use palisade_client::{Client, Prefix, Snapshot};
 use palisade_wire::{ClusterVersion, SQL_PREFIX};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{advisory::LockQueues, counters::reserve, shared::Shared};
+use super::{counters::reserve, lock_queues::LockQueues, shared::Shared};
 use crate::{
     catalog::{Body, Catalog, Databases, Item, Object, Oid, PUBLIC_SCHEMA, keys::Keys},
     error::{Result, Retry},

@@ -8,6 +8,7 @@ mod deferred;
 mod descriptors;
 mod errors;
 mod inventory;
+mod lock_queues;
 mod reads;
 mod shared;
 mod transaction;

@@ -145,7 +145,8 @@ pub(super) async fn reserve_number(client: &Client, invitation: &str) -> Result<
         }
         let key = Bytes::from(Invitation::key_of(node));
         let commit = Commit::new().expect(&key, Expected::Absent);
-        match client.commit(commit.put(&key, invitation)).await {
+        // A full cluster needs another node most.
+        match client.internal().making_room().commit(commit.put(&key, invitation)).await {
             Err(ClientError::ConditionFailed { .. }) => continue,
             other => other?,
         };
@@ -163,6 +164,6 @@ pub(crate) async fn revoke(client: &Client, node: NodeId, output: Output) -> Res
         return Err(failed(format!("{node} has no unused token")));
     }
     // The number stays reserved, because the token may have been redeemed.
-    client.put(Invitation::key_of(node), "").await?;
+    client.internal().making_room().put(Invitation::key_of(node), "").await?;
     output.result(format_args!("the token of {node} is revoked"), &json!({ "node": node }))
 }

@@ -72,10 +72,14 @@ impl<'a> Contents<'a> {
     pub(crate) fn print(&self, output: Output) -> Result<(), Failure> {
         self.backups.iter().try_for_each(|backup @ Object { name, end_ts, bytes, .. }| {
             let until_ts = self.reach_of(backup);
-            output.result(
-                format!("{}: {}, restores up to {}", Dated(*end_ts), HumanBytes(*bytes), Dated(until_ts)),
-                &json!({ "name": name, "at_ts": end_ts.to_string(), "until_ts": until_ts.to_string(), "bytes": bytes }),
-            )
+            let (from, size, until) = (Dated(*end_ts), HumanBytes(*bytes), Dated(until_ts));
+            let json = json!({
+                "name": name,
+                "at_ts": end_ts.to_string(),
+                "until_ts": until_ts.to_string(),
+                "bytes": bytes,
+            });
+            output.result(format!("{from}: {size}, restores up to {until}"), &json)
         })
     }
 
@@ -98,8 +102,8 @@ impl<'a> Contents<'a> {
         }
     }
 
-    /// Copies the backup for a time, and then its feed files, to temporary files without names. Also
-    /// returns that time.
+    /// Copies the backup for a time, and then its feed files, to temporary files without names.
+    /// Also returns that time.
     pub(crate) fn download(
         &self,
         at_ts: Option<Timestamp>,

@@ -77,9 +77,7 @@ impl Layout {
             )));
         }
         if delimiter == '\t' && format.is_none() && stated.is_none() {
-            warn(
-                "the rows are read as the output of `scan`, with its escapes. If not, use --format tsv",
-            );
+            warn("this is read as the escaped output of `scan`. If it is not, use --format tsv");
             return Ok(None);
         }
         if !options.no_header {
