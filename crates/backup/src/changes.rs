@@ -1,6 +1,7 @@
 //! The changes that make one set of rows out of another. Both are read in the order of their keys.
 
 use bytes::Bytes;
+use palisade_wire::INVITATION_PREFIX;
 
 use crate::{
     BackupError, change::Change, database::DatabaseRows, expiries::CurrentRows, state::State,
@@ -14,11 +15,17 @@ pub(crate) enum Source<'a> {
 }
 
 impl Source<'_> {
+    /// Skips invitations: restoring one would undo its revocation.
     async fn next(&mut self) -> Result<Option<(Bytes, Bytes)>, BackupError> {
-        match self {
-            Self::Database(rows) => Ok(rows.next().await?),
-            Self::Snapshot(rows) => Ok(rows.next().await?),
-            Self::Backup(state) => state.next().await,
+        loop {
+            let row = match self {
+                Self::Database(rows) => rows.next().await?,
+                Self::Snapshot(rows) => rows.next().await?,
+                Self::Backup(state) => state.next().await?,
+            };
+            if row.as_ref().is_none_or(|(key, _)| !key.starts_with(INVITATION_PREFIX)) {
+                return Ok(row);
+            }
         }
     }
 }

@@ -5,6 +5,7 @@ use std::{mem, path::PathBuf};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_client::{Client, MAX_COMMIT_BYTES};
 use palisade_encryption::EncryptionKey;
+use palisade_wire::SQL_PREFIX;
 
 use crate::{
     BackupError, Summary,
@@ -98,8 +99,14 @@ pub async fn restore(
     Ok(Summary { changes, ..found })
 }
 
+/// Returns true if the database has keys, or the rows of SQL, which a scan of all keys hides.
 async fn has_rows(client: &Client) -> Result<bool, BackupError> {
-    Ok(!client.scan(..).limit(1).all().await?.is_empty())
+    for scan in [client.scan(..), client.scan_prefix(SQL_PREFIX)] {
+        if !scan.limit(1).all().await?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Writes what the backup has and the database lacks, or has otherwise. Returns how many rows.

@@ -27,7 +27,7 @@ pub(crate) fn commit() -> Option<String> {
 
 /// Fails unless the cluster may hold the system keys of invitations and of schedules of backups.
 pub(crate) async fn require_operator_records(client: &palisade::Client) -> Result<(), Failure> {
-    if client.internal().cluster_version().await? < ClusterVersion(21) {
+    if client.internal().cluster_version().await? < ClusterVersion::OPERATOR_RECORDS {
         return Err(failed("this needs all nodes upgraded: run `palisade upgrade finalize`"));
     }
     Ok(())

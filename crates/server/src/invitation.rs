@@ -19,7 +19,7 @@ use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use palisade_client::ClientError;
 use palisade_encryption::{Cipher, EncryptionKey, NoEntropy, TRAILER_BYTES};
 use palisade_map::Endpoint;
-use palisade_wire::{AccessKey, AccessRole, ClusterSecret, NodeId, SYSTEM_PREFIX};
+use palisade_wire::{AccessKey, AccessRole, ClusterSecret, INVITATION_PREFIX, NodeId};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 use thiserror::Error;
@@ -114,7 +114,7 @@ impl Ticket {
 }
 
 impl Invitation {
-    /// Returns the key that seals it. A spent token alone must not open its copy in a backup.
+    /// Returns the key that seals it. A spent token alone must not open its copy in a feed.
     pub fn sealing_key(admin: Option<&AccessKey>, key: &[u8; 32]) -> [u8; 32] {
         Sha256::digest([Ticket::sealing_key(admin), *key].as_flattened()).into()
     }
@@ -122,7 +122,7 @@ impl Invitation {
     /// Returns the system key that reserves the number of a node, and holds its invitation. Its
     /// value is empty after a revocation.
     pub fn key_of(node: NodeId) -> Vec<u8> {
-        [SYSTEM_PREFIX, b"j/", &node.0.to_be_bytes()].concat()
+        [INVITATION_PREFIX, &node.0.to_be_bytes()].concat()
     }
 }
 

@@ -132,6 +132,9 @@ impl ClusterVersion {
     /// SQL may store its rows, and a grant of a prefix among them counts.
     pub const SQL: Self = Self(21);
 
+    /// System keys may hold invitations of nodes, and the progress of scheduled backups.
+    pub const OPERATOR_RECORDS: Self = Self(21);
+
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;
 

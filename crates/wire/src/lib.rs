@@ -112,4 +112,6 @@ pub use status::{
     ShardStatus, Stage,
 };
 pub use storage_status::StorageStatus;
-pub use system_keys::{SQL_PREFIX, SYSTEM_PREFIX, is_system_key, system_span, without_system_keys};
+pub use system_keys::{
+    INVITATION_PREFIX, SQL_PREFIX, SYSTEM_PREFIX, is_system_key, system_span, without_system_keys,
+};

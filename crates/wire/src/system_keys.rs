@@ -13,6 +13,10 @@ pub const SYSTEM_PREFIX: &[u8] = b"\xff\xffpalisade/";
 /// The prefix of the system keys that hold the databases of SQL.
 pub const SQL_PREFIX: &[u8] = b"\xff\xffpalisade/s/";
 
+/// The prefix of the system keys that hold the invitations of nodes. They belong to their cluster,
+/// so backups and restores pass over them.
+pub const INVITATION_PREFIX: &[u8] = b"\xff\xffpalisade/j/";
+
 /// The first key above all system keys.
 const SYSTEM_END: &[u8] = b"\xff\xffpalisade0";
 
