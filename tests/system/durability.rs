@@ -154,7 +154,7 @@ fn first_shard_runs_until_the_others_have_drained() {
         let waiter = tokio::spawn(async move { client.put(key, "waits for the lock").await });
         pause(Duration::from_millis(100)).await;
         cluster.signal(0, rustix::process::Signal::TERM).unwrap();
-        while !std::fs::read_to_string(cluster.log_path(0)).unwrap().contains("drained, leads") {
+        while !std::fs::read_to_string(cluster.log_path(0)).unwrap().contains("shut down, leads") {
             pause(Duration::from_millis(10)).await;
         }
         pause(Duration::from_millis(200)).await;

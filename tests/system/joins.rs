@@ -6,7 +6,10 @@ use palisade::{DatabaseBuilder, TlsOptions};
 use palisade_history::check_appends;
 use rustix::process::Signal;
 
-use crate::support::{append_while, job::Job, run, shell::Shell};
+use crate::{
+    manual,
+    support::{append_while, job::Job, run, shell::Shell},
+};
 
 fn start_cluster(flags: &str) -> (Shell, Vec<Job>) {
     let mut shell = Shell::new();
@@ -80,7 +83,8 @@ fn only_a_valid_token_of_the_cluster_admits_a_node() {
         (format!("palisade node token --host 127.0.0.1 --port {}", shell.port), 2, "--replace"),
         (format!("{invite} >a; {invite} >b; cut -c-90 a | {join}"), 2, "copy all"),
         (format!("sed s/[^.]*.end/AAAA.end/ a | {join}"), 1, "not made with the admin key"),
-        (format!("palisade node revoke-token 3; {join} <a"), 1, "used or revoked"),
+        ("palisade backup create before; palisade node revoke-token 3".into(), 0, "is revoked"),
+        (format!("palisade backup restore before; {join} <a"), 1, "used or revoked"),
         (format!("{invite}; palisade node revoke-token 3"), 1, "admits n5"),
         // The start fails, and the token is revoked before the next one.
         (format!("{invite} >d; touch file; {late} <d"), 2, "file/data"),
@@ -95,4 +99,16 @@ fn only_a_valid_token_of_the_cluster_admits_a_node() {
     ] {
         shell.expect(&line, status, part);
     }
+}
+
+#[test]
+fn commands_of_the_page_on_deployment_replace_a_node() {
+    let (shell, mut nodes) = start_cluster("--tls");
+    nodes.remove(1);
+    let blocks = manual::blocks(&manual::read("docs/operating/deployment.md"), "sh");
+    let [.., tokens, join] = &blocks[..] else { panic!("{blocks:?}") };
+    let token = shell.run(tokens).pop().unwrap();
+    let join = shell.adapt(join).replace("db0.example.com", "127.0.0.1").replace(" /", " ./");
+    shell.run(&format!("{} --then-stop", join.trim().replace("TOKEN", &token)));
+    shell.expect("palisade node list | grep -o ' n[0-9]' | xargs", 0, "n0 n2 n4");
 }

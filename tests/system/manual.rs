@@ -18,11 +18,11 @@ fn path(name: impl AsRef<Path>) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name)
 }
 
-fn read(name: impl AsRef<Path>) -> String {
+pub(crate) fn read(name: impl AsRef<Path>) -> String {
     fs::read_to_string(path(name)).unwrap()
 }
 
-fn blocks(page: &str, language: &str) -> Vec<String> {
+pub(crate) fn blocks(page: &str, language: &str) -> Vec<String> {
     let fenced = page.split("```").skip(1).step_by(2);
     fenced.filter_map(|block| Some(block.strip_prefix(language)?.to_owned())).collect()
 }
@@ -76,6 +76,35 @@ fn commands_of_the_pages_on_data_and_on_sizing_print_what_they_show() {
         let printed = shell.run(&script);
         assert!(!shown.is_empty() && are_alike(&shown, &printed), "{printed:#?}");
     }
+}
+
+#[test]
+fn commands_of_the_page_on_backups_restore_a_key() {
+    let (shell, _node) = Shell::with_secure_node();
+    shell.run("palisade put user/42 Ada");
+    let mut restores = 0;
+    for line in blocks(&read("docs/operating/backups.md"), "sh").concat().lines() {
+        let line = [
+            ("s3://backups/shop", "place"),
+            ("--keep 14d", "--keep 14d --once"),
+            ("changes-1.jsonl", "changes-1.jsonl --until-now"),
+            ("--at '2031-05-17 09:30'", ""),
+            ("--at 2031-05-17T09:30:00Z", ""),
+            ("--key-file admin.key", ""),
+            ("new0:7000", "file:new"),
+        ]
+        .iter()
+        .fold(line.to_owned(), |line, (shown, here)| line.replace(shown, here));
+        if line.contains("feed create") {
+            shell.run("rm monday");
+        }
+        shell.run(&line);
+        if line.contains("backup restore") {
+            assert_eq!(shell.run("palisade get user/42 --connect file:new; rm -r new"), ["Ada"]);
+            restores += 1;
+        }
+    }
+    assert_eq!(restores, 3);
 }
 
 /// A shown line that ends with three dots is only the beginning.

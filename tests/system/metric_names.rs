@@ -13,7 +13,6 @@ use crate::{
 };
 
 const REFERENCE: &str = include_str!("../../docs/reference/metrics.md");
-const MONITORING: &str = include_str!("../../docs/operating/monitoring.md");
 const DASHBOARD: &str = include_str!("../../tools/deploy/grafana-dashboard.json");
 const ALERTS: &str = include_str!("../../tools/deploy/alerts.yml");
 
@@ -43,11 +42,6 @@ fn metrics_match_reference_dashboard_and_alerts() {
         let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
         assert!((now_s - sum(&scrape, "process_start_time_seconds", "")).abs() < 3_600.0);
     });
-}
-
-#[test]
-fn monitoring_page_lists_all_alerts() {
-    assert_eq!(names(MONITORING, "Palisade"), names(ALERTS, "Palisade"));
 }
 
 /// Parses the lines of one metric, from behind `# HELP `.

@@ -69,7 +69,7 @@ fn rolling_restart_hands_over_all_leaderships() {
             pause(Duration::from_millis(500)).await;
             assert!(cluster.stop(node).unwrap(), "{}", cluster.last_words(node));
             let words = cluster.last_words(node);
-            assert_eq!(words.matches("drained, leads 0 ranges").count(), 2, "{words}");
+            assert_eq!(words.matches("shut down, leads 0 ranges").count(), 2, "{words}");
             pause(Duration::from_millis(500)).await;
             cluster.start_node(node).unwrap();
             cluster.wait_until_serving().await.unwrap();

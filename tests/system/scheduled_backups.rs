@@ -57,8 +57,10 @@ fn directory_restores_each_time_within_the_retention() {
     let mut shell = Shell::new();
     restores_each_time(&mut shell, "place");
     shell.run("for _ in 1 2; do palisade backup schedule $PLACE --once; done");
+    shell.expect("palisade backup list $PLACE | grep -c missing", 1, "0");
     shell.run("rm $(ls place/feed-* | tail -n 2 | head -n 1)");
     shell.expect("palisade backup restore $PLACE --replace", 1, "are missing");
+    shell.expect("palisade backup list $PLACE", 0, "is missing");
 }
 
 #[test]
@@ -80,7 +82,7 @@ fn schedule_reports_its_age_and_continues_after_a_kill_and_a_restore() {
     };
     start().first_line();
     shell.run("palisade put user/42 Ann --ttl 1h");
-    let schedule = start();
+    let [schedule, second] = [start(), start()];
     is_stored("Ann");
     shell.expect("palisade ttl user/42 --json --connect file:copy", 0, r#""ttl_ms":3"#);
     shell.run("palisade backup restore place --replace; palisade put user/42 Bob");
@@ -94,7 +96,18 @@ fn schedule_reports_its_age_and_continues_after_a_kill_and_a_restore() {
     assert_eq!(sum(&metrics, "palisade_backup_interval_seconds", "schedule-") as u64, 86_400);
     assert!(sum(&metrics, "palisade_backup_age_seconds", "") < 3600.0);
     schedule.stop(Signal::TERM);
+    second.stop(Signal::TERM);
     dev.stop(Signal::INT);
+}
+
+#[test]
+fn restore_without_replace_keeps_the_rows_of_sql() {
+    let mut shell = Shell::new();
+    shell.export("PALISADE_CONNECT", "file:db");
+    shell.run(
+        r"palisade backup create empty --connect mem:; palisade put -e '\xff\xffpalisade/s/1' x",
+    );
+    shell.expect("palisade backup restore empty", 1, "not empty");
 }
 
 /// Relays one request on each connection. Refuses some, and loses or cuts the replies of others.
@@ -138,7 +151,8 @@ fn s3_restores_each_time_despite_failing_and_paged_replies() {
     }
     shell.export("NO_PROXY", "127.0.0.1");
     let _server = Job::start(&mut shell.command(&format!(
-        "HOME=. MINIO_UPDATE=off MINIO_BROWSER=off exec minio server --address 127.0.0.1:{port} s3 2>log"
+        "HOME=. MINIO_UPDATE=off MINIO_BROWSER=off \
+         exec minio server --address 127.0.0.1:{port} s3 2>log"
     )));
     thread::spawn(move || relay_with_faults(&listener, port));
     let put = format!(

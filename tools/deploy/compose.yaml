@@ -15,7 +15,7 @@ x-node: &node
     init:
       condition: service_completed_successfully
   restart: unless-stopped
-  # A node drains for at most 10 s.
+  # A shutdown takes at most 10 s.
   stop_grace_period: 15s
   # A node uses half of this limit for rows. Without one, each would use half of the machine.
   mem_limit: 2g

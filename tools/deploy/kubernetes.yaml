@@ -91,6 +91,18 @@ spec:
             - { name: peers, containerPort: 7300 }
             - { name: web, containerPort: 7600 }
             - { name: sql, containerPort: 7900 }
+          # A pod that joins is not ready until it has taken the replicas of the node that it replaces.
+          startupProbe:
+            exec:
+              command:
+                - sh
+                - -ec
+                - |
+                  joined=/var/lib/palisade/joined
+                  [ -e /etc/palisade/node-${POD##*-}.toml ] && [ ! -d $joined ] && exit
+                  [ -e $joined/node.toml ] && [ ! -e $joined/join.json ]
+            periodSeconds: 5
+            failureThreshold: 17280
           livenessProbe:
             httpGet: { path: /healthz, port: 7600 }
             timeoutSeconds: 5

@@ -23,6 +23,11 @@ const OTHER_FILES: [(&[u8], &str); 7] = [
 /// The length of the longest of these beginnings.
 const HEAD_BYTES: u64 = 8;
 
+/// Reads a whole input, in the encoding that its first bytes show.
+pub(crate) fn read_text(input: impl Read) -> io::Result<String> {
+    io::read_to_string(Utf8Reader::new(input, None)?)
+}
+
 /// Decodes its input. Invalid bytes are an error of the kind `InvalidData`.
 pub(crate) struct Utf8Reader<R> {
     input: BufReader<Chain<Cursor<Vec<u8>>, R>>,

@@ -16,7 +16,8 @@ const INTRODUCTION: &str = "\
 - The exit status is 0 for success, 1 if a check fails, a key is absent or the command cannot finish, 2 for wrong
   usage, 3 if the condition of a write does not hold, and 130 after Ctrl-C. `palisade lock` has [more](../programming/coordination.md#from-the-shell).
 - With `--json`, standard output holds only JSON. Errors and progress are text on standard error.
-- The shared options may also precede the command.
+- The shared options apply to each command that connects, and may also precede it. All commands take `--json`.
+- An option that several commands have is described at the first one.
 - A `TIME` is a timestamp, `'10min ago'`, or a date as `date` reads and writes it. Without a zone, it is in local time.
 - A node is `2` or `n2`, and a range `5` or `r5`. Values from a list of choices may have any letter case.
 - `palisade --version` prints the release, its commit, and its formats.
@@ -27,40 +28,44 @@ const INTRODUCTION: &str = "\
 
 ";
 
-fn page() -> String {
-    let shared = command_line::shared_flags();
-    let shared: Vec<_> = shared.get_arguments().map(entry).collect();
-    let mut page = INTRODUCTION.to_owned() + &shared.concat();
+/// Returns all commands that can run, with their full names.
+fn commands() -> Vec<(String, Command)> {
     let mut root = command_line().disable_help_subcommand(true).disable_help_flag(true);
     root.build();
-    add_sections(&mut page, &root, "palisade", &shared);
+    let (mut all, mut open) = (Vec::new(), vec![("palisade".to_owned(), root)]);
+    while let Some((name, command)) = open.pop() {
+        let inner = Vec::from_iter(command.get_subcommands().filter(|it| !it.is_hide_set()));
+        open.extend(
+            inner.into_iter().rev().map(|it| (format!("{name} {}", it.get_name()), it.clone())),
+        );
+        all.extend((!command.is_subcommand_required_set()).then_some((name, command)));
+    }
+    all
+}
+
+fn page() -> String {
+    let shared = Vec::from_iter(command_line::shared_flags().get_arguments().map(entry));
+    let mut page = INTRODUCTION.to_owned() + &shared.concat();
+    for (name, command) in commands() {
+        // `--planted` exists only in builds for tests.
+        let is_own = |it: &&Arg| {
+            !it.is_hide_set() && it.get_id() != "planted" && !shared.contains(&entry(it))
+        };
+        let (known, new): (Vec<_>, Vec<_>) =
+            command.get_arguments().filter(is_own).partition(|it| page.contains(&entry(it)));
+        let operands: String = command.get_positionals().map(|it| format!(" {it}")).collect();
+        page += &format!("\n## `{name}{operands}`\n\n{}.\n", command.get_about().unwrap());
+        let flags =
+            Vec::from_iter(known.iter().filter_map(|it| Some(format!("`--{}`", it.get_long()?))));
+        if !flags.is_empty() {
+            page += &format!("Takes {}.\n", flags.join(", "));
+        }
+        if !new.is_empty() {
+            page.push('\n');
+            page.extend(new.into_iter().map(entry));
+        }
+    }
     page
-}
-
-fn add_sections(page: &mut String, command: &Command, name: &str, shared: &[String]) {
-    if !command.is_subcommand_required_set() {
-        add_section(page, command, name, shared);
-    }
-    for inner in command.get_subcommands().filter(|inner| !inner.is_hide_set()) {
-        add_sections(page, inner, &format!("{name} {}", inner.get_name()), shared);
-    }
-}
-
-fn add_section(page: &mut String, command: &Command, name: &str, shared: &[String]) {
-    // `--planted` exists only in builds for tests.
-    let arguments =
-        command.get_arguments().filter(|it| !it.is_hide_set() && it.get_id() != "planted");
-    let (common, own): (Vec<_>, Vec<_>) = arguments.partition(|it| shared.contains(&entry(it)));
-    let operands: String = command.get_positionals().map(|it| format!(" {it}")).collect();
-    *page += &format!("\n## `{name}{operands}`\n\n{}.\n", command.get_about().unwrap());
-    if !common.is_empty() {
-        let flags = common.iter().map(|it| format!("`--{}`", it.get_long().unwrap()));
-        *page += &format!("Takes {}.\n", flags.collect::<Vec<_>>().join(", "));
-    }
-    if !own.is_empty() {
-        page.push('\n');
-        page.extend(own.into_iter().map(entry));
-    }
 }
 
 fn entry(argument: &Arg) -> String {
@@ -96,7 +101,7 @@ fn page_matches_the_arguments() {
 
 #[test]
 fn all_commands_take_json() {
-    for section in page().split("\n## `palisade ").skip(1) {
-        assert!(section.contains("`--json"), "{section}");
+    for (name, command) in commands() {
+        assert!(command.get_arguments().any(|it| it.get_long() == Some("json")), "{name}");
     }
 }

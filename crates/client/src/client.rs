@@ -27,8 +27,8 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 ///
 /// Sizes: a key has 1 to [`MAX_KEY_BYTES`](crate::MAX_KEY_BYTES) bytes, a value at most
 /// [`MAX_VALUE_BYTES`](crate::MAX_VALUE_BYTES) bytes and may be empty. A commit has at most
-/// [`MAX_COMMIT_PARTS`](crate::MAX_COMMIT_PARTS) conditions and writes, whose keys and values have
-/// at most [`MAX_COMMIT_BYTES`](crate::MAX_COMMIT_BYTES) bytes together.
+/// [`MAX_TRANSACTION_PARTS`](crate::MAX_TRANSACTION_PARTS) conditions and writes, whose keys and
+/// values have at most [`MAX_TRANSACTION_BYTES`](crate::MAX_TRANSACTION_BYTES) bytes together.
 ///
 /// Time: each call retries until the time limit of [`ClientOptions::timeout`]. A future that is
 /// dropped does not cancel its call: a commit that was sent may still take effect.

@@ -571,7 +571,11 @@ impl Executor {
         let sent = self.clients.borrow().are_answers_sent();
         let ends = sent || now_us >= since_us + SEND_REPLIES_US;
         if ends {
-            tracing::info!("{}: drained, leads {} ranges", self.at, runtime.shard().leaderships());
+            tracing::info!(
+                "{}: shut down, leads {} ranges",
+                self.at,
+                runtime.shard().leaderships()
+            );
         }
         ends
     }

@@ -47,7 +47,7 @@ impl ShardReport {
     pub(crate) fn not_ready(&self) -> Option<String> {
         let at = self.status.at;
         if self.is_draining {
-            return Some(format!("{at} drains"));
+            return Some(format!("{at} shuts down"));
         }
         if self.status.admission != Admission::Admitted {
             return Some(format!("{at} is not admitted: {:?}", self.status.admission));

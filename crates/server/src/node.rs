@@ -282,11 +282,11 @@ pub fn run(
         started(StartedNode { builder, addresses, identity });
         health_log::spawn(node, senders.clone());
         let signal = signals.forever().next().and_then(signal_name).unwrap_or("a signal");
-        tracing::info!("{signal}: draining; another one ends the node at once");
+        tracing::info!("{signal}: shutting down; another one ends the node at once");
         thread::spawn(move || {
             // A terminal that closes sends two hangups.
             if signals.forever().any(|signal| signal != SIGHUP) {
-                tracing::warn!("stopping without having drained");
+                tracing::warn!("stopping before the shutdown is complete");
                 process::exit(1);
             }
         });
@@ -399,7 +399,7 @@ fn finish(shards: Vec<RunningShard>) -> Result<(), StartError> {
     for shard in &shards {
         let left = deadline.saturating_duration_since(Instant::now());
         if !shard.drained.wait_for(1, left) {
-            tracing::error!("a shard did not drain in {DRAIN_TIMEOUT:?}: stopping all the same");
+            tracing::error!("a shard did not stop in {DRAIN_TIMEOUT:?}: stopping all the same");
             process::exit(1);
         }
     }

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use crate::{
     Failure,
-    decoding::Utf8Reader,
+    decoding::read_text,
     failed,
     file_argument::{self, input_name, is_stream},
     output::{Output, print_error},
@@ -196,11 +196,11 @@ fn read(path: &Path) -> Result<Experiment, Failure> {
     if !is_stream(path) && matches!(path.try_exists(), Ok(false)) {
         return Err(invalid("it is neither a file nor in `palisade chaos list`".to_owned()));
     }
-    let (mut file, mut text) = (file_argument::open(path)?.take(MAX_FILE_BYTES), String::new());
-    let read = Utf8Reader::new(&mut file, None).and_then(|mut it| it.read_to_string(&mut text));
+    let mut file = file_argument::open(path)?.take(MAX_FILE_BYTES);
+    let read = read_text(&mut file);
     if file.limit() == 0 {
         return Err(invalid("an experiment must be smaller than 16 MiB".to_owned()));
     }
-    read.map_err(|error| invalid(error.to_string()))?;
+    let text = read.map_err(|error| invalid(error.to_string()))?;
     Experiment::parse(&text).map_err(|error| invalid(error.to_string()))
 }

@@ -12,6 +12,8 @@ use super::{
 };
 
 /// Writes that take effect together or not at all, and their conditions.
+///
+/// Its keys may lie in up to 1,024 ranges. [`Client`](crate::Client) states the limits on its size.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Commit {
     /// The conditions. If one does not hold, no key is changed.

@@ -96,6 +96,7 @@ struct CacheState {
     client: Option<Client>,
     viewed: Option<Instant>,
     latest: Option<(Instant, Bytes)>,
+    records: records::Records,
     /// The problems of the latest response.
     problems: Vec<String>,
 }
@@ -192,7 +193,12 @@ impl OverviewCache {
                 client
             }
         };
-        let overview = recheck_new_problems(&open.problems, || self.take(&client)).await?;
+        let CacheState { problems, records, .. } = &mut *open;
+        let (overview, records) = tokio::join!(
+            recheck_new_problems(problems, || self.take(&client)),
+            records.latest(&client, TIMEOUT)
+        );
+        let overview = ClusterOverview { records, ..overview? };
         open.problems.clone_from(&overview.problems);
         let overview = Bytes::from(serde_json::to_vec(&overview).expect("it always encodes"));
         open.latest = Some((Instant::now(), overview.clone()));
@@ -225,7 +231,6 @@ impl OverviewCache {
                 let client = client.clone();
                 async move { Some((at.node, versions_at(&client, at).await.ok()?.program)) }
             }));
-        let records = timeout(TIMEOUT, records::overview(client)).await.ok().and_then(Result::ok);
         let versions = BTreeMap::from_iter(versions.join_all().await.into_iter().flatten());
         let mut answers = asked.join_all().await;
         let taken_us = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_micros());
@@ -266,7 +271,7 @@ impl OverviewCache {
             is_automatic: map.layout().is_automatic(),
             later_step_reason: Reason::StepDone.to_string(),
             sql: self.sql.as_ref().map(|overview| overview(client, sizes.collect())),
-            records,
+            records: None,
             problems: health.problems,
         })
     }

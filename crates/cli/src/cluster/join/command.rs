@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     Failure, block_on,
-    decoding::Utf8Reader,
+    decoding::read_text,
     failed,
     new_files::{NewFile, create_all, create_dir, refuse_existing},
     output::{Output, json_line},
@@ -97,9 +97,7 @@ impl Arguments {
     fn read_token(&self) -> Result<Option<Token>, Failure> {
         let text = match self.token.as_deref() {
             None => return Ok(None),
-            Some("-") => {
-                &Utf8Reader::new(io::stdin(), None).and_then(io::read_to_string).map_err(usage)?
-            }
+            Some("-") => &read_text(io::stdin()).map_err(usage)?,
             Some(text) => text,
         };
         text.parse().map(Some)

@@ -23,7 +23,7 @@ use crate::{
     Failure,
     address::Address,
     connection::Connection,
-    decoding::Utf8Reader,
+    decoding::read_text,
     failed, ids, lifetime,
     output::{Output, print_error},
     security::cert::issuer::{AUTHORITY_DIR, Issuer, NODE_LIFETIME},
@@ -131,7 +131,7 @@ impl Arguments {
 }
 
 fn read_authorities(file: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
-    let text = io::read_to_string(Utf8Reader::new(File::open(file)?, None)?)?;
+    let text = read_text(File::open(file)?)?;
     CertificateDer::pem_slice_iter(text.as_bytes()).map(|it| it.map_err(io::Error::other)).collect()
 }
 

@@ -19,6 +19,8 @@ pub(super) struct Object {
     pub(super) end_ts: Timestamp,
     /// The creation time of its feed.
     pub(super) feed_ts: Timestamp,
+    /// A segment has the transactions after this timestamp.
+    after_ts: Option<Timestamp>,
     pub(super) name: String,
     pub(super) bytes: u64,
 }
@@ -30,11 +32,17 @@ impl Object {
 
     /// Returns the objects of a kind, the oldest first. Passes over other names.
     pub(super) fn list(place: &Place, kind: &str) -> Result<Vec<Self>, Failure> {
+        let parts = if kind == SEGMENT { 3 } else { 2 };
         let parse = |(name, bytes): (String, u64)| {
-            let (end, feed) = name.strip_prefix(kind)?.strip_prefix('-')?.split_once('-')?;
+            let mut times = name
+                .strip_prefix(kind)?
+                .strip_prefix('-')?
+                .splitn(parts, '-')
+                .map(Timestamp::from_text);
             Some(Self {
-                end_ts: Timestamp::from_text(end)?,
-                feed_ts: Timestamp::from_text(feed)?,
+                end_ts: times.next()??,
+                feed_ts: times.next()??,
+                after_ts: if kind == SEGMENT { Some(times.next()??) } else { None },
                 name,
                 bytes,
             })
@@ -71,15 +79,20 @@ impl<'a> Contents<'a> {
 
     pub(crate) fn print(&self, output: Output) -> Result<(), Failure> {
         self.backups.iter().try_for_each(|backup @ Object { name, end_ts, bytes, .. }| {
-            let until_ts = self.reach_of(backup);
+            let until_ts = self.segments_after(backup).fold(*end_ts, |until_ts, segment| {
+                if segment.after_ts <= Some(until_ts) { segment.end_ts } else { until_ts }
+            });
+            let has_gap = until_ts < self.reach_of(backup);
+            let gap = if has_gap { ", after which a file of the feed is missing" } else { "" };
             let (from, size, until) = (Dated(*end_ts), HumanBytes(*bytes), Dated(until_ts));
             let json = json!({
                 "name": name,
                 "at_ts": end_ts.to_string(),
                 "until_ts": until_ts.to_string(),
+                "has_gap": has_gap,
                 "bytes": bytes,
             });
-            output.result(format!("{from}: {size}, restores up to {until}"), &json)
+            output.result(format!("{from}: {size}, restores up to {until}{gap}"), &json)
         })
     }
 

@@ -1,11 +1,11 @@
 //! Backups on a schedule, with the change feed between them, in a directory or in S3.
 //!
 //! ```text
-//! backup-100-7          backup-400-7                     the data at a timestamp
-//!      feed-160-7 … feed-390-7  feed-450-7 …             the transactions up to a timestamp
+//! backup-100-7           backup-400-7          the data at a timestamp
+//!     feed-160-7-90  …  feed-450-7-390  …      the transactions up to 160, after 90
 //! ```
 //!
-//! The last number is the creation time of the feed. A restore or an expiry begins another one.
+//! The 7 is the creation time of the feed. A restore or an expiry begins another one.
 //!
 //! Invariants:
 //! - An object is complete, or does not exist.

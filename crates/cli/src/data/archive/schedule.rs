@@ -243,6 +243,7 @@ impl Schedule {
             // This fails if they may be writes of a restore, whose beginning deletes the feed.
             feed.acknowledge(info.position_ts).await.map_err(failed)?;
             let name = Object::name_of(SEGMENT, feed.seen_ts(), info.created_ts);
+            let name = format!("{name}-{}", info.position_ts);
             let stored = segment::encode(&name, &lines, &self.keys).map_err(failed)?;
             self.place.put(&name, &stored[..], stored.len() as u64)?;
             feed.acknowledge(feed.seen_ts()).await.map_err(failed)?;
