@@ -8,6 +8,13 @@ use crate::{After, Effects, Entry};
 /// Limit of the entries in one message, in bytes.
 pub(super) const MAX_MESSAGE_BYTES: usize = 1024 * 1024;
 
+/// Limit of the entries in the first [`SHORT_MESSAGES`] of a turn, in bytes. A member forwards a
+/// message only once it has all of it, so with long ones the links of a chain would take turns.
+const SHORT_MESSAGE_BYTES: usize = 16 * 1024;
+
+/// A longer backlog continues in long messages: each message behind a lost one causes a probe.
+const SHORT_MESSAGES: usize = 32;
+
 /// The link to a successor that has attached.
 #[derive(Debug)]
 pub(super) struct Downstream {
@@ -218,8 +225,10 @@ impl Chain {
         // A late `Attach` may name an index that was dropped since. Only committed entries are
         // dropped, and the successor holds those.
         link.next_index = link.next_index.max(self.log.first_index());
-        loop {
-            let entries = self.log.slice(link.next_index, MAX_MESSAGE_BYTES);
+        for sent in 0.. {
+            let max_bytes =
+                if sent < SHORT_MESSAGES { SHORT_MESSAGE_BYTES } else { MAX_MESSAGE_BYTES };
+            let entries = self.log.slice(link.next_index, max_bytes);
             if entries.is_empty() && link.told_stable == Some(stable_index) {
                 return;
             }
@@ -305,6 +314,22 @@ mod tests {
         head.downstream = None;
         head.attached(Attached { last_term: 7, ..attach(2) }, &mut Effects::default());
         assert_eq!(head.missing(cx), [(at(1), NodeProblem::Lagging)]);
+    }
+
+    #[test]
+    fn burst_is_forwarded_in_short_messages_and_a_backlog_in_long_ones() {
+        let peers = Peers::new(PeerTiming::default(), 1, [at(1)], 1);
+        let cx = Context { now_us: 1, peers: &peers };
+        let (mut head, effects) = (head(cx), &mut Effects::default());
+        for _ in 0..SHORT_MESSAGES + 9 {
+            head.propose(vec![0; SHORT_MESSAGE_BYTES].into(), cx, effects).unwrap();
+        }
+        head.flush(4, cx, effects);
+        let lengths = effects.sends.iter().filter_map(|send| match &send.message.body {
+            Body::Forward { entries, .. } => Some(entries.len()),
+            _ => None,
+        });
+        assert!(lengths.eq([1; SHORT_MESSAGES].into_iter().chain([9])));
     }
 
     /// A restart sets the commit index back to that of the checkpoint.
