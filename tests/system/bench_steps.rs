@@ -16,14 +16,14 @@ use crate::support::{options, run, text};
 
 const SHORT: &str = "--warm-up 0s --operations 200 --clients 4";
 
-fn command(dir: &Path, line: &str) -> Command {
+pub(crate) fn command(dir: &Path, line: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
     command.current_dir(dir).args(line.split_whitespace());
     command
 }
 
 /// Runs a command, checks its exit status, and returns its output.
-fn exits(status: i32, dir: &Path, line: &str) -> String {
+pub(crate) fn exits(status: i32, dir: &Path, line: &str) -> String {
     let output = command(dir, line).output().unwrap();
     assert_eq!(output.status.code(), Some(status), "{line}: {}", text(&output));
     text(&output)
@@ -39,12 +39,12 @@ fn signal_under_load(dir: &Path, line: &str, signal: Signal) -> Option<i32> {
     bench.wait().unwrap().code()
 }
 
-fn json(path: &Path) -> Value {
+pub(crate) fn json(path: &Path) -> Value {
     serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
 }
 
 /// Returns the bounds and modes of all ranges, and all rows.
-async fn contents(client: &Client) -> String {
+pub(crate) async fn contents(client: &Client) -> String {
     let map = client.internal().confirm_topology().await.unwrap().ranges;
     let ranges: Vec<_> = map.ranges().iter().map(|range| (&range.start, range.mode)).collect();
     format!("{ranges:?} {:?}", client.scan_prefix("").all().await.unwrap())

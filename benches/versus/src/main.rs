@@ -50,6 +50,10 @@ enum What {
     /// Watches and locks beside those of etcd, whose program must be installed
     #[cfg(feature = "clusters")]
     Coordination(clusters::coordination::Arguments),
+    /// One process of the floor in `clusters`
+    #[cfg(feature = "clusters")]
+    #[command(hide = true)]
+    Floor(clusters::floor::Replica),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -61,6 +65,12 @@ fn main() -> anyhow::Result<()> {
     }
     let dir = tempfile::tempdir_in(&arguments.dir)?;
     match arguments.what {
+        // It is killed, and would leave the directory behind.
+        #[cfg(feature = "clusters")]
+        What::Floor(replica) => {
+            dir.close()?;
+            replica.serve()
+        }
         What::Logs(arguments) => logs::compare(dir.path(), &arguments),
         What::Databases(arguments) => block_on(databases::compare(dir.path(), &arguments)),
         What::Storage(arguments) => storage::compare(dir.path(), &arguments),

@@ -133,7 +133,7 @@ enum Command {
     /// Create an authority, and issue, renew and show certificates for TLS
     Cert(security::cert::command::Arguments),
     /// Measure both replication modes on this machine, and say which to choose when (two minutes)
-    Compare(measure::compare::Arguments),
+    Compare(Box<measure::compare::Arguments>),
     /// Measure a workload on a new cluster, a running one or an embedded database
     Bench(measure::bench::Arguments),
     /// Run the standard set of benchmarks on this machine, and write one report (ten minutes)
@@ -210,7 +210,7 @@ fn main() -> ExitCode {
         Command::Export(arguments) => interruptible(data::export::run(arguments)),
         Command::Dev(arguments) => cluster::dev::run(&arguments),
         Command::Init(arguments) => cluster::init::run(&arguments),
-        Command::Compare(arguments) => signals::stoppable(measure::compare::run(arguments)),
+        Command::Compare(arguments) => measure::compare::run(&arguments),
         Command::Bench(arguments) => measure::bench::run(arguments),
         Command::Chaos(arguments) => measure::chaos::run(arguments),
         Command::Suite(arguments) => measure::suite::run(&arguments),

@@ -76,7 +76,7 @@ impl Dataset {
             placement: Placement::InPlace,
             mode: trial.mode.filter(|_| !testbed.is_embedded()),
             one_range,
-            tables: trial.tables().to_owned(),
+            tables: trial.tables(),
             keys,
             key_bytes,
             value_bytes,
@@ -88,7 +88,7 @@ impl Dataset {
         {
             dataset.id = rand::random();
         }
-        let may_spread = prefix.is_none() && trial.tpcc.is_none();
+        let may_spread = prefix.is_none() && trial.tpcc.is_none() && !testbed.has_agents();
         let existing = dataset.place(&client.fetch_topology().await?, may_spread);
         let placement = presplit.map(Placement::Presplit).or(existing);
         dataset.placement = placement.ok_or_else(|| TrialError::NoRange(trial.mode_name()))?;
@@ -169,20 +169,32 @@ impl Dataset {
         Ok(Trial { mode, one_range, keys, key_bytes, value_bytes, ..trial })
     }
 
-    /// Returns the keys, for the trial that has created the data set or for an adapted one.
+    /// Returns the keys of a trial within the data set.
     ///
     /// # Errors
     ///
     /// Returns [`TrialError::KeySize`] if the keys are too short for the workload.
     pub fn keys(&self, trial: &Trial) -> Result<Keys, TrialError> {
-        let in_buckets = |count| Keys::in_buckets(Buckets::named(&self.root()), count, self.keys);
+        let in_buckets = |count| Keys::in_buckets(Buckets::named(&self.root()), count, trial.keys);
         trial.shape(match self.placement {
             Placement::InPlace => in_buckets(1),
             Placement::Presplit(count) => in_buckets(count),
             Placement::AfterStarts(_) => {
-                Keys::with_prefixes(self.spans().into_iter().map(|span| span.start), self.keys)
+                Keys::with_prefixes(self.spans().into_iter().map(|span| span.start), trial.keys)
             }
         })
+    }
+
+    /// Deletes the rows, and keeps their ranges.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`TrialError::Client`] if a delete fails.
+    pub async fn clear(&self, client: &Client) -> Result<(), TrialError> {
+        for span in self.spans() {
+            client.clear_span(span).await?;
+        }
+        Ok(())
     }
 
     /// Deletes the rows, merges the ranges that were split off for them, and deletes the record. No

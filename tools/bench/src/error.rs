@@ -45,8 +45,11 @@ pub enum TrialError {
         /// The rows of the data set.
         loaded: String,
         /// The rows of the workload.
-        needed: &'static str,
+        needed: String,
     },
+    /// The load from other machines has failed.
+    #[error("{0}")]
+    Agents(String),
     /// The runtime for the client of large transactions could not be created.
     #[error("the client for large transactions did not start: {0}")]
     Runtime(std::io::Error),

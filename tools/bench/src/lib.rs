@@ -6,6 +6,8 @@
 //! evaluates them. Beside the data of an application, the rows belong to a [`Dataset`].
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "measures real time")]
 
+mod agent;
+mod agents;
 mod baseline;
 mod clock;
 mod cpu_use;
@@ -30,6 +32,8 @@ mod tpcc;
 mod trial;
 mod user;
 
+pub use agent::Agent;
+pub use agents::Agents;
 pub use clock::ClockSeen;
 pub use dataset::Dataset;
 pub use error::TrialError;

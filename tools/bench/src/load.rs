@@ -61,8 +61,9 @@ impl Load<'_> {
         };
         let start = Instant::now();
         let mut measured = self.begin(start).await?.run(client, &self.schedule, on).await?;
-        let mut run =
-            Run { key_bytes: keys.key_bytes(), ..trial.figures(&self.schedule, &measured) };
+        // The keys of YCSB differ in length.
+        let key_bytes = trial.ycsb().map_or(keys.key_bytes(), |_| 0);
+        let mut run = Run { key_bytes, ..trial.figures(&self.schedule, &measured) };
         if let Some(large) = large.take().transpose()?.flatten() {
             (run.large, run.check) = (Some(large.figures(&measured, start)), large.check());
         }
@@ -74,7 +75,7 @@ impl Load<'_> {
     async fn begin(&self, start: Instant) -> Result<PalisadeLoad, TrialError> {
         let Self { client, trial, keys, ref schedule, .. } = *self;
         if trial.workload.inserts() {
-            palisade_load::delete_inserted(client, keys).await?;
+            palisade_load::delete_inserted(client, keys, trial.workload).await?;
         }
         let history = match trial.records_keys() {
             true => {

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use palisade_client::Client;
-use palisade_wire::{NodeStatus, ShardStatus};
+use palisade_wire::{NodeStatus, ShardStatus, Stage};
 
 use crate::{clock::ClockSeen, results::Run};
 
@@ -33,6 +33,9 @@ impl<'a> NodeWork<'a> {
             in_both(before, after).map(|(then, now)| growth(counter(then), counter(now))).sum()
         };
         run.log_syncs = total(|shard| shard.log_syncs);
+        let syncs_us: u64 =
+            total(|shard| shard.stages.get(&Stage::LogSync).map_or(0, |it| it.sum_us));
+        run.sync_us = syncs_us as f64 / run.log_syncs.max(1) as f64;
         run.log_entries = total(|shard| shard.log_entries);
         run.log_bytes = total(|shard| shard.log_bytes);
         run.messages = total(|shard| shard.messages_sent);

@@ -28,7 +28,8 @@ pub struct OutputError {
 /// Checks the history of every run that has one, and stores the verdict in the run.
 pub fn check_histories(runs: &mut [Run], finished: &[Finished]) {
     let recorded = runs.iter_mut().zip(finished).filter(|(_, run)| !run.history.is_empty());
-    for (run, finished) in recorded {
+    // An agent may have found a violation in its own history.
+    for (run, finished) in recorded.filter(|(run, _)| run.check.passed() || !run.check.is_made()) {
         let verdict = match finished.history.check() {
             Ok(()) => "ok".to_owned(),
             Err(violation) => violation.to_string(),

@@ -2,6 +2,7 @@
 
 use std::{cell::Cell, ops::Range, time::Duration};
 
+use futures_util::future::LocalBoxFuture;
 use palisade_client::{
     Client, ClientBuilder, ClientError, ClientOptions, ShardId, resolver::Endpoint,
 };
@@ -10,6 +11,7 @@ use palisade_load::{Connector, Keys, Moment};
 use tokio::sync::Notify;
 
 use crate::{
+    agents::Agents,
     cpu_use::CpuUse,
     error::TrialError,
     faults,
@@ -64,6 +66,7 @@ pub struct Testbed {
     /// How the measured clients connect. `None` for an embedded database.
     remote: Option<(Vec<Endpoint>, ClientBuilder)>,
     cluster: Option<Box<Cluster>>,
+    agents: Option<Agents>,
 }
 
 impl Testbed {
@@ -75,7 +78,9 @@ impl Testbed {
     /// Returns [`TrialError::Cluster`] or [`TrialError::Client`] if they do not answer in time.
     pub async fn open(servers: Servers) -> Result<Self, TrialError> {
         let (nodes, builder, cluster) = match servers {
-            Servers::Embedded(client) => return Ok(Self { client, remote: None, cluster: None }),
+            Servers::Embedded(client) => {
+                return Ok(Self { client, remote: None, cluster: None, agents: None });
+            }
             Servers::Running(nodes, builder) => (nodes, builder, None),
             Servers::Started(mut cluster) => {
                 cluster.wait_until_serving().await?;
@@ -89,12 +94,23 @@ impl Testbed {
             Some(cluster) if cluster.has_tls() => add_load_user(cluster, &client).await?,
             _ => builder,
         };
-        Ok(Self { client, remote: Some((nodes, builder)), cluster })
+        Ok(Self { client, remote: Some((nodes, builder)), cluster, agents: None })
     }
 
     /// Returns a client of the database.
     pub fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// Divides all later loads with agents, or releases those with `None`.
+    pub async fn set_agents(&mut self, agents: Option<Agents>) {
+        if let Some(earlier) = std::mem::replace(&mut self.agents, agents) {
+            earlier.release().await;
+        }
+    }
+
+    pub(crate) fn has_agents(&self) -> bool {
+        self.agents.is_some()
     }
 
     /// Returns the processes, if they were started for the runs.
@@ -182,6 +198,26 @@ impl Testbed {
         keys: &Keys,
         on: impl AsyncFn(Moment),
     ) -> Result<Finished, TrialError> {
+        let Some(agents) = self.agents.take() else {
+            return self.measure_here(trial, keys, Box::pin(async { Ok(()) }), on).await;
+        };
+        let finished = Box::pin(agents.measure(trial, keys, async |trial, keys, begin| {
+            self.measure_here(trial, keys, begin, on).await
+        }))
+        .await;
+        self.agents = Some(agents);
+        finished
+    }
+
+    /// Runs the clients of this machine. The warm-up lasts until `begin` ends, and its error stops
+    /// the load.
+    pub(crate) async fn measure_here(
+        &mut self,
+        trial: &Trial,
+        keys: &Keys,
+        begin: LocalBoxFuture<'_, Result<(), TrialError>>,
+        on: impl AsyncFn(Moment),
+    ) -> Result<Finished, TrialError> {
         let topology = self.client.fetch_topology().await?;
         let (connector, is_embedded) = (self.connector(trial), self.is_embedded());
         let schedule = trial.schedule(cores(), is_embedded);
@@ -189,10 +225,16 @@ impl Testbed {
         let (client, retries_before) = (&self.client, connector.retries());
         let (cpu, begun) = (CpuUse::new(meter.as_ref()), Notify::new());
         let nodes = NodeWork::new((!is_embedded).then_some(client));
-        let slow_syncs = Cell::new(None);
+        let (slow_syncs, begin, refusal) =
+            (Cell::new(None), Cell::new(Some(begin)), Cell::new(None));
         // A status may wait for a lost node, so the other readings are closer to the measured time.
         let on = async |moment| match moment {
             Moment::MeasuringBegins => {
+                let begin = begin.take().expect("measuring begins once");
+                if let Some(Err(error)) = trial.stop.unless_requested(begin).await {
+                    refusal.set(Some(error));
+                    trial.stop.request();
+                }
                 slow_syncs.set(faults::wait_for_slow_disk(trial, client).await);
                 nodes.read().await;
                 on(moment).await;
@@ -211,6 +253,7 @@ impl Testbed {
             faults::inject(trial, client, keys, self.cluster.as_deref_mut(), &cpu).await
         };
         let (mut finished, (killed, split, switches)) = tokio::try_join!(load.run(on), disturb)?;
+        refusal.take().map_or(Ok(()), Err)?;
         cpu.report(&mut finished.run);
         nodes.report(&mut finished.run);
         finished.run = Run {
@@ -235,7 +278,10 @@ impl Testbed {
             return Connector::shared(self.client.clone());
         };
         let timeout = trial.timeout.unwrap_or_default().max(ClientOptions::default().timeout);
-        Connector::cluster(nodes, builder.commit_protocol(trial.protocol).timeout(timeout))
+        let mut connector =
+            Connector::cluster(nodes, builder.commit_protocol(trial.protocol).timeout(timeout));
+        connector.is_per_client = trial.tuning.own_connections;
+        connector
     }
 
     async fn count_ranges(&self, keys: &Keys) -> Result<usize, TrialError> {

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use palisade_client::{CommitProtocol, Mode};
 use palisade_history::History;
-use palisade_load::{Keys, Kind, Measured, Mix, Progress, Schedule, Stop, Tuning, Workload};
+use palisade_load::{
+    CoreWorkload, Keys, Kind, Measured, Mix, Progress, Schedule, Stop, Tuning, Workload,
+};
 
 use crate::{
     error::TrialError,
@@ -147,17 +149,23 @@ impl Trial {
         self.tpcc.map_or(self.workload.name(), |_| "tpcc")
     }
 
+    /// Returns the workload, if properties of YCSB define it.
+    pub fn ycsb(&self) -> Option<CoreWorkload> {
+        if let Workload::Core(core) = self.workload { Some(core) } else { None }
+    }
+
     /// Names the rows of the workload. Workloads with the same name can share them.
-    pub(crate) fn tables(&self) -> &'static str {
-        match self.tpcc {
-            Some(_) => "tables of TPC-C",
-            None if self.workload.is_of_integers() => "integers",
-            None => "plain values",
+    pub fn tables(&self) -> String {
+        match self.workload {
+            _ if self.tpcc.is_some() => "tables of TPC-C".to_owned(),
+            Workload::Core(core) => core.records(),
+            other if other.is_of_integers() => "integers".to_owned(),
+            _ => "plain values".to_owned(),
         }
     }
 
     /// Returns true if the run keeps a history of single keys.
-    pub(crate) fn records_keys(&self) -> bool {
+    pub fn records_keys(&self) -> bool {
         self.record
             && self.tpcc.is_none()
             && self.workload.is_of_single_keys()
@@ -167,7 +175,8 @@ impl Trial {
     /// Applies `one_range` and `key_bytes` to the keys of a layout, if that has any.
     pub(crate) fn shape(&self, keys: Option<Keys>) -> Result<Keys, TrialError> {
         let keys = keys.ok_or_else(|| TrialError::NoRange(self.mode_name()))?;
-        let keys = if self.one_range || self.tpcc.is_some() { keys.in_one_range() } else { keys };
+        let has_one_prefix = self.one_range || self.tpcc.is_some() || self.ycsb().is_some();
+        let keys = if has_one_prefix { keys.in_one_range() } else { keys };
         let Some(key_bytes) = self.key_bytes else { return Ok(keys) };
         if self.workload.inserts() && key_bytes < keys.key_bytes_for_inserts() {
             return Err(TrialError::KeySize(keys.key_bytes_for_inserts()));
@@ -217,6 +226,7 @@ impl Trial {
             workload: self.workload_name().to_owned(),
             tpcc: self.tpcc.map(|tpcc| tpcc.figures(measured)),
             tuning: self.tuning,
+            ycsb: self.ycsb(),
             clients: self.clients,
             threads: schedule.used_threads(),
             rate: self.rate,

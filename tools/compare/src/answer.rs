@@ -3,100 +3,128 @@
 use palisade_report::format;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    metric::Metric,
-    row::Row,
-    scenario::Scenario,
-    theory::{Agreement, Expected},
-};
+use crate::{metric::Metric, row::Row, scenario::Scenario, theory::Agreement, verdict::LEAST_GAP};
 
 /// A part of the answer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statement {
     /// The claim, as a sentence.
     pub claim: String,
     /// The measurements behind it, one scenario each.
     pub evidence: Vec<String>,
+    /// For a recommendation, the figures in which that mode was behind.
+    #[serde(default)]
+    pub costs: Vec<String>,
 }
 
 /// Returns the answer, the most important statement first.
-pub(crate) fn answer(rows: &[Row]) -> Vec<Statement> {
-    let alone = |claim: &str| vec![Statement { claim: claim.to_owned(), evidence: Vec::new() }];
+pub(crate) fn answer(rows: &[Row], is_running: bool) -> Vec<Statement> {
+    let alone = |claim: &str| vec![Statement { claim: claim.to_owned(), ..Statement::default() }];
     let Some(first) = rows.first() else {
         return alone("No scenario was measured in both modes, so there is no verdict.");
     };
     if rows.iter().all(|row| row.contrast.ratio.interval.is_none()) {
         return alone("One round cannot tell a difference from noise, so there is no verdict.");
     }
-    let mut answer = if first.is_against_itself() { vec![self_test(rows)] } else { choice(rows) };
-    answer.push(theory(rows));
+    let findings = Findings { rows, is_running };
+    let mut answer =
+        if first.is_against_itself() { vec![findings.self_test()] } else { findings.choice() };
+    answer.push(findings.model());
     answer
 }
 
-fn choice(rows: &[Row]) -> Vec<Statement> {
-    let groups = [
-        (Some(0), "Choose Raft for loads like these:"),
-        (Some(1), "Choose chain replication for loads like these:"),
-        (None, "No difference was shown for these loads:"),
-    ];
-    let statements = groups.map(|(winner, claim)| {
-        let agreeing = || rows.iter().filter(|row| row.contrast.winner() == winner);
-        // Bytes explain the throughput on full links, and decide nothing by themselves.
-        let explains = |row: &Row| {
-            row.metric == Metric::SentBytes
-                && agreeing().any(|it| it.phase == row.phase && it.is_deciding())
-        };
-        let evidence = agreeing().filter(|row| row.is_deciding() || explains(row));
-        Statement { claim: claim.to_owned(), evidence: evidence.map(sentence).collect() }
-    });
-    statements.into_iter().filter(|statement| !statement.evidence.is_empty()).collect()
+struct Findings<'a> {
+    rows: &'a [Row],
+    is_running: bool,
 }
 
-fn self_test(rows: &[Row]) -> Statement {
-    let evidence: Vec<_> =
-        rows.iter().filter(|row| row.contrast.winner().is_some()).map(sentence).collect();
-    let (mode, wrong, all) = (&rows[0].modes[0], evidence.len(), rows.len());
-    let claim = format!("Against itself, {mode} was declared different in {wrong} of {all} rows.");
-    Statement { claim, evidence }
-}
-
-fn theory(rows: &[Row]) -> Statement {
-    let with = |agreement| rows.iter().filter(move |row| row.theory.agreement == agreement);
-    let [holds, unclear, misses] =
-        [Agreement::Holds, Agreement::Unclear, Agreement::Miss].map(|it| with(it).count());
-    let miss = |row: &Row| {
-        let (situation, noun) = (situation(row), row.metric.noun());
-        let [predicted, measured] = row.predicted_and_measured();
-        let sides = match row.theory.expected {
-            Expected::Values(_) => row.modes.join(" and "),
-            Expected::Ratio(_) => format!("{} over {}", row.modes[1], row.modes[0]),
-        };
-        format!("{situation}, theory puts {noun} for {sides} at {predicted}, not {measured}.")
-    };
-    let all = rows.len();
-    Statement {
-        claim: format!(
-            "Theory holds in {holds} of {all} rows, is unclear in {unclear}, and misses in {misses}."
-        ),
-        evidence: with(Agreement::Miss).map(miss).collect(),
+impl Findings<'_> {
+    fn choice(&self) -> Vec<Statement> {
+        let groups = [
+            (Some(0), "Choose Raft for loads like these:"),
+            (Some(1), "Choose chain replication for loads like these:"),
+            (None, "No difference was shown for these loads:"),
+        ];
+        let statements = groups.map(|(winner, claim)| {
+            // Bytes explain the throughput on full links, and decide nothing by themselves.
+            let counts = |row: &&Row| {
+                let explains = row.metric == Metric::SentBytes
+                    && self.decided(winner).any(|it| it.phase == row.phase);
+                row.contrast.winner() == winner && (row.is_deciding(self.is_running) || explains)
+            };
+            Statement {
+                claim: claim.to_owned(),
+                evidence: self.rows.iter().filter(counts).map(|row| self.sentence(row)).collect(),
+                costs: winner.map_or(Vec::new(), |side| self.costs(side)),
+            }
+        });
+        statements.into_iter().filter(|statement| !statement.evidence.is_empty()).collect()
     }
-}
 
-fn sentence(row: &Row) -> String {
-    let (situation, noun, means) = (situation(row), row.metric.noun(), row.means());
-    let Some(winner) = row.contrast.winner() else {
-        return match row.contrast.largest_factor() {
-            Some(factor) => format!("{situation}, {noun} may differ by up to {}.", size(factor)),
-            None => format!("{situation}, one pair of runs says nothing of {noun}."),
+    fn decided(&self, winner: Option<usize>) -> impl Iterator<Item = &Row> {
+        self.rows
+            .iter()
+            .filter(move |it| it.is_deciding(self.is_running) && it.contrast.winner() == winner)
+    }
+
+    /// Returns the other figures of the recommended loads in which a side is behind, even without a
+    /// verdict, and the load in which it loses most.
+    fn costs(&self, side: usize) -> Vec<String> {
+        let beside = self.rows.iter().filter(|row| {
+            row.disadvantage(side) >= LEAST_GAP
+                && self.decided(Some(side)).any(|it| it.phase == row.phase && it.modes == row.modes)
+        });
+        let worst = self
+            .decided(Some(1 - side))
+            .max_by(|a, b| a.disadvantage(side).total_cmp(&b.disadvantage(side)));
+        beside.chain(worst).map(|row| self.against(row, side)).collect()
+    }
+
+    fn self_test(&self) -> Statement {
+        let wrong = self.rows.iter().filter(|row| row.contrast.winner().is_some());
+        let evidence = Vec::from_iter(wrong.map(|row| self.sentence(row)));
+        let (mode, wrong, all) = (&self.rows[0].modes[0], evidence.len(), self.rows.len());
+        let claim =
+            format!("Against itself, {mode} was declared different in {wrong} of {all} rows.");
+        Statement { claim, evidence, costs: Vec::new() }
+    }
+
+    fn model(&self) -> Statement {
+        let with =
+            |agreement| self.rows.iter().filter(move |row| row.theory.agreement == agreement);
+        let miss = |row: &Row| {
+            let (situation, noun) = (self.situation(row), row.metric.noun());
+            let ([predicted, measured], sides) =
+                (row.predicted_and_measured(), row.modes.join(" and "));
+            format!("{situation}, it puts {noun} for {sides} at {predicted}, not {measured}.")
         };
-    };
-    let (better, worse, loser) = (&means[winner], &means[1 - winner], &row.modes[1 - winner]);
-    format!("{situation}, {noun} is {better}, against {worse} for {loser}.")
-}
+        let (holds, all) = (with(Agreement::Holds).count(), self.rows.len());
+        let claim =
+            format!("The model is within a quarter of both modes in {holds} of {all} rows.");
+        Statement { claim, evidence: with(Agreement::Miss).map(miss).collect(), costs: Vec::new() }
+    }
 
-fn situation(row: &Row) -> String {
-    let situation = Scenario::of(row.phase).situation();
-    if row.is_craq() { situation + " that any member may serve (CRAQ)" } else { situation }
+    fn sentence(&self, row: &Row) -> String {
+        let (situation, noun) = (self.situation(row), row.metric.noun());
+        match (row.contrast.winner(), row.contrast.largest_factor()) {
+            (Some(winner), _) => self.against(row, winner),
+            (_, Some(factor)) => {
+                format!("{situation}, {noun} may differ by up to {}.", size(factor))
+            }
+            _ => format!("{situation}, one pair of runs says nothing of {noun}."),
+        }
+    }
+
+    fn against(&self, row: &Row, side: usize) -> String {
+        let (situation, noun, means) = (self.situation(row), row.metric.noun(), row.means());
+        let (own, other, rival) = (&means[side], &means[1 - side], &row.modes[1 - side]);
+        format!("{situation}, {noun} is {own}, against {other} for {rival}.")
+    }
+
+    fn situation(&self, row: &Row) -> String {
+        let situation = Scenario::of(row.phase).situation(self.is_running);
+        if row.is_craq() { situation + " that any member may serve (CRAQ)" } else { situation }
+    }
 }
 
 fn size(factor: f64) -> String {
@@ -125,10 +153,29 @@ mod tests {
         let raft = answer_if_faster("raft");
         assert_eq!(raft[0].claim, "Choose Raft for loads like these:");
         assert!(raft[0].evidence[0].ends_with("is 15,000/s, against 10,000/s for chain."));
-        assert!(raft[1].claim.ends_with("misses in 0."));
+
         let chain = answer_if_faster("chain");
         assert!(chain[0].claim.starts_with("Choose chain"));
-        assert!(chain[1].evidence[0].contains("chain over raft at 0.50 to 1.00 x, not 1.50 x"));
+        assert!(chain[1].evidence[0].contains("not 10,000/s and 15,000/s"));
+    }
+
+    #[test]
+    fn recommendation_names_its_costs() {
+        let comparison =
+            sample::comparison(&sample::options(), |run| match (run.phase, run.mode.as_str()) {
+                (Phase::Reads95, "chain CRAQ") => {
+                    (run.ops_per_s, run.busiest_server_cpu_us_per_op) = (9_200.0, Some(9.0));
+                }
+                (Phase::Delay1Ms, "chain") => run.latency_us.p50 *= 2,
+                (Phase::Delay20Ms, "chain") => run.latency_us.p50 *= 3,
+                _ => {}
+            });
+        let [beside, worst] = &comparison.answer[1].costs[..] else { panic!("{comparison:?}") };
+        assert!(beside.ends_with("throughput is 9,200/s, against 10,000/s for raft."), "{beside}");
+        assert!(
+            worst.starts_with("With 20 ms between nodes, median latency is 3.00 ms"),
+            "{worst}"
+        );
     }
 
     #[test]

@@ -67,7 +67,7 @@ impl Clusters {
         network.iter().for_each(|it| shape(it, nodes, Links::Loopback, &ranges[0]));
 
         let run = &mut finished.run;
-        run.mode.clone_from(&step.mode_name);
+        run.replicas = scenario.replicas;
         if let ([before, after], 1..) = (&sent_bytes.into_inner()[..], run.ops) {
             let most = after.iter().zip(before).map(|(after, before)| after - before).max();
             run.busiest_node_sent_bytes_per_op = most.map(|bytes| bytes as f64 / run.ops as f64);
@@ -110,7 +110,7 @@ fn configure(options: &CompareOptions, trial: &Trial) -> ClusterOptions {
 
 /// Returns the ranges of the keys, once the range map shows `wanted` full copies of each. A shorter
 /// chain would be faster.
-async fn replicated_ranges(
+pub(crate) async fn replicated_ranges(
     client: &Client,
     keys: &Keys,
     wanted: u8,

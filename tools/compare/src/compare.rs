@@ -3,17 +3,16 @@
 use std::{slice, time::Duration};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use palisade_bench::{
-    Finished, OutputError, Rounds, StolenTime, check_histories, machine, write_history_file,
-};
+use palisade_bench::{Finished, Rounds, StolenTime, check_histories, machine, write_history_file};
 
 use crate::{
     clusters::Clusters,
     comparison::Comparison,
     error::CompareError,
     options::CompareOptions,
-    plan::Round,
-    results::{Results, Run},
+    plan::{Round, Step},
+    results::{Results, Run, Settings},
+    running::RunningCluster,
 };
 
 const DEFAULT_BUDGET: Duration = Duration::from_secs(120);
@@ -26,26 +25,42 @@ const MAX_ROUNDS: u32 = 10;
 /// Runs a comparison, and checks the history of each run. Without a terminal, `on_line` gets one
 /// line of progress after each run.
 ///
+/// It starts its own clusters, unless one is `running`. Then the future must not be dropped: it
+/// cleans up before it returns, also after [`CompareOptions::stop`].
+///
 /// A run that fails ends the comparison. The result then holds the earlier runs, and the error in
 /// [`Comparison::failure`].
-pub async fn compare(options: &CompareOptions, on_line: impl Fn(&str)) -> Comparison {
+pub async fn compare(
+    options: &CompareOptions,
+    mut running: Option<RunningCluster<'_>>,
+    on_line: impl Fn(&str),
+) -> Comparison {
     let data_dir = options.cluster.data_dir.clone().unwrap_or_else(std::env::temp_dir);
-    let mut machine = machine(&data_dir);
+    let mut machine = machine(if running.is_some() { "".as_ref() } else { &data_dir });
     let stolen_time = StolenTime::start();
     let mut runner = Runner::new(options, &on_line);
-    let outcome = runner.run_rounds().await;
-    let failure = outcome.err().map(|error| format!("{}: {error}", runner.progress.message()));
+    let outcome = runner.run_rounds(&mut running).await;
+    let mut failure = outcome.err().map(|error| format!("{}: {error}", runner.progress.message()));
+    let mut settings = options.settings();
+    if let Some(running) = &mut running {
+        runner.announce("removing the rows and ranges");
+        let left = running.clean_up().await.err().map(|error| error.to_string());
+        failure = failure.into_iter().chain(left).reduce(|first, second| first + "\n" + &second);
+        let Run { nodes, shards, .. } = runner.probes.first().cloned().unwrap_or_default();
+        settings = Settings { nodes, shards, log_backend: None, ..settings };
+    }
     runner.progress.finish_and_clear();
     machine.warnings.extend(stolen_time.warning());
     let mut results = Results {
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
         commit: None,
         machine,
-        settings: options.settings(),
+        settings,
         runs: runner.runs,
     };
-    results.settings.clock_bound_us = results.clock().map(|clock| clock.mean_bound_us);
-    Comparison { failure, ..Comparison::of(results) }
+    results.settings.clock_bound_us =
+        results.settings.log_backend.and(results.clock()).map(|clock| clock.mean_bound_us);
+    Comparison { failure, ..Comparison::of(results, runner.probes) }
 }
 
 struct Runner<'a> {
@@ -54,6 +69,7 @@ struct Runner<'a> {
     /// Its message names the current step.
     progress: ProgressBar,
     runs: Vec<Run>,
+    probes: Vec<Run>,
 }
 
 impl<'a> Runner<'a> {
@@ -61,40 +77,80 @@ impl<'a> Runner<'a> {
         let style = ProgressStyle::with_template("[{elapsed_precise}] {prefix} {bar:30} {msg}");
         let progress = ProgressBar::new(0).with_style(style.expect("the template is valid"));
         progress.enable_steady_tick(Duration::from_millis(200));
-        Self { options, on_line, progress, runs: Vec::new() }
+        Self { options, on_line, progress, runs: Vec::new(), probes: Vec::new() }
     }
 
-    async fn run_rounds(&mut self) -> Result<(), CompareError> {
-        for turn in rounds(self.options) {
-            self.run_round(&Round { options: self.options, number: turn.round + 1 }).await?;
+    fn announce(&self, step: &'static str) {
+        self.progress.set_message(step);
+        if self.progress.is_hidden() {
+            (self.on_line)(step);
         }
-        Ok(())
     }
 
-    async fn run_round(&mut self, round: &Round<'_>) -> Result<(), CompareError> {
-        let stages = round.stages();
-        self.progress.set_prefix(format!("round {}", round.number));
-        self.progress.set_length(stages.iter().flatten().count() as u64);
-        self.progress.set_position(0);
-        for stage in stages {
-            self.progress.set_message(format!("starting clusters for {}", stage[0].trial.name));
-            let mut clusters = Clusters::start(self.options, &stage).await?;
-            for step in &stage {
-                let name = format!("{} on {}", step.trial.name, step.mode_name);
-                self.progress.set_message(name.clone());
-                let finished = clusters.run(step).await?;
-                if self.progress.is_hidden() {
-                    (self.on_line)(&format!("{name}: {:.0} operations/s", finished.run.ops_per_s));
-                }
-                self.record(&finished)?;
-                self.progress.inc(1);
+    async fn run_rounds(
+        &mut self,
+        running: &mut Option<RunningCluster<'_>>,
+    ) -> Result<(), CompareError> {
+        if let Some(running) = running {
+            self.announce("splitting off the ranges");
+            running.prepare(self.options).await?;
+        }
+        for turn in rounds(self.options) {
+            let round = Round {
+                options: self.options,
+                number: turn.round + 1,
+                is_running: running.is_some(),
+            };
+            let (probes, stages) = (round.probes(), round.stages());
+            self.progress.set_prefix(format!("round {}", round.number));
+            self.progress.set_length(stages.iter().flatten().chain(&probes).count() as u64);
+            self.progress.set_position(0);
+            self.run_stage(&probes, running, Self::record_probe).await?;
+            for stage in stages {
+                self.run_stage(&stage, running, Self::record).await?;
             }
         }
         Ok(())
     }
 
+    async fn run_stage(
+        &mut self,
+        stage: &[Step],
+        running: &mut Option<RunningCluster<'_>>,
+        record: fn(&mut Self, &Finished) -> Result<(), CompareError>,
+    ) -> Result<(), CompareError> {
+        let Some(first) = stage.first() else { return Ok(()) };
+        self.progress.set_message(format!("starting clusters for {}", first.trial.name));
+        let mut clusters =
+            Clusters::start(self.options, if running.is_some() { &[] } else { stage }).await?;
+        for step in stage {
+            let name = format!("{} on {}", step.trial.name, step.mode_name);
+            self.progress.set_message(name.clone());
+            let finished = match running {
+                Some(running) => running.run(step).await,
+                None => clusters.run(step).await,
+            };
+            let mut finished = self.options.check_stop().and(finished)?;
+            finished.run.mode.clone_from(&step.mode_name);
+            if self.progress.is_hidden() {
+                (self.on_line)(&format!("{name}: {:.0} operations/s", finished.run.ops_per_s));
+            }
+            record(self, &finished)?;
+            self.progress.inc(1);
+        }
+        Ok(())
+    }
+
+    fn record_probe(&mut self, Finished { run, .. }: &Finished) -> Result<(), CompareError> {
+        if run.check.is_made() && !run.check.passed() {
+            return Err(CompareError::Violation(run.check.verdict.clone()));
+        }
+        self.probes.push(run.clone());
+        Ok(())
+    }
+
     /// Adds a run with the check of its history, and writes the history if it is to be kept.
-    fn record(&mut self, finished: &Finished) -> Result<(), OutputError> {
+    fn record(&mut self, finished: &Finished) -> Result<(), CompareError> {
         let number = self.runs.len() + 1;
         let run = self.runs.push_mut(finished.run.clone());
         check_histories(slice::from_mut(run), slice::from_ref(finished));

@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     answer::{Statement, answer},
-    results::{Results, Run, Summary, summaries},
+    calibration::Calibration,
+    projection::Projection,
+    results::{Results, Run, Summary, is_running, summaries},
     row::Row,
 };
 
@@ -24,6 +26,14 @@ pub struct Comparison {
     pub failure: Option<String>,
     /// Each figure of each scenario.
     pub rows: Vec<Row>,
+    /// The inputs of the model, once all probes have run.
+    pub calibration: Option<Calibration>,
+    /// Figures of the model for clusters that were not run.
+    #[serde(default)]
+    pub projections: Vec<Projection>,
+    /// The runs behind the calibration.
+    #[serde(default)]
+    pub probes: Vec<Run>,
     /// The machine, the settings and the runs.
     #[serde(flatten)]
     pub results: Results,
@@ -31,9 +41,19 @@ pub struct Comparison {
 
 impl Comparison {
     /// Draws the conclusions from runs, which must be in the order in which they ran.
-    pub fn of(results: Results) -> Self {
-        let rows = Row::all(&results);
-        Self { answer: answer(&rows), failure: None, rows, results }
+    pub fn of(results: Results, probes: Vec<Run>) -> Self {
+        let calibration = Calibration::of(&probes);
+        let rows = calibration.map_or(Vec::new(), |it| Row::all(&results, &it));
+        let projections = calibration.as_ref().map_or(Vec::new(), Projection::all);
+        Self {
+            answer: answer(&rows, is_running(&results)),
+            failure: None,
+            rows,
+            calibration,
+            projections,
+            probes,
+            results,
+        }
     }
 
     /// Returns the reasons not to trust the answer: failed checks, and an early end.

@@ -10,8 +10,16 @@ pub(crate) enum CompareError {
     Trial(#[from] TrialError),
     #[error(transparent)]
     Output(#[from] OutputError),
-    #[error("the cluster does not answer: {0}")]
+    #[error("a request to the cluster has failed: {0}")]
     Client(#[from] ClientError),
     #[error("range {range} has {found} replicas, but the scenario needs {wanted}")]
     Replicas { range: u32, found: usize, wanted: u8 },
+    #[error("the prefix has a single replica, with which the modes do not differ")]
+    OneReplica,
+    #[error("interrupted")]
+    Stopped,
+    #[error("consistency violation: {0}")]
+    Violation(String),
+    #[error("rows or ranges remain: run `palisade bench cleanup --prefix {prefix:?}`: {cause}")]
+    Cleanup { prefix: String, cause: TrialError },
 }

@@ -4,8 +4,12 @@ use std::{path::PathBuf, time::Duration};
 
 use palisade_client::Mode;
 use palisade_cluster::ClusterOptions;
+use palisade_load::Stop;
 
-use crate::results::{Phase, Settings};
+use crate::{
+    error::CompareError,
+    results::{Phase, Settings},
+};
 
 /// The parameters of a comparison. Scenarios on shaped links have their own clients and keys.
 #[derive(Clone, Debug)]
@@ -33,7 +37,7 @@ pub struct CompareOptions {
     pub kill: u16,
     /// Whether to run all scenarios instead of the most telling ones.
     pub full: bool,
-    /// Runs only this scenario, and the one that its prediction needs.
+    /// Runs only this scenario, and the same load without its delay.
     pub only: Option<Phase>,
     /// Runs this mode on both sides, so that every verdict is a false one.
     pub against_itself: Option<Mode>,
@@ -41,9 +45,20 @@ pub struct CompareOptions {
     pub history_dir: PathBuf,
     /// Whether to write the history of every run.
     pub keep_histories: bool,
+    /// Ends the comparison early.
+    pub stop: Stop,
 }
 
 impl CompareOptions {
+    /// Returns the mode of each side.
+    pub(crate) fn modes(&self) -> [Mode; 2] {
+        self.against_itself.map_or([Mode::Raft, Mode::Chain], |mode| [mode; 2])
+    }
+
+    pub(crate) fn check_stop(&self) -> Result<(), CompareError> {
+        if self.stop.is_requested() { Err(CompareError::Stopped) } else { Ok(()) }
+    }
+
     pub(crate) fn settings(&self) -> Settings {
         Settings {
             nodes: u32::from(self.cluster.nodes),

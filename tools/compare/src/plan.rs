@@ -11,6 +11,7 @@ use palisade_client::{CommitProtocol, Mode};
 use palisade_load::Workload;
 
 use crate::{
+    calibration::{BANDWIDTH_PROBE, MANY_CLIENTS, PROBES, Probe},
     options::CompareOptions,
     results::Phase::{self, *},
     scenario::{Links, Scenario},
@@ -43,6 +44,31 @@ const STAGES: [&[Phase]; 9] = [
 const DEFAULT_PHASES: [Phase; 8] =
     [ClosedLoop, OpenLoop, Reads95, Transfers, Kill, Delay20Ms, Bandwidth16Kib, ModeSwitch];
 
+/// The scenarios that need no fault, no proxy and no other configuration.
+pub const RUNNING_PHASES: [Phase; 12] = [
+    ClosedLoop,
+    OpenLoop,
+    Reads0,
+    Reads50,
+    Reads95,
+    Reads100,
+    Transfers,
+    Delay0Ms,
+    Bandwidth4Kib,
+    Bandwidth16Kib,
+    Bandwidth64Kib,
+    BandwidthSpread,
+];
+
+/// The rounds that begin with the probes.
+const PROBED_ROUNDS: u32 = 5;
+
+/// The least time of a probe. The kernel counts CPU time in steps of 10 ms.
+const PROBE_DURATION: Duration = Duration::from_millis(250);
+
+/// The time of a run in a running cluster, whose nodes may be distant.
+const RUNNING_DURATION: Duration = Duration::from_secs(1);
+
 const WARM_UP: Duration = Duration::from_millis(150);
 
 /// Syncs after which the disk of a node becomes slow: more than its start and the preload take.
@@ -58,7 +84,7 @@ const BYTES_IN_FLIGHT: usize = 384 << 10;
 /// One run of a stage.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
-    /// The cluster that it runs on: 0 or 1.
+    /// The cluster that it runs on: 0 or 1, or 2 for the probes beside two chains.
     pub(crate) side: usize,
     /// The mode as the results name it.
     pub(crate) mode_name: String,
@@ -70,6 +96,8 @@ pub(crate) struct Round<'a> {
     pub(crate) options: &'a CompareOptions,
     /// Counts from 1.
     pub(crate) number: u32,
+    /// True if the cluster is not started for the comparison.
+    pub(crate) is_running: bool,
 }
 
 impl Round<'_> {
@@ -82,7 +110,45 @@ impl Round<'_> {
         STAGES.into_iter().map(steps).filter(|steps| !steps.is_empty()).collect()
     }
 
+    /// Returns the runs that calibrate the model, as a stage that may be empty.
+    pub(crate) fn probes(&self) -> Vec<Step> {
+        let like = |phase| self.trial(Scenario::of(phase), Mode::Raft);
+        let mut trials = Vec::new();
+        for Probe { name, workload, one_range, few_clients } in PROBES {
+            trials.extend([few_clients, MANY_CLIENTS].map(|clients| Trial {
+                name: name.to_owned(),
+                workload,
+                one_range,
+                clients,
+                ..like(ClosedLoop)
+            }));
+        }
+        if self.is_running {
+            let large = self.trial(
+                Scenario {
+                    links: Links::Limited { value_bytes: 32 << 10 },
+                    ..Scenario::of(Bandwidth16Kib)
+                },
+                Mode::Raft,
+            );
+            trials.push(Trial { name: BANDWIDTH_PROBE.to_owned(), ..large });
+        }
+        let side = if self.options.against_itself == Some(Mode::Chain) { 2 } else { 0 };
+        let step = |trial: Trial| {
+            let (keys, duration) = (trial.keys.max(2), PROBE_DURATION.max(trial.duration / 2));
+            Step {
+                side,
+                mode_name: trial.mode_name(),
+                trial: Trial { keys, duration, record: false, ..trial },
+            }
+        };
+        trials.into_iter().filter(|_| self.number <= PROBED_ROUNDS).map(step).collect()
+    }
+
     fn includes(&self, phase: Phase) -> bool {
+        if self.is_running && !RUNNING_PHASES.contains(&phase) {
+            return false;
+        }
         let wanted = match self.options.only {
             Some(_) => self.options.only.as_slice(),
             None if self.options.full => &Phase::ALL,
@@ -93,8 +159,8 @@ impl Round<'_> {
 
     fn steps(&self, phase: Phase) -> Vec<Step> {
         let against_itself = self.options.against_itself;
-        let modes = against_itself.map_or([Mode::Raft, Mode::Chain], |mode| [mode; 2]);
-        let [first, second] = modes.map(|mode| self.trial(Scenario::of(phase), mode));
+        let [first, second] =
+            self.options.modes().map(|mode| self.trial(Scenario::of(phase), mode));
         let mut trials = vec![(0, first.clone()), (1, second.clone())];
         if let (Some(read_percent @ 1..), None) = (phase.read_percent(), against_itself) {
             let workload = Workload::Mixed { read_percent, by_key: true };
@@ -109,7 +175,9 @@ impl Round<'_> {
         match phase {
             ModeSwitch => trials.retain(|(side, _)| *side == 0 && has_singles),
             Transfers if has_singles && against_itself.is_none() => {
-                trials.push((1, Trial { mode: None, ..first.clone() }));
+                if !self.is_running {
+                    trials.push((1, Trial { mode: None, ..first.clone() }));
+                }
                 trials.push((0, Trial { protocol: CommitProtocol::Classic, ..first }));
             }
             _ => {}
@@ -156,12 +224,14 @@ impl Round<'_> {
             slow_disk: (phase == SlowDisk).then_some((options.kill, SLOW_AFTER_SYNCS)),
             seed: options.seed.wrapping_add(u64::from(self.number)),
             record: phase != Transfers,
+            stop: options.stop.clone(),
             ..Trial::default()
         }
     }
 
     fn duration(&self, scenario: Scenario) -> Duration {
-        let Some(asked) = self.options.duration else {
+        let Some(asked) = self.options.duration.or(self.is_running.then_some(RUNNING_DURATION))
+        else {
             return Duration::from_millis(match (scenario.links, scenario.phase) {
                 (_, SlowDisk) => 3_000,
                 (_, Pause | Split | ModeSwitch) => 1_500,
@@ -184,7 +254,7 @@ mod tests {
     use crate::sample;
 
     fn steps(options: &CompareOptions, number: u32) -> Vec<Step> {
-        Round { options, number }.stages().concat()
+        Round { options, number, is_running: false }.stages().concat()
     }
 
     #[test]

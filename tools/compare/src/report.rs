@@ -9,16 +9,16 @@ use palisade_report::{
 
 use crate::{
     comparison::Comparison,
-    results::{Phase, Results, summaries},
+    projection::Projection,
+    results::{Phase, Results, is_running, summaries},
     scenario::Scenario,
     table,
 };
 
-const METHOD: [(&str, &str); 7] = [
+const METHOD: [(&str, &str); 6] = [
     (
         "Rounds",
-        "Each round starts new clusters for each mode, and runs each scenario on one mode right \
-         after the other. The order alternates.",
+        "Each round runs each scenario on one mode right after the other. The order alternates.",
     ),
     (
         "Intervals",
@@ -36,16 +36,18 @@ const METHOD: [(&str, &str); 7] = [
          operations. That node limits a cluster whose nodes have a machine each.",
     ),
     (
-        "Links",
-        "A proxy delays, limits and counts the bytes between nodes. Delays are one-way. Clients \
-         connect directly. All processes share this machine's cores and disk.",
-    ),
-    (
         "Check",
         "Every operation is recorded, and each history is checked for linearizability. For \
          transfers, the total of the accounts must be the same in every snapshot.",
     ),
 ];
+
+const NEW_CLUSTERS: &str = "Each round starts new clusters for each mode, which share this \
+    machine's cores and disk. A proxy delays, limits and counts the bytes between nodes. Delays are \
+    one-way. Clients connect directly.";
+
+const RUNNING_CLUSTER: &str = "Each mode had its own ranges in a running cluster, without faults or \
+    proxies. The machine below is that of the command, and not of a node.";
 
 /// Renders the whole report as an HTML document.
 pub fn render_html(comparison: &Comparison) -> String {
@@ -55,11 +57,17 @@ pub fn render_html(comparison: &Comparison) -> String {
     if !comparison.rows.is_empty() {
         add_evidence(&mut page, comparison);
     }
+    if let Some(machines) = &comparison.calibration {
+        page.heading(table::PROJECTED)
+            .table(&Projection::table(&comparison.projections))
+            .note(&table::inputs(machines));
+    }
     page.heading("Each scenario");
     for phase in Phase::ALL {
         add_scenario(&mut page, results, phase);
     }
-    page.heading("How it was measured").definitions(METHOD);
+    let clusters = if is_running(results) { RUNNING_CLUSTER } else { NEW_CLUSTERS };
+    page.heading("How it was measured").paragraph(clusters).definitions(METHOD);
     page.heading("Settings and machine").definitions(facts(results));
     page.html()
 }
@@ -70,6 +78,9 @@ fn add_answer(page: &mut Page, comparison: &Comparison) {
     }
     for statement in &comparison.answer {
         page.lead(&statement.claim).list(&statement.evidence);
+        if !statement.costs.is_empty() {
+            page.paragraph(table::COSTS).list(&statement.costs);
+        }
     }
     page.note(&table::extent(comparison));
     for warning in comparison.warnings() {
@@ -85,11 +96,10 @@ fn add_evidence(page: &mut Page, Comparison { rows, .. }: &Comparison) {
         )
         .table(&table::verdict_table(rows))
         .figures(figures::intervals(rows));
-    page.heading("Against theory")
+    page.heading("Against the model")
         .paragraph(
-            "Theory predicts the figure of each mode, or bounds the second mode's figure divided \
-             by the first's (x). It holds if the mean is within 10%. It misses if the whole \
-             interval is further away.",
+            "Short probes of Raft calibrate a model, which predicts the figure of each mode. It \
+             uses none of these measurements. The error is the larger one of both modes.",
         )
         .table(&table::theory_table(rows));
 }
@@ -100,11 +110,14 @@ fn add_scenario(page: &mut Page, results: &Results, phase: Phase) {
     if summaries.is_empty() {
         return;
     }
-    page.details(&format!("{} ({})", Scenario::of(phase).situation(), phase.title()), |page| {
-        page.subheading("Medians").table(&table::median_table(&summaries));
-        page.figures(figures::timelines(results, phase));
-        page.subheading("Every run").table(&run_table(results, phase));
-    });
+    page.details(
+        &format!("{} ({})", Scenario::of(phase).situation(is_running(results)), phase.title()),
+        |page| {
+            page.subheading("Medians").table(&table::median_table(&summaries));
+            page.figures(figures::timelines(results, phase));
+            page.subheading("Every run").table(&run_table(results, phase));
+        },
+    );
 }
 
 fn run_table(results: &Results, phase: Phase) -> Table {
@@ -135,6 +148,7 @@ fn facts(results: &Results) -> Vec<(&'static str, String)> {
         ("Version", version),
         ("Nodes", format!("{}, with {} shards each", settings.nodes, settings.shards)),
         ("Clients", settings.clients.to_string()),
+        ("Agents", results.runs.iter().map(|run| run.agents).max().unwrap_or(0).to_string()),
         ("Open-loop rate", format!("{} ops/s", count(settings.rate as f64))),
         ("Keys", count(f64::from(settings.keys))),
         ("Value size", format!("{} bytes", count(settings.value_bytes as f64))),
@@ -175,7 +189,7 @@ mod tests {
             (run.ops, run.seconds) = (0, 0.0);
             run.series.clear();
         });
-        for html in [idle, Comparison::of(Results::default())].iter().map(render_html) {
+        for html in [idle, Comparison::of(Results::default(), Vec::new())].iter().map(render_html) {
             assert!(html.contains("there is no verdict") && !html.contains("NaN"));
         }
     }

@@ -39,6 +39,11 @@ pub struct Summary {
     pub violations: Vec<String>,
 }
 
+/// Returns true if the cluster was not started for the comparison.
+pub(crate) fn is_running(results: &Results) -> bool {
+    results.settings.log_backend.is_none()
+}
+
 /// Returns one summary per phase and mode that ran, ordered by phase, then by mode.
 pub fn summaries(results: &Results) -> Vec<Summary> {
     let modes = results.modes();

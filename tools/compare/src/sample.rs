@@ -1,6 +1,7 @@
 //! Sample comparisons for tests.
 
 use palisade_cluster::ClusterOptions;
+use palisade_load::{Stop, Workload};
 
 use crate::{
     comparison::Comparison,
@@ -28,15 +29,34 @@ pub(crate) fn options() -> CompareOptions {
         against_itself: None,
         history_dir: "histories".into(),
         keep_histories: false,
+        stop: Stop::default(),
     }
 }
 
 /// Returns three rounds of the real plan. All runs have the same figures before `change`.
 pub(crate) fn comparison(options: &CompareOptions, change: impl Fn(&mut Run)) -> Comparison {
-    let steps = (1..=3).flat_map(|number| Round { options, number }.stages().concat());
+    let round = |number| Round { options, number, is_running: false };
+    let steps = (1..=3).flat_map(|number| round(number).stages().concat());
     let mut runs: Vec<Run> = steps.map(run).collect();
     runs.iter_mut().for_each(change);
-    Comparison::of(Results { settings: options.settings(), runs, ..Results::default() })
+    Comparison::of(
+        Results { settings: options.settings(), runs, ..Results::default() },
+        round(1).probes().into_iter().map(probe).collect(),
+    )
+}
+
+/// A single put takes 500 µs, of which the sync has 200. A get takes 100, and each client adds 10.
+fn probe(step: Step) -> Run {
+    let us = if step.trial.workload == Workload::Get { 90 } else { 490 }
+        + 10 * u64::from(step.trial.clients);
+    let mut run = Run {
+        ops: step.trial.clients.into(),
+        seconds: us as f64 / 1e6,
+        sync_us: 200.0,
+        ..run(step)
+    };
+    run.latency_us.p50 = us;
+    run
 }
 
 fn run(Step { mode_name, trial, .. }: Step) -> Run {
@@ -46,6 +66,8 @@ fn run(Step { mode_name, trial, .. }: Step) -> Run {
         phase: trial.phase,
         mode: mode_name,
         nodes: Scenario::of(trial.phase).replicas.into(),
+        replicas: Scenario::of(trial.phase).replicas,
+        clients: trial.clients,
         rate: trial.rate,
         value_bytes: trial.value_bytes,
         ranges_at_start: if trial.one_range { 1 } else { 6 },

@@ -87,8 +87,16 @@ impl Scenario {
     }
 
     /// Returns the conditions as the beginning of a sentence.
-    pub(crate) fn situation(self) -> String {
+    pub(crate) fn situation(self, is_running: bool) -> String {
+        let ranges = if self.has_one_range() { "one range" } else { "many ranges" };
         let situation = match self.links {
+            Links::Loopback if is_running => {
+                self.situation_on_loopback().replace(" on a fast network", "")
+            }
+            Links::Delayed(_) if is_running => "For a few puts".to_owned(),
+            Links::Limited { value_bytes } if is_running => {
+                format!("For {} KiB puts to {ranges}", value_bytes >> 10)
+            }
             Links::Loopback => self.situation_on_loopback(),
             Links::Delayed(Duration::ZERO) => "For a few puts between nearby nodes".to_owned(),
             Links::Delayed(delay) => format!("With {} ms between nodes", delay.as_millis()),
@@ -96,9 +104,8 @@ impl Scenario {
                 format!("With one member {} ms from the others", SLOW_MEMBER_DELAY.as_millis())
             }
             Links::Limited { value_bytes } => format!(
-                "When {} KiB puts to {} fill links of {} Mbit/s",
+                "When {} KiB puts to {ranges} fill links of {} Mbit/s",
                 value_bytes >> 10,
-                if self.has_one_range() { "one range" } else { "many ranges" },
                 BANDWIDTH_BYTES_PER_S * 8 / 1_000_000
             ),
         };

@@ -6,19 +6,28 @@ use palisade_report::{
 };
 
 use crate::{
+    calibration::Calibration,
     comparison::Comparison,
+    projection::Projection,
     results::{Summary, summaries},
     row::Row,
-    theory::Agreement,
 };
+
+pub(crate) const COSTS: &str = "What that choice costs:";
+
+pub(crate) const PROJECTED: &str =
+    "A model, not measured: other clusters, with a machine for each node";
 
 /// Renders the answer, the table of verdicts and the warnings. Failures precede them.
 pub fn render(comparison: &Comparison) -> String {
     let Comparison { answer, rows, results, .. } = comparison;
     let mut blocks = comparison.alerts();
     for statement in answer {
-        let evidence = statement.evidence.iter().map(|sentence| format!("\n- {sentence}"));
-        blocks.push(statement.claim.clone() + &evidence.collect::<String>());
+        let list = |lines: &[String]| lines.iter().flat_map(|it| ["\n- ", it]).collect::<String>();
+        blocks.push(statement.claim.clone() + &list(&statement.evidence));
+        blocks.extend(
+            (!statement.costs.is_empty()).then(|| COSTS.to_owned() + &list(&statement.costs)),
+        );
     }
     if !rows.is_empty() {
         blocks.push(verdict_table(rows).text());
@@ -29,6 +38,13 @@ pub fn render(comparison: &Comparison) -> String {
     if !singles.is_empty() {
         blocks.push(format!("Measured without a rival:\n{}", median_table(&singles).text()));
     }
+    blocks.extend(comparison.calibration.map(|machines| {
+        format!(
+            "{PROJECTED}\n{}\n{}",
+            Projection::table(&comparison.projections).text(),
+            inputs(&machines)
+        )
+    }));
     let mut notes = vec![extent(comparison)];
     notes.extend(
         results.clock().map(|it| format!("clocks, in the run with the widest bound: {it}")),
@@ -42,7 +58,7 @@ pub fn render(comparison: &Comparison) -> String {
 pub fn verdict_table(rows: &[Row]) -> Table {
     let [first, second] = rows.first().map_or(["raft", "chain"], |it| [&it.modes[0], &it.modes[1]]);
     let ratio = format!("{second} / {first}");
-    let headings = ["scenario", "figure", first, second, &ratio, "better", "theory"];
+    let headings = ["scenario", "figure", first, second, &ratio, "better", "model"];
     let mut table = Table::new(headings).numbers(2..5);
     for row in rows {
         let ([first, second], ratio) = (row.means(), row.contrast.ratio);
@@ -55,7 +71,7 @@ pub fn verdict_table(rows: &[Row]) -> Table {
             second,
             significant(ratio.value) + &interval.unwrap_or_default(),
             better.to_owned(),
-            agreement(row),
+            row.theory.display_error(),
         ]);
     }
     table
@@ -63,12 +79,12 @@ pub fn verdict_table(rows: &[Row]) -> Table {
 
 /// Returns the table of predictions beside measurements.
 pub(crate) fn theory_table(rows: &[Row]) -> Table {
-    let headings = ["scenario", "figure", "predicted", "measured", "theory", "reason"];
+    let headings = ["scenario", "figure", "predicted", "measured", "error", "reason"];
     let mut table = Table::new(headings).numbers(2..4);
     for row in rows {
         let [predicted, measured] = row.predicted_and_measured();
         let (label, reason) = (row.metric.label().to_owned(), row.theory.reason.clone());
-        table.row([row.title(), label, predicted, measured, agreement(row), reason]);
+        table.row([row.title(), label, predicted, measured, row.theory.display_error(), reason]);
     }
     table
 }
@@ -107,6 +123,18 @@ pub(crate) fn median_table(summaries: &[Summary]) -> Table {
     table
 }
 
+/// Returns a sentence on the main inputs of the model.
+pub(crate) fn inputs(machines: &Calibration) -> String {
+    let Calibration { sync_us, round_trip_us, hop_us, time, .. } = *machines;
+    let [sync, round_trip, hop, put, get] =
+        [sync_us, round_trip_us, hop_us, time.put.each_us, time.get.each_us].map(micros);
+    let bandwidth = bytes(machines.bandwidth_bytes_per_s);
+    format!(
+        "Its inputs: a sync takes {sync}, a client's round trip {round_trip}, and a hop between \
+         nodes {hop}. A node sends {bandwidth}/s. Each put adds {put}, and each get {get}."
+    )
+}
+
 /// Returns a line on the number of rounds and of checks.
 pub(crate) fn extent(comparison: &Comparison) -> String {
     let rounds = summaries(&comparison.results).iter().map(|it| it.runs).max().unwrap_or(0);
@@ -116,15 +144,6 @@ pub(crate) fn extent(comparison: &Comparison) -> String {
         "Rounds: {rounds}. Runs that passed their consistency check: {passed} of {}.",
         runs.len()
     )
-}
-
-fn agreement(row: &Row) -> String {
-    match row.theory.agreement {
-        Agreement::Holds => "holds",
-        Agreement::Unclear => "unclear",
-        Agreement::Miss => "MISS",
-    }
-    .to_owned()
 }
 
 #[cfg(test)]

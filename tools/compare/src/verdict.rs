@@ -17,7 +17,7 @@ use crate::metric::Metric;
 
 /// The factor that must lie between two intervals. A few pairs may agree closely by chance, and a
 /// smaller difference is no reason to choose a mode.
-const LEAST_GAP: f64 = 1.03;
+pub(crate) const LEAST_GAP: f64 = 1.03;
 
 /// The side that did better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

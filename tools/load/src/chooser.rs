@@ -15,10 +15,12 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use rand_distr::Zipf;
 
 use crate::{
+    distribution::Distribution,
     driver::nanos,
-    mix::{Distribution, Mix},
+    mix::Mix,
     tpcb::Deposit,
     workload::{RowUpdate, Workload, Ycsb},
+    ycsb::{CoreWorkload, Records},
 };
 
 /// The exponent of the zipfian distribution in YCSB.
@@ -49,6 +51,8 @@ pub(crate) enum Step {
     /// Transfers an amount from one account to another.
     Transfer([u32; 2]),
     Tpcb(Deposit),
+    /// Chooses its own operation.
+    Core(CoreWorkload),
     Native(NativeStep),
 }
 
@@ -76,6 +80,7 @@ pub(crate) struct Sequences {
     next_insert: AtomicU32,
     /// The highest key whose put has succeeded.
     newest_key: AtomicU32,
+    pub(crate) records: Records,
 }
 
 impl Sequences {
@@ -85,6 +90,7 @@ impl Sequences {
             first_history_row: rand::random_range(FIRST_HISTORY_ROWS),
             next_value: AtomicU64::new(first_value).into(),
             next_in_order: CachePadded::default(),
+            records: Records::new(mix.keys.count()),
             next_insert: mix.keys.count().into(),
             newest_key: (mix.keys.count() - 1).into(),
             mix,
@@ -108,7 +114,7 @@ impl Sequences {
 #[derive(Debug)]
 pub(crate) struct Chooser {
     pub(crate) shared: Arc<Sequences>,
-    random: SmallRng,
+    pub(crate) random: SmallRng,
     /// The ranks of keys, from 1 for the most popular on.
     ranks: Zipf<f64>,
 }
@@ -126,6 +132,7 @@ impl Chooser {
         let key = self.key();
         let reads = self.random.random_range(0..100) < tuning.read_percent_of(workload);
         match workload {
+            Workload::Core(core) => Step::Core(core),
             Workload::PutPair => Step::PutMany(self.pair(key).into()),
             Workload::Bank => Step::Transfer(self.pair(key)),
             Workload::Tpcb => Step::Tpcb(self.deposit(key)),

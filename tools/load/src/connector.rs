@@ -7,7 +7,11 @@ use parking_lot::Mutex;
 
 /// The way to a database of Palisade. Clones share their count of retries.
 #[derive(Clone, Debug)]
-pub struct Connector(Route);
+pub struct Connector {
+    route: Route,
+    /// True if each client of a load calls [`Connector::connect`], instead of each thread.
+    pub is_per_client: bool,
+}
 
 #[derive(Clone, Debug)]
 enum Route {
@@ -18,12 +22,13 @@ enum Route {
 impl Connector {
     /// Gives each thread its own connections to a cluster.
     pub fn cluster(nodes: Vec<Endpoint>, builder: ClientBuilder) -> Self {
-        Self(Route::Cluster { nodes, builder: Box::new(builder), clients: Arc::default() })
+        let route = Route::Cluster { nodes, builder: Box::new(builder), clients: Arc::default() };
+        Self { route, is_per_client: false }
     }
 
     /// Gives each thread a clone of one client, such as that of an embedded database.
     pub fn shared(client: Client) -> Self {
-        Self(Route::Shared(client))
+        Self { route: Route::Shared(client), is_per_client: false }
     }
 
     /// Returns a client for this thread.
@@ -36,7 +41,7 @@ impl Connector {
     ///
     /// For a cluster, panics outside a `LocalSet`, which runs the connections.
     pub async fn connect(&self) -> Result<Client, ClientError> {
-        match &self.0 {
+        match &self.route {
             Route::Shared(client) => Ok(client.clone()),
             Route::Cluster { nodes, builder, clients } => {
                 let client = builder.connect_local_to(nodes.clone()).await?;
@@ -49,7 +54,7 @@ impl Connector {
 
     /// Returns how many requests all clients have sent again.
     pub fn retries(&self) -> u64 {
-        match &self.0 {
+        match &self.route {
             Route::Shared(client) => client.stats().retries,
             Route::Cluster { clients, .. } => {
                 clients.lock().iter().map(|it| it.stats().retries).sum()

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, ops::Range};
 use bytes::{Bytes, BytesMut};
 use palisade_client::{Mode, RangeDescriptor, RangeId, RangeMap, Topology};
 use rand::{RngExt, rngs::SmallRng};
+use serde::{Deserialize, Serialize};
 
 use crate::buckets::Buckets;
 
@@ -18,7 +19,7 @@ const DIGITS: usize = 10;
 ///
 /// A range of the load is a prefix, which usually has a range of the cluster to itself at first.
 /// The keys stay the same when the cluster's ranges split or merge.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keys {
     /// The prefix of each range, in ascending order.
     ranges: Vec<Vec<u8>>,
@@ -73,6 +74,19 @@ impl Keys {
     pub fn in_one_range(mut self) -> Self {
         self.ranges.truncate(1);
         self
+    }
+
+    /// Returns keys in the same ranges that only one of several machines has.
+    pub fn of_machine(mut self, machine: u32, machines: u32) -> Self {
+        self.ranges.iter_mut().for_each(|prefix| prefix.extend(format!("m{machine}/").bytes()));
+        Self { count: self.count.div_ceil(machines), ..self }
+    }
+
+    /// Returns true if there are keys, and all begin with `prefix`.
+    pub fn are_under(&self, prefix: &str) -> bool {
+        self.count > 0
+            && self.ranges() > 0
+            && self.ranges.iter().all(|it| it.starts_with(prefix.as_bytes()))
     }
 
     /// Sets the size of the keys with the longest prefix, by the number of their digits.

@@ -19,6 +19,7 @@ mod bank;
 mod buckets;
 mod chooser;
 mod connector;
+mod distribution;
 mod driver;
 mod error;
 mod integers;
@@ -37,10 +38,12 @@ mod tpcb;
 mod value;
 mod watchers;
 mod workload;
+mod ycsb;
 
 pub use bank::Audit;
 pub use buckets::Buckets;
 pub use connector::Connector;
+pub use distribution::Distribution;
 pub use driver::{
     Backlog, Kind, Latencies, Measured, Moment, Outcome, Percentiles, Progress, Scenario, Schedule,
     Session, TimeBucket, drive,
@@ -49,7 +52,7 @@ pub use error::{Cause, LoadError};
 pub use keys::Keys;
 pub use large::LargeCommit;
 pub use load::{LoadOptions, run, run_until};
-pub use mix::{Distribution, Mix, Tuning};
+pub use mix::{Mix, Tuning};
 pub use palisade_load::PalisadeLoad;
 pub use palisade_store::PalisadeStore;
 pub use preload::{delete_inserted, fill, preload, preload_until, read_back};
@@ -57,3 +60,4 @@ pub use stop::Stop;
 pub use store::{Database, Store};
 pub use store_load::StoreLoad;
 pub use workload::{LargeTransaction, RowUpdate, Workload, Ycsb};
+pub use ycsb::{CoreWorkload, Properties};

@@ -5,26 +5,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    distribution::Distribution,
     keys::Keys,
     workload::{Workload, Ycsb},
 };
-
-/// How the key of an operation is chosen. Successive keys lie in successive ranges, so the popular
-/// ones are spread over all.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Distribution {
-    /// All keys are equally likely.
-    Uniform,
-    /// The key of rank `n` has the weight `n^-0.99`, as in YCSB.
-    Zipfian,
-    /// Zipfian, and the newest key has the first rank.
-    Latest,
-    /// A fifth of the keys receives four fifths of the operations.
-    Hotspot,
-    /// All clients together take the keys in the order of their numbers.
-    Sequential,
-}
 
 /// Departures from the definition of a workload. The default has none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +24,9 @@ pub struct Tuning {
     /// True if transactions on Palisade allow speculative reads.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub speculative_reads: bool,
+    /// True if each client has its own connections. Otherwise those of a thread share them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub own_connections: bool,
 }
 
 impl Tuning {
@@ -66,6 +53,7 @@ impl fmt::Display for Tuning {
             self.batch.map(|keys| format!("batches of {keys} keys")),
             self.scan_rows.map(|rows| format!("scans of {rows} rows")),
             self.speculative_reads.then(|| "speculative reads".to_owned()),
+            self.own_connections.then(|| "own connections".to_owned()),
         ];
         let text = parts.into_iter().flatten().reduce(|all, part| all + ", " + &part);
         f.write_str(text.as_deref().unwrap_or("as the workload defines them"))

@@ -166,7 +166,9 @@ impl Scenario for Clients {
     async fn session(&self, local: &Client, client: u32) -> Result<PalisadeSession, Cause> {
         let shared = self.0.clone();
         let mix = &shared.sequences.mix;
-        let mut store = PalisadeStore::new(local.clone(), mix.workload.reads_by_key());
+        let own =
+            if shared.connector.is_per_client { self.connect().await? } else { local.clone() };
+        let mut store = PalisadeStore::new(own, mix.workload.reads_by_key());
         store.speculates = mix.tuning.speculative_reads;
         let calls = StoreSession::new(store, Chooser::new(shared.sequences.clone(), client));
         Ok(PalisadeSession { calls, process: shared.new_process(), shared })

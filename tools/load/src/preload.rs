@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::future::{join_all, try_join_all};
-use palisade_client::Client;
+use palisade_client::{Client, ClientError, Commit};
 use palisade_history::{Action, Completion, Operation};
 
 use crate::{
@@ -18,6 +18,8 @@ use crate::{
     mix::Mix,
     store::{Database, MAX_ROWS_PER_CALL, Store},
     value,
+    workload::Workload,
+    ycsb::CoreWorkload,
 };
 
 /// Number of concurrent calls for single keys.
@@ -36,10 +38,11 @@ pub async fn fill(
     on_rows: impl Fn(usize),
 ) -> Result<(), LoadError> {
     const WRITERS: usize = 8;
-    let row = |key: u32| match mix.workload.is_of_integers() {
-        true => integers::new_account(&mix.keys, key),
+    let row = |key: u32| match mix.workload {
+        Workload::Core(core) => core.row(&mix.keys, key),
+        other if other.is_of_integers() => integers::new_account(&mix.keys, key),
         // No recorded put writes this number, so a history shows it if such a put is lost.
-        false => (mix.keys.key(key), value::encode(u64::MAX - 1 - u64::from(key), mix.value_bytes)),
+        _ => (mix.keys.key(key), value::encode(u64::MAX - 1 - u64::from(key), mix.value_bytes)),
     };
     let (batches, written) = (RefCell::new(batches(mix)), Cell::new(0));
     let next_batch = || batches.borrow_mut().next().filter(|_| !stop.is_requested());
@@ -72,12 +75,35 @@ fn batches(mix: &Mix) -> impl Iterator<Item = Vec<u32>> {
 /// # Errors
 ///
 /// Returns [`LoadError::Preload`] if a scan or a delete fails.
-pub async fn delete_inserted(client: &Client, keys: &Keys) -> Result<(), LoadError> {
+pub async fn delete_inserted(
+    client: &Client,
+    keys: &Keys,
+    workload: Workload,
+) -> Result<(), LoadError> {
+    if let Workload::Core(core) = workload {
+        return delete_records(client, keys, &core).await.map_err(LoadError::Preload);
+    }
     for span in (keys.count()..).take(keys.ranges()).map(|key| keys.span_from(key)) {
         let page = client.scan(span.clone()).limit(1).next_page().await;
         if page.map_err(LoadError::Preload)?.is_some() {
             client.clear_span(span).await.map_err(LoadError::Preload)?;
         }
+    }
+    Ok(())
+}
+
+/// Hashed keys have no span of their own, so this deletes batches until one is absent.
+async fn delete_records(
+    client: &Client,
+    keys: &Keys,
+    core: &CoreWorkload,
+) -> Result<(), ClientError> {
+    for first in (keys.count()..).step_by(MAX_ROWS_PER_CALL) {
+        let batch = (first..).take(MAX_ROWS_PER_CALL).map(|record| core.key(keys, record));
+        if client.get_many(batch.clone()).await?.iter().all(Option::is_none) {
+            break;
+        }
+        client.commit(batch.fold(Commit::new(), Commit::delete)).await?;
     }
     Ok(())
 }

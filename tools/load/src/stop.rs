@@ -38,6 +38,16 @@ impl Stop {
         }
     }
 
+    /// Awaits `work`, and requests the end if `cause` completes meanwhile.
+    pub async fn request_after<T>(&self, cause: impl Future, work: impl Future<Output = T>) -> T {
+        let mut work = Box::pin(work);
+        tokio::select! {
+            result = &mut work => return result,
+            _ = cause => self.request(),
+        }
+        work.await
+    }
+
     /// Returns the result of `work`, or drops it and returns `None` once the end is requested.
     pub async fn unless_requested<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {

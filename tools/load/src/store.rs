@@ -2,12 +2,14 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use crate::error::Cause;
 
 /// The most rows in one call that loads or audits a store. A transaction of etcd has no more.
 pub(crate) const MAX_ROWS_PER_CALL: usize = 128;
+
+pub(crate) const MISSING: &str = "a record is missing";
 
 /// A database with keys and values.
 pub trait Database: Send + Sync + 'static {
@@ -16,6 +18,12 @@ pub trait Database: Send + Sync + 'static {
 
     /// Connects a client, on the thread that will run it.
     async fn connect(&self) -> Result<Self::Store, Cause>;
+
+    /// Opens a connection for all clients of this thread, and returns a function that adds one.
+    /// `None` if each needs its own, as in an embedded database.
+    async fn connect_shared(&self) -> Result<Option<Box<dyn Fn() -> Self::Store>>, Cause> {
+        Ok(None)
+    }
 }
 
 /// One client's access to a [`Database`]. A write returns when it is durable. The calls may block
@@ -36,6 +44,17 @@ pub trait Store: 'static {
     /// Writes a key.
     async fn put(&mut self, key: Bytes, value: Bytes) -> Result<(), Cause> {
         self.put_many(vec![(key, value)]).await
+    }
+
+    /// Replaces the bytes of a value from `offset` on. The default is a get and a put without a
+    /// transaction, as in YCSB's binding of RocksDB.
+    async fn patch(&mut self, key: Bytes, offset: usize, part: Bytes) -> Result<(), Cause> {
+        let mut value = BytesMut::from(self.get(key.clone()).await?.ok_or(MISSING)?);
+        value
+            .get_mut(offset..offset + part.len())
+            .ok_or("a record is too short")?
+            .copy_from_slice(&part);
+        self.put(key, value.freeze()).await
     }
 
     /// Writes distinct keys atomically.

@@ -57,16 +57,24 @@ struct Clients<D> {
 }
 
 impl<D: Database> Scenario for Clients<D> {
-    type Local = ();
+    type Local = Option<Box<dyn Fn() -> D::Store>>;
     type Session = StoreSession<D::Store>;
 
-    async fn connect(&self) -> Result<(), Cause> {
-        Ok(())
+    async fn connect(&self) -> Result<Self::Local, Cause> {
+        if self.shared.mix.tuning.own_connections {
+            Ok(None)
+        } else {
+            self.database.connect_shared().await
+        }
     }
 
-    async fn session(&self, (): &(), client: u32) -> Result<Self::Session, Cause> {
+    async fn session(&self, share: &Self::Local, client: u32) -> Result<Self::Session, Cause> {
         let chooser = Chooser::new(self.shared.clone(), client);
-        Ok(StoreSession::new(self.database.connect().await?, chooser))
+        let store = match share {
+            Some(share) => share(),
+            None => self.database.connect().await?,
+        };
+        Ok(StoreSession::new(store, chooser))
     }
 
     fn ranges(&self) -> usize {

@@ -62,6 +62,12 @@ impl<S: Store> StoreSession<S> {
                 };
                 self.update("tpcb", deposit.account, &rows, change).await
             }
+            Step::Core(core) => {
+                let Chooser { shared, random, .. } = &mut self.chooser;
+                // The box keeps the futures of gets and puts small.
+                Box::pin(core.operate(&mut self.store, &shared.mix.keys, &shared.records, random))
+                    .await
+            }
             Step::Native(step) => unreachable!("{step:?} is no call of a store"),
         }
     }

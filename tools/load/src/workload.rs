@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::ycsb::CoreWorkload;
+
 /// The size of a large transaction. Each one writes the same keys, with other values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LargeTransaction {
@@ -28,8 +30,10 @@ pub enum Workload {
         /// True if the gets are linearizable for their key alone.
         by_key: bool,
     },
-    /// A core workload of YCSB.
+    /// A mix of YCSB, on plain values.
     Ycsb(Ycsb),
+    /// YCSB as its properties define it.
+    Core(CoreWorkload),
     /// Only commits of two puts, in two ranges if there are several.
     PutPair,
     /// Only transactions that read two accounts and transfer an amount between them, in two ranges
@@ -66,8 +70,8 @@ pub enum RowUpdate {
     ReadAndWrite,
 }
 
-/// The core workloads of YCSB (Cooper et al., SoCC 2010, §4). Keys follow a zipfian distribution
-/// with the exponent 0.99.
+/// The mixes of YCSB's core workloads. Unlike in a [`CoreWorkload`], the popular keys are
+/// neighbours, and new keys ascend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Ycsb {
@@ -107,6 +111,7 @@ impl Workload {
             Self::Ycsb(Ycsb::D) => "ycsb-d",
             Self::Ycsb(Ycsb::E) => "ycsb-e",
             Self::Ycsb(Ycsb::F) => "ycsb-f",
+            Self::Core(_) => "ycsb",
             Self::PutPair => "put-pair",
             Self::Bank => "bank",
             Self::Tpcb => "tpcb",
@@ -129,6 +134,7 @@ impl Workload {
             Self::Ycsb(Ycsb::B | Ycsb::D | Ycsb::E) => 95,
             Self::Ycsb(Ycsb::A | Ycsb::F) => 50,
             Self::Append => 25,
+            Self::Core(core) => core.read_percent(),
             Self::Put
             | Self::PutPair
             | Self::Bank
@@ -154,6 +160,7 @@ impl Workload {
             | Self::TpcbOneShot
             | Self::HotRow(_)
             | Self::DistinctRows(_)
+            | Self::Core(_)
             | Self::Large(_) => false,
         }
     }
@@ -180,6 +187,7 @@ impl Workload {
     /// Returns true if the puts add new keys.
     pub fn inserts(self) -> bool {
         matches!(self, Self::Ycsb(Ycsb::D | Ycsb::E))
+            || matches!(self, Self::Core(core) if core.inserts())
     }
 
     /// Returns true if each write has a new value, from which a watch learns its time.

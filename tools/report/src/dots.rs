@@ -1,5 +1,7 @@
 //! Charts of named values with their error bars, one below the other.
 
+use std::collections::BTreeMap;
+
 use crate::{
     axis::Axis,
     html::{Figure, element},
@@ -62,6 +64,35 @@ impl DotChart {
         let legend = svg::legend(dots().map(|it| (it.color, Stroke::Solid, it.series.as_str())));
         let label = element("div", "x-label", &self.axis.label);
         Figure::new(&self.title, &format!(r#"{legend}<div class="dots">{grid}</div>{label}"#))
+    }
+
+    /// Renders the chart as a file of its own. The dots of a row share one track.
+    pub fn svg(&self) -> String {
+        let dots = || self.rows.iter().flat_map(|row| &row.dots);
+        let scale = self.axis.scale(dots().map(|dot| dot.value).chain(self.reference));
+        let (top, bottom) = (3.0 * TRACK, (3 + self.rows.len()) as f64 * TRACK);
+        let rule = |class, value| scale.at(value).map(|x| svg::line(class, (x, top), (x, bottom)));
+        let mark =
+            |dot: &Dot, at| svg::series(dot.color, Stroke::Solid, &svg::marker(dot.color, at));
+        let mut markup = svg::text("mark-label", (0.5, TRACK), &self.title)
+            + &self.axis.horizontal(&scale, bottom);
+        markup.extend(scale.ticks().iter().filter_map(|it| rule("grid", *it)));
+        markup.extend(self.reference.and_then(|value| rule("mark", value)));
+        let series = BTreeMap::from_iter(dots().map(|dot| (dot.color, dot)));
+        for (dot, number) in series.values().zip(1..) {
+            let (x, y) = (f64::from(number) / (series.len() + 1) as f64, 2.0 * TRACK);
+            markup.extend([svg::text("left", (x, y + 4.0), &dot.series), mark(dot, (x, y))]);
+        }
+        for (row, number) in self.rows.iter().zip(0..) {
+            let y = top + (f64::from(number) + 0.5) * TRACK;
+            markup.extend([
+                svg::text("left", (0.0, y + 4.0), &row.label),
+                svg::line("grid", (0.0, y), (1.0, y)),
+            ]);
+            markup
+                .extend(row.dots.iter().filter_map(|it| Some(mark(it, (scale.at(it.value)?, y)))));
+        }
+        svg::file(bottom + svg::AXIS_HEIGHT, &markup)
     }
 
     fn track(&self, scale: &Scale, dot: &Dot) -> String {

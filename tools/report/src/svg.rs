@@ -39,6 +39,17 @@ pub(crate) fn picture(height: f64, label: &str, markup: &str) -> String {
     format!(r#"<svg width="100%" height="{height}" role="img" aria-label="{label}">{markup}</svg>"#)
 }
 
+/// Renders a picture with its style sheet, and with room for labels at its left.
+pub(crate) fn file(height: f64, markup: &str) -> String {
+    format!(
+        r#"<svg xmlns="http://www.w3.org/2000/svg" width="820" height="{height}"
+style="background: var(--back); font-family: sans-serif"><style>{}</style>
+<svg x="300" width="490">{markup}</svg></svg>
+"#,
+        include_str!("style.css")
+    )
+}
+
 /// Gives the lines and markers in `markup` the color and the stroke of a series.
 pub(crate) fn series(color: usize, stroke: Stroke, markup: &str) -> String {
     let stroke = match stroke {

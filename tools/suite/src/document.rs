@@ -18,7 +18,8 @@ const END: &str = "<!-- end of table -->";
 /// <!-- end of table -->
 /// ```
 ///
-/// For `docs/performance.md`, those results are kept in `docs/performance/suite.json`.
+/// For `docs/performance.md`, those results are kept in `docs/performance/suite.json`. If the page
+/// names `suite.svg`, an import also draws that chart there.
 #[derive(Debug)]
 pub struct Document {
     path: PathBuf,
@@ -63,6 +64,10 @@ impl Document {
         for (name, source) in &self.imported {
             fs::create_dir_all(&dir).map_err(SuiteError::io("create", &dir))?;
             files::replace(&self.kept_path(name)?, &files::json(source))?;
+            let picture = format!("{name}.svg");
+            if let Some(chart) = source.chart().filter(|_| text.contains(&picture)) {
+                files::replace(&dir.join(picture), &chart)?;
+            }
         }
         files::replace(&self.path, &text)?;
         Ok(text != self.text)

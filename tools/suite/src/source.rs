@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use palisade_bench::results::{Machine, Run};
 use palisade_compare::{Row, verdict_table};
-use palisade_report::Table;
+use palisade_report::{Axis, Dot, DotChart, DotRow, Table, format};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, from_value};
 
@@ -58,6 +58,21 @@ impl Source {
         Ok(source)
     }
 
+    /// Returns the throughput of each system relative to the first, as an SVG file.
+    pub(crate) fn chart(&self) -> Option<String> {
+        let Self::Suite(results) = self else { return None };
+        let title = format!("Throughput, relative to {}", results.cells().next()?.system);
+        let mut chart = DotChart::new(title, Axis::log("", format::plain), format::significant);
+        chart.reference = Some(1.0);
+        for cells in results.groups.iter().flat_map(|group| group.cases()) {
+            let dots = cells[1..].iter().enumerate().filter_map(|(color, cell)| {
+                Some(Dot::new(&cell.system, color, cell.relative_to(&cells[0])?.value, None))
+            });
+            chart.rows.push(DotRow::new(&cells[0].case, dots));
+        }
+        Some(chart.svg())
+    }
+
     /// Returns all tables by their names.
     pub(crate) fn tables(&self) -> BTreeMap<String, Table> {
         match self {
@@ -82,8 +97,10 @@ mod tests {
         let read = |failure: Option<&str>, violation: Option<&str>| {
             let check = Check::new("total", violation.map(str::to_owned));
             let runs = vec![Run { check, ..Run::default() }];
-            let mut whole =
-                palisade_compare::Comparison::of(results::Results { runs, ..Default::default() });
+            let mut whole = palisade_compare::Comparison::of(
+                results::Results { runs, ..Default::default() },
+                Vec::new(),
+            );
             whole.failure = failure.map(str::to_owned);
             files::replace(file.path(), &files::json(&whole)).unwrap();
             Source::read(file.path()).map_err(|error| error.to_string())

@@ -20,6 +20,7 @@ pub(crate) fn named(results: &Results) -> Vec<(String, Table)> {
             tables.push((format!("{}-relative", group.name), relative(group)));
         }
     }
+    tables.extend(standing(results).map(|table| ("standing".to_owned(), table)));
     tables.extend(results.extras.iter().map(|texts| (texts.name.clone(), extra(texts))));
     tables
 }
@@ -64,6 +65,30 @@ pub(crate) fn relative(group: &Group) -> Table {
         };
         qualified(cell, figure)
     })
+}
+
+/// Like [`relative`] for all groups. It says where another system is ahead, or where the interval
+/// of its ratio includes 1.
+fn standing(results: &Results) -> Option<Table> {
+    let all = Group { cells: results.cells().cloned().collect(), ..Group::default() };
+    let text = |cell: &Cell, reference: &Cell| {
+        let figure = match cell.relative_to(reference) {
+            _ if cell.system == reference.system => {
+                cell.throughput().map(|rate| format!("{}/s", format::count(rate.mean)))
+            }
+            Some(ratio) => Some(
+                format::significant(ratio.value)
+                    + match ratio.differs() {
+                        true if ratio.value < 1.0 => "",
+                        true => ", ahead",
+                        false => ", level",
+                    },
+            ),
+            None => None,
+        };
+        qualified(cell, figure)
+    };
+    (all.systems().len() > 1).then(|| matrix(&all, "throughput", text))
 }
 
 /// Returns a row for each case and a column for each system. `text` receives a cell, and the first
@@ -146,7 +171,10 @@ mod tests {
             Cell { unsupported: Some("no order".to_owned()), ..cell("d", &[]) },
             cell("e", &[]),
         ];
-        let markdown = relative(&Group { cells, ..Group::default() }).markdown();
+        let results =
+            Results { groups: vec![Group { cells, ..Group::default() }], ..Results::default() };
+        assert!(standing(&results).unwrap().markdown().contains("| 2.00, ahead; 1 failed |"));
+        let markdown = relative(&results.groups[0]).markdown();
         assert_eq!(
             markdown.lines().last().unwrap(),
             "| put | 100/s | 2.00 x (2.00 to 2.00); 1 failed | failed | unsupported | not run |"

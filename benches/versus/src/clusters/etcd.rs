@@ -1,13 +1,6 @@
 //! Three members of etcd.
 
-use std::{
-    cell::RefCell,
-    ops::Range,
-    path::Path,
-    process::Command,
-    rc::{Rc, Weak},
-    sync::Arc,
-};
+use std::{ops::Range, path::Path, process::Command, sync::Arc};
 
 use anyhow::Context;
 use bytes::Bytes;
@@ -21,9 +14,6 @@ use rustix::process::Signal;
 
 use super::processes::Processes;
 use crate::contest::Running;
-
-/// Clients that share a connection, so that their requests share packets.
-const CLIENTS_PER_CONNECTION: usize = 8;
 
 /// etcd keeps all revisions, and its default quota of 2 GiB could end a long series of runs.
 const QUOTA_BYTES: u64 = 8 << 30;
@@ -55,6 +45,9 @@ impl Etcd {
             processes.add(command)?;
         }
         let leader = processes.wait_for(async || Leader::among([0, 1, 2].map(url)).await).await?;
+        // Earlier ones copy their buffer for each read after the rows are loaded.
+        let version: Vec<u32> = leader.version.split('.').flat_map(str::parse).collect();
+        anyhow::ensure!(version >= vec![3, 5], "etcd {} is older than 3.5", leader.version);
         let peer = processes.peer("etcd");
         peer.load(&leader, trial).await?;
         Ok(Self { leader: Arc::new(leader), peer, processes })
@@ -77,7 +70,8 @@ impl Running for Etcd {
     fn settings(&self) -> String {
         format!(
             "Version {}. Raft on three members, of which two sync each write. Reads are \
-             linearizable. A transaction compares the revisions of its reads, and retries.",
+             linearizable. A transaction compares the revisions of its reads, and retries. \
+             Clients connect to the leader, which batches their writes.",
             self.leader.version
         )
     }
@@ -110,22 +104,18 @@ impl Database for Leader {
     type Store = Session;
 
     async fn connect(&self) -> Result<Session, Cause> {
-        thread_local! {
-            /// The connection that this thread has opened last. It ends with its sessions.
-            static NEWEST: RefCell<Weak<Client>> = const { RefCell::new(Weak::new()) };
-        }
-        let connection = match NEWEST.with_borrow(Weak::upgrade) {
-            Some(shared) if Rc::strong_count(&shared) <= CLIENTS_PER_CONNECTION => shared,
-            _ => Rc::new(Client::connect([&self.url], None).await?),
-        };
-        NEWEST.set(Rc::downgrade(&connection));
-        Ok(Session { client: connection.kv_client(), _connection: connection })
+        Ok(Session { client: Client::connect([&self.url], None).await?.kv_client() })
+    }
+
+    async fn connect_shared(&self) -> Result<Option<Box<dyn Fn() -> Session>>, Cause> {
+        let session = self.connect().await?;
+        Ok(Some(Box::new(move || session.clone())))
     }
 }
 
+#[derive(Clone)]
 struct Session {
     client: KvClient,
-    _connection: Rc<Client>,
 }
 
 impl Store for Session {

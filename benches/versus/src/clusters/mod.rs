@@ -2,6 +2,8 @@
 
 pub(crate) mod coordination;
 mod etcd;
+pub(crate) mod floor;
+mod group_commit;
 mod palisade;
 mod postgres;
 mod postgres_store;
@@ -12,28 +14,22 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, value_parser};
 use palisade_bench::{KeyLayout, Tpcc, Trial, results::Run};
-use palisade_load::{Workload, Ycsb};
+use palisade_load::{Tuning, Workload};
 
-use self::{etcd::Etcd, palisade::Palisade, postgres::Postgres, redis::Redis};
-use crate::contest::{Case, Contest, Options, Running, System, check_patterns, is_chosen};
+use self::{etcd::Etcd, floor::Floor, palisade::Palisade, postgres::Postgres, redis::Redis};
+use crate::contest::{
+    Case, Contest, Options, Running, System, check_patterns, is_chosen, ycsb_cases,
+};
 
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/release/palisade");
 
-const CASES: [&[Case]; 3] = [
+const CASES: [&[Case]; 2] = [
     &[
         ("put, 1 client", Workload::Put, 1),
         ("put, 64 clients", Workload::Put, 64),
         ("put, 256 clients", Workload::Put, 256),
         ("get, 1 client", Workload::Get, 1),
         ("get, 64 clients", Workload::Get, 64),
-    ],
-    &[
-        ("YCSB A, 64 clients", Workload::Ycsb(Ycsb::A), 64),
-        ("YCSB B, 64 clients", Workload::Ycsb(Ycsb::B), 64),
-        ("YCSB C, 64 clients", Workload::Ycsb(Ycsb::C), 64),
-        ("YCSB D, 64 clients", Workload::Ycsb(Ycsb::D), 64),
-        ("YCSB E, 64 clients", Workload::Ycsb(Ycsb::E), 64),
-        ("YCSB F, 64 clients", Workload::Ycsb(Ycsb::F), 64),
     ],
     &[
         ("put of two keys, 64 clients", Workload::PutPair, 64),
@@ -62,8 +58,13 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn compare(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let Arguments { options, program, .. } = arguments;
-    let mut systems =
-        vec![Product::Palisade(program), Product::Etcd, Product::Redis, Product::Postgres];
+    let mut systems = vec![
+        Product::Palisade(program),
+        Product::Etcd,
+        Product::Redis,
+        Product::Postgres,
+        Product::Floor,
+    ];
     check_patterns(&options.database, systems.iter().map(System::name))?;
     systems.retain(|system| is_chosen(&options.database, system.name()));
     let layout = if arguments.fixed_ranges { KeyLayout::Fixed } else { KeyLayout::Automatic };
@@ -83,12 +84,24 @@ fn all_cases(common: &Trial, warehouses: u32) -> [Vec<Trial>; 3] {
         clients,
         ..common.clone()
     };
-    let [keys, ycsb, mut transactions] = CASES.map(|cases| Vec::from_iter(cases.iter().map(trial)));
+    let [keys, mut transactions] = CASES.map(|cases| Vec::from_iter(cases.iter().map(trial)));
     let tpcc = Tpcc { warehouses, think_times: false };
     let clients = tpcc.terminals();
     let name = format!("TPC-C, scale {warehouses}, {clients} clients");
     transactions.push(Trial { name, tpcc: Some(tpcc), clients, ..common.clone() });
-    [keys, ycsb, transactions]
+    [keys, ycsb_cases(common, 64, "clients"), transactions]
+        .map(|cases| cases.iter().flat_map(with_connections).collect())
+}
+
+/// Returns a case on one connection, and with one for each client.
+fn with_connections(case: &Trial) -> Vec<Trial> {
+    if case.clients == 1 {
+        return vec![case.clone()];
+    }
+    // Each thread would have a connection.
+    let shared = Trial { name: format!("{}, shared", case.name), threads: Some(1), ..case.clone() };
+    let tuning = Tuning { own_connections: true, ..case.tuning };
+    vec![shared, Trial { name: format!("{}, own", case.name), tuning, ..case.clone() }]
 }
 
 enum Product<'a> {
@@ -97,6 +110,7 @@ enum Product<'a> {
     Etcd,
     Redis,
     Postgres,
+    Floor,
 }
 
 enum Cluster {
@@ -104,6 +118,7 @@ enum Cluster {
     Etcd(Etcd),
     Redis(Redis),
     Postgres(Postgres),
+    Floor(Floor),
 }
 
 impl System for Product<'_> {
@@ -115,15 +130,28 @@ impl System for Product<'_> {
             Self::Etcd => "etcd",
             Self::Redis => "Redis",
             Self::Postgres => "PostgreSQL",
+            Self::Floor => "floor",
         }
     }
 
     fn lacks(&self, trial: &Trial) -> Option<&'static str> {
+        let (is_shared, locks) = (
+            !trial.tuning.own_connections,
+            trial.tpcc.is_some() || trial.workload.reads_for_update(),
+        );
         match (self, trial.workload) {
+            (Self::Floor, workload) if workload != Workload::Put || locks || !is_shared => {
+                Some(floor::ONLY_PUTS)
+            }
             (Self::Etcd | Self::Redis, _) if trial.tpcc.is_some() => {
                 Some("it has no tables with indexes")
             }
-            (Self::Redis, Workload::Ycsb(Ycsb::E)) => Some("its keys have no order to scan"),
+            (Self::Redis | Self::Postgres, _) if is_shared && locks => {
+                Some("a connection runs one transaction at a time")
+            }
+            (Self::Redis, Workload::Core(core)) if core.scans() => {
+                Some("its keys have no order to scan")
+            }
             _ => None,
         }
     }
@@ -136,6 +164,7 @@ impl System for Product<'_> {
             Self::Etcd => Cluster::Etcd(Etcd::start(dir, trial).await?),
             Self::Redis => Cluster::Redis(Redis::start(dir, trial).await?),
             Self::Postgres => Cluster::Postgres(Postgres::start(dir, trial).await?),
+            Self::Floor => Cluster::Floor(Floor::start(dir).await?),
         })
     }
 }
@@ -147,6 +176,7 @@ impl Running for Cluster {
             Self::Etcd(cluster) => cluster.settings(),
             Self::Redis(cluster) => cluster.settings(),
             Self::Postgres(cluster) => cluster.settings(),
+            Self::Floor(cluster) => cluster.settings(),
         }
     }
 
@@ -156,6 +186,7 @@ impl Running for Cluster {
             Self::Etcd(cluster) => cluster.measure(trial).await,
             Self::Redis(cluster) => cluster.measure(trial).await,
             Self::Postgres(cluster) => cluster.measure(trial).await,
+            Self::Floor(cluster) => cluster.measure(trial).await,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Three nodes of Palisade with the default settings.
 
-use std::path::Path;
+use std::{path::Path, process::Command};
 
 use anyhow::Context;
 use palisade_bench::{KeyLayout, Servers, Testbed, Trial, results::Run};
@@ -13,6 +13,7 @@ pub(super) struct Palisade {
     testbed: Testbed,
     keys: Keys,
     layout: KeyLayout,
+    version: String,
 }
 
 impl Palisade {
@@ -25,7 +26,9 @@ impl Palisade {
         let servers = Servers::start(options, trial.layout);
         let testbed =
             Testbed::open(servers.with_context(|| program.display().to_string())?).await?;
-        Ok(Self { keys: testbed.prepare(trial).await?, layout: trial.layout, testbed })
+        let version = String::from_utf8(Command::new(program).arg("--version").output()?.stdout)?;
+        let version = version.split_whitespace().nth(1).context("it has no version")?.to_owned();
+        Ok(Self { keys: testbed.prepare(trial).await?, layout: trial.layout, testbed, version })
     }
 
     pub(super) fn cluster(&mut self) -> Option<&mut Cluster> {
@@ -40,8 +43,10 @@ impl Running for Palisade {
             _ => "The ranges are fixed, and hold whole warehouses of TPC-C.",
         };
         format!(
-            "Raft on three nodes, of which two sync each write. {ranges} Transactions are strictly \
-             serializable, and lock the rows that they read."
+            "Version {}. Raft on three nodes, of which two sync each write. {ranges} Transactions \
+             are strictly serializable, and lock the rows that they read. A connection is one \
+             socket to each node.",
+            self.version
         )
     }
 

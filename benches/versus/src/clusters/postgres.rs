@@ -97,7 +97,8 @@ impl Running for Postgres {
     fn settings(&self) -> String {
         format!(
             "Version {}. A primary and two synchronous standbys, with {}. TPC-C runs at \
-             SERIALIZABLE. Other transactions lock the rows that they read, at READ COMMITTED.",
+             SERIALIZABLE. Other transactions lock the rows that they read, at READ COMMITTED. \
+             Clients that share a connection batch their writes on a second one.",
             self.version,
             DURABILITY.map(|(name, value)| format!("{name} = {value}")).join(", ")
         )

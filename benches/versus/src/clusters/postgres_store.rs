@@ -4,13 +4,17 @@
 //! READ COMMITTED, without the aborts of SERIALIZABLE. A row with a NULL value stands for an absent
 //! key, which could else not be locked.
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range, rc::Rc};
 
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use palisade_load::{Cause, Database, Store};
 use tokio_postgres::{Client, Error, Row, Statement, error::SqlState};
 
-use super::postgres::connect;
+use super::{
+    group_commit::{Batch, GroupCommit},
+    postgres::connect,
+};
 
 pub(super) const SCHEMA: &str = "CREATE TABLE pairs (key bytea PRIMARY KEY, value bytea)";
 
@@ -25,6 +29,7 @@ const PUT: &str =
 /// In the order of the keys, because two of these could else wait for each other.
 const PUT_MANY: &str = "INSERT INTO pairs SELECT * FROM unnest($1::bytea[], $2::bytea[]) \
     ORDER BY 1 ON CONFLICT (key) DO UPDATE SET value = excluded.value";
+const PATCH: &str = "UPDATE pairs SET value = overlay(value PLACING $2 FROM $3 + 1) WHERE key = $1";
 const SCAN: &str = "SELECT key, value FROM pairs \
     WHERE key >= $1 AND key < $2 AND value IS NOT NULL ORDER BY key LIMIT $3";
 
@@ -43,14 +48,27 @@ impl Database for Pairs {
             put: prepare(PUT).await?,
             put_many: prepare(PUT_MANY).await?,
             scan: prepare(SCAN).await?,
-            client,
+            patch: prepare(PATCH).await?,
+            client: client.into(),
+            writer: None,
         })
+    }
+
+    async fn connect_shared(&self) -> Result<Option<Box<dyn Fn() -> Session>>, Cause> {
+        let own = self.connect().await?;
+        let writer = GroupCommit::start(async move |batch| own.commit(batch).await.map_err(cause));
+        let session = Session { writer: Some(writer), ..self.connect().await? };
+        Ok(Some(Box::new(move || session.clone())))
     }
 }
 
 /// A connection with the statements that runs measure.
+#[derive(Clone)]
 pub(super) struct Session {
-    client: Client,
+    client: Rc<Client>,
+    /// Set if the connection is shared. It then runs no transaction.
+    writer: Option<GroupCommit>,
+    patch: Statement,
     get: Statement,
     lock: Statement,
     put: Statement,
@@ -59,6 +77,24 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// Writes the batch of several clients, in which a key may repeat.
+    async fn commit(&self, Batch { rows, patches }: Batch) -> Result<(), Error> {
+        if !rows.is_empty() {
+            self.write(&Vec::from_iter(BTreeMap::from_iter(rows))).await?;
+        }
+        if !patches.is_empty() {
+            let all =
+                try_join_all(patches.iter().map(|(key, at, part)| self.overlay(key, *at, part)));
+            tokio::try_join!(biased; self.client.batch_execute("BEGIN"), all)?;
+            self.client.batch_execute("COMMIT").await?;
+        }
+        Ok(())
+    }
+
+    async fn overlay(&self, key: &[u8], offset: usize, part: &[u8]) -> Result<u64, Error> {
+        self.client.execute(&self.patch, &[&key, &part, &(offset as i32)]).await
+    }
+
     async fn write(&self, rows: &[(Bytes, Bytes)]) -> Result<u64, Error> {
         if let [(key, value)] = rows {
             return self.client.execute(&self.put, &[&&key[..], &&value[..]]).await;
@@ -105,7 +141,17 @@ impl Store for Session {
     }
 
     async fn put_many(&mut self, rows: Vec<(Bytes, Bytes)>) -> Result<(), Cause> {
-        self.write(&rows).await.map(drop).map_err(cause)
+        match &self.writer {
+            Some(writer) => writer.write(Batch::of_rows(rows)).await,
+            None => self.write(&rows).await.map(drop).map_err(cause),
+        }
+    }
+
+    async fn patch(&mut self, key: Bytes, offset: usize, part: Bytes) -> Result<(), Cause> {
+        match &self.writer {
+            Some(writer) => writer.write(Batch::of_patch(key, offset, part)).await,
+            None => self.overlay(&key, offset, &part).await.map(drop).map_err(cause),
+        }
     }
 
     async fn scan(&mut self, span: Range<Bytes>, limit: u32) -> Result<usize, Cause> {

@@ -1,7 +1,7 @@
 //! A primary and two replicas of Redis. They have no consensus: a failover can lose writes.
 //!
-//! With `appendfsync always`, a server syncs its file before it sends any reply, and the
-//! acknowledgement of a replica is such a reply. So `WAIT 1` waits for a second synced copy.
+//! `WAITAOF 1 1`, of Redis 7.2, waits until the primary and a replica have synced. It blocks its
+//! connection, so clients that share one batch their writes on a second one.
 
 use std::{fs, ops::Range, path::Path, process::Command, sync::Arc, time::Duration};
 
@@ -16,7 +16,10 @@ use redis::{
 };
 use rustix::process::Signal;
 
-use super::processes::Processes;
+use super::{
+    group_commit::{Batch, GroupCommit},
+    processes::Processes,
+};
 use crate::contest::Running;
 
 /// The settings with which a server syncs each write.
@@ -60,7 +63,8 @@ impl Redis {
 impl Running for Redis {
     fn settings(&self) -> String {
         format!(
-            "Version {}. A primary and two replicas, each with {}. WAIT 1 follows each write. A \
+            "Version {}. A primary and two replicas, each with {}. WAITAOF 1 1 follows each \
+             write. Clients that share a connection batch their writes on a second one. A \
              transaction uses WATCH, and retries. A failover can lose acknowledged writes.",
             self.version,
             DURABILITY.map(|(name, value)| format!("{name} {value}")).join(", ")
@@ -104,29 +108,61 @@ impl Database for Server {
     type Store = Session;
 
     async fn connect(&self) -> Result<Session, Cause> {
-        Ok(Session(self.open().await?))
+        Ok(Session { connection: self.open().await?, writer: None })
+    }
+
+    async fn connect_shared(&self) -> Result<Option<Box<dyn Fn() -> Session>>, Cause> {
+        let mut own = self.connect().await?;
+        let writer = GroupCommit::start(async move |batch| own.write(batch).await);
+        let session = Session { writer: Some(writer), ..self.connect().await? };
+        Ok(Some(Box::new(move || session.clone())))
     }
 }
 
-/// Each client has its own connection, because `WAIT` and `WATCH` apply to a whole connection.
-struct Session(MultiplexedConnection);
+#[derive(Clone)]
+struct Session {
+    connection: MultiplexedConnection,
+    /// Set if the connection is shared. It then runs no transaction: `WATCH` applies to all.
+    writer: Option<GroupCommit>,
+}
+
+impl Session {
+    async fn write(&mut self, batch: Batch) -> Result<(), Cause> {
+        if let Some(writer) = &self.writer {
+            return writer.write(batch).await;
+        }
+        let mut requests = pipe();
+        if !batch.rows.is_empty() {
+            requests.add_command(write(&batch.rows)).ignore();
+        }
+        for (key, offset, part) in batch.patches {
+            requests.cmd("SETRANGE").arg(&key[..]).arg(offset).arg(&part[..]).ignore();
+        }
+        let (copies,) =
+            requests.cmd("WAITAOF").arg(&[1, 1, 0]).query_async(&mut self.connection).await?;
+        check_replicated(copies)
+    }
+}
 
 impl Store for Session {
     async fn get(&mut self, key: Bytes) -> Result<Option<Bytes>, Cause> {
-        let value: Option<Vec<u8>> = cmd("GET").arg(&key[..]).query_async(&mut self.0).await?;
+        let value: Option<Vec<u8>> =
+            cmd("GET").arg(&key[..]).query_async(&mut self.connection).await?;
         Ok(value.map(Bytes::from))
     }
 
     async fn get_many(&mut self, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, Cause> {
-        let values: Vec<Option<Vec<u8>>> = request("MGET", &keys).query_async(&mut self.0).await?;
+        let values: Vec<Option<Vec<u8>>> =
+            request("MGET", &keys).query_async(&mut self.connection).await?;
         Ok(values.into_iter().map(|value| value.map(Bytes::from)).collect())
     }
 
     async fn put_many(&mut self, rows: Vec<(Bytes, Bytes)>) -> Result<(), Cause> {
-        let mut requests = pipe();
-        requests.add_command(write(&rows)).ignore().cmd("WAIT").arg(1).arg(0);
-        let (replicas,) = requests.query_async(&mut self.0).await?;
-        check_replicated(replicas)
+        self.write(Batch::of_rows(rows)).await
+    }
+
+    async fn patch(&mut self, key: Bytes, offset: usize, part: Bytes) -> Result<(), Cause> {
+        self.write(Batch::of_patch(key, offset, part)).await
     }
 
     async fn scan(&mut self, _: Range<Bytes>, _: u32) -> Result<usize, Cause> {
@@ -144,14 +180,15 @@ impl Store for Session {
             for key in keys {
                 let mut requests = pipe();
                 requests.cmd("WATCH").arg(&key[..]).ignore().cmd("GET").arg(&key[..]);
-                let (value,): (Option<Vec<u8>>,) = requests.query_async(&mut self.0).await?;
+                let (value,): (Option<Vec<u8>>,) =
+                    requests.query_async(&mut self.connection).await?;
                 values.push(value.map(Bytes::from));
             }
             let mut requests = pipe();
             requests.cmd("MULTI").ignore().add_command(write(&change(&values))).ignore();
-            requests.cmd("EXEC").cmd("WAIT").arg(1).arg(0);
+            requests.cmd("EXEC").cmd("WAITAOF").arg(&[1, 1, 0]);
             let (done, replicas): (Option<(String,)>, _) =
-                requests.query_async(&mut self.0).await?;
+                requests.query_async(&mut self.connection).await?;
             if done.is_some() {
                 return check_replicated(replicas);
             }
@@ -172,6 +209,6 @@ fn write(rows: &[(Bytes, Bytes)]) -> Cmd {
     request("MSET", rows.iter().flat_map(|(key, value)| [key, value]))
 }
 
-fn check_replicated(replicas: u32) -> Result<(), Cause> {
+fn check_replicated([_primary, replicas]: [u32; 2]) -> Result<(), Cause> {
     if replicas == 0 { Err("a write is on no replica".into()) } else { Ok(()) }
 }

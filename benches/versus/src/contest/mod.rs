@@ -3,6 +3,7 @@
 
 mod options;
 mod system;
+mod ycsb;
 
 use std::{
     path::Path,
@@ -22,6 +23,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 pub(crate) use options::{Options, check_patterns, is_chosen};
 use system::Subject;
 pub(crate) use system::{Running, System};
+pub(crate) use ycsb::ycsb_cases;
 
 /// The name and the title of each group of cases, in the order of their runs.
 const GROUPS: [[&str; 2]; 3] =
@@ -91,8 +93,8 @@ impl<S: System> Contest<'_, S> {
             title: self.title.to_owned(),
             method: format!(
                 "The databases take turns on one machine, with the same loops and the same {keys} \
-                 values of {value_bytes} bytes. Each run measures for {duration:?}, after a warm-up \
-                 of {warm_up:?}."
+                 values of {value_bytes} bytes, or records of YCSB. Each run measures for \
+                 {duration:?}, after a warm-up of {warm_up:?}."
             ),
             commit: commit(),
             machine: palisade_bench::machine(dir),

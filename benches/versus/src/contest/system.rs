@@ -35,13 +35,15 @@ pub(super) struct Subject<S: System> {
     system: S,
     /// The system stops before its directory is removed.
     running: Option<(S::Running, TempDir)>,
+    /// Its rows, as [`Trial::tables`] names them.
+    tables: String,
     /// [`Running::settings`], once the system has started.
     pub(super) settings: Option<String>,
 }
 
 impl<S: System> Subject<S> {
     pub(super) fn new(system: S) -> Self {
-        Self { system, running: None, settings: None }
+        Self { system, running: None, tables: String::new(), settings: None }
     }
 
     pub(super) fn system(&self) -> &S {
@@ -52,7 +54,8 @@ impl<S: System> Subject<S> {
     /// overwrite the rows of the last run. So does the run after a failure.
     pub(super) async fn measure(&mut self, parent: &Path, trial: &Trial) -> anyhow::Result<Run> {
         let inserts = inserts_rows(trial);
-        let mut running = match self.running.take().filter(|_| !inserts) {
+        let has_rows = std::mem::replace(&mut self.tables, trial.tables()) == self.tables;
+        let mut running = match self.running.take().filter(|_| !inserts && has_rows) {
             Some(running) => running,
             None => {
                 let dir = tempfile::tempdir_in(parent)?;

@@ -9,6 +9,8 @@ use std::{
 use anyhow::{Context, anyhow};
 use fjall::KvPair;
 
+pub(super) const SETTINGS: &str = "One thread writes all waiting puts, and syncs once.";
+
 /// Receives the result of a put.
 type Reply = SyncSender<Result<(), String>>;
 

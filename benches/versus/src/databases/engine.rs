@@ -7,7 +7,7 @@ use bytes::Bytes;
 use palisade_bench::{Peer, Trial, results::Run};
 use palisade_load::{Buckets, Cause, Keys, Store};
 
-use super::database::{Database, Open, Pair};
+use super::database::{Database, Open};
 use crate::contest::{Running, System};
 
 #[derive(Clone, Copy)]
@@ -22,10 +22,11 @@ pub(super) struct Engine {
 
 impl Engine {
     /// Reads as many rows as fit in memory.
-    fn fill_caches(&self, database: &dyn Database, count: u32) -> anyhow::Result<()> {
-        let keys = Keys::in_buckets(Buckets::USER, 1, count).context("there is no key")?;
-        for number in (0..count).take(self.memory_bytes as usize / size_of::<Pair>()) {
-            ensure!(database.get(&keys.key(number))?.is_some(), "a loaded row is lost");
+    fn fill_caches(&self, database: &dyn Database, trial: &Trial) -> anyhow::Result<()> {
+        let keys = Keys::in_buckets(Buckets::USER, 1, trial.keys).context("there is no key")?;
+        for number in (0..trial.keys).take(self.memory_bytes as usize / trial.value_bytes) {
+            let key = trial.ycsb().map_or_else(|| keys.key(number), |it| it.key(&keys, number));
+            ensure!(database.get(&key)?.is_some(), "a loaded row is lost");
         }
         Ok(())
     }
@@ -53,7 +54,7 @@ impl System for Engine {
         let start = Instant::now();
         let handle = Handle(open()?);
         println!("{}: opened again in {:.1?}", self.name, start.elapsed());
-        self.fill_caches(&*handle.0, trial.keys)?;
+        self.fill_caches(&*handle.0, trial)?;
         Ok(Opened { engine: *self, handle: Arc::new(handle), peer })
     }
 }

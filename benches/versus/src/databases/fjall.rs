@@ -13,9 +13,6 @@ use super::{
 pub(super) const SETTINGS: &str =
     "PersistMode::SyncData for each write. Transactions are optimistic and serializable.";
 
-pub(super) const BATCHED_SETTINGS: &str =
-    "One thread writes all waiting puts as a batch, with PersistMode::SyncData.";
-
 struct Fjall {
     /// Without it, each put syncs by itself.
     committer: Option<Committer>,

@@ -18,7 +18,7 @@ use clap::{Args, value_parser};
 use palisade_bench::Trial;
 use palisade_load::{Distribution, Tuning, Workload, Ycsb};
 
-use crate::contest::{Case, Contest, Options, check_patterns, is_chosen};
+use crate::contest::{Case, Contest, Options, check_patterns, is_chosen, ycsb_cases};
 pub(crate) use database::{Database, Open, Pair, key};
 use engine::Engine;
 
@@ -27,7 +27,7 @@ const SINGLE_PUTS: &str = "put, 1 thread";
 const SCANS: &str = "scan of 100 rows, 2 threads";
 const UPDATES: &str = "increment, 16 threads";
 
-const CASES: [&[Case]; 3] = [
+const CASES: [&[Case]; 2] = [
     &[
         ("get, 1 thread", Workload::Get, 1),
         ("get, 2 threads", Workload::Get, 2),
@@ -36,14 +36,6 @@ const CASES: [&[Case]; 3] = [
         (SINGLE_PUTS, Workload::Put, 1),
         ("put, 16 threads", Workload::Put, 16),
         ("put, 64 threads", Workload::Put, 64),
-    ],
-    &[
-        ("YCSB A, 16 threads", Workload::Ycsb(Ycsb::A), 16),
-        ("YCSB B, 16 threads", Workload::Ycsb(Ycsb::B), 16),
-        ("YCSB C, 16 threads", Workload::Ycsb(Ycsb::C), 16),
-        ("YCSB D, 16 threads", Workload::Ycsb(Ycsb::D), 16),
-        ("YCSB E, 16 threads", Workload::Ycsb(Ycsb::E), 16),
-        ("YCSB F, 16 threads", Workload::Ycsb(Ycsb::F), 16),
     ],
     &[
         (UPDATES, Workload::Ycsb(Ycsb::F), 16),
@@ -67,28 +59,28 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn compare(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let (options, mut systems) = (&arguments.options, engines(arguments.memory_mib << 20));
-    let names = CASES.concat().into_iter().map(|(name, ..)| name).chain(opening::ROWS);
+    let (common, mut extras) = (options.trial(arguments.keys), Vec::new());
+    let trial = |&(name, workload, clients): &Case| Trial {
+        name: name.to_owned(),
+        workload,
+        clients,
+        tuning: tuning(name),
+        ..common.clone()
+    };
+    let [keys, transactions] = CASES.map(|cases| cases.iter().map(trial).collect());
+    let mut cases = [keys, ycsb_cases(&common, 16, "threads"), transactions];
+    let names = cases.iter().flatten().map(|case| case.name.as_str()).chain(opening::ROWS);
     check_patterns(&options.only, names)?;
     check_patterns(&options.database, systems.iter().map(|engine| engine.name))?;
     systems.retain(|engine| is_chosen(&options.database, engine.name));
-    let (common, mut extras) = (options.trial(arguments.keys), Vec::new());
+
     if opening::ROWS.iter().any(|name| is_chosen(&options.only, name)) {
         extras.push(opening::table(dir, &systems, options.rounds)?);
     }
     if is_chosen(&options.only, SINGLE_PUTS) {
         extras.push(bare_sync::table(dir, &common).await?);
     }
-    let trial = |&(name, workload, clients): &Case| {
-        let tuning = tuning(name);
-        is_chosen(&options.only, name).then(|| Trial {
-            name: name.to_owned(),
-            workload,
-            clients,
-            tuning,
-            ..common.clone()
-        })
-    };
-    let cases = CASES.map(|cases| cases.iter().filter_map(trial).collect());
+    cases.iter_mut().for_each(|group| group.retain(|case| is_chosen(&options.only, &case.name)));
     let (command, title) = ("databases", "Palisade beside other embedded databases");
     Contest { command, title, options, common, cases, systems, extras }.run(dir).await
 }
@@ -115,8 +107,9 @@ fn engines(memory_bytes: u64) -> Vec<Engine> {
     vec![
         engine("Palisade", "palisade", palisade::SETTINGS, palisade::open),
         engine("redb", "redb", redb::SETTINGS, redb::open),
+        engine("redb, batched", "redb", committer::SETTINGS, redb::open_batched),
         engine("fjall", "fjall", fjall::SETTINGS, fjall::open),
-        engine("fjall, batched", "fjall", fjall::BATCHED_SETTINGS, fjall::open_batched),
+        engine("fjall, batched", "fjall", committer::SETTINGS, fjall::open_batched),
         #[cfg(feature = "rocksdb")]
         engine("RocksDB", "librocksdb-sys", rocksdb::SETTINGS, rocksdb::open),
     ]

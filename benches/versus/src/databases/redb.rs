@@ -1,9 +1,12 @@
-use std::{ops::Range, path::Path};
+use std::{ops::Range, path::Path, sync::Arc};
 
 use bytes::Bytes;
 use redb::{Durability, ReadableDatabase, ReadableTable, Table, TableDefinition};
 
-use super::database::{Change, Database, Pair, touch};
+use super::{
+    committer::Committer,
+    database::{Change, Database, Pair, touch},
+};
 
 pub(super) const SETTINGS: &str =
     "Durability::Immediate for each write. One transaction writes at a time.";
@@ -12,14 +15,36 @@ type Slice = &'static [u8];
 
 const TABLE: TableDefinition<Slice, Slice> = TableDefinition::new("table");
 
-pub(super) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
-    let cache_bytes = usize::try_from(cache_bytes)?;
-    Ok(Box::new(redb::Database::builder().set_cache_size(cache_bytes).create(path)?))
+struct Redb {
+    /// Without it, each put syncs by itself.
+    committer: Option<Committer>,
+    database: Arc<redb::Database>,
 }
 
-impl Database for redb::Database {
+fn create(path: &Path, cache_bytes: u64) -> anyhow::Result<Arc<redb::Database>> {
+    Ok(redb::Database::builder().set_cache_size(cache_bytes.try_into()?).create(path)?.into())
+}
+
+pub(super) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
+    Ok(Box::new(Redb { committer: None, database: create(path, cache_bytes)? }))
+}
+
+pub(super) fn open_batched(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
+    let database = create(path, cache_bytes)?;
+    let shared = database.clone();
+    let committer = Committer::start(move |rows| {
+        write(&shared, |table| {
+            Ok(rows
+                .iter()
+                .try_for_each(|(key, value)| table.insert(&key[..], &value[..]).map(drop))?)
+        })
+    });
+    Ok(Box::new(Redb { committer: Some(committer), database }))
+}
+
+impl Database for Redb {
     fn load(&self, rows: &mut dyn Iterator<Item = Pair>) -> anyhow::Result<()> {
-        write(self, |table| {
+        write(&self.database, |table| {
             for (key, value) in rows {
                 table.insert(&key[..], &value[..])?;
             }
@@ -28,15 +53,18 @@ impl Database for redb::Database {
     }
 
     fn get(&self, key: &[u8]) -> anyhow::Result<Option<Bytes>> {
-        read(&self.begin_read()?.open_table(TABLE)?, key)
+        read(&self.database.begin_read()?.open_table(TABLE)?, key)
     }
 
     fn put(&self, key: &[u8], value: &[u8]) -> anyhow::Result<()> {
-        write(self, |table| Ok(table.insert(key, value).map(drop)?))
+        if let Some(committer) = &self.committer {
+            return committer.put((key.into(), value.into()));
+        }
+        write(&self.database, |table| Ok(table.insert(key, value).map(drop)?))
     }
 
     fn update(&self, keys: &[Bytes], change: &Change<'_>) -> anyhow::Result<u32> {
-        write(self, |table| {
+        write(&self.database, |table| {
             let values = keys.iter().map(|key| read(table, key)).collect::<Result<Vec<_>, _>>()?;
             for (key, value) in change(&values) {
                 table.insert(&key[..], &value[..])?;
@@ -46,7 +74,7 @@ impl Database for redb::Database {
     }
 
     fn scan(&self, span: Range<&[u8]>, rows: usize) -> anyhow::Result<usize> {
-        let table = self.begin_read()?.open_table(TABLE)?;
+        let table = self.database.begin_read()?.open_table(TABLE)?;
         table.range(span)?.take(rows).map(|row| Ok(touch(row?.1.value()))).sum()
     }
 }

@@ -3,28 +3,48 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
+use palisade_bench::{Dataset, Servers, Testbed, Trial};
 use palisade_client::Mode;
 use palisade_cluster::{ClockConfig, ClusterOptions, TlsMode};
 use palisade_compare::{
-    CompareOptions, Comparison, results::Phase, table, write_all, write_comparison,
+    CompareOptions, Comparison, RUNNING_PHASES, RunningCluster, results::Phase, table, write_all,
+    write_comparison,
 };
+use palisade_load::Stop;
 use serde::{
     Deserialize,
     de::{IntoDeserializer, value},
 };
 
 use crate::{
-    Failure, failed,
+    Failure,
+    connection::Connection,
+    credentials::Credentials,
+    failed,
     file_argument::no_stream,
     ids,
-    measure::bench::{BackendArgument, ExecutorArgument, fixed_clock, value_bytes},
+    measure::bench::{
+        AgentCount, BackendArgument, CLEANUP, ExecutorArgument, fixed_clock, prefix,
+        run_until_signal, value_bytes,
+    },
     modes::ModeArgument,
     output::{print_error, print_line},
-    version,
+    usage, version,
 };
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
+    /// HOST:PORT of the nodes of a running cluster, in which to compare without faults, as its
+    /// administrator [default: new clusters]
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "shards", "kill", "data_dir", "log_backend", "clock_bound", "executor", "tls"])]
+    connect: Vec<String>,
+    #[command(flatten)]
+    credentials: Credentials,
+    /// The beginning of all keys in a running cluster
+    #[arg(long, requires = "connect", default_value = Dataset::DEFAULT_PREFIX, value_parser = prefix)]
+    prefix: String,
+    #[command(flatten)]
+    agents: AgentCount,
     /// Number of nodes of the cluster
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(3..=9))]
     nodes: u16,
@@ -105,7 +125,21 @@ fn phase(name: &str) -> Result<Phase, value::Error> {
     Phase::deserialize(name.to_lowercase().into_deserializer())
 }
 
-pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
+    let options = options(arguments)?;
+    let work = async { report(arguments, measure(arguments, &options).await?, &options.stop) };
+    run_until_signal(work, &options.stop, (!arguments.connect.is_empty()).then_some(CLEANUP))
+}
+
+fn options(arguments: &Arguments) -> Result<CompareOptions, Failure> {
+    if arguments.connect.is_empty() {
+        if arguments.credentials.is_given() || arguments.agents.agents.is_some() {
+            return Err(usage("credentials and --agents need --connect"));
+        }
+    } else if arguments.only.is_some_and(|it| !RUNNING_PHASES.contains(&it)) {
+        let names = serde_json::json!(RUNNING_PHASES);
+        return Err(usage(format!("--connect injects no fault or delay, and runs only {names}")));
+    }
     if arguments.kill >= arguments.nodes {
         return Err(Failure::Usage(format!(
             "there is no node {} to kill: nodes are numbered 0 to {}",
@@ -117,11 +151,11 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     std::fs::create_dir_all(&arguments.out)
         .map_err(|error| Failure::Usage(format!("{}: {error}", arguments.out.display())))?;
     let program = std::env::current_exe().map_err(failed)?;
-    let options = CompareOptions {
+    Ok(CompareOptions {
         cluster: ClusterOptions {
             nodes: arguments.nodes,
             shards: arguments.shards,
-            data_dir: arguments.data_dir,
+            data_dir: arguments.data_dir.clone(),
             executor: arguments.executor.config(),
             tls: arguments.tls.then_some(TlsMode::Required),
             log: arguments.log_backend.log(),
@@ -142,9 +176,33 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         against_itself: arguments.against_itself.map(Mode::from),
         history_dir: arguments.out.clone(),
         keep_histories: arguments.keep_histories,
-    };
-    let mut comparison =
-        palisade_compare::compare(&options, |line| print_error(format_args!("{line}"))).await;
+        stop: Stop::default(),
+    })
+}
+
+async fn measure(arguments: &Arguments, options: &CompareOptions) -> Result<Comparison, Failure> {
+    let Arguments { connect, credentials, prefix, agents, .. } = arguments;
+    let on_line = |line: &str| print_error(format_args!("{line}"));
+    if connect.is_empty() {
+        return Ok(palisade_compare::compare(options, None, on_line).await);
+    }
+    let nodes = Connection::new(connect.clone(), credentials.clone()).endpoints()?;
+    let mut testbed =
+        Testbed::open(Servers::Running(nodes, credentials.builder()?)).await.map_err(failed)?;
+    let (duration, stop) = (options.duration.unwrap_or_default(), options.stop.clone());
+    agents.reserve(&mut testbed, prefix, &Trial { duration, stop, ..Trial::default() }).await?;
+    let running = RunningCluster::new(&mut testbed, prefix);
+    let comparison = palisade_compare::compare(options, Some(running), on_line).await;
+    testbed.set_agents(None).await;
+    Ok(comparison)
+}
+
+fn report(arguments: &Arguments, mut comparison: Comparison, stop: &Stop) -> Result<(), Failure> {
+    if stop.is_requested() {
+        // It says whether rows remain.
+        comparison.failure.iter().for_each(|failure| print_error(format_args!("{failure}")));
+        return Err(Failure::Interrupted);
+    }
     comparison.results.commit = version::commit();
     // A comparison that could not start leaves the report of an earlier one in place.
     if !comparison.results.runs.is_empty() {

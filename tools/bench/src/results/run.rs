@@ -1,7 +1,7 @@
 //! The record of one run.
 
 use palisade_clock::BoundSource;
-use palisade_load::{Measured, Tuning};
+use palisade_load::{CoreWorkload, Measured, Tuning};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -30,8 +30,14 @@ pub struct Run {
     /// Departures from the definition of the workload.
     #[serde(default)]
     pub tuning: Tuning,
+    /// The definition of the workload `ycsb`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ycsb: Option<CoreWorkload>,
     /// Servers in the cluster, a count.
     pub nodes: u32,
+    /// Replicas of each range under load, a count; 0 if not recorded.
+    #[serde(default)]
+    pub replicas: u8,
     /// Shards per server, a count.
     pub shards: u32,
     /// True if the clients used TLS. In a cluster that was started for the run, the nodes did too.
@@ -42,6 +48,9 @@ pub struct Run {
     /// Threads that ran the clients, a count; 0 if not recorded.
     #[serde(default)]
     pub threads: u32,
+    /// Other machines that ran a share of the clients, a count.
+    #[serde(default)]
+    pub agents: u32,
     /// Watches beside the load, a count.
     #[serde(default)]
     pub watches: u32,
@@ -135,6 +144,9 @@ pub struct Run {
     pub busiest_node_sent_bytes_per_op: Option<f64>,
     /// Log syncs by all servers together in the measured part, a count.
     pub log_syncs: u64,
+    /// Their mean duration, in microseconds.
+    #[serde(default)]
+    pub sync_us: f64,
     /// Bytes written to the logs by all servers together in the measured part.
     pub log_bytes: u64,
     /// Entries written to the logs by all servers together in the measured part, a count.
@@ -193,6 +205,8 @@ impl Run {
             ("warehouses", tpcc(|tpcc| tpcc.warehouses.to_string())),
             ("think times", tpcc(|tpcc| tpcc.think_times.to_string())),
             ("operations", self.tuning.to_string()),
+            ("YCSB", self.ycsb.map(|it| serde_json::json!(it).to_string()).unwrap_or_default()),
+            ("agents", self.agents.to_string()),
             ("watches", self.watches.to_string()),
             ("threads", known(self.threads as usize)),
             ("lost node", self.killed.map_or("none".to_owned(), |lost| lost.node.to_string())),

@@ -2,7 +2,8 @@
 
 use std::io::{self, Write};
 
-use hdrhistogram::Histogram;
+use hdrhistogram::{Histogram, RecordError};
+use serde::{Deserialize, Serialize};
 
 /// Percentiles of a latency, in microseconds, rounded up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,8 +22,25 @@ pub struct Percentiles {
 
 /// An HDR histogram of nanoseconds, with three significant digits. All figures of an empty one are
 /// 0.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(into = "Vec<(u64, u64)>", try_from = "Vec<(u64, u64)>")]
 pub struct Latencies(Histogram<u64>);
+
+/// Each latency with its count.
+impl From<Latencies> for Vec<(u64, u64)> {
+    fn from(Latencies(all): Latencies) -> Self {
+        all.iter_recorded().map(|it| (it.value_iterated_to(), it.count_at_value())).collect()
+    }
+}
+
+impl TryFrom<Vec<(u64, u64)>> for Latencies {
+    type Error = RecordError;
+
+    fn try_from(counts: Vec<(u64, u64)>) -> Result<Self, RecordError> {
+        let mut all = Self::default();
+        counts.into_iter().try_for_each(|(ns, count)| all.0.record_n(ns, count)).map(|()| all)
+    }
+}
 
 impl Default for Latencies {
     fn default() -> Self {

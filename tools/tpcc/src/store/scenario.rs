@@ -45,7 +45,9 @@ impl Scenario for PalisadeTpcc {
     }
 
     async fn session(&self, store: &Store, client: u32) -> Result<Self::Session, Cause> {
-        Ok(self.terminals.connect(client, store.clone()))
+        let store =
+            if self.connector.is_per_client { self.connect().await? } else { store.clone() };
+        Ok(self.terminals.connect(client, store))
     }
 }
 

@@ -9,6 +9,7 @@ use serde_json::json;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use super::{
+    agents::{AgentCount, AgentStep, NEEDS_CLUSTER},
     data::{self, Data},
     new_cluster::NewCluster,
     runner::{Measurement, Runner},
@@ -24,6 +25,8 @@ use crate::{
     output::{Output, print_error},
     signals::StopSignals,
 };
+
+pub(crate) const CLEANUP: &str = "palisade bench cleanup";
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -44,13 +47,15 @@ enum Step {
     Cleanup(Cleanup),
     /// Run TPC-C through SQL, in a new schema `tpcc` that is dropped afterwards
     Sql(Box<Sql>),
+    /// Run a share of the load of `bench` or `compare` with --agents on another machine
+    Agent(AgentStep),
 }
 
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let stop = Stop::default();
     let cleanup = match arguments.step.as_deref() {
         None if arguments.all_steps.target.kind()? != Kind::Existing => None,
-        None | Some(Step::Load(_)) => Some("palisade bench cleanup"),
+        None | Some(Step::Load(_) | Step::Agent(_)) => Some(CLEANUP),
         Some(Step::Sql(_)) => Some("DROP SCHEMA tpcc CASCADE"),
         Some(_) => None,
     };
@@ -65,14 +70,24 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
             Some(Step::Load(load)) => load.run(trial).await,
             Some(Step::Run(run)) => run.run(trial).await,
             Some(Step::Cleanup(cleanup)) => cleanup.run().await,
+            Some(Step::Agent(agent)) => agent.run(&stop).await,
             Some(Step::Sql(sql)) => sql.run(trial).await,
         }
     };
+    run_until_signal(work, &stop, cleanup)
+}
+
+/// Drops `work` at a signal. If it needs a `cleanup`, the first signal only requests its stop.
+pub(crate) fn run_until_signal(
+    work: impl Future<Output = Result<(), Failure>>,
+    stop: &Stop,
+    cleanup: Option<&str>,
+) -> Result<(), Failure> {
     block_on(async {
         let signals = StopSignals::catch()?;
         tokio::select! {
             biased;
-            signaled = stop_at_signal(signals, &stop, cleanup) => {
+            signaled = stop_at_signal(signals, stop, cleanup) => {
                 signaled.and(Err(Failure::Interrupted))
             }
             result = Box::pin(work) => result,
@@ -80,7 +95,6 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     })
 }
 
-/// Returns at a signal. If the command needs a `cleanup`, the first one only requests its stop.
 async fn stop_at_signal(
     mut signals: StopSignals,
     stop: &Stop,
@@ -105,6 +119,8 @@ struct AllSteps {
     #[command(flatten)]
     measurement: Measurement,
     #[command(flatten)]
+    agents: AgentCount,
+    #[command(flatten)]
     target: Target,
     /// Leave the rows and their ranges in the database, as `bench load` does
     #[arg(long)]
@@ -120,6 +136,7 @@ impl AllSteps {
         if kind != Kind::Existing {
             refuse(self.keep, "--keep needs --connect with a cluster or file:DIRECTORY")?;
             self.data.refuse_presplit()?;
+            refuse(self.agents.agents.is_some(), NEEDS_CLUSTER)?;
         }
         let mut runner = Runner::new(&self.measurement, trial)?;
         match kind {
@@ -142,6 +159,7 @@ impl AllSteps {
         mut runner: Runner<'_>,
     ) -> Result<(), Failure> {
         let data_dir = self.target.directory()?;
+        runner.share(self.agents, testbed, self.target.prefix()).await?;
         let dataset = self.data.load(testbed, &self.target, runner.trial(), self.keep).await?;
         let result = runner.measure_on(&data_dir, testbed, &dataset).await;
         let result = result.and_then(|()| runner.report(None, None));
@@ -179,6 +197,8 @@ struct Run {
     #[command(flatten)]
     measurement: Measurement,
     #[command(flatten)]
+    agents: AgentCount,
+    #[command(flatten)]
     target: Target,
 }
 
@@ -192,6 +212,7 @@ impl Run {
             })?;
             let trial = dataset.adapt(trial).map_err(failed)?;
             let mut runner = Runner::new(&self.measurement, trial)?;
+            runner.share(self.agents, testbed, self.target.prefix()).await?;
             runner.measure_on(&self.target.directory()?, testbed, &dataset).await?;
             runner.report(None, None)
         };

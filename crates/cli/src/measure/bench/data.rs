@@ -14,19 +14,21 @@ use super::{
 };
 use crate::{Failure, failed, modes::ClusterModeArgument, output::print_error};
 
+pub(super) const MAX_KEYS: i64 = 100_000_000;
+
 /// Leaves room for the tables whose names are longer than that of the keys.
 const MAX_SIZED_KEY_BYTES: i64 = MAX_KEY_BYTES as i64 - 64;
 
 #[derive(Debug, Args)]
 pub(super) struct Data {
     /// Number of keys; each is written once before the run
-    #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u32).range(1..=100_000_000))]
+    #[arg(long, conflicts_with = "ycsb", default_value_t = 10_000, value_parser = value_parser!(u32).range(1..=MAX_KEYS))]
     keys: u32,
     /// Size of a key in bytes, with its prefix [default: the prefix and ten digits]
-    #[arg(long, value_parser = value_parser!(u16).range(1..=MAX_SIZED_KEY_BYTES))]
+    #[arg(long, conflicts_with = "ycsb", value_parser = value_parser!(u16).range(1..=MAX_SIZED_KEY_BYTES))]
     key_bytes: Option<u16>,
     /// Size of a value in bytes
-    #[arg(long, default_value_t = 256, value_parser = value_bytes)]
+    #[arg(long, conflicts_with = "ycsb", default_value_t = 256, value_parser = value_bytes)]
     value_bytes: usize,
     /// Number of warehouses of the workload `tpcc` [default: 1]
     #[arg(long, value_parser = value_parser!(u32).range(1..=9_999))]
@@ -51,6 +53,12 @@ impl Data {
         } else {
             refuse(warehouses.is_some(), "--warehouses needs --workload tpcc")?;
         }
+        let (keys, value_bytes) =
+            trial.ycsb().map_or((keys, value_bytes), |_| (trial.keys, trial.value_bytes));
+        refuse(
+            trial.ycsb().is_some() && self.presplit > Some(1),
+            "YCSB begins in one range: use --presplit 1",
+        )?;
         let mode = match self.mode {
             ClusterModeArgument::Raft => Some(Mode::Raft),
             ClusterModeArgument::Chain => Some(Mode::Chain),

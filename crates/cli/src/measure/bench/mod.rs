@@ -1,5 +1,6 @@
 //! `palisade bench`.
 
+mod agents;
 mod command;
 mod data;
 mod new_cluster;
@@ -10,6 +11,9 @@ mod sql;
 mod target;
 mod values;
 mod workloads;
+mod ycsb;
 
-pub(crate) use command::{Arguments, run};
+pub(crate) use agents::AgentCount;
+pub(crate) use command::{Arguments, CLEANUP, run, run_until_signal};
+pub(crate) use target::prefix;
 pub(crate) use values::{BackendArgument, ExecutorArgument, fixed_clock, value_bytes};

@@ -25,7 +25,7 @@ pub(super) struct NewCluster {
     #[arg(long, conflicts_with = "connect")]
     data_dir: Option<PathBuf>,
     /// Number of ranges in each mode of a new cluster
-    #[arg(long, default_value_t = 6, conflicts_with = "connect", value_parser = value_parser!(u16).range(1..=1024))]
+    #[arg(long, default_value_t = 6, conflicts_with_all = ["connect", "ycsb"], value_parser = value_parser!(u16).range(1..=1024))]
     ranges: u16,
     /// Begin a new cluster with one range, which splits by itself
     #[arg(long, conflicts_with_all = ["connect", "ranges", "one_range"])]
@@ -53,9 +53,10 @@ pub(super) struct NewCluster {
 
 impl NewCluster {
     pub(super) fn apply(&self, trial: Trial) -> Result<Trial, Failure> {
+        let splits = self.auto_split || trial.ycsb().is_some() && !trial.one_range;
         refuse(
-            self.auto_split && trial.mode.is_none(),
-            "--auto-split begins with one range, so --mode must be raft or chain",
+            splits && trial.mode.is_none(),
+            "--auto-split and -P begin with one range, so --mode must be raft or chain",
         )?;
         let (lost, nodes) = (self.kill.or(self.suspend), self.nodes);
         if let Some(node) = lost {
@@ -67,7 +68,7 @@ impl NewCluster {
             )?;
         }
         Ok(Trial {
-            layout: if self.auto_split { KeyLayout::Automatic } else { KeyLayout::Fixed },
+            layout: if splits { KeyLayout::Automatic } else { KeyLayout::Fixed },
             outage: lost.map(|node| Outage { node, suspends: self.suspend.is_some() }),
             ..trial
         })

@@ -10,10 +10,10 @@ use crate::Failure;
 
 #[derive(Debug, Args)]
 pub(super) struct Operations {
-    /// How keys are chosen [default: uniform; for YCSB as it defines]
+    /// How keys are chosen [default: uniform; zipfian or latest for `ycsb-a` to `ycsb-f`]
     #[arg(long, value_enum)]
     distribution: Option<DistributionArgument>,
-    /// Percentage of reads, for the workloads `mixed` and `register` and those of YCSB
+    /// Percentage of reads, for the workloads `mixed`, `register` and `ycsb-a` to `ycsb-f`
     #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u32).range(0..=100))]
     read_percent: Option<u32>,
     /// Number of keys in each get and each put; a batch counts as one operation
@@ -35,6 +35,9 @@ pub(super) struct Operations {
     /// Let reads for update return the values of commits that are not replicated yet
     #[arg(long)]
     speculative_reads: bool,
+    /// Give each client its own connections, instead of those of its thread
+    #[arg(long)]
+    own_connections: bool,
     /// Seed for the choice of keys
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -51,6 +54,7 @@ impl Operations {
             batch: Some(self.batch).filter(|keys| *keys > 1),
             scan_rows: self.scan_length,
             speculative_reads: self.speculative_reads,
+            own_connections: self.own_connections,
         };
         let protocol = match self.commit_protocol {
             ProtocolArgument::Parallel => CommitProtocol::Parallel,
@@ -63,7 +67,8 @@ impl Operations {
     fn check_workload(&self, trial: &Trial) -> Result<(), Failure> {
         let (workload, name, is_tpcc) =
             (trial.workload, trial.workload_name(), trial.tpcc.is_some());
-        let chooses_keys = !matches!(workload, Workload::Append | Workload::HotRow(_));
+        let chooses_keys =
+            !matches!(workload, Workload::Append | Workload::HotRow(_) | Workload::Core(_));
         let has_shares = matches!(workload, Workload::Mixed { .. } | Workload::Ycsb(_));
         let has_batches =
             workload.is_of_single_keys() && !workload.inserts() && !workload.reads_by_key();
@@ -115,7 +120,7 @@ enum ProtocolArgument {
 enum DistributionArgument {
     /// All keys are equally likely
     Uniform,
-    /// A few keys are very popular, as in YCSB
+    /// A few keys are very popular
     Zipfian,
     /// Zipfian, and the newest keys are the popular ones
     Latest,

@@ -17,7 +17,10 @@ use palisade_bench::{
 };
 use palisade_cluster::LogBackend;
 
-use super::{data::with_progress, operations::Operations, schedule::Schedule, values::refuse};
+use super::{
+    agents::AgentCount, data::with_progress, operations::Operations, schedule::Schedule,
+    values::refuse,
+};
 use crate::{
     Failure,
     decoding::Utf8Reader,
@@ -85,6 +88,19 @@ impl<'a> Runner<'a> {
 
     pub(super) fn runs(&self) -> &[Run] {
         &self.results.runs
+    }
+
+    pub(super) async fn share(
+        &self,
+        count: AgentCount,
+        testbed: &mut Testbed,
+        prefix: &str,
+    ) -> Result<(), Failure> {
+        refuse(
+            count.agents.is_some() && self.arguments.history.is_some(),
+            "--history needs one clock: with --agents, use --workload register",
+        )?;
+        count.reserve(testbed, prefix, &self.trial).await
     }
 
     /// Gives each run a new database, so that none inherits the state of another.

@@ -9,8 +9,8 @@ use palisade_load::Workload;
 use super::values::refuse;
 use crate::Failure;
 
-const MAX_CLIENTS: i64 = 100_000;
-const MAX_SECONDS: u64 = 86_400;
+pub(super) const MAX_CLIENTS: i64 = 100_000;
+pub(super) const MAX_SECONDS: u64 = 86_400;
 
 #[derive(Debug, Args)]
 pub(super) struct Schedule {
@@ -56,7 +56,14 @@ pub(super) struct Schedule {
 
 impl Schedule {
     pub(super) fn apply(&self, trial: Trial) -> Result<Trial, Failure> {
-        let Self { rate, threads, warm_up, operations, .. } = *self;
+        let Self { threads, warm_up, .. } = *self;
+        // The flags override the properties of YCSB.
+        let rate = self.rate.or(trial.rate);
+        let operations = self.operations.or(trial.operations.filter(|_| self.seconds.is_none()));
+        refuse(
+            trial.tuning.own_connections && (self.has_open_loop() || rate.is_some()),
+            "--own-connections needs a closed loop",
+        )?;
         let is_timed = trial.outage.is_some() || matches!(trial.workload, Workload::Large(_));
         refuse(
             is_timed && operations.is_some(),
@@ -66,7 +73,7 @@ impl Schedule {
             self.has_open_loop() && trial.tpcc.is_some_and(|tpcc| tpcc.think_times),
             "think times set the rate by themselves: use --clients or --sweep-clients",
         )?;
-        let seconds = self.seconds.or(operations.and(Some(MAX_SECONDS)));
+        let seconds = self.seconds.or(self.operations.and(Some(MAX_SECONDS)));
         Ok(Trial {
             clients: self.clients.or(trial.tpcc.map(Tpcc::terminals)).unwrap_or(trial.clients),
             timeout: self.timeout_ms.map(Duration::from_millis),

@@ -21,7 +21,7 @@ const MAX_PREFIX_BYTES: usize = 256;
 #[derive(Debug, Args)]
 pub(super) struct Target {
     /// HOST:PORT of the nodes of a running cluster, comma-separated, or file:DIRECTORY or mem:
-    /// [default: a new cluster; for load, run and cleanup as for `palisade get`]
+    /// [default: a new cluster; for the steps of `bench` as for `palisade get`]
     #[arg(long, value_name = "ADDRESS")]
     connect: Vec<String>,
     #[command(flatten)]
@@ -76,8 +76,12 @@ impl Target {
             address == Some(Address::Memory),
             "mem: ends with each command: run `palisade bench --connect mem:`",
         )?;
-        let work_on =
-            async |servers| work(&mut Testbed::open(servers).await.map_err(failed)?).await;
+        let work_on = async |servers| {
+            let mut testbed = Testbed::open(servers).await.map_err(failed)?;
+            let result = work(&mut testbed).await;
+            testbed.set_agents(None).await;
+            result
+        };
         if let Some(Address::Directory(_)) = address {
             let database = Database::new(connection, self.storage_key_file.clone());
             return database
@@ -106,7 +110,7 @@ impl Target {
     }
 }
 
-fn prefix(text: &str) -> Result<String, String> {
+pub(crate) fn prefix(text: &str) -> Result<String, String> {
     match text.len() {
         1..=MAX_PREFIX_BYTES => Ok(text.to_owned()),
         _ => Err(format!("must have 1 to {MAX_PREFIX_BYTES} bytes")),

@@ -5,7 +5,7 @@ use palisade_bench::{Tpcc, Trial};
 use palisade_client::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS};
 use palisade_load::{LargeTransaction, RowUpdate, Workload, Ycsb};
 
-use super::values::value_bytes;
+use super::{values::value_bytes, ycsb::YcsbFiles};
 use crate::Failure;
 
 #[derive(Debug, Args)]
@@ -13,6 +13,8 @@ pub(super) struct WorkloadChoice {
     /// Operation that the clients run
     #[arg(long, value_enum, default_value = "put")]
     workload: WorkloadArgument,
+    #[command(flatten)]
+    ycsb: YcsbFiles,
     /// Number of keys in each transaction of the workload `large`
     #[arg(long, value_name = "KEYS", default_value_t = 100_000, value_parser = value_parser!(u32).range(1..=MAX_TRANSACTION_PARTS as i64))]
     large_keys: u32,
@@ -23,7 +25,7 @@ pub(super) struct WorkloadChoice {
 
 impl WorkloadChoice {
     pub(super) fn apply(&self, trial: Trial) -> Result<Trial, Failure> {
-        Ok(Trial {
+        self.ycsb.apply(Trial {
             workload: self.workload.workload(self.large_transaction()?),
             tpcc: matches!(self.workload, WorkloadArgument::Tpcc).then(Tpcc::default),
             record: matches!(self.workload, WorkloadArgument::Register),
@@ -51,7 +53,7 @@ enum WorkloadArgument {
     GetByKey,
     /// Gets and puts; half of each without --read-percent
     Mixed,
-    /// Half gets, half puts; popular keys, as in all of YCSB
+    /// Half gets, half puts; these are the mixes of YCSB on plain values, unlike -P
     YcsbA,
     /// 95% gets, 5% puts
     YcsbB,
