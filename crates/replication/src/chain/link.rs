@@ -15,6 +15,10 @@ const SHORT_MESSAGE_BYTES: usize = 16 * 1024;
 /// A longer backlog continues in long messages: each message behind a lost one causes a probe.
 const SHORT_MESSAGES: usize = 32;
 
+/// After this many bytes with one stable index, the head sends only durable entries. The next index
+/// would else queue behind a whole burst, and the links would be idle while that commits.
+const MAX_BYTES_PER_STABLE_INDEX: usize = 64 * 1024;
+
 /// The link to a successor that has attached.
 #[derive(Debug)]
 pub(super) struct Downstream {
@@ -24,6 +28,8 @@ pub(super) struct Downstream {
     next_index: u64,
     /// The stable index last sent; `None` before the first one.
     told_stable: Option<u64>,
+    /// The size of the entries that were sent with that index.
+    bytes_since_told: usize,
     /// Index up to which the successor holds all entries durably, as far as it has said so.
     pub(super) held_index: u64,
 }
@@ -130,8 +136,13 @@ impl Chain {
             return;
         }
         let first = self.downstream.is_none();
-        self.downstream =
-            Some(Downstream { link, next_index: last_index + 1, told_stable: None, held_index });
+        self.downstream = Some(Downstream {
+            link,
+            next_index: last_index + 1,
+            told_stable: None,
+            bytes_since_told: 0,
+            held_index,
+        });
         self.commit_to(commit_index.clamp(self.commit_index, self.log.last_index()), effects);
         if first {
             self.ask_for_probe(effects);
@@ -218,14 +229,23 @@ impl Chain {
             return;
         }
         let stable_index = self.stable_index();
-        let epoch = self.membership.epoch;
+        let (epoch, is_head) = (self.membership.epoch, self.is_head());
         let (Some(successor), Some(link)) = (self.successor(), &mut self.downstream) else {
             return;
         };
         // A late `Attach` may name an index that was dropped since. Only committed entries are
         // dropped, and the successor holds those.
         link.next_index = link.next_index.max(self.log.first_index());
+        if link.told_stable != Some(stable_index) {
+            link.bytes_since_told = 0;
+        }
         for sent in 0.. {
+            if is_head
+                && link.next_index > stable_index
+                && link.bytes_since_told >= MAX_BYTES_PER_STABLE_INDEX
+            {
+                return;
+            }
             let max_bytes =
                 if sent < SHORT_MESSAGES { SHORT_MESSAGE_BYTES } else { MAX_MESSAGE_BYTES };
             let entries = self.log.slice(link.next_index, max_bytes);
@@ -237,6 +257,7 @@ impl Chain {
                 self.log.term_at(previous_index).expect("what was sent before is in the log");
             link.next_index += entries.len() as u64;
             link.told_stable = Some(stable_index);
+            link.bytes_since_told += entries.iter().map(|it| it.payload.len()).sum::<usize>();
             let body = Body::Forward {
                 link: link.link,
                 previous_index,
@@ -317,19 +338,24 @@ mod tests {
     }
 
     #[test]
-    fn burst_is_forwarded_in_short_messages_and_a_backlog_in_long_ones() {
+    fn burst_is_forwarded_in_short_messages_and_mostly_behind_its_stable_index() {
         let peers = Peers::new(PeerTiming::default(), 1, [at(1)], 1);
         let cx = Context { now_us: 1, peers: &peers };
         let (mut head, effects) = (head(cx), &mut Effects::default());
-        for _ in 0..SHORT_MESSAGES + 9 {
+        for _ in 0..4 + SHORT_MESSAGES + 9 {
             head.propose(vec![0; SHORT_MESSAGE_BYTES].into(), cx, effects).unwrap();
         }
         head.flush(4, cx, effects);
-        let lengths = effects.sends.iter().filter_map(|send| match &send.message.body {
-            Body::Forward { entries, .. } => Some(entries.len()),
+        let last = head.log.last_index();
+        head.flush(last, cx, effects);
+        head.durable(last, cx, effects);
+        head.flush_urgent(cx, effects);
+        let sent = effects.sends.iter().filter_map(|send| match &send.message.body {
+            Body::Forward { entries, stable_index, .. } => Some((entries.len(), *stable_index)),
             _ => None,
         });
-        assert!(lengths.eq([1; SHORT_MESSAGES].into_iter().chain([9])));
+        let expected = [&[(1, 4); 4][..], &[(1, last); SHORT_MESSAGES], &[(9, last)]].concat();
+        assert_eq!(Vec::from_iter(sent), expected);
     }
 
     /// A restart sets the commit index back to that of the checkpoint.
