@@ -8,6 +8,7 @@ use std::{
 
 use palisade_client::{Bytes, Client, ClientError, Snapshot, Timestamp};
 use palisade_encryption::EncryptionKey;
+use palisade_wire::INVITATION_PREFIX;
 
 use crate::{
     BackupError, Summary,
@@ -149,6 +150,10 @@ pub fn create_from_rows<R: Iterator<Item = Result<(Bytes, Bytes), BackupError>>>
     }
     let header = Header { id: random_number()?, before: 0, at_ts, names_feeds: false };
     let mut file = Writer::create(path, header, keys.first())?;
+    // An incremental backup on top of this one would not count invitations.
+    let rows = || {
+        rows().filter(|row| !row.as_ref().is_ok_and(|(key, _)| key.starts_with(INVITATION_PREFIX)))
+    };
     let changes = || rows().map(|row| row.map(|(key, value)| Change::Put { key, value }));
     let rows = changes().try_fold(0, |rows, change| file.write(&change?).map(|()| rows + 1))?;
     let compare = |written: &Path| {

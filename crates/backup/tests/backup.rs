@@ -27,7 +27,7 @@ use palisade_client::{
 use palisade_embedded::{Database, StorageOptions};
 use palisade_router::{RouterInput, ScanSpan};
 use palisade_sync::Submission;
-use palisade_wire::{Outcome, Protection, ReadKind};
+use palisade_wire::{INVITATION_PREFIX, Outcome, Protection, ReadKind};
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -297,7 +297,8 @@ fn backup_of_given_rows_gets_its_name_only_if_they_are_read_back() {
     assert!(matches!(created, Err(BackupError::Damaged { .. })), "{created:?}");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
-    let rows = [("a".into(), "1".into()), ("b".into(), "2".into())];
+    let invitation = (INVITATION_PREFIX.into(), "left out".into());
+    let rows = [("a".into(), "1".into()), ("b".into(), "2".into()), invitation];
     let summary =
         create_from_rows(|| rows.clone().into_iter().map(Ok), Timestamp::from_bits(7), &path, &[])
             .unwrap();
