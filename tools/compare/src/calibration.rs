@@ -69,9 +69,9 @@ pub struct Calibration {
     pub round_trip_us: f64,
     /// One message between nodes: half of what a put takes beyond the sync and that round trip.
     pub hop_us: f64,
-    /// How far the p99 of puts at full load lies above their median.
+    /// How far the p99 of small writes lies above their median, in the typical probe.
     pub tail_us: f64,
-    /// The longest pause of those puts.
+    /// The longest pause of puts at full load.
     pub stall_us: f64,
     /// What a node sends at most: the limit of the proxy, or the rate of a leader of a running
     /// cluster. That of the leader may be limited by its disk or its CPU instead.
@@ -113,9 +113,12 @@ impl Calibration {
             sync_us,
             round_trip_us,
             hop_us: (p50_us(puts)? - round_trip_us - sync_us).max(0.0) / 2.0,
-            tail_us: figure(spread, MANY_CLIENTS, |it| {
-                Some((it.latency_us.p99 - it.latency_us.p50) as f64)
-            })?,
+            tail_us: median(
+                probes
+                    .iter()
+                    .filter(|it| ![gets, BANDWIDTH_PROBE].contains(&&*it.name))
+                    .map(|it| (it.latency_us.p99 - it.latency_us.p50) as f64),
+            )?,
             stall_us: figure(spread, MANY_CLIENTS, |it| Some(it.unavailable_ms * 1e3))?,
             bandwidth_bytes_per_s: median(
                 probes.iter().filter(|it| it.name == BANDWIDTH_PROBE).map(sent),

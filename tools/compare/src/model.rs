@@ -99,7 +99,8 @@ impl Model<'_> {
     }
 
     fn busiest_bytes(self, run: &Run) -> f64 {
-        self.busiest_copies(run.nodes.max(1) as usize, run.ranges_at_start.max(1))
+        // The ranges of a side have the same members, also in a larger cluster.
+        self.busiest_copies(self.replicas.into(), run.ranges_at_start.max(1))
             * run.value_bytes as f64
     }
 

@@ -96,11 +96,10 @@ impl<'a> RunningCluster<'a> {
 
     /// Removes all rows and ranges of the comparison.
     pub(crate) async fn clean_up(&mut self) -> Result<(), CompareError> {
+        let mut removed = Ok(());
         for dataset in self.sides.drain(..) {
-            let removed = dataset.remove(self.testbed.client()).await;
-            removed
-                .map_err(|cause| CompareError::Cleanup { prefix: self.prefix.to_owned(), cause })?;
+            removed = removed.and(dataset.remove(self.testbed.client()).await.map(drop));
         }
-        Ok(())
+        removed.map_err(|cause| CompareError::Cleanup { prefix: self.prefix.to_owned(), cause })
     }
 }

@@ -79,7 +79,7 @@ impl Keys {
     /// Returns keys in the same ranges that only one of several machines has.
     pub fn of_machine(mut self, machine: u32, machines: u32) -> Self {
         self.ranges.iter_mut().for_each(|prefix| prefix.extend(format!("m{machine}/").bytes()));
-        Self { count: self.count.div_ceil(machines), ..self }
+        Self { count: self.count.div_ceil(machines).max(self.ranges.len() as u32), ..self }
     }
 
     /// Returns true if there are keys, and all begin with `prefix`.

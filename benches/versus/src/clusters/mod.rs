@@ -150,7 +150,7 @@ impl System for Product<'_> {
                 Some("a connection runs one transaction at a time")
             }
             (Self::Redis, Workload::Core(core)) if core.scans() => {
-                Some("its keys have no order to scan")
+                Some("scans need an index in a sorted set, which this adapter does not keep")
             }
             _ => None,
         }

@@ -85,8 +85,9 @@ impl Session {
         if !patches.is_empty() {
             let all =
                 try_join_all(patches.iter().map(|(key, at, part)| self.overlay(key, *at, part)));
-            tokio::try_join!(biased; self.client.batch_execute("BEGIN"), all)?;
-            self.client.batch_execute("COMMIT").await?;
+            let patched = tokio::try_join!(biased; self.client.batch_execute("BEGIN"), all);
+            // After an error, this rolls back.
+            patched.and(self.client.batch_execute("COMMIT").await)?;
         }
         Ok(())
     }

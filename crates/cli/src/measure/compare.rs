@@ -199,8 +199,7 @@ async fn measure(arguments: &Arguments, options: &CompareOptions) -> Result<Comp
 
 fn report(arguments: &Arguments, mut comparison: Comparison, stop: &Stop) -> Result<(), Failure> {
     if stop.is_requested() {
-        // It says whether rows remain.
-        comparison.failure.iter().for_each(|failure| print_error(format_args!("{failure}")));
+        problems(&comparison).for_each(|problem| print_error(format_args!("{problem}")));
         return Err(Failure::Interrupted);
     }
     comparison.results.commit = version::commit();
@@ -213,12 +212,18 @@ fn report(arguments: &Arguments, mut comparison: Comparison, stop: &Stop) -> Res
         print_line(format_args!("{}", table::render(&comparison)))?;
         print_line(format_args!("report: {}", arguments.out.join("report.html").display()))?;
     }
-    outcome(comparison)
+    outcome(&comparison)
 }
 
-fn outcome(comparison: Comparison) -> Result<(), Failure> {
+fn outcome(comparison: &Comparison) -> Result<(), Failure> {
+    let message = problems(comparison).reduce(|first, second| first + "\n" + &second);
+    message.map_or(Ok(()), |message| Err(Failure::Failed(message)))
+}
+
+/// Returns the first violation, and the error that ended the runs. That says whether rows remain.
+fn problems(comparison: &Comparison) -> impl Iterator<Item = String> {
     let violation = comparison.results.runs.iter().find(|run| !run.check.passed()).map(|run| {
         format!("consistency violation in {} on {}: {}", run.name, run.mode, run.check.verdict)
     });
-    violation.or(comparison.failure).map_or(Ok(()), |message| Err(Failure::Failed(message)))
+    violation.into_iter().chain(comparison.failure.clone())
 }

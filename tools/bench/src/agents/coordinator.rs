@@ -47,21 +47,26 @@ impl Agents {
     ///
     /// # Errors
     ///
-    /// Returns [`TrialError::Client`] if the cluster does not answer.
+    /// Returns [`TrialError::Client`] if the cluster does not answer, or if `count` is 0.
     pub async fn reserve(client: &Client, prefix: &str, count: usize) -> Result<Self, TrialError> {
-        let (exchange, mut names) = (Exchange::open(client, prefix).await?, Vec::new());
+        let exchange = Exchange::open(client, prefix).await?;
         let states = exchange.key(STATES, "");
         loop {
+            // All in one commit: two coordinators with some each would wait forever.
+            let (mut names, mut commit) = (Vec::new(), Commit::new());
             for row in client.scan_prefix(states.clone()).all().await? {
                 let name = String::from_utf8_lossy(&row.key[states.len()..]).into_owned();
                 let key = exchange.key(ORDERS, &name);
-                let if_free = Commit::new().expect(&key, Expected::Absent);
-                match client.commit(exchange.add(if_free, key, &Order::Wait)).await {
-                    Err(ClientError::ConditionFailed { .. }) => {}
-                    other => names.push(other.map(|_| name)?),
+                if names.len() < count && client.get(&key).await?.is_none() {
+                    commit = exchange.add(commit.expect(&key, Expected::Absent), key, &Order::Wait);
+                    names.push(name);
                 }
-                if names.len() >= count {
-                    return Ok(Self { exchange, names });
+            }
+            if names.len() == count {
+                match client.commit(commit).await {
+                    Ok(_) => return Ok(Self { exchange, names }),
+                    Err(ClientError::ConditionFailed { .. }) => {}
+                    Err(error) => return Err(error.into()),
                 }
             }
             tokio::time::sleep(SEARCH_PAUSE).await;
@@ -106,16 +111,26 @@ impl Agents {
         let cause = async { failure = trial.stop.unless_requested(self.failure(names)).await };
         let finished = own.stop.request_after(cause, here(&own, &own_keys, begin)).await;
         let finished = failure.map_or(finished, Err);
-        if finished.is_err() || trial.stop.is_requested() {
+        let states = self.finish(names, finished.is_err() || trial.stop.is_requested()).await;
+        let mut sum = finished?;
+        for (name, state) in names.iter().zip(states?) {
+            part_of(name, state)?.expect("it is done").add_to(name, &mut sum);
+        }
+        Ok(sum)
+    }
+
+    /// Waits until each agent is done or dead, and returns those states.
+    async fn finish(
+        &self,
+        names: &[String],
+        is_early: bool,
+    ) -> Result<Vec<Option<State>>, TrialError> {
+        if is_early {
             self.order(names, |_| Order::Stop).await?;
         }
         let states = self.wait(names, |it| matches!(it, None | Some(State::Done(_)))).await?;
         self.order(names, |_| Order::Wait).await?;
-        let mut sum = finished?;
-        for (name, state) in names.iter().zip(states) {
-            part_of(name, state)?.expect("it is done").add_to(&mut sum);
-        }
-        Ok(sum)
+        Ok(states)
     }
 
     /// Waits until an agent fails.
@@ -161,7 +176,9 @@ fn part_of(name: &str, state: Option<State>) -> Result<Option<Part>, TrialError>
         Some(State::Done(Ok(part))) => return Ok(Some(*part)),
         Some(State::Idle | State::WarmedUp) => return Ok(None),
         Some(State::Done(Err(cause))) => cause.replace(char::is_control, " "),
-        None => "it has ended, or does not reach the cluster".to_owned(),
+        None => {
+            "it has ended, or does not reach the cluster. Its last writes may remain".to_owned()
+        }
     };
     Err(TrialError::Agents(format!("the agent {name:?} has failed: {cause}")))
 }

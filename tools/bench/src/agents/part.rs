@@ -29,7 +29,7 @@ impl Part {
         }
     }
 
-    pub(super) fn add_to(self, Finished { run: sum, kinds, .. }: &mut Finished) {
+    pub(super) fn add_to(self, agent: &str, Finished { run: sum, kinds, .. }: &mut Finished) {
         for (figures, (writes, latencies)) in self.run.kinds.iter().zip(self.histograms) {
             // The name becomes part of the name of a file. A run leaks a few bytes.
             let name = figures.name.replace(|it: char| !it.is_ascii_alphanumeric(), "-").leak();
@@ -49,6 +49,11 @@ impl Part {
         sum.latency_us = Latencies::from_iter([&reads, &writes]).percentiles().into();
         sum.put_latency_us = writes.percentiles().into();
         sum.get_latency_us = (reads.count() > 0).then(|| reads.percentiles().into());
+        let check = &self.run.check;
+        if check.is_made() && !check.passed() {
+            sum.check = check.clone();
+            sum.check.verdict += &format!(" (seen by the agent {agent:?})");
+        }
         add_counts(sum, self.run);
     }
 }
@@ -67,12 +72,11 @@ fn add_counts(sum: &mut Run, part: Run) {
     sum.aborts += part.aborts;
     sum.retries += part.retries;
     sum.rate = sum.rate.zip(part.rate).map(|(sum, part)| sum + part);
-    // A put of any machine ends a gap, so the true one is no longer.
-    sum.unavailable_ms = sum.unavailable_ms.min(part.unavailable_ms);
+    // A put of any machine ends a gap, so the true one is no longer. One without puts reports 0.
+    let gaps_ms = [sum.unavailable_ms, part.unavailable_ms].into_iter().filter(|it| *it > 0.0);
+    sum.unavailable_ms = gaps_ms.reduce(f64::min).unwrap_or(0.0);
     sum.first_error = sum.first_error.take().or(part.first_error);
-    if part.check.is_made() && !part.check.passed() {
-        sum.check = part.check;
-    }
+
     for (sum, part) in sum.series.iter_mut().zip(part.series) {
         sum.ops_per_s += part.ops_per_s;
         (sum.p50_us, sum.p99_us) = (sum.p50_us.max(part.p50_us), sum.p99_us.max(part.p99_us));
@@ -100,10 +104,11 @@ mod tests {
         for value in [None, Some(7)] {
             let sent = serde_json::to_string(&Part::of(gets(5, 8_500, value))).unwrap();
             let mut sum = gets(95, 1_000, None);
-            serde_json::from_str::<Part>(&sent).unwrap().add_to(&mut sum);
+            serde_json::from_str::<Part>(&sent).unwrap().add_to("db7", &mut sum);
             let Run { ops, latency_us, check, kinds, .. } = Part::of(sum).run;
             assert_eq!([ops, kinds[0].ops, latency_us.p90, latency_us.p99], [100, 100, 1, 9]);
             assert_eq!(check.passed(), value.is_none());
+            assert_eq!(check.verdict.contains("db7"), value.is_some());
         }
     }
 }

@@ -65,8 +65,12 @@ impl AgentStep {
                 format_args!("the agent {name} serves until Ctrl-C"),
                 &json!({ "agent": name }),
             )?;
-            let on_run = |Run { workload, ops_per_s, .. }: &Run| {
+            let on_run = |Run { workload, ops_per_s, check, .. }: &Run| {
                 print_error(format_args!("{workload}: {ops_per_s:.0} operations/s"));
+                // A coordinator that fails does not report it.
+                if check.is_made() && !check.passed() {
+                    print_error(format_args!("consistency violation: {}", check.verdict));
+                }
             };
             agent.serve(testbed, stop, on_run).await.map_err(failed)
         };
