@@ -205,7 +205,7 @@ impl Arguments {
     fn first_step(&self) -> String {
         let for_tls = self.has_tls().then(|| format!(", {CA_CERT}, node-N.crt and node-N.key"));
         let mut text = format!(
-            "Created the nodes' files, {ADMIN_KEY} for operators and {CLIENT_KEY} for programs.\n\n\
+            "Created the nodes' files, {ADMIN_KEY} for operators and {CLIENT_KEY} for all data.\n\n\
              Node N needs node-N.toml, with {SECRET}{} beside it. Start them:\n",
             for_tls.unwrap_or_default()
         );

@@ -14,7 +14,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As for [`Client::commit`], except for a failed condition and several ranges.
+    /// As for [`Client::commit`], except for a failed condition.
     ///
     /// # Examples
     ///
@@ -110,7 +110,7 @@ impl Client {
     /// delete spans together with other writes: see [`Commit::clear_span`].
     ///
     /// Takes as long as the delete of one key, or as a transaction over several ranges if the span
-    /// lies in more than one. It may lie in 64. The servers free memory and disk later.
+    /// lies in more than one. It may lie in 1,024. The servers free memory and disk later.
     ///
     /// [`Transaction::clear_span`](crate::Transaction::clear_span) returns how many keys it has
     /// deleted.
@@ -166,8 +166,7 @@ impl Client {
     /// - [`ClientError::Rejected`] with [`Rejection::KeySize`], [`Rejection::ValueSize`] or
     ///   [`Rejection::CommitSize`]: a size is over its limit, or the commit is empty.
     /// - [`ClientError::Rejected`] with [`Rejection::IdReused`]: see there.
-    /// - [`ClientError::Rejected`] with [`Rejection::StateTooLarge`]: its log could not hold
-    ///   the data.
+    /// - [`ClientError::Rejected`] with [`Rejection::StateTooLarge`]: the shard is full.
     /// - Those of [`Client::put_expiring`], if the commit sets an expiry.
     /// - [`ClientError::TooManyCalls`]: retryable once some calls have ended.
     ///
