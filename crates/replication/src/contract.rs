@@ -384,9 +384,8 @@ pub trait Protocol {
     /// [`Refusal::NotServing`] if this replica does not serve reads; retryable.
     fn read(&mut self, token: u64, effects: &mut Effects<Self::Message>) -> Result<(), Refusal>;
 
-    /// Ends a turn of the driver: sends everything that the calls since the last flush have
-    /// gathered, in as few messages as possible. The driver numbers the writes requested since the
-    /// last flush from `written + 1` on.
+    /// Ends a turn of the driver: sends the messages that the calls since the last flush have made
+    /// due. The driver numbers the writes requested since the last flush from `written + 1` on.
     fn flush(&mut self, written: u64, cx: Context<'_>, effects: &mut Effects<Self::Message>);
 
     /// Does the part of a flush that reads and older entries wait for. Unless it sends a message,

@@ -15,9 +15,9 @@ const SHORT_MESSAGE_BYTES: usize = 16 * 1024;
 /// A longer backlog continues in long messages: each message behind a lost one causes a probe.
 const SHORT_MESSAGES: usize = 32;
 
-/// After this many bytes with one stable index, the head sends only durable entries. The next index
-/// would else queue behind a whole burst, and the links would be idle while that commits.
-const MAX_BYTES_PER_STABLE_INDEX: usize = 64 * 1024;
+/// Once the head has sent this many bytes beyond one stable index, it waits for the next. That would
+/// else queue behind a whole burst, and the links would be idle while the burst commits.
+const MAX_UNSTABLE_BYTES: usize = 64 * 1024;
 
 /// The link to a successor that has attached.
 #[derive(Debug)]
@@ -28,8 +28,8 @@ pub(super) struct Downstream {
     next_index: u64,
     /// The stable index last sent; `None` before the first one.
     told_stable: Option<u64>,
-    /// The size of the entries that were sent with that index.
-    bytes_since_told: usize,
+    /// The size of the entries that were sent with that index, and lie beyond it.
+    unstable_bytes: usize,
     /// Index up to which the successor holds all entries durably, as far as it has said so.
     pub(super) held_index: u64,
 }
@@ -140,7 +140,7 @@ impl Chain {
             link,
             next_index: last_index + 1,
             told_stable: None,
-            bytes_since_told: 0,
+            unstable_bytes: 0,
             held_index,
         });
         self.commit_to(commit_index.clamp(self.commit_index, self.log.last_index()), effects);
@@ -222,7 +222,7 @@ impl Chain {
         self.downstream.as_ref().is_some_and(|link| link.told_stable != Some(self.stable_index()))
     }
 
-    /// Sends the successor the entries that it lacks, and the stable index if it has changed.
+    /// Sends the successor its next entries, and the stable index if it has changed.
     pub(super) fn send_entries(&mut self, effects: &mut Effects<Message>) {
         // A member that is not fed does not know what is stable upstream.
         if !self.is_head() && !self.is_fed() {
@@ -237,13 +237,10 @@ impl Chain {
         // dropped, and the successor holds those.
         link.next_index = link.next_index.max(self.log.first_index());
         if link.told_stable != Some(stable_index) {
-            link.bytes_since_told = 0;
+            link.unstable_bytes = 0;
         }
         for sent in 0.. {
-            if is_head
-                && link.next_index > stable_index
-                && link.bytes_since_told >= MAX_BYTES_PER_STABLE_INDEX
-            {
+            if is_head && link.unstable_bytes >= MAX_UNSTABLE_BYTES {
                 return;
             }
             let max_bytes =
@@ -257,7 +254,8 @@ impl Chain {
                 self.log.term_at(previous_index).expect("what was sent before is in the log");
             link.next_index += entries.len() as u64;
             link.told_stable = Some(stable_index);
-            link.bytes_since_told += entries.iter().map(|it| it.payload.len()).sum::<usize>();
+            let unstable = entries.iter().filter(|entry| entry.index > stable_index);
+            link.unstable_bytes += unstable.map(|it| it.payload.len()).sum::<usize>();
             let body = Body::Forward {
                 link: link.link,
                 previous_index,
@@ -350,11 +348,14 @@ mod tests {
         head.flush(last, cx, effects);
         head.durable(last, cx, effects);
         head.flush_urgent(cx, effects);
+        head.propose(vec![0].into(), cx, effects).unwrap();
+        head.flush(last, cx, effects);
         let sent = effects.sends.iter().filter_map(|send| match &send.message.body {
             Body::Forward { entries, stable_index, .. } => Some((entries.len(), *stable_index)),
             _ => None,
         });
-        let expected = [&[(1, 4); 4][..], &[(1, last); SHORT_MESSAGES], &[(9, last)]].concat();
+        let expected =
+            [&[(1, 4); 4][..], &[(1, last); SHORT_MESSAGES], &[(9, last), (1, last)]].concat();
         assert_eq!(Vec::from_iter(sent), expected);
     }
 

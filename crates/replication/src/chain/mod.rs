@@ -9,7 +9,7 @@
 //! after the other. Here a member forwards at once, and reports with it which index is *stable*:
 //! durable at itself and at every member before it. The tail commits what is stable upstream and
 //! durable at the tail. So all syncs run in parallel, and a committed entry is durable at every
-//! member.
+//! member. Only the end of a large burst waits for the sync of the head.
 //!
 //! The cost: a member that crashed may have forwarded entries that it then lost. Its successor's
 //! log is longer, and a new entry at the same index would fork the chain. So after a start, and in

@@ -319,7 +319,12 @@ where
 
     pub(crate) fn propose(&mut self, at: usize) -> Option<Refusal> {
         self.next_payload += 1;
-        let payload = Bytes::from(self.next_payload.to_string());
+        let mut payload = self.next_payload.to_string().into_bytes();
+        if self.next_payload.is_multiple_of(16) {
+            // The head of a chain holds back the entries behind one of this size.
+            payload.resize(64 * 1024, b' ');
+        }
+        let payload = Bytes::from(payload);
         let mut refusal = None;
         self.step(at, |replica, cx, effects| {
             refusal = replica.propose(payload, cx, effects).err();
