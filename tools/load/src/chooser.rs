@@ -20,7 +20,8 @@ use crate::{
     mix::Mix,
     tpcb::Deposit,
     workload::{RowUpdate, Workload, Ycsb},
-    ycsb::{CoreWorkload, Records},
+    ycsb::Records,
+    ycsb_properties::CoreWorkload,
 };
 
 /// The exponent of the zipfian distribution in YCSB.

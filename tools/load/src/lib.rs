@@ -39,6 +39,7 @@ mod value;
 mod watchers;
 mod workload;
 mod ycsb;
+mod ycsb_properties;
 
 pub use bank::Audit;
 pub use buckets::Buckets;
@@ -60,4 +61,4 @@ pub use stop::Stop;
 pub use store::{Database, Store};
 pub use store_load::StoreLoad;
 pub use workload::{LargeTransaction, RowUpdate, Workload, Ycsb};
-pub use ycsb::{CoreWorkload, Properties};
+pub use ycsb_properties::{CoreWorkload, Properties};

@@ -19,7 +19,7 @@ use crate::{
     store::{Database, MAX_ROWS_PER_CALL, Store},
     value,
     workload::Workload,
-    ycsb::CoreWorkload,
+    ycsb_properties::CoreWorkload,
 };
 
 /// Number of concurrent calls for single keys.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ycsb::CoreWorkload;
+use crate::ycsb_properties::CoreWorkload;
 
 /// The size of a large transaction. Each one writes the same keys, with other values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -72,7 +72,7 @@ impl Running for Etcd {
             "Version {}. Raft on three members, of which two sync each write. Reads are \
              linearizable. A transaction compares the revisions of its reads, and retries. \
              Clients connect to the leader, which batches their writes. A scan counts all keys \
-             up to the end of its span, whatever its limit.",
+             up to the end of its span, also beyond its limit.",
             self.leader.version
         )
     }

@@ -6,8 +6,6 @@
 //! Left out: fields of varying lengths, the exponential distribution, and `dataintegrity`.
 
 mod operations;
-mod properties;
 mod zipfian;
 
 pub(crate) use operations::Records;
-pub use properties::{CoreWorkload, Properties};

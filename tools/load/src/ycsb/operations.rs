@@ -9,16 +9,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 
-use super::{
-    properties::{CoreWorkload, MILLION},
-    zipfian,
-};
+use super::zipfian;
 use crate::{
     distribution::Distribution,
     driver::Outcome,
     error::Cause,
     keys::Keys,
     store::{MISSING, Store},
+    ycsb_properties::{CoreWorkload, MILLION},
 };
 
 /// The numbers of records that all clients of a load share.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::distribution::Distribution;
 
 /// The denominator of all shares.
-pub(super) const MILLION: u32 = 1_000_000;
+pub(crate) const MILLION: u32 = 1_000_000;
 
 /// Names and values. Each is removed when it is read, so those that remain have had no effect.
 #[derive(Debug, Default)]
@@ -59,19 +59,19 @@ impl Properties {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoreWorkload {
     /// The weights of reads, scans, updates, read-modify-writes and inserts. Not all are 0.
-    pub(super) weights: [u32; 5],
-    pub(super) distribution: Distribution,
+    pub(crate) weights: [u32; 5],
+    pub(crate) distribution: Distribution,
     /// The Zipfian distribution leaves room for so many new records.
-    pub(super) expected_inserts: u32,
-    pub(super) hot_records_per_million: u32,
-    pub(super) hot_operations_per_million: u32,
-    pub(super) scan_rows: [u32; 2],
-    pub(super) has_zipfian_scans: bool,
-    pub(super) fields: u32,
-    pub(super) field_bytes: u32,
-    pub(super) writes_all_fields: bool,
-    pub(super) is_hashed: bool,
-    pub(super) min_digits: u8,
+    pub(crate) expected_inserts: u32,
+    pub(crate) hot_records_per_million: u32,
+    pub(crate) hot_operations_per_million: u32,
+    pub(crate) scan_rows: [u32; 2],
+    pub(crate) has_zipfian_scans: bool,
+    pub(crate) fields: u32,
+    pub(crate) field_bytes: u32,
+    pub(crate) writes_all_fields: bool,
+    pub(crate) is_hashed: bool,
+    pub(crate) min_digits: u8,
 }
 
 impl CoreWorkload {
