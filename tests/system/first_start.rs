@@ -61,7 +61,7 @@ fn dev_continues_the_cluster_in_its_directory_and_takes_no_other() {
     open(&dev.first_line()).put("user/42", "Ada").unwrap();
     assert_refused(dir.path(), &flags("kept"), "another process uses");
     dev.stop(Signal::INT);
-    assert!(fs::read_to_string(dir.path().join("kept/dev-0.log")).unwrap().contains("drained"));
+    assert!(fs::read_to_string(dir.path().join("kept/dev-0.log")).unwrap().contains("shut down"));
     assert_refused(dir.path(), &flags("kept --nodes 3"), "has --nodes 1 --shards 2");
     assert_refused(dir.path(), &flags("kept --mode chain"), "--mode raft");
     assert_refused(dir.path(), &flags("."), "other files");
@@ -127,8 +127,9 @@ fn typed_file_finds_its_data_from_anywhere_and_a_hangup_drains_unless_it_is_igno
         node.stop(if last == "SIGHUP" { Signal::HUP } else { Signal::TERM });
         let log = fs::read_to_string(&log).unwrap();
         let data_dir = format!("the {age} data directory {:?}", dir.path().join("data"));
-        let (ports, drain) = (format!("127.0.0.1:{port} for clients"), format!("{last}: draining"));
-        for line in [&data_dir, &ports, &drain, "drained", env!("CARGO_PKG_VERSION")] {
+        let (ports, drain) =
+            (format!("127.0.0.1:{port} for clients"), format!("{last}: shutting down"));
+        for line in [&data_dir, &ports, &drain, "shut down", env!("CARGO_PKG_VERSION")] {
             assert!(log.contains(line), "{line}: {log}");
         }
     }

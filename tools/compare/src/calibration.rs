@@ -67,7 +67,8 @@ pub struct Calibration {
     pub sync_us: f64,
     /// A get: the round trip between a client and a node.
     pub round_trip_us: f64,
-    /// One message between nodes: half of what a put takes beyond the sync and that round trip.
+    /// One message between nodes: half of what a put takes beyond the sync and that round trip,
+    /// and at least half of the round trip.
     pub hop_us: f64,
     /// How far the p99 of small writes lies above their median, in the typical probe.
     pub tail_us: f64,
@@ -107,12 +108,15 @@ impl Calibration {
         let [gets, puts, spread, _] = PROBES.map(|probe| probe.name);
         let p50_us = |name| figure(name, 1, |run| Some(run.latency_us.p50.max(1) as f64));
         let (round_trip_us, sync_us) = (p50_us(gets)?, figure(puts, 1, |run| Some(run.sync_us))?);
+        // The sync is a mean, which a few slow ones can raise above the median of the puts.
+        let replication_us = p50_us(puts)? - round_trip_us;
+        let hop_us = (replication_us - sync_us).max(round_trip_us) / 2.0;
         let sent = |run: &Run| run.ops_per_s * run.value_bytes as f64 * f64::from(run.replicas - 1);
         Some(Self {
             replicas: probes[0].replicas,
-            sync_us,
+            sync_us: (replication_us - 2.0 * hop_us).max(0.0),
             round_trip_us,
-            hop_us: (p50_us(puts)? - round_trip_us - sync_us).max(0.0) / 2.0,
+            hop_us,
             tail_us: median(
                 probes
                     .iter()
@@ -128,5 +132,27 @@ impl Calibration {
             cpu: costs(|run| run.server_cpu_us_per_op),
             busiest_cpu: costs(|run| run.busiest_server_cpu_us_per_op),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn put_is_divided_among_sync_and_hops_also_if_the_mean_sync_exceeds_it() {
+        for (sync_us, expected_us) in [(200.0, [200.0, 100.0]), (900.0, [300.0, 50.0])] {
+            let probes = PROBES.iter().flat_map(|probe| {
+                [probe.few_clients, MANY_CLIENTS].map(|clients| {
+                    let mut run =
+                        Run { name: probe.name.into(), clients, sync_us, ..Run::default() };
+                    let us = if probe.workload == Workload::Get { 100 } else { 500 };
+                    (run.latency_us.p50, run.latency_us.p99) = (us, us);
+                    run
+                })
+            });
+            let found = Calibration::of(&Vec::from_iter(probes)).unwrap();
+            assert_eq!([found.sync_us, found.hop_us], expected_us);
+        }
     }
 }

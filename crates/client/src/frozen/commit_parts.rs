@@ -32,7 +32,7 @@ pub enum NewValue {
     /// Nothing: the key is deleted.
     Deleted,
     /// An integer that is computed from the one before. If that is not possible, the commit fails
-    /// like one whose condition does not hold. Only commits in one range may have such writes.
+    /// like one whose condition does not hold.
     Computed(Arithmetic),
 }
 

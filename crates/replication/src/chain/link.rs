@@ -15,8 +15,8 @@ const SHORT_MESSAGE_BYTES: usize = 16 * 1024;
 /// A longer backlog continues in long messages: each message behind a lost one causes a probe.
 const SHORT_MESSAGES: usize = 32;
 
-/// Once the head has sent this many bytes beyond one stable index, it waits for the next. That would
-/// else queue behind a whole burst, and the links would be idle while the burst commits.
+/// Once the head has sent this many bytes beyond one stable index, it waits for the next. That
+/// would else queue behind a whole burst, and the links would be idle while the burst commits.
 const MAX_UNSTABLE_BYTES: usize = 64 * 1024;
 
 /// The link to a successor that has attached.
