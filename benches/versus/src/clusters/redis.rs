@@ -1,7 +1,8 @@
 //! A primary and two replicas of Redis. They have no consensus: a failover can lose writes.
 //!
-//! `WAITAOF 1 1`, of Redis 7.2, waits until the primary and a replica have synced. It blocks its
-//! connection, so clients that share one batch their writes on a second one.
+//! `WAIT 1` waits for a replica, which with `appendfsync always` answers after its sync. `WAITAOF`
+//! would be unfair: it holds a single writer until the replica's next report, for up to a second.
+//! Both block their connection, so clients that share one batch their writes on a second one.
 
 use std::{fs, ops::Range, path::Path, process::Command, sync::Arc, time::Duration};
 
@@ -63,7 +64,7 @@ impl Redis {
 impl Running for Redis {
     fn settings(&self) -> String {
         format!(
-            "Version {}. A primary and two replicas, each with {}. WAITAOF 1 1 follows each \
+            "Version {}. A primary and two replicas, each with {}. WAIT 1 follows each \
              write. Clients that share a connection batch their writes on a second one. A \
              transaction uses WATCH, and retries. A failover can lose acknowledged writes.",
             self.version,
@@ -139,7 +140,7 @@ impl Session {
             requests.cmd("SETRANGE").arg(&key[..]).arg(offset).arg(&part[..]).ignore();
         }
         let (copies,) =
-            requests.cmd("WAITAOF").arg(&[1, 1, 0]).query_async(&mut self.connection).await?;
+            requests.cmd("WAIT").arg(1).arg(0).query_async(&mut self.connection).await?;
         check_replicated(copies)
     }
 }
@@ -186,7 +187,7 @@ impl Store for Session {
             }
             let mut requests = pipe();
             requests.cmd("MULTI").ignore().add_command(write(&change(&values))).ignore();
-            requests.cmd("EXEC").cmd("WAITAOF").arg(&[1, 1, 0]);
+            requests.cmd("EXEC").cmd("WAIT").arg(1).arg(0);
             let (done, replicas): (Option<(String,)>, _) =
                 requests.query_async(&mut self.connection).await?;
             if done.is_some() {
@@ -209,6 +210,6 @@ fn write(rows: &[(Bytes, Bytes)]) -> Cmd {
     request("MSET", rows.iter().flat_map(|(key, value)| [key, value]))
 }
 
-fn check_replicated([_primary, replicas]: [u32; 2]) -> Result<(), Cause> {
+fn check_replicated(replicas: u32) -> Result<(), Cause> {
     if replicas == 0 { Err("a write is on no replica".into()) } else { Ok(()) }
 }
