@@ -68,7 +68,7 @@ pub struct Calibration {
     /// A get: the round trip between a client and a node.
     pub round_trip_us: f64,
     /// One message between nodes: half of what a put takes beyond the sync and that round trip,
-    /// and at least half of the round trip.
+    /// and at least half of the round trip, if the put leaves that much.
     pub hop_us: f64,
     /// How far the p99 of small writes lies above their median, in the typical probe.
     pub tail_us: f64,
@@ -109,12 +109,12 @@ impl Calibration {
         let p50_us = |name| figure(name, 1, |run| Some(run.latency_us.p50.max(1) as f64));
         let (round_trip_us, sync_us) = (p50_us(gets)?, figure(puts, 1, |run| Some(run.sync_us))?);
         // The sync is a mean, which a few slow ones can raise above the median of the puts.
-        let replication_us = p50_us(puts)? - round_trip_us;
-        let hop_us = (replication_us - sync_us).max(round_trip_us) / 2.0;
+        let replication_us = (p50_us(puts)? - round_trip_us).max(0.0);
+        let hop_us = (replication_us - sync_us).max(round_trip_us).min(replication_us) / 2.0;
         let sent = |run: &Run| run.ops_per_s * run.value_bytes as f64 * f64::from(run.replicas - 1);
         Some(Self {
             replicas: probes[0].replicas,
-            sync_us: (replication_us - 2.0 * hop_us).max(0.0),
+            sync_us: replication_us - 2.0 * hop_us,
             round_trip_us,
             hop_us,
             tail_us: median(
