@@ -29,7 +29,7 @@ pub struct OutputError {
 pub fn check_histories(runs: &mut [Run], finished: &[Finished]) {
     let recorded = runs.iter_mut().zip(finished).filter(|(_, run)| !run.history.is_empty());
     // An agent may have found a violation in its own history.
-    for (run, finished) in recorded.filter(|(run, _)| run.check.passed() || !run.check.is_made()) {
+    for (run, finished) in recorded.filter(|(run, _)| !run.check.failed()) {
         let verdict = match finished.history.check() {
             Ok(()) => "ok".to_owned(),
             Err(violation) => violation.to_string(),

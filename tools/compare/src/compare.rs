@@ -142,7 +142,7 @@ impl<'a> Runner<'a> {
     }
 
     fn record_probe(&mut self, Finished { run, .. }: &Finished) -> Result<(), CompareError> {
-        if run.check.is_made() && !run.check.passed() {
+        if run.check.failed() {
             return Err(CompareError::Violation(run.check.verdict.clone()));
         }
         self.probes.push(run.clone());

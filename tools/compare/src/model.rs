@@ -64,7 +64,7 @@ impl Model<'_> {
             ),
             (Links::Limited { .. }, Metric::SentBytes) => (
                 self.busiest_bytes(run),
-                "A leader sends each value to every follower, and a member of a chain sends it once.",
+                "A leader sends each value to every follower, and a member of a chain to one.",
             ),
             (Links::Limited { .. }, _) => (
                 (self.machines.bandwidth_bytes_per_s / self.busiest_bytes(run))

@@ -43,11 +43,11 @@ const METHOD: [(&str, &str); 6] = [
 ];
 
 const NEW_CLUSTERS: &str = "Each round starts new clusters for each mode, which share this \
-    machine's cores and disk. A proxy delays, limits and counts the bytes between nodes. Delays are \
-    one-way. Clients connect directly.";
+    machine's cores and disk. A proxy delays, limits and counts the bytes between nodes. Delays \
+    are one-way. Clients connect directly.";
 
-const RUNNING_CLUSTER: &str = "Each mode had its own ranges in a running cluster, without faults or \
-    proxies. The machine below is that of the command, and not of a node.";
+const RUNNING_CLUSTER: &str = "Each mode had its own ranges in a running cluster, without faults \
+    or proxies. The machine below is that of the command, and not of a node.";
 
 /// Renders the whole report as an HTML document.
 pub fn render_html(comparison: &Comparison) -> String {

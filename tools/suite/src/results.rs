@@ -138,7 +138,7 @@ impl Cell {
 impl Sample {
     /// Returns the figures of a run, or why they are not valid.
     pub(crate) fn of(run: &Run, round: u32) -> Result<Self, String> {
-        if run.check.is_made() && !run.check.passed() {
+        if run.check.failed() {
             return Err(format!("consistency violation: {}", run.check.verdict));
         }
         if run.errors > 0 {

@@ -36,12 +36,14 @@ use crate::{
 pub(crate) struct Arguments {
     /// HOST:PORT of the nodes of a running cluster, in which to compare without faults, as its
     /// administrator [default: new clusters]
-    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "shards", "kill", "data_dir", "log_backend", "clock_bound", "executor", "tls"])]
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "shards", "kill"])]
+    #[arg(conflicts_with_all = ["data_dir", "log_backend", "clock_bound", "executor", "tls"])]
     connect: Vec<String>,
     #[command(flatten)]
     credentials: Credentials,
     /// The beginning of all keys in a running cluster
-    #[arg(long, requires = "connect", default_value = Dataset::DEFAULT_PREFIX, value_parser = prefix)]
+    #[arg(long, requires = "connect", default_value = Dataset::DEFAULT_PREFIX)]
+    #[arg(value_parser = prefix)]
     prefix: String,
     #[command(flatten)]
     agents: AgentCount,

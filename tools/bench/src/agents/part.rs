@@ -50,7 +50,7 @@ impl Part {
         sum.put_latency_us = writes.percentiles().into();
         sum.get_latency_us = (reads.count() > 0).then(|| reads.percentiles().into());
         let check = &self.run.check;
-        if check.is_made() && !check.passed() {
+        if check.failed() {
             sum.check = check.clone();
             sum.check.verdict += &format!(" (seen by the agent {agent:?})");
         }

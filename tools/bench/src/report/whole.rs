@@ -63,7 +63,7 @@ impl<'a> Report<'a> {
 
     /// Returns the first run whose check has failed.
     pub fn violation(&self) -> Option<&'a Run> {
-        self.results.runs.iter().find(|run| run.check.is_made() && !run.check.passed())
+        self.results.runs.iter().find(|run| run.check.failed())
     }
 
     /// Writes the results and their evaluation as JSON, which reads back as [`Results`].

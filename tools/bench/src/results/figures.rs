@@ -124,6 +124,11 @@ impl Check {
     pub fn passed(&self) -> bool {
         self.verdict == "ok"
     }
+
+    /// Returns true if the history was checked and violates the property.
+    pub fn failed(&self) -> bool {
+        self.is_made() && !self.passed()
+    }
 }
 
 /// The figures of 100 ms of a run.

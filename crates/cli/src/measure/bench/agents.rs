@@ -68,7 +68,7 @@ impl AgentStep {
             let on_run = |Run { workload, ops_per_s, check, .. }: &Run| {
                 print_error(format_args!("{workload}: {ops_per_s:.0} operations/s"));
                 // A coordinator that fails does not report it.
-                if check.is_made() && !check.passed() {
+                if check.failed() {
                     print_error(format_args!("consistency violation: {}", check.verdict));
                 }
             };

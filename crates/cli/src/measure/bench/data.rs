@@ -22,10 +22,12 @@ const MAX_SIZED_KEY_BYTES: i64 = MAX_KEY_BYTES as i64 - 64;
 #[derive(Debug, Args)]
 pub(super) struct Data {
     /// Number of keys; each is written once before the run
-    #[arg(long, conflicts_with = "ycsb", default_value_t = 10_000, value_parser = value_parser!(u32).range(1..=MAX_KEYS))]
+    #[arg(long, conflicts_with = "ycsb", default_value_t = 10_000)]
+    #[arg(value_parser = value_parser!(u32).range(1..=MAX_KEYS))]
     keys: u32,
     /// Size of a key in bytes, with its prefix [default: the prefix and ten digits]
-    #[arg(long, conflicts_with = "ycsb", value_parser = value_parser!(u16).range(1..=MAX_SIZED_KEY_BYTES))]
+    #[arg(long, conflicts_with = "ycsb")]
+    #[arg(value_parser = value_parser!(u16).range(1..=MAX_SIZED_KEY_BYTES))]
     key_bytes: Option<u16>,
     /// Size of a value in bytes
     #[arg(long, conflicts_with = "ycsb", default_value_t = 256, value_parser = value_bytes)]

@@ -16,16 +16,19 @@ use crate::{Failure, failed, ids, modes::ClusterModeArgument};
 #[derive(Debug, Args)]
 pub(super) struct NewCluster {
     /// Number of nodes to start
-    #[arg(long, conflicts_with = "connect", default_value_t = 3, value_parser = value_parser!(u16).range(1..=9))]
+    #[arg(long, conflicts_with = "connect", default_value_t = 3)]
+    #[arg(value_parser = value_parser!(u16).range(1..=9))]
     nodes: u16,
     /// Number of shards of each node
-    #[arg(long, conflicts_with = "connect", default_value_t = 1, value_parser = value_parser!(u16).range(1..=64))]
+    #[arg(long, conflicts_with = "connect", default_value_t = 1)]
+    #[arg(value_parser = value_parser!(u16).range(1..=64))]
     shards: u16,
     /// Where to create a directory for the nodes' data, which is removed at the end
     #[arg(long, conflicts_with = "connect")]
     data_dir: Option<PathBuf>,
     /// Number of ranges in each mode of a new cluster
-    #[arg(long, default_value_t = 6, conflicts_with_all = ["connect", "ycsb"], value_parser = value_parser!(u16).range(1..=1024))]
+    #[arg(long, default_value_t = 6, conflicts_with_all = ["connect", "ycsb"])]
+    #[arg(value_parser = value_parser!(u16).range(1..=1024))]
     ranges: u16,
     /// Begin a new cluster with one range, which splits by itself
     #[arg(long, conflicts_with_all = ["connect", "ranges", "one_range"])]
@@ -44,7 +47,8 @@ pub(super) struct NewCluster {
     #[arg(long, conflicts_with = "connect")]
     tls: bool,
     /// Kill this node of the new cluster after 40% of the time
-    #[arg(long, value_name = "NODE", value_parser = ids::node, conflicts_with_all = ["connect", "suspend"])]
+    #[arg(long, value_name = "NODE")]
+    #[arg(value_parser = ids::node, conflicts_with_all = ["connect", "suspend"])]
     kill: Option<u16>,
     /// Suspend this node of the new cluster after 40% of the time: its connections stay open
     #[arg(long, value_name = "NODE", value_parser = ids::node, conflicts_with = "connect")]
