@@ -72,6 +72,22 @@ fn agents_share_a_benchmark_and_stop_with_it() {
 }
 
 #[test]
+fn benchmarks_that_need_the_same_agents_take_turns() {
+    with_agents(|dir, connect, _| {
+        let bench = format!("bench {connect} --agents 2 --keys 50 --rate 100 --warm-up 0s");
+        std::thread::scope(|scope| {
+            for file in ["a", "b", "c"] {
+                let line = format!("{bench} --seconds 0.2 --json {file}");
+                scope.spawn(move || {
+                    exits(0, dir, &line);
+                    assert_eq!(json(&dir.join(file))["runs"][0]["agents"], 2);
+                });
+            }
+        });
+    });
+}
+
+#[test]
 fn comparison_in_a_running_cluster_leaves_its_rows_and_ranges() {
     with_agents(|dir, connect, _| {
         let compare = format!("compare {connect} --agents 2 --keys 500 --clients 6 --out .");
