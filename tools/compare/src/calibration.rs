@@ -36,6 +36,9 @@ pub(crate) const PROBES: [Probe; 4] = [
 /// Large puts to one range of a running cluster.
 pub(crate) const BANDWIDTH_PROBE: &str = "probe of bandwidth";
 
+/// Single puts through the proxy of a new cluster.
+pub(crate) const PROXY_PROBE: &str = "probe of the proxy";
+
 /// The time or the CPU time in which each of some clients completes one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Cost {
@@ -70,6 +73,9 @@ pub struct Calibration {
     /// One message between nodes: half of what a put takes beyond the sync and that round trip,
     /// and at least half of the round trip, if the put leaves that much.
     pub hop_us: f64,
+    /// The time that the proxy adds to a hop, or 0 if no scenario has delays.
+    #[serde(default)]
+    pub proxy_us: f64,
     /// How far the p99 of small writes lies above their median, in the typical probe.
     pub tail_us: f64,
     /// The longest pause of puts at full load.
@@ -109,7 +115,8 @@ impl Calibration {
         let p50_us = |name| figure(name, 1, |run| Some(run.latency_us.p50.max(1) as f64));
         let (round_trip_us, sync_us) = (p50_us(gets)?, figure(puts, 1, |run| Some(run.sync_us))?);
         // The sync is a mean, which a few slow ones can raise above the median of the puts.
-        let replication_us = (p50_us(puts)? - round_trip_us).max(0.0);
+        let put_us = p50_us(puts)?;
+        let replication_us = (put_us - round_trip_us).max(0.0);
         let hop_us = (replication_us - sync_us).max(round_trip_us).min(replication_us) / 2.0;
         let sent = |run: &Run| run.ops_per_s * run.value_bytes as f64 * f64::from(run.replicas - 1);
         Some(Self {
@@ -117,10 +124,11 @@ impl Calibration {
             sync_us: replication_us - 2.0 * hop_us,
             round_trip_us,
             hop_us,
+            proxy_us: p50_us(PROXY_PROBE).map_or(0.0, |us| (us - put_us).max(0.0) / 2.0),
             tail_us: median(
                 probes
                     .iter()
-                    .filter(|it| ![gets, BANDWIDTH_PROBE].contains(&&*it.name))
+                    .filter(|it| ![gets, BANDWIDTH_PROBE, PROXY_PROBE].contains(&&*it.name))
                     .map(|it| (it.latency_us.p99 - it.latency_us.p50) as f64),
             )?,
             stall_us: figure(spread, MANY_CLIENTS, |it| Some(it.unavailable_ms * 1e3))?,

@@ -103,9 +103,11 @@ impl<'a> Runner<'a> {
             };
             let (probes, stages) = (round.probes(), round.stages());
             self.progress.set_prefix(format!("round {}", round.number));
-            self.progress.set_length(stages.iter().flatten().chain(&probes).count() as u64);
+            self.progress.set_length(stages.iter().chain(&probes).flatten().count() as u64);
             self.progress.set_position(0);
-            self.run_stage(&probes, running, Self::record_probe).await?;
+            for stage in probes {
+                self.run_stage(&stage, running, Self::record_probe).await?;
+            }
             for stage in stages {
                 self.run_stage(&stage, running, Self::record).await?;
             }

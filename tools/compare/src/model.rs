@@ -10,7 +10,7 @@
 //!
 //! Invariant: a prediction depends on the parameters of its run, and on none of its figures.
 //!
-//! Left out: conflicts, compactions, and the cost of the proxy.
+//! Left out: conflicts, compactions, and the CPU time of large values.
 
 use crate::{
     calibration::{Calibration, Cost, Costs},
@@ -49,7 +49,9 @@ impl Model<'_> {
     ) -> Option<(f64, &'static str)> {
         let (scenario, time) = (Scenario::of(run.phase), &self.machines.time);
         let clients = f64::from(run.clients);
-        let few_puts_us = |delay_us| self.put_us(delay_us) + (clients - 1.0) * time.put.each_us;
+        let few_puts_us = |delay_us: f64| {
+            self.put_us(self.machines.proxy_us + delay_us) + (clients - 1.0) * time.put.each_us
+        };
         Some(match (scenario.links, metric) {
             (Links::Loopback, Metric::Gap) => self.gap_us(run.phase),
             (Links::Loopback, _) => self.under_load(metric, run, read_percent)?,

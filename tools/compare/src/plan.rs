@@ -11,7 +11,7 @@ use palisade_client::{CommitProtocol, Mode};
 use palisade_load::Workload;
 
 use crate::{
-    calibration::{BANDWIDTH_PROBE, MANY_CLIENTS, PROBES, Probe},
+    calibration::{BANDWIDTH_PROBE, MANY_CLIENTS, PROBES, PROXY_PROBE, Probe},
     options::CompareOptions,
     results::Phase::{self, *},
     scenario::{Links, Scenario},
@@ -110,8 +110,8 @@ impl Round<'_> {
         STAGES.into_iter().map(steps).filter(|steps| !steps.is_empty()).collect()
     }
 
-    /// Returns the runs that calibrate the model, as a stage that may be empty.
-    pub(crate) fn probes(&self) -> Vec<Step> {
+    /// Returns the runs that calibrate the model, as stages that may be empty.
+    pub(crate) fn probes(&self) -> [Vec<Step>; 2] {
         let like = |phase| self.trial(Scenario::of(phase), Mode::Raft);
         let mut trials = Vec::new();
         for Probe { name, workload, one_range, few_clients } in PROBES {
@@ -133,6 +133,13 @@ impl Round<'_> {
             );
             trials.push(Trial { name: BANDWIDTH_PROBE.to_owned(), ..large });
         }
+        let is_proxied =
+            !self.is_running && (self.includes(Delay0Ms) || self.includes(FiveDelay0Ms));
+        let proxied = is_proxied.then(|| Trial {
+            name: PROXY_PROBE.to_owned(),
+            clients: 1,
+            ..like(Delay0Ms)
+        });
         let side = if self.options.against_itself == Some(Mode::Chain) { 2 } else { 0 };
         let step = |trial: Trial| {
             let (keys, duration) = (trial.keys.max(2), PROBE_DURATION.max(trial.duration / 2));
@@ -142,7 +149,9 @@ impl Round<'_> {
                 trial: Trial { keys, duration, record: false, ..trial },
             }
         };
-        trials.into_iter().filter(|_| self.number <= PROBED_ROUNDS).map(step).collect()
+        [trials, Vec::from_iter(proxied)].map(|trials| {
+            trials.into_iter().filter(|_| self.number <= PROBED_ROUNDS).map(step).collect()
+        })
     }
 
     fn includes(&self, phase: Phase) -> bool {

@@ -4,6 +4,7 @@ use palisade_cluster::ClusterOptions;
 use palisade_load::{Stop, Workload};
 
 use crate::{
+    calibration::PROXY_PROBE,
     comparison::Comparison,
     options::CompareOptions,
     plan::{Round, Step},
@@ -41,14 +42,16 @@ pub(crate) fn comparison(options: &CompareOptions, change: impl Fn(&mut Run)) ->
     runs.iter_mut().for_each(change);
     Comparison::of(
         Results { settings: options.settings(), runs, ..Results::default() },
-        round(1).probes().into_iter().map(probe).collect(),
+        round(1).probes().into_iter().flatten().map(probe).collect(),
     )
 }
 
 /// A single put takes 500 µs, of which the sync has 200. A get takes 100, and each client adds 10.
+/// The proxy adds 30 µs to a hop.
 fn probe(step: Step) -> Run {
     let us = if step.trial.workload == Workload::Get { 90 } else { 490 }
-        + 10 * u64::from(step.trial.clients);
+        + 10 * u64::from(step.trial.clients)
+        + 60 * u64::from(step.trial.name == PROXY_PROBE);
     let mut run = Run {
         ops: step.trial.clients.into(),
         seconds: us as f64 / 1e6,

@@ -104,8 +104,8 @@ mod tests {
     fn predictions_count_hops_copies_and_rounds() {
         let rows = sample::comparison(&sample::options(), |_| {}).rows;
         for (phase, metric, values) in [
-            (Phase::Delay20Ms, Metric::P50, [40_530.0, 80_730.0]),
-            (Phase::SlowMember, Metric::P50, [530.0, 20_730.0]),
+            (Phase::Delay20Ms, Metric::P50, [40_590.0, 80_850.0]),
+            (Phase::SlowMember, Metric::P50, [590.0, 20_850.0]),
             // 64 puts take 490 + 640 µs, and the round of a chain 1.4 times as long.
             (Phase::Reads0, Metric::Throughput, [56_637.0, 48_265.0]),
             (Phase::Bandwidth64Kib, Metric::Throughput, [95.0, 191.0]),
