@@ -43,7 +43,13 @@ fn disturb(dir: &Path, line: &str, mark: &str, act: impl FnOnce(Pid)) -> (Option
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.contains(mark)), "{line}");
     act(Pid::from_child(&child));
-    let later = lines.collect();
+    // `timeout` repeats its signal, which must not end the cleanup.
+    let repeat = |line: &String| {
+        if line.contains("stopping") {
+            interrupt(Pid::from_child(&child));
+        }
+    };
+    let later = lines.inspect(repeat).collect();
     (child.wait().unwrap().code(), later)
 }
 
@@ -77,7 +83,7 @@ fn benchmarks_that_need_the_same_agents_take_turns() {
         let bench = format!("bench {connect} --agents 2 --keys 50 --rate 100 --warm-up 0s");
         std::thread::scope(|scope| {
             for file in ["a", "b", "c"] {
-                let line = format!("{bench} --seconds 0.2 --json {file}");
+                let line = format!("{bench} --seconds 1 --json {file}");
                 scope.spawn(move || {
                     exits(0, dir, &line);
                     assert_eq!(json(&dir.join(file))["runs"][0]["agents"], 2);

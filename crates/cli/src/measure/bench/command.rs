@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use palisade_bench::{Dataset, Servers, Testbed, Trial};
 use palisade_load::Stop;
 use serde_json::json;
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::SIGINT;
 
 use super::{
     agents::{AgentCount, AgentStep, NEEDS_CLUSTER},
@@ -104,8 +104,8 @@ async fn stop_at_signal(
     stop.request();
     if let Some(cleanup) = cleanup {
         print_error(format_args!("stopping; another Ctrl-C leaves the rows to `{cleanup}`"));
-        // A terminal that closes sends two hangups.
-        StopSignals::of([SIGINT, SIGTERM])?.wait().await;
+        // A terminal that closes sends two hangups, and `timeout` sends SIGTERM twice.
+        StopSignals::of([SIGINT])?.wait().await;
     }
     Ok(())
 }
