@@ -5,8 +5,9 @@
 //! | event | the wrong clock |
 //! | --- | --- |
 //! | the timekeeper withdraws its time, because most nodes accuse it | the timekeeper's |
+//! | it withdraws for another contradiction, and a third node contradicts it | the timekeeper's |
 //! | a third node contradicts the estimate too | this node's |
-//! | neither happens in time | this node's, by assumption |
+//! | none of these happens in time | this node's, by assumption |
 
 use palisade_wire::NodeId;
 
@@ -26,12 +27,33 @@ pub(crate) struct Dispute {
     pub(crate) keeper: NodeId,
     /// The timekeeper's latest answer.
     pub(crate) claimed: Estimate,
+    /// True once the timekeeper has withdrawn its time because of a single peer's. It does so
+    /// without a lease, as after a long step of its oscillator.
+    has_withdrawn: bool,
+    /// True once a third node has contradicted the timekeeper.
+    is_seconded: bool,
     until_ns: u64,
 }
 
 impl Dispute {
     pub(crate) fn new(keeper: NodeId, claimed: Estimate, now_ns: u64, round_trip_us: u64) -> Self {
-        Self { keeper, claimed, until_ns: now_ns + DECISION_NS + 4 * round_trip_us * 1_000 }
+        let until_ns = now_ns + DECISION_NS + 4 * round_trip_us * 1_000;
+        Self { keeper, claimed, has_withdrawn: false, is_seconded: false, until_ns }
+    }
+
+    /// Takes in that a peer offers no time, because that of `accused` has contradicted it.
+    pub(crate) fn hear_accusation(&mut self, from: NodeId, accused: NodeId) {
+        self.has_withdrawn |= from == self.keeper;
+        self.is_seconded |= accused == self.keeper;
+    }
+
+    /// Takes in a third node's answer that overlaps the estimate. A wide one overlaps both sides.
+    pub(crate) fn hear_agreement(&mut self, answered: &Estimate) {
+        self.is_seconded |= self.claimed.narrowed_by(answered).is_none();
+    }
+
+    pub(crate) fn is_keeper_wrong(&self) -> bool {
+        self.has_withdrawn && self.is_seconded
     }
 
     pub(crate) fn has_timed_out(&self, now_ns: u64) -> bool {
@@ -46,5 +68,27 @@ impl Dispute {
         let is_near =
             both.at(now_ns).interval().bound_us() <= MAX_KEPT_BOUND_US.min(max_offset_us / 2);
         if is_near { both } else { own }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_replication::Planted;
+
+    use super::*;
+    use crate::estimate::Bounds;
+
+    #[test]
+    fn only_a_third_node_decides_against_a_timekeeper_that_accuses_a_peer() {
+        let between = |earliest_ns, latest_ns| {
+            Estimate::new(0, Bounds { earliest_ns, latest_ns }, Planted::default())
+        };
+        let mut dispute = Dispute::new(NodeId(0), between(10_000, 20_000), 0, 0);
+        dispute.hear_accusation(NodeId(0), NodeId(2));
+        dispute.hear_accusation(NodeId(2), NodeId(1));
+        dispute.hear_agreement(&between(15_000, 90_000));
+        assert!(!dispute.is_keeper_wrong());
+        dispute.hear_agreement(&between(80_000, 90_000));
+        assert!(dispute.is_keeper_wrong());
     }
 }

@@ -274,6 +274,8 @@ impl NodeClock {
         if now.oscillator.was_suspended_since(self.awake) && !ignores_suspension {
             self.drop_estimate(ClockProblem::Suspended);
             (self.awake, self.tenure) = (now.oscillator, None);
+            // The oscillator may show the same time for questions before and after the suspension.
+            self.config.nonce = self.config.nonce.wrapping_add(1);
         }
         if let Some(dispute) = self.dispute.filter(|dispute| dispute.has_timed_out(now_ns)) {
             self.distrust(Probation::after_answer(None, dispute.keeper, now_ns));
@@ -432,7 +434,15 @@ impl NodeClock {
             Some(Offered::Utc) => self.record.is_on_utc = true,
             Some(Offered::Cluster(bounds)) => self.narrow(from, self.estimate_of(bounds, &answer)),
             None if report.contradicted_by == Some(from) => self.acquit(from),
-            None => {}
+            None => {
+                if let Some((dispute, accused)) = self.dispute.as_mut().zip(report.contradicted_by)
+                {
+                    dispute.hear_accusation(from, accused);
+                }
+            }
+        }
+        if let Some(dispute) = self.dispute.filter(Dispute::is_keeper_wrong) {
+            self.acquit(dispute.keeper);
         }
         self.witness(asked_ns);
         if let Some((tenure, _)) = &mut self.tenure
@@ -466,7 +476,7 @@ impl NodeClock {
         let probation = match (&mut self.dispute, narrowed) {
             (Some(dispute), _) if dispute.keeper == from => return dispute.claimed = answered,
             (Some(dispute), None) => Probation::of_outvoted(dispute.keeper, now_ns),
-            (Some(_), Some(_)) => return,
+            (Some(dispute), Some(_)) => return dispute.hear_agreement(&answered),
             _ if self.estimate.is_ok() && keeper.is_some_and(|keeper| keeper != from) => return,
             (None, Some(narrowed)) => return self.set_estimate(narrowed),
             (None, None) if keeper.is_some() && self.probation.is_none() => {
@@ -480,7 +490,7 @@ impl NodeClock {
         self.set_estimate(answered);
     }
 
-    /// Ends the doubts that a timekeeper has caused, after it has admitted that its clock is wrong.
+    /// Ends the doubts that a timekeeper has caused, once its clock is known to be wrong.
     fn acquit(&mut self, peer: NodeId) {
         self.probation.take_if(|probation| probation.accused == peer);
         if let Some(dispute) = self.dispute.take_if(|dispute| dispute.keeper == peer) {

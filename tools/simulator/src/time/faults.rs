@@ -115,7 +115,9 @@ pub(super) fn break_clock(
     let broken = if random.bool() { clocks.leader } else { None };
     let broken = broken.unwrap_or_else(|| random.usize(0..clocks.nodes.len()));
     clocks.has_broken_oscillator = true;
-    clocks.nodes[broken].machine.gain(2_000 + 8 * clocks.config.round_trip_us);
+    // A long step also ends the witnesses, the lease or the confirmation of its node.
+    let further_us = if random.bool() { random.u64(0..6 * SECOND_US) } else { 0 };
+    clocks.nodes[broken].machine.gain(2_000 + 8 * clocks.config.round_trip_us + further_us);
     for _ in 0..175 {
         clocks.run_for(SECOND_US / 25)?;
         let state = |node: usize| clocks.nodes[node].machine.read(clocks.now_us).state;
