@@ -33,8 +33,10 @@ impl Router {
         }
         let is_removed =
             self.routes.topology.ranges.node(hint.node).is_some_and(|it| it.is_removed);
-        if let Some(range) = pending.tried_range.filter(|_| !is_removed) {
-            *self.routes.serving_at(range) = hint;
+        match pending.tried_range {
+            Some(range) if is_removed => self.routes.pass_over(range, pending.at),
+            Some(range) => *self.routes.serving_at(range) = hint,
+            None => {}
         }
         // Follow the first hint at once. A second one may lead in a circle.
         if pending.tries == 0 && pending.at != Some(hint) {
@@ -49,6 +51,9 @@ impl Router {
     /// Sends a read to the replica that sequences the writes, because the one that was chosen at
     /// random can't serve it. It may lack the state that the read needs, or have left the range.
     fn read_at_sequencer(&mut self, request_id: u64) {
+        if let Some(range) = self.requests.get_mut(request_id).and_then(|it| it.tried_range) {
+            self.routes.forget_reader(range);
+        }
         self.refresh();
         self.dispatch_again(request_id);
     }

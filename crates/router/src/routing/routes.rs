@@ -312,6 +312,12 @@ impl Routes {
         Some(next)
     }
 
+    /// Ends the batch of reads at a member that has refused one. A member that holds reads would
+    /// otherwise always have some in flight, and attract the next.
+    pub(super) fn forget_reader(&mut self, range: RangeId) {
+        self.reading.remove(&range);
+    }
+
     /// Returns a random member of a range that is connected and not among `tried`.
     pub(super) fn member(&mut self, range: RangeId, tried: &[PeerAddress]) -> Option<PeerAddress> {
         let members = descriptor(&self.topology, range).members.iter().copied();

@@ -4,8 +4,8 @@
 use palisade_clock::Timestamp;
 use palisade_simulator::World;
 use palisade_wire::{
-    Basis, Commit, CommitProtocol, LockClaim, Mode, Operation, Outcome, Participant, PeerAddress,
-    RangeId, Rejection,
+    Basis, Commit, CommitProtocol, LockClaim, Mode, NodeId, Operation, Outcome, Participant,
+    PeerAddress, RangeId, ReadKind, Rejection,
 };
 
 use crate::support::{
@@ -347,6 +347,33 @@ fn transaction_runs_again_only_after_an_abort() {
         holds(world);
     }
     assert!(reruns > 0, "no try was aborted");
+}
+
+/// Bug: it answered `Locked` after four seconds. A client that took it for the leader stayed there,
+/// and its reads kept a removed replica from being dropped.
+#[test]
+fn follower_that_misses_a_decision_redirects_its_readers() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let mut world = quiet_cluster(mode);
+        let mut commit = commit_everywhere(&world, 1, 7, CommitProtocol::Parallel);
+        send_parts(&mut world, &mut commit);
+        world.run_for(SECOND_US / 10);
+        let leader = world.await_sequencer(FIRST);
+        let follower = PeerAddress { node: NodeId((leader.node.0 + 1) % 3), ..leader };
+        let read = |key, kind| Operation::Get { range: FIRST, key, kind };
+        let other_key = [&world.script_key(FIRST)[..], b" 2"].concat().into();
+        let other = world.ask(follower, read(other_key, ReadKind::Snapshot), SECOND_US);
+        let Some(Outcome::Value { basis: Basis::AsOf(at_ts), .. }) = other else {
+            panic!("{mode}: {other:?}");
+        };
+        world.isolate(&[follower.node.0]);
+        let undecided = read(world.script_key(FIRST), ReadKind::AsOf(at_ts));
+        match world.ask(follower, undecided, SECOND_US / 2) {
+            Some(Outcome::Rejected(Rejection::NotServing { .. })) => world.mend(),
+            other => panic!("{mode}: {other:?}"),
+        }
+        holds(world);
+    }
 }
 
 /// The coordinator's range is down for longer than the request and its session are remembered. The

@@ -27,7 +27,7 @@ fn client_follows_no_hint_to_a_removed_node() {
     cluster.answer(999, Outcome::RangeMap(later.to_bytes()));
     let (to, request) = sent(cluster.start(get()));
     assert_eq!(to, node(0));
-    assert_eq!(sent(cluster.reject(request.request_id, to_old)).0, node(0));
+    assert_eq!(sent(cluster.reject(request.request_id, to_old)).0, node(1));
 }
 
 #[test]

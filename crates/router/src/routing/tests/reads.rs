@@ -53,3 +53,13 @@ fn refused_read_of_a_chain_goes_to_the_head() {
         cluster.answer(request.request_id, committed());
     }
 }
+
+#[test]
+fn reads_leave_a_member_that_has_refused_one_and_holds_others() {
+    let mut cluster = Cluster::new(Mode::Chain);
+    let read = Call::Get { key: KEY.into(), mode: ReadMode::LatestOfKey { anywhere: true } };
+    let (stale, request) = sent(cluster.start(read.clone()));
+    assert_eq!(sent(cluster.start(read.clone())).0, stale);
+    cluster.reject(request.request_id, Rejection::NotServing { hint: None });
+    assert_ne!(sent(cluster.start(read)).0, stale);
+}

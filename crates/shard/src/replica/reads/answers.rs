@@ -22,6 +22,9 @@ use crate::{
     turn::{RequestOrigin, Turn},
 };
 
+/// How long a read at a follower waits for the leader, beyond two round trips, in microseconds.
+const FOLLOWER_WAIT_US: u64 = 200_000;
+
 /// The parts of its replica that a read uses.
 pub(crate) struct ReadContext<'a> {
     pub(crate) member: Member<'a>,
@@ -59,6 +62,11 @@ impl ReadContext<'_> {
             Err(Miss::Collected) => Ok(Outcome::Rejected(Rejection::Collected)),
             Err(Miss::Rows { wanted, .. }) => Err(wanted),
         }
+    }
+
+    /// Returns the time after which a follower redirects a read that waits for the leader.
+    pub(super) fn follower_wait_us(&self) -> u64 {
+        FOLLOWER_WAIT_US + 2 * self.member.config.round_trip_us
     }
 
     /// Returns the rows at a timestamp.

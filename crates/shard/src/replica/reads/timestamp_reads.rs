@@ -38,10 +38,6 @@ use crate::{
     turn::{RequestOrigin, Served, Turn, settled_ts},
 };
 
-/// How long a read at a follower waits for the leader's answer before it is redirected there, in
-/// microseconds. Two network round trips are added.
-const ASKING_US: u64 = 200_000;
-
 /// Maximum age of a stale read that needs the leader's answer, beyond the clock's error.
 const ASKED_STALENESS_US: u64 = 500_000;
 
@@ -90,8 +86,7 @@ impl Reads {
         if cx.member.group.leader().is_none() {
             return Err(Rejection::NotServing { hint: None });
         }
-        let asking_us = ASKING_US + 2 * cx.member.config.round_trip_us;
-        self.pending.wait(Barrier::Safe(at_ts), read, now.monotonic_us + asking_us);
+        self.pending.wait(Barrier::Safe(at_ts), read, now.monotonic_us + cx.follower_wait_us());
         if !self.safe_time.is_asked() {
             self.ask_for_safe_time(now, cx);
         }

@@ -10,6 +10,8 @@
 //! then continues at the timestamp of the last commit: otherwise it could see one of two later
 //! transactions, and miss the earlier of them.
 //!
+//! A follower soon redirects the read: if it is cut off or removed, it never learns the decision.
+//!
 //! A transaction that waits for the locks of a prepared one need not wait until the decision is
 //! applied here: once it is proposed, what it writes is certain. That is a round of replication
 //! less for each of the transactions that queue up for a popular key.
@@ -53,7 +55,11 @@ impl Reads {
         }
         let prepared = &cx.member.applied.state.distributed().expect("it has the writer").prepared;
         let writer = prepared.get(txn).expect("it is prepared");
-        let wait_us = if writer.footprint.is_some() { MAX_STAGED_WAIT_US } else { MAX_WAIT_US };
+        let wait_us = match writer.footprint {
+            _ if !cx.member.group.holds_proposals() => cx.follower_wait_us(),
+            Some(_) => MAX_STAGED_WAIT_US,
+            None => MAX_WAIT_US,
+        };
         let deadline_us = now.monotonic_us + wait_us;
         let uninstalled_bytes = writer.installed.map(|_| prepared.stored_rows_bytes());
         self.pending
@@ -99,7 +105,13 @@ impl Reads {
         for late in self.pending.expire_undecided(turn.now.monotonic_us) {
             let shows_progress = turn.version >= ClusterVersion::INSTALL_PROGRESS
                 && late.uninstalled_bytes.is_some_and(|bytes| Some(bytes) != left_bytes);
-            let rejection = if shows_progress { Rejection::Installing } else { Rejection::Locked };
+            let rejection = if shows_progress {
+                Rejection::Installing
+            } else if cx.member.group.holds_proposals() {
+                Rejection::Locked
+            } else {
+                Rejection::NotServing { hint: cx.member.group.leader() }
+            };
             turn.reject(late.read.origin, rejection);
         }
     }
