@@ -151,6 +151,9 @@ impl Throttle {
         {
             return Growth::Refused;
         }
+        if self.kept_changes_fill_memory(replicas, disk) {
+            return Growth::Refused;
+        }
         if room.has_room_for(replicas.state_size()) {
             return Growth::Accepted;
         }

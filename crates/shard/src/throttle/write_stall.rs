@@ -38,6 +38,9 @@ const MIN_MEMORY_BYTES: u64 = 64 << 20;
 /// much memory has slowed its commits to a tenth by then.
 const DROPPING_STEPS: u64 = 4;
 
+/// The rows that a full file leaves in the log may have the bytes of so many steps.
+const KEPT_STEPS: u64 = 4;
+
 impl Throttle {
     /// Returns how many bytes commits may write until the next tick.
     pub(super) fn allowances(&self, replicas: &Replicas, disk: &Disk) -> Allowances {
@@ -72,6 +75,16 @@ impl Throttle {
     pub(crate) fn lags_behind_leaders(&self, replicas: &Replicas, disk: &Disk) -> bool {
         let has_backlog = replicas.memory().unflushed_bytes / 2 > self.memory.pinned_bytes();
         has_backlog && is_writing(replicas, disk) || self.awaits_eviction
+    }
+
+    /// Returns true if a full file has left so many rows in the log that they fill the memory. A
+    /// stall would not end, because no checkpoint lets them be evicted.
+    pub(super) fn kept_changes_fill_memory(&self, replicas: &Replicas, disk: &Disk) -> bool {
+        let most_bytes = KEPT_STEPS * self.step_bytes();
+        let keeping = replicas.values().filter(|it| it.engine().status().has_kept_changes);
+        replicas.state_size().total_bytes > most_bytes
+            && disk.max_slots() > 0
+            && keeping.map(|it| it.log_share(disk).lasting_bytes).sum::<u64>() > most_bytes
     }
 
     /// Records whether the memory is far beyond its limit while rows will soon be evictable. The

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_shard::{FetchedRows, IDLE_US, ReadNow};
+use palisade_shard::{FetchedRows, IDLE_US, ReadNow, ShardConfig};
 use palisade_wire::{Arithmetic, Commit, Expected, Outcome, Rejection};
 
 use crate::support::{
-    alone::{Alone, LIMIT_BYTES, TABLE_BYTES, VALUE_BYTES, is_committed, retry},
+    alone::{Alone, LIMIT_BYTES, TABLE_BYTES, VALUE_BYTES, is_committed, retry, scaled},
     memory_tables::MemoryTables,
 };
 
@@ -95,6 +95,20 @@ fn full_file_takes_deletes_and_then_values() {
     for memory_bytes in [u64::MAX, 20 * TABLE_BYTES as u64] {
         check_full_file(memory_bytes);
     }
+}
+
+/// Bug: rows filled a quarter of the log first, at the least rate of a write stall, and all stayed
+/// in memory.
+#[test]
+fn full_file_refuses_values_before_they_exceed_the_memory() {
+    let config = ShardConfig { memory_bytes: 64 << 20, ..scaled(1) };
+    let mut alone = Alone::create(config, Some(MemoryTables::new(100)), 16 * LIMIT_BYTES);
+    let (keys, refusal) = alone.fill_until_refused();
+    assert_eq!(refusal, Outcome::Rejected(Rejection::StateTooLarge));
+    assert!(keys * (VALUE_BYTES as u64) < 32 << 20, "{keys} keys");
+    let mut alone = alone.restart();
+    (0..keys).for_each(|key| retry(|| alone.delete(key)));
+    (0..keys / 2).step_by(8).for_each(|key| retry(|| alone.put(key, 8)));
 }
 
 fn check_full_file(memory_bytes: u64) {
