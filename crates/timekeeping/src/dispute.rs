@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | the timekeeper withdraws its time, because most nodes accuse it | the timekeeper's |
 //! | it withdraws for another contradiction, and a third node contradicts it | the timekeeper's |
+//! | it answers with a new estimate, which agrees with this node's | the timekeeper's |
 //! | a third node contradicts the estimate too | this node's |
 //! | none of these happens in time | this node's, by assumption |
 
@@ -26,19 +27,28 @@ const MAX_KEPT_BOUND_US: u64 = 5_000;
 pub(crate) struct Dispute {
     pub(crate) keeper: NodeId,
     /// The timekeeper's latest answer.
-    pub(crate) claimed: Estimate,
+    claimed: Estimate,
     /// True once the timekeeper has withdrawn its time because of a single peer's. It does so
     /// without a lease, as after a long step of its oscillator.
     has_withdrawn: bool,
     /// True once a third node has contradicted the timekeeper.
     is_seconded: bool,
+    /// True once the timekeeper has replaced the disputed time by that of this node.
+    is_corrected: bool,
     until_ns: u64,
 }
 
 impl Dispute {
     pub(crate) fn new(keeper: NodeId, claimed: Estimate, now_ns: u64, round_trip_us: u64) -> Self {
         let until_ns = now_ns + DECISION_NS + 4 * round_trip_us * 1_000;
-        Self { keeper, claimed, has_withdrawn: false, is_seconded: false, until_ns }
+        let [has_withdrawn, is_seconded, is_corrected] = [false; 3];
+        Self { keeper, claimed, has_withdrawn, is_seconded, is_corrected, until_ns }
+    }
+
+    /// Takes in another answer of the timekeeper, and whether it overlaps the estimate.
+    pub(crate) fn hear_keeper(&mut self, answered: Estimate, agrees: bool) {
+        self.is_corrected = agrees && self.claimed.narrowed_by(&answered).is_none();
+        self.claimed = answered;
     }
 
     /// Takes in that a peer offers no time, because that of `accused` has contradicted it.
@@ -53,7 +63,7 @@ impl Dispute {
     }
 
     pub(crate) fn is_keeper_wrong(&self) -> bool {
-        self.has_withdrawn && self.is_seconded
+        self.has_withdrawn && self.is_seconded || self.is_corrected
     }
 
     pub(crate) fn has_timed_out(&self, now_ns: u64) -> bool {

@@ -474,7 +474,9 @@ impl NodeClock {
         let keeper = self.live_keeper().filter(answers);
         let narrowed = self.estimate.map_or(Some(answered), |own| own.narrowed_by(&answered));
         let probation = match (&mut self.dispute, narrowed) {
-            (Some(dispute), _) if dispute.keeper == from => return dispute.claimed = answered,
+            (Some(dispute), _) if dispute.keeper == from => {
+                return dispute.hear_keeper(answered, narrowed.is_some());
+            }
             (Some(dispute), None) => Probation::of_outvoted(dispute.keeper, now_ns),
             (Some(dispute), Some(_)) => return dispute.hear_agreement(&answered),
             _ if self.estimate.is_ok() && keeper.is_some_and(|keeper| keeper != from) => return,

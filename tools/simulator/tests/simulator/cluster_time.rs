@@ -64,8 +64,8 @@ fn start_cold(world: &mut World, nodes: usize, started: &[usize]) {
 #[test]
 fn readings_are_ordered_under_random_faults() {
     // In 1137, a machine is suspended in the microsecond of a question. In 292 and 1745, a step
-    // of the timekeeper's oscillator ends its lease.
-    for seed in (0..200).chain([292, 1137, 1745]) {
+    // of the timekeeper's oscillator ends its lease, and in 14406 its confirmation.
+    for seed in (0..200).chain([292, 1137, 1745, 14406]) {
         let readings = simulate_time(seed, Planted::default());
         assert!(readings.unwrap_or_else(|violation| panic!("seed {seed}: {violation}")) > 0);
     }
