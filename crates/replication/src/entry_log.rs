@@ -246,6 +246,13 @@ impl EntryLog {
         replaces
     }
 
+    /// Returns true if a snapshot would replace an entry up to `commit_index`. No honest peer sends
+    /// such a one.
+    pub(crate) fn contradicts(&self, part: &SnapshotPart, commit_index: u64) -> bool {
+        (self.base.0 + 1..=commit_index).contains(&part.index)
+            && self.term_at(part.index) != Some(part.term)
+    }
+
     /// Returns true while [`EntryLog::forget_surplus`] has entries to drop.
     pub(crate) fn has_surplus(&self) -> bool {
         let (index, surplus_bytes) = self.surplus;

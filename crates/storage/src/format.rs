@@ -118,7 +118,7 @@ impl Items {
             CURSOR => Item::Cursor(reader.bytes()?),
             TABLES => Item::Tables(reader.bytes()?),
             RANGE_TOMBSTONES => Item::RangeTombstones(reader.bytes()?),
-            LIVE => Item::Live(LiveData { keys: reader.u64()?, bytes: reader.u64()? }),
+            LIVE => Item::Live(LiveData::decode(reader)?),
             SHARED_RUN => Item::SharedRun(reader.bytes()?),
             BASE => {
                 let at_ts = Timestamp::from_bits(reader.u64()?);

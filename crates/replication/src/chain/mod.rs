@@ -605,7 +605,9 @@ impl Protocol for Chain {
 
     fn accepts_snapshot(&self, part: &SnapshotPart) -> bool {
         // Every member holds all committed entries.
-        self.is_learner() && part.term <= self.membership.epoch
+        self.is_learner()
+            && part.term <= self.membership.epoch
+            && !self.log.contradicts(part, self.commit_index)
     }
 
     fn write_snapshot(

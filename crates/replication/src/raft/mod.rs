@@ -597,6 +597,7 @@ impl Protocol for Raft {
         let is_possible = !matches!(self.role, RoleState::Leader(_))
             && self.commit_index >= self.recovered_commit
             && is_near
+            && !self.log.contradicts(part, self.commit_index)
             && self.is_plausible(part.term);
         is_possible
             && (part.part > 0

@@ -66,7 +66,7 @@ impl Head {
         let (shares_tables, begin) = (reader.bool()?, reader.bytes()?);
         let end = if reader.bool()? { Some(reader.bytes()?) } else { None };
         let [watermark_ts, last_ts] = [reader.u64()?, reader.u64()?].map(Timestamp::from_bits);
-        let live = LiveData { keys: reader.u64()?, bytes: reader.u64()? };
+        let live = LiveData::decode(&mut reader)?;
         let pinned_ts = reader.bool()?.then(|| reader.u64()).transpose()?.map(Timestamp::from_bits);
         Ok(Self {
             bounds: Span { begin, end },

@@ -1,6 +1,10 @@
 //! Counts rows.
 
 use bytes::Bytes;
+use palisade_wire::{Reader, WireError};
+
+/// The highest count that is taken from a peer or a record: 16 TiB. Sums and products stay small.
+const MAX_COUNT: u64 = 1 << 44;
 
 /// The keys that have a value, according to their newest versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -12,6 +16,11 @@ pub struct LiveData {
 }
 
 impl LiveData {
+    /// Reads both counts. They are estimates, so an impossible one is lowered, and not refused.
+    pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
+        Ok(Self { keys: reader.u64()?.min(MAX_COUNT), bytes: reader.u64()?.min(MAX_COUNT) })
+    }
+
     /// Adds a row, if it has a value.
     pub fn add(&mut self, key: &[u8], value: Option<&Bytes>) {
         if let Some(value) = value {

@@ -218,7 +218,7 @@ impl Memtable {
 
     /// Returns [`Memtable::rows_bytes`] without the [stale rows](Memtable::stale_rows).
     pub fn kept_rows_bytes(&self) -> u64 {
-        self.rows_bytes().saturating_sub(self.stale_rows() * self.mean_row_bytes())
+        self.rows_bytes().saturating_sub(self.stale_rows().saturating_mul(self.mean_row_bytes()))
     }
 
     /// Returns the mean size of an encoded row, in bytes.
