@@ -137,6 +137,10 @@ fn fill(kind: &str) -> f64 {
         BlockingClient::from(client).with_timeout(Duration::from_secs(20))
     };
     let (db, mut rows) = (connect(&mut cluster), 0);
+    // The restart writes the configuration again, for which the disk has no space.
+    let (config, elsewhere) = (cluster.config_path(0), tempfile::NamedTempFile::new().unwrap());
+    fs::remove_file(&config).unwrap();
+    std::os::unix::fs::symlink(elsewhere.path(), &config).unwrap();
     let key = |row: usize| format!("row/{row:08}");
     let five = |first| {
         (first..first + 5).fold(Commit::new(), |all, row| all.put(key(row), vec![1; VALUE_BYTES]))
@@ -146,11 +150,6 @@ fn fill(kind: &str) -> f64 {
     }
     cluster.check_running().unwrap();
     cluster.kill(0).unwrap();
-    // Writing its configuration again would need space.
-    let config = cluster.config_path(0);
-    fs::remove_file(&config).unwrap();
-    let elsewhere = tempfile::NamedTempFile::new().unwrap();
-    std::os::unix::fs::symlink(elsewhere.path(), &config).unwrap();
     cluster.start_node(0).unwrap();
     let db = connect(&mut cluster);
     assert_eq!(db.scan(..key(rows)).map(Result::unwrap).count(), rows, "{kind}");

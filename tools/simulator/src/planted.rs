@@ -250,7 +250,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
     fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("unfed-tail", "", 48, |p| removals(p, ProtocolFault::UnfedTail)),
     fault("hasty-tail", "", 19, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
@@ -290,7 +290,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::IgnoreConditions);
     }),
     fault("ignore-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::Txn(TxnFault::IgnoreLocks))),
-    fault("unlocked-spans", TRANSACTIONS, 0, |p| plant(p, TestFault::Txn(TxnFault::UnlockedSpans))),
+    fault("unlocked-spans", TRANSACTIONS, 2, |p| plant(p, TestFault::Txn(TxnFault::UnlockedSpans))),
     fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     // A leader loses a commit whose value it has returned.
@@ -311,7 +311,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 33, |p| plant(p, TestFault::Txn(TxnFault::EagerVotes))),
+    fault("eager-votes", TRANSACTIONS, 90, |p| plant(p, TestFault::Txn(TxnFault::EagerVotes))),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::Txn(TxnFault::SkipParticipant))),
     fault("forget-decisions", "", 98, |p| plant(p, TestFault::Txn(TxnFault::ForgetDecisions))),
     // A chain with a prepared part changes its epoch while another part is delayed.
@@ -341,13 +341,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         commits(p, TestFault::Txn(TxnFault::ForgetConditionLocks), 0);
     }),
     fault("unlocked-stages", "", 0, |p| commits(p, TestFault::Txn(TxnFault::UnlockedStages), 70)),
-    fault("forget-staged-locks", "", 1, |p| {
+    fault("forget-staged-locks", "", 2, |p| {
         commits(p, TestFault::Txn(TxnFault::ForgetStagedLocks), 70);
     }),
     fault("release-before-install", "", 0, |p| {
         commits(p, TestFault::Txn(TxnFault::ReleaseBeforeInstall), 70);
     }),
-    fault("read-half-installed", TRANSACTIONS, 0, |p| commits(p, TestFault::ReadHalfInstalled, 70)),
+    fault("read-half-installed", TRANSACTIONS, 1, |p| commits(p, TestFault::ReadHalfInstalled, 70)),
     fault("early-outlines", "commits have the forms", 0, |p| {
         commits(p, TestFault::EarlyOutlines, 70);
         p.first_version = ClusterVersion::RECORDED_VERSIONS;
@@ -402,7 +402,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 2, |p| {
+    fault("sealed-reads", "", 3, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
@@ -434,7 +434,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("lower-seal", "children continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
-    fault("settle-inherited", "", 3, |p| retries(p, RouterFault::SettleInherited)),
+    fault("settle-inherited", "", 0, |p| retries(p, RouterFault::SettleInherited)),
     fault("drop-retired-tokens", TRANSACTIONS, 7, |p| {
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
@@ -454,7 +454,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 2, |p| {
+    fault("ignore-deleted-spans", "", 34, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
@@ -525,7 +525,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
     // Responses are lost, and calls run out of time before a retry learns their outcome.
-    fault("forget-forwarded", "linearizable", 1, |p| {
+    fault("forget-forwarded", "linearizable", 4, |p| {
         let faults = [FaultKind::Crash, FaultKind::Partition];
         focused(p, TestFault::ForgetForwarded, Some(Mode::Raft), &faults);
         p.faults.extend([FaultKind::CutClients; 2]);
@@ -542,7 +542,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 59, |p| {
+    fault("unconfirmed-aborts", "", 74, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);
