@@ -20,6 +20,7 @@
 
 use palisade_clock::Now;
 use palisade_storage::Disk;
+use palisade_wire::MAX_VALUE_BYTES;
 
 use super::{Throttle, pacing::Allowances};
 use crate::{outbox::Outbox, replicas::Replicas, room::log_room::Growth};
@@ -38,7 +39,8 @@ const MIN_MEMORY_BYTES: u64 = 64 << 20;
 /// much memory has slowed its commits to a tenth by then.
 const DROPPING_STEPS: u64 = 4;
 
-/// The rows that a full file leaves in the log may have the bytes of so many steps.
+/// The rows that a full file leaves in the log may have the bytes of so many steps, and those of
+/// a largest value, which a small file may not take even when it is half empty.
 const KEPT_STEPS: u64 = 4;
 
 impl Throttle {
@@ -80,7 +82,7 @@ impl Throttle {
     /// Returns true if a full file has left so many rows in the log that they fill the memory. A
     /// stall would not end, because no checkpoint lets them be evicted.
     pub(super) fn kept_changes_fill_memory(&self, replicas: &Replicas, disk: &Disk) -> bool {
-        let most_bytes = KEPT_STEPS * self.step_bytes();
+        let most_bytes = KEPT_STEPS * self.step_bytes() + MAX_VALUE_BYTES as u64;
         let keeping = replicas.values().filter(|it| it.engine().status().has_kept_changes);
         replicas.state_size().total_bytes > most_bytes
             && disk.max_slots() > 0

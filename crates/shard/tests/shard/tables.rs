@@ -105,7 +105,7 @@ fn full_file_refuses_values_before_they_exceed_the_memory() {
     let mut alone = Alone::create(config, Some(MemoryTables::new(100)), 16 * LIMIT_BYTES);
     let (keys, refusal) = alone.fill_until_refused();
     assert_eq!(refusal, Outcome::Rejected(Rejection::StateTooLarge));
-    assert!(keys * (VALUE_BYTES as u64) < 32 << 20, "{keys} keys");
+    assert!(keys * (VALUE_BYTES as u64) < 48 << 20, "{keys} keys");
     let mut alone = alone.restart();
     (0..keys).for_each(|key| retry(|| alone.delete(key)));
     (0..keys / 2).step_by(8).for_each(|key| retry(|| alone.put(key, 8)));
