@@ -110,7 +110,8 @@ fn oversized_write_leaves_transaction_unchanged() -> Outcome {
         (&EMAIL as &dyn crate::AnyIndex<_, _>, MAX_KEY_BYTES, r#"its key in the index "email""#),
         (&AGE, MAX_VALUE_BYTES, "value"),
     ] {
-        let db = database();
+        // Without optimization, encoding the row takes seconds.
+        let db = database().with_timeout(std::time::Duration::from_mins(10));
         let users = Table::open_with(&db, "users", &[index])?;
         users.put(1, &user("ann", 1))?;
         let (before, mut tx) = (db.scan(..).all()?, db.begin());
