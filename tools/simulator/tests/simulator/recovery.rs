@@ -352,23 +352,25 @@ fn transaction_runs_again_only_after_an_abort() {
 /// Bug: it answered `Locked` after four seconds. A client that took it for the leader stayed there,
 /// and its reads kept a removed replica from being dropped.
 #[test]
-fn follower_that_misses_a_decision_redirects_its_readers() {
-    for mode in [Mode::Raft, Mode::Chain] {
+fn replica_that_misses_a_decision_redirects_its_readers() {
+    // A follower in each mode, and a leader that steps down while the read waits.
+    let cases = [(Mode::Raft, 1, 500_000), (Mode::Chain, 1, 500_000), (Mode::Raft, 0, 3_000_000)];
+    for (mode, after_leader, limit_us) in cases {
         let mut world = quiet_cluster(mode);
         let mut commit = commit_everywhere(&world, 1, 7, CommitProtocol::Parallel);
         send_parts(&mut world, &mut commit);
         world.run_for(SECOND_US / 10);
         let leader = world.await_sequencer(FIRST);
-        let follower = PeerAddress { node: NodeId((leader.node.0 + 1) % 3), ..leader };
+        let replica = PeerAddress { node: NodeId((leader.node.0 + after_leader) % 3), ..leader };
         let read = |key, kind| Operation::Get { range: FIRST, key, kind };
         let other_key = [&world.script_key(FIRST)[..], b" 2"].concat().into();
-        let other = world.ask(follower, read(other_key, ReadKind::Snapshot), SECOND_US);
+        let other = world.ask(replica, read(other_key, ReadKind::Snapshot), SECOND_US);
         let Some(Outcome::Value { basis: Basis::AsOf(at_ts), .. }) = other else {
             panic!("{mode}: {other:?}");
         };
-        world.isolate(&[follower.node.0]);
+        world.isolate(&[replica.node.0]);
         let undecided = read(world.script_key(FIRST), ReadKind::AsOf(at_ts));
-        match world.ask(follower, undecided, SECOND_US / 2) {
+        match world.ask(replica, undecided, limit_us) {
             Some(Outcome::Rejected(Rejection::NotServing { .. })) => world.mend(),
             other => panic!("{mode}: {other:?}"),
         }

@@ -244,6 +244,13 @@ impl PendingReads {
         late
     }
 
+    /// Lets no read wait for a decision beyond `deadline_us`.
+    pub(super) fn limit_undecided(&mut self, deadline_us: u64) {
+        for read in self.undecided.values_mut().flatten() {
+            read.deadline_us = read.deadline_us.min(deadline_us);
+        }
+    }
+
     /// Returns true if a read waits for decisions.
     pub(super) fn wait_for_decision(&self) -> bool {
         !self.undecided.is_empty()

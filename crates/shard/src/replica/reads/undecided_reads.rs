@@ -100,6 +100,10 @@ impl Reads {
         for txn in self.pending.waited_for().filter(is_decided).collect::<Vec<_>>() {
             self.answer_reads_behind(txn, cx, turn);
         }
+        if !cx.member.group.holds_proposals() {
+            // It may have led when they began to wait.
+            self.pending.limit_undecided(turn.now.monotonic_us + cx.follower_wait_us());
+        }
         let left_bytes =
             cx.member.applied.state.distributed().map(|it| it.prepared.stored_rows_bytes());
         for late in self.pending.expire_undecided(turn.now.monotonic_us) {
