@@ -191,9 +191,10 @@ impl Replicas {
         self.tally.installing > 0
     }
 
-    /// Returns true if the last checkpoint of any replica has left its changed rows in the log.
+    /// Returns true if any replica ended its last turn with changed rows that a checkpoint has left
+    /// in the log.
     pub(crate) fn have_kept_changes(&self) -> bool {
-        self.values().any(|replica| replica.engine().status().has_kept_changes)
+        self.tally.keeping > 0
     }
 
     pub(crate) fn demand(&self) -> Demand {

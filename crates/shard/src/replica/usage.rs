@@ -39,6 +39,7 @@ impl Replica {
             histories: has_history.into(),
             damaged: self.is_damaged().into(),
             installing: self.distributed().is_some_and(|it| it.prepared.has_staged()).into(),
+            keeping: self.engine().status().has_kept_changes.into(),
             demand: self.demand(),
         };
         total.replace(mem::replace(&mut self.counted.tally, tally), tally);

@@ -93,6 +93,8 @@ pub(crate) struct Tally {
     pub(crate) damaged: u32,
     /// Those that have prepared a large transaction.
     pub(crate) installing: u32,
+    /// Those whose last checkpoint has left its changed rows in the log.
+    pub(crate) keeping: u32,
     pub(crate) demand: Demand,
 }
 
@@ -103,6 +105,7 @@ impl Tally {
         self.histories = self.histories - old.histories + new.histories;
         self.damaged = self.damaged - old.damaged + new.damaged;
         self.installing = self.installing - old.installing + new.installing;
+        self.keeping = self.keeping - old.keeping + new.keeping;
         self.demand.replace(old.demand, new.demand);
     }
 }

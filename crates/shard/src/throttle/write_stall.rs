@@ -39,8 +39,8 @@ const MIN_MEMORY_BYTES: u64 = 64 << 20;
 /// much memory has slowed its commits to a tenth by then.
 const DROPPING_STEPS: u64 = 4;
 
-/// The rows that a full file leaves in the log may have the bytes of so many steps, and those of
-/// a largest value, which a small file may not take even when it is half empty.
+/// Values are refused once a full file has left this many steps of rows in the log. One largest
+/// value is allowed on top, because it may not fit a small file that is half empty.
 const KEPT_STEPS: u64 = 4;
 
 impl Throttle {
@@ -84,7 +84,8 @@ impl Throttle {
     pub(super) fn kept_changes_fill_memory(&self, replicas: &Replicas, disk: &Disk) -> bool {
         let most_bytes = KEPT_STEPS * self.step_bytes() + MAX_VALUE_BYTES as u64;
         let keeping = replicas.values().filter(|it| it.engine().status().has_kept_changes);
-        replicas.state_size().total_bytes > most_bytes
+        replicas.have_kept_changes()
+            && replicas.state_size().total_bytes > most_bytes
             && disk.max_slots() > 0
             && keeping.map(|it| it.log_share(disk).lasting_bytes).sum::<u64>() > most_bytes
     }
