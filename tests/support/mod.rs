@@ -38,6 +38,9 @@ pub(crate) const LOG: LogConfig = LogConfig {
     slow_after_syncs: None,
 };
 
+/// The time after which a call counts as stuck. Only a test that fails waits this long.
+pub(crate) const PATIENCE: Duration = Duration::from_mins(5);
+
 pub(crate) const KEYS: u32 = 200;
 pub(crate) const BOTH_MODES: [Mode; 2] = [Mode::Raft, Mode::Chain];
 

@@ -11,8 +11,8 @@ use palisade_load::Workload;
 
 use crate::support::operations::record;
 use crate::support::{
-    BOTH_MODES, append_while, kill_all, load, load_while, options, pause, read_all, run, start_all,
-    start_with_fault,
+    BOTH_MODES, PATIENCE, append_while, kill_all, load, load_while, options, pause, read_all, run,
+    start_all, start_with_fault,
 };
 
 #[test]
@@ -160,9 +160,10 @@ fn sync_failure_stops_node_without_data_loss() {
         let start = Instant::now();
         let options = load(Workload::Put, Duration::from_secs(3));
         let mut history = load_while(&client, Mode::Raft, options, start, async {
-            let deadline = Instant::now() + Duration::from_secs(60);
             while !cluster.last_words(1).contains("failed: ") {
-                assert!(Instant::now() < deadline, "no sync failed");
+                assert!(start.elapsed() < PATIENCE, "no sync failed");
+                // The load may end before the node has synced often enough.
+                client.with_timeout(PATIENCE).put("beside the load", "value").await.unwrap();
                 pause(Duration::from_millis(20)).await;
             }
             cluster.kill(1).unwrap();

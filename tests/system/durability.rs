@@ -7,8 +7,8 @@ use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
 use palisade_load::Workload;
 
 use crate::support::{
-    BOTH_MODES, LOG, keys, kill_all, last_words, load, load_while, options, pause, read_all, run,
-    start_all,
+    BOTH_MODES, LOG, PATIENCE, keys, kill_all, last_words, load, load_while, options, pause,
+    read_all, run, start_all,
 };
 
 #[test]
@@ -171,13 +171,12 @@ fn first_shard_runs_until_the_others_have_drained() {
 fn log_largest_writes_succeed_when_segment_preallocation_lags() {
     run(async {
         let mut cluster = Cluster::start(options()).unwrap();
-        let client = cluster.wait_until_serving().await.unwrap();
+        let client = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
         for mode in BOTH_MODES {
             let keys = keys(&client, mode).await;
             let mut writers = tokio::task::JoinSet::new();
             for writer in 0..64 {
-                let (client, key) =
-                    (client.with_timeout(Duration::from_secs(60)), keys.key(writer));
+                let (client, key) = (client.clone(), keys.key(writer));
                 writers.spawn(async move {
                     let value = vec![writer as u8; palisade_wire::MAX_PIECE_BYTES];
                     client.put(key, value).await

@@ -6,7 +6,7 @@ use palisade_client::{BlockingClient, Client, Mode, NodeId, Role};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_load::Workload;
 
-use crate::support::{KEYS, keys, load, load_while, options, pause, read_all, run};
+use crate::support::{KEYS, PATIENCE, keys, load, load_while, options, pause, read_all, run};
 
 #[test]
 fn failover_raft_serves_through_leader_kill_and_restart() {
@@ -96,6 +96,7 @@ fn blocking_client_works_without_async_executor() {
     let mut cluster = Cluster::start(options()).unwrap();
     run(async { drop(cluster.wait_until_serving().await.unwrap()) });
     let client = BlockingClient::connect(&cluster.addresses(), cluster.client_options()).unwrap();
+    let client = client.with_timeout(PATIENCE);
     assert_eq!(client.get("a key").unwrap(), None);
     let written = client.put("a key", "a value").unwrap();
     let found = client.get("a key").unwrap().unwrap();

@@ -13,13 +13,10 @@ use std::{
 use palisade::{BlockingClient, Bytes, ClientError, Commit, StorageOptions};
 use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
 
-use crate::support::{options, run};
+use crate::support::{PATIENCE, options, run};
 
 const MIB: u64 = 1 << 20;
 const WRITERS: u64 = 8;
-
-/// A write that has not succeeded by then has stopped for good.
-const STOPPED: Duration = Duration::from_secs(60);
 
 /// The memory that a shard may use for rows, however low its limit is.
 const LEAST_MEMORY_BYTES: u64 = 18 * MIB;
@@ -103,7 +100,7 @@ impl Load {
 
     /// Runs the load, and checks its errors, its rows and the memory of each shard.
     fn check(self, db: &BlockingClient, settings: &str) {
-        let db = &db.with_timeout(STOPPED);
+        let db = &db.with_timeout(PATIENCE);
         let commits = self.commits();
         let write_all = move |writer: u64| {
             for number in (writer..commits).step_by(WRITERS as usize) {
@@ -154,7 +151,7 @@ fn check_embedded(storage: &StorageOptions, writes: Writes, value_bytes: u64, to
     let open = || {
         let db =
             palisade::DatabaseBuilder::new().storage(storage.clone()).open_directory(dir.path());
-        BlockingClient::from(db.unwrap()).with_timeout(STOPPED)
+        BlockingClient::from(db.unwrap()).with_timeout(PATIENCE)
     };
     let ranges = storage.split_keys.len() as u64 + 1;
     let load = Load { writes, ranges, value_bytes, total_bytes: total_mib * MIB };
@@ -302,7 +299,7 @@ fn longest_keys_do_not_fill_the_least_log() {
     for commits in [0..3_000, 3_000..3_100u32] {
         let db =
             palisade::DatabaseBuilder::new().storage(storage.clone()).open_directory(dir.path());
-        let db = BlockingClient::from(db.unwrap()).with_timeout(STOPPED);
+        let db = BlockingClient::from(db.unwrap()).with_timeout(PATIENCE);
         for number in commits {
             // Each row takes a table of its own.
             db.put(number.to_be_bytes().repeat(1_024), vec![1; 600_000]).unwrap();

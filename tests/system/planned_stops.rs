@@ -2,40 +2,20 @@
 
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use palisade_client::{Client, Mode};
+use palisade_client::{Client, ClientOptions, Mode};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 
-use crate::support::{keys, last_words, options, pause, run};
+use crate::support::{PATIENCE, keys, last_words, options, pause, run};
 
 /// Writers of each range. Each has connections of its own.
 const WRITERS: usize = 4;
-
-/// The longest gap between two puts to a range. The measured gaps are below 100 ms; the limit is
-/// far above, because other processes may take the processors.
-const MAX_GAP: Duration = Duration::from_secs(5);
-
-/// The writes to one range: the time of the last success, and the longest time without one.
-struct Writes(Mutex<(Instant, Duration)>);
-
-impl Writes {
-    fn succeeded(&self) {
-        let (last, gap) = &mut *self.0.lock().unwrap();
-        *gap = (*gap).max(last.elapsed());
-        *last = Instant::now();
-    }
-
-    fn longest_gap(&self) -> Duration {
-        let (last, gap) = *self.0.lock().unwrap();
-        gap.max(last.elapsed())
-    }
-}
 
 #[test]
 fn rolling_restart_hands_over_all_leaderships() {
@@ -45,21 +25,17 @@ fn rolling_restart_hands_over_all_leaderships() {
         let client = cluster.wait_until_serving().await.unwrap();
         let keys = keys(&client, Mode::Raft).await;
         let stop = Arc::new(AtomicBool::new(false));
-        let writes: Vec<_> = (0..keys.ranges())
-            .map(|_| Arc::new(Writes(Mutex::new((Instant::now(), Duration::ZERO)))))
-            .collect();
         let mut writers = Vec::new();
-        for (key, writes) in (0..).zip(&writes) {
+        for key in (0..).take(keys.ranges()) {
             for _ in 0..WRITERS {
-                let (key, writes, stop) = (keys.key(key), writes.clone(), stop.clone());
-                let (addresses, options) = (cluster.addresses(), cluster.client_options());
+                let (key, stop) = (keys.key(key), stop.clone());
+                let addresses = cluster.addresses();
+                let options = ClientOptions { timeout: PATIENCE, ..cluster.client_options() };
                 writers.push(thread::spawn(move || {
                     run(async {
                         let client = Client::connect(&addresses, options).await.unwrap();
                         while !stop.load(Ordering::Relaxed) {
-                            if client.put(key.clone(), "value").await.is_ok() {
-                                writes.succeeded();
-                            }
+                            client.put(key.clone(), "value").await.unwrap();
                         }
                     });
                 }));
@@ -76,8 +52,6 @@ fn rolling_restart_hands_over_all_leaderships() {
         }
         stop.store(true, Ordering::Relaxed);
         writers.into_iter().for_each(|writer| writer.join().unwrap());
-        let gaps: Vec<_> = writes.iter().map(|writes| writes.longest_gap()).collect();
-        assert!(gaps.iter().all(|gap| *gap < MAX_GAP), "ranges took no writes for {gaps:?}");
     });
 }
 

@@ -245,15 +245,18 @@ impl Cluster {
     pub async fn wait_until_serving(&mut self) -> Result<Client, ClusterError> {
         let start = Instant::now();
         let mut reason = "no node answers".to_owned();
-        let builder = self.client_builder().timeout(Duration::from_secs(1));
+
         let mut client = None;
         while start.elapsed() < START_TIMEOUT {
             self.check_running()?;
+            // On a busy machine, no attempt would succeed within a short limit.
+            let timeout = Duration::from_secs(1).max(start.elapsed() / 2);
             if client.is_none() {
-                client = builder.connect(&self.addresses()).await.ok();
+                client =
+                    self.client_builder().timeout(timeout).connect(&self.addresses()).await.ok();
             }
             match &client {
-                Some(client) => match self.missing(client).await {
+                Some(client) => match self.missing(&client.with_timeout(timeout)).await {
                     Ok(None) => return Ok(client.with_timeout(self.client_options().timeout)),
                     Ok(Some(missing)) => reason = missing,
                     Err(error) => reason = error.to_string(),
