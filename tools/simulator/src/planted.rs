@@ -510,7 +510,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.ranges_per_mode, p.sync_us, p.turn_us) = (2, 5_000, 2_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 16, 2_000);
     }),
-    fault("leases-without-grace", "renewed survives", 15, |p| reaper(p, ReaperFault::NoGrace)),
+    fault("leases-without-grace", "renewed survives", 74, |p| reaper(p, ReaperFault::NoGrace)),
     fault("expire-any-version", "a later write", 0, |p| reaper(p, ReaperFault::NoVersionCondition)),
     fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),
     fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),
