@@ -4,11 +4,7 @@
 //! be read, and the rows in memory stay near their limit.
 #![allow(clippy::print_stdout, reason = "a sweep shows its cases")]
 
-use std::{
-    fmt::Debug,
-    thread,
-    time::{Duration, Instant},
-};
+use std::{fmt::Debug, thread, time::Instant};
 
 use palisade::{BlockingClient, Bytes, ClientError, Commit, StorageOptions};
 use palisade_cluster::{Cluster, ClusterOptions, LogConfig};

@@ -245,7 +245,6 @@ impl Cluster {
     pub async fn wait_until_serving(&mut self) -> Result<Client, ClusterError> {
         let start = Instant::now();
         let mut reason = "no node answers".to_owned();
-
         let mut client = None;
         while start.elapsed() < START_TIMEOUT {
             self.check_running()?;
