@@ -248,8 +248,11 @@ impl Cluster {
         let mut client = None;
         while start.elapsed() < START_TIMEOUT {
             self.check_running()?;
-            // On a busy machine, no attempt would succeed within a short limit.
-            let timeout = Duration::from_secs(1).max(start.elapsed() / 2);
+            // On a busy machine, no attempt would succeed within a short limit. One makes several
+            // calls, so each gets only a part of the time that is left.
+            let waited = start.elapsed();
+            let timeout =
+                Duration::from_secs(1).max(waited.min(START_TIMEOUT.saturating_sub(waited)) / 2);
             if client.is_none() {
                 client =
                     self.client_builder().timeout(timeout).connect(&self.addresses()).await.ok();
@@ -264,7 +267,7 @@ impl Cluster {
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        Err(ClusterError::NotServing { waited: START_TIMEOUT, reason })
+        Err(ClusterError::NotServing { waited: start.elapsed(), reason })
     }
 
     /// Returns what is missing until all replicas on running nodes serve, or `None` if they do.

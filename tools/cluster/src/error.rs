@@ -25,7 +25,7 @@ pub enum ClusterError {
         last_words: String,
     },
     /// The cluster or a node did not reach the expected state in time.
-    #[error("the cluster does not serve after {waited:?}: {reason}")]
+    #[error("the cluster does not serve after {waited:.0?}: {reason}")]
     NotServing {
         /// How long the caller waited.
         waited: Duration,
