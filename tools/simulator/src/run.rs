@@ -52,7 +52,7 @@ pub struct Summary {
     pub events: u64,
     /// Virtual time of the run, in microseconds.
     pub simulated_us: u64,
-    /// Number of client operations that ended.
+    /// Number of client operations that ended. With expiry, each commit counts as one.
     pub operations: u64,
     /// Number of crashes of nodes.
     pub crashes: u64,
@@ -94,7 +94,8 @@ pub fn simulate(parameters: &Parameters, trace: Trace) -> Result<Summary, Box<Fa
                 hash: world.record.hash(),
                 events: world.record.events,
                 simulated_us: world.now_us,
-                operations: world.clients.operations(),
+                operations: world.clients.operations()
+                    + world.expiry.as_ref().map_or(0, |load| load.commits()),
                 crashes: world.crashes,
                 elections: world.invariants.elections(),
                 plans: world.plan_counts(),

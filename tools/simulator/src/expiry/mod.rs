@@ -41,6 +41,7 @@ pub(crate) struct ExpiryLoad {
     racers: [Racer; 3],
     model: Expiries,
     deadlines: Deadlines,
+    commits: u64,
 }
 
 impl ExpiryLoad {
@@ -57,6 +58,7 @@ impl ExpiryLoad {
             writer: Writer::default(),
             model: Expiries::default(),
             deadlines: Deadlines::default(),
+            commits: 0,
         }
     }
 
@@ -67,6 +69,11 @@ impl ExpiryLoad {
     /// Stops the renewals of all leases.
     pub(crate) fn abandon_leases(&mut self) {
         self.holders.abandon_all(&mut self.model);
+    }
+
+    /// Returns the number of commits that the model has checked.
+    pub(crate) fn commits(&self) -> u64 {
+        self.commits
     }
 
     /// Returns the number of keys that have expired.
@@ -129,6 +136,7 @@ impl ExpiryLoad {
                     for commit in events.chunk_by(|one, next| one.commit_ts == next.commit_ts) {
                         self.model.apply(commit).map_err(violation)?;
                         self.deadlines.apply(commit).map_err(violation)?;
+                        self.commits += 1;
                     }
                     self.deadlines.check(watch.seen_ts()).map_err(violation)?;
                 }

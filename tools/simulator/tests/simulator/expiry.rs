@@ -15,6 +15,7 @@ fn check(seeds: Range<u64>) {
     for seed in seeds {
         let summary = simulate(&Parameters::draw_expiry(seed), Trace::Off)
             .unwrap_or_else(|failure| panic!("palisade sim --expiry --seed {seed}: {failure}"));
+        assert!(summary.operations > 0 || summary.expired_keys == 0, "seed {seed}");
         expired += summary.expired_keys;
         crashes += summary.crashes;
         splits += summary.plans.splits;
