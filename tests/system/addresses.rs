@@ -15,11 +15,9 @@ use palisade_map::Change;
 use palisade_wire::{AccessRole, ClusterSecret};
 
 use crate::support::{
-    load, load_while, options, pause, preload::with_own_names, read_all, run, text,
+    PATIENCE, load, load_while, options, pause, preload::with_own_names, read_all, run, text,
     wait_until_all_serve,
 };
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Gives the name `db-N` the address `127.0.0.LAST`.
 fn name(hosts: &Path, node: u16, last: u8) {
@@ -123,7 +121,7 @@ fn client_works_through_a_load_balancer_alone_and_leaves_it_when_it_can() {
             })
             .await;
             while balancer.connections() > 0 {
-                assert!(start.elapsed() < 3 * PATIENCE, "the client keeps its tunnels");
+                assert!(start.elapsed() < PATIENCE, "the client keeps its tunnels");
                 pause(Duration::from_millis(20)).await;
             }
             read_all(&client, Mode::Raft, start, &mut history).await;

@@ -22,10 +22,7 @@ use palisade_salvage::{Contents, Repair};
 use palisade_wal::{DataDir, NEWEST_FORMAT};
 use palisade_wire::ReadKind;
 
-use crate::support::killed::last_number_before_kill;
-
-/// Only a test that fails waits this long.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::{PATIENCE, killed::last_number_before_kill};
 
 /// Rows of [`fill`], which are too many for the record of a checkpoint.
 const ROWS: usize = 26;

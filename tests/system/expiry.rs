@@ -9,7 +9,7 @@ use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 use palisade_wire::{RecordKey, SYSTEM_PREFIX};
 
 use crate::support::{
-    options, pause, run,
+    PATIENCE, options, pause, run,
     secure::{self, Grants},
     shell::Shell,
     stopped::program,
@@ -17,7 +17,6 @@ use crate::support::{
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
-const PATIENCE: Duration = Duration::from_secs(120);
 
 async fn wait_until_deleted(client: &Client, key: &str) {
     let deadline = Instant::now() + PATIENCE;

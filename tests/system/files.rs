@@ -14,7 +14,7 @@ use std::{
 use palisade::{BlockingClient, ClientError, Commit, Rejection, StorageOptions};
 use palisade_cluster::{Cluster, ClusterError, ClusterOptions};
 
-use crate::support::{options, run};
+use crate::support::{PATIENCE, options, run};
 
 const VALUE_BYTES: usize = 20_000;
 
@@ -79,8 +79,6 @@ fn open(dir: &Path) -> Result<BlockingClient, String> {
     let opened = palisade::DatabaseBuilder::new().storage(storage).open_directory(dir);
     Ok(BlockingClient::from(opened.map_err(|error| error.to_string())?).with_timeout(PATIENCE))
 }
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn wait_until(mut holds: impl FnMut() -> bool) {
     let start = Instant::now();

@@ -4,7 +4,6 @@ use std::{
     fmt,
     sync::{Arc, Mutex, mpsc},
     thread,
-    time::Duration,
 };
 
 use palisade::{
@@ -18,8 +17,7 @@ use palisade_router::{Call, ScanSpan};
 use palisade_sync::Submission;
 use palisade_wire::{MAX_COMMIT_BYTES, Outcome, RangeId, ReadKind};
 
-/// Only a test that fails waits this long.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::PATIENCE;
 
 /// Runs before each request. Its error becomes the result of a blocking one.
 type Hook = Box<dyn Fn(&Call) -> Result<(), ClientError> + Send + Sync>;

@@ -4,7 +4,6 @@ use std::{
     env,
     io::{self, Write},
     path::Path,
-    time::Duration,
 };
 
 use palisade::{DatabaseBuilder, Index, StorageOptions, Table};
@@ -17,14 +16,11 @@ use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
 use tokio::time::timeout;
 
 use crate::support::{
-    kill_all,
+    PATIENCE, kill_all,
     killed::last_number_before_kill,
     options, run, start_all,
     stopped::{Rows, extract, rows},
 };
-
-/// Only a test that fails waits this long.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Rows 0 to 3 lie in four ranges, and so on.
 const SPLIT_KEYS: [&str; 3] = ["user/1", "user/2", "user/3"];

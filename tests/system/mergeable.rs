@@ -8,7 +8,7 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
     thread,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use palisade::{
@@ -17,10 +17,7 @@ use palisade::{
 };
 use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
 
-use crate::support::{LOG, options, setting};
-
-/// The time limit of all calls. A test never reaches it, even on an overloaded machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+use crate::support::{LOG, PATIENCE, options, setting};
 
 /// A node that clients reach only through a proxy, which counts the bytes of both directions.
 struct MeteredNode {

@@ -15,10 +15,7 @@ use palisade_history::{Completion, Step, Transaction as Recorded, check_appends}
 use palisade_load::Buckets;
 use tokio::time::timeout;
 
-use crate::support::{last_words, options, pause, run, setting, stopped::rows};
-
-/// The time after which a call or a change counts as stuck.
-const PATIENCE: Duration = Duration::from_secs(120);
+use crate::support::{PATIENCE, last_words, options, pause, run, setting, stopped::rows};
 
 const BUCKETS: u16 = 4;
 

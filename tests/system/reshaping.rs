@@ -26,10 +26,7 @@ use palisade_history::{Completion, Step, Transaction, check_appends};
 use palisade_load::{Buckets, Keys, LoadOptions, Moment, Workload};
 use tokio::{sync::Notify, time::timeout};
 
-use crate::support::{last_words, load, options, pause, run, setting};
-
-/// The time after which a call or a change counts as stuck.
-const PATIENCE: Duration = Duration::from_secs(120);
+use crate::support::{PATIENCE, last_words, load, options, pause, run, setting};
 
 const BUCKETS: u16 = 6;
 

@@ -15,9 +15,7 @@ use palisade_wire::{
     decode_exact, write_frame,
 };
 
-use crate::support::{options, pause, run};
-
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::{PATIENCE, options, pause, run};
 
 /// Splits the only range at `m`, or merges its halves.
 async fn split_or_merge(admin: &Client) {

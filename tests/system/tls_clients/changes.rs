@@ -13,11 +13,9 @@ use palisade_tls::{Authority, Validity};
 use tokio::sync::Notify;
 
 use crate::support::{
-    KEYS, load, pause, run,
+    KEYS, PATIENCE, load, pause, run,
     secure::{self, Grants},
 };
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Gets and puts with one history, which several clients may continue.
 struct CheckedLoad {
@@ -31,7 +29,7 @@ impl CheckedLoad {
     async fn begin(client: &Client) -> Self {
         let mixed = Workload::Mixed { read_percent: 50, by_key: false };
         let options =
-            LoadOptions { clients: 4, warm_up: Duration::ZERO, ..load(mixed, 10 * PATIENCE) };
+            LoadOptions { clients: 4, warm_up: Duration::ZERO, ..load(mixed, 2 * PATIENCE) };
         let (keys, start) =
             (Keys::new(&client.topology().await.unwrap(), None, KEYS).unwrap(), Instant::now());
         let history =

@@ -16,12 +16,9 @@ use palisade_wire::{AccessRole, ClusterSecret};
 use tokio::time::timeout;
 
 use crate::support::{
-    pause, run,
+    PATIENCE, pause, run,
     secure::{self, Grants},
 };
-
-/// The clients of these tests have no time limit, so only a refusal ends a call within this.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn one_node() -> ClusterOptions {
     ClusterOptions { nodes: 1, ranges_per_mode: 1, ..secure::options() }

@@ -21,9 +21,8 @@ use palisade_tls::{
 use palisade_wire::{FrameKind, LoginRefusal, Refusal};
 
 use self::peer::{End, Peer, client_session, frame, hello};
-use crate::support::{run, secure};
+use crate::support::{PATIENCE, run, secure};
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const HOST: &str = "127.0.0.1";
 
 /// Returns two nodes that do not run yet. The tests start node 0, and act as node 1.
