@@ -5,15 +5,18 @@ use std::{io, net::SocketAddr, os::fd::AsRawFd, time::Duration};
 use futures_lite::FutureExt;
 #[cfg(feature = "glommio")]
 use glommio::net::{TcpListener as GlommioListener, TcpStream};
+use socket2_current::{Domain, Socket, Type};
 use tokio::net::TcpStream as EpollStream;
 
 use super::{
     connection::Connection,
-    epoll,
     kind::ExecutorKind,
     socket::{SocketReader, SocketWriter},
     tasks::sleep,
 };
+
+/// Connections that the kernel accepts before the executor does.
+const BACKLOG: i32 = 1024;
 
 /// Accepts connections on a port.
 #[derive(Debug)]
@@ -29,8 +32,18 @@ impl TcpListener {
         match ExecutorKind::current() {
             ExecutorKind::Ring => palisade_ring::TcpListener::bind(address).map(Self::Ring),
             #[cfg(feature = "glommio")]
-            ExecutorKind::Glommio => Ok(Self::Glommio(GlommioListener::bind(address)?)),
-            ExecutorKind::Epoll => epoll::listen(address).map(Self::Epoll),
+            ExecutorKind::Glommio => {
+                use std::os::fd::{FromRawFd, IntoRawFd};
+
+                let descriptor = listen(address)?.into_raw_fd();
+                #[expect(unsafe_code, reason = "the `bind` of glommio does not set SO_REUSEADDR")]
+                // SAFETY: the descriptor is an open socket, and has no other owner.
+                let listener = unsafe { GlommioListener::from_raw_fd(descriptor) };
+                Ok(Self::Glommio(listener))
+            }
+            ExecutorKind::Epoll => {
+                tokio::net::TcpListener::from_std(listen(address)?.into()).map(Self::Epoll)
+            }
         }
     }
 
@@ -42,6 +55,17 @@ impl TcpListener {
             Self::Epoll(listener) => Ok(of_epoll(listener.accept().await?.0)),
         }
     }
+}
+
+/// Returns a non-blocking socket that listens on an address.
+fn listen(address: SocketAddr) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
+    // The port may have closed connections of an earlier process, which set either of these.
+    socket.set_reuse_address(true)?;
+    socket.set_reuse_port(true)?;
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket)
 }
 
 /// Connects to an address.

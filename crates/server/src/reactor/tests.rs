@@ -84,6 +84,17 @@ fn connection_carries_more_than_its_buffers_hold() {
     });
 }
 
+#[test]
+fn connection_of_an_earlier_listener_does_not_block_its_port() {
+    on_each_executor(|| async {
+        let earlier = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = earlier.local_addr().unwrap();
+        let _ends = (std::net::TcpStream::connect(address).unwrap(), earlier.accept().unwrap());
+        drop(earlier);
+        TcpListener::bind(address).unwrap();
+    });
+}
+
 pub(crate) async fn connected_pair() -> (Connection, Connection) {
     let (_reserved, address) = reserve_port();
     let listener = TcpListener::bind(address).unwrap();

@@ -15,5 +15,5 @@ mod timer;
 pub(super) use self::{
     file::File,
     runtime::{is_running, run, sleep},
-    tcp::{listen, read},
+    tcp::read,
 };

@@ -1,10 +1,9 @@
-//! Listens and receives with the sockets of tokio.
+//! Receives with the sockets of tokio.
 
 use std::{
     cell::RefCell,
     future::poll_fn,
     io,
-    net::SocketAddr,
     pin::Pin,
     task::{Poll, ready},
 };
@@ -12,11 +11,8 @@ use std::{
 use bytes::BytesMut;
 use tokio::{
     io::{AsyncRead, ReadBuf, ReadHalf},
-    net::{TcpListener, TcpSocket, TcpStream},
+    net::TcpStream,
 };
-
-/// Connections that the kernel accepts before the executor does.
-const BACKLOG: u32 = 1024;
 
 /// Limit of one read, in bytes.
 const READ_BYTES: usize = 64 * 1024;
@@ -24,16 +20,6 @@ const READ_BYTES: usize = 64 * 1024;
 thread_local! {
     /// The receive buffer that all connections of the thread share.
     static BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
-}
-
-/// Listens on an address.
-pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // The port may have closed connections of an earlier process, which ran any of the executors.
-    socket.set_reuseaddr(true)?;
-    socket.set_reuseport(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
 }
 
 /// Waits for bytes, and adds them to `into`. Returns their number, or 0 at the end of the stream.
