@@ -25,6 +25,7 @@ fn one_node() -> ClusterOptions {
 }
 
 async fn refusal(builder: ClientBuilder, addresses: &[SocketAddr]) -> ClientError {
+    // The client has no time limit, so only a refusal ends a call that can't succeed.
     let connected = timeout(PATIENCE, builder.timeout(Duration::MAX).connect(addresses)).await;
     let error = connected.expect("a refusal ends the search").unwrap_err();
     assert!(!error.is_retryable() && !error.is_outcome_unknown(), "{error}");

@@ -248,8 +248,8 @@ impl Cluster {
         let mut client = None;
         while start.elapsed() < START_TIMEOUT {
             self.check_running()?;
-            // On a busy machine, no attempt would succeed within a short limit. One makes several
-            // calls, so each gets only a part of the time that is left.
+            // On a busy machine, no attempt would succeed within a short limit. An attempt makes
+            // several calls, so each call gets at most half of the time that is left, or a second.
             let waited = start.elapsed();
             let timeout =
                 Duration::from_secs(1).max(waited.min(START_TIMEOUT.saturating_sub(waited)) / 2);
