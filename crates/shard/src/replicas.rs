@@ -34,6 +34,9 @@ use crate::{
 /// A tick reaches this many replicas, so that heartbeats and requests do not wait for all of them.
 const TICKED_REPLICAS: usize = 512;
 
+/// A tick reaches this many replicas however many messages wait, so that each round ends.
+const MIN_TICKED_REPLICAS: usize = 64;
+
 /// A tick also reaches this many quiescent replicas.
 const TICKED_QUIESCENT: usize = 32;
 
@@ -53,6 +56,8 @@ pub(crate) struct Replicas {
     last_quiescent: RangeId,
     /// Replicas that the current round of ticks has not reached.
     unticked: BTreeSet<RangeId>,
+    /// True if this round began with more active replicas that were not ready than a tick reaches.
+    has_many_unready: bool,
     /// The last candidate in a round that left out others.
     last_candidate: RangeId,
     /// True if the next round includes the idle replicas.
@@ -115,6 +120,7 @@ impl Replicas {
             quiescent: BTreeSet::new(),
             last_quiescent: RangeId::CONTROL,
             unticked: BTreeSet::new(),
+            has_many_unready: false,
             last_candidate: RangeId::CONTROL,
             wakes_all: false,
             unfinished: BTreeSet::new(),
@@ -277,7 +283,13 @@ impl Replicas {
     ///
     /// A round over many replicas takes several ticks. Each of them also reaches range 0, and the
     /// checkpoint in progress, beside which no other may begin.
-    pub(crate) fn tick(&mut self, wakes_all: bool, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
+    pub(crate) fn tick(
+        &mut self,
+        wakes_all: bool,
+        waiting_messages: usize,
+        oldest_ts: Timestamp,
+        turn: &mut Turn<'_>,
+    ) {
         debug_assert!(
             self.active.iter().chain(&self.quiescent).all(|range| self.get(*range).is_some()),
             "a range without a replica gets ticks"
@@ -288,11 +300,14 @@ impl Replicas {
                 true => self.ranges().collect(),
                 false => self.active.clone(),
             };
-            if self.unticked.len() > TICKED_REPLICAS {
+            self.has_many_unready = self.active.len() > TICKED_REPLICAS
+                && self.active().filter(|it| !it.group.is_ready()).count() > TICKED_REPLICAS;
+            if self.has_many_unready {
                 self.postpone_elections();
             }
         }
-        let ticked = iter::from_fn(|| self.unticked.pop_first()).take(TICKED_REPLICAS);
+        let count = self.replicas_per_tick(waiting_messages);
+        let ticked = iter::from_fn(|| self.unticked.pop_first()).take(count);
         ticked.for_each(|range| self.touched.insert(range));
         for range in round_robin(&self.quiescent, self.last_quiescent).take(TICKED_QUIESCENT) {
             self.touched.insert(range);
@@ -304,6 +319,14 @@ impl Replicas {
             }
         }
         self.for_each_touched(|replica| replica.tick(oldest_ts, turn));
+    }
+
+    /// While many replicas are not ready, each waiting message takes the place of a replica. They
+    /// repeat their requests in ticks, and the answers may be among those messages. At full pace
+    /// the backlog would grow until every answer came too late.
+    fn replicas_per_tick(&self, waiting_messages: usize) -> usize {
+        let displaced = if self.has_many_unready { waiting_messages } else { 0 };
+        TICKED_REPLICAS.saturating_sub(displaced).max(MIN_TICKED_REPLICAS)
     }
 
     /// Leaves most of very many candidates to later rounds. If all repeated their elections, each

@@ -206,6 +206,11 @@ impl Inbox {
         waiting.drain(..(*taken - first) as usize);
     }
 
+    /// Returns the number of messages of peers that wait and are not urgent.
+    pub(crate) fn messages(&self) -> usize {
+        self.messages.waiting.len()
+    }
+
     /// Returns the number of requests that wait and are no inquiries.
     pub(crate) fn requests(&self) -> usize {
         self.requests.waiting.len()

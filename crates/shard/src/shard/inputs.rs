@@ -42,7 +42,7 @@ impl Shard {
             self.receive(from, heartbeat, now);
         }
         if inbox.take_tick() {
-            self.tick(now);
+            self.tick(inbox.messages(), now);
         }
         if let Some(appends) = inbox.take_durable() {
             self.durable(appends, now);

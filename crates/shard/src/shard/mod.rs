@@ -180,11 +180,11 @@ impl Shard {
                 self.cluster.post(*envelope, &mut self.outbox, &mut self.effects);
             }
             Input::Relayed(envelope) => self.receive_envelope(*envelope, now),
-            Input::Tick => self.tick(now),
+            Input::Tick => self.tick(0, now),
             Input::Drain => {
                 if self.requests.start_drain(now) {
                     self.cluster.drain();
-                    self.tick(now);
+                    self.tick(0, now);
                 }
             }
         }
@@ -241,7 +241,7 @@ impl Shard {
         self.replicas.insert(descriptor.range, replica);
     }
 
-    fn tick(&mut self, now: Now) {
+    fn tick(&mut self, waiting_messages: usize, now: Now) {
         self.requests.watch_hand_over(&self.replicas, self.cluster.peers(), now);
         if !self.cluster.registration().has_begun() {
             return;
@@ -262,7 +262,8 @@ impl Shard {
         requests.protections_mut().begin_serving(now);
         let (protections, durable_appends) = (requests.protections(), outbox.durable_appends());
         let oldest_ts = protections.oldest_ts(now);
-        replicas.tick(has_changed || requests.drain().hands_over(), oldest_ts, &mut turn);
+        let wakes_all = has_changed || requests.drain().hands_over();
+        replicas.tick(wakes_all, waiting_messages, oldest_ts, &mut turn);
         maintenance.tick(replicas, throttle, protections, durable_appends, random, &mut turn);
         self.serve_restarted_reads(now);
         self.measure_load(now);

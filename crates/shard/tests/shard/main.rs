@@ -1,7 +1,8 @@
-//! One shard and its log, without peers.
+//! One shard and its log, without peers except in `cold_start`.
 #![allow(clippy::disallowed_methods, reason = "reads the transcripts")]
 
 mod batches;
+mod cold_start;
 mod compaction;
 mod cut_logs;
 mod damaged_rows;
