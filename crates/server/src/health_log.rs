@@ -22,7 +22,8 @@ use crate::{metrics::ShardReport, shard_command::ShardCommand};
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// A look visits all replicas. So each such number on a shard adds an interval while it serves.
+/// A look visits all replicas. So each such number on a shard adds [`INTERVAL`] while the node
+/// serves, and [`FIRST_INTERVAL`] while it does not.
 const REPLICAS_PER_INTERVAL: usize = 256;
 
 /// How long a node may fail to serve before that is logged.
@@ -61,16 +62,20 @@ fn watch(node: NodeId, shards: &[Sender<ShardCommand>]) {
         }
         log_clock(&reports[0].status, &mut logged_clock);
         let reasons: Vec<_> = reports.iter().filter_map(ShardReport::not_ready).collect();
+        let replicas = reports.iter().map(|report| report.status.ranges.len()).max();
+        let added_intervals = (replicas.unwrap_or(0) / REPLICAS_PER_INTERVAL) as u32;
         if reasons.is_empty() {
             if logged_serving.replace(true) != Some(true) {
                 tracing::info!("node {} serves, {} shards", node.0, shards.len());
             }
-            let replicas = reports.iter().map(|report| report.status.ranges.len()).max();
-            thread::sleep(INTERVAL * (replicas.unwrap_or(0) / REPLICAS_PER_INTERVAL) as u32);
+            thread::sleep(INTERVAL * added_intervals);
             (has_served, served) = (true, Instant::now());
-        } else if served.elapsed() >= GRACE && logged_serving.replace(false) != Some(false) {
-            let reasons = reasons.join("; ");
-            tracing::warn!("node {} does not serve all of its ranges: {reasons}", node.0);
+        } else {
+            if served.elapsed() >= GRACE && logged_serving.replace(false) != Some(false) {
+                let reasons = reasons.join("; ");
+                tracing::warn!("node {} does not serve all of its ranges: {reasons}", node.0);
+            }
+            thread::sleep(FIRST_INTERVAL * added_intervals);
         }
         if Instant::now() >= refusals_due && log_refusals(&reports, &mut refused) {
             refusals_due = Instant::now() + REFUSALS_INTERVAL;
