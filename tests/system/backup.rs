@@ -6,7 +6,7 @@ use palisade_backup::{create, restore};
 use palisade_client::{Client, ClientError, Commit, Rejection};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 
-use crate::support::{kill_all, options, palisade, pause, run, start_all, text};
+use crate::support::{PATIENCE, kill_all, options, palisade, pause, run, start_all, text};
 
 const PAIRS: u32 = 64;
 
@@ -100,7 +100,7 @@ fn restore_is_completed_after_kills_of_all_nodes() {
         create(&source, &[], &paths[0], &[]).await.unwrap();
         // Rows are written in the order of their keys.
         for key in [[10, 0], [90, 0], [170, 0]] {
-            let client = cluster.wait_until_serving().await.unwrap();
+            let client = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
             let unused = client.prepare_restore().await.unwrap();
             let is_restored = async {
                 while unused.client().get(key).await.unwrap().is_none() {
@@ -113,12 +113,13 @@ fn restore_is_completed_after_kills_of_all_nodes() {
             }
             kill_all(&mut cluster, 3);
             start_all(&mut cluster, 3);
-            match cluster.wait_until_serving().await.unwrap().scan(..).all().await {
+            let client = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
+            match client.scan(..).all().await {
                 Ok(rows) => assert_eq!(rows.len(), usize::from(ROWS)),
                 Err(error) => assert_eq!(error, ClientError::Rejected(Rejection::Restoring)),
             }
         }
-        let client = cluster.wait_until_serving().await.unwrap();
+        let client = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
         assert!(restore(&client, &paths, &[], true).await.unwrap().changes < ROWS.into());
         let rows = client.scan(..).all().await.unwrap();
         assert_eq!(rows.len(), usize::from(ROWS));

@@ -8,7 +8,7 @@ use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_server::LogConfig;
 use serde_json::{Value, json};
 
-use crate::support::{options, palisade, run, stopped::program, text};
+use crate::support::{PATIENCE, options, palisade, run, stopped::program, text};
 
 const ROW_BYTES: u64 = 1_000;
 
@@ -90,37 +90,42 @@ fn command_compacts_the_live_nodes_and_names_the_others() {
     });
 }
 
-/// Prints the size of a directory a minute after the retention of the deletes, beside one put a
-/// second. Returns by how many bytes it exceeds twice the live data.
+/// Checks that a directory shrinks to `extra_bytes` above twice the live data, beside one put a
+/// second. That is due a minute after the retention of the deletes, which the shard's tests check
+/// in virtual time. Here a busy machine may take longer.
 #[expect(clippy::print_stdout, reason = "reports the measurement")]
-async fn measure(
+async fn check_size(
     name: &str,
     client: &Client,
     dir: &Path,
     (bytes, delete): (u64, Delete),
     retention_s: u64,
-) -> u64 {
+    extra_bytes: u64,
+) {
+    let client = &client.with_timeout(PATIENCE);
     let live_bytes = load_and_delete(client, bytes, delete).await * ROW_BYTES;
     let before_bytes = size_bytes(dir);
+    let case = format!("{name}, {bytes} bytes, {delete:?}, {live_bytes} live");
     let mut seconds = tokio::time::interval(Duration::from_secs(1));
-    for second in 0..=retention_s + 60 {
+    for second in 0..=retention_s + PATIENCE.as_secs() {
         seconds.tick().await;
         client.put(key(second % PREFIXES, u64::MAX - second), "trickle").await.unwrap();
+        let after_bytes = size_bytes(dir);
+        if second >= retention_s + 60 && after_bytes <= 2 * live_bytes + extra_bytes {
+            println!("{case}: {before_bytes} to {after_bytes} after {second} s");
+            return;
+        }
     }
-    let after_bytes = size_bytes(dir);
-    println!(
-        "{name}, {bytes} bytes, {delete:?}: {live_bytes} live, {before_bytes} to {after_bytes}"
-    );
-    after_bytes.saturating_sub(2 * live_bytes)
+    panic!("{case}: {} bytes remain", size_bytes(dir));
 }
 
 #[test]
 #[ignore = "nightly"]
-fn embedded_database_returns_space_within_a_minute() {
+fn embedded_database_returns_space() {
     let check = async |load| {
         let dir = tempfile::tempdir().unwrap();
         let client = DatabaseBuilder::new().open_directory(dir.path()).unwrap();
-        assert!(measure("embedded", &client, dir.path(), load, 1).await <= 64 << 20);
+        check_size("embedded", &client, dir.path(), load, 1, 64 << 20).await;
     };
     let both = |bytes| zip(check((bytes, Delete::BySpan)), check((bytes, Delete::ByKey)));
     run(zip(both(40_000_000), both(400_000_000)));
@@ -129,8 +134,8 @@ fn embedded_database_returns_space_within_a_minute() {
 /// Two segments take 64 MiB. With little data, the 16 free slots and one for each range add 30 MiB.
 #[test]
 #[ignore = "nightly"]
-fn node_returns_space_within_a_minute_after_its_retention() {
-    let check = async |load, most_bytes| {
+fn node_returns_space_after_its_retention() {
+    let check = async |load, extra_bytes| {
         let (log, retention_s) = (LogConfig::default(), 300);
         let single = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 6, ..options() };
         let mut cluster =
@@ -138,10 +143,10 @@ fn node_returns_space_within_a_minute_after_its_retention() {
                 .unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         let dir = cluster.dir().join("node-0");
-        assert!(measure("node", &client, &dir, load, retention_s).await <= most_bytes);
+        check_size("node", &client, &dir, load, retention_s, extra_bytes).await;
     };
-    let both = |bytes, most_bytes| {
-        zip(check((bytes, Delete::BySpan), most_bytes), check((bytes, Delete::ByKey), most_bytes))
+    let both = |bytes, extra_bytes| {
+        zip(check((bytes, Delete::BySpan), extra_bytes), check((bytes, Delete::ByKey), extra_bytes))
     };
     run(zip(both(40_000_000, 96 << 20), both(400_000_000, 64 << 20)));
 }

@@ -5,7 +5,7 @@ use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
 use palisade::{Client, ClientError, Commit, StorageOptions, Transaction};
 use palisade_cluster::Cluster;
 
-use crate::support::{options, pause, run};
+use crate::support::{PATIENCE, options, pause, run};
 
 /// Two keys in different ranges of each database.
 const LOW: [u8; 2] = [0x10, b'k'];
@@ -110,6 +110,7 @@ fn commit_that_has_timed_out_holds_no_lock() {
 #[test]
 fn dropped_page_loses_no_row() {
     in_each_database(async |db| {
+        let db = db.with_timeout(PATIENCE);
         let keys = [LOW, [0x10, b'l'], HIGH];
         db.commit(keys.iter().fold(Commit::new(), |all, key| all.put(*key, "job"))).await.unwrap();
         let mut tx = db.begin();

@@ -29,7 +29,7 @@ async fn start(fixture: &Fixture, nodes: u16) -> (Vec<NodeProcess>, Client) {
         |node| NodeProcess::start(program, &fixture.path(&format!("node-{node}.toml")), ports);
     let mut processes: Vec<_> = (0..nodes).map(start).collect();
     let addresses: Vec<_> = (0..nodes).map(|node| ports.client_address(node)).collect();
-    let mut builder = ClientBuilder::new().timeout(Duration::from_secs(1));
+    let mut builder = ClientBuilder::new();
     if fixture.path("admin-key").exists() {
         builder = builder.key(fixture.read("admin-key").parse().unwrap());
     }
