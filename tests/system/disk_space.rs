@@ -110,8 +110,11 @@ async fn check_size(
     for second in 0..=retention_s + PATIENCE.as_secs() {
         seconds.tick().await;
         client.put(key(second % PREFIXES, u64::MAX - second), "trickle").await.unwrap();
+        if second < retention_s + 60 {
+            continue;
+        }
         let after_bytes = size_bytes(dir);
-        if second >= retention_s + 60 && after_bytes <= 2 * live_bytes + extra_bytes {
+        if after_bytes <= 2 * live_bytes + extra_bytes {
             println!("{case}: {before_bytes} to {after_bytes} after {second} s");
             return;
         }
