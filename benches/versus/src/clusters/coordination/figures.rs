@@ -84,8 +84,11 @@ impl Row {
     fn cells(&self) -> [String; 5] {
         let [ours, theirs] =
             [0, 1].map(|at| self.unit.summarize(self.rounds.iter().map(|values| values[at])));
-        // A ratio means nothing if a latency or a difference is zero or negative.
-        let has_ratio = self.rounds.as_flattened().iter().all(|value| *value > 0.0);
+        // A ratio means nothing if a latency or a difference is negative or rounds to zero.
+        let is_positive = |&value: &f64| {
+            value > 0.0 && self.unit.format(value).contains(|digit| matches!(digit, '1'..='9'))
+        };
+        let has_ratio = self.rounds.as_flattened().iter().all(is_positive);
         let ratios = self.rounds.iter().filter(|_| has_ratio).map(|[ours, theirs]| ours / theirs);
         [self.case.to_owned(), self.figure.to_owned(), ours, theirs, Unit::Ratio.summarize(ratios)]
     }
@@ -100,5 +103,24 @@ impl fmt::Display for Results {
             f,
             "{table}\nmedians of the rounds, with their range; a ratio pairs one round's runs"
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn value_that_rounds_to_zero_has_no_ratio() {
+        let ratio = |unit, values| {
+            let [.., ratio] = Row { case: "", figure: "", unit, rounds: vec![values] }.cells();
+            ratio
+        };
+        assert_eq!(ratio(Unit::Cores, [0.037, 0.001]), "37.00");
+        for unit in [Unit::PerSecond, Unit::Micros, Unit::Ratio, Unit::Cores] {
+            for values in [[1.0, 1e-8], [1e-8, 1.0], [1.0, 0.0], [1.0, -1.0]] {
+                assert_eq!(ratio(unit, values), "–", "{values:?}");
+            }
+        }
     }
 }
