@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use palisade_wire::PeerAddress;
 
-use super::{Body, Leader, Message, Raft, RoleState, Timing, progress::Progress};
+use super::{Body, Leader, Message, Raft, RoleState, progress::Progress};
 use crate::{
     After, Context, Departure, Effects, Entry, EntryKind, ProtocolFault, Revocation, Revoked,
 };
@@ -46,7 +46,9 @@ impl Raft {
             Some(due_us) => {
                 if self.vote.is_some() && !self.log.is_state_durable() {
                     // The candidate waits for this vote.
-                    self.election_due_us = Some(due_us.max(cx.now_us + 2 * self.timing.retry_us));
+                    if due_us < cx.now_us + 2 * self.timing.retry_us {
+                        self.wait_for_candidate(cx.now_us);
+                    }
                 } else if cx.now_us >= due_us {
                     self.start_pre_vote(cx, effects);
                 }
@@ -274,10 +276,13 @@ impl Raft {
     /// a winner doubles it, up to `MAX_DOUBLINGS` times, because other disks may be slower or
     /// several candidates may compete.
     fn count_election(&mut self) -> u64 {
-        let Timing { retry_us, .. } = self.timing;
-        let patience_us = retry_us << self.elections_in_vain.min(MAX_DOUBLINGS);
+        let patience_us = self.backoff_us();
         self.elections_in_vain += 1;
         patience_us.max((2 * self.state_took_us).min(MAX_DISK_WAIT_US))
+    }
+
+    fn backoff_us(&self) -> u64 {
+        self.timing.retry_us << self.elections_in_vain.min(MAX_DOUBLINGS)
     }
 
     fn after_vote(&self) -> After {
@@ -334,9 +339,15 @@ impl Raft {
             self.vote = Some(from);
             self.persist_state(cx.now_us, effects);
         }
-        // Gives the candidate time to win. `tick_follower` extends it until the vote is durable.
-        self.election_due_us = Some(cx.now_us + 2 * self.timing.retry_us);
+        self.wait_for_candidate(cx.now_us);
         effects.send(from, self.message(Body::Vote), self.after_vote());
+    }
+
+    /// Gives a candidate time to win. `tick_follower` extends it until the vote is durable. The
+    /// time is random, or all voters of a loser would stand together, and split the next vote too.
+    fn wait_for_candidate(&mut self, now_us: u64) {
+        let jitter_us = self.random.u64(0..self.backoff_us());
+        self.election_due_us = Some(now_us + 2 * self.timing.retry_us + jitter_us);
     }
 
     pub(super) fn count_vote(

@@ -63,8 +63,9 @@ impl Replica for Raft {
         _session: u64,
         now_us: u64,
     ) -> Self {
-        // One seed for all nodes: the order of the voters determines which one stands first.
-        let (range, random_seed, planted) = (RangeId(1), 1, Planted::default());
+        // The scripts' groups have one seed: the order of the voters determines who stands first.
+        let random_seed = if group.voters.len() <= 5 { 1 } else { me.node.0.into() };
+        let (range, planted) = (RangeId(1), Planted::default());
         let (members, departure) = (group, None);
         let generation = Generation::default();
         let setup =
@@ -211,4 +212,32 @@ fn requested_pre_votes(cluster: &Cluster<Raft>, at: u16) -> usize {
                 if matches!(message.body, Body::RequestPreVote { .. }))
     };
     cluster.in_flight().iter().filter(is_request).count()
+}
+
+/// Returns true if four of seven voters elect a leader within 20 s after some split votes. Messages
+/// take `delay_ms`, and the disks sync every `sync_ms`, which is a multiple of it.
+fn bare_majority_elects(delay_ms: usize, sync_ms: usize) -> bool {
+    let mut cluster = Cluster::<Raft>::new();
+    let mut elects = |commands: &[&str]| {
+        commands.iter().flat_map(|it| cluster.run(it)).any(|line| line.contains("-> leader"))
+    };
+    assert!(!elects(&["new 1,2,3,4,5,6,7", "crash 5,6,7"]));
+    let exchange = ["deliver", "sync 1,2,3,4"];
+    for pair in [["stand 1", "stand 2"], ["stand 3", "stand 4"]].repeat(3) {
+        assert!(!elects(&pair) && !elects(&exchange.repeat(4)), "the vote is split");
+    }
+    let pass = format!("pass {delay_ms}");
+    let mut round = [&pass, "deliver", "tick 1,2,3,4"].repeat(sync_ms / delay_ms);
+    round.push("sync 1,2,3,4");
+    elects(&round.repeat(20_000 / sync_ms))
+}
+
+/// A bare majority elects nobody while two stand, so those who voted must not stand together next.
+#[test]
+fn bare_majority_ends_split_votes() {
+    let fast_disks = (1..100).map(|delay_ms| (delay_ms, delay_ms));
+    let slow_disks = (100..3_000).step_by(100).map(|sync_ms| (10, sync_ms));
+    for (delay_ms, sync_ms) in fast_disks.chain(slow_disks) {
+        assert!(bare_majority_elects(delay_ms, sync_ms), "delay {delay_ms} ms, sync {sync_ms} ms");
+    }
 }
