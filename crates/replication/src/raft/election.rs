@@ -24,7 +24,8 @@ const FOUNDING_RETRY_US: u64 = 10_000;
 /// How often the time between elections doubles at most.
 const MAX_DOUBLINGS: u32 = 4;
 
-/// The longest that an election waits for slow disks.
+/// The longest that an election waits for slow disks, so that one stalled write can't delay the
+/// next election for long. A group whose every sync takes longer may elect no leader.
 const MAX_DISK_WAIT_US: u64 = 3_000_000;
 
 impl Raft {
@@ -338,6 +339,9 @@ impl Raft {
         if self.vote.is_none() {
             self.vote = Some(from);
             self.persist_state(cx.now_us, effects);
+        }
+        if let RoleState::PreCandidate { .. } = self.role {
+            self.role = RoleState::Follower;
         }
         self.wait_for_candidate(cx.now_us);
         effects.send(from, self.message(Body::Vote), self.after_vote());

@@ -61,7 +61,7 @@ use crate::{
 const MAX_INDEX_STEP: u64 = 1 << 48;
 
 /// How long the other voters of a new group wait for the first one to stand for election, in
-/// microseconds. Two network round trips are added.
+/// microseconds. Two network round trips are added. They then stand one after another.
 const FIRST_LEAD_US: u64 = 300_000;
 
 /// A replica of a Raft group.
@@ -230,8 +230,12 @@ impl Raft {
             }
         }
         let log = EntryLog::new(name, base, recovered.entries);
-        let is_first = configurations.current().voters.first() == Some(&me);
-        let first_wait_us = if is_first { 0 } else { FIRST_LEAD_US + 2 * timing.round_trip_us };
+        let lead_us = FIRST_LEAD_US + 2 * timing.round_trip_us;
+        let first_wait_us = match configurations.current().voters.iter().position(|it| *it == me) {
+            Some(0) => 0,
+            Some(place) => lead_us + (place as u64 - 1) * timing.stagger_us,
+            None => lead_us,
+        };
         Ok(Self {
             name,
             me,
