@@ -227,7 +227,7 @@ const fn fault(
 pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("count-learners", "", 20, |p| protocol(p, ProtocolFault::CountLearners)),
     // A voter must crash between its vote and its sync, and return within the same term.
-    fault("unsynced-vote", "", 0, |p| {
+    fault("unsynced-vote", "", 1, |p| {
         let faults = [FaultKind::Crash, FaultKind::Silence, FaultKind::OneWay];
         focused(p, TestFault::Protocol(ProtocolFault::UnsyncedVote), Some(Mode::Raft), &faults);
         (p.sync_us, p.fault_interval_us, p.fault_length_us) = (100_000, 200_000, 50_000);
@@ -235,10 +235,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("unsynced-confirmation", "", 0, |p| protocol(p, ProtocolFault::UnsyncedConfirmation)),
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
-    fault("break-promises", "", 25, |p| protocol(p, ProtocolFault::BreakPromises)),
-    fault("early-reads", "", 57, |p| protocol(p, ProtocolFault::EarlyReads)),
+    fault("break-promises", "", 1, |p| protocol(p, ProtocolFault::BreakPromises)),
+    fault("early-reads", "", 18, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 49, |p| {
+    fault("no-joint-consensus", "", 9, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
@@ -248,13 +248,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("incomplete-leader", "", 2, |p| protocol(p, ProtocolFault::IncompleteLeader)),
     fault("eager-tail", "", 2, |p| protocol(p, ProtocolFault::EagerTail)),
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
-    fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
+    fault("any-epoch", "", 2, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 48, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 19, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("unfed-tail", "", 297, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("hasty-tail", "", 56, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
-    fault("stand-unlooked", LEASES, 1, |p| {
+    fault("stand-unlooked", LEASES, 49, |p| {
         let fault = TestFault::Protocol(ProtocolFault::StandUnlooked);
         focused(p, fault, Some(Mode::Raft), &[FaultKind::Silence]);
         (p.ranges_per_mode, p.callers, p.think_us) = (6, 1, 3_000_000);
@@ -289,12 +289,12 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-conditions", "commits of several keys", 5, |p| {
         plant(p, TestFault::IgnoreConditions);
     }),
-    fault("ignore-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::Txn(TxnFault::IgnoreLocks))),
-    fault("unlocked-spans", TRANSACTIONS, 2, |p| plant(p, TestFault::Txn(TxnFault::UnlockedSpans))),
-    fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
+    fault("ignore-locks", TRANSACTIONS, 3, |p| plant(p, TestFault::Txn(TxnFault::IgnoreLocks))),
+    fault("unlocked-spans", TRANSACTIONS, 1, |p| plant(p, TestFault::Txn(TxnFault::UnlockedSpans))),
+    fault("trust-lost-locks", TRANSACTIONS, 2, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     // A leader loses a commit whose value it has returned.
-    fault("unmarked-speculation", TRANSACTIONS, 1, |p| {
+    fault("unmarked-speculation", TRANSACTIONS, 50, |p| {
         let faults = [FaultKind::Crash, FaultKind::Partition];
         focused(p, TestFault::UnmarkedSpeculation, Some(Mode::Raft), &faults);
         (p.commit_mix.speculates, p.sync_us, p.fault_length_us) = (true, 5_000, 1_000_000);
@@ -306,12 +306,12 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-prepared", TRANSACTIONS, 5, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::Txn(TxnFault::GuessAborts))),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
-    fault("abort-prepared", TRANSACTIONS, 5, |p| {
+    fault("abort-prepared", TRANSACTIONS, 4, |p| {
         focused(p, TestFault::Txn(TxnFault::AbortPrepared), Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 90, |p| plant(p, TestFault::Txn(TxnFault::EagerVotes))),
+    fault("eager-votes", TRANSACTIONS, 190, |p| plant(p, TestFault::Txn(TxnFault::EagerVotes))),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::Txn(TxnFault::SkipParticipant))),
     fault("forget-decisions", "", 98, |p| plant(p, TestFault::Txn(TxnFault::ForgetDecisions))),
     // A chain with a prepared part changes its epoch while another part is delayed.
@@ -337,7 +337,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         commits(p, TestFault::Txn(TxnFault::UnlockedLastPart), 0);
     }),
     fault("unchecked-last-part", "", 0, |p| commits(p, TestFault::UncheckedLastPart, 0)),
-    fault("forget-condition-locks", TRANSACTIONS, 71, |p| {
+    fault("forget-condition-locks", TRANSACTIONS, 65, |p| {
         commits(p, TestFault::Txn(TxnFault::ForgetConditionLocks), 0);
     }),
     fault("unlocked-stages", "", 0, |p| commits(p, TestFault::Txn(TxnFault::UnlockedStages), 70)),
@@ -352,7 +352,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         commits(p, TestFault::EarlyOutlines, 70);
         p.first_version = ClusterVersion::RECORDED_VERSIONS;
     }),
-    fault("abandon-installs", "", 1, |p| commits(p, TestFault::Txn(TxnFault::AbandonInstalls), 70)),
+    fault("abandon-installs", "", 5, |p| commits(p, TestFault::Txn(TxnFault::AbandonInstalls), 70)),
     fault("ignore-read-leases", TRANSACTIONS, 0, |p| {
         read_leases(p, TestFault::IgnoreReadLeases, &[]);
     }),
@@ -395,29 +395,29 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.fault_us, p.fault_interval_us, p.operator_interval_us) = (40_000_000, 400_000, 100_000);
         (p.max_message_bytes, p.delay_us, p.think_us) = (1, 5_000, 200_000);
     }),
-    fault("forget-departures", "", 17, |p| {
+    fault("forget-departures", "", 24, |p| {
         plant(p, TestFault::ForgetDepartures);
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Pause, FaultKind::Partition, FaultKind::Operator];
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 3, |p| {
+    fault("sealed-reads", "", 106, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
-    fault("switch-without-prepared", "", 6, |p| switches(p, TestFault::SwitchWithoutPrepared)),
+    fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("pending-child-misses-write", "", 0, |p| {
         plans(p, TestFault::PendingChildMissesWrite, &[]);
     }),
-    fault("merge-streamed-batches", "", 1, |p| {
+    fault("merge-streamed-batches", "", 2, |p| {
         plans(p, TestFault::MergeStreamedBatches, &[]);
         (p.transaction_percent, p.read_percent, p.callers, p.think_us) = (0, 20, 16, 1_000);
     }),
-    fault("succeed-without-outcomes", "", 0, |p| {
+    fault("succeed-without-outcomes", "", 2, |p| {
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
     fault("retire-prepared", "", 18, |p| plans(p, TestFault::RetirePrepared, &[])),
@@ -428,7 +428,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
     }),
     fault("early-founder", "at most one range", 1, |p| plans(p, TestFault::EarlyFounder, &[])),
-    fault("equal-thresholds", "comes to rest", 42, |p| {
+    fault("equal-thresholds", "comes to rest", 31, |p| {
         *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_plain_splits(p.seed) };
         plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
@@ -439,7 +439,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
     }),
-    fault("no-resumption", "a healed cluster", 1, |p| {
+    fault("no-resumption", "a healed cluster", 0, |p| {
         plans(p, TestFault::NoResumption, &[FaultKind::Crash]);
     }),
     fault("name-unsynced-tables", "", 0, |p| {
@@ -454,14 +454,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 34, |p| {
+    fault("ignore-deleted-spans", "", 3, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
     fault("read-tables-early", "", 0, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
-    fault("use-replaced-tables", "", 5, |p| {
+    fault("use-replaced-tables", "", 2, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::UseReplacedTables));
         p.slow_tables = true;
     }),
@@ -474,7 +474,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
         (p.transaction_percent, p.snapshot_percent, p.pair_percent) = (0, 0, 0);
     }),
-    fault("install-older-state", "", 9, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 2, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ForgetOpenSegment));
@@ -505,17 +505,17 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
         p.first_version = ClusterVersion::RECORDED_VERSIONS;
     }),
-    fault("inherit-one-of-batch", "", 5, |p| {
+    fault("inherit-one-of-batch", "", 30, |p| {
         focused(p, TestFault::InheritOneOfBatch, Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us, p.turn_us) = (2, 5_000, 2_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 16, 2_000);
     }),
-    fault("leases-without-grace", "renewed survives", 74, |p| reaper(p, ReaperFault::NoGrace)),
+    fault("leases-without-grace", "renewed survives", 17, |p| reaper(p, ReaperFault::NoGrace)),
     fault("expire-any-version", "a later write", 0, |p| reaper(p, ReaperFault::NoVersionCondition)),
     fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),
     fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),
     fault("lease-key-by-key", "deleted together", 0, |p| reaper(p, ReaperFault::KeyByKey)),
-    fault("no-migration", "sees each expiry", 0, |p| reaper(p, ReaperFault::NoMigration)),
+    fault("no-migration", "sees each expiry", 2, |p| reaper(p, ReaperFault::NoMigration)),
     fault("read-expired-rows", "", 0, |p| deadlines(p, TestFault::ReadExpiredRows)),
     fault("commit-after-deadline", "reads expire", 0, |p| {
         deadlines(p, TestFault::Txn(TxnFault::CommitAfterDeadline));
@@ -525,7 +525,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
     // Responses are lost, and calls run out of time before a retry learns their outcome.
-    fault("forget-forwarded", "linearizable", 4, |p| {
+    fault("forget-forwarded", "linearizable", 0, |p| {
         let faults = [FaultKind::Crash, FaultKind::Partition];
         focused(p, TestFault::ForgetForwarded, Some(Mode::Raft), &faults);
         p.faults.extend([FaultKind::CutClients; 2]);
@@ -542,7 +542,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 74, |p| {
+    fault("unconfirmed-aborts", "", 75, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);

@@ -232,7 +232,7 @@ fn bare_majority_elects(delay_ms: usize, sync_ms: usize) -> bool {
     elects(&round.repeat(20_000 / sync_ms))
 }
 
-/// A bare majority elects nobody while two stand, so those who voted must not stand together next.
+/// Two candidates split a bare majority, so those who voted must not stand together next.
 #[test]
 fn bare_majority_ends_split_votes() {
     let fast_disks = (1..100).map(|delay_ms| (delay_ms, delay_ms));

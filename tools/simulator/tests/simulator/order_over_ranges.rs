@@ -4,11 +4,9 @@
 use palisade_replication::Planted;
 use palisade_shard::TestFault;
 use palisade_simulator::{Parameters, Trace, World};
-use palisade_wire::{Mode, Operation, Outcome, RangeId, ReadKind, Rejection};
+use palisade_wire::{Mode, Operation, Outcome, PeerAddress, RangeId, ReadKind, Rejection};
 
-use crate::support::{
-    RANGE, SECOND_US, at, claim, commit, holds, lock, locked_get, put, supersede,
-};
+use crate::support::{RANGE, SECOND_US, at, claim, commit, holds, lock, locked_get, put};
 
 /// A range in the log of another shard than [`RANGE`].
 const OTHER: RangeId = RangeId(2);
@@ -89,11 +87,25 @@ fn without_clients(seed: u64, planted: Planted<TestFault>) -> World {
     world
 }
 
+/// Pauses the leader, waits until another node leads, and returns the old leader. With an even seed
+/// it is also cut off, so that requests reach it before it learns of its successor.
+fn supersede(world: &mut World, seed: u64) -> PeerAddress {
+    let old = world.await_leader(RANGE);
+    let pause_us = 2 * SECOND_US;
+    world.pause(usize::from(old.node.0), pause_us);
+    if seed.is_multiple_of(2) {
+        world.isolate(&[old.node.0]);
+    }
+    let moved = world.wait_for(pause_us, |world| world.leader(RANGE).is_some_and(|l| l != old));
+    assert!(moved, "no other node took over in {pause_us} us");
+    old
+}
+
 /// Returns the answers of a superseded leader to copies of a commit that its successor committed.
 fn answers_of_a_superseded_leader(seed: u64, planted: Planted<TestFault>) -> Vec<Option<Outcome>> {
     let mut world = without_clients(seed, planted);
     put(&mut world, 1);
-    let old = supersede(&mut world, 2 * SECOND_US);
+    let old = supersede(&mut world, seed);
     let claim = lock(&mut world, claim(1));
     let commit = commit(&world, claim, 1, 2);
     let new = world.await_leader(RANGE);
@@ -129,7 +141,7 @@ fn locked_reads_at_a_superseded_leader(
 ) -> Vec<Option<Outcome>> {
     let mut world = without_clients(seed, planted);
     put(&mut world, 1);
-    let old = supersede(&mut world, 2 * SECOND_US);
+    let old = supersede(&mut world, seed);
     put(&mut world, 2);
     let reads: Vec<_> = (0..20)
         .map(|number| {

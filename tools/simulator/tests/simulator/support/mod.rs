@@ -38,16 +38,6 @@ pub(crate) fn put(world: &mut World, value: u8) -> Timestamp {
     }
 }
 
-/// Pauses the leader for `pause_us`, waits until another node leads, and returns the old leader.
-/// When the old leader continues, it receives everything that was sent to it meanwhile.
-pub(crate) fn supersede(world: &mut World, pause_us: u64) -> PeerAddress {
-    let old = world.await_leader(RANGE);
-    world.pause(usize::from(old.node.0), pause_us);
-    let moved = world.wait_for(pause_us, |world| world.leader(RANGE).is_some_and(|l| l != old));
-    assert!(moved, "no other node took over in {pause_us} us");
-    old
-}
-
 pub(crate) fn locked_get(world: &World, claim: LockClaim) -> Operation {
     let kind =
         ReadKind::Locking(Locking { claim, exclusive: true, waits: true, speculates: false });
