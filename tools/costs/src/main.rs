@@ -20,6 +20,7 @@ mod failure;
 mod node;
 mod pgbench;
 mod report;
+mod tables;
 mod valgrind;
 mod workload;
 

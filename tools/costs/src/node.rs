@@ -11,15 +11,15 @@ use bytes::{Buf, BytesMut};
 use palisade_clock::{Interval, Now};
 use palisade_server::Config;
 use palisade_shard::{
-    ConnectionId, Inbox, Input, Replayed, Runtime, ShardEffects, TABLE_BYTES, TICK_US, TableReadId,
+    ConnectionId, Inbox, Input, Replayed, Runtime, ShardEffects, ShardTables, TICK_US,
 };
-use palisade_wal::{DataDir, Log, Owner, SlotLayout, SyncPlan, TableFile};
+use palisade_wal::{DataDir, Log, Owner, SyncPlan};
 use palisade_wire::{
     Encode, FrameDecoder, FrameKind, Messages, NONCE_BYTES, NodeId, Offer, OpenFrame, PeerAddress,
     ShardId, Welcome, write_frame,
 };
 
-use crate::{clock, failure::Failure};
+use crate::{clock, failure::Failure, tables::BlockingTables};
 
 /// The error bound of the nodes' clocks.
 const CLOCK_BOUND_US: u64 = 100;
@@ -29,7 +29,7 @@ const READ_BYTES: usize = 64 * 1024;
 
 /// The shard of a node, and its ends of the connections.
 pub(crate) struct Node {
-    runtime: Runtime<Log, TableFile<TableReadId>>,
+    runtime: Runtime<Log, BlockingTables>,
     _lock: DataDir,
     inbox: Inbox,
     /// The sync that ends with the next step. It writes nothing.
@@ -56,7 +56,7 @@ struct ClientConnection {
 pub(crate) struct Files {
     lock: DataDir,
     log: Log,
-    tables: TableFile<TableReadId>,
+    tables: BlockingTables,
 }
 
 impl Files {
@@ -65,8 +65,7 @@ impl Files {
         let lock = DataDir::open(&config.data_dir, owner, &[])?;
         lock.set_format(config.shape(None).first_version.info().data_format)?;
         let log = Log::open_in(&lock, config.log_options(ShardId(0)), &|_| {}, |_| {})?;
-        let layout = SlotLayout::new(TABLE_BYTES, 0, None);
-        let tables = TableFile::open_in(&lock, 0, layout, u64::MAX, || {})?;
+        let tables = BlockingTables::open(&lock)?;
         Ok(Self { lock, log, tables })
     }
 }
