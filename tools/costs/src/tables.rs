@@ -1,6 +1,6 @@
 //! Production's file of the SSTables, with reads that take no virtual time.
 //!
-//! Other threads read the file. If the nodes went on meanwhile, the machine's scheduler would decide
+//! Other threads read the file. If the nodes went on meanwhile, the scheduler would decide
 //! how many turns, heartbeats and timeouts pass during a read.
 
 use std::{collections::VecDeque, thread};
