@@ -47,6 +47,11 @@ impl Record {
         self.events.iter().filter(|event| event.kind == EventKind::Crash)
     }
 
+    /// Returns true if the last operation of a range, or the last transaction, has not succeeded.
+    fn ends_in_failure(&self) -> bool {
+        by_range(&self.samples).values().filter_map(|it| it.last()).any(|last| !last.is_ok())
+    }
+
     /// Returns the time of the last rollback for which a disruption has waited.
     fn awaited_rollback_s(&self, disruption: &Period) -> Option<f64> {
         // Operations are sparse, so a disruption may seem to end just before its true end.
@@ -155,18 +160,22 @@ impl Verdict {
         };
         let ranges: Vec<_> = by_range(&record.samples).into_iter().map(of_range).collect();
         let disruptions = join(ranges.iter().flat_map(|it| &it.disruptions).copied());
-        let is_back =
-            disruptions.last().is_none_or(|it| it.until_s + WINDOW_S <= record.load_end_s);
+        let ongoing = disruptions.last().filter(|it| it.until_s + WINDOW_S > record.load_end_s);
+        // A stall may begin just before the load ends, and pass by itself.
+        let limit_s = definition.expect.recover_within.seconds();
+        let is_stuck =
+            ongoing.is_some_and(|it| record.recovery_s(it) > limit_s || record.ends_in_failure());
         let repaired_at_s = record.repaired_at_s.as_ref().ok();
         let mut verdict = Self {
             holds: false,
             failures: Vec::new(),
-            time_to_recover_s: is_back
+            time_to_recover_s: ongoing
+                .is_none()
                 .then(|| disruptions.iter().map(|it| record.recovery_s(it)).fold(0.0, f64::max)),
             time_to_repair_s: repaired_at_s.map(|at_s| at_s - record.faulty().until_s),
             spread_to: ranges.iter().filter_map(|it| it.spread(definition, record)).collect(),
             lost_writes: record.checks.iter().map(|check| check.lost_writes).sum(),
-            person_needed: why_person_is_needed(record, &disruptions, is_back),
+            person_needed: why_person_is_needed(record, &disruptions, is_stuck),
             degradation: Degradation::of(definition, record, &disruptions),
             disruptions,
             ranges,
@@ -239,11 +248,11 @@ impl Verdict {
     }
 }
 
-fn why_person_is_needed(record: &Record, disruptions: &[Period], is_back: bool) -> Option<String> {
+fn why_person_is_needed(record: &Record, disruptions: &[Period], is_stuck: bool) -> Option<String> {
     if let Some(crash) = record.crashes().next() {
         return Some(crash.text.clone());
     }
-    if !is_back || record.repaired_at_s.is_err() {
+    if is_stuck || record.repaired_at_s.is_err() {
         return Some("the cluster did not recover, even after the rollback".to_owned());
     }
     let at_s = disruptions.iter().find_map(|it| record.awaited_rollback_s(it))?;

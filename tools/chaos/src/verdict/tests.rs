@@ -48,6 +48,22 @@ fn stall_decides_recovery_spread_and_need_for_a_person() {
 }
 
 #[test]
+fn disruption_at_the_end_needs_a_person_only_if_it_lasts() {
+    for (stall_s, last_outcome, is_needed) in [
+        (9.6..10.2, Completion::Ok, false),
+        (8.5..10.2, Completion::Ok, false),
+        (9.6..10.2, Completion::Fail, true),
+        (6.5..10.2, Completion::Ok, true),
+    ] {
+        let mut record = record(1, stall_s);
+        record.samples.iter_mut().rfind(|it| it.range == Some(1)).unwrap().outcome = last_outcome;
+        let verdict = judge(&record);
+        assert_eq!(verdict.failures[0], "the steady state was not back at the end");
+        assert_eq!(verdict.person_needed.is_some(), is_needed, "{verdict:?}");
+    }
+}
+
+#[test]
 fn steady_clients_do_not_excuse_other_failures() {
     let changes: [fn(&mut Record); 6] = [
         |it| it.injections[0].rollback_error = Some(String::new()),
