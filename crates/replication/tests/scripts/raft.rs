@@ -214,9 +214,9 @@ fn requested_pre_votes(cluster: &Cluster<Raft>, at: u16) -> usize {
     cluster.in_flight().iter().filter(is_request).count()
 }
 
-/// Returns true if four of seven voters elect a leader within 20 s after some split votes. Messages
-/// take `delay_ms`, and the disks sync every `sync_ms`, which is a multiple of it.
-fn bare_majority_elects(delay_ms: usize, sync_ms: usize) -> bool {
+/// Returns true if four of seven voters elect a leader within `limit_ms` after some split votes.
+/// Messages take `delay_ms`, and the disks sync every `sync_ms`, which is a multiple of it.
+fn bare_majority_elects(delay_ms: usize, sync_ms: usize, limit_ms: usize) -> bool {
     let mut cluster = Cluster::<Raft>::new();
     let mut elects = |commands: &[&str]| {
         commands.iter().flat_map(|it| cluster.run(it)).any(|line| line.contains("-> leader"))
@@ -229,15 +229,16 @@ fn bare_majority_elects(delay_ms: usize, sync_ms: usize) -> bool {
     let pass = format!("pass {delay_ms}");
     let mut round = [&pass, "deliver", "tick 1,2,3,4"].repeat(sync_ms / delay_ms);
     round.push("sync 1,2,3,4");
-    elects(&round.repeat(20_000 / sync_ms))
+    elects(&round.repeat(limit_ms / sync_ms))
 }
 
 /// Two candidates split a bare majority, so those who voted must not stand together next.
 #[test]
 fn bare_majority_ends_split_votes() {
-    let fast_disks = (1..100).map(|delay_ms| (delay_ms, delay_ms));
-    let slow_disks = (100..3_000).step_by(100).map(|sync_ms| (10, sync_ms));
-    for (delay_ms, sync_ms) in fast_disks.chain(slow_disks) {
-        assert!(bare_majority_elects(delay_ms, sync_ms), "delay {delay_ms} ms, sync {sync_ms} ms");
+    let fast_disks = (1..100).map(|delay_ms| (delay_ms, delay_ms, 10_000));
+    let slow_disks = (100..3_000).step_by(100).map(|sync_ms| (10, sync_ms, 20_000));
+    for (delay_ms, sync_ms, limit_ms) in fast_disks.chain(slow_disks) {
+        let has_leader = bare_majority_elects(delay_ms, sync_ms, limit_ms);
+        assert!(has_leader, "delay {delay_ms} ms, sync {sync_ms} ms");
     }
 }

@@ -87,13 +87,18 @@ fn without_clients(seed: u64, planted: Planted<TestFault>) -> World {
     world
 }
 
-/// Pauses the leader, waits until another node leads, and returns the old leader. With an even seed
-/// it is also cut off, so that requests reach it before it learns of its successor.
-fn supersede(world: &mut World, seed: u64) -> PeerAddress {
+/// Returns each seed twice, with whether the superseded leader is cut off.
+fn takeovers() -> impl Iterator<Item = (u64, bool)> {
+    SEEDS.flat_map(|seed| [(seed, false), (seed, true)])
+}
+
+/// Pauses the leader, waits until another node leads, and returns the old leader. If it is also
+/// cut off, requests reach it before it learns of its successor.
+fn supersede(world: &mut World, is_cut_off: bool) -> PeerAddress {
     let old = world.await_leader(RANGE);
     let pause_us = 2 * SECOND_US;
     world.pause(usize::from(old.node.0), pause_us);
-    if seed.is_multiple_of(2) {
+    if is_cut_off {
         world.isolate(&[old.node.0]);
     }
     let moved = world.wait_for(pause_us, |world| world.leader(RANGE).is_some_and(|l| l != old));
@@ -102,10 +107,13 @@ fn supersede(world: &mut World, seed: u64) -> PeerAddress {
 }
 
 /// Returns the answers of a superseded leader to copies of a commit that its successor committed.
-fn answers_of_a_superseded_leader(seed: u64, planted: Planted<TestFault>) -> Vec<Option<Outcome>> {
+fn answers_of_a_superseded_leader(
+    (seed, is_cut_off): (u64, bool),
+    planted: Planted<TestFault>,
+) -> Vec<Option<Outcome>> {
     let mut world = without_clients(seed, planted);
     put(&mut world, 1);
-    let old = supersede(&mut world, seed);
+    let old = supersede(&mut world, is_cut_off);
     let claim = lock(&mut world, claim(1));
     let commit = commit(&world, claim, 1, 2);
     let new = world.await_leader(RANGE);
@@ -119,29 +127,29 @@ fn answers_of_a_superseded_leader(seed: u64, planted: Planted<TestFault>) -> Vec
 
 #[test]
 fn superseded_leader_reports_no_false_abort() {
-    for seed in SEEDS {
-        let answers = answers_of_a_superseded_leader(seed, Planted::default());
+    for takeover in takeovers() {
+        let answers = answers_of_a_superseded_leader(takeover, Planted::default());
         let aborted = Some(Outcome::Rejected(Rejection::Aborted));
-        assert!(!answers.contains(&aborted), "seed {seed}: {answers:?}");
+        assert!(!answers.contains(&aborted), "{takeover:?}: {answers:?}");
     }
 }
 
 #[test]
 fn check_detects_unconfirmed_abort() {
     let planted = Planted::new(TestFault::UnconfirmedAborts);
-    let mut answers = SEEDS.flat_map(|seed| answers_of_a_superseded_leader(seed, planted));
+    let mut answers = takeovers().flat_map(|it| answers_of_a_superseded_leader(it, planted));
     let is_aborted = |answer| answer == Some(Outcome::Rejected(Rejection::Aborted));
     assert!(answers.any(is_aborted), "the scripts do not see the fault");
 }
 
 /// Returns the answers of a superseded leader to locked reads of a key that its successor wrote.
 fn locked_reads_at_a_superseded_leader(
-    seed: u64,
+    (seed, is_cut_off): (u64, bool),
     planted: Planted<TestFault>,
 ) -> Vec<Option<Outcome>> {
     let mut world = without_clients(seed, planted);
     put(&mut world, 1);
-    let old = supersede(&mut world, seed);
+    let old = supersede(&mut world, is_cut_off);
     put(&mut world, 2);
     let reads: Vec<_> = (0..20)
         .map(|number| {
@@ -154,8 +162,8 @@ fn locked_reads_at_a_superseded_leader(
 
 #[test]
 fn superseded_leader_serves_no_stale_locked_read() {
-    let read = |seed| locked_reads_at_a_superseded_leader(seed, Planted::default());
-    for answer in SEEDS.flat_map(read) {
+    let read = |takeover| locked_reads_at_a_superseded_leader(takeover, Planted::default());
+    for answer in takeovers().flat_map(read) {
         let refused =
             matches!(answer, Some(Outcome::Rejected(Rejection::NotServing { .. })) | None);
         assert!(refused || value_of(answer.clone()) == Some(2), "{answer:?}");
@@ -165,7 +173,7 @@ fn superseded_leader_serves_no_stale_locked_read() {
 #[test]
 fn check_detects_unconfirmed_locked_read() {
     let planted = Planted::new(TestFault::UnconfirmedLockedReads);
-    let mut answers = SEEDS.flat_map(|seed| locked_reads_at_a_superseded_leader(seed, planted));
+    let mut answers = takeovers().flat_map(|it| locked_reads_at_a_superseded_leader(it, planted));
     let is_stale = |answer| value_of(answer) == Some(1);
     assert!(answers.any(is_stale), "the scripts do not see the fault");
 }
