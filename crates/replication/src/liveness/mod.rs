@@ -465,6 +465,11 @@ impl Peers {
         self.peers.get(&peer).is_some_and(|peer| peer.state.hears)
     }
 
+    /// Returns true if a peer is heard, and its latest heartbeat does not name `node` as unheard.
+    pub(crate) fn reports_hearing(&self, peer: PeerAddress, node: NodeId) -> bool {
+        self.peers.get(&peer).is_some_and(|peer| peer.state.heard && !peer.unheard.contains(&node))
+    }
+
     /// Returns true if heartbeats have passed both ways for at least `for_us`, as of the last tick.
     pub(crate) fn is_steady(&self, peer: PeerAddress, for_us: u64, now_us: u64) -> bool {
         let since_us = self.peers.get(&peer).and_then(|peer| peer.steady_since_us);

@@ -79,9 +79,11 @@ impl Raft {
     /// - [`Refusal::NotServing`] if this replica does not lead; retryable.
     /// - [`Refusal::NotNow`] if a change or a transfer is pending, no entry of this term is
     ///   committed, a new voter is not a learner within 1,000 entries and about 8 MiB of the
-    ///   commit index, or fewer than a majority of the new voters are live (and as close, if the
-    ///   group shrinks); retryable. Lists without a voter, with a duplicate or with more than 64
-    ///   replicas, and those of an earlier epoch, are always refused.
+    ///   commit index, or fewer than a majority of the new voters exchange heartbeats with this
+    ///   leader (and with each other, if it leaves; and are as close, if the group shrinks);
+    ///   retryable. Voters that are about to stop do not count. Lists without a voter, with a
+    ///   duplicate or with more than 64 replicas, and those of an earlier epoch, are always
+    ///   refused.
     pub fn change_members(
         &mut self,
         mut target: Members,
@@ -107,13 +109,9 @@ impl Raft {
         let ready = target.voters.iter().all(|voter| {
             current.voters.contains(voter) || current.learners.contains(voter) && caught_up(*voter)
         });
-        // Without a live majority of the new voters the change could not be completed.
         // A group that shrinks to voters that lag would commit nothing until they have caught up.
         let shrinks = target.voters.len() < current.voters.len();
-        let there = |&&voter: &&PeerAddress| {
-            voter == self.me || cx.peers.is_heard(voter) && (!shrinks || is_close(voter))
-        };
-        let can_go_on = target.voters.iter().filter(there).count() >= majority(target.voters.len());
+        let can_go_on = self.can_serve(&target.voters, |voter| !shrinks || is_close(voter), cx);
         let is_later = target.epoch >= current.epoch && !target.is_joint();
         let allowed = target.is_sound() && is_later && ready && can_go_on && settled;
         if !allowed || under_way || leader.transfer.is_some() || self.seal_at().is_some() {
@@ -126,6 +124,35 @@ impl Raft {
         }
         self.append_members(&target, cx, effects);
         Ok(())
+    }
+
+    /// Leader: returns true if a majority of `voters` are fit, not about to stop, and linked to
+    /// this replica. If it is none of the voters, they must also be linked to each other, or they
+    /// might elect no successor.
+    pub(super) fn can_serve(
+        &self,
+        voters: &[PeerAddress],
+        is_fit: impl Fn(PeerAddress) -> bool,
+        cx: Context<'_>,
+    ) -> bool {
+        let hears = |peer, other: PeerAddress| cx.peers.reports_hearing(peer, other.node);
+        let can_follow = |&it: &PeerAddress| {
+            it == self.me || cx.peers.may_take_over(it) && hears(it, self.me) && is_fit(it)
+        };
+        let (able, needed) = (voters.iter().copied().filter(can_follow), majority(voters.len()));
+        if voters.contains(&self.me) {
+            return able.count() >= needed;
+        }
+        // The search is greedy. If it misses a clique among many cuts, the change only waits.
+        able.clone().any(|first| {
+            let mut clique = vec![first];
+            for voter in able.clone().filter(|voter| *voter != first) {
+                if clique.iter().all(|&other| hears(voter, other) && hears(other, voter)) {
+                    clique.push(voter);
+                }
+            }
+            clique.len() >= needed
+        })
     }
 
     fn append_members(

@@ -61,7 +61,7 @@ use crate::{
 const MAX_INDEX_STEP: u64 = 1 << 48;
 
 /// How long the other voters of a new group wait for the first one to stand for election, in
-/// microseconds. Two network round trips are added. They then stand one after another.
+/// microseconds. Two network round trips are added. Those voters then stand one after another.
 const FIRST_LEAD_US: u64 = 300_000;
 
 /// A replica of a Raft group.

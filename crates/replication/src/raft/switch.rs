@@ -90,8 +90,11 @@ impl Raft {
             return None;
         }
         let is_eager = self.planted.is(ProtocolFault::EagerFounders);
-        let founders = voters.iter().copied().filter(|voter| holds(voter) || is_eager).collect();
-        Some(Origin { index, term, founders })
+        let founders: Vec<_> =
+            voters.iter().copied().filter(|voter| holds(voter) || is_eager).collect();
+        // A leader with a slow disk may be the only link between the others.
+        let can_elect = founders.contains(&self.me) || self.can_serve(&founders, |_| true, cx);
+        can_elect.then_some(Origin { index, term, founders })
     }
 
     /// Ends the protocol at this replica, which is of no use after that, and takes the log out. Its

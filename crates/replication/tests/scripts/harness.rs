@@ -4,6 +4,7 @@
 //! - `propose NODE TEXT`, `read NODE`: a request to a replica;
 //! - `sync NODES`: makes the writes of a node durable;
 //! - `crash NODES`, `start NODES`: a crash loses the writes that were not synced;
+//! - `drain NODES`: their heartbeats announce a stop;
 //! - `deliver [WAY] [twice]`, `drop [WAY]`: the packets in flight now, all or those of a way such
 //!   as `1->2`, `1->*` or `*->2`. Packets that a delivery causes stay in flight;
 //! - `heartbeats`: delivers the heartbeats between shards, and no other packets;
@@ -80,6 +81,7 @@ where
             ["read", at] => self.read_as(node(at), R::read),
             ["sync", list] => self.each(list, Node::sync),
             ["crash", list] => self.each(list, Node::crash),
+            ["drain", list] => self.each(list, |node, _| node.drain()),
             ["tick", list] => self.each(list, Node::tick),
             ["start", list] => parse_nodes(list).into_iter().for_each(|at| self.start(at)),
             ["deliver"] => self.deliver(Way::default(), 1),

@@ -122,6 +122,10 @@ where
         self.running = None;
     }
 
+    pub(crate) fn drain(&mut self) {
+        self.peers.drain();
+    }
+
     /// Makes a call, ends the turn, and prints and carries out the effects.
     pub(crate) fn request(
         &mut self,

@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use palisade_replication::{
-    Append, Context, Effects, Members, Planted, RecoveredGroup, Revocation,
+    Append, Context, Effects, Members, Planted, Protocol, RecoveredGroup, Revocation,
     raft::{Body, Message, Raft, Setup, Timing},
 };
 use palisade_wire::{Generation, PeerAddress, RangeId, Role};
@@ -240,5 +240,45 @@ fn bare_majority_ends_split_votes() {
     for (delay_ms, sync_ms, limit_ms) in fast_disks.chain(slow_disks) {
         let has_leader = bare_majority_elects(delay_ms, sync_ms, limit_ms);
         assert!(has_leader, "delay {delay_ms} ms, sync {sync_ms} ms");
+    }
+}
+
+/// Returns three voters, of which node 1 leads, after some commands.
+fn three_voters_after(commands: &[&str]) -> Cluster<Raft> {
+    let mut cluster = Cluster::new();
+    for command in ["new 1,2,3", "settle 1000"].iter().chain(commands) {
+        cluster.run(command);
+    }
+    cluster
+}
+
+#[test]
+fn group_does_not_shrink_to_a_voter_that_is_about_to_stop() {
+    for (drain, is_refused) in [("drain 2", true), ("drain 3", false)] {
+        let effects = three_voters_after(&[drain, "settle 100"]).run("members 1 1,2");
+        assert_eq!(effects[0].contains("refuses"), is_refused, "{effects:?}");
+    }
+}
+
+#[test]
+fn next_generation_begins_without_a_slow_leader_only_if_the_others_are_linked() {
+    let founders_after = |cluster: &mut Cluster<Raft>, commands: &[&str]| {
+        for command in commands {
+            cluster.run(command);
+        }
+        let mut origin = None;
+        cluster.request(1, "origin", |raft, cx, _| {
+            origin = raft.next_origin(cx);
+            Ok(())
+        });
+        origin.map(|it| it.founders)
+    };
+    let one_way = ["pass 10", "tick 1,2,3", "drop 2->3", "deliver"].repeat(100);
+    for (history, founders) in [(Vec::new(), Some("2,3")), (one_way, None)] {
+        let mut cluster = three_voters_after(&history);
+        cluster.request(1, "seal", |raft, cx, effects| raft.seal(Bytes::new(), cx, effects));
+        let others_sync = ["deliver 1->*", "sync 2,3", "deliver *->1", "pass 60"];
+        assert_eq!(founders_after(&mut cluster, &others_sync), founders.map(addresses));
+        assert_eq!(founders_after(&mut cluster, &["sync 1"]), Some(addresses("1,2,3")));
     }
 }

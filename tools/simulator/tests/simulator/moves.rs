@@ -73,6 +73,49 @@ fn range_serves_while_its_destination_is_down() {
     }
 }
 
+/// Moves a range from nodes 3, 4 and 5 while some links are cut. It must serve meanwhile, and
+/// arrive once they work again.
+fn move_during_partition(mode: Mode, cuts: &[(u16, u16)], nodes: &[u16]) {
+    let quiet = Parameters::quiet(11, 7, 1, 1, Some(mode));
+    let mut world = World::new(Parameters { callers: 0, ..quiet }, Trace::Off);
+    world.run_for(3 * SECOND_US);
+    move_range(&mut world, RANGE, &[3, 4, 5], &[]);
+    let leader = world.await_sequencer(RANGE);
+    world.send(leader, Operation::Transfer { range: RANGE, to: at(3) });
+    world.run_for(SECOND_US);
+    cuts.iter().for_each(|&(from, to)| world.cut(from, to));
+    world.run_for(SECOND_US);
+    place(&mut world, RANGE, nodes, &[]);
+    world.run_for(3 * SECOND_US);
+    println!("{mode} moves to {nodes:?} with the cuts {cuts:?}");
+    ask(&mut world, Some(1));
+    assert_eq!(value(&mut world), Some(1));
+    world.mend();
+    move_range(&mut world, RANGE, nodes, &[]);
+    holds(world);
+}
+
+#[test]
+fn range_serves_while_only_the_node_that_it_leaves_links_the_others() {
+    let links = [(4, 5), (5, 4), (4, 6), (6, 4), (5, 6), (6, 5)];
+    for mode in [Mode::Chain, Mode::Raft] {
+        for shape in 0..1 << links.len() {
+            let cut = (0..links.len()).filter(|bit| shape >> bit & 1 == 1);
+            let cuts: Vec<_> = cut.map(|bit| links[bit]).collect();
+            move_during_partition(mode, &cuts, &[4, 5, 6]);
+        }
+    }
+}
+
+#[test]
+fn range_serves_while_it_shrinks_to_nodes_with_a_one_way_link() {
+    for mode in [Mode::Chain, Mode::Raft] {
+        for cut in [(3, 4), (4, 3)] {
+            move_during_partition(mode, &[cut], &[3, 4]);
+        }
+    }
+}
+
 /// Crashes a node at every step of a move.
 #[test]
 #[ignore = "nightly"]
