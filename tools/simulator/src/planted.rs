@@ -408,7 +408,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
-    fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
+    fault("switch-without-prepared", "", 5, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("pending-child-misses-write", "", 0, |p| {
         plans(p, TestFault::PendingChildMissesWrite, &[]);
