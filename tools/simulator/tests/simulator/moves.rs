@@ -75,6 +75,7 @@ fn range_serves_while_its_destination_is_down() {
 
 /// Moves a range from nodes 3, 4 and 5 while some links are cut. It must serve meanwhile, and
 /// arrive once they work again.
+#[allow(clippy::print_stdout, reason = "names the case if a helper panics")]
 fn move_during_partition(mode: Mode, cuts: &[(u16, u16)], nodes: &[u16]) {
     let quiet = Parameters::quiet(11, 7, 1, 1, Some(mode));
     let mut world = World::new(Parameters { callers: 0, ..quiet }, Trace::Off);
@@ -83,6 +84,7 @@ fn move_during_partition(mode: Mode, cuts: &[(u16, u16)], nodes: &[u16]) {
     let leader = world.await_sequencer(RANGE);
     world.send(leader, Operation::Transfer { range: RANGE, to: at(3) });
     world.run_for(SECOND_US);
+    assert!(mode == Mode::Chain || world.leader(RANGE) == Some(at(3)));
     cuts.iter().for_each(|&(from, to)| world.cut(from, to));
     world.run_for(SECOND_US);
     place(&mut world, RANGE, nodes, &[]);
