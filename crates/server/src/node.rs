@@ -59,7 +59,7 @@ use crate::{
     },
     reactor::{ExecutorChoice, ExecutorThread, IdleThread, TcpListener, sleep, spawn},
     secrets::{SecretError, read_secrets},
-    shard_command::ShardCommand,
+    shard_command::{ShardCommand, send_drain},
     stop_signals::stop_signals,
     tables::NodeTables,
     time::{ClockHandle, ClockThread, ShardClock},
@@ -291,11 +291,7 @@ pub fn run(
             }
         });
     }
-    for sender in &senders {
-        // Fails only if the mailbox is full or the shard has ended: it cannot drain then.
-        let _ = sender.try_send(ShardCommand::Drain);
-    }
-    finish(shards)?;
+    finish(shards, &senders)?;
     serves?.into_iter().for_each(ClockThread::close);
     if let Err(error) = data_dir.record_progress() {
         tracing::warn!("{error}; the next start is as after a crash");
@@ -394,8 +390,13 @@ struct RunningShard {
     drained: Arc<Watermark>,
 }
 
-fn finish(shards: Vec<RunningShard>) -> Result<(), StartError> {
+/// Drains all shards, and waits for their threads.
+fn finish(shards: Vec<RunningShard>, senders: &[Sender<ShardCommand>]) -> Result<(), StartError> {
     let deadline = Instant::now() + DRAIN_TIMEOUT;
+    send_drain(senders, || {
+        thread::sleep(TICK);
+        Instant::now() < deadline
+    });
     for shard in &shards {
         let left = deadline.saturating_duration_since(Instant::now());
         if !shard.drained.wait_for(1, left) {

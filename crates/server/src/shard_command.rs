@@ -2,6 +2,7 @@
 
 use palisade_map::MapUpdate;
 use palisade_shard::RangeEnvelope;
+use palisade_sync::Sender;
 use palisade_wire::{LoginRefusal, ShardId, TokenHash};
 
 use crate::{
@@ -33,4 +34,55 @@ pub(crate) enum ShardCommand {
     SiblingChecked(ShardId),
     /// Answer the pending requests, and stop.
     Drain,
+}
+
+/// Sends [`ShardCommand::Drain`] to each shard that has not ended. While a mailbox is full, calls
+/// `wait`, and tries again if that returns true. The replay of range 0 after a start can fill one.
+pub(crate) fn send_drain(shards: &[Sender<ShardCommand>], mut wait: impl FnMut() -> bool) {
+    let mut unsent: Vec<_> = shards.iter().collect();
+    loop {
+        unsent.retain(|to| to.try_send(ShardCommand::Drain).is_err_and(|it| it.is_retryable()));
+        if unsent.is_empty() || !wait() {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_sync::{Receiver, mailbox};
+
+    use super::*;
+
+    fn take(receiver: &mut Receiver<ShardCommand>) -> Vec<ShardCommand> {
+        let mut commands = Vec::new();
+        receiver.drain(&mut commands, usize::MAX);
+        commands
+    }
+
+    #[test]
+    fn drain_waits_for_a_full_mailbox_and_delays_no_other_shard() {
+        let ((to_full, mut full), (to_ended, _), (to_idle, mut idle)) =
+            (mailbox(1), mailbox(1), mailbox(1));
+        to_full.try_send(ShardCommand::Wake).unwrap();
+        send_drain(&[to_full, to_ended, to_idle], || {
+            assert!(matches!(take(&mut idle)[..], [ShardCommand::Drain]));
+            assert!(matches!(take(&mut full)[..], [ShardCommand::Wake]));
+            true
+        });
+        assert!(matches!(take(&mut full)[..], [ShardCommand::Drain]));
+        assert!(take(&mut idle).is_empty());
+    }
+
+    #[test]
+    fn drain_gives_up_on_a_mailbox_that_stays_full() {
+        let (sender, _receiver) = mailbox(1);
+        sender.try_send(ShardCommand::Wake).unwrap();
+        let mut waits = 0;
+        send_drain(&[sender], || {
+            waits += 1;
+            waits < 3
+        });
+        assert_eq!(waits, 3);
+    }
 }
