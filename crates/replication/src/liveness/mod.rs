@@ -467,7 +467,7 @@ impl Peers {
 
     /// Returns true if a peer is heard, and its latest heartbeat does not name `node` as unheard.
     pub(crate) fn reports_hearing(&self, peer: PeerAddress, node: NodeId) -> bool {
-        self.peers.get(&peer).is_some_and(|peer| peer.state.heard && !peer.unheard.contains(&node))
+        self.peers.get(&peer).is_some_and(|peer| peer.reports_hearing(node))
     }
 
     /// Returns true if heartbeats have passed both ways for at least `for_us`, as of the last tick.
@@ -489,10 +489,7 @@ impl Peers {
         silent.into_iter().flat_map(move |target| {
             let passes = move |(at, via): &(&PeerAddress, &Peer)| {
                 let is_unheard = target.state.heard && target.unheard.contains(&at.node);
-                via.state.heard
-                    && !via.state.missing
-                    && !via.unheard.contains(&to.node)
-                    && !is_unheard
+                via.reports_hearing(to.node) && !via.state.missing && !is_unheard
             };
             self.peers.iter().filter(passes).map(|(at, _)| *at)
         })
@@ -533,6 +530,10 @@ impl Peers {
 }
 
 impl Peer {
+    fn reports_hearing(&self, node: NodeId) -> bool {
+        self.state.heard && !self.unheard.contains(&node)
+    }
+
     /// Adds what concerns this peer to the heartbeat of the shard.
     fn heartbeat(&self, own: Heartbeat) -> Heartbeat {
         // An echo renews every lease that is not revoked in this heartbeat or an earlier one. So

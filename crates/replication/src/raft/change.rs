@@ -77,13 +77,15 @@ impl Raft {
     /// # Errors
     ///
     /// - [`Refusal::NotServing`] if this replica does not lead; retryable.
-    /// - [`Refusal::NotNow`] if a change or a transfer is pending, no entry of this term is
-    ///   committed, a new voter is not a learner within 1,000 entries and about 8 MiB of the
-    ///   commit index, or fewer than a majority of the new voters exchange heartbeats with this
-    ///   leader (and with each other, if it leaves; and are as close, if the group shrinks);
-    ///   retryable. Voters that are about to stop do not count. Lists without a voter, with a
-    ///   duplicate or with more than 64 replicas, and those of an earlier epoch, are always
-    ///   refused.
+    /// - [`Refusal::NotNow`], which is retryable, in these cases:
+    ///   - A change, a transfer or a seal is pending, or no entry of this term is committed.
+    ///   - A new voter is not a learner that holds the current configuration, and is within 1,000
+    ///     entries and about 8 MiB of the commit index.
+    ///   - No majority of the new voters exchanges heartbeats with this leader, and with each other
+    ///     if it leaves. A follower that is about to stop does not count. If the group shrinks,
+    ///     neither does one that lags by more than that distance.
+    /// - [`Refusal::NotNow`] at each attempt for a list that is joint, is of an earlier epoch, or
+    ///   has no voter, a duplicate or more than 64 replicas.
     pub fn change_members(
         &mut self,
         mut target: Members,
@@ -126,9 +128,9 @@ impl Raft {
         Ok(())
     }
 
-    /// Leader: returns true if a majority of `voters` are fit, not about to stop, and linked to
-    /// this replica. If it is none of the voters, they must also be linked to each other, or they
-    /// might elect no successor.
+    /// Leader: returns true if a majority of `voters` can serve. This replica always can. Any other
+    /// voter must be fit, not about to stop, and linked to it. If this replica is none of the
+    /// voters, they must also be linked to each other, or they might elect no successor.
     pub(super) fn can_serve(
         &self,
         voters: &[PeerAddress],
