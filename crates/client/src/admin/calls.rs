@@ -68,7 +68,8 @@ impl Client {
     }
 
     /// Returns the status of every node. Nodes with a shard that does not answer are left out.
-    /// Requests one shard after the other, each for up to the time limit of a call.
+    /// That includes a shard without a connection, and one that is silent for about half a second.
+    /// Asks all shards at once, for up to the time limit of a call.
     ///
     /// # Errors
     ///
