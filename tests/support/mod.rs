@@ -18,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_client::{Client, Mode, RangeId};
+use palisade_client::{Client, Mode, NodeStatus, RangeId};
 use palisade_cluster::{
     Cluster, ClusterOptions, Compression, ExecutorConfig, LogBackend, LogConfig,
 };
@@ -104,10 +104,21 @@ pub(crate) async fn wait_until_all_serve(client: &Client) {
     panic!("{nodes:?}");
 }
 
+/// Returns the status of all nodes. A single call leaves out one that a busy machine has stalled.
+pub(crate) async fn status_of_all(client: &Client) -> Vec<NodeStatus> {
+    let deadline = Instant::now() + Duration::from_mins(1);
+    loop {
+        let status = client.cluster_status().await.unwrap();
+        let Some(node) = status.unreachable_nodes().next() else { return status.nodes().to_vec() };
+        assert!(Instant::now() < deadline, "{node} does not answer");
+        pause(Duration::from_millis(20)).await;
+    }
+}
+
 /// Returns the highest term or epoch of each range. It rises with each election and repair.
 pub(crate) async fn terms(client: &Client) -> BTreeMap<RangeId, u64> {
     let mut terms = BTreeMap::new();
-    for shard in client.status().await.unwrap().iter().flat_map(|node| &node.shards) {
+    for shard in status_of_all(client).await.iter().flat_map(|node| &node.shards) {
         for replica in &shard.ranges {
             let known = terms.entry(replica.range).or_default();
             *known = replica.term.max(*known);
@@ -194,6 +205,28 @@ pub(crate) async fn palisade(cluster: &Cluster, arguments: &[&str]) -> Output {
         command.env("PALISADE_CA_FILE", cluster.certificates().ca_file());
     }
     tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
+}
+
+/// Repeats a command until its output fulfils a condition, for about a minute at most.
+pub(crate) async fn repeat_until(
+    command: impl AsyncFn() -> Output,
+    holds: impl Fn(&Output) -> bool,
+) -> Output {
+    let deadline = Instant::now() + Duration::from_mins(1);
+    loop {
+        let output = command().await;
+        if holds(&output) {
+            return output;
+        }
+        assert!(Instant::now() < deadline, "{}", text(&output));
+        pause(Duration::from_millis(50)).await;
+    }
+}
+
+/// Returns what `palisade status` prints with a flag, once it finds the cluster healthy.
+pub(crate) async fn healthy_status(cluster: &Cluster, flag: &str) -> String {
+    let status = async || palisade(cluster, &["status", flag]).await;
+    String::from_utf8(repeat_until(status, |done| done.status.success()).await.stdout).unwrap()
 }
 
 /// Runs `palisade node add` for a node that was started.

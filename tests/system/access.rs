@@ -11,7 +11,7 @@ use std::{
 
 use bytes::BytesMut;
 use palisade_client::{
-    Change, Client, ClientError, ClientOptions, Mode, Refusal as Refused, Rejection, ShardId,
+    Change, Client, ClientError, ClientOptions, Refusal as Refused, Rejection, ShardId,
 };
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_server::NodeConfig;
@@ -21,7 +21,7 @@ use palisade_wire::{
     PeerHello, Refusal, Request, Response, Welcome, decode_exact, write_frame,
 };
 
-use crate::support::{options, run, wait_until_all_serve};
+use crate::support::{options, repeat_until, run, wait_until_all_serve};
 
 fn secret(byte: u8) -> ClusterSecret {
     ClusterSecret::from_bytes([byte; ClusterSecret::BYTES])
@@ -57,15 +57,10 @@ fn only_holders_of_a_key_are_served() {
         let client = connect(&cluster, Some((&own, AccessRole::Client))).await.unwrap();
         client.put("key", "value").await.unwrap();
         assert_eq!(client.get("key").await.unwrap().unwrap().value, "value");
-        let ranges = client.topology().await.unwrap().ranges;
-        let chain = ranges.ranges().iter().find(|range| range.mode == Mode::Chain).unwrap();
-        let node = chain.members.last().unwrap().node;
-        let change = Change::RemoveFromChain { range: chain.range, epoch: chain.epoch, node };
+        let change = Change::SetZone { node: NodeId(0), zone: "east".into() };
         let refused = client.change_ranges(&change).await.unwrap_err();
         assert_eq!(refused, ClientError::Rejected(Rejection::NotPermitted));
         assert_eq!(client.compact().await, Err(refused));
-        // A removed member must be stopped.
-        cluster.kill(node.0).unwrap();
         let admin = connect(&cluster, Some((&own, AccessRole::Admin))).await.unwrap();
         admin.change_ranges(&change).await.unwrap();
     });
@@ -386,8 +381,9 @@ fn commands_create_and_use_keys() {
         let mut cluster = Cluster::start(options).unwrap();
         cluster.wait_until_serving().await.unwrap();
         let address = cluster.addresses()[0].to_string();
-        let status = palisade(&["status", "-v", "--connect", &address, "--key-file", "key"]);
-        assert!(status.status.success(), "{}", String::from_utf8_lossy(&status.stderr));
+        let status =
+            async || palisade(&["status", "-v", "--connect", &address, "--key-file", "key"]);
+        let status = repeat_until(status, |done| done.status.success()).await;
         assert!(String::from_utf8_lossy(&status.stdout).contains("log sync"));
         let status = palisade(&["status", "--connect", &address]);
         let error = String::from_utf8_lossy(&status.stderr).into_owned();

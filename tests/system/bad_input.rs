@@ -21,7 +21,7 @@ use palisade_wire::{
     Request, ShardId, write_frame,
 };
 
-use crate::support::{BOTH_MODES, keys, options, pause, run};
+use crate::support::{BOTH_MODES, keys, options, pause, run, status_of_all};
 
 fn palisade(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_palisade"))
@@ -319,7 +319,7 @@ fn hostile_peer_messages_do_not_stop_a_node() {
                     assert!(written.is_ok(), "message {number}, {mode}: {written:?}, {words}");
                 }
             }
-            let status = client.status().await.unwrap();
+            let status = status_of_all(&client).await;
             let runs = status.iter().filter(|node| !node.shards.is_empty()).count();
             assert_eq!(runs, 3, "message {number}: {}", cluster.last_words(0));
         }

@@ -4,15 +4,15 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::Mode;
-use palisade_cluster::{Cluster, FaultConfig};
+use palisade_cluster::{Cluster, ClusterOptions, FaultConfig};
 use palisade_compare::{KeyLayout, Servers, Trial, check_histories, results::Phase, run_trial};
 use palisade_history::{check_appends, check_timestamps};
 use palisade_load::Workload;
 
 use crate::support::operations::record;
 use crate::support::{
-    BOTH_MODES, PATIENCE, append_while, kill_all, load, load_while, options, pause, read_all, run,
-    start_all, start_with_fault,
+    BOTH_MODES, PATIENCE, append_while, load, load_while, options, pause, read_all, run,
+    start_with_fault,
 };
 
 #[test]
@@ -50,10 +50,11 @@ fn checker_detects_stale_reads_in_both_modes() {
     });
 }
 
+/// There is one node: several might forget different entries, and never agree on a log again.
 #[test]
 fn checker_detects_lost_acknowledged_entries_in_both_modes() {
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster = Cluster::start(ClusterOptions { nodes: 1, ..options() }).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         let mut histories = Vec::new();
         let start = Instant::now();
@@ -61,11 +62,9 @@ fn checker_detects_lost_acknowledged_entries_in_both_modes() {
             let options = load(Workload::Put, Duration::from_millis(500));
             histories.push(load_while(&client, mode, options, start, async {}).await);
         }
-        kill_all(&mut cluster, 3);
-        for node in 0..3 {
-            cluster.set_fault(node, Some(FaultConfig::ForgetOnRestart(50)));
-        }
-        start_all(&mut cluster, 3);
+        cluster.kill(0).unwrap();
+        cluster.set_fault(0, Some(FaultConfig::ForgetOnRestart(50)));
+        cluster.start_node(0).unwrap();
         cluster.wait_until_serving().await.unwrap();
         for (mode, mut history) in BOTH_MODES.into_iter().zip(histories) {
             assert!(palisade_history::check(&history).is_ok(), "{mode}: wrong before the fault");

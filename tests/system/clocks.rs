@@ -1,7 +1,7 @@
 //! Clocks of real nodes: the report in `palisade status`, and the start with a clock that was set
 //! back.
 
-use std::{process::Command, time::Duration};
+use std::time::Duration;
 
 use palisade_client::Mode;
 use palisade_clock::{BoundSource, ClockSource, KernelClock, Timestamp};
@@ -10,27 +10,16 @@ use palisade_txn::CommitCommand;
 use palisade_wal::{BlockingSync, Log, LogOptions, Record, RecordKind};
 use palisade_wire::{Commit, CommitRequest, SessionId, TxnId};
 
-use crate::support::{LOG, keys, options, run};
+use crate::support::{LOG, healthy_status, keys, options, run};
 
 /// Returns the output of `palisade status`, as text and as JSON, for a cluster with this clock
 /// source.
 async fn status(source: ClockSourceConfig, bound_us: u64) -> (String, serde_json::Value) {
     let clock = ClockConfig { source: Some(source), bound_us, ..ClockConfig::default() };
     let mut cluster = Cluster::start(ClusterOptions { clock, ..options() }).unwrap();
-    let client = cluster.wait_until_serving().await.unwrap();
-    // Each shard reads its clock in its first turn.
-    let addresses = cluster.addresses();
-    let ask = |flag: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
-        let all: Vec<_> = addresses.iter().map(ToString::to_string).collect();
-        command.args(["status", "--connect", &all.join(",")]).arg(flag);
-        let output = command.output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        output.stdout
-    };
-    drop(client);
-    let json = serde_json::from_slice(&ask("--json")).unwrap();
-    (String::from_utf8(ask("--verbose")).unwrap(), json)
+    cluster.wait_until_serving().await.unwrap();
+    let json = serde_json::from_str(&healthy_status(&cluster, "--json").await).unwrap();
+    (healthy_status(&cluster, "--verbose").await, json)
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::process::{Command, Output};
 
 use palisade_cluster::{Cluster, ClusterOptions};
 
-use crate::support::{options, palisade, run, text};
+use crate::support::{options, palisade, run, status_of_all, text};
 
 fn doctor(dir: &str, json: bool) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
@@ -74,7 +74,7 @@ fn doctor_and_status_show_the_storage_of_a_running_cluster() {
         let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 1, ..options() };
         let mut cluster = Cluster::start(alone).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
-        let storage = async || client.status().await.unwrap()[0].shards[0].storage.clone();
+        let storage = async || status_of_all(&client).await[0].shards[0].storage.clone();
         for number in 0_u32.. {
             client.put(number.to_le_bytes(), vec![1; 40_000]).await.unwrap();
             if storage().await.write_amplification().is_some() {

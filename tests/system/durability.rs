@@ -8,7 +8,7 @@ use palisade_load::Workload;
 
 use crate::support::{
     BOTH_MODES, LOG, PATIENCE, keys, kill_all, last_words, load, load_while, options, pause,
-    read_all, run, start_all,
+    read_all, run, start_all, status_of_all,
 };
 
 #[test]
@@ -56,7 +56,7 @@ async fn kill_all_after(delay: Duration, cluster: &mut Cluster, mode: Mode) -> u
 async fn wait_for_tables(client: &Client) {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
-        let status = client.status().await.unwrap();
+        let status = status_of_all(client).await;
         let mut shards = status.iter().flat_map(|node| &node.shards);
         if shards.all(|shard| shard.storage.table_bytes > 0) {
             return;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use palisade_client::{BlockingClient, Client, Mode, NodeId, Role};
+use palisade_client::{BlockingClient, Client, Mode, NodeId, RangeDescriptor};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_load::Workload;
 
@@ -33,6 +33,23 @@ fn failover_raft_serves_through_leader_kill_and_restart() {
     });
 }
 
+/// Waits until all chains fulfil a condition.
+async fn wait_for_chains(client: &Client, holds: impl Fn(&RangeDescriptor) -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let map = client.fetch_topology().await.unwrap().ranges;
+        let chains: Vec<_> = map.ranges().iter().filter(|it| it.mode == Mode::Chain).collect();
+        assert_eq!(chains.len(), 3);
+        if chains.iter().all(|chain| holds(chain)) {
+            return;
+        }
+        assert!(Instant::now() < deadline, "{chains:?}");
+        pause(Duration::from_millis(50)).await;
+    }
+}
+
+/// The simulator checks that the node returns as the tail. Here, another member may stall, leave
+/// and join behind it.
 #[test]
 fn failover_chain_serves_through_head_kill_and_takes_it_back() {
     run(async {
@@ -44,29 +61,21 @@ fn failover_chain_serves_through_head_kill_and_takes_it_back() {
         let mut history = load_while(&client, Mode::Chain, options, start, async {
             pause(Duration::from_millis(700)).await;
             cluster.kill(0).unwrap();
-            pause(Duration::from_millis(1_500)).await;
+            // The last full copy of a chain is never removed.
+            let is_repaired = |chain: &RangeDescriptor| {
+                chain.full_copies().len() == 1
+                    || chain.members.iter().all(|at| at.node != NodeId(0))
+            };
+            wait_for_chains(&client, is_repaired).await;
+            pause(Duration::from_secs(1)).await;
             cluster.start_node(0).unwrap();
         })
         .await;
+        wait_for_chains(&client, |chain| chain.full_copies().len() == 3).await;
         cluster.wait_until_serving().await.unwrap();
         read_all(&client, Mode::Chain, start, &mut history).await;
         let checked = palisade_history::check(&history);
         assert!(checked.is_ok(), "{}", checked.unwrap_err());
-
-        // The chains were repaired without the node, which joins each of them again as the tail.
-        let deadline = Instant::now() + Duration::from_secs(60);
-        loop {
-            let status = client.status().await.unwrap();
-            let of_node = status.iter().filter(|node| node.node == NodeId(0));
-            let replicas = of_node.flat_map(|node| &node.shards).flat_map(|shard| &shard.ranges);
-            let roles: Vec<_> =
-                replicas.filter(|r| r.mode == Mode::Chain).map(|replica| replica.role).collect();
-            if roles.len() == 3 && roles.iter().all(|role| *role == Role::Tail) {
-                break;
-            }
-            assert!(Instant::now() < deadline, "the node does not join again: {roles:?}");
-            pause(Duration::from_millis(50)).await;
-        }
     });
 }
 

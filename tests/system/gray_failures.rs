@@ -6,7 +6,7 @@ use palisade_client::{Client, Mode, NodeId, NodeProblem, Role, ShardStatus};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_load::Workload;
 
-use crate::support::{load, load_while, options, pause, run, wait_until_all_serve};
+use crate::support::{load, load_while, options, pause, run, status_of_all, wait_until_all_serve};
 
 /// Waits until a node has noticed its problem, has left its chains and leads nothing.
 async fn wait_until_left_out(client: &Client, node: NodeId, problem: NodeProblem) {
@@ -63,7 +63,7 @@ fn node_with_slow_network_leaves_its_chains_and_leads_nothing() {
             loop {
                 (0..2).for_each(|peer| network.change_link(2, peer, |link| link.delay = delay));
                 pause(Duration::from_secs(2)).await;
-                let usual_us = client.status().await.unwrap()[0].shards[0].fastest_round_trip_us;
+                let usual_us = status_of_all(&client).await[0].shards[0].fastest_round_trip_us;
                 delay = delay.max(Duration::from_micros(15 * usual_us));
             }
         };

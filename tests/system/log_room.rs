@@ -5,7 +5,7 @@ use std::time::Duration;
 use palisade_client::{Client, Commit, Mode};
 use palisade_cluster::{Cluster, ClusterOptions, LogConfig, ModeConfig};
 
-use crate::support::{LOG, keys, options, pause, run};
+use crate::support::{LOG, keys, options, pause, run, status_of_all};
 
 const LIMIT_BYTES: u64 = 192 << 20;
 const VALUE_BYTES: usize = 64 << 10;
@@ -15,7 +15,7 @@ const VALUES: u32 = 512;
 
 /// Returns the log bytes that all shards have written since they started.
 async fn written_bytes(client: &Client) -> u64 {
-    let nodes = client.status().await.unwrap();
+    let nodes = status_of_all(client).await;
     nodes.iter().flat_map(|node| &node.shards).map(|shard| shard.log_bytes).sum()
 }
 

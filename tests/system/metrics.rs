@@ -34,6 +34,23 @@ pub(crate) fn sum(metrics: &str, name: &str, label: &str) -> f64 {
     values.sum()
 }
 
+/// Repeats `work` until the metrics show it, and returns them. A node that stalls loses its ranges.
+async fn metrics_after(
+    address: SocketAddr,
+    shows_work: impl Fn(&str) -> bool,
+    mut work: impl AsyncFnMut(),
+) -> String {
+    let deadline = Instant::now() + Duration::from_mins(1);
+    loop {
+        work().await;
+        let (status, metrics) = get(address, "/metrics");
+        if status == 200 && shows_work(&metrics) {
+            return metrics;
+        }
+        assert!(Instant::now() < deadline, "{metrics}");
+    }
+}
+
 fn free_address() -> SocketAddr {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
@@ -43,15 +60,22 @@ fn endpoint_reports_stages_health_and_readiness() {
     run(async {
         let (mut cluster, client, address) = start(ModeConfig::Raft).await;
         let keys = keys(&client, Mode::Raft).await;
-        lead(&client, RangeId(1), NodeId(0)).await;
-        for key in 0..keys.count() {
-            client.put(keys.key(key), "value").await.unwrap();
-            client.get(keys.key(key)).await.unwrap();
-        }
+        let has_led = |metrics: &str| {
+            let has_passed = |stage| sum(metrics, "palisade_stage_seconds_count", stage) > 0.0;
+            sum(metrics, "palisade_ranges_led", "shard") > 0.0
+                && has_passed("replicate")
+                && has_passed("\"read\"")
+        };
+        let metrics = metrics_after(address, has_led, async || {
+            lead(&client, RangeId(1), NodeId(0)).await;
+            for key in 0..keys.count() {
+                client.put(keys.key(key), "value").await.unwrap();
+                client.get(keys.key(key)).await.unwrap();
+            }
+        })
+        .await;
         assert_eq!(get(address, "/healthz"), (200, "healthy\n".to_owned()));
         assert_eq!(get(address, "/other").0, 404);
-        let (status, metrics) = get(address, "/metrics");
-        assert_eq!(status, 200);
         assert!(metrics.ends_with("# EOF\n"), "{metrics}");
         // Node 0 applies all entries, whether or not it leads.
         let applied = sum(&metrics, "palisade_applied_entries_total", "shard");
@@ -60,9 +84,6 @@ fn endpoint_reports_stages_health_and_readiness() {
         assert!(metrics.contains("le=\"+Inf\""), "{metrics}");
         assert!(sum(&metrics, "palisade_log_left_bytes", "shard") > 0.0);
         assert!(sum(&metrics, "palisade_resident_memory_bytes", "") > 1e6);
-        assert!(sum(&metrics, "palisade_ranges_led", "shard") > 0.0, "{metrics}");
-        assert!(sum(&metrics, "palisade_stage_seconds_count", "replicate") > 0.0, "{metrics}");
-        assert!(sum(&metrics, "palisade_stage_seconds_count", "\"read\"") > 0.0, "{metrics}");
 
         // Alone, the node is healthy, and not ready once it notices.
         cluster.kill(1).unwrap();
@@ -76,19 +97,22 @@ fn endpoint_reports_stages_health_and_readiness() {
 fn node_is_ready_once_its_chains_go_on() {
     run(async {
         let (mut cluster, client, address) = start(ModeConfig::Chain).await;
-        // Each returns as the tail, so that node 0 becomes the head of all ranges.
-        for node in 1..3 {
-            cluster.stop(node).unwrap();
-            cluster.start_node(node).unwrap();
-            cluster.wait_until_serving().await.unwrap();
-        }
         let keys = keys(&client, Mode::Chain).await;
-        for key in 1..keys.count() {
-            let both = Commit::new().put(keys.key(key - 1), "value").put(keys.key(key), "value");
-            client.commit(both).await.unwrap();
-        }
-        let metrics = get(address, "/metrics").1;
-        assert!(sum(&metrics, "palisade_transactions_total", "committed") > 0.0, "{metrics}");
+        let has_coordinated = |it: &str| sum(it, "palisade_transactions_total", "committed") > 0.0;
+        let metrics = metrics_after(address, has_coordinated, async || {
+            // Each returns as the tail, so that node 0 becomes the head of all ranges.
+            for node in 1..3 {
+                cluster.stop(node).unwrap();
+                cluster.start_node(node).unwrap();
+                cluster.wait_until_serving().await.unwrap();
+            }
+            for key in 1..keys.count() {
+                let both =
+                    Commit::new().put(keys.key(key - 1), "value").put(keys.key(key), "value");
+                client.commit(both).await.unwrap();
+            }
+        })
+        .await;
         assert!(metrics.contains("palisade_oldest_prepared_microseconds{"), "{metrics}");
         // Alone, the node can't continue its chains: that takes a majority of the control plane.
         cluster.kill(1).unwrap();

@@ -6,13 +6,15 @@ use palisade_client::{Client, RangeId};
 use palisade_cluster::Cluster;
 use palisade_history::check_appends;
 
-use crate::support::{append_while, options, palisade, pause, run, text};
+use crate::support::{append_while, options, palisade, pause, repeat_until, run, text};
 
 /// Changes the mode of a range to the other one.
 async fn switch(cluster: &Cluster, client: &Client, range: u32) {
     let ranges = client.fetch_topology().await.unwrap().ranges;
     let mode = ranges.get(RangeId(range)).unwrap().mode.other().to_string();
-    let done = palisade(cluster, &["range", "set-mode", &range.to_string(), &mode]).await;
+    let change =
+        async || palisade(cluster, &["range", "set-mode", &range.to_string(), &mode]).await;
+    let done = repeat_until(change, |done| !text(done).contains("retry once it is in place")).await;
     assert!(text(&done).contains(&format!("{mode} mode after")), "{}", text(&done));
 }
 

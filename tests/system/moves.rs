@@ -9,7 +9,7 @@ use palisade_client::{NodeId, RangeDescriptor};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_history::check_appends;
 
-use crate::support::{add, append_while, options, palisade, pause, run, text};
+use crate::support::{add, append_while, options, palisade, pause, run, status_of_all, text};
 
 #[test]
 #[ignore = "nightly"]
@@ -31,7 +31,7 @@ fn drained_node_holds_nothing_and_transactions_stay_serializable() {
         assert!(in_order > 100, "{in_order} transactions took effect");
         // The replicas are dropped soon after.
         for left in (0..100).rev() {
-            let status = client.status().await.unwrap();
+            let status = status_of_all(&client).await;
             let shards =
                 status.iter().filter(|node| node.node.0 == 1).flat_map(|node| &node.shards);
             let replicas = shards.map(|shard| shard.ranges.len()).sum::<usize>();
@@ -122,7 +122,7 @@ fn new_node_joins_and_receives_replicas() {
         }
         cluster.wait_until_serving().await.unwrap();
         assert_eq!(&client.get("key").await.unwrap().unwrap().value[..], b"value");
-        let status = client.status().await.unwrap();
+        let status = status_of_all(&client).await;
         assert!(status.iter().any(|node| node.node == new.node), "the client does not know it");
     });
 }

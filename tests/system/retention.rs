@@ -11,7 +11,7 @@ use palisade::{DatabaseBuilder, EncryptionKey, StorageOptions};
 use palisade_client::{Client, ClientError, Commit, DataChange, Timestamp};
 use palisade_cluster::{Cluster, ClusterOptions};
 
-use crate::support::{kill_all, options, pause, run, start_all};
+use crate::support::{kill_all, options, pause, run, start_all, status_of_all};
 
 const KEYS: u8 = 100;
 const VALUE_BYTES: usize = 4_000;
@@ -165,7 +165,7 @@ fn backup_of_a_directory_outlasts_the_age_of_snapshots() {
 /// Waits until the first shard has earlier versions in tables.
 async fn wait_for_history(client: &Client) {
     for _ in 0..600 {
-        if client.status().await.unwrap()[0].shards[0].storage.history_bytes > 0 {
+        if status_of_all(client).await[0].shards[0].storage.history_bytes > 0 {
             return;
         }
         pause(Duration::from_millis(100)).await;

@@ -7,7 +7,9 @@ use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_server::{Config, ModeConfig, NodeConfig};
 use palisade_wire::{ClusterSecret, ClusterVersion};
 
-use crate::support::{options, palisade, pause, run, start_all, text};
+use crate::support::{
+    healthy_status, options, palisade, pause, run, start_all, status_of_all, text,
+};
 
 const ROWS: u32 = 2_000;
 
@@ -174,12 +176,7 @@ fn nodes_with_more_and_fewer_shards_join_and_take_over_replicas() {
         let drained = palisade(&cluster, &["node", "drain", "0"]).await;
         assert!(drained.status.success(), "{}", text(&drained));
         assert_eq!(client.scan(..).all().await.unwrap().len(), 16);
-        // The status leaves out nodes to which the client is not connected yet.
-        let (mut nodes, start) = (client.status().await.unwrap(), Instant::now());
-        while nodes.len() < 5 && start.elapsed() < Duration::from_secs(60) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-            nodes = client.status().await.unwrap();
-        }
+        let nodes = status_of_all(&client).await;
         assert_eq!(nodes.iter().map(|node| node.shards.len()).collect::<Vec<_>>(), [2, 2, 2, 1, 3]);
     });
 }
@@ -190,7 +187,7 @@ fn new_cluster_begins_at_the_newest_version() {
         let mut cluster = Cluster::start(ClusterOptions { shards: 1, ..options() }).unwrap();
         cluster.wait_until_serving().await.unwrap();
         let newest = ClusterVersion::NEWEST;
-        let status = text(&palisade(&cluster, &["status", "--verbose"]).await);
+        let status = healthy_status(&cluster, "--verbose").await;
         assert_eq!(status.matches(&format!("uses cluster version {newest}\n")).count(), 3);
         assert!(!status.contains("finalize"), "{status}");
         let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;

@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{options, run, shell::without_settings, text, wait_until_all_serve};
+use crate::support::{options, repeat_until, run, shell::without_settings, text};
 
 /// A working directory and a value of `PALISADE_CONNECT`. Single spaces separate arguments.
 struct Shell {
@@ -276,9 +276,9 @@ fn mistyped_directory_is_not_created() {
 #[test]
 fn operators_use_printed_ids_and_get_json() {
     run(async {
-        let (cluster, client, shell) = start(options()).await;
-        wait_until_all_serve(&client).await;
-        let status = shell.ok("status");
+        let (cluster, _, shell) = start(options()).await;
+        let status = async || shell.command("status").output().unwrap();
+        let status = text(&repeat_until(status, |done| done.status.success()).await);
         assert!(status.starts_with("cluster  healthy\nnodes    3 of 3 answer\n"), "{status}");
         assert_eq!(status.lines().position(str::is_empty), Some(5));
         assert_eq!(shell.json("node zone n2 east"), json!({ "node": 2, "zone": "east" }));

@@ -9,6 +9,11 @@ use crate::support::{BOTH_MODES, keys, options, pause, run};
 
 type Result<T> = std::result::Result<T, ClientError>;
 
+/// Starts a cluster whose leaders stay, because it has one node. A new leader would end all locks.
+fn start_without_failovers() -> Cluster {
+    Cluster::start(ClusterOptions { nodes: 1, ..options() }).unwrap()
+}
+
 fn number(value: Option<&Bytes>) -> u64 {
     value.map_or(0, |value| u64::from_le_bytes(value[..].try_into().unwrap()))
 }
@@ -168,7 +173,7 @@ fn transactions_read_own_writes_and_failed_writes_stay_invisible() {
 #[test]
 fn transaction_is_committed_or_rolled_back_by_hand() {
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster = start_without_failovers();
         let client = cluster.wait_until_serving().await.unwrap();
         let all = keys(&client, BOTH_MODES[0]).await;
         let (one, another) = (all.key(0), all.key(1));
@@ -246,7 +251,7 @@ fn aborted_transaction_leaves_no_locks_in_other_ranges() {
 #[test]
 fn pausing_transaction_keeps_its_locks_in_all_ranges() {
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster = start_without_failovers();
         let client = cluster.wait_until_serving().await.unwrap();
         let keys = keys(&client, BOTH_MODES[0]).await;
         let (one, another) = (keys.key(0), keys.key(1));
@@ -265,7 +270,7 @@ fn pausing_transaction_keeps_its_locks_in_all_ranges() {
 fn workers_skip_jobs_that_others_have_locked() {
     const JOBS: u32 = 60;
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster = start_without_failovers();
         let client = cluster.wait_until_serving().await.unwrap();
         for mode in BOTH_MODES {
             let keys = keys(&client, mode).await;
@@ -301,7 +306,7 @@ fn workers_skip_jobs_that_others_have_locked() {
 #[test]
 fn waiting_commit_keeps_its_locks_in_all_ranges() {
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster = start_without_failovers();
         let client = cluster.wait_until_serving().await.unwrap();
         let client = client.with_timeout(Duration::from_secs(60));
         let keys = keys(&client, BOTH_MODES[0]).await;
@@ -389,7 +394,7 @@ fn transfers_between_ranges_conserve_total_while_nodes_are_killed() {
 #[test]
 fn lock_wait_ends_by_transaction_deadline() {
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster = start_without_failovers();
         let client = cluster.wait_until_serving().await.unwrap();
         for mode in BOTH_MODES {
             let key = keys(&client, mode).await.key(0).to_vec();

@@ -100,6 +100,18 @@ fn error_for_damaged_rows_names_the_repair() {
     assert!(Rejection::Damaged.to_string().contains("`palisade storage repair`"));
 }
 
+/// Checks that the error of a call names a cause. Repeats a call that blames a stalled node.
+async fn assert_cause(cause: &str, call: impl AsyncFn() -> ClientError) {
+    for _ in 0..10 {
+        let error = call().await.to_string();
+        if error.contains(cause) {
+            return;
+        }
+        assert!(error.contains("does not answer") || error.contains("no connection"), "{error}");
+    }
+    panic!("no error names {cause:?}");
+}
+
 #[test]
 fn time_limit_at_a_lock_names_the_lock() {
     run(async {
@@ -108,10 +120,10 @@ fn time_limit_at_a_lock_names_the_lock() {
         let mut holder = client.begin();
         holder.get_for_update("user/42").await.unwrap();
         let hasty = client.with_timeout(Duration::from_secs(2));
-        let read = hasty.begin().get_for_update("user/42").await.unwrap_err();
-        assert!(read.to_string().contains("holds the lock"), "{read}");
-        let put = hasty.put("user/42", "Ann").await.unwrap_err();
-        assert!(put.to_string().contains("waits for a lock"), "{put}");
+        let read = async || hasty.begin().get_for_update("user/42").await.unwrap_err();
+        assert_cause("holds the lock", read).await;
+        assert_cause("waits for a lock", async || hasty.put("user/42", "Ann").await.unwrap_err())
+            .await;
     });
 }
 

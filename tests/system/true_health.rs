@@ -12,7 +12,7 @@ use palisade_client::{Client, ClientOptions, NodeId, PeerAddress, RangeId};
 use palisade_cluster::{Cluster, ClusterOptions, free_ports};
 use serde_json::Value;
 
-use crate::support::{options, palisade, pause, run, text};
+use crate::support::{options, palisade, pause, repeat_until, run, text};
 
 fn small(nodes: u16) -> ClusterOptions {
     ClusterOptions { nodes, shards: 1, ranges_per_mode: 1, ..options() }
@@ -131,9 +131,10 @@ fn status_doctor_and_page_report_a_node_that_is_down() {
         cluster.wait_until_serving().await.unwrap();
         let endpoint = add_endpoint(&mut cluster).await;
         cluster.kill(2).unwrap();
-        let status = palisade(&cluster, &["status", "--json"]).await;
+        let status = async || palisade(&cluster, &["status", "--json"]).await;
+        let nodes = |json: &[u8]| serde_json::from_slice::<Vec<Value>>(json).unwrap().len();
+        let status = repeat_until(status, |status| nodes(&status.stdout) == 2).await;
         assert_eq!(status.status.code(), Some(1));
-        assert_eq!(serde_json::from_slice::<Vec<Value>>(&status.stdout).unwrap().len(), 2);
         let doctor = palisade(&cluster, &["doctor", "--json"]).await;
         assert_eq!(doctor.status.code(), Some(1));
         assert!(serde_json::from_slice::<Vec<Value>>(&doctor.stdout).unwrap().len() > 10);
