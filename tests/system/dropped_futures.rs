@@ -3,7 +3,7 @@
 use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
 
 use palisade::{Client, ClientError, Commit, StorageOptions, Transaction};
-use palisade_cluster::Cluster;
+use palisade_cluster::{Cluster, ClusterOptions};
 
 use crate::support::{PATIENCE, options, pause, run};
 
@@ -35,7 +35,8 @@ fn in_each_database(test: impl AsyncFn(&Client)) {
             &palisade::DatabaseBuilder::new().storage(storage).open_directory(dir.path()).unwrap(),
         )
         .await;
-        let mut cluster = Cluster::start(options()).unwrap();
+        // With one node, no change of leader ends the locks.
+        let mut cluster = Cluster::start(ClusterOptions { nodes: 1, ..options() }).unwrap();
         test(&cluster.wait_until_serving().await.unwrap()).await;
     });
 }
