@@ -36,12 +36,13 @@ fn change(random: &mut fastrand::Rng) -> String {
 }
 
 /// Builds an index, and compares it and the foreign keys with the tables, each in one snapshot.
-/// Returns the differences.
+/// Returns the differences, or the code with which the build has failed.
 async fn build_and_check(owner: &Client) -> String {
     while ask(owner, "DROP INDEX IF EXISTS i").await == "40003" {}
     match &*ask(owner, "CREATE UNIQUE INDEX CONCURRENTLY i ON c (tag)").await {
+        "" => {}
         "40003" => return String::new(),
-        answer => assert_eq!(answer, ""),
+        code => return format!("error {code}"),
     }
     let indexed = "SELECT * FROM c WHERE tag >= repeat('0', 32)::uuid";
     assert!(ask(owner, &format!("EXPLAIN {indexed}")).await.contains("using i "));
@@ -69,8 +70,11 @@ fn comparison_with_the_tables_shows_each_planted_fault() {
             };
             let builds = async {
                 for _ in 0..100 {
-                    if !build_and_check(&owner).await.is_empty() {
-                        return;
+                    match &*build_and_check(&owner).await {
+                        "" => {}
+                        // A row has moved since the build read it, and is its own duplicate.
+                        "error 23505" if fault == Fault::UnlockedBuild => return,
+                        rows => return assert!(!rows.starts_with("error"), "{fault:?}: {rows}"),
                     }
                 }
                 panic!("{fault:?} was not caught");
