@@ -68,8 +68,8 @@ impl Client {
     }
 
     /// Returns the status of every node. Nodes with a shard that does not answer are left out.
-    /// That includes a shard without a connection, and one that is silent for about half a second.
-    /// Asks all shards at once, for up to the time limit of a call.
+    /// That includes a shard without a connection, and one that is silent for 0.4 to 1 s, or for
+    /// longer after repeated silence. Asks all shards at once, for up to the time limit of a call.
     ///
     /// # Errors
     ///
