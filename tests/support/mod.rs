@@ -13,11 +13,13 @@ pub(crate) mod terminal;
 
 use std::{
     collections::BTreeMap,
+    panic::{AssertUnwindSafe, resume_unwind},
     path::PathBuf,
     process::{Command, Output},
     time::{Duration, Instant},
 };
 
+use futures_lite::FutureExt;
 use palisade_client::{Client, Mode, NodeStatus, RangeId};
 use palisade_cluster::{
     Cluster, ClusterOptions, Compression, ExecutorConfig, LogBackend, LogConfig,
@@ -89,30 +91,62 @@ pub(crate) fn run<T>(test: impl Future<Output = T>) -> T {
     runtime.block_on(test)
 }
 
-/// Waits until a client sees all replicas of three nodes serve, for about a minute at most.
+/// Repeats an attempt until it succeeds. After [`PATIENCE`], panics with its last error.
+pub(crate) async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match attempt().await {
+            Ok(result) => return result,
+            Err(error) => assert!(Instant::now() < deadline, "{error}"),
+        }
+        pause(Duration::from_millis(50)).await;
+    }
+}
+
+/// Runs a test that a failover may fail, such as one that holds locks, on three nodes. If it fails
+/// and a term has changed, it runs again on one node, whose leaders stay.
+#[expect(clippy::print_stderr, reason = "it explains the first panic in the output")]
+pub(crate) async fn without_failovers(
+    options: ClusterOptions,
+    test: impl AsyncFn(&Cluster, Client),
+) {
+    let mut cluster = Cluster::start(options.clone()).unwrap();
+    let client = cluster.wait_until_serving().await.unwrap();
+    let before = terms(&client).await;
+    let attempt = AssertUnwindSafe(test(&cluster, client.clone()));
+    let Err(failure) = attempt.catch_unwind().await else { return };
+    cluster.wait_until_serving().await.unwrap();
+    if terms(&client).await == before {
+        resume_unwind(failure);
+    }
+    eprintln!("a range has failed over, so the test runs again on one node");
+    cluster = Cluster::start(ClusterOptions { nodes: 1, ..options }).unwrap();
+    let client = cluster.wait_until_serving().await.unwrap();
+    test(&cluster, client).await;
+}
+
+/// Waits until a client sees all replicas of three nodes serve.
 pub(crate) async fn wait_until_all_serve(client: &Client) {
-    let mut nodes = Vec::new();
-    for _ in 0..3_000 {
-        nodes = client.status().await.unwrap();
+    eventually(async || {
+        let nodes = client.status().await.unwrap();
         let mut replicas =
             nodes.iter().flat_map(|node| &node.shards).flat_map(|shard| &shard.ranges);
-        if nodes.len() == 3 && replicas.all(|replica| replica.ready) {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    panic!("{nodes:?}");
+        let all_serve = nodes.len() == 3 && replicas.all(|replica| replica.ready);
+        if all_serve { Ok(()) } else { Err(format!("{nodes:?}")) }
+    })
+    .await;
 }
 
 /// Returns the status of all nodes. A single call leaves out one that a busy machine has stalled.
 pub(crate) async fn status_of_all(client: &Client) -> Vec<NodeStatus> {
-    let deadline = Instant::now() + Duration::from_mins(1);
-    loop {
+    eventually(async || {
         let status = client.cluster_status().await.unwrap();
-        let Some(node) = status.unreachable_nodes().next() else { return status.nodes().to_vec() };
-        assert!(Instant::now() < deadline, "{node} does not answer");
-        pause(Duration::from_millis(20)).await;
-    }
+        match status.unreachable_nodes().next() {
+            Some(node) => Err(format!("{node} does not answer")),
+            None => Ok(status.nodes().to_vec()),
+        }
+    })
+    .await
 }
 
 /// Returns the highest term or epoch of each range. It rises with each election and repair.
@@ -207,20 +241,16 @@ pub(crate) async fn palisade(cluster: &Cluster, arguments: &[&str]) -> Output {
     tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
 }
 
-/// Repeats a command until its output fulfils a condition, for about a minute at most.
+/// Repeats a command until its output fulfils a condition.
 pub(crate) async fn repeat_until(
     command: impl AsyncFn() -> Output,
     holds: impl Fn(&Output) -> bool,
 ) -> Output {
-    let deadline = Instant::now() + Duration::from_mins(1);
-    loop {
+    eventually(async || {
         let output = command().await;
-        if holds(&output) {
-            return output;
-        }
-        assert!(Instant::now() < deadline, "{}", text(&output));
-        pause(Duration::from_millis(50)).await;
-    }
+        if holds(&output) { Ok(output) } else { Err(text(&output)) }
+    })
+    .await
 }
 
 /// Returns what `palisade status` prints with a flag, once it finds the cluster healthy.

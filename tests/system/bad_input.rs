@@ -21,7 +21,7 @@ use palisade_wire::{
     Request, ShardId, write_frame,
 };
 
-use crate::support::{BOTH_MODES, keys, options, pause, run, status_of_all};
+use crate::support::{BOTH_MODES, eventually, keys, options, pause, run};
 
 fn palisade(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_palisade"))
@@ -319,9 +319,14 @@ fn hostile_peer_messages_do_not_stop_a_node() {
                     assert!(written.is_ok(), "message {number}, {mode}: {written:?}, {words}");
                 }
             }
-            let status = status_of_all(&client).await;
-            let runs = status.iter().filter(|node| !node.shards.is_empty()).count();
-            assert_eq!(runs, 3, "message {number}: {}", cluster.last_words(0));
+            eventually(async || {
+                cluster.check_running().unwrap_or_else(|error| panic!("message {number}: {error}"));
+                match client.status().await.unwrap().len() {
+                    3 => Ok(()),
+                    _ => Err(format!("message {number}: {}", cluster.last_words(0))),
+                }
+            })
+            .await;
         }
     });
 }

@@ -4,7 +4,7 @@ use std::{
     env, fs,
     path::Path,
     process,
-    time::{Duration, Instant, UNIX_EPOCH},
+    time::{Duration, UNIX_EPOCH},
 };
 
 use palisade::{BlockingClient, Timestamp};
@@ -14,7 +14,7 @@ use palisade_history::{TimestampedOperation, check_timestamps, timestamps::Order
 use palisade_wal::DataDir;
 
 use crate::support::{
-    add, kill_all, operations::record, options, palisade, pause, run, text, this_test,
+    add, eventually, kill_all, operations::record, options, palisade, pause, run, text, this_test,
 };
 
 const HOUR_US: i64 = 3_600_000_000;
@@ -25,11 +25,11 @@ fn start_with_faulty_clocks(nodes: u16) -> Cluster {
 
 /// Waits until the status of the cluster fulfils a condition.
 async fn wait_until(client: &Client, holds: impl Fn(&ClusterStatus) -> bool) {
-    let start = Instant::now();
-    while !client.cluster_status().await.is_ok_and(|status| holds(&status)) {
-        assert!(start.elapsed().as_secs() < 120, "{:?}", client.internal().status().await);
-        pause(Duration::from_millis(50)).await;
-    }
+    eventually(async || match client.cluster_status().await {
+        Ok(status) if holds(&status) => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await;
 }
 
 /// Waits until the nodes have applied some more commits.

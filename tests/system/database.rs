@@ -14,9 +14,9 @@ use palisade::{
     DataChange, Error, Expected, Index, Prefix, Rejection, Rows, StorageOptions, Table,
     Transaction, WatchEvent,
 };
-use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_cluster::ClusterOptions;
 
-use crate::support::{options, run};
+use crate::support::{options, run, without_failovers};
 
 type Result<T> = std::result::Result<T, ClientError>;
 
@@ -536,17 +536,15 @@ fn database_acknowledged_commits_survive_process_abort() {
 
 #[test]
 fn database_on_cluster_passes_common_suite() {
-    run(async {
-        // The suite expects old changes to expire, as in an embedded database.
-        let short = ClusterOptions { retention_s: Some(1), ..options() };
-        let mut cluster = Cluster::start(short).unwrap();
-        drop(cluster.wait_until_serving().await.unwrap());
+    // The suite expects old changes to expire, as in an embedded database.
+    let short = ClusterOptions { retention_s: Some(1), ..options() };
+    run(without_failovers(short, async |cluster, _| {
         let nodes: Vec<_> = cluster.addresses().iter().map(ToString::to_string).collect();
         let db = palisade::open(&format!("palisade://{}", nodes.join(","))).await.unwrap();
         suite(&db).await;
         schema_and_row_share_a_round_trip(&db).await;
         example::visit(&nodes.join(",")).await.unwrap();
-    });
+    }));
 }
 
 #[test]

@@ -3,9 +3,8 @@
 use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
 
 use palisade::{Client, ClientError, Commit, StorageOptions, Transaction};
-use palisade_cluster::{Cluster, ClusterOptions};
 
-use crate::support::{PATIENCE, options, pause, run};
+use crate::support::{PATIENCE, options, pause, run, without_failovers};
 
 /// Two keys in different ranges of each database.
 const LOW: [u8; 2] = [0x10, b'k'];
@@ -35,9 +34,7 @@ fn in_each_database(test: impl AsyncFn(&Client)) {
             &palisade::DatabaseBuilder::new().storage(storage).open_directory(dir.path()).unwrap(),
         )
         .await;
-        // With one node, no change of leader ends the locks.
-        let mut cluster = Cluster::start(ClusterOptions { nodes: 1, ..options() }).unwrap();
-        test(&cluster.wait_until_serving().await.unwrap()).await;
+        without_failovers(options(), async |_, client| test(&client).await).await;
     });
 }
 

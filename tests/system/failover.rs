@@ -6,7 +6,9 @@ use palisade_client::{BlockingClient, Client, Mode, NodeId, RangeDescriptor};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_load::Workload;
 
-use crate::support::{KEYS, PATIENCE, keys, load, load_while, options, pause, read_all, run};
+use crate::support::{
+    KEYS, PATIENCE, eventually, keys, load, load_while, options, pause, read_all, run,
+};
 
 #[test]
 fn failover_raft_serves_through_leader_kill_and_restart() {
@@ -35,17 +37,13 @@ fn failover_raft_serves_through_leader_kill_and_restart() {
 
 /// Waits until all chains fulfil a condition.
 async fn wait_for_chains(client: &Client, holds: impl Fn(&RangeDescriptor) -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
+    eventually(async || {
         let map = client.fetch_topology().await.unwrap().ranges;
         let chains: Vec<_> = map.ranges().iter().filter(|it| it.mode == Mode::Chain).collect();
         assert_eq!(chains.len(), 3);
-        if chains.iter().all(|chain| holds(chain)) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{chains:?}");
-        pause(Duration::from_millis(50)).await;
-    }
+        if chains.iter().all(|chain| holds(chain)) { Ok(()) } else { Err(format!("{chains:?}")) }
+    })
+    .await;
 }
 
 /// The simulator checks that the node returns as the tail. Here, another member may stall, leave
@@ -63,7 +61,7 @@ fn failover_chain_serves_through_head_kill_and_takes_it_back() {
             cluster.kill(0).unwrap();
             // The last full copy of a chain is never removed.
             let is_repaired = |chain: &RangeDescriptor| {
-                chain.full_copies().len() == 1
+                matches!(chain.full_copies(), [only] if only.node == NodeId(0))
                     || chain.members.iter().all(|at| at.node != NodeId(0))
             };
             wait_for_chains(&client, is_repaired).await;

@@ -11,7 +11,7 @@ use palisade_cluster::{Cluster, ClusterOptions, ModeConfig, free_ports};
 use palisade_map::Host;
 use palisade_server::SqlConfig;
 
-use crate::support::{keys, options, run};
+use crate::support::{eventually, keys, options, run};
 
 /// Returns the status code and the body of a GET.
 pub(crate) fn get(address: SocketAddr, path: &str) -> (u16, String) {
@@ -40,15 +40,12 @@ async fn metrics_after(
     shows_work: impl Fn(&str) -> bool,
     mut work: impl AsyncFnMut(),
 ) -> String {
-    let deadline = Instant::now() + Duration::from_mins(1);
-    loop {
+    eventually(async || {
         work().await;
         let (status, metrics) = get(address, "/metrics");
-        if status == 200 && shows_work(&metrics) {
-            return metrics;
-        }
-        assert!(Instant::now() < deadline, "{metrics}");
-    }
+        if status == 200 && shows_work(&metrics) { Ok(metrics) } else { Err(metrics) }
+    })
+    .await
 }
 
 fn free_address() -> SocketAddr {

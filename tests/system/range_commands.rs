@@ -1,11 +1,11 @@
 //! Operators split and merge the ranges of real nodes, and let the cluster do so.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use palisade_client::{Client, ClientError, Mode, NodeId, ShardId};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 
-use crate::support::{options, palisade, pause, run, text};
+use crate::support::{eventually, options, palisade, run, text};
 
 /// Runs `palisade range`, and checks its exit status and a part of its output.
 async fn expect(cluster: &Cluster, line: &str, code: i32, part: &str) {
@@ -86,14 +86,11 @@ fn embedded_database_with_one_shard_refuses_a_split() {
 }
 
 /// Waits until `is_reached` returns true.
-async fn wait_until(cluster: &Cluster, is_reached: impl AsyncFn() -> bool) {
-    let start = Instant::now();
-    while !is_reached().await {
-        if start.elapsed() > Duration::from_secs(150) {
-            panic!("{}", text(&palisade(cluster, &["range", "list"]).await));
-        }
-        pause(Duration::from_millis(100)).await;
-    }
+async fn wait_until(client: &Client, is_reached: impl AsyncFn() -> bool) {
+    eventually(async || {
+        if is_reached().await { Ok(()) } else { Err(format!("{:?}", client.topology().await)) }
+    })
+    .await;
 }
 
 #[test]
@@ -113,13 +110,13 @@ fn ranges_split_spread_and_merge_by_themselves() {
         }
         client.set_automatic_ranges(true).await.unwrap();
         let ranges = async || client.fetch_topology().await.unwrap().ranges.ranges()[1..].to_vec();
-        wait_until(&cluster, async || {
+        wait_until(&client, async || {
             let ranges = ranges().await;
             let held = |node| ranges.iter().filter(|range| range.is_on(NodeId(node))).count();
             ranges.len() >= 8 && (0..4).all(|node| held(node) >= 4)
         })
         .await;
-        wait_until(&cluster, async || {
+        wait_until(&client, async || {
             for _ in 0..2_000 {
                 assert!(client.get("user/500").await.unwrap().is_some());
             }
@@ -127,7 +124,7 @@ fn ranges_split_spread_and_merge_by_themselves() {
         })
         .await;
         client.clear_span("user/010"..).await.unwrap();
-        wait_until(&cluster, async || ranges().await.len() == 1).await;
+        wait_until(&client, async || ranges().await.len() == 1).await;
         assert!(client.get("user/009").await.unwrap().is_some());
     });
 }

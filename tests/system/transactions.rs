@@ -5,14 +5,9 @@ use std::{cell::Cell, time::Duration};
 use palisade_client::{Bytes, Client, ClientError, Expected, Mode, Rejection, Transaction};
 use palisade_cluster::{Cluster, ClusterOptions};
 
-use crate::support::{BOTH_MODES, keys, options, pause, run};
+use crate::support::{BOTH_MODES, keys, options, pause, run, without_failovers};
 
 type Result<T> = std::result::Result<T, ClientError>;
-
-/// Starts a cluster whose leaders stay, because it has one node. A new leader would end all locks.
-fn start_without_failovers() -> Cluster {
-    Cluster::start(ClusterOptions { nodes: 1, ..options() }).unwrap()
-}
 
 fn number(value: Option<&Bytes>) -> u64 {
     value.map_or(0, |value| u64::from_le_bytes(value[..].try_into().unwrap()))
@@ -172,9 +167,7 @@ fn transactions_read_own_writes_and_failed_writes_stay_invisible() {
 /// Both kinds of transactions run in tasks of an executor with several threads.
 #[test]
 fn transaction_is_committed_or_rolled_back_by_hand() {
-    run(async {
-        let mut cluster = start_without_failovers();
-        let client = cluster.wait_until_serving().await.unwrap();
+    run(without_failovers(options(), async |_, client| {
         let all = keys(&client, BOTH_MODES[0]).await;
         let (one, another) = (all.key(0), all.key(1));
         let task = async |client: Client, one: Bytes, another: Bytes| {
@@ -202,7 +195,7 @@ fn transaction_is_committed_or_rolled_back_by_hand() {
         let found = client.get(all.key(0)).await.unwrap().unwrap();
         assert_eq!(found.version_ts, commit_ts);
         assert_eq!(client.begin().commit().await, Ok(None));
-    });
+    }));
 }
 
 /// An older transaction takes a lock before its owner learns that it has it. The owner runs again,
@@ -250,9 +243,7 @@ fn aborted_transaction_leaves_no_locks_in_other_ranges() {
 /// The client renews the locks of a transaction that makes no call for longer than idle locks last.
 #[test]
 fn pausing_transaction_keeps_its_locks_in_all_ranges() {
-    run(async {
-        let mut cluster = start_without_failovers();
-        let client = cluster.wait_until_serving().await.unwrap();
+    run(without_failovers(options(), async |_, client| {
         let keys = keys(&client, BOTH_MODES[0]).await;
         let (one, another) = (keys.key(0), keys.key(1));
         let mut tx = client.with_timeout(Duration::from_secs(60)).begin();
@@ -261,7 +252,7 @@ fn pausing_transaction_keeps_its_locks_in_all_ranges() {
         pause(Duration::from_secs(6)).await;
         tx.put(one, "kept").unwrap();
         tx.commit().await.unwrap();
-    });
+    }));
 }
 
 /// Workers take jobs from one queue, which lies in two ranges. None waits for another, and each job
@@ -269,9 +260,7 @@ fn pausing_transaction_keeps_its_locks_in_all_ranges() {
 #[test]
 fn workers_skip_jobs_that_others_have_locked() {
     const JOBS: u32 = 60;
-    run(async {
-        let mut cluster = start_without_failovers();
-        let client = cluster.wait_until_serving().await.unwrap();
+    run(without_failovers(options(), async |_, client| {
         for mode in BOTH_MODES {
             let keys = keys(&client, mode).await;
             for job in 0..JOBS {
@@ -298,16 +287,14 @@ fn workers_skip_jobs_that_others_have_locked() {
             tokio::join!(work(), work(), work(), work());
             assert_eq!(done.get(), JOBS, "{mode}");
         }
-    });
+    }));
 }
 
 /// A commit waits for a lock for longer than idle locks last. Its transaction must not lose those
 /// that it holds elsewhere.
 #[test]
 fn waiting_commit_keeps_its_locks_in_all_ranges() {
-    run(async {
-        let mut cluster = start_without_failovers();
-        let client = cluster.wait_until_serving().await.unwrap();
+    run(without_failovers(options(), async |_, client| {
         let client = client.with_timeout(Duration::from_secs(60));
         let keys = keys(&client, BOTH_MODES[0]).await;
         let (one, another) = (keys.key(0), keys.key(1));
@@ -325,7 +312,7 @@ fn waiting_commit_keeps_its_locks_in_all_ranges() {
         };
         let (committed, ()) = tokio::join!(younger.commit(), hold);
         committed.unwrap();
-    });
+    }));
 }
 
 /// Accounts lie in ranges of both modes, at all shards. The sum is the same in each snapshot and
@@ -393,9 +380,7 @@ fn transfers_between_ranges_conserve_total_while_nodes_are_killed() {
 /// A transaction that waits for a lock ends by its deadline, without the lock.
 #[test]
 fn lock_wait_ends_by_transaction_deadline() {
-    run(async {
-        let mut cluster = start_without_failovers();
-        let client = cluster.wait_until_serving().await.unwrap();
+    run(without_failovers(options(), async |_, client| {
         for mode in BOTH_MODES {
             let key = keys(&client, mode).await.key(0).to_vec();
             let hasty = client.with_timeout(Duration::from_millis(300));
@@ -418,18 +403,19 @@ fn lock_wait_ends_by_transaction_deadline() {
                         })
                         .await;
                     assert!(matches!(careless, Err(ClientError::Deadline { .. })), "{careless:?}");
-                    assert_eq!(hasty.get(other).await?, None);
+                    assert_eq!(client.get(other).await?, None);
                     // A current read needs no lock.
-                    assert_eq!(hasty.get(key.clone()).await?, None);
+                    assert_eq!(client.get(key.clone()).await?, None);
                     tx.put(key.clone(), "held")
                 })
                 .await;
             held.unwrap();
-            let found = hasty.get(key.clone()).await.unwrap().map(|found| found.value);
+            let found = client.get(key.clone()).await.unwrap().map(|found| found.value);
             assert_eq!(found.as_deref(), Some(&b"held"[..]));
-            hasty.put(key, "free").await.unwrap();
+            // A lock that was left behind would last for 4 s.
+            client.with_timeout(Duration::from_secs(3)).put(key, "free").await.unwrap();
         }
-    });
+    }));
 }
 
 /// One writer puts each number to a key of one range, then to a key of another range. In every

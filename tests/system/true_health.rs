@@ -5,14 +5,14 @@ use std::{
     io::{Read, Write},
     net::{SocketAddr, TcpStream},
     os::unix::fs::PermissionsExt,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use palisade_client::{Client, ClientOptions, NodeId, PeerAddress, RangeId};
 use palisade_cluster::{Cluster, ClusterOptions, free_ports};
 use serde_json::Value;
 
-use crate::support::{options, palisade, pause, repeat_until, run, text};
+use crate::support::{eventually, options, palisade, repeat_until, run, text};
 
 fn small(nodes: u16) -> ClusterOptions {
     ClusterOptions { nodes, shards: 1, ranges_per_mode: 1, ..options() }
@@ -46,11 +46,11 @@ fn log(cluster: &Cluster) -> String {
 
 /// Waits until the text that `read` returns contains `expected`.
 async fn wait_for(expected: &str, read: impl Fn() -> String) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !read().contains(expected) {
-        assert!(Instant::now() < deadline, "{expected:?} is not in {}", read());
-        pause(Duration::from_millis(50)).await;
-    }
+    eventually(async || match read() {
+        text if text.contains(expected) => Ok(()),
+        text => Err(format!("{expected:?} is not in {text}")),
+    })
+    .await;
 }
 
 #[test]
