@@ -40,7 +40,7 @@ fn put(db: &BlockingClient, hours: u32) {
     db.put_expiring("session/42", "Ann", hours * HOUR).unwrap();
 }
 
-pub(crate) fn wait_until(holds: impl Fn() -> bool) {
+pub(crate) fn wait_until(mut holds: impl FnMut() -> bool) {
     let start = Instant::now();
     while !holds() {
         assert!(start.elapsed() < HOUR / 30);

@@ -60,6 +60,7 @@ mod modes;
 mod moves;
 mod network;
 mod older_copy;
+mod open_files;
 mod order;
 mod permissions;
 mod planned_stops;

@@ -1,12 +1,6 @@
 //! Carries out sync plans in the calling thread, for drivers without an executor.
 
-use std::{
-    fs::File,
-    io,
-    os::unix::fs::{FileExt, OpenOptionsExt},
-    path::Path,
-    sync::Arc,
-};
+use std::{fs::File, io, os::unix::fs::FileExt, sync::Arc};
 
 use crate::{WalError, log::Log, pages::Pages, sync_plan::SyncPlan};
 
@@ -17,8 +11,8 @@ use crate::{WalError, log::Log, pages::Pages, sync_plan::SyncPlan};
 /// [`BlockingSync::carry_out`] blocks.
 #[derive(Debug, Default)]
 pub struct BlockingSync {
-    /// The file of the segment that was synced last.
-    open: Option<(Arc<Path>, File)>,
+    /// The file of the plan whose pages were copied, until it is carried out.
+    file: Option<Arc<File>>,
     pages: Pages,
 }
 
@@ -44,42 +38,19 @@ impl BlockingSync {
     pub fn copy_pages(&mut self, log: &Log, plan: &SyncPlan) {
         let pages = log.pages(plan);
         self.pages.take(pages.len()).copy_from_slice(pages);
+        self.file = Some(log.syncing().file().clone());
     }
 
     /// Carries out the plan whose pages were copied last.
     ///
     /// # Errors
     /// An error of the file. Not retryable: the contents of the disk are unknown after it.
+    ///
+    /// # Panics
+    /// Panics if no pages were copied since the last call.
     pub fn carry_out(&mut self, plan: &SyncPlan) -> io::Result<()> {
-        if self.open.as_ref().is_none_or(|(path, _)| *path != plan.path) {
-            self.open = Some((plan.path.clone(), open(&plan.path)?));
-        }
-        let (_, file) = self.open.as_ref().expect("it was just opened");
+        let file = self.file.take().expect("the pages were copied");
         let len = usize::try_from(plan.pages.end - plan.pages.start);
         file.write_all_at(self.pages.take(len.expect("the pages are in memory")), plan.pages.start)
-    }
-}
-
-/// Opens a segment. `O_DSYNC` makes a direct write as durable as a sync after it.
-fn open(path: &Path) -> io::Result<File> {
-    // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs the file's times.
-    let open = |flags| File::options().write(true).custom_flags(flags).open(path);
-    match open(libc::O_DSYNC | libc::O_DIRECT) {
-        // Some file systems have no direct writes.
-        Err(error) if error.kind() == io::ErrorKind::InvalidInput => open(libc::O_DSYNC),
-        opened => opened,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn direct_writes_sync_data_and_no_times() {
-        let segment = tempfile::NamedTempFile::new().unwrap();
-        let file = open(segment.path()).unwrap();
-        let flags = rustix::fs::fcntl_getfl(file).unwrap().bits().cast_signed();
-        assert_eq!(flags & libc::O_SYNC, libc::O_DSYNC);
     }
 }

@@ -209,7 +209,8 @@ impl Log {
     ///
     /// # Errors
     /// Nothing was written if this fails:
-    /// - [`WalError::NotReady`] while the next segment is being prepared. Retryable.
+    /// - [`WalError::NotReady`] while the next segment is being prepared, or the process lacks
+    ///   the files or the memory for that. Retryable after [`Log::prepare`].
     /// - [`WalError::Full`] if the limit allows no other segment. Retryable once segments are
     ///   released.
     /// - [`WalError::Io`] if the next segment could not be prepared. Retryable: it is tried again.
@@ -288,7 +289,7 @@ impl Log {
     }
 
     /// Returns the segment that is synced next.
-    fn syncing(&self) -> &Segment {
+    pub(crate) fn syncing(&self) -> &Segment {
         self.sealing.front().map_or(&self.active, |sealed| &sealed.segment)
     }
 
@@ -353,12 +354,16 @@ impl Log {
     }
 
     /// Returns the bytes that can still be appended before the limit is reached or the disk is
-    /// full.
+    /// full. While the process can open no file, only the prepared segments count.
     pub fn left_bytes(&self) -> u64 {
         if self.needs_last_spare() {
             return self.bytes_with(self.pool.prepared_files());
         }
-        self.bytes_with((self.pool.spare_files() + self.released.len() as u64).saturating_sub(1))
+        let mut files = (self.pool.spare_files() + self.released.len() as u64).saturating_sub(1);
+        if self.pool.lacks_resources() {
+            files = files.min(self.pool.prepared_files());
+        }
+        self.bytes_with(files)
     }
 
     /// Returns true if a full disk has left the log with two files. It then fills both, and amends

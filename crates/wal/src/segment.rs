@@ -23,7 +23,10 @@
 use std::{
     fs::{File, OpenOptions},
     io::{self, Read},
-    os::{fd::AsFd, unix::fs::FileExt},
+    os::{
+        fd::AsFd,
+        unix::fs::{FileExt, OpenOptionsExt},
+    },
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -85,6 +88,7 @@ pub(crate) struct Segment {
     pub(crate) tail: Tail,
     /// The header page, once the segment was started.
     header: Vec<u8>,
+    /// Opened in advance, so that a sync can't fail because the process lacks descriptors.
     file: Arc<File>,
 }
 
@@ -199,7 +203,15 @@ impl Segment {
         read.map_err(WalError::io("read", path))?;
         // Recovery has left pages in the cache. If this fails, direct writes evict them.
         let _ = fadvise(&file, 0, None, FileAdvice::DontNeed);
+        // It may have taken the last free descriptor.
+        drop(file);
+        let file = open_for_syncs(path).map_err(WalError::io("open", path))?;
         Ok(Self { path: path.into(), tail, header, file: Arc::new(file) })
+    }
+
+    /// Returns the file. It takes whole, aligned pages, and each write is durable.
+    pub(crate) fn file(&self) -> &Arc<File> {
+        &self.file
     }
 
     /// Lets a monitor notice if the file is removed, replaced or truncated.
@@ -241,8 +253,8 @@ impl Segment {
 
     /// Makes the header durable before the first record is written.
     pub(crate) fn sync_header(&self) -> Result<(), WalError> {
-        self.file.write_all_at(&self.header, 0).map_err(WalError::io("write", &self.path))?;
-        self.file.sync_data().map_err(WalError::io("sync", &self.path))
+        let page = self.tail.get(0..SEGMENT_HEADER_BYTES);
+        self.file.write_all_at(page, 0).map_err(WalError::io("sync", &self.path))
     }
 }
 
@@ -264,6 +276,17 @@ pub(crate) fn open_file(path: &Path, segment_bytes: u64) -> Result<File, WalErro
         OpenOptions::new().read(true).write(true).open(path).map_err(WalError::io("open", path))?;
     check_length(&file, path, segment_bytes)?;
     Ok(file)
+}
+
+/// Opens a segment's file with `O_DSYNC`, which makes a direct write as durable as a sync after it.
+fn open_for_syncs(path: &Path) -> io::Result<File> {
+    // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs the file's times.
+    let open = |flags| File::options().write(true).custom_flags(flags).open(path);
+    match open(libc::O_DSYNC | libc::O_DIRECT) {
+        // Some file systems have no direct writes.
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => open(libc::O_DSYNC),
+        opened => opened,
+    }
 }
 
 /// Marks the descriptor through which a driver submits asynchronous writes to a segment.
@@ -438,4 +461,17 @@ pub(crate) fn segment_position(sequence: u64, segment_bytes: u64) -> Position {
 /// Converts an offset in a segment.
 pub(crate) fn in_memory(offset: u64) -> usize {
     usize::try_from(offset).expect("a segment fits the address space")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn direct_writes_sync_data_and_no_times() {
+        let segment = tempfile::NamedTempFile::new().unwrap();
+        let file = open_for_syncs(segment.path()).unwrap();
+        let flags = fcntl_getfl(file).unwrap().bits().cast_signed();
+        assert_eq!(flags & libc::O_SYNC, libc::O_DSYNC);
+    }
 }

@@ -39,6 +39,8 @@ pub(crate) struct SegmentPool {
     reserve_failure: Option<WalError>,
     /// True if the last preparation failed.
     has_failed: bool,
+    /// True if it failed because the process is out of open files or of memory.
+    lacks_resources: bool,
     /// The files that exist or are ordered, except those that are being removed.
     paths: BTreeSet<PathBuf>,
     /// No file is created beyond this number. A log whose limit was lowered may have more.
@@ -66,6 +68,7 @@ impl SegmentPool {
             failure: None,
             reserve_failure: None,
             has_failed: false,
+            lacks_resources: false,
             paths,
             max_files: options.max_segments(),
             segments_ahead: options.segments_ahead(),
@@ -127,6 +130,10 @@ impl SegmentPool {
         self.has_failed
     }
 
+    pub(crate) fn lacks_resources(&self) -> bool {
+        self.lacks_resources
+    }
+
     pub(crate) fn is_preparing(&self) -> bool {
         self.preparing.is_some()
     }
@@ -164,7 +171,7 @@ impl SegmentPool {
             return Ok(segment);
         }
         self.keep_spare();
-        if self.preparing.is_some() {
+        if self.preparing.is_some() || self.lacks_resources {
             return Err(WalError::NotReady);
         }
         let full = WalError::Full { limit_bytes };
@@ -180,19 +187,22 @@ impl SegmentPool {
     }
 
     fn take_in(&mut self, preparing: Preparing, prepared: Result<Segment, WalError>) {
+        self.has_failed = prepared.is_err();
+        self.lacks_resources = prepared.as_ref().is_err_and(WalError::is_out_of_resources);
+        if !self.lacks_resources {
+            // An append must not fail for a shortage that has ended.
+            self.failure.take_if(|failure| failure.is_out_of_resources());
+        }
         match prepared {
             Ok(segment) if self.blanks.len() >= self.segments_ahead => {
                 self.idle.push(segment.path.to_path_buf());
                 self.spares.order(Order::Close(segment));
-                self.has_failed = false;
             }
             Ok(segment) => {
                 self.blanks.push_back(segment);
-                self.has_failed = false;
                 self.keep_spare();
             }
             Err(error) => {
-                self.has_failed = true;
                 match preparing {
                     Preparing::Reserve(path) => {
                         // Appends do not need it: only `prepare` reports it.

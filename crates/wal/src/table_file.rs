@@ -11,9 +11,10 @@ use std::{
     io::{self, ErrorKind},
     ops::Range,
     os::unix::fs::FileExt,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::Arc,
     thread::{self, JoinHandle},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -39,6 +40,9 @@ const WRITE_BYTES: usize = 256 * 1024;
 
 /// The file grows by at least this many slots, and by an eighth of its size.
 const GROWTH_SLOTS: u32 = 8;
+
+/// Time between two attempts to open the file while the process is out of open files.
+const OPEN_PAUSE: Duration = Duration::from_millis(50);
 
 /// The file of a shard's tables. `I` identifies a read.
 #[derive(Debug)]
@@ -142,7 +146,8 @@ impl<I: Send + 'static> TableFile<I> {
     }
 
     /// Opens the file of a shard in a data directory, like [`TableFile::open`], and compares it
-    /// with the directory's manifest: see [`TableFile::is_outdated`].
+    /// with the directory's manifest: see [`TableFile::is_outdated`]. If the process is out of open
+    /// files later, writes wait instead of failing.
     ///
     /// # Errors
     /// As for [`TableFile::open`].
@@ -158,8 +163,11 @@ impl<I: Send + 'static> TableFile<I> {
     ) -> Result<Self, WalError> {
         let (path, monitor) = (data_dir.tables_path(shard), data_dir.monitor(shard));
         let mut tables = Self::open(path, layout, limit_bytes, wake)?;
-        if let Ok(file) = tables.file.open() {
-            monitor.watch(&tables.file.path, Arc::downgrade(file), None);
+        match tables.file.open() {
+            Ok(file) => monitor.watch(&tables.file.path, Arc::downgrade(file), None),
+            Err(error) if error.is_out_of_resources() => return Err(error),
+            // A small database has no file. Reads report other errors.
+            Err(_) => {}
         }
         tables.is_outdated = monitor.table_mark().is_some_and(|mark| tables.file.contradicts(mark));
         tables.monitor = Some(monitor);
@@ -304,9 +312,7 @@ impl<I: Send + 'static> TableFile<I> {
         let (orders, incoming) = unbounded();
         let (file, done, monitor) = (self.file.clone(), self.done.clone(), self.monitor.clone());
         let thread = thread::Builder::new().name("palisade-tables".to_owned()).spawn(move || {
-            if let Err(error) =
-                carry_out(&file.path, &file.layout, incoming, &done, monitor.as_ref())
-            {
+            if let Err(error) = carry_out(&file, incoming, &done, monitor.as_ref()) {
                 done.fail(error);
             }
         });
@@ -326,22 +332,37 @@ impl<I> Drop for TableFile<I> {
     }
 }
 
-/// Carries out orders until their sender is dropped.
-fn carry_out(
-    path: &Path,
-    layout: &SlotLayout,
-    orders: Receiver<Order>,
-    done: &FileProgress<WalError>,
-    monitor: Option<&ShardMonitor>,
-) -> Result<(), WalError> {
-    let is_new = !path.exists();
+/// Opens the file for writes. Also opens it for reads, so that no read needs a descriptor.
+fn open_for_writes(reader: &ReadFile, is_new: bool) -> Result<Arc<File>, WalError> {
+    let path = &*reader.path;
     let file = open_direct(path, &mut directory::creating(path));
-    let file = Arc::new(file.map_err(WalError::io("open", path))?);
-    monitor.inspect(|monitor| monitor.watch(path, Arc::downgrade(&file), None));
+    let file = file.map_err(WalError::io("open", path))?;
     if is_new && let Some(dir) = path.parent() {
         file_system::overwrite_in_place(&file);
         directory::sync(dir).map_err(WalError::io("sync", dir))?;
     }
+    reader.open()?;
+    Ok(Arc::new(file))
+}
+
+/// Carries out orders until their sender is dropped.
+fn carry_out(
+    reader: &ReadFile,
+    orders: Receiver<Order>,
+    done: &FileProgress<WalError>,
+    monitor: Option<&ShardMonitor>,
+) -> Result<(), WalError> {
+    let (path, layout) = (&*reader.path, &reader.layout);
+    let is_new = !path.exists();
+    let file = loop {
+        match open_for_writes(reader, is_new) {
+            Err(error) if error.is_out_of_resources() && monitor.is_some() && !done.is_closed() => {
+                thread::sleep(OPEN_PAUSE);
+            }
+            opened => break opened?,
+        }
+    };
+    monitor.inspect(|monitor| monitor.watch(path, Arc::downgrade(&file), None));
     let (mut pages, mut encryptor) = (Pages::default(), layout.encryptor()?);
     let part_bytes = WRITE_BYTES / PAGE_BYTES as usize * layout.content_bytes();
     let (slot_bytes, mut writes) = (layout.slot_bytes(), 0);
@@ -457,8 +478,6 @@ fn write_zeros(file: &File, span: Range<u64>, pages: &mut Pages) -> io::Result<(
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use palisade_encryption::{Cipher, EncryptionKey};
 
     use super::*;

@@ -34,7 +34,7 @@ const THREADS: usize = 16;
 /// Number of these that also read in the background.
 const BACKGROUND_THREADS: usize = 2;
 
-/// A file that is opened with the first read.
+/// A file that may not exist yet, and stays open once it was opened.
 #[derive(Debug)]
 pub(crate) struct ReadFile {
     pub(crate) path: Arc<Path>,

@@ -504,10 +504,14 @@ impl Cluster {
     ///
     /// Returns [`ClusterError::Io`] if the process cannot be signalled.
     pub fn signal(&mut self, node: u16, signal: Signal) -> Result<(), ClusterError> {
-        let is_running = self.is_running(node);
-        let process = self.processes[usize::from(node)].as_ref().filter(|_| is_running);
-        let sent = process.map_or(Ok(()), |child| kill_process(Pid::from_child(child), signal));
+        let sent = self.process_id(node).map_or(Ok(()), |id| kill_process(id, signal));
         sent.map_err(io::Error::from).map_err(failed("signal a node"))
+    }
+
+    /// Returns the id of a node's process, or `None` if the node has ended.
+    pub fn process_id(&mut self, node: u16) -> Option<Pid> {
+        let is_running = self.is_running(node);
+        self.processes[usize::from(node)].as_ref().filter(|_| is_running).map(Pid::from_child)
     }
 
     /// Sets the fault that is planted in a node from its next start on, to test that the checks

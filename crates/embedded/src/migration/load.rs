@@ -128,6 +128,7 @@ fn append(
         let entry = Append::Entry(Entry { index, term, kind: EntryKind::Command, payload });
         while let Err(error) = log.append(&record_of(range.range, &entry)) {
             let WalError::NotReady = error else { return Err(error.into()) };
+            log.prepare()?;
             thread::sleep(SEGMENT_POLL);
         }
     }

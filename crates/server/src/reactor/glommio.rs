@@ -3,7 +3,7 @@
 use std::{io, path::Path, time::Duration};
 
 use glommio::{
-    Latency, LocalExecutorBuilder, Shares,
+    GlommioError, Latency, LocalExecutorBuilder, Shares,
     io::{BufferedFile, DmaFile, OpenOptions},
 };
 use palisade_wal::lock_for_writes;
@@ -41,6 +41,11 @@ pub(super) fn run<T: 'static>(main: impl Future<Output = T> + 'static) -> io::Re
     }))
 }
 
+/// Converts an error, and keeps its number. The conversion of glommio drops that.
+fn with_number(error: GlommioError<()>) -> io::Error {
+    error.raw_os_error().map_or_else(|| error.into(), io::Error::from_raw_os_error)
+}
+
 /// A segment of a log.
 #[derive(Debug)]
 pub(super) enum File {
@@ -53,9 +58,9 @@ impl File {
     pub(super) async fn open(path: &Path) -> io::Result<Self> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).custom_flags(libc::O_DSYNC);
-        match options.dma_open(path).await.map_err(io::Error::from) {
+        match options.dma_open(path).await.map_err(with_number) {
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-                Ok(Self::Buffered(options.buffered_open(path).await?))
+                Ok(Self::Buffered(options.buffered_open(path).await.map_err(with_number)?))
             }
             opened => opened.inspect(|file| lock_for_writes(file)).map(Self::Direct),
         }

@@ -1,15 +1,18 @@
 //! Carries out the sync plans of a log, without blocking the thread of the executor.
 
-use std::{io, path::Path, sync::Arc};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use palisade_ring::{File, Pages};
 use palisade_wal::{SyncPlan, lock_for_writes};
 
-use super::{direct_file::open_with_fallback, epoll, kind::ExecutorKind};
+use super::{direct_file::open_with_fallback, epoll, kind::ExecutorKind, sleep};
 
 /// Limit of one write, in bytes. Its pages are copied in one step, but each write of a plan waits
 /// for the disk to flush its cache.
 const MAX_WRITE_BYTES: usize = 8 << 20;
+
+/// Time between two attempts to open a segment while the process is out of open files.
+const OPEN_PAUSE: Duration = Duration::from_millis(50);
 
 /// The file that is synced. It stays open until its segment is sealed.
 #[derive(Debug, Default)]
@@ -31,7 +34,8 @@ enum Opened {
 
 impl LogFile {
     /// Carries out a plan. Calls `pages` for one part of the plan's pages at a time, with the
-    /// offset of the part in the pages, in bytes, and the memory to fill.
+    /// offset of the part in the pages, in bytes, and the memory to fill. Waits while the process
+    /// can open no file.
     ///
     /// # Errors
     ///
@@ -66,7 +70,27 @@ impl LogFile {
 }
 
 impl Opened {
+    /// Nothing was written yet, so a failure to open may be retried, unlike that of a sync.
     async fn open(path: &Path) -> io::Result<Self> {
+        let mut has_warned = false;
+        loop {
+            match Self::try_open(path).await {
+                Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)) => {
+                    if !std::mem::replace(&mut has_warned, true) {
+                        tracing::warn!(
+                            "writes wait until {} can be opened: {error}. Raise the limit of open \
+                             files (ulimit -n)",
+                            path.display()
+                        );
+                    }
+                    sleep(OPEN_PAUSE).await;
+                }
+                opened => return opened,
+            }
+        }
+    }
+
+    async fn try_open(path: &Path) -> io::Result<Self> {
         // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs times.
         let flags = libc::O_DSYNC | libc::O_DIRECT;
         match ExecutorKind::current() {
