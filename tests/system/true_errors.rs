@@ -7,8 +7,12 @@ use palisade::{
     StorageOptions, Timestamp, open_blocking,
 };
 use palisade_cluster::{Cluster, ClusterOptions};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::support::{options, run};
+use crate::{
+    embedded_time::on_faulty_machine,
+    support::{options, run},
+};
 
 #[test]
 fn span_may_begin_or_end_at_the_zero_byte() {
@@ -120,5 +124,24 @@ fn time_limit_at_a_lock_names_the_lock() {
         assert_cause("holds the lock", read).await;
         assert_cause("waits for a lock", async || hasty.put("user/42", "Ann").await.unwrap_err())
             .await;
+    });
+}
+
+#[test]
+fn log_that_can_open_no_file_is_not_called_full() {
+    // The limit applies to the whole process.
+    on_faulty_machine(|_, dir| {
+        let db = open_blocking(&format!("file:{}", dir.display())).unwrap();
+        let (limit, hasty) = (getrlimit(Resource::Nofile), db.with_timeout(Duration::from_secs(3)));
+        let put = |db: &BlockingClient| db.put("user/42", vec![7; 100_000]);
+        put(&db).unwrap();
+        setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..limit }).unwrap();
+        let names_files = |error: ClientError| {
+            assert!(!error.to_string().contains("full"), "{error}");
+            error.to_string().contains("open files")
+        };
+        assert!((0..10_000).any(|_| put(&hasty).is_err_and(names_files)));
+        setrlimit(Resource::Nofile, limit).unwrap();
+        put(&db.with_timeout(Duration::from_secs(120))).unwrap();
     });
 }
