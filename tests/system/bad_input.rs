@@ -321,7 +321,8 @@ fn hostile_peer_messages_do_not_stop_a_node() {
             }
             eventually(async || {
                 cluster.check_running().unwrap_or_else(|error| panic!("message {number}: {error}"));
-                match client.status().await.unwrap().len() {
+                let status = client.status().await.unwrap();
+                match status.iter().filter(|node| !node.shards.is_empty()).count() {
                     3 => Ok(()),
                     _ => Err(format!("message {number}: {}", cluster.last_words(0))),
                 }
