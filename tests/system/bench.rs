@@ -1,9 +1,15 @@
-//! The keys and ranges that `palisade bench` uses in a running cluster.
+//! The keys, ranges and leaders that `palisade bench` uses in a cluster.
 
-use palisade_client::{Client, Mode, Row};
-use palisade_cluster::{Cluster, ClusterOptions};
+use std::time::Duration;
 
-use crate::support::{options, palisade, run, text};
+use palisade_bench::{KeyLayout, Outage, Servers, Testbed, Trial};
+use palisade_client::{Client, Mode, NodeId, Row};
+use palisade_cluster::{
+    Cluster, ClusterOptions,
+    nemesis::{leader, survey},
+};
+
+use crate::support::{PATIENCE, eventually, options, palisade, run, text};
 
 async fn start(split_keys: Option<Vec<String>>) -> (Cluster, Client) {
     let mut cluster = Cluster::start(ClusterOptions { nodes: 1, split_keys, ..options() }).unwrap();
@@ -71,5 +77,57 @@ fn cleanup_keeps_a_split_that_the_load_did_not_make() {
         assert!(client.scan(..).all().await.unwrap().is_empty(), "{}", text(&output));
         let map = client.internal().confirm_topology().await.unwrap().ranges;
         assert_eq!(map.find(&bound).start, bound);
+    });
+}
+
+/// Starts three nodes with one Raft range, whose first member is node 0 and whose leader is node 2.
+async fn start_with_another_leader() -> Testbed {
+    // The nodes themselves move no leader.
+    let options = ClusterOptions { ranges_per_mode: 1, rebuild_after_s: 0, ..options() };
+    let testbed = Testbed::open(Servers::start(options, KeyLayout::Fixed).unwrap()).await.unwrap();
+    let client = testbed.client().with_timeout(PATIENCE);
+    let map = client.fetch_topology().await.unwrap().ranges;
+    let range = map.find(b"");
+    assert!(range.mode == Mode::Raft && range.members[0].node == NodeId(0), "{range:?}");
+    eventually(async || {
+        client.transfer_leadership(range.range, range.members[2]).await.unwrap();
+        match leader(&survey(&client, &range.members).await, range.range) {
+            Some(NodeId(2)) => Ok(()),
+            other => Err(format!("the leader is {other:?}")),
+        }
+    })
+    .await;
+    testbed
+}
+
+/// The loss of a follower stops no write, and must not count as a fast failover.
+#[test]
+fn run_restores_the_leaders_and_counts_those_of_the_lost_node() {
+    run(async {
+        for (node, led) in [(0, 1), (2, 0)] {
+            let (outage, duration) =
+                (Some(Outage { node, suspends: false }), Duration::from_secs(1));
+            let trial = Trial { outage, duration, keys: 10, clients: 1, ..Trial::default() };
+            // A busy machine may move the leader again in one attempt.
+            eventually(async || {
+                let mut testbed = start_with_another_leader().await;
+                let keys = testbed.prepare(&trial).await.unwrap();
+                let finished = testbed.measure(&trial, &keys, async |_| {}).await.unwrap();
+                let found = finished.run.ranges_led_by_faulty_node;
+                if found == Some(led) { Ok(()) } else { Err(format!("node {node} led {found:?}")) }
+            })
+            .await;
+        }
+    });
+}
+
+#[test]
+fn run_goes_on_if_the_first_member_cannot_lead() {
+    run(async {
+        let mut testbed = start_with_another_leader().await;
+        testbed.cluster().unwrap().kill(0).unwrap();
+        let trial = Trial { keys: 10, ..Trial::default() };
+        // Other requests may meet the failover of range 0.
+        eventually(async || testbed.prepare(&trial).await.map_err(|error| error.to_string())).await;
     });
 }

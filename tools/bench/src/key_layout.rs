@@ -1,10 +1,13 @@
 //! The ranges that hold the keys of a run.
 
-use std::ops::Range;
+use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use palisade_client::{Client, ClientError, Mode, RangeId, RangeMap, ShardId, Topology};
 use palisade_cluster::ClusterOptions;
 use palisade_load::{Buckets, Keys, Stop};
+
+/// How long a node may take to become fit for a leadership.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How the keys of a run are divided among ranges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,13 +29,14 @@ impl KeyLayout {
         ClusterOptions { split_keys: Some(Buckets::USER.split_keys(ranges)), ..options }
     }
 
-    /// Makes the changes of the range map that precede a load.
+    /// Makes the changes of the range map and of the leaders that precede a load.
     pub(crate) async fn prepare(self, client: &Client) -> Result<(), ClientError> {
         match self {
             Self::Automatic | Self::Existing => Ok(()),
             Self::Fixed | Self::SplitUnderLoad => {
                 client.set_automatic_ranges(false).await?;
-                spread_over_shards(client).await
+                spread_over_shards(client).await?;
+                restore_leaders(client).await
             }
         }
     }
@@ -89,6 +93,25 @@ async fn spread_over_shards(client: &Client) -> Result<(), ClientError> {
     Ok(())
 }
 
+/// Lets the first member of each Raft range lead it, as that of a chain does. Another may have won
+/// an election at the start or in an earlier run, so a fault would hit another role in each mode.
+///
+/// A node that is slow is refused leaderships. That does not fail the run: the leaders stay.
+async fn restore_leaders(client: &Client) -> Result<(), ClientError> {
+    let map = client.fetch_topology().await?.ranges;
+    let (client, mut refused) = (client.with_timeout(TRANSFER_TIMEOUT), BTreeSet::new());
+    for range in map.ranges().iter().filter(|range| range.range != RangeId::CONTROL) {
+        let first = range.members[0];
+        if range.mode == Mode::Raft
+            && !refused.contains(&first.node)
+            && client.transfer_leadership(range.range, first).await.is_err()
+        {
+            refused.insert(first.node);
+        }
+    }
+    Ok(())
+}
+
 /// Returns the shard of a mode's range, which node `number % nodes` leads. The shards take turns,
 /// and skip one whenever the pairs of node and shard would repeat.
 fn shard_of(number: usize, nodes: usize, shards: usize) -> ShardId {
@@ -106,8 +129,6 @@ pub(crate) fn is_cut_by_two_bytes(map: &RangeMap) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]

@@ -1,9 +1,9 @@
 //! The work of the nodes during the measured time, from their status.
 
-use std::cell::RefCell;
+use std::{cell::RefCell, collections::BTreeSet};
 
 use palisade_client::Client;
-use palisade_wire::{NodeStatus, ShardStatus, Stage};
+use palisade_wire::{NodeId, NodeStatus, RangeId, Role, ShardStatus, Stage};
 
 use crate::{clock::ClockSeen, results::Run};
 
@@ -24,6 +24,15 @@ impl<'a> NodeWork<'a> {
             let status = client.internal().status().await.unwrap_or_default();
             self.readings.borrow_mut().push(status);
         }
+    }
+
+    /// Returns how many of the ranges a node led or headed in the first reading, if it is in that.
+    pub(crate) fn ranges_led_by(&self, node: NodeId, ranges: &BTreeSet<RangeId>) -> Option<usize> {
+        let readings = self.readings.borrow();
+        let status = readings.first()?.iter().find(|status| status.node == node)?;
+        let replicas = status.shards.iter().flat_map(|shard| &shard.ranges);
+        let led = replicas.filter(|it| matches!(it.role, Role::Leader | Role::Head | Role::Single));
+        Some(led.filter(|replica| ranges.contains(&replica.range)).count())
     }
 
     /// Stores the work of the nodes that are in both readings in a run.

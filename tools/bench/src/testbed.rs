@@ -256,18 +256,21 @@ impl Testbed {
         refusal.take().map_or(Ok(()), Err)?;
         cpu.report(&mut finished.run);
         nodes.report(&mut finished.run);
+        let ranges = keys.range_ids(&topology.ranges);
+        let led = trial.faulty_node().and_then(|node| nodes.ranges_led_by(node, &ranges));
         finished.run = Run {
             mode: if is_embedded { Run::EMBEDDED.to_owned() } else { trial.mode_name() },
             nodes: topology.nodes.len() as u32,
             shards: topology.nodes.first().map_or(0, |node| node.client.len() as u32),
             tls: self.client.internal().uses_tls(),
-            ranges_at_start: keys.range_ids(&topology.ranges).len(),
+            ranges_at_start: ranges.len(),
             ranges_at_end: self.count_ranges(keys).await?,
             retries: connector.retries() - retries_before,
             killed,
             split,
             switches,
             slow_syncs_at_start: slow_syncs.get(),
+            ranges_led_by_faulty_node: led,
             ..finished.run
         };
         Ok(finished)

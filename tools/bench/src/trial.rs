@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use palisade_client::{CommitProtocol, Mode};
+use palisade_client::{CommitProtocol, Mode, NodeId};
 use palisade_history::History;
 use palisade_load::{
     CoreWorkload, Keys, Kind, Measured, Mix, Progress, Schedule, Stop, Tuning, Workload,
@@ -170,6 +170,11 @@ impl Trial {
             && self.tpcc.is_none()
             && self.workload.is_of_single_keys()
             && self.tuning.batch.is_none()
+    }
+
+    /// Returns the node that is lost or gets a slow disk, if any.
+    pub(crate) fn faulty_node(&self) -> Option<NodeId> {
+        self.outage.map(|outage| outage.node).or(self.slow_disk.map(|(node, _)| node)).map(NodeId)
     }
 
     /// Applies `one_range` and `key_bytes` to the keys of a layout, if that has any.

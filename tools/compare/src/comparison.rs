@@ -89,6 +89,8 @@ fn distortion(run: &Run) -> Option<String> {
         "the split ended after the run, whose gap may lack the pause: raise --seconds".to_owned()
     } else if run.switches.iter().any(|switch| switch.until_s > run.seconds) {
         "a switch ended after the run, whose gap may lack its pause: raise --seconds".to_owned()
+    } else if run.ranges_led_by_faulty_node == Some(0) {
+        "the faulty node led no range under load, so the fault hit no leader or head".to_owned()
     } else if run.slow_syncs_at_start == Some(0) {
         "the node made so few syncs that its disk was still fast when the run began".to_owned()
     } else if run.slow_syncs_at_start > Some(MAX_EARLY_SYNCS) {
@@ -137,5 +139,8 @@ mod tests {
         let late =
             warnings(|run| run.killed = Some(Kill { node: 0, at_s: 0.75, suspended: false }));
         assert!(late.contains("the gap lasted until the end"));
+        assert_eq!(warnings(|run| run.ranges_led_by_faulty_node = Some(1)), "");
+        let harmless = warnings(|run| run.ranges_led_by_faulty_node = Some(0));
+        assert!(harmless.contains("kill 1 on raft: the faulty node led no range"));
     }
 }

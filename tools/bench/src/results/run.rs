@@ -121,6 +121,10 @@ pub struct Run {
     /// In a run with a slow disk, its slow syncs before the measured part, a count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slow_syncs_at_start: Option<u64>,
+    /// In a run with a lost node or a slow disk, the ranges under load that this node led or headed
+    /// when measuring began, a count. `None` if the node did not report its status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ranges_led_by_faulty_node: Option<usize>,
     /// The transactions of the workload `large`. All other figures count only its puts as
     /// operations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
