@@ -68,6 +68,7 @@ pub(crate) fn options() -> ClusterOptions {
         log: LOG,
         shards: 2,
         ranges_per_mode: 3,
+        start_timeout: PATIENCE,
         ..ClusterOptions::new(PathBuf::from(env!("CARGO_BIN_EXE_palisade")))
     }
 }

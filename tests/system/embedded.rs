@@ -19,7 +19,7 @@ use palisade::{
 };
 use palisade_wal::{DataDir, Owner};
 
-use crate::support::this_test;
+use crate::support::{PATIENCE, this_test};
 
 const COUNTER: &str = "counter";
 
@@ -32,8 +32,12 @@ fn open(path: &Path) -> Client {
 
 /// Opens a database with a shard for each part of the key space.
 fn open_split(path: &Path, split_keys: Vec<Bytes>) -> Client {
-    let storage = StorageOptions { split_keys, ..Default::default() };
-    palisade::DatabaseBuilder::new().storage(storage).open_directory(path).unwrap()
+    open_with(path, StorageOptions { split_keys, ..Default::default() })
+}
+
+fn open_with(path: &Path, storage: StorageOptions) -> Client {
+    let db = palisade::DatabaseBuilder::new().storage(storage).open_directory(path);
+    db.unwrap().with_timeout(PATIENCE)
 }
 
 /// Starts this program again, to run the calling test with `INSIDE` set to a directory.
@@ -458,8 +462,7 @@ fn embedded_database_reads_rows_of_each_compression() {
         let open = |compression| {
             let memory_limit_bytes = 4 << 20;
             let storage = StorageOptions { compression, memory_limit_bytes, ..Default::default() };
-            let db = palisade::DatabaseBuilder::new().storage(storage).open_directory(dir.path());
-            BlockingClient::from(db.unwrap())
+            BlockingClient::from(open_with(dir.path(), storage))
         };
         let db = open(compression);
         for first in (0..ROWS).step_by(500) {

@@ -28,9 +28,6 @@ use crate::{
     ports::ReservedPorts,
 };
 
-/// How long a cluster may take until every range is served.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-
 /// How long a node may take to drain and end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -241,18 +238,17 @@ impl Cluster {
     /// # Errors
     ///
     /// Returns [`ClusterError::Ended`] if a node has ended by itself, and
-    /// [`ClusterError::NotServing`] after 60 s.
+    /// [`ClusterError::NotServing`] after [`ClusterOptions::start_timeout`].
     pub async fn wait_until_serving(&mut self) -> Result<Client, ClusterError> {
-        let start = Instant::now();
+        let (start, limit) = (Instant::now(), self.options.start_timeout);
         let mut reason = "no node answers".to_owned();
         let mut client = None;
-        while start.elapsed() < START_TIMEOUT {
+        while start.elapsed() < limit {
             self.check_running()?;
             // On a busy machine, no attempt would succeed within a short limit. An attempt makes
             // several calls, so each call gets at most half of the time that is left, or a second.
             let waited = start.elapsed();
-            let timeout =
-                Duration::from_secs(1).max(waited.min(START_TIMEOUT.saturating_sub(waited)) / 2);
+            let timeout = Duration::from_secs(1).max(waited.min(limit.saturating_sub(waited)) / 2);
             if client.is_none() {
                 client =
                     self.client_builder().timeout(timeout).connect(&self.addresses()).await.ok();

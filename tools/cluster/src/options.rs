@@ -1,6 +1,6 @@
 //! The parameters of a cluster.
 
-use std::{net::IpAddr, path::PathBuf};
+use std::{net::IpAddr, path::PathBuf, time::Duration};
 
 use palisade_server::{ClockConfig, ExecutorConfig, LogConfig, ModeConfig, TlsMode};
 use palisade_wire::ClusterSecret;
@@ -55,6 +55,8 @@ pub struct ClusterOptions {
     pub faulty_disks: bool,
     /// The round trip between nodes that they are configured to expect, in milliseconds.
     pub peer_round_trip_ms: u16,
+    /// How long [`crate::Cluster::wait_until_serving`] waits. The default is a minute.
+    pub start_timeout: Duration,
 }
 
 impl ClusterOptions {
@@ -83,6 +85,7 @@ impl ClusterOptions {
             faulty_clocks: false,
             faulty_disks: false,
             peer_round_trip_ms: 0,
+            start_timeout: Duration::from_mins(1),
         }
     }
 }
