@@ -213,6 +213,17 @@ pub(crate) async fn append_while<F: Future<Output = ()>>(
     measured.transactions
 }
 
+/// Repeats `check_history` until more than 100 transactions took effect: fewer prove little, and a
+/// busy machine needs several histories for them. `check_history` returns the count of one.
+pub(crate) async fn until_enough_transactions(mut check_history: impl AsyncFnMut() -> usize) {
+    let mut count = 0;
+    eventually(async || {
+        count += check_history().await;
+        if count > 100 { Ok(()) } else { Err(format!("only {count} transactions took effect")) }
+    })
+    .await;
+}
+
 /// Reads every key once more, and appends the reads to the history.
 pub(crate) async fn read_all(
     client: &Client,

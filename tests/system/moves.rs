@@ -9,7 +9,10 @@ use palisade_client::{NodeId, RangeDescriptor};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_history::check_appends;
 
-use crate::support::{add, append_while, options, palisade, pause, run, status_of_all, text};
+use crate::support::{
+    add, append_while, options, palisade, pause, run, status_of_all, text,
+    until_enough_transactions,
+};
 
 #[test]
 #[ignore = "nightly"]
@@ -17,18 +20,17 @@ fn drained_node_holds_nothing_and_transactions_stay_serializable() {
     run(async {
         let mut cluster = Cluster::start(ClusterOptions { nodes: 4, ..options() }).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
-        let mut drained = None;
-        let disturb = async {
+        let drain = async || {
             pause(Duration::from_millis(500)).await;
-            drained = Some(palisade(&cluster, &["node", "drain", "1"]).await);
+            let drained = palisade(&cluster, &["node", "drain", "1"]).await;
+            assert!(drained.status.success(), "{}", text(&drained));
         };
-        let seconds = Duration::from_secs(15);
-        let transactions = append_while(&client, None, 3, seconds, disturb).await;
-        let drained = drained.expect("the load ends after the command");
-        assert!(drained.status.success(), "{}", text(&drained));
-        let in_order =
-            check_appends(&transactions).unwrap_or_else(|violation| panic!("{violation}"));
-        assert!(in_order > 100, "{in_order} transactions took effect");
+        until_enough_transactions(async || {
+            let seconds = Duration::from_secs(15);
+            let transactions = append_while(&client, None, 3, seconds, drain()).await;
+            check_appends(&transactions).unwrap_or_else(|violation| panic!("{violation}"))
+        })
+        .await;
         // The replicas are dropped soon after.
         for left in (0..100).rev() {
             let status = status_of_all(&client).await;

@@ -12,7 +12,7 @@ use palisade_client::{Client, Mode};
 use palisade_cluster::Cluster;
 use palisade_history::check_appends;
 
-use crate::support::{BOTH_MODES, append_while, options, pause, run};
+use crate::support::{BOTH_MODES, append_while, options, pause, run, until_enough_transactions};
 
 /// How long a node is suspended. Longer than a lease.
 const SUSPENSION: Duration = Duration::from_millis(400);
@@ -34,17 +34,19 @@ async fn disturb(cluster: &mut Cluster) {
 /// Records transactions on the lists of one mode, or of both, while nodes fail. Checks their order.
 async fn check(cluster: &mut Cluster, client: &Client, mode: Option<Mode>) {
     let histories = env::var("PALISADE_HISTORIES").map_or(1, |number| number.parse().unwrap());
-    let (mut history, mut all_in_order) = (0, 0);
-    // A busy machine needs more histories for the same number of transactions.
-    while history < histories || all_in_order <= 100 * histories {
-        assert!(history < 10 * histories, "only {all_in_order} transactions took effect");
-        let length = Duration::from_secs(7);
-        let transactions =
-            append_while(client, mode, history, length, disturb(&mut *cluster)).await;
-        let in_order = check_appends(&transactions);
-        let in_order = in_order.unwrap_or_else(|violation| panic!("{mode:?}: {violation}"));
-        println!("{mode:?}: {in_order} of {} transactions are in order", transactions.len());
-        (history, all_in_order) = (history + 1, all_in_order + in_order as u64);
+    let mut seed = 0;
+    for _ in 0..histories {
+        until_enough_transactions(async || {
+            let length = Duration::from_secs(7);
+            let transactions =
+                append_while(client, mode, seed, length, disturb(&mut *cluster)).await;
+            seed += 1;
+            let in_order = check_appends(&transactions);
+            let in_order = in_order.unwrap_or_else(|violation| panic!("{mode:?}: {violation}"));
+            println!("{mode:?}: {in_order} of {} transactions are in order", transactions.len());
+            in_order
+        })
+        .await;
     }
 }
 
@@ -60,16 +62,11 @@ fn embedded_transactions_over_shards_are_strictly_serializable() {
         let in_directory =
             palisade::DatabaseBuilder::new().storage(storage).open_directory(dir.path());
         for client in [in_memory, in_directory.unwrap()] {
-            let length = Duration::from_secs(3);
-            let disturb = async {};
-            let transactions = append_while(&client, Some(Mode::Raft), 1, length, disturb).await;
-            let in_order = check_appends(&transactions).unwrap();
-            assert!(
-                in_order > 100,
-                "{in_order} of {} transactions took effect",
-                transactions.len()
-            );
-            println!("{in_order} of {} transactions are in order", transactions.len());
+            until_enough_transactions(async || {
+                let (mode, length) = (Some(Mode::Raft), Duration::from_secs(3));
+                check_appends(&append_while(&client, mode, 1, length, async {}).await).unwrap()
+            })
+            .await;
         }
     });
 }

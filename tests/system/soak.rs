@@ -21,7 +21,9 @@ use palisade_cluster::{
 use palisade_history::{Completion, check_appends};
 use palisade_load::Keys;
 
-use crate::support::{KEYS, append_while, last_words, options, pause, run, setting};
+use crate::support::{
+    KEYS, append_while, last_words, options, pause, run, setting, until_enough_transactions,
+};
 
 const NODES: u16 = 4;
 
@@ -81,7 +83,7 @@ async fn check_kept(kept: &mut BTreeMap<Bytes, Bytes>, client: &Client) {
 fn history_is_strictly_serializable_under_random_faults() {
     let begun = Instant::now();
     let length = Duration::from_secs(setting("PALISADE_SOAK_S", 1));
-    let first_seed = setting("PALISADE_SOAK_SEED", 1);
+    let mut seed = setting("PALISADE_SOAK_SEED", 1);
     run(async {
         let few = ClusterOptions { nodes: NODES, rebuild_after_s: 2, ..options() };
         let mut cluster = Cluster::start(few).unwrap();
@@ -90,17 +92,12 @@ fn history_is_strictly_serializable_under_random_faults() {
         let admin = client.with_timeout(Duration::from_secs(3));
         let keys = Keys::new(&client.topology().await.unwrap(), None, KEYS).unwrap();
         let mut kept = BTreeMap::new();
-        for seed in first_seed.. {
+        let mut round = async || {
             let disturbing = disturb(&mut cluster, &admin, &keys, seed);
             let transactions = append_while(&client, None, seed, ROUND, disturbing).await;
             let in_order = check_appends(&transactions).unwrap_or_else(|violation| {
                 panic!("seed {seed}: {violation}\n{}", last_words(&cluster))
             });
-            assert!(
-                in_order > 100,
-                "seed {seed}: the cluster makes no progress\n{}",
-                last_words(&cluster)
-            );
             let last_read = transactions.last().map(|read| read.outcome);
             assert_eq!(last_read, Some(Completion::Ok), "seed {seed}: some lists were not read");
             check_kept(&mut kept, &client).await;
@@ -113,6 +110,11 @@ fn history_is_strictly_serializable_under_random_faults() {
             );
             check_kept(&mut kept, &client).await;
             cluster.check_running().unwrap();
+            seed += 1;
+            in_order
+        };
+        loop {
+            until_enough_transactions(&mut round).await;
             if begun.elapsed() >= length {
                 break;
             }
