@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{metric::Metric, row::Row, scenario::Scenario, theory::Agreement, verdict::LEAST_GAP};
 
+/// An interval that allows more than this factor between the modes is too wide to inform a choice.
+const LARGEST_STATED_FACTOR: f64 = 100.0;
+
 /// A part of the answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statement {
@@ -108,6 +111,9 @@ impl Findings<'_> {
         let (situation, noun) = (self.situation(row), row.metric.noun());
         match (row.contrast.winner(), row.contrast.largest_factor()) {
             (Some(winner), _) => self.against(row, winner),
+            (_, Some(factor)) if factor > LARGEST_STATED_FACTOR => {
+                format!("{situation}, the runs vary too much to say anything of {noun}.")
+            }
             (_, Some(factor)) => {
                 format!("{situation}, {noun} may differ by up to {}.", size(factor))
             }
@@ -188,6 +194,17 @@ mod tests {
         let statement = &comparison.answer[0];
         assert!(statement.claim.starts_with("No difference was shown"));
         assert!(statement.evidence[0].ends_with("up to a factor of 14.8."), "{statement:?}");
+    }
+
+    #[test]
+    fn rounds_that_disagree_widely_give_no_limit() {
+        let options = CompareOptions { only: Some(Phase::Kill), ..sample::options() };
+        let comparison = sample::comparison(&options, |run| {
+            run.unavailable_ms *=
+                if run.name == "kill 2" && run.mode == "raft" { 100.0 } else { 1.0 };
+        });
+        let sentence = &comparison.answer[0].evidence[0];
+        assert!(sentence.contains("the runs vary too much to say anything of"), "{sentence}");
     }
 
     #[test]
