@@ -198,8 +198,10 @@ fn node_without_a_majority_admits_keys_and_no_user() {
         let (mut cluster, admin) = secure::start().await;
         let token = Login::Token(secure::token(&cluster, &admin, "ann", Grants::NONE).await);
         crate::support::kill_all(&mut cluster, 3);
-        cluster.start_node(0).unwrap();
         let address = cluster.addresses()[0];
+        // The kernel closes the listeners of a ring some milliseconds after its process has ended.
+        wait_until(|| TcpStream::connect(address).is_err()).await;
+        cluster.start_node(0).unwrap();
         wait_until(|| TcpStream::connect(address).is_ok()).await;
         let refusal = RawConnection::open(&cluster, address, token).err();
         assert_eq!(refusal, Some(LoginRefusal::UsersUnknown.into()));
