@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::{
     metrics,
     support::{
-        PATIENCE, pause,
+        pause,
         raw::{Login, RawConnection},
         secure::{self, Grants},
     },
@@ -109,7 +109,7 @@ pub(crate) fn wait_until(mut holds: impl FnMut() -> bool) -> impl Future<Output 
     let (caller, start) = (std::panic::Location::caller(), Instant::now());
     async move {
         while !holds() {
-            assert!(start.elapsed() < PATIENCE, "the wait at {caller} never ends");
+            assert!(start.elapsed() < Duration::from_secs(15), "the wait at {caller} never ends");
             pause(Duration::from_millis(10)).await;
         }
     }
