@@ -7,12 +7,13 @@ mod settings;
 use std::hint::black_box;
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use palisade_wal::{BlockingSync, Log, LogOptions, Record, RecordKind, WalError};
+use palisade_wal::{Backend, BlockingSync, Log, LogOptions, Record, RecordKind, WalError};
 use tempfile::TempDir;
 
+const BACKENDS: [(&str, Backend); 2] = [("mapped", Backend::Mapped), ("direct", Backend::Direct)];
 const PAYLOAD: [u8; 256] = [7; 256];
 
-fn open(dir: &TempDir) -> Log {
+fn open(dir: &TempDir, backend: Backend) -> Log {
     let options = LogOptions {
         cluster_id: 1,
         node: 0,
@@ -21,6 +22,7 @@ fn open(dir: &TempDir) -> Log {
         limit_bytes: 16 << 30,
         ahead_bytes: 0,
         waits_for_ahead: true,
+        backend,
     };
     Log::open(dir.path(), options, &|_| {}, |_| {}).expect("a fresh log opens")
 }
@@ -42,43 +44,47 @@ fn appends(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("log/append");
     group.throughput(Throughput::Elements(1_000));
     group.sample_size(20);
-    group.bench_function("256 bytes", |bencher| {
-        bencher.iter_batched(
-            || {
-                let dir = TempDir::new().expect("a directory can be made");
-                let log = open(&dir);
-                (dir, log)
-            },
-            |(dir, mut log)| {
-                for index in 1..=1_000 {
-                    append(&mut log, index);
-                }
-                (dir, log)
-            },
-            BatchSize::PerIteration,
-        );
-    });
+    for (name, backend) in BACKENDS {
+        group.bench_function(format!("256 bytes, {name}"), |bencher| {
+            bencher.iter_batched(
+                || {
+                    let dir = TempDir::new().expect("a directory can be made");
+                    let log = open(&dir, backend);
+                    (dir, log)
+                },
+                |(dir, mut log)| {
+                    for index in 1..=1_000 {
+                        append(&mut log, index);
+                    }
+                    (dir, log)
+                },
+                BatchSize::PerIteration,
+            );
+        });
+    }
     group.finish();
 }
 
 /// Batches of 1, 16 and 64 records, with one sync for each batch.
 fn commits(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("log/commit");
-    for records in [1, 16, 64] {
-        let dir = TempDir::new().expect("a directory can be made");
-        let mut log = open(&dir);
-        let mut sync = BlockingSync::default();
-        let mut index = 0;
-        group.throughput(Throughput::Elements(records));
-        group.bench_function(format!("{records} records of 256 bytes"), |bencher| {
-            bencher.iter(|| {
-                for _ in 0..records {
-                    index += 1;
-                    append(&mut log, index);
-                }
-                sync.sync_all(&mut log).expect("the disk syncs");
+    for (name, backend) in BACKENDS {
+        for records in [1, 16, 64] {
+            let dir = TempDir::new().expect("a directory can be made");
+            let mut log = open(&dir, backend);
+            let mut sync = BlockingSync::default();
+            let mut index = 0;
+            group.throughput(Throughput::Elements(records));
+            group.bench_function(format!("{records} records of 256 bytes, {name}"), |bencher| {
+                bencher.iter(|| {
+                    for _ in 0..records {
+                        index += 1;
+                        append(&mut log, index);
+                    }
+                    sync.sync_all(&mut log).expect("the disk syncs");
+                });
             });
-        });
+        }
     }
     group.finish();
 }

@@ -57,6 +57,15 @@ fn executor() -> ExecutorConfig {
     }
 }
 
+/// Returns the backend of the nodes' logs: `PALISADE_LOG_BACKEND`, or the default.
+fn backend() -> LogBackend {
+    match std::env::var("PALISADE_LOG_BACKEND").as_deref() {
+        Err(_) | Ok("mapped") => LogBackend::Mapped,
+        Ok("direct") => LogBackend::Direct,
+        Ok(other) => panic!("PALISADE_LOG_BACKEND is mapped or direct, not {other}"),
+    }
+}
+
 /// Returns the number in an environment variable, or the default if it is not set.
 pub(crate) fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |value| value.parse().expect("it is a number"))
@@ -65,12 +74,16 @@ pub(crate) fn setting(name: &str, default: u64) -> u64 {
 pub(crate) fn options() -> ClusterOptions {
     ClusterOptions {
         executor: executor(),
-        log: LOG,
+        log: LogConfig { backend: backend(), ..LOG },
         shards: 2,
         ranges_per_mode: 3,
         start_timeout: PATIENCE,
         ..ClusterOptions::new(PathBuf::from(env!("CARGO_BIN_EXE_palisade")))
     }
+}
+
+pub(crate) fn options_with(backend: LogBackend) -> ClusterOptions {
+    ClusterOptions { log: LogConfig { backend, ..LOG }, ..options() }
 }
 
 /// Starts a cluster with a fault planted in every node. Returns the cluster and a client of it.

@@ -7,7 +7,7 @@ use palisade_client::Mode;
 use palisade_clock::{BoundSource, ClockSource, KernelClock, Timestamp};
 use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_txn::CommitCommand;
-use palisade_wal::{BlockingSync, Log, LogOptions, Record, RecordKind};
+use palisade_wal::{Backend, BlockingSync, Log, LogOptions, Record, RecordKind};
 use palisade_wire::{Commit, CommitRequest, SessionId, TxnId};
 
 use crate::support::{LOG, healthy_status, keys, options, run};
@@ -56,6 +56,7 @@ fn write_ahead(cluster: &Cluster, ahead: Duration, key: &[u8]) {
         limit_bytes: LOG.limit_bytes,
         ahead_bytes: 0,
         waits_for_ahead: true,
+        backend: Backend::Mapped,
     };
     let mut last = None;
     let log = cluster.dir().join("node-0/shard-000/log");

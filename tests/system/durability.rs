@@ -3,18 +3,27 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::{Client, Mode};
-use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
+use palisade_cluster::{Cluster, ClusterOptions, LogBackend, LogConfig};
 use palisade_load::Workload;
 
 use crate::support::{
-    BOTH_MODES, LOG, PATIENCE, keys, kill_all, last_words, load, load_while, options, pause,
-    read_all, run, start_all, status_of_all,
+    BOTH_MODES, LOG, PATIENCE, keys, kill_all, last_words, load, load_while, options, options_with,
+    pause, read_all, run, start_all, status_of_all,
 };
 
 #[test]
-fn durability_acknowledged_puts_survive_kill_of_all_nodes() {
+fn durability_mapped_puts_survive_kill_of_all_nodes() {
+    kill_all_under_load(LogBackend::Mapped);
+}
+
+#[test]
+fn durability_direct_puts_survive_kill_of_all_nodes() {
+    kill_all_under_load(LogBackend::Direct);
+}
+
+fn kill_all_under_load(backend: LogBackend) {
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster = Cluster::start(options_with(backend)).unwrap();
         cluster.wait_until_serving().await.unwrap();
         for mode in BOTH_MODES {
             // A slow machine needs longer for enough puts.

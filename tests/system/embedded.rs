@@ -276,8 +276,9 @@ fn embedded_acknowledged_writes_survive_kills() {
     const WRITERS: usize = 4;
     const KILLS_OF_DIRECTORY: u64 = 25;
     if let Some(dir) = env::var_os(INSIDE) {
-        let db =
-            palisade::DatabaseBuilder::new().storage(StorageOptions::default()).open_directory(dir);
+        let log_backend = if fastrand::bool() { Backend::Direct } else { Backend::Mapped };
+        let storage = StorageOptions { log_backend, ..Default::default() };
+        let db = palisade::DatabaseBuilder::new().storage(storage).open_directory(dir);
         write_until_killed(&db.unwrap().into(), WRITERS);
     }
     let kills = env::var("PALISADE_KILLS").map_or(6_u64, |kills| kills.parse().unwrap());

@@ -12,7 +12,7 @@ use std::{
 };
 
 use palisade::{BlockingClient, Commit};
-use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_cluster::{Cluster, ClusterOptions, LogBackend};
 use palisade_wal::{SlotLayout, TableFile};
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 use seccompiler::{
@@ -20,7 +20,10 @@ use seccompiler::{
     SeccompRule,
 };
 
-use crate::support::{options, run};
+use crate::{
+    log_backends::writable_mappings,
+    support::{options_with, run},
+};
 
 const DISK_BYTES: u64 = 1 << 30;
 const VALUE_BYTES: usize = 100_000;
@@ -126,11 +129,17 @@ impl Drop for Disk {
 
 /// Fills a file system through a node, which must survive that and a restart, serve its rows, and
 /// take writes again after a delete. Returns the share of the free space that the rows have taken.
-fn fill(kind: &str) -> f64 {
+fn fill(kind: &str, backend: LogBackend) -> f64 {
     let disk = Disk::new(kind);
     let free = rustix::fs::statvfs(&disk.mount_point).unwrap();
     let data_dir = Some(disk.mount_point.clone());
-    let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 1, data_dir, ..options() };
+    let alone = ClusterOptions {
+        nodes: 1,
+        shards: 1,
+        ranges_per_mode: 1,
+        data_dir,
+        ..options_with(backend)
+    };
     let mut cluster = Cluster::start(alone).unwrap();
     let connect = |cluster: &mut Cluster| {
         let client = run(cluster.wait_until_serving()).unwrap();
@@ -149,6 +158,8 @@ fn fill(kind: &str) -> f64 {
         rows += 5;
     }
     cluster.check_running().unwrap();
+    let is_mapped = !writable_mappings(&mut cluster, 0).is_empty();
+    assert_eq!(is_mapped, backend == LogBackend::Mapped && kind != "btrfs", "{kind}");
     cluster.kill(0).unwrap();
     cluster.start_node(0).unwrap();
     let db = connect(&mut cluster);
@@ -168,7 +179,9 @@ fn fill(kind: &str) -> f64 {
 #[test]
 #[ignore = "nightly"]
 fn full_xfs_and_btrfs_behave_as_ext4() {
-    let shares = ["ext4", "xfs", "btrfs"].map(fill);
-    println!("shares of the free space: {shares:?}");
-    assert!(shares.iter().all(|share| *share > 0.85 * shares[0]), "{shares:?}");
+    for backend in [LogBackend::Mapped, LogBackend::Direct] {
+        let shares = ["ext4", "xfs", "btrfs"].map(|kind| fill(kind, backend));
+        println!("shares of the free space, {backend:?}: {shares:?}");
+        assert!(shares.iter().all(|share| *share > 0.85 * shares[0]), "{backend:?}: {shares:?}");
+    }
 }

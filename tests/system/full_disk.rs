@@ -8,18 +8,29 @@ use std::{
 };
 
 use palisade_client::{Client, ClientError, Mode};
-use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_cluster::{Cluster, ClusterOptions, LogBackend};
 
-use crate::support::{BOTH_MODES, kill_all, last_words, options, pause, run, start_all, this_test};
+use crate::support::{
+    BOTH_MODES, kill_all, last_words, options_with, pause, run, start_all, this_test,
+};
 
 const INSIDE: &str = "PALISADE_TEST_INSIDE";
 
 const VALUE_BYTES: usize = 256 * 1024;
 
+#[test]
+fn full_disk_of_mapped_logs_refuses_writes_serves_reads_and_recovers() {
+    fill_and_recover(LogBackend::Mapped);
+}
+
+#[test]
+fn full_disk_of_direct_logs_refuses_writes_serves_reads_and_recovers() {
+    fill_and_recover(LogBackend::Direct);
+}
+
 /// On a full disk, writes are refused with a retryable error, reads are answered, and
 /// no process ends. Once there is room, writes succeed again.
-#[test]
-fn full_disk_refuses_writes_serves_reads_and_recovers() {
+fn fill_and_recover(backend: LogBackend) {
     let Some(dir) = env::var_os(INSIDE) else {
         let dir = tempfile::tempdir().unwrap();
         let this = this_test();
@@ -42,7 +53,7 @@ fn full_disk_refuses_writes_serves_reads_and_recovers() {
         let mut cluster = Cluster::start(ClusterOptions {
             shards: 1,
             data_dir: Some(dir.to_owned()),
-            ..options()
+            ..options_with(backend)
         })
         .unwrap();
         let client = cluster.wait_until_serving().await.unwrap();

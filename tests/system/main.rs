@@ -49,6 +49,7 @@ mod joins;
 mod large_transactions;
 mod limits;
 mod locks;
+mod log_backends;
 mod log_room;
 mod logins;
 mod manual;

@@ -6,16 +6,16 @@ use std::{fs, path::Path, thread, time::Duration};
 
 use futures_lite::future::block_on;
 use palisade::{Client, ClientError, DatabaseBuilder, StorageOptions};
-use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_cluster::{Cluster, ClusterOptions, LogBackend};
 use palisade_wal::{
-    BlockingSync, DataDir, Log, LogOptions, Owner, Record, RecordKind, SlotLayout, TableFile,
-    WalError,
+    Backend, BlockingSync, DataDir, Log, LogOptions, Owner, Record, RecordKind, SlotLayout,
+    TableFile, WalError,
 };
 use rustix::process::{Pid, Resource, Rlimit, getpid, getrlimit, prlimit};
 
 use crate::{
     embedded_time::{on_faulty_machine, wait_until},
-    support::{LOG, PATIENCE, eventually, options, run, status_of_all},
+    support::{LOG, PATIENCE, eventually, options_with, run, status_of_all},
 };
 
 const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
@@ -80,7 +80,7 @@ impl Writer {
 }
 
 /// Opens a log with two prepared segments.
-fn open_log(dir: &Path) -> Log {
+fn open_log(dir: &Path, backend: Backend) -> Log {
     let options = LogOptions {
         cluster_id: 1,
         node: 0,
@@ -89,6 +89,7 @@ fn open_log(dir: &Path) -> Log {
         limit_bytes: 100 * SEGMENT_BYTES,
         ahead_bytes: 2 * SEGMENT_BYTES,
         waits_for_ahead: true,
+        backend,
     };
     Log::open(dir, options, &|_| {}, |_| {}).unwrap()
 }
@@ -107,10 +108,19 @@ fn fill(log: &mut Log) {
     BlockingSync::default().sync_all(log).unwrap();
 }
 
+/// Runs a test with a new directory for each backend.
+fn with_each_backend(test: impl Fn(&Path, Backend)) {
+    on_faulty_machine(|_, dir| {
+        for backend in [Backend::Mapped, Backend::Direct] {
+            test(&dir.with_file_name(format!("{backend:?}")), backend);
+        }
+    });
+}
+
 #[test]
 fn log_syncs_its_prepared_segments_and_waits_for_further_ones() {
-    on_faulty_machine(|_, dir| {
-        let mut log = open_log(dir);
+    with_each_backend(|dir, backend| {
+        let mut log = open_log(dir, backend);
         without_files(|| {
             log.reserve(3 * SEGMENT_BYTES);
             wait_until(|| log.prepare().is_err());
@@ -127,14 +137,14 @@ fn log_syncs_its_prepared_segments_and_waits_for_further_ones() {
         });
         let end = log.end();
         drop(log);
-        assert_eq!(open_log(dir).end(), end);
+        assert_eq!(open_log(dir, backend).end(), end);
     });
 }
 
 #[test]
 fn idle_segments_are_no_room_until_they_can_be_opened() {
-    on_faulty_machine(|_, dir| {
-        let mut log = open_log(dir);
+    with_each_backend(|dir, backend| {
+        let mut log = open_log(dir, backend);
         log.reserve(5 * SEGMENT_BYTES);
         wait_until(|| log.prepare().is_ok() && !log.is_busy());
         without_files(|| {
@@ -212,9 +222,19 @@ fn embedded_database_names_the_lack_of_files_and_continues() {
 }
 
 #[test]
-fn node_logs_the_lack_of_files_and_continues() {
+fn node_with_a_direct_log_logs_the_lack_of_files_and_continues() {
+    continue_after_a_lack_of_files(LogBackend::Direct, ".seg can be opened");
+}
+
+/// Only the ring needs a descriptor to sync a mapping. Other executors run out of segments.
+#[test]
+fn node_with_a_mapped_log_logs_the_lack_of_files_and_continues() {
+    continue_after_a_lack_of_files(LogBackend::Mapped, "Too many open files");
+}
+
+fn continue_after_a_lack_of_files(backend: LogBackend, logged: &str) {
     run(async {
-        let alone = ClusterOptions { nodes: 1, shards: 1, ..options() };
+        let alone = ClusterOptions { nodes: 1, shards: 1, ..options_with(backend) };
         let mut cluster = Cluster::start(alone).unwrap();
         let db = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
         let mut writer = Writer::default();
@@ -232,7 +252,7 @@ fn node_logs_the_lack_of_files_and_continues() {
             drop(shortage);
             writer.put(&db).await.unwrap();
             let log = fs::read_to_string(cluster.log_path(0)).unwrap();
-            if log.contains(".seg can be opened") { Ok(()) } else { Err(log) }
+            if log.contains(logged) { Ok(()) } else { Err(log) }
         })
         .await;
         cluster.kill(0).unwrap();

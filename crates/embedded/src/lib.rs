@@ -60,10 +60,10 @@ mod toml_file;
 
 pub use database::Database;
 pub use error::OpenError;
-pub use log::{Backend, StorageOptions};
+pub use log::StorageOptions;
 pub use palisade_encryption::{EncryptionKey, InvalidKey, NoEntropy};
 pub use palisade_shard::{Compression, ReplayError, ShardError};
-pub use palisade_wal::{DataDirError, WalError};
+pub use palisade_wal::{Backend, DataDirError, WalError};
 pub use retention::{RecordedRetention, RetentionOptions};
 pub use sharding::ShardOptions;
 pub use split_keys::SplitKeysError;

@@ -8,7 +8,7 @@ use palisade_shard::{
     Compression, LOG_AHEAD_BYTES, LogSpace, MEMORY_RETENTION_US, ShardLog, TABLE_BYTES, TableReadId,
 };
 use palisade_wal::{
-    BlockingSync, DataDir, FileSize, Log, LogOptions, Owner, Position, Record, Retained,
+    Backend, BlockingSync, DataDir, FileSize, Log, LogOptions, Owner, Position, Record, Retained,
     SlotLayout, SyncPlan, TableFile, WalError,
 };
 use palisade_wire::MAX_SNAPSHOT_AGE_US;
@@ -19,16 +19,6 @@ const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
 /// The least limit on the log of a shard. A log of this size paces its writes even while it is
 /// almost empty; a smaller one would slow them further.
 const LEAST_LOG_BYTES: u64 = 80 << 20;
-
-/// The name of the log. Appends go to a mapping, whose pages a sync writes past the page cache.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Backend {
-    /// The log.
-    #[default]
-    Mapped,
-    /// The same log.
-    Direct,
-}
 
 /// How a database is stored. The shards share its limits equally.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +41,8 @@ pub struct StorageOptions {
     /// were written lately stay in memory until a checkpoint. A database in memory ignores this.
     /// The process takes more, depending on its allocator: see `docs/reference/limits.md`.
     pub memory_limit_bytes: u64,
-    /// Has no effect: both values select the same log.
+    /// How appends reach the log's files: [`Backend::Direct`] by default. The files are the same,
+    /// so it may change with each start.
     pub log_backend: Backend,
     /// How rows are compressed on the disk, once they have left the log: not at all by default. It
     /// may change with each start.
@@ -128,6 +119,7 @@ impl EmbeddedLog {
             limit_bytes: (storage.log_limit_bytes / u64::from(owner.shards)).max(LEAST_LOG_BYTES),
             ahead_bytes: LOG_AHEAD_BYTES,
             waits_for_ahead: false,
+            backend: storage.log_backend,
         };
         let log = Box::new(Log::open_in(&lock, options, &|_| {}, visit)?);
         let limit_bytes = storage.data_limit_bytes / u64::from(owner.shards);

@@ -4,6 +4,7 @@ use std::{
     ffi::CString,
     io,
     mem::ManuallyDrop,
+    ops::Range,
     os::{
         fd::{AsFd, BorrowedFd, OwnedFd},
         unix::ffi::OsStrExt,
@@ -79,6 +80,21 @@ impl File {
             if written == len { Ok(()) } else { Err(io::ErrorKind::WriteZero.into()) }
         });
         (written, pages)
+    }
+
+    /// Makes a range of the file durable, in bytes, as fdatasync(2) does for all of it. That
+    /// includes stores through a shared mapping.
+    ///
+    /// # Errors
+    ///
+    /// As fdatasync(2).
+    ///
+    /// # Panics
+    ///
+    /// If the range is empty.
+    pub async fn sync_data(&self, range: Range<u64>) -> io::Result<()> {
+        assert!(!range.is_empty(), "a sync covers at least one byte");
+        check(operate(Operation::SyncData { file: self.0.clone(), range }).await.1).map(drop)
     }
 
     /// Closes the file. Dropping it may block this thread instead.

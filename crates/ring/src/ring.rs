@@ -4,6 +4,7 @@ use std::{
     ffi::CString,
     fmt, io,
     mem::{self, ManuallyDrop},
+    ops::Range,
     os::fd::{AsRawFd, FromRawFd, OwnedFd},
     ptr,
     rc::Rc,
@@ -14,7 +15,7 @@ use std::{
 use bytes::BytesMut;
 use io_uring::{
     IoUring, Probe, cqueue, opcode, squeue,
-    types::{CancelBuilder, Fd, SubmitArgs, Timespec},
+    types::{CancelBuilder, Fd, FsyncFlags, SubmitArgs, Timespec},
 };
 use slab::Slab;
 use socket2::SockAddr;
@@ -83,6 +84,11 @@ pub(crate) enum Operation {
         pages: Pages,
         position: u64,
     },
+    /// Makes a range of a file's data durable, in bytes.
+    SyncData {
+        file: Rc<OwnedFd>,
+        range: Range<u64>,
+    },
     Close {
         file: ManuallyDrop<OwnedFd>,
     },
@@ -150,6 +156,14 @@ impl Operation {
                 let bytes = pages.as_bytes();
                 let len = u32::try_from(bytes.len()).expect("a write is shorter than 4 GiB");
                 opcode::Write::new(fd(file), bytes.as_ptr(), len).offset(*position).build()
+            }
+            Self::SyncData { file, range } => {
+                let whole_file = opcode::Fsync::new(fd(file)).flags(FsyncFlags::DATASYNC);
+                // The kernel includes the byte at the offset plus the length.
+                match u32::try_from(range.end - range.start - 1) {
+                    Ok(len) => whole_file.offset(range.start).len(len).build(),
+                    Err(_) => whole_file.build(),
+                }
             }
             Self::Close { file } => opcode::Close::new(fd(file)).build(),
         }

@@ -337,6 +337,8 @@ fn direct_writes_reach_the_file() {
             result.unwrap();
             pages = same;
         }
+        file.sync_data(0..4_096).await.unwrap();
+        file.sync_data(4_096..1 << 40).await.unwrap();
         // The kernel writes to the pages of a dropped read.
         let mut dropped = Pages::default();
         dropped.resize(65_536);

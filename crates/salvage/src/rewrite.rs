@@ -4,7 +4,9 @@ use std::{io::ErrorKind, path::Path, thread, time::Duration};
 
 use palisade_map::RangeMap;
 use palisade_shard::{Compression, Rewriter, TABLE_BYTES, TableFormat, TableWrite, record_of};
-use palisade_wal::{BlockingSync, Log, LogOptions, Owner, SlotLayout, TableFile, WalError};
+use palisade_wal::{
+    Backend, BlockingSync, Log, LogOptions, Owner, SlotLayout, TableFile, WalError,
+};
 use palisade_wire::ShardId;
 
 use crate::{contents::Contents, error::SalvageError};
@@ -33,6 +35,7 @@ pub(crate) fn write_shard(
         limit_bytes: u64::MAX,
         ahead_bytes: 0,
         waits_for_ahead: false,
+        backend: Backend::Direct,
     };
     let log_dir = moved(&source.lock.log_dir(shard));
     let mut log = Log::open_with_cipher(&log_dir, options, cipher, &|_| {}, |_| {})?;

@@ -20,7 +20,7 @@ use palisade_shard::{
     RejectionStorm, Runtime, ShardEffects,
 };
 use palisade_sync::Sender;
-use palisade_wal::{Log, SyncPlan};
+use palisade_wal::{Log, MappedPages, SyncPlan};
 use palisade_wire::{
     ClusterVersion, Duty, Encode, FrameKind, LoginRefusal, NodeId, PeerAddress, RangeId, Response,
     ShardId, write_frame,
@@ -494,6 +494,11 @@ impl Executor {
     /// Returns the next sync plan, or `None` if everything is durable.
     pub(crate) fn next_sync(&self) -> Option<SyncPlan> {
         self.runtime.borrow().sync_plan()
+    }
+
+    /// Returns the pages of a plan, if the log is mapped.
+    pub(crate) fn mapped_pages(&self, plan: &SyncPlan) -> Option<MappedPages> {
+        self.runtime.borrow().log().mapped_pages(plan)
     }
 
     /// Copies the part at offset `at` of a plan's pages to `out`.

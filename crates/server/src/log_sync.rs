@@ -31,7 +31,10 @@ pub(crate) async fn sync_log(executor: Rc<Executor>, log: LogConfig, fails_after
         append_arrived().await;
         let plan = executor.next_sync().expect("only this task syncs");
         let began_us = executor.now_us();
-        let synced = file.carry_out(&plan, |at, out| executor.copy_pages(&plan, at, out)).await;
+        let synced = match executor.mapped_pages(&plan) {
+            Some(pages) => file.sync_mapped(&plan, pages).await,
+            None => file.write_direct(&plan, |at, out| executor.copy_pages(&plan, at, out)).await,
+        };
         syncs += 1;
         if log.slow_after_syncs.is_some_and(|after| syncs > after) {
             sleep(SLOW_SYNC).await;

@@ -497,6 +497,13 @@ fn open_files(
     let (options, progress) = (config.log_options(at.shard), LogProgress::new(at));
     let progress = |done| progress.report(done);
     let log = Log::open_in(data_dir, options, &progress, |record| replayed.visit(record))?;
+    if log.backend() != options.backend {
+        tracing::info!(
+            "the log of shard {} uses the backend \"direct\", because its file system copies on \
+             write or can't map files for writes",
+            at.shard.0
+        );
+    }
     // If the mailbox is full, its messages make a turn due.
     let wake = move || drop(own_mailbox.try_send(ShardCommand::Wake));
     Ok((log, NodeTables::open(data_dir, at.shard.0, wake)?))

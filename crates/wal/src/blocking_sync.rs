@@ -2,18 +2,26 @@
 
 use std::{fs::File, io, os::unix::fs::FileExt, sync::Arc};
 
-use crate::{WalError, log::Log, pages::Pages, sync_plan::SyncPlan};
+use crate::{
+    MappedPages, WalError, log::Log, pages::Pages, segment::in_memory, sync_plan::SyncPlan,
+};
 
 /// Carries out the [`SyncPlan`]s of a log, one at a time.
 ///
-/// The pages of a plan are copied first, because appends may change the last one during the write.
-/// So the log is needed for the copy only, and may be appended to while
+/// The log is needed only to take the pages of a plan, and may be appended to while
 /// [`BlockingSync::carry_out`] blocks.
 #[derive(Debug, Default)]
 pub struct BlockingSync {
-    /// The file of the plan whose pages were copied, until it is carried out.
-    file: Option<Arc<File>>,
-    pages: Pages,
+    /// What [`BlockingSync::carry_out`] does next.
+    next: Option<NextSync>,
+    copy: Pages,
+}
+
+#[derive(Debug)]
+enum NextSync {
+    Mapped(MappedPages),
+    /// Writes the copy to this file. Appends may change the log's last page during the write.
+    Direct(Arc<File>),
 }
 
 impl BlockingSync {
@@ -31,26 +39,34 @@ impl BlockingSync {
         Ok(())
     }
 
-    /// Copies what the next plan writes.
+    /// Takes what the next plan makes durable. Copies the pages, unless they are mapped.
     ///
     /// # Panics
     /// Panics if the plan is not the log's next one.
     pub fn copy_pages(&mut self, log: &Log, plan: &SyncPlan) {
+        if let Some(pages) = log.mapped_pages(plan) {
+            self.next = Some(NextSync::Mapped(pages));
+            return;
+        }
         let pages = log.pages(plan);
-        self.pages.take(pages.len()).copy_from_slice(pages);
-        self.file = Some(log.syncing().file().clone());
+        self.copy.take(pages.len()).copy_from_slice(pages);
+        self.next = Some(NextSync::Direct(log.syncing().file().clone()));
     }
 
-    /// Carries out the plan whose pages were copied last.
+    /// Carries out the plan whose pages were taken last.
     ///
     /// # Errors
     /// An error of the file. Not retryable: the contents of the disk are unknown after it.
     ///
     /// # Panics
-    /// Panics if no pages were copied since the last call.
+    /// Panics if no pages were taken since the last call.
     pub fn carry_out(&mut self, plan: &SyncPlan) -> io::Result<()> {
-        let file = self.file.take().expect("the pages were copied");
-        let len = usize::try_from(plan.pages.end - plan.pages.start);
-        file.write_all_at(self.pages.take(len.expect("the pages are in memory")), plan.pages.start)
+        match self.next.take().expect("the pages were taken") {
+            NextSync::Mapped(pages) => pages.sync(),
+            NextSync::Direct(file) => {
+                let len = in_memory(plan.pages.end - plan.pages.start);
+                file.write_all_at(self.copy.take(len), plan.pages.start)
+            }
+        }
     }
 }

@@ -6,7 +6,7 @@
 //! that grows also syncs its metadata.
 //!
 //! So all groups share one log. Segments are written in full before use, so that later syncs write
-//! data only. Appends are stores to a mapping. Syncs are grouped: the next sync starts when the
+//! data only. Appends are stores into a mapping. Syncs are grouped: the next sync starts when the
 //! last one returns, and covers everything appended meanwhile.
 //!
 //! Invariants:
@@ -20,8 +20,9 @@
 //! - After a failed sync, nothing is appended and nothing is reported durable.
 //!
 //! The log does not interpret payloads and does not depend on the executor. Its driver takes a
-//! [`SyncPlan`], writes its pages with `O_DIRECT` and `O_DSYNC`, and reports back with
-//! [`Log::synced`]. Recovery maps the files.
+//! [`SyncPlan`], carries it out, and reports back with [`Log::synced`]. The two [`Backend`]s differ
+//! in the memory that takes the appends. The driver syncs the pages of a mapped file, or writes
+//! the log's own pages with `O_DIRECT` and `O_DSYNC`.
 //!
 //! [`TableFile`] is the shard's other file: it holds rows that the log only names. Both are
 //! encrypted if their [`DataDir`] has a key. Its manifest records how far both were durable, so
@@ -46,10 +47,12 @@ mod length;
 mod lock;
 mod log;
 mod manifest;
+mod mapping;
 mod memory_log;
 mod monitor;
 mod open;
 mod options;
+mod page_cache;
 mod pages;
 mod record;
 mod recovery;
@@ -78,8 +81,9 @@ pub use inspect::{
 pub use length::LengthRule;
 pub use log::Log;
 pub use manifest::ClockMark;
+pub use mapping::MappedPages;
 pub use memory_log::{MemoryLog, MemoryLogDamage, Remains};
-pub use options::{LogOptions, OpenProgress};
+pub use options::{Backend, LogOptions, OpenProgress};
 pub use record::{MAX_PAYLOAD_BYTES, RECORD_HEADER_BYTES, Record, RecordKind, record_bytes};
 pub use retention::Retained;
 pub use salvage::{Salvaged, salvage};

@@ -5,7 +5,8 @@ use std::{collections::VecDeque, path::Path, sync::Weak};
 use palisade_encryption::{Cipher, TRAILER_BYTES};
 
 use crate::{
-    DataDir, FileSize, LogOptions, OpenProgress, Position, Record, RecordKind, SyncPlan, WalError,
+    Backend, DataDir, FileSize, LogOptions, MappedPages, OpenProgress, Position, Record,
+    RecordKind, SyncPlan, WalError,
     encrypted_records::{RecordDecryptor, RecordEncryptor},
     manifest::LogMark,
     monitor::ShardMonitor,
@@ -13,7 +14,9 @@ use crate::{
     options::PAGE_BYTES,
     record::{MAX_PAYLOAD_BYTES, Place, RECORD_HEADER_BYTES, encode, record_bytes},
     retention::{Note, Retained, Retention},
-    segment::{Filling, SEGMENT_HEADER_BYTES, Segment, SegmentStart, in_memory, segment_position},
+    segment::{
+        Filling, Memory, SEGMENT_HEADER_BYTES, Segment, SegmentStart, in_memory, segment_position,
+    },
     segment_pool::SegmentPool,
 };
 
@@ -246,6 +249,14 @@ impl Log {
         self.monitor.as_ref().map_or(Ok(()), ShardMonitor::check_now)
     }
 
+    /// Returns the backend in use, which is [`Backend::Direct`] where a mapping is not safe.
+    pub fn backend(&self) -> Backend {
+        match self.active.memory {
+            Memory::Mapped(_) => Backend::Mapped,
+            Memory::Direct(_) => Backend::Direct,
+        }
+    }
+
     /// Returns the bytes that encryption adds to each record.
     pub fn trailer_bytes(&self) -> usize {
         if self.encryptor.is_some() { TRAILER_BYTES } else { 0 }
@@ -309,7 +320,19 @@ impl Log {
         if self.is_for_header(plan) {
             return segment.header_page();
         }
-        segment.tail.get(in_memory(plan.pages.start)..in_memory(plan.pages.end))
+        segment.memory.get(in_memory(plan.pages.start)..in_memory(plan.pages.end))
+    }
+
+    /// Returns the plan's pages if they are mapped from its file, and so need only a sync. After
+    /// `None`, the driver writes [`Log::pages`] to the file.
+    ///
+    /// # Panics
+    /// Panics if the plan is for another segment than the one to be synced next.
+    pub fn mapped_pages(&self, plan: &SyncPlan) -> Option<MappedPages> {
+        let segment = self.syncing();
+        let Memory::Mapped(mapping) = &segment.memory else { return None };
+        assert_eq!(segment.path, plan.path, "the pages of another plan were asked for");
+        Some(mapping.pages(in_memory(plan.pages.start)..in_memory(plan.pages.end)))
     }
 
     /// Reports to the log that a plan was carried out.
@@ -326,7 +349,7 @@ impl Log {
             self.claimed = self.shrinking.amendment.take().expect("it was synced");
         }
         self.durable = up_to;
-        self.active.tail.release(in_memory(up_to.saturating_sub(self.base())));
+        self.advance_memory(in_memory(plan.pages.end - plan.pages.start));
         while let Some(sealed) = self.sealing.pop_front_if(|sealed| sealed.end <= up_to) {
             self.pool.close(sealed.segment);
         }
@@ -344,6 +367,21 @@ impl Log {
         self.release();
         self.recycle();
         self.continue_shrinking();
+    }
+
+    /// Gets the memory of the active segment ready for the appends after a sync of `synced_bytes`.
+    fn advance_memory(&mut self, synced_bytes: usize) {
+        let durable_offset = in_memory(self.durable.saturating_sub(self.base()));
+        match &mut self.active.memory {
+            Memory::Direct(tail) => tail.release(durable_offset),
+            // The thread would get to the pages after the appends, and make them dirty again.
+            Memory::Mapped(_) if self.pool.is_preparing() => {}
+            Memory::Mapped(mapping) => {
+                if let Some(pages) = mapping.next_to_touch(self.offset, synced_bytes) {
+                    self.pool.touch(pages);
+                }
+            }
+        }
     }
 
     /// Reports to the log that a sync has failed. Records appended since the last successful sync
@@ -550,7 +588,7 @@ impl Log {
             _ => *record,
         };
         let end = self.offset + record_bytes(stored.payload.len());
-        self.last_crc = encode(&stored, place, self.active.tail.append(self.offset..end));
+        self.last_crc = encode(&stored, place, self.active.memory.append(self.offset..end));
         self.offset = end;
     }
 

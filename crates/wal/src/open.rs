@@ -19,11 +19,12 @@ use std::{
 };
 
 use crate::{
-    LogOptions, OpenProgress, Position, Record, WalError, amendment,
+    Backend, LogOptions, OpenProgress, Position, Record, WalError, amendment,
     directory::create_durably,
     encrypted_records::RecordDecryptor,
     error::REMEDY,
     manifest::LogMark,
+    page_cache,
     record::find_sequence,
     recovery::{Records, Scan, was_durable_beyond},
     retention::{Note, Retention},
@@ -137,12 +138,34 @@ pub(crate) fn open_directory(
         }
     }
     opened.released.make_contiguous().sort_by_key(|live| live.sequence);
+    let mut last = None;
     for file in in_order.into_iter().flatten() {
         let sequence = file.start().expect("the log is made of started segments").sequence;
-        opened.live.push_back(Live { sequence, path: file.segment.path.clone() });
-        opened.end = file.settle(&chain, options)?;
+        let live = Live { sequence, path: file.segment.path.clone() };
+        opened.live.push_back(live.clone());
+        last = Some((live, file.scan));
+        file.settle(&chain, options)?;
+    }
+    if options.backend == Backend::Mapped {
+        evict_all(&opened.paths, options)?;
+    }
+    if let Some((Live { sequence, path }, Scan { end, last_crc, sealed, .. })) = last {
+        let active = Segment::open(&path, end, options)?;
+        opened.end = Some(End { active, sequence, offset: end, last_crc, sealed });
     }
     Ok(opened)
+}
+
+/// Drops files from the page cache. A program that has copied or read them may have left them in
+/// large folios, which would make each sync write megabytes: see [`page_cache`].
+fn evict_all(paths: &BTreeSet<PathBuf>, options: &LogOptions) -> Result<(), WalError> {
+    for path in paths {
+        let file = open_file(path, options.segment_bytes)?;
+        // Dirty pages would stay.
+        file.sync_data().map_err(WalError::io("sync", path))?;
+        page_cache::evict(&file);
+    }
+    Ok(())
 }
 
 /// The files that form the log.
@@ -403,9 +426,8 @@ impl Verified {
         Records::new(&self.segment.bytes, start.sequence, base, start.previous_crc)
     }
 
-    /// Makes a segment of the log durable. If it is the last one, erases what was cut and returns
-    /// it.
-    fn settle(self, chain: &Chain, options: &LogOptions) -> Result<Option<End>, WalError> {
+    /// Makes a segment of the log durable. If it is the last one, erases what was cut.
+    fn settle(self, chain: &Chain, options: &LogOptions) -> Result<(), WalError> {
         let start = self.start().expect("the log is made of started segments");
         let Self { segment, scan, .. } = self;
         let path = segment.path.clone();
@@ -428,20 +450,10 @@ impl Verified {
         }
         drop(segment);
         if start.sequence == chain.last && !scan.sealed {
-            zero_from(&file, &path, scan.end as u64)?;
+            zero_from(&file, &path, scan.end as u64)
         } else {
-            file.sync_data().map_err(WalError::io("sync", &path))?;
+            file.sync_data().map_err(WalError::io("sync", &path))
         }
-        if start.sequence != chain.last {
-            return Ok(None);
-        }
-        Ok(Some(End {
-            active: Segment::open(&path, scan.end, options)?,
-            sequence: start.sequence,
-            offset: scan.end,
-            last_crc: scan.last_crc,
-            sealed: scan.sealed,
-        }))
     }
 
     fn corrupt(&self, offset: u64, what: &'static str) -> WalError {

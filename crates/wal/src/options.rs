@@ -5,7 +5,7 @@ use crate::{length::LengthRule, record::MAX_PAYLOAD_BYTES};
 /// The unit of disk writes, in bytes.
 pub(crate) const PAGE_BYTES: u64 = 4096;
 
-/// The owner and the sizes of a log.
+/// The owner, the sizes and the backend of a log.
 #[derive(Clone, Copy, Debug)]
 pub struct LogOptions {
     /// Id of the cluster. Segments of another cluster are refused.
@@ -25,6 +25,21 @@ pub struct LogOptions {
     /// then. Otherwise they are prepared with the first call of [`Log::prepare`](crate::Log), and
     /// the first segment of a new log is allocated without being written.
     pub waits_for_ahead: bool,
+    /// How appends reach the files. [`Log::backend`](crate::Log::backend) returns the one in use.
+    pub backend: Backend,
+}
+
+/// How appends reach the files of a log. The files are the same, so each backend opens a log that
+/// the other has written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Backend {
+    /// Appends are stores into a shared mapping of the file, whose pages a sync makes durable. A
+    /// file system that copies on write, or that can't map a file for writes, gets `Direct` instead.
+    #[default]
+    Mapped,
+    /// Appends go to the log's own memory, whose pages a sync writes with `O_DIRECT`. This takes
+    /// less CPU, and no page cache.
+    Direct,
 }
 
 impl LogOptions {

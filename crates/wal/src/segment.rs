@@ -22,7 +22,8 @@
 
 use std::{
     fs::{File, OpenOptions},
-    io::{self, Read},
+    io,
+    ops::Range,
     os::{
         fd::AsFd,
         unix::fs::{FileExt, OpenOptionsExt},
@@ -33,10 +34,7 @@ use std::{
 
 use memmap2::{Advice, Mmap, MmapOptions};
 use rustix::{
-    fs::{
-        Advice as FileAdvice, FallocateFlags, FlockOperation, OFlags, fadvise, fallocate,
-        fcntl_getfl, fcntl_setfl, flock,
-    },
+    fs::{FallocateFlags, FlockOperation, OFlags, fallocate, fcntl_getfl, fcntl_setfl, flock},
     io::retry_on_intr,
 };
 use zerocopy::{
@@ -45,9 +43,11 @@ use zerocopy::{
 };
 
 use crate::{
-    LogOptions, Position, WalError, amendment, directory, file_system,
+    Backend, LogOptions, Position, WalError, amendment, directory, file_system,
+    mapping::Mapping,
     monitor::ShardMonitor,
     options::PAGE_BYTES,
+    page_cache::{self, READ_AHEAD_BYTES},
     tail::{Tail, page_of},
 };
 
@@ -61,10 +61,6 @@ const FORMAT_VERSION: u32 = 3;
 
 /// Bytes that are pre-written between two syncs.
 const PREWRITE_BURST_BYTES: u64 = 1024 * 1024;
-
-/// Bytes that are requested at once when a file is read: the kernel ignores the rest of a longer
-/// request.
-const READ_AHEAD_BYTES: usize = 128 * 1024;
 
 #[derive(FromBytes, IntoBytes, Immutable, KnownLayout, Clone, Copy)]
 #[repr(C)]
@@ -85,11 +81,37 @@ struct SegmentHeader {
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(crate) path: Arc<Path>,
-    pub(crate) tail: Tail,
+    pub(crate) memory: Memory,
     /// The header page, once the segment was started.
     header: Vec<u8>,
     /// Opened in advance, so that a sync can't fail because the process lacks descriptors.
     file: Arc<File>,
+}
+
+/// The memory that takes the appends to a segment. All offsets are those in the segment.
+#[derive(Debug)]
+pub(crate) enum Memory {
+    Mapped(Mapping),
+    Direct(Tail),
+}
+
+impl Memory {
+    /// Returns bytes of the pages from the durable position to the end of the appends.
+    pub(crate) fn get(&self, range: Range<usize>) -> &[u8] {
+        match self {
+            Self::Mapped(mapping) => &mapping.bytes()[range],
+            Self::Direct(tail) => tail.get(range),
+        }
+    }
+
+    /// Returns the next bytes, all of which must be written.
+    #[inline]
+    pub(crate) fn append(&mut self, range: Range<usize>) -> &mut [u8] {
+        match self {
+            Self::Mapped(mapping) => &mut mapping.bytes_mut()[range],
+            Self::Direct(tail) => tail.append(range),
+        }
+    }
 }
 
 /// How a new file gets its blocks.
@@ -116,7 +138,8 @@ fn prewrite(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError
 
 /// Fills a file with zeros past the page cache (`O_DIRECT`). If pages were left in the cache, each
 /// later direct write would have to evict them, and the kernel moves such writes to a worker
-/// thread. Falls back to [`prewrite`] on a file system without direct writes.
+/// thread. A mapped log reads the pages back, which takes less CPU than dirtying each of them.
+/// Falls back to [`prewrite`] on a file system without direct writes.
 fn prewrite_past_cache(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError> {
     let flags = fcntl_getfl(file).and_then(|flags| fcntl_setfl(file, flags | OFlags::DIRECT));
     if flags.is_err() {
@@ -161,7 +184,7 @@ pub(crate) enum Header {
 
 impl Segment {
     /// Creates a spare. The file has all of its blocks, so that a full disk is an error here and
-    /// never in a sync.
+    /// never in an append or a sync.
     pub(crate) fn create(
         path: &Path,
         options: &LogOptions,
@@ -181,35 +204,46 @@ impl Segment {
             prewrite_past_cache(&file, path, bytes)?;
         }
         file.sync_all().map_err(WalError::io("sync", path))?;
-        Self::with_tail(file, path, 0, options)
+        Self::with_memory(file, path, 0, options)
     }
 
     /// Opens a file that [`Segment::create`] made earlier, to append after its first `used` bytes.
     pub(crate) fn open(path: &Path, used: usize, options: &LogOptions) -> Result<Self, WalError> {
-        Self::with_tail(open_file(path, options.segment_bytes)?, path, used, options)
+        Self::with_memory(open_file(path, options.segment_bytes)?, path, used, options)
     }
 
-    fn with_tail(
+    fn with_memory(
         file: File,
         path: &Path,
         used: usize,
         options: &LogOptions,
     ) -> Result<Self, WalError> {
+        let len = in_memory(options.segment_bytes);
+        // On a file system that copies on write, a store would end the process on a full disk.
+        if options.backend == Backend::Mapped
+            && !file_system::copies_on_write(&file)
+            && let Some(mapping) = Mapping::new(&file, path, used, len)?
+        {
+            let header = mapping.bytes()[..used.min(SEGMENT_HEADER_BYTES)].to_vec();
+            let memory = Memory::Mapped(mapping);
+            return Ok(Self { path: path.into(), memory, header, file: Arc::new(file) });
+        }
         let mut header = vec![0; used.min(SEGMENT_HEADER_BYTES)];
         file.read_exact_at(&mut header, 0).map_err(WalError::io("read", path))?;
-        let tail = Tail::at(used, in_memory(options.segment_bytes));
-        let (mut tail, from) = (tail.map_err(WalError::io("map memory for", path))?, page_of(used));
+        let mut tail = Tail::at(used, len).map_err(WalError::io("map memory for", path))?;
+        let from = page_of(used);
         let read = file.read_exact_at(tail.append(from..used), from as u64);
         read.map_err(WalError::io("read", path))?;
-        // Recovery has left pages in the cache. If this fails, direct writes evict them.
-        let _ = fadvise(&file, 0, None, FileAdvice::DontNeed);
+        // Recovery has left pages in the cache, which each direct write would have to evict.
+        page_cache::evict(&file);
         // It may have taken the last free descriptor.
         drop(file);
         let file = open_for_syncs(path).map_err(WalError::io("open", path))?;
-        Ok(Self { path: path.into(), tail, header, file: Arc::new(file) })
+        Ok(Self { path: path.into(), memory: Memory::Direct(tail), header, file: Arc::new(file) })
     }
 
-    /// Returns the file. It takes whole, aligned pages, and each write is durable.
+    /// Returns the file. With [`Memory::Direct`], it takes whole, aligned pages, and each write is
+    /// durable.
     pub(crate) fn file(&self) -> &Arc<File> {
         &self.file
     }
@@ -237,14 +271,19 @@ impl Segment {
         header.crc = U32::new(crc32fast::hash(header.as_bytes()));
         let mut page = header.as_bytes().to_vec();
         page.resize(SEGMENT_HEADER_BYTES, 0);
-        self.tail.append(0..SEGMENT_HEADER_BYTES).copy_from_slice(&page);
+        self.memory.append(0..SEGMENT_HEADER_BYTES).copy_from_slice(&page);
         self.header = page;
     }
 
     /// Names a later beginning of the log in a durable header, which then needs a sync of its own.
     /// Returns false if the page has no room.
     pub(crate) fn amend_header(&mut self, first_needed: u64) -> bool {
-        amendment::append(&mut self.header, first_needed)
+        let is_amended = amendment::append(&mut self.header, first_needed);
+        if is_amended && let Memory::Mapped(mapping) = &mut self.memory {
+            // The other bytes stay as they are, so the kernel may write the page at any moment.
+            mapping.bytes_mut()[..SEGMENT_HEADER_BYTES].copy_from_slice(&self.header);
+        }
+        is_amended
     }
 
     pub(crate) fn header_page(&self) -> &[u8] {
@@ -253,20 +292,12 @@ impl Segment {
 
     /// Makes the header durable before the first record is written.
     pub(crate) fn sync_header(&self) -> Result<(), WalError> {
-        let page = self.tail.get(0..SEGMENT_HEADER_BYTES);
-        self.file.write_all_at(page, 0).map_err(WalError::io("sync", &self.path))
-    }
-}
-
-/// Waits until the first `len` bytes of a mapped file are read. A fault on a page that can't be
-/// read would end the process.
-fn populate(path: &Path, map: &Mmap, len: usize) -> io::Result<()> {
-    match map.advise_range(Advice::PopulateRead, 0, len) {
-        // Linux before 5.14 does not know the advice.
-        Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-            io::copy(&mut File::open(path)?.take(len as u64), &mut io::sink()).map(drop)
-        }
-        populated => populated,
+        let page = 0..SEGMENT_HEADER_BYTES;
+        let synced = match &self.memory {
+            Memory::Mapped(mapping) => mapping.pages(page).sync(),
+            Memory::Direct(tail) => self.file.write_all_at(tail.get(page), 0),
+        };
+        synced.map_err(WalError::io("sync", &self.path))
     }
 }
 
@@ -349,19 +380,19 @@ impl SegmentBytes {
         // verify, and no byte of a record is used unchecked.
         let bytes = unsafe { MmapOptions::new().map(&file) }.map_err(WalError::io("map", path))?;
         bytes.advise(Advice::Random).map_err(WalError::io("advise on", path))?;
-        populate(path, &bytes, SEGMENT_HEADER_BYTES).map_err(WalError::io("read", path))?;
-        Ok(Self { path: path.to_owned(), bytes })
+        let segment = Self { path: path.to_owned(), bytes };
+        segment.load_first(SEGMENT_HEADER_BYTES)?;
+        Ok(segment)
     }
 
     /// Reads the whole file into the page cache.
     pub(crate) fn load(&self) -> Result<(), WalError> {
-        let (map, len) = (&self.bytes, self.bytes.len());
-        // These reads overlap.
-        let read_ahead =
-            |at| map.advise_range(Advice::WillNeed, at, READ_AHEAD_BYTES.min(len - at));
-        let started = (0..len).step_by(READ_AHEAD_BYTES).try_for_each(read_ahead);
-        let loaded = started.and_then(|()| populate(&self.path, map, len));
-        loaded.map_err(WalError::io("read", &self.path))
+        self.load_first(self.bytes.len())
+    }
+
+    fn load_first(&self, len: usize) -> Result<(), WalError> {
+        let advise = |advice, at, len| self.bytes.advise_range(advice, at, len);
+        page_cache::load(&self.path, 0..len, advise).map_err(WalError::io("read", &self.path))
     }
 
     /// Reads and checks the header. Fails with [`WalError::Foreign`] if the segment belongs to
@@ -404,6 +435,7 @@ pub(crate) fn read_owner(page: &[u8]) -> Option<LogOptions> {
         limit_bytes: u64::MAX,
         ahead_bytes: 0,
         waits_for_ahead: true,
+        backend: Backend::default(),
     })
 }
 

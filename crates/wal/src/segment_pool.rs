@@ -7,6 +7,7 @@ use std::{
 
 use crate::{
     LogOptions, WalError,
+    mapping::MappedPages,
     monitor::ShardMonitor,
     open::add_path,
     segment::{Filling, Segment},
@@ -100,6 +101,11 @@ impl SegmentPool {
     /// Closes a segment without blocking.
     pub(crate) fn close(&self, segment: Segment) {
         self.spares.order(Order::Close(segment));
+    }
+
+    /// Touches pages of the active segment without blocking.
+    pub(crate) fn touch(&self, pages: MappedPages) {
+        self.spares.order(Order::Touch(pages));
     }
 
     /// Takes back a file that no restart can need.

@@ -1,7 +1,9 @@
-//! Prepares new segments, and closes and removes old ones, on a thread of its own.
+//! Prepares new segments and mapped pages, and closes and removes old segments, on a thread of its
+//! own.
 //!
 //! The shard's thread can't wait for any of this. Pre-writing takes tens of milliseconds of disk
-//! time, and opening or removing a file may wait for the disk too.
+//! time, and opening, reading or removing a file may wait for the disk too. Unmapping a file walks
+//! all of its pages.
 
 use std::{
     path::{Path, PathBuf},
@@ -12,6 +14,7 @@ use crossbeam::channel::{Receiver, Sender, TryRecvError, bounded, unbounded};
 
 use crate::{
     LogOptions, WalError, directory,
+    mapping::MappedPages,
     monitor::ShardMonitor,
     segment::{Filling, Segment},
 };
@@ -33,6 +36,8 @@ pub(crate) enum Order {
     Create(PathBuf, Filling),
     /// Reuse a file that is no longer needed.
     Recycle(PathBuf),
+    /// Touch pages of the active segment ahead of its appends.
+    Touch(MappedPages),
     /// Close a segment that is sealed and durable.
     Close(Segment),
     /// Remove a file that a durable header excludes. It does no harm if a crash brings it back.
@@ -47,8 +52,8 @@ impl SpareSegments {
         options: &LogOptions,
         monitor: Option<ShardMonitor>,
     ) -> Result<Self, WalError> {
-        // Unbounded but short: at most one segment is prepared at a time, and few are closed
-        // meanwhile.
+        // Unbounded but short: at most one segment is prepared at a time, few are closed
+        // meanwhile, and each touch covers a new part of the active segment.
         let (orders, incoming) = unbounded();
         let (outgoing, ready) = bounded(1);
         let (removals, removed) = unbounded();
@@ -66,6 +71,10 @@ impl SpareSegments {
                             let result =
                                 std::fs::remove_file(&path).map_err(WalError::io("remove", &path));
                             removals.send(result).expect("the log waits for this thread");
+                            continue;
+                        }
+                        Order::Touch(pages) => {
+                            pages.touch();
                             continue;
                         }
                         Order::Close(segment) => {

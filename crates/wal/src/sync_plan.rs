@@ -11,8 +11,8 @@ use crate::Position;
 pub struct SyncPlan {
     /// The file to sync.
     pub path: Arc<Path>,
-    /// The part of the file to write and sync, in bytes: whole pages of 4 KiB.
-    /// [`Log::pages`](crate::Log::pages) returns their content.
+    /// The part of the file to make durable, in bytes: whole pages of 4 KiB. See
+    /// [`Log::mapped_pages`](crate::Log::mapped_pages).
     pub pages: Range<u64>,
     /// True if the segment is sealed: this is the segment's last sync.
     pub seals: bool,

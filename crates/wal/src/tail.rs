@@ -1,15 +1,14 @@
-//! The mapping that takes the appends to a segment: its pages from the durable position to the end.
+//! The memory that takes the appends of [`Backend::Direct`](crate::Backend::Direct): the pages of a
+//! segment from the durable position to the end.
 //!
 //! ```text
 //! segment   | durable ........ | ... | not durable ... | zeros |
 //!                              └──────────── tail ─────────────┘
 //! ```
 //!
-//! The mapping is anonymous, and a sync writes its pages with `O_DIRECT`. A mapping of the file
-//! would take a page fault and a write-back for each page, and a worker thread for each sync.
-//!
-//! It has room for a whole segment, so an append never allocates. But the tail keeps returning to
-//! its first pages, which stay in the processor's caches. The others take no memory.
+//! The memory is an anonymous mapping, and a sync writes its pages with `O_DIRECT`. It has room for
+//! a whole segment, so an append never allocates. But the tail keeps returning to its first pages,
+//! which stay in the processor's caches. The others take no memory.
 
 use std::{io, ops::Range};
 

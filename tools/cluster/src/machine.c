@@ -96,6 +96,11 @@ int fsync(int file) {
     return syscall(SYS_fsync, file);
 }
 
+int msync(void *pages, size_t count, int flags) {
+    delay_sync();
+    return syscall(SYS_msync, pages, count, flags);
+}
+
 ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t offset) {
     struct stat found;
     if (machine->is_disk_full && !fstat(file, &found) && offset + (off64_t)count > found.st_size) {
@@ -103,7 +108,7 @@ ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t offset) {
         errno = ENOSPC;
         return -1;
     }
-    // Each write to the log is a sync.
+    // Each write to a direct log is a sync.
     if (machine->sync_delay_us > 0 && fcntl(file, F_GETFL) & O_DSYNC) delay_sync();
     return syscall(SYS_pwrite64, file, bytes, count, offset);
 }

@@ -2,6 +2,7 @@
 
 mod figures;
 
+use palisade_cluster::LogBackend;
 use palisade_report::{
     Page, Table,
     format::{count, decimal, micros},
@@ -156,6 +157,14 @@ fn facts(results: &Results) -> Vec<(&'static str, String)> {
         (
             "Clocks, in the run with the widest bound",
             results.clock().map_or("unknown".to_owned(), |clock| clock.to_string()),
+        ),
+        (
+            "Logs",
+            match settings.log_backend {
+                Some(LogBackend::Mapped) => "mapped".to_owned(),
+                Some(LogBackend::Direct) => "direct".to_owned(),
+                None => "unknown".to_owned(),
+            },
         ),
         ("TLS", if results.runs.iter().any(|run| run.tls) { "yes" } else { "no" }.to_owned()),
         ("Executor", results.runs.first().map_or(String::new(), |run| run.executor.clone())),

@@ -89,6 +89,7 @@ static SECTIONS: [Section; 6] = [
         common: "--workload put --clients 256",
         cases: &[
             ("defaults", ""),
+            ("direct log", "--log-backend direct"),
             ("epoll", "--executor epoll"),
             ("two shards", "--shards 2"),
             ("fixed clock bound", "--clock-bound 50us"),

@@ -1,8 +1,8 @@
-//! Palisade's log, used by threads that block.
+//! Palisade's direct log, used by threads that block.
 
 use std::{fs::File, path::Path, sync::Arc};
 
-use palisade_wal::{Log, LogOptions, Record, RecordKind, SyncPlan, WalError};
+use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind, SyncPlan, WalError};
 
 use super::{
     direct_file::{self, Pages},
@@ -31,6 +31,7 @@ pub(crate) fn options() -> LogOptions {
         limit_bytes: 16 << 30,
         ahead_bytes: 0,
         waits_for_ahead: true,
+        backend: Backend::Direct,
     }
 }
 

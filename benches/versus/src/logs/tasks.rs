@@ -112,7 +112,7 @@ async fn sync(shared: Rc<Shared>) -> anyhow::Result<()> {
         let pages = |at: usize, out: &mut [u8]| {
             out.copy_from_slice(&shared.log.borrow().pages(&plan)[at..at + out.len()]);
         };
-        let carried_out = file.carry_out(&plan, pages).await;
+        let carried_out = file.write_direct(&plan, pages).await;
         carried_out.map_err(|error| anyhow::anyhow!("a sync failed: {error}"))?;
         shared.log.borrow_mut().synced(&plan);
         let mut waiting = shared.waiting.borrow_mut();

@@ -97,7 +97,7 @@ pub(crate) struct Arguments {
     /// Where to create a directory for the nodes' data, which is removed at the end
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// Deprecated: both values select the same log
+    /// How the nodes' logs reach the disk: through a mapping of their files, or by direct writes
     #[arg(long, value_enum, default_value = "mapped")]
     log_backend: BackendArgument,
     /// Give the nodes' clocks this fixed error bound, such as 50us or 2ms, instead of the cluster's

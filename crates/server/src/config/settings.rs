@@ -8,7 +8,7 @@ use super::sql::SqlConfig;
 pub use palisade_map::MAX_SHARDS;
 use palisade_map::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, ReplicaCount, Shape};
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, history_us_for};
-use palisade_wal::{LogOptions, data_limit_of_disk};
+use palisade_wal::{Backend, LogOptions, data_limit_of_disk};
 use palisade_wire::{
     ClusterVersion, DEFAULT_SNAPSHOT_AGE_S, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId,
 };
@@ -280,7 +280,7 @@ pub struct LogConfig {
     /// many bytes, and at least as many as the last checkpoint took. Older entries then leave
     /// memory. A range with more rows waits for up to eight times as much, if it has the memory.
     pub checkpoint_bytes: u64,
-    /// Deprecated: both values select the same log.
+    /// How appends reach the disk. It may change at any start.
     pub backend: LogBackend,
     /// How rows are compressed on the disk, once they have left the log. It may change at any
     /// start.
@@ -305,15 +305,24 @@ impl Default for LogConfig {
     }
 }
 
-/// The name of the log. Appends go to a mapping, whose pages a sync writes past the page cache.
+/// How appends reach the disk: see [`Backend`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogBackend {
-    /// The log.
+    /// They are stores into a shared mapping of the file.
     #[default]
     Mapped,
-    /// The same log.
+    /// Their pages are written with `O_DIRECT`.
     Direct,
+}
+
+impl From<LogBackend> for Backend {
+    fn from(backend: LogBackend) -> Self {
+        match backend {
+            LogBackend::Mapped => Self::Mapped,
+            LogBackend::Direct => Self::Direct,
+        }
+    }
 }
 
 /// The values of the keys of the shape that a configuration omits.
@@ -507,6 +516,7 @@ impl Config {
             limit_bytes: self.log.limit_bytes,
             ahead_bytes: LOG_AHEAD_BYTES,
             waits_for_ahead: true,
+            backend: self.log.backend.into(),
         }
     }
 

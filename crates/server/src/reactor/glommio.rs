@@ -41,6 +41,13 @@ pub(super) fn run<T: 'static>(main: impl Future<Output = T> + 'static) -> io::Re
     }))
 }
 
+/// Runs a call that blocks on another thread.
+pub(super) async fn run_blocking<T: Send + 'static>(
+    call: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    glommio::executor().spawn_blocking(call).await
+}
+
 /// Converts an error, and keeps its number. The conversion of glommio drops that.
 fn with_number(error: GlommioError<()>) -> io::Error {
     error.raw_os_error().map_or_else(|| error.into(), io::Error::from_raw_os_error)

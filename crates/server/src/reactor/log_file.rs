@@ -3,7 +3,7 @@
 use std::{io, path::Path, sync::Arc, time::Duration};
 
 use palisade_ring::{File, Pages};
-use palisade_wal::{SyncPlan, lock_for_writes};
+use palisade_wal::{MappedPages, SyncPlan, lock_for_writes};
 
 use super::{direct_file::open_with_fallback, epoll, kind::ExecutorKind, sleep};
 
@@ -11,7 +11,7 @@ use super::{direct_file::open_with_fallback, epoll, kind::ExecutorKind, sleep};
 /// for the disk to flush its cache.
 const MAX_WRITE_BYTES: usize = 8 << 20;
 
-/// Time between two attempts to open a segment while the process is out of open files.
+/// Time between two attempts to open a segment while the process is out of open files or memory.
 const OPEN_PAUSE: Duration = Duration::from_millis(50);
 
 /// The file that is synced. It stays open until its segment is sealed.
@@ -20,8 +20,8 @@ pub struct LogFile {
     open: Option<(Arc<Path>, Opened)>,
 }
 
-/// Pages are written past the page cache. `O_DSYNC` makes each write as durable as after a sync, so
-/// it takes one operation instead of two.
+/// Opened for direct writes. `O_DSYNC` makes each write as durable as after a sync, so it takes one
+/// operation instead of two.
 #[derive(Debug)]
 enum Opened {
     /// With the memory for direct writes.
@@ -33,24 +33,43 @@ enum Opened {
 }
 
 impl LogFile {
-    /// Carries out a plan. Calls `pages` for one part of the plan's pages at a time, with the
-    /// offset of the part in the pages, in bytes, and the memory to fill. Waits while the process
-    /// can open no file.
+    /// Carries out a plan whose pages are mapped from its file. With the ring, it waits while the
+    /// process can open no file.
     ///
     /// # Errors
     ///
     /// An error of the file or the ring. Not retryable: the contents of the disk are unknown after
     /// it.
-    pub async fn carry_out(
+    pub async fn sync_mapped(&mut self, plan: &SyncPlan, pages: MappedPages) -> io::Result<()> {
+        match ExecutorKind::current() {
+            ExecutorKind::Ring => {
+                let Opened::Ring(file, _) = self.file_of(plan).await? else {
+                    unreachable!("the ring has opened the file");
+                };
+                file.sync_data(plan.pages.clone()).await?;
+            }
+            // These can't sync a part of a file, except by a blocking call.
+            ExecutorKind::Epoll => tokio::task::spawn_blocking(move || pages.sync()).await??,
+            #[cfg(feature = "glommio")]
+            ExecutorKind::Glommio => super::glommio::run_blocking(move || pages.sync()).await?,
+        }
+        self.close_if_sealed(plan).await;
+        Ok(())
+    }
+
+    /// Carries out a plan by direct writes. Calls `pages` for one part of the plan's pages at a
+    /// time, with the offset of the part in the pages, in bytes, and the memory to fill. Waits
+    /// while the process can open no file.
+    ///
+    /// # Errors
+    ///
+    /// As [`LogFile::sync_mapped`].
+    pub async fn write_direct(
         &mut self,
         plan: &SyncPlan,
         pages: impl Fn(usize, &mut [u8]),
     ) -> io::Result<()> {
-        if self.open.as_ref().is_none_or(|(path, _)| *path != plan.path) {
-            let opened = Opened::open(&plan.path).await?;
-            self.open = Some((plan.path.clone(), opened));
-        }
-        let (_, opened) = self.open.as_mut().expect("it was just opened");
+        let opened = self.file_of(plan).await?;
         let total = usize::try_from(plan.pages.end - plan.pages.start);
         let total = total.expect("the pages are in memory");
         for offset in (0..total).step_by(MAX_WRITE_BYTES) {
@@ -59,13 +78,24 @@ impl LogFile {
             let fill = |out: &mut [u8]| pages(offset, out);
             opened.write(len, fill, plan.pages.start + offset as u64).await?;
         }
-        if plan.seals
-            && let Some((_, opened)) = self.open.take()
-        {
+        self.close_if_sealed(plan).await;
+        Ok(())
+    }
+
+    async fn file_of(&mut self, plan: &SyncPlan) -> io::Result<&mut Opened> {
+        if self.open.as_ref().is_none_or(|(path, _)| *path != plan.path) {
+            let opened = Opened::open(&plan.path).await?;
+            self.open = Some((plan.path.clone(), opened));
+        }
+        let (_, opened) = self.open.as_mut().expect("it was just opened");
+        Ok(opened)
+    }
+
+    async fn close_if_sealed(&mut self, plan: &SyncPlan) {
+        if let Some((_, opened)) = self.open.take_if(|_| plan.seals) {
             // A failure loses nothing, because the file was synced.
             let _ = opened.close().await;
         }
-        Ok(())
     }
 }
 
@@ -75,11 +105,11 @@ impl Opened {
         let mut has_warned = false;
         loop {
             match Self::try_open(path).await {
-                Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)) => {
+                Err(error) if is_shortage(&error) => {
                     if !std::mem::replace(&mut has_warned, true) {
                         tracing::warn!(
                             "writes wait until {} can be opened: {error}. Raise the limit of open \
-                             files (ulimit -n)",
+                             files (ulimit -n) or of memory",
                             path.display()
                         );
                     }
@@ -143,9 +173,16 @@ impl Opened {
     }
 }
 
+/// Returns true if the process lacks descriptors or memory, which may end at any time.
+fn is_shortage(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM))
+}
+
 #[cfg(test)]
 mod tests {
     use std::{cell::Cell, fs};
+
+    use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind};
 
     use super::*;
     use crate::reactor::tests::on_each_executor;
@@ -160,6 +197,55 @@ mod tests {
         i32::from_str_radix(flags.trim(), 8).unwrap()
     }
 
+    /// Returns the dirty memory in the mappings of a file, in KiB.
+    fn dirty_kib(path: &Path) -> u64 {
+        let (mut is_of_file, mut kib) = (false, 0);
+        for line in fs::read_to_string("/proc/self/smaps").unwrap().lines() {
+            match line.split_whitespace().collect::<Vec<_>>()[..] {
+                ["Private_Dirty:" | "Shared_Dirty:", size, _] if is_of_file => {
+                    kib += size.parse::<u64>().unwrap();
+                }
+                [first, .., last] if !first.ends_with(':') => is_of_file = Path::new(last) == path,
+                _ => {}
+            }
+        }
+        kib
+    }
+
+    #[test]
+    fn mapped_sync_cleans_each_page_of_its_plan() {
+        on_each_executor(|| async {
+            // The pages of a tmpfs are always dirty, so the log is beside the test's program.
+            let program = std::env::current_exe().unwrap();
+            let dir = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
+            let options = LogOptions {
+                cluster_id: 1,
+                node: 0,
+                shard: 0,
+                segment_bytes: LogOptions::MIN_SEGMENT_BYTES,
+                limit_bytes: 1 << 30,
+                ahead_bytes: 0,
+                waits_for_ahead: true,
+                backend: Backend::Mapped,
+            };
+            let mut log = Log::open(dir.path(), options, &|_| {}, |_| {}).unwrap();
+            let (kind, payload) = (RecordKind::Entry, &[7; 10_000]);
+            log.append(&Record { kind, group: 1, term: 1, index: 1, part: 0, payload }).unwrap();
+            let plan = log.sync_plan().unwrap();
+            let is_tmpfs = rustix::fs::statfs(dir.path()).unwrap().f_type == libc::TMPFS_MAGIC;
+            let Some(pages) = log.mapped_pages(&plan).filter(|_| !is_tmpfs) else { return };
+            LogFile::default().sync_mapped(&plan, pages).await.unwrap();
+            assert_eq!(dirty_kib(&plan.path), 0);
+        });
+    }
+
+    #[test]
+    fn only_a_shortage_of_the_process_delays_a_sync() {
+        let is_delayed = |number| is_shortage(&io::Error::from_raw_os_error(number));
+        assert!([libc::EMFILE, libc::ENFILE, libc::ENOMEM].into_iter().all(is_delayed));
+        assert!(![libc::EIO, libc::ENOENT].into_iter().any(is_delayed));
+    }
+
     #[test]
     fn plan_with_the_largest_value_takes_few_writes() {
         on_each_executor(|| async {
@@ -171,7 +257,7 @@ mod tests {
                 writes.set(writes.get() + 1);
                 out.copy_from_slice(&content[at..at + out.len()]);
             };
-            LogFile::default().carry_out(&plan, fill).await.unwrap();
+            LogFile::default().write_direct(&plan, fill).await.unwrap();
             assert!(fs::read(&path).unwrap()[4_096..] == content[..17 << 20]);
             assert_eq!(writes.get(), 3);
         });

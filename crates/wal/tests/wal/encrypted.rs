@@ -15,6 +15,7 @@ const OPTIONS: LogOptions = LogOptions {
     limit_bytes: 1 << 30,
     ahead_bytes: 1,
     waits_for_ahead: true,
+    backend: super::BACKEND,
 };
 
 /// Opens a log with the key of a byte. Returns it with the payloads of its records.

@@ -23,6 +23,7 @@ fn options() -> LogOptions {
         limit_bytes: 4 * SEGMENT_BYTES,
         ahead_bytes: 0,
         waits_for_ahead: true,
+        backend: super::BACKEND,
     }
 }
 

@@ -21,6 +21,7 @@ fn options() -> LogOptions {
         limit_bytes: 16 * LogOptions::MIN_SEGMENT_BYTES,
         ahead_bytes: 0,
         waits_for_ahead: true,
+        backend: super::BACKEND,
     }
 }
 

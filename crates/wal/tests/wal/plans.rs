@@ -1,8 +1,8 @@
-//! Only the pages that a plan names need to be written.
+//! The driver of a direct log writes only the pages that a plan names.
 
 use std::{fs::OpenOptions, os::unix::fs::FileExt, path::Path, thread};
 
-use palisade_wal::{Log, LogOptions, Record, RecordKind, SyncPlan, WalError};
+use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind, SyncPlan, WalError};
 
 const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
 const PAGE: usize = 4096;
@@ -16,6 +16,7 @@ fn options() -> LogOptions {
         limit_bytes: 5 * SEGMENT_BYTES,
         ahead_bytes: 0,
         waits_for_ahead: true,
+        backend: Backend::Direct,
     }
 }
 

@@ -40,6 +40,7 @@ impl Opened {
             limit_bytes: 4 * SEGMENT_BYTES,
             ahead_bytes: 0,
             waits_for_ahead: true,
+            backend: super::BACKEND,
         };
         let mut found = Vec::new();
         let log = Log::open_in(&dir, options, &|_| {}, |record| found.push(record.index))?;
@@ -117,12 +118,16 @@ fn crash_before_the_header_is_durable_loses_no_file() {
     let mut opened = Opened::released(dir.path());
     opened.dir.set_format(NEWEST_FORMAT).unwrap();
     for (written_bytes, records) in [(0, ENTRIES + 1), (521, ENTRIES + 1), (4096, 2)] {
+        let active = opened.dir.log_dir(0).join("00000002.seg");
+        let file = fs::File::options().read(true).write(true).open(active).unwrap();
+        let mut page = [0; 4096];
+        file.read_exact_at(&mut page, 0).unwrap();
         opened.log.shrink(0);
         opened.log.prepare().unwrap();
         let plan = opened.log.sync_plan().unwrap();
-        let file = fs::File::options().write(true).open(&plan.path).unwrap();
-        file.write_all_at(&opened.log.pages(&plan)[..written_bytes], plan.pages.start).unwrap();
+        page[..written_bytes].copy_from_slice(&opened.log.pages(&plan)[..written_bytes]);
         drop(opened);
+        file.write_all_at(&page, 0).unwrap();
         opened = Opened::at(dir.path()).unwrap();
         assert_eq!((opened.files(), opened.found.len() as u64), (4, records));
     }

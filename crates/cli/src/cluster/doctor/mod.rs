@@ -300,7 +300,7 @@ fn direct_writes(dir: &Path) -> Finding {
         Ok(_) => "possible".to_owned(),
         Err(error) => format!("not possible: {error}"),
     };
-    let advice = "the log and the SSTables pass through the page cache, which takes more CPU";
+    let advice = "a direct log and the SSTables pass through the page cache, which takes more CPU";
     Finding::new("direct writes", found).unless(opened.is_ok(), Verdict::Slow, advice)
 }
 

@@ -33,7 +33,7 @@ pub(super) struct NewCluster {
     /// Begin a new cluster with one range, which splits by itself
     #[arg(long, conflicts_with_all = ["connect", "ranges", "one_range"])]
     auto_split: bool,
-    /// Deprecated: both values select the same log
+    /// How the nodes' logs reach the disk: through a mapping of their files, or by direct writes
     #[arg(long, value_enum, default_value = "mapped", conflicts_with = "connect")]
     log_backend: BackendArgument,
     /// Give the nodes' clocks this fixed error bound, such as 50us or 2ms, instead of the cluster's
