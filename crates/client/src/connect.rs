@@ -152,11 +152,7 @@ impl ClientBuilder {
     /// API.
     #[doc(hidden)]
     pub async fn connect_local_to(&self, seeds: Vec<Endpoint>) -> Result<Client, ClientError> {
-        Client::start(seeds, self, |driver| {
-            tokio::task::spawn_local(driver.drive());
-            Ok(())
-        })
-        .await
+        Client::start(seeds, self, Driver::spawn_local).await
     }
 }
 

@@ -77,7 +77,7 @@ impl Agent {
             self.wait(|it| !matches!(it, Some(Order::Run(_)))).await.map(drop)
         });
         let cancelled = self.wait(|it| !matches!(it, Some(Order::Run(_) | Order::Measure)));
-        let load = testbed.measure_here(&trial, &keys, begin, async |_| {});
+        let load = testbed.measure_here(&trial, &keys, begin, &async |_| {});
         let finished = trial.stop.request_after(stop.unless_requested(cancelled), load).await?;
         if trial.stop.is_requested() { Err(stopped()) } else { Ok(Part::of(finished)) }
     }

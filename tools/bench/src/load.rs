@@ -1,10 +1,12 @@
 //! The clients of one run on Palisade, with the calls before and after them that its check needs.
 
-use std::{cell::Cell, mem, sync::Arc, time::Instant};
+use std::{cell::Cell, mem, time::Instant};
 
 use palisade_client::Client;
 use palisade_history::History;
-use palisade_load::{Connector, Keys, Measured, Moment, PalisadeLoad, Schedule, Workload};
+use palisade_load::{
+    Connector, Keys, Measured, Moment, OnMoment, PalisadeLoad, Schedule, Workload,
+};
 
 use crate::{
     error::TrialError,
@@ -26,27 +28,27 @@ pub(crate) struct Load<'a> {
 
 impl Load<'_> {
     /// Returns the figures that the clients can see.
-    pub(crate) async fn run(&self, on: impl AsyncFn(Moment)) -> Result<Finished, TrialError> {
+    pub(crate) async fn run(&self, on: &dyn OnMoment) -> Result<Finished, TrialError> {
         match self.trial.tpcc {
             Some(tpcc) => self.run_tpcc(tpcc, on).await,
             None => self.run_on_keys(on).await,
         }
     }
 
-    async fn run_tpcc(&self, tpcc: Tpcc, on: impl AsyncFn(Moment)) -> Result<Finished, TrialError> {
+    async fn run_tpcc(&self, tpcc: Tpcc, on: &dyn OnMoment) -> Result<Finished, TrialError> {
         let Self { client, connector, trial, keys, ref schedule, .. } = *self;
-        let scenario = Arc::new(tpcc.scenario(client, connector.clone(), keys, trial.seed).await?);
-        let measured = palisade_load::drive(scenario, schedule, Instant::now(), on).await?;
+        let scenario = tpcc.scenario(client, connector.clone(), keys, trial.seed).await?;
+        let measured = scenario.drive(schedule, on).await?;
         let check = trial.stop.unless_requested(Tpcc::check(client, keys)).await.transpose()?;
         let run = Run { check: check.unwrap_or_default(), ..trial.figures(schedule, &measured) };
         Ok(Finished { run, history: History::Registers(Vec::new()), kinds: measured.kinds })
     }
 
-    async fn run_on_keys(&self, on: impl AsyncFn(Moment)) -> Result<Finished, TrialError> {
+    async fn run_on_keys(&self, on: &dyn OnMoment) -> Result<Finished, TrialError> {
         let Self { client, connector, trial, keys, .. } = *self;
         let (large_writer, large) = (Cell::new(None), Cell::new(None));
         let on = async |moment| {
-            on(moment).await;
+            on.notify(moment).await;
             if let (Moment::MeasuringBegins, Workload::Large(size)) = (moment, trial.workload) {
                 large_writer.set(Some(LargeWriter::start(
                     size,
@@ -60,7 +62,7 @@ impl Load<'_> {
             }
         };
         let start = Instant::now();
-        let mut measured = self.begin(start).await?.run(client, &self.schedule, on).await?;
+        let mut measured = self.begin(start).await?.run(client, &self.schedule, &on).await?;
         // The keys of YCSB differ in length.
         let key_bytes = trial.ycsb().map_or(keys.key_bytes(), |_| 0);
         let mut run = Run { key_bytes, ..trial.figures(&self.schedule, &measured) };

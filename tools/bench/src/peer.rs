@@ -74,8 +74,7 @@ impl Peer {
         let (schedule, cpu) = (self.schedule(trial), CpuUse::new(self.servers.as_ref()));
         let measured =
             palisade_load::drive(scenario, &schedule, Instant::now(), async |_| cpu.read()).await?;
-        let run = self.figures(trial, &measured, &cpu);
-        Ok(Finished { run, history: History::Registers(Vec::new()), kinds: measured.kinds })
+        Ok(self.without_history(trial, measured, &cpu))
     }
 
     /// Measures TPC-C in SQL, and checks its consistency conditions. With `queues`, the writers of
@@ -91,8 +90,10 @@ impl Peer {
         queues: bool,
     ) -> Result<Finished, Cause> {
         let think_times = trial.tpcc.is_some_and(|it| it.think_times);
-        let scenario = Arc::new(dataset.scenario(trial.seed, think_times, queues));
-        let mut finished = self.measure_scenario(scenario, trial).await?;
+        let scenario = dataset.scenario(trial.seed, think_times, queues);
+        let (schedule, cpu) = (self.schedule(trial), CpuUse::new(self.servers.as_ref()));
+        let measured = scenario.drive(&schedule, &async |_| cpu.read()).await;
+        let mut finished = self.without_history(trial, measured.map_err(TrialError::from)?, &cpu);
         if let Some(consistency) = trial.stop.unless_requested(dataset.check()).await.transpose()? {
             finished.run.check = Tpcc::verdict(&consistency);
         }
@@ -101,6 +102,11 @@ impl Peer {
 
     fn schedule(&self, trial: &Trial) -> Schedule {
         trial.schedule(cores(), self.is_embedded)
+    }
+
+    fn without_history(&self, trial: &Trial, measured: Measured, cpu: &CpuUse<'_>) -> Finished {
+        let run = self.figures(trial, &measured, cpu);
+        Finished { run, history: History::Registers(Vec::new()), kinds: measured.kinds }
     }
 
     fn figures(&self, trial: &Trial, measured: &Measured, cpu: &CpuUse<'_>) -> Run {

@@ -7,7 +7,7 @@ use palisade_client::{
     Client, ClientBuilder, ClientError, ClientOptions, ShardId, resolver::Endpoint,
 };
 use palisade_cluster::{Cluster, ClusterOptions};
-use palisade_load::{Connector, Keys, Moment};
+use palisade_load::{Connector, Keys, Moment, OnMoment};
 use tokio::sync::Notify;
 
 use crate::{
@@ -76,25 +76,27 @@ impl Testbed {
     /// # Errors
     ///
     /// Returns [`TrialError::Cluster`] or [`TrialError::Client`] if they do not answer in time.
-    pub async fn open(servers: Servers) -> Result<Self, TrialError> {
-        let (nodes, builder, cluster) = match servers {
-            Servers::Embedded(client) => {
-                return Ok(Self { client, remote: None, cluster: None, agents: None });
-            }
-            Servers::Running(nodes, builder) => (nodes, builder, None),
-            Servers::Started(mut cluster) => {
-                cluster.wait_until_serving().await?;
-                let nodes = cluster.addresses().into_iter().map(Endpoint::from).collect();
-                (nodes, cluster.client_builder(), Some(cluster))
-            }
-        };
-        let client = builder.connect_to(nodes.clone()).await?;
-        client.internal().wait_until_dialed().await;
-        let builder = match &cluster {
-            Some(cluster) if cluster.has_tls() => add_load_user(cluster, &client).await?,
-            _ => builder,
-        };
-        Ok(Self { client, remote: Some((nodes, builder)), cluster, agents: None })
+    pub fn open(servers: Servers) -> LocalBoxFuture<'static, Result<Self, TrialError>> {
+        Box::pin(async move {
+            let (nodes, builder, cluster) = match servers {
+                Servers::Embedded(client) => {
+                    return Ok(Self { client, remote: None, cluster: None, agents: None });
+                }
+                Servers::Running(nodes, builder) => (nodes, builder, None),
+                Servers::Started(mut cluster) => {
+                    cluster.wait_until_serving().await?;
+                    let nodes = cluster.addresses().into_iter().map(Endpoint::from).collect();
+                    (nodes, cluster.client_builder(), Some(cluster))
+                }
+            };
+            let client = builder.connect_to(nodes.clone()).await?;
+            client.internal().wait_until_dialed().await;
+            let builder = match &cluster {
+                Some(cluster) if cluster.has_tls() => add_load_user(cluster, &client).await?,
+                _ => builder,
+            };
+            Ok(Self { client, remote: Some((nodes, builder)), cluster, agents: None })
+        })
     }
 
     /// Returns a client of the database.
@@ -144,20 +146,22 @@ impl Testbed {
     ///
     /// Returns [`TrialError::NoRange`] or [`TrialError::KeySize`] if there are no such keys, and
     /// otherwise the error of the request that failed.
-    pub async fn arrange(&self, trial: &Trial) -> Result<Keys, TrialError> {
-        let (layout, mode) = if self.is_embedded() {
-            (KeyLayout::Automatic, None)
-        } else {
-            (trial.layout, trial.mode)
-        };
-        layout.prepare(&self.client).await.map_err(TrialError::Ranges)?;
-        let keys = layout.keys(&self.client.fetch_topology().await?, mode, trial.keys);
-        let ranges = keys.as_ref().filter(|_| !trial.one_range).map_or(1, Keys::ranges);
-        let keys = trial.shape(keys)?;
-        if let Some(tpcc) = trial.tpcc.filter(|tpcc| tpcc.warehouses > 1 && ranges > 1) {
-            self.spread(trial, tpcc.spans(&keys, ranges)?).await.map_err(TrialError::Ranges)?;
-        }
-        Ok(keys)
+    pub fn arrange<'a>(&'a self, trial: &'a Trial) -> LocalBoxFuture<'a, Result<Keys, TrialError>> {
+        Box::pin(async move {
+            let (layout, mode) = if self.is_embedded() {
+                (KeyLayout::Automatic, None)
+            } else {
+                (trial.layout, trial.mode)
+            };
+            layout.prepare(&self.client).await.map_err(TrialError::Ranges)?;
+            let keys = layout.keys(&self.client.fetch_topology().await?, mode, trial.keys);
+            let ranges = keys.as_ref().filter(|_| !trial.one_range).map_or(1, Keys::ranges);
+            let keys = trial.shape(keys)?;
+            if let Some(tpcc) = trial.tpcc.filter(|tpcc| tpcc.warehouses > 1 && ranges > 1) {
+                self.spread(trial, tpcc.spans(&keys, ranges)?).await.map_err(TrialError::Ranges)?;
+            }
+            Ok(keys)
+        })
     }
 
     /// Gives each span a range. The shards take turns.
@@ -181,10 +185,21 @@ impl Testbed {
         keys: &Keys,
         on_rows: impl Fn(usize),
     ) -> Result<(), TrialError> {
-        if let Some(tpcc) = trial.tpcc {
-            return Ok(tpcc.load(&self.client, keys, trial.seed, &trial.stop).await?);
-        }
-        Ok(palisade_load::fill(&self.client, &trial.mix(keys), &trial.stop, on_rows).await?)
+        self.write_rows(trial, keys, &on_rows).await
+    }
+
+    fn write_rows<'a>(
+        &'a self,
+        trial: &'a Trial,
+        keys: &'a Keys,
+        on_rows: &'a dyn Fn(usize),
+    ) -> LocalBoxFuture<'a, Result<(), TrialError>> {
+        Box::pin(async move {
+            if let Some(tpcc) = trial.tpcc {
+                return Ok(tpcc.load(&self.client, keys, trial.seed, &trial.stop).await?);
+            }
+            Ok(palisade_load::fill(&self.client, &trial.mix(keys), &trial.stop, on_rows).await?)
+        })
     }
 
     /// Runs a trial on its rows. `on` is awaited just before and just after the measured time.
@@ -198,25 +213,46 @@ impl Testbed {
         keys: &Keys,
         on: impl AsyncFn(Moment),
     ) -> Result<Finished, TrialError> {
-        let Some(agents) = self.agents.take() else {
-            return self.measure_here(trial, keys, Box::pin(async { Ok(()) }), on).await;
-        };
-        let finished = Box::pin(agents.measure(trial, keys, async |trial, keys, begin| {
-            self.measure_here(trial, keys, begin, on).await
-        }))
-        .await;
-        self.agents = Some(agents);
-        finished
+        self.measure_with_agents(trial, keys, &on).await
+    }
+
+    fn measure_with_agents<'a>(
+        &'a mut self,
+        trial: &'a Trial,
+        keys: &'a Keys,
+        on: &'a dyn OnMoment,
+    ) -> LocalBoxFuture<'a, Result<Finished, TrialError>> {
+        Box::pin(async move {
+            let Some(agents) = self.agents.take() else {
+                return self.measure_here(trial, keys, Box::pin(async { Ok(()) }), on).await;
+            };
+            let finished = Box::pin(agents.measure(trial, keys, async |trial, keys, begin| {
+                self.measure_here(trial, keys, begin, on).await
+            }))
+            .await;
+            self.agents = Some(agents);
+            finished
+        })
     }
 
     /// Runs the clients of this machine. The warm-up lasts until `begin` ends, and its error stops
     /// the load.
-    pub(crate) async fn measure_here(
+    pub(crate) fn measure_here<'a>(
+        &'a mut self,
+        trial: &'a Trial,
+        keys: &'a Keys,
+        begin: LocalBoxFuture<'a, Result<(), TrialError>>,
+        on: &'a dyn OnMoment,
+    ) -> LocalBoxFuture<'a, Result<Finished, TrialError>> {
+        Box::pin(self.run_clients(trial, keys, begin, on))
+    }
+
+    async fn run_clients(
         &mut self,
         trial: &Trial,
         keys: &Keys,
         begin: LocalBoxFuture<'_, Result<(), TrialError>>,
-        on: impl AsyncFn(Moment),
+        on: &dyn OnMoment,
     ) -> Result<Finished, TrialError> {
         let topology = self.client.fetch_topology().await?;
         let (connector, is_embedded) = (self.connector(trial), self.is_embedded());
@@ -237,13 +273,13 @@ impl Testbed {
                 }
                 slow_syncs.set(faults::wait_for_slow_disk(trial, client).await);
                 nodes.read().await;
-                on(moment).await;
+                on.notify(moment).await;
                 cpu.read();
                 begun.notify_one();
             }
             Moment::MeasuringEnds => {
                 cpu.read();
-                on(moment).await;
+                on.notify(moment).await;
                 nodes.read().await;
             }
         };
@@ -252,7 +288,7 @@ impl Testbed {
             begun.notified().await;
             faults::inject(trial, client, keys, self.cluster.as_deref_mut(), &cpu).await
         };
-        let (mut finished, (killed, split, switches)) = tokio::try_join!(load.run(on), disturb)?;
+        let (mut finished, (killed, split, switches)) = tokio::try_join!(load.run(&on), disturb)?;
         refusal.take().map_or(Ok(()), Err)?;
         cpu.report(&mut finished.run);
         nodes.report(&mut finished.run);

@@ -46,8 +46,8 @@ pub use buckets::Buckets;
 pub use connector::Connector;
 pub use distribution::Distribution;
 pub use driver::{
-    Backlog, Kind, Latencies, Measured, Moment, Outcome, Percentiles, Progress, Scenario, Schedule,
-    Session, TimeBucket, drive,
+    Backlog, Kind, Latencies, Measured, Moment, OnMoment, Outcome, Percentiles, Progress, Scenario,
+    Schedule, Session, TimeBucket, drive,
 };
 pub use error::{Cause, LoadError};
 pub use keys::Keys;

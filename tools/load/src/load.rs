@@ -80,5 +80,5 @@ pub async fn run_until(
         stop: stop.clone(),
         ..Schedule::default()
     };
-    load.run(client, &schedule, on).await.expect("a process may start one more thread")
+    load.run(client, &schedule, &on).await.expect("a process may start one more thread")
 }

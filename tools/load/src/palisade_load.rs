@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::LocalBoxFuture;
 use palisade_client::{Client, Transaction, block_on};
 use palisade_history::{Action, Completion, Operation, Transaction as Recorded};
 use parking_lot::Mutex;
@@ -19,7 +20,7 @@ use crate::{
     bank::Audit,
     chooser::{Chooser, NativeStep, Sequences, Step},
     connector::Connector,
-    driver::{Measured, Moment, Outcome, Scenario, Schedule, Session, drive, nanos},
+    driver::{Measured, Moment, OnMoment, Outcome, Scenario, Schedule, Session, drive, nanos},
     error::{Cause, LoadError, completion},
     integers,
     mix::Mix,
@@ -55,11 +56,20 @@ impl PalisadeLoad {
     /// # Errors
     ///
     /// Returns [`LoadError::Watch`] if a watch cannot begin, and otherwise the errors of [`drive`].
-    pub async fn run(
+    pub fn run<'a>(
+        self,
+        client: &'a Client,
+        schedule: &'a Schedule,
+        on: &'a dyn OnMoment,
+    ) -> LocalBoxFuture<'a, Result<Measured, LoadError>> {
+        Box::pin(self.run_audited(client, schedule, on))
+    }
+
+    async fn run_audited(
         self,
         client: &Client,
         schedule: &Schedule,
-        on: impl AsyncFn(Moment),
+        on: &dyn OnMoment,
     ) -> Result<Measured, LoadError> {
         let mut audit = Audit::of(&self.mix);
         if let Some(audit) = &mut audit {
@@ -70,7 +80,7 @@ impl PalisadeLoad {
         let load = async {
             let on = async |moment| {
                 watchers.set_measuring(false);
-                on(moment).await;
+                on.notify(moment).await;
                 watchers.set_measuring(moment == Moment::MeasuringBegins);
             };
             let measured =

@@ -262,8 +262,7 @@ impl Client {
                 if !commit.has_deadline()
                     && !commit.writes.iter().any(wire::Write::keeps_value) =>
             {
-                // Boxed, or the future of every commit would have the size of this one.
-                let committed = Box::pin(self.commit_in_transaction(&commit, kept, deadline)).await;
+                let committed = self.commit_in_transaction(&commit, kept, deadline).await;
                 return Ok((committed.map_err(|error| leases.explain(error))?, None));
             }
             (outcome, _) => outcome?,

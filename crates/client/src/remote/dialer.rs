@@ -19,6 +19,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use futures_util::{
     StreamExt,
     future::{Either, join_all, ok, select},
@@ -71,7 +72,15 @@ struct SeedCounts {
 
 impl Dialer {
     /// Connects to the shard `at`, at its advertised `endpoint` or through a gateway.
-    pub(crate) async fn open(
+    pub(crate) fn open<'a>(
+        &'a self,
+        at: PeerAddress,
+        endpoint: &'a Endpoint,
+    ) -> BoxFuture<'a, Result<Opened, DialError>> {
+        Box::pin(self.open_direct_or_tunnel(at, endpoint))
+    }
+
+    async fn open_direct_or_tunnel(
         &self,
         at: PeerAddress,
         endpoint: &Endpoint,

@@ -86,7 +86,7 @@ pub(crate) struct Driver {
 
 impl Driver {
     /// Runs the driver. Must be polled within a [`LocalSet`].
-    pub(crate) async fn drive(self) {
+    async fn drive(self) {
         let Self { mut dialer, timeout, session, queued, state, ready, .. } = self;
         // The caller may drop its future meanwhile, so that `ready` has no receiver.
         let topology = match discover(&dialer, timeout).await {
@@ -108,6 +108,12 @@ impl Driver {
         {
             resume_unwind(panic);
         }
+    }
+
+    /// Starts a task of the current [`LocalSet`] that runs [`Driver::drive`].
+    pub(crate) fn spawn_local(self) -> Result<(), ClientError> {
+        tokio::task::spawn_local(self.drive());
+        Ok(())
     }
 
     /// Starts a thread that runs [`Driver::drive`].

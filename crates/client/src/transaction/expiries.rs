@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use palisade_router::ScanSpan;
 use palisade_wire::{BytesLike, Expiry, ExpiryRecord, LEASE_LIVE, Prefix, RecordKey, Write};
 
@@ -177,26 +178,26 @@ impl Transaction {
 
     /// Checks that the buffered expiries may commit, and locks their leases. An earlier lock would
     /// delay the renewals for as long as the transaction runs.
-    pub(super) async fn admit_expiries(&mut self) -> Result<(), ClientError> {
-        if !self.has_expiries {
-            return Ok(());
-        }
-        self.client.require_expiry().await?;
-        let mut leases = BTreeSet::new();
-        for (key, buffered) in self.writes.rows_in(&ScanSpan::over(Prefix(RecordKey::ATTACHMENTS)))
-        {
-            if let Some(RecordKey::Attachment(lease, _)) = RecordKey::parse(key)
-                && matches!(buffered, Buffered::Known(Some(_)))
+    pub(super) fn admit_expiries(&mut self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            self.client.require_expiry().await?;
+            let mut leases = BTreeSet::new();
+            for (key, buffered) in
+                self.writes.rows_in(&ScanSpan::over(Prefix(RecordKey::ATTACHMENTS)))
             {
-                leases.insert(lease);
+                if let Some(RecordKey::Attachment(lease, _)) = RecordKey::parse(key)
+                    && matches!(buffered, Buffered::Known(Some(_)))
+                {
+                    leases.insert(lease);
+                }
             }
-        }
-        for lease in leases {
-            let stored = Box::pin(self.get(RecordKey::Lease(lease).to_bytes())).await?;
-            if stored.as_deref() != Some(LEASE_LIVE) {
-                return Err(ClientError::LeaseEnded { lease });
+            for lease in leases {
+                let stored = self.get(RecordKey::Lease(lease).to_bytes()).await?;
+                if stored.as_deref() != Some(LEASE_LIVE) {
+                    return Err(ClientError::LeaseEnded { lease });
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }

@@ -654,7 +654,9 @@ impl Transaction {
             return Err(error);
         }
         self.writes.release(0);
-        self.admit_expiries().await?;
+        if self.has_expiries {
+            self.admit_expiries().await?;
+        }
         let (deadline, computed) = (self.call_deadline(), self.writes.computed_keys());
         if !computed.is_empty() || self.has_expiries {
             match self.send_commit(self.writes.clone(), StoredRows::ChangedByCommit, deadline).await

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use palisade_clock::Timestamp;
 use palisade_wire::{Commit, Expiry};
 
@@ -172,27 +173,31 @@ impl Client {
         Tries::new(self.clone()).begin()
     }
 
-    /// Commits writes under conditions that lie in several ranges.
-    pub(crate) async fn commit_in_transaction(
-        &self,
-        commit: &Commit,
-        kept: &[(Bytes, Option<Expiry>)],
+    /// Commits writes under conditions that lie in several ranges. Boxed, or the future of every
+    /// commit would have the size and the code of this one.
+    pub(crate) fn commit_in_transaction<'a>(
+        &'a self,
+        commit: &'a Commit,
+        kept: &'a [(Bytes, Option<Expiry>)],
         deadline: Instant,
-    ) -> Result<Committed, ClientError> {
-        let mut tries = Tries { deadline, ..Tries::new(self.clone()) };
-        loop {
-            let mut transaction = tries.begin();
-            let mut result = transaction.write_if_all_hold(commit).await;
-            for (key, otherwise) in kept {
-                if result.is_ok() {
-                    result = Box::pin(transaction.keep_expiry_or(key.clone(), *otherwise)).await;
+    ) -> BoxFuture<'a, Result<Committed, ClientError>> {
+        Box::pin(async move {
+            let mut tries = Tries { deadline, ..Tries::new(self.clone()) };
+            loop {
+                let mut transaction = tries.begin();
+                let mut result = transaction.write_if_all_hold(commit).await;
+                for (key, otherwise) in kept {
+                    if result.is_ok() {
+                        result =
+                            Box::pin(transaction.keep_expiry_or(key.clone(), *otherwise)).await;
+                    }
+                }
+                if let Some(result) = tries.end(transaction, result).await {
+                    let ((), committed) = result?;
+                    return Ok(committed.expect("the transaction has read something"));
                 }
             }
-            if let Some(result) = tries.end(transaction, result).await {
-                let ((), committed) = result?;
-                return Ok(committed.expect("the transaction has read something"));
-            }
-        }
+        })
     }
 }
 

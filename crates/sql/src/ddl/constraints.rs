@@ -275,7 +275,7 @@ impl Definer<'_, '_> {
         }
         for id in ids {
             if !is_deferred {
-                Box::pin(self.nested().check_pending(id)).await?;
+                self.nested().check_pending(id).await?;
             }
             self.transaction.deferred.set_mode(id, is_deferred)?;
         }

@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
+
 use crate::{
     binder::bind_rewrite,
     catalog::{INFORMATION_SCHEMA, Namespace, Object, Oid, SYSTEM_SCHEMA},
@@ -24,7 +26,11 @@ pub(crate) struct Definer<'a, 'e> {
 }
 
 impl Definer<'_, '_> {
-    pub(crate) async fn run(&mut self, ddl: &Ddl) -> Result<()> {
+    pub(crate) fn run<'a>(&'a mut self, ddl: &'a Ddl) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(self.define(ddl))
+    }
+
+    async fn define(&mut self, ddl: &Ddl) -> Result<()> {
         self.transaction.has_dropped |= matches!(
             ddl,
             Ddl::Drop { .. }

@@ -1,5 +1,7 @@
 //! Evaluates expressions with their subqueries and volatile functions.
 
+use futures_util::future::LocalBoxFuture;
+
 use super::execution::{Demand, Execution};
 use crate::{
     error::Result,
@@ -22,7 +24,7 @@ impl Execution<'_> {
                 Ok(value) => return Ok(value),
                 Err(Stop::Failed(error)) => return Err(error),
                 Err(Stop::Awaits(part, arguments)) => {
-                    awaited.push((part, Box::pin(self.await_part(part, arguments)).await?));
+                    awaited.push((part, self.await_part(part, arguments).await?));
                 }
             }
         }
@@ -68,14 +70,20 @@ impl Execution<'_> {
         Call { arguments, types: &callee.types, result: callee.result, namespace: self.namespace }
     }
 
-    async fn await_part(&self, part: &Expr, arguments: Row) -> Result<Value> {
-        match part.kind {
-            Kind::Call(ref callee) if let Body::Effect(effect) = callee.function.body => {
-                self.effect(effect, &arguments).await
+    fn await_part<'a>(
+        &'a self,
+        part: &'a Expr,
+        arguments: Row,
+    ) -> LocalBoxFuture<'a, Result<Value>> {
+        Box::pin(async move {
+            match part.kind {
+                Kind::Call(ref callee) if let Body::Effect(effect) = callee.function.body => {
+                    self.effect(effect, &arguments).await
+                }
+                Kind::Subquery(number) => self.subquery(number, part.operands.is_empty()).await,
+                _ => unreachable!("nothing else is awaited"),
             }
-            Kind::Subquery(number) => self.subquery(number, part.operands.is_empty()).await,
-            _ => unreachable!("nothing else is awaited"),
-        }
+        })
     }
 
     async fn subquery(&self, number: usize, is_constant: bool) -> Result<Value> {

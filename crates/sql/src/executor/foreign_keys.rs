@@ -9,6 +9,7 @@ use std::{
     rc::Rc,
 };
 
+use futures_util::future::LocalBoxFuture;
 use palisade_client::MAX_KEY_BYTES;
 
 use super::{
@@ -127,7 +128,7 @@ pub(crate) async fn check_deferred(transaction: &mut Transaction) -> Result<()> 
     let namespace = Namespace::new(transaction.catalog.clone(), Rc::new(Settings::new("")), 0);
     let (recorded, session) = (&mut Recorded::new(), &mut SessionValues::default());
     let effects = Effects::new(recorded, session, &namespace);
-    Box::pin(Nested::new(&namespace, transaction, effects).check_pending(None)).await
+    Nested::new(&namespace, transaction, effects).check_pending(None).await
 }
 
 impl Nested<'_> {
@@ -211,14 +212,19 @@ impl Nested<'_> {
     }
 
     /// Does the deferred checks of one foreign key, or of all.
-    pub(crate) async fn check_pending(&mut self, foreign_key: Option<Oid>) -> Result<()> {
-        let due = self
-            .transaction
-            .deferred
-            .pending()
-            .filter(|it| foreign_key.is_none_or(|id| id == it.foreign_key));
-        let checks = due.cloned().collect();
-        self.check_all(checks).await
+    pub(crate) fn check_pending(
+        &mut self,
+        foreign_key: Option<Oid>,
+    ) -> LocalBoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let due = self
+                .transaction
+                .deferred
+                .pending()
+                .filter(|it| foreign_key.is_none_or(|id| id == it.foreign_key));
+            let checks = due.cloned().collect();
+            self.check_all(checks).await
+        })
     }
 
     async fn check_all(&mut self, checks: Vec<KeyCheck>) -> Result<()> {

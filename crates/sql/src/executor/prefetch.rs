@@ -3,6 +3,7 @@
 //! A statement writes only after its reads, so a fetched row stays valid until it ends.
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 
 use super::execution::Execution;
 use crate::{
@@ -26,8 +27,13 @@ fn add_independent<'x>(node: &'x Node, scans: &mut Vec<&'x Scan>) {
 }
 
 impl Execution<'_> {
+    /// Fetches the rows of the plan's first nodes, as far as their keys are known.
+    pub(crate) fn read_early_nodes(&self) -> LocalBoxFuture<'_, Result<()>> {
+        Box::pin(self.read_ahead(self.plan.early_nodes()))
+    }
+
     /// Fetches the rows of some nodes whose keys are known before the nodes run.
-    pub(crate) async fn read_ahead(&self, nodes: impl Iterator<Item = &Node>) -> Result<()> {
+    pub(super) async fn read_ahead(&self, nodes: impl Iterator<Item = &Node>) -> Result<()> {
         if self.plan.locks_in_order {
             return Ok(());
         }

@@ -1,6 +1,7 @@
 //! `INSERT`, `UPDATE` and `DELETE`.
 
 use bytes::{BufMut, Bytes};
+use futures_util::future::LocalBoxFuture;
 use hashbrown::HashMap;
 use palisade_client::MAX_KEY_BYTES;
 
@@ -31,18 +32,22 @@ struct Changes<'b, 'x> {
 
 impl Execution<'_> {
     /// Runs a statement that writes, with its foreign keys. Returns its count and its rows.
-    pub(crate) async fn modify(&self) -> Result<(u64, Vec<Row>)> {
-        let mut batches = Vec::new();
-        let answer = self.collect(&mut batches).await?;
-        let transaction = &mut **self.transaction.borrow_mut();
-        Batch::apply(&mut batches, transaction).await?;
-        let events = Vec::from_iter(batches.into_iter().flat_map(|it| it.events));
-        if !events.is_empty() {
-            let mut effects = self.effects.borrow_mut();
-            Box::pin(Nested::new(self.namespace, transaction, effects.nested()).enforce(events))
+    pub(crate) fn modify(&self) -> LocalBoxFuture<'_, Result<(u64, Vec<Row>)>> {
+        Box::pin(async move {
+            let mut batches = Vec::new();
+            let answer = self.collect(&mut batches).await?;
+            let transaction = &mut **self.transaction.borrow_mut();
+            Batch::apply(&mut batches, transaction).await?;
+            let events = Vec::from_iter(batches.into_iter().flat_map(|it| it.events));
+            if !events.is_empty() {
+                let mut effects = self.effects.borrow_mut();
+                Box::pin(
+                    Nested::new(self.namespace, transaction, effects.nested()).enforce(events),
+                )
                 .await?;
-        }
-        Ok(answer)
+            }
+            Ok(answer)
+        })
     }
 
     /// Runs all parts of a statement, and leaves a batch for each table that it writes.

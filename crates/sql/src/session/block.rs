@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::LocalBoxFuture;
 use futures_util::future::{Either, select};
 
 use super::{
@@ -109,46 +110,50 @@ impl Block {
         if reason == Retry::AfterRollback || is_late { Err(error) } else { Ok(()) }
     }
 
-    async fn replay(&mut self, session: &mut SessionValues) -> Result<()> {
-        let Some(reason) = self.broken else { return Ok(()) };
-        let Some(record) = &mut self.record else { return Err(differs()) };
-        let Transaction { store, catalog: old, priority, .. } = &self.transaction;
-        let catalog = if reason == Retry::StaleCatalog {
-            store.current(old).await?
-        } else {
-            store.cached(old)
-        };
-        self.transaction = Transaction::new(store.clone(), catalog, *priority);
-        self.replays += 1;
-        session.clone_from(&self.first_values);
-        if self.transaction.priority.is_some() {
-            self.transaction.locking().await?;
-        }
-        for entry in record {
-            match entry {
-                Entry::Savepoint => self.transaction.savepoint(),
-                Entry::Unwind { depth, rolls_back } => self.transaction.unwind(*depth, *rolls_back),
-                Entry::Statement(step) => {
-                    let cx = Context::<Replayed> {
-                        transaction: &mut self.transaction,
-                        session,
-                        now_us: self.now_us,
-                        output: None,
-                        is_lone: false,
-                        is_first_try: false,
-                    };
-                    let end = match step.run(cx).await {
-                        Err(error) if !error.is_repeatable() => return Err(error),
-                        ended => ended.map(|it| it.tag).transpose(),
-                    };
-                    if end != step.seen.end {
-                        return Err(differs());
+    fn replay<'a>(&'a mut self, session: &'a mut SessionValues) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let Some(reason) = self.broken else { return Ok(()) };
+            let Some(record) = &mut self.record else { return Err(differs()) };
+            let Transaction { store, catalog: old, priority, .. } = &self.transaction;
+            let catalog = if reason == Retry::StaleCatalog {
+                store.current(old).await?
+            } else {
+                store.cached(old)
+            };
+            self.transaction = Transaction::new(store.clone(), catalog, *priority);
+            self.replays += 1;
+            session.clone_from(&self.first_values);
+            if self.transaction.priority.is_some() {
+                self.transaction.locking().await?;
+            }
+            for entry in record {
+                match entry {
+                    Entry::Savepoint => self.transaction.savepoint(),
+                    Entry::Unwind { depth, rolls_back } => {
+                        self.transaction.unwind(*depth, *rolls_back);
+                    }
+                    Entry::Statement(step) => {
+                        let cx = Context::<Replayed> {
+                            transaction: &mut self.transaction,
+                            session,
+                            now_us: self.now_us,
+                            output: None,
+                            is_lone: false,
+                            is_first_try: false,
+                        };
+                        let end = match step.run(cx).await {
+                            Err(error) if !error.is_repeatable() => return Err(error),
+                            ended => ended.map(|it| it.tag).transpose(),
+                        };
+                        if end != step.seen.end {
+                            return Err(differs());
+                        }
                     }
                 }
             }
-        }
-        self.broken = None;
-        Ok(())
+            self.broken = None;
+            Ok(())
+        })
     }
 
     /// Runs a statement until a try succeeds, and commits it if it is lone. `stop` ends it early,
@@ -170,7 +175,7 @@ impl Block {
         let mut result = loop {
             let attempt = async {
                 if self.broken.is_some() {
-                    Box::pin(self.replay(session)).await?;
+                    self.replay(session).await?;
                 }
                 step.run(Context {
                     transaction: &mut self.transaction,
@@ -230,7 +235,7 @@ impl Block {
     pub(super) async fn repair(&mut self, session: &mut SessionValues) -> Result<()> {
         let mut deadline = None;
         while self.broken.is_some() {
-            if let Err(error) = Box::pin(self.replay(session)).await {
+            if let Err(error) = self.replay(session).await {
                 self.retry(error, &mut deadline)?;
             }
         }

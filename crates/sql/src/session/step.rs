@@ -148,7 +148,7 @@ impl<O: Output> Sink<'_, O> {
             }
         }
         if execution.plan.scans > 1 {
-            Box::pin(execution.read_ahead(execution.plan.early_nodes())).await?;
+            execution.read_early_nodes().await?;
         }
         let mut count = 0;
         match &execution.plan.action {
@@ -165,7 +165,7 @@ impl<O: Output> Sink<'_, O> {
             }
             Action::Rows(..) | Action::Write(_) => {
                 let rows;
-                (count, rows) = Box::pin(execution.modify()).await?;
+                (count, rows) = execution.modify().await?;
                 for row in rows {
                     if !self.push(&row, execution).await? {
                         return Ok(None);
@@ -285,7 +285,7 @@ impl Step {
                 may_continue: cx.is_lone,
                 next: None,
             };
-            Box::pin(definer.run(ddl)).await?;
+            definer.run(ddl).await?;
             next = definer.next;
         }
         let execution = Execution::new(&plan, &namespace, cx.transaction, effects, inputs);

@@ -11,6 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use palisade_client::Lease;
 use tokio::{sync::OwnedMutexGuard, time::timeout_at};
 
@@ -65,7 +66,7 @@ impl AdvisoryLocks {
             {
                 break;
             }
-            if !Box::pin(self.enqueue(store, stored, waits)).await? {
+            if !self.enqueue(store, stored, waits).await? {
                 return Ok(false);
             }
         }
@@ -78,27 +79,34 @@ impl AdvisoryLocks {
     }
 
     /// Takes the claim of the session before, or appends a new one.
-    async fn enqueue(&self, store: &Store, stored: StoredQueue<'_>, waits: bool) -> Result<bool> {
-        // The holder may wait for a lock that this session has given up.
-        self.release(store).await;
-        if self.held.borrow().len() >= MAX_LOCKS {
-            fail!(OutOfMemory, "a session may hold {MAX_LOCKS} advisory locks");
-        }
-        let queue = store.lock_queues.of(stored.key);
-        let turn = if waits { Ok(queue.lock_owned().await) } else { queue.try_lock_owned() };
-        let Ok(mut turn) = turn else { return Ok(false) };
-        turn.take_if(|it| !is_fresh(&it.lease));
-        if turn.is_none() {
-            let mut spare = self.spare.take();
-            *turn = stored.append(waits, &mut spare).await?;
-            self.spare.replace(spare);
-        }
-        if turn.is_none() {
-            return Ok(false);
-        }
-        let held = Held { turn, count: 0, is_of_transaction: false };
-        self.held.borrow_mut().insert(stored.key.clone(), held);
-        Ok(true)
+    fn enqueue<'a>(
+        &'a self,
+        store: &'a Store,
+        stored: StoredQueue<'a>,
+        waits: bool,
+    ) -> LocalBoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            // The holder may wait for a lock that this session has given up.
+            self.release(store).await;
+            if self.held.borrow().len() >= MAX_LOCKS {
+                fail!(OutOfMemory, "a session may hold {MAX_LOCKS} advisory locks");
+            }
+            let queue = store.lock_queues.of(stored.key);
+            let turn = if waits { Ok(queue.lock_owned().await) } else { queue.try_lock_owned() };
+            let Ok(mut turn) = turn else { return Ok(false) };
+            turn.take_if(|it| !is_fresh(&it.lease));
+            if turn.is_none() {
+                let mut spare = self.spare.take();
+                *turn = stored.append(waits, &mut spare).await?;
+                self.spare.replace(spare);
+            }
+            if turn.is_none() {
+                return Ok(false);
+            }
+            let held = Held { turn, count: 0, is_of_transaction: false };
+            self.held.borrow_mut().insert(stored.key.clone(), held);
+            Ok(true)
+        })
     }
 
     /// Undoes one call for the session, or all calls. Returns false if the lock had none.

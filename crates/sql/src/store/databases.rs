@@ -3,6 +3,7 @@
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use palisade_base::Planted;
 use palisade_client::{Client, Prefix, Snapshot};
 use palisade_wire::{ClusterVersion, SQL_PREFIX};
@@ -176,18 +177,23 @@ impl Store {
     }
 
     /// Reads the catalog of the same database in a snapshot.
-    pub(super) async fn load(known: &Catalog, snapshot: &Snapshot) -> Result<Rc<Catalog>> {
-        let keys = known.keys;
-        let rows = snapshot.scan(Prefix(keys.version())).all().await?;
-        let Some(version) = rows.first().and_then(|it| <[u8; 8]>::try_from(&it.value[..]).ok())
-        else {
-            fail!(UndefinedDatabase, "database \"{}\" does not exist", known.database)
-        };
-        let mut catalog = Catalog::new(&known.database, keys, u64::from_be_bytes(version));
-        for row in &rows[1..] {
-            catalog.insert(decode(&row.value)?);
-        }
-        Ok(Rc::new(catalog))
+    pub(super) fn load<'a>(
+        known: &'a Catalog,
+        snapshot: &'a Snapshot,
+    ) -> LocalBoxFuture<'a, Result<Rc<Catalog>>> {
+        Box::pin(async move {
+            let keys = known.keys;
+            let rows = snapshot.scan(Prefix(keys.version())).all().await?;
+            let Some(version) = rows.first().and_then(|it| <[u8; 8]>::try_from(&it.value[..]).ok())
+            else {
+                fail!(UndefinedDatabase, "database \"{}\" does not exist", known.database)
+            };
+            let mut catalog = Catalog::new(&known.database, keys, u64::from_be_bytes(version));
+            for row in &rows[1..] {
+                catalog.insert(decode(&row.value)?);
+            }
+            Ok(Rc::new(catalog))
+        })
     }
 
     /// Returns the timestamp below which a read lease shows that a descriptor stays current.

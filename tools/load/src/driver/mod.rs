@@ -21,4 +21,4 @@ pub use latencies::{Latencies, Percentiles};
 pub use measured::{Backlog, Kind, Measured, TimeBucket};
 pub use scenario::{Outcome, Scenario, Session};
 pub(crate) use schedule::nanos;
-pub use schedule::{Moment, Progress, Schedule};
+pub use schedule::{Moment, OnMoment, Progress, Schedule};

@@ -2,6 +2,8 @@
 
 use std::{fmt, time::Duration};
 
+use futures_util::future::LocalBoxFuture;
+
 use super::latencies::Percentiles;
 use crate::stop::Stop;
 
@@ -59,6 +61,19 @@ pub enum Moment {
     MeasuringBegins,
     /// Measuring has ended. Operations that end later do not count.
     MeasuringEnds,
+}
+
+/// A callback for the [`Moment`]s of a load, as a trait object. A load that takes this is not
+/// generic, so its code is compiled once, and not for each caller.
+pub trait OnMoment {
+    /// Calls the callback.
+    fn notify(&self, moment: Moment) -> LocalBoxFuture<'_, ()>;
+}
+
+impl<F: AsyncFn(Moment)> OnMoment for F {
+    fn notify(&self, moment: Moment) -> LocalBoxFuture<'_, ()> {
+        Box::pin(self(moment))
+    }
 }
 
 /// The figures of one second of a load. They display as one line.

@@ -1,6 +1,9 @@
 //! The schema `tpcc` of a server, and runs on it.
 
-use palisade_load::{Cause, Scenario};
+use std::{sync::Arc, time::Instant};
+
+use futures_util::future::LocalBoxFuture;
+use palisade_load::{Cause, LoadError, Measured, OnMoment, Scenario, Schedule};
 use tokio_postgres::Error;
 
 use super::{check::check, load::load, server::connect, session::Session};
@@ -61,6 +64,18 @@ pub struct SqlTpcc {
     server: String,
     terminals: Terminals,
     queues: bool,
+}
+
+impl SqlTpcc {
+    /// Runs the terminals with [`palisade_load::drive`], and returns its errors.
+    pub fn drive<'a>(
+        self,
+        schedule: &'a Schedule,
+        on: &'a dyn OnMoment,
+    ) -> LocalBoxFuture<'a, Result<Measured, LoadError>> {
+        let on = async move |moment| on.notify(moment).await;
+        Box::pin(palisade_load::drive(Arc::new(self), schedule, Instant::now(), on))
+    }
 }
 
 impl Scenario for SqlTpcc {

@@ -1,10 +1,10 @@
 //! Connects terminals to Palisade, and runs their transactions.
 
-use std::{cell::Cell, mem, rc::Rc};
+use std::{cell::Cell, mem, rc::Rc, sync::Arc, time::Instant};
 
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use palisade::{Client, ClientError, Transaction};
-use palisade_load::{Cause, Connector, Scenario};
+use palisade_load::{Cause, Connector, LoadError, Measured, OnMoment, Scenario, Schedule};
 
 use super::{
     dataset::Dataset,
@@ -33,6 +33,16 @@ impl PalisadeTpcc {
     /// Returns a run. The terminals must be those of [`Dataset::population`].
     pub fn new(connector: Connector, dataset: Dataset, terminals: Terminals) -> Self {
         Self { connector, dataset, terminals }
+    }
+
+    /// Runs the terminals with [`palisade_load::drive`], and returns its errors.
+    pub fn drive<'a>(
+        self,
+        schedule: &'a Schedule,
+        on: &'a dyn OnMoment,
+    ) -> LocalBoxFuture<'a, Result<Measured, LoadError>> {
+        let on = async move |moment| on.notify(moment).await;
+        Box::pin(palisade_load::drive(Arc::new(self), schedule, Instant::now(), on))
     }
 }
 
