@@ -60,6 +60,6 @@ pub use palisade_shard::Compression;
 #[cfg(feature = "planted-faults")]
 pub use planted::FaultConfig;
 pub use reactor::{ExecutorChoice, ExecutorConfig, ExecutorKind, LogFile};
-pub use secrets::{SecretError, read_secrets};
+pub use secrets::{SecretError, is_open_to_others, read_secrets};
 pub use stop_signals::stop_signals;
 pub use web::{RangeSizes, SqlOverview};

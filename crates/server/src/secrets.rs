@@ -3,7 +3,7 @@
 use std::{
     error::Error,
     fs, io,
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     str::FromStr,
 };
@@ -53,8 +53,7 @@ where
     let bytes = fs::read(path).map_err(unreadable)?;
     // Invalid bytes become a character that no secret has.
     let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
-    let mode = fs::metadata(path).map_err(unreadable)?.permissions().mode();
-    if mode & 0o077 != 0 {
+    if is_open_to_others(path) {
         tracing::warn!("other users may read {}: set its mode to 600", path.display());
     }
     // Files that were joined have a byte order mark each.
@@ -70,6 +69,17 @@ where
         return Err(SecretError::Empty { path: path.to_owned() });
     }
     Ok(secrets)
+}
+
+/// Returns true if a file's mode is too wide for a secret. A path that is no file is not.
+pub fn is_open_to_others(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|found| found.is_file() && is_too_wide(found.uid(), found.mode()))
+}
+
+/// Root may let a group read its file. Kubernetes passes a secret to a pod that way.
+fn is_too_wide(owner: u32, mode: u32) -> bool {
+    let forbidden = if owner == 0 { 0o037 } else { 0o077 };
+    mode & forbidden != 0
 }
 
 #[cfg(test)]
@@ -93,6 +103,13 @@ mod tests {
         assert!(matches!(read_secrets(&path), Err(SecretError::Empty { .. })));
         fs::remove_file(&path).unwrap();
         assert!(matches!(read_secrets(&path), Err(SecretError::Unreadable { .. })));
+    }
+
+    #[test]
+    fn only_root_may_let_a_group_read_a_secret() {
+        let modes = [0o600, 0o440, 0o660, 0o644];
+        assert_eq!(modes.map(|mode| is_too_wide(0, mode)), [false, false, true, true]);
+        assert_eq!(modes.map(|mode| is_too_wide(1_000, mode)), [false, true, true, true]);
     }
 
     #[test]
