@@ -147,6 +147,8 @@ pub struct StartedNode {
 /// once every shard listens. The node logs when it serves, which needs its peers. Its metrics
 /// include those in `registry`, and its web page includes `sql`.
 ///
+/// This function is not generic, so that the shards are compiled with this crate's optimization.
+///
 /// # Errors
 ///
 /// [`StartError`], if a shard cannot start. Nothing was served.
@@ -154,7 +156,7 @@ pub fn run(
     config: Config,
     registry: Registry,
     sql: Option<SqlOverview>,
-    started: impl FnOnce(StartedNode),
+    started: Box<dyn FnOnce(StartedNode) + '_>,
 ) -> Result<(), StartError> {
     // Checks that can fail come before the panic hook and the threads.
     let Config { cluster_id, node, shards, .. } = config;

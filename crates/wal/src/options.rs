@@ -34,7 +34,7 @@ pub struct LogOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Backend {
     /// Appends are stores into a shared mapping of the file, whose pages a sync makes durable. A
-    /// file system that copies on write, or that can't map a file for writes, gets `Direct` instead.
+    /// file system that copies on write gets `Direct`, as does one that can't map files for writes.
     #[default]
     Mapped,
     /// Appends go to the log's own memory, whose pages a sync writes with `O_DIRECT`. This takes

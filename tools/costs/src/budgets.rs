@@ -18,11 +18,14 @@ const MAX_SLACK: f64 = 1.05;
 /// A difference up to this is within the rounding of small counts.
 const ROUNDING: f64 = 0.0015;
 
-const HEAD: &str = "# The costs of one operation, written by `cargo costs --record`.\n\n";
+const HEAD: &str = "# The size of the program's code and the costs of one operation, written by\n\
+                    # `cargo costs --record`.\n\n";
 
 /// The content of a file of costs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Budgets {
+    /// The size of the program's machine code.
+    pub(crate) code_bytes: u64,
     pub(crate) toolchain: Toolchain,
     /// By the name of the case.
     pub(crate) cases: BTreeMap<String, Costs>,
@@ -62,6 +65,18 @@ pub(crate) enum Verdict {
     NotJudged,
 }
 
+impl Verdict {
+    fn of(counted: f64, budget: f64) -> Self {
+        if counted > budget * MAX_RISE + ROUNDING {
+            Self::Exceeded
+        } else if budget > counted * MAX_SLACK + ROUNDING {
+            Self::BudgetTooHigh
+        } else {
+            Self::Within
+        }
+    }
+}
+
 impl Budgets {
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
         let read = || Ok::<_, Failure>(toml::from_str(&fs::read_to_string(path)?)?);
@@ -79,16 +94,17 @@ impl Budgets {
     }
 
     pub(crate) fn judge(&self, case: &str, count: Count, counted: f64) -> Verdict {
-        let budget = self.get(case, count);
         if count.depends_on_toolchain() && self.toolchain != Toolchain::of_this_build() {
-            Verdict::NotJudged
-        } else if counted > budget * MAX_RISE + ROUNDING {
-            Verdict::Exceeded
-        } else if budget > counted * MAX_SLACK + ROUNDING {
-            Verdict::BudgetTooHigh
-        } else {
-            Verdict::Within
+            return Verdict::NotJudged;
         }
+        Verdict::of(counted, self.get(case, count))
+    }
+
+    pub(crate) fn judge_code(&self, code_bytes: u64) -> Verdict {
+        if self.toolchain != Toolchain::of_this_build() {
+            return Verdict::NotJudged;
+        }
+        Verdict::of(code_bytes as f64, self.code_bytes as f64)
     }
 }
 
@@ -100,13 +116,19 @@ mod tests {
         let counts =
             [(Count::Instructions, 1e3), (Count::Allocations, 20.0), (Count::Messages, 0.004)];
         let cases = [("put/1".to_owned(), Costs(counts.into()))].into();
-        Budgets { toolchain: Toolchain::of_this_build(), cases }
+        Budgets { code_bytes: 1_000, toolchain: Toolchain::of_this_build(), cases }
     }
 
     #[test]
     fn count_may_rise_by_2_percent_and_a_budget_may_be_5_percent_too_high() {
         let judge = |counted| budgets().judge("put/1", Count::Instructions, counted);
         let verdicts = [952.0, 953.0, 1_020.0, 1_021.0].map(judge);
+        assert_eq!(verdicts, [BudgetTooHigh, Within, Within, Exceeded]);
+    }
+
+    #[test]
+    fn code_has_the_same_margins_as_a_count() {
+        let verdicts = [952, 953, 1_020, 1_021].map(|bytes| budgets().judge_code(bytes));
         assert_eq!(verdicts, [BudgetTooHigh, Within, Within, Exceeded]);
     }
 
@@ -128,6 +150,7 @@ mod tests {
         let mut budgets = budgets();
         budgets.toolchain.compiler.push('x');
         assert_eq!(budgets.judge("put/1", Count::Instructions, 2_000.0), NotJudged);
+        assert_eq!(budgets.judge_code(2_000), NotJudged);
         assert_eq!(budgets.judge("put/1", Count::Allocations, 21.0), Exceeded);
     }
 

@@ -19,6 +19,7 @@ mod embedded;
 mod failure;
 mod node;
 mod pgbench;
+mod program;
 mod report;
 mod tables;
 mod valgrind;
@@ -35,6 +36,7 @@ use crate::{
     budgets::{Budgets, Toolchain},
     case::Case,
     failure::Failure,
+    report::Counted,
     workload::Workload,
 };
 
@@ -42,12 +44,15 @@ use crate::{
 #[derive(Debug, Parser)]
 #[command(name = "cargo costs")]
 struct Arguments {
-    /// The workloads to count [default: all]
+    /// The workloads to count [default: all, and the size of the program's code]
     workloads: Vec<Workload>,
+    /// Measure only the size of the program's code
+    #[arg(long, conflicts_with = "workloads")]
+    code: bool,
     /// Write the counts as the new budgets
     #[arg(long, conflicts_with = "baseline")]
     record: bool,
-    /// Compare with the counts of release 3 instead
+    /// Compare with the counts of release 4 instead
     #[arg(long)]
     baseline: bool,
     /// Keep the profiles of cachegrind, from before and after each run, in this directory
@@ -72,27 +77,32 @@ fn main() -> ExitCode {
 
 /// Returns false if a budget is exceeded, and was not recorded again.
 fn count_and_compare(arguments: &Arguments) -> Result<bool, Failure> {
-    let Arguments { workloads, record, baseline, profiles, .. } = arguments;
+    let Arguments { workloads, code, record, baseline, profiles, .. } = arguments;
     if cfg!(debug_assertions) {
         return Err("the budgets are for an optimized build: run `cargo costs`".into());
     }
-    let name = if *baseline { "release-3.toml" } else { "budgets.toml" };
+    let name = if *baseline { "release-4.toml" } else { "budgets.toml" };
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
     let mut budgets = Budgets::read(&path)?;
-    if *record && !workloads.is_empty() && budgets.toolchain != Toolchain::of_this_build() {
+    let is_whole = workloads.is_empty() && !code;
+    if *record && !is_whole && budgets.toolchain != Toolchain::of_this_build() {
         return Err("the budgets are for another toolchain, so record all workloads".into());
     }
-    let is_chosen = |case: &Case| workloads.is_empty() || workloads.contains(&case.workload);
+    let is_chosen = |case: &Case| is_whole || workloads.contains(&case.workload);
     let mut cases: Vec<_> = Case::all().filter(is_chosen).collect();
     cases.retain(|case| !baseline || budgets.cases.contains_key(&case.to_string()));
-    if cases.is_empty() {
+    if cases.is_empty() && !code {
         return Err(format!("{name} has none of these workloads").into());
     }
-    let counted = valgrind::count_all(&cases, profiles.as_deref())?;
+    let counted = Counted {
+        code_bytes: workloads.is_empty().then(program::code_bytes).transpose()?,
+        cases: valgrind::count_all(&cases, profiles.as_deref())?,
+    };
     report::print_table(&counted, &budgets);
     if *record {
         budgets.toolchain = Toolchain::of_this_build();
-        budgets.cases.extend(counted);
+        budgets.code_bytes = counted.code_bytes.unwrap_or(budgets.code_bytes);
+        budgets.cases.extend(counted.cases);
         budgets.write(&path)?;
         println!("\nRecorded in {}. The commit must give the reason of any rise.", path.display());
         return Ok(true);

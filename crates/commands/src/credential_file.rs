@@ -1,8 +1,8 @@
 //! Reads the files of credentials, and recognizes one that was given in the place of another.
 
-use std::{error::Error, fmt::Display, fs, os::unix::fs::PermissionsExt, path::Path, str::FromStr};
+use std::{error::Error, fmt::Display, fs, path::Path, str::FromStr};
 
-use palisade_server::{SecretError, read_secrets};
+use palisade_server::{SecretError, is_open_to_others, read_secrets};
 use palisade_wire::{AccessKey, ClusterSecret, Token};
 
 use crate::{Failure, output::print_error};
@@ -85,7 +85,7 @@ impl Kind {
         if let Some(other) = found.first().filter(|_| !found.contains(&self)) {
             return Err(self.unusable(path, format_args!("it holds {}", other.proper_use())));
         }
-        if self != Self::Certificate && is_shared(path) {
+        if self != Self::Certificate && is_open_to_others(path) {
             let path = path.display();
             print_error(format_args!("warning: other users may read {path}: set its mode to 600"));
         }
@@ -114,9 +114,4 @@ fn is_secret_text(text: &str) -> bool {
         || text.parse::<AccessKey>().is_ok()
         || text.parse::<ClusterSecret>().is_ok()
         || text.contains("PRIVATE KEY-----")
-}
-
-/// Returns true if users other than its owner have access to a file.
-pub(crate) fn is_shared(path: &Path) -> bool {
-    fs::metadata(path).is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o077 != 0)
 }

@@ -72,6 +72,6 @@ pub(crate) fn serve(arguments: &Arguments, on_start: impl FnOnce()) -> Result<()
         tracing::info!("node {} listens, {shards} shards", node.0);
         on_start();
     };
-    palisade_server::run(config, registry, overview, started)
+    palisade_server::run(config, registry, overview, Box::new(started))
         .map_err(|error| Failure::Usage(error.to_string()))
 }

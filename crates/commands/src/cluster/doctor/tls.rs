@@ -14,7 +14,6 @@ use rustls::ClientConnection;
 
 use super::finding::{Finding, Verdict};
 use crate::{
-    credential_file::is_shared,
     credentials::Credentials,
     lifetime::{expiry, unix_us},
 };
@@ -63,7 +62,10 @@ fn mode(mode: TlsMode, is_local: bool) -> Finding {
 fn permissions(config: &Config) -> Finding {
     let tls_key = config.tls.as_ref().map(|tls| &tls.key_file);
     let files = config.secret_file.iter().chain(&config.encryption_key_file).chain(tls_key);
-    let shared: Vec<_> = files.filter(|it| is_shared(it)).map(|it| it.to_string_lossy()).collect();
+    let shared: Vec<_> = files
+        .filter(|it| palisade_server::is_open_to_others(it))
+        .map(|it| it.to_string_lossy())
+        .collect();
     let found = match shared[..] {
         [] => "other users have access to none".to_owned(),
         _ => format!("other users have access to {}", shared.join(", ")),

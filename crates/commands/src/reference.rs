@@ -11,7 +11,7 @@ const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/co
 const INTRODUCTION: &str = "\
 # Commands
 
-<!-- Generated: PALISADE_BLESS=1 cargo test --bin palisade reference -->
+<!-- Generated: PALISADE_BLESS=1 cargo test -p palisade-commands reference -->
 
 - The exit status is 0 for success, 1 if a check fails, a key is absent or the command cannot finish, 2 for wrong
   usage, 3 if the condition of a write does not hold, and 130 after Ctrl-C. `palisade lock` has [more](../programming/coordination.md#from-the-shell).
