@@ -12,6 +12,7 @@ mod names;
 mod node_process;
 #[expect(deprecated, reason = "the releases have no other names")]
 mod programs;
+mod sql;
 mod stored;
 #[path = "../support/mod.rs"]
 mod support;

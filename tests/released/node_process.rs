@@ -12,6 +12,9 @@ use palisade_cluster::free_ports;
 /// Ports that each address of a configuration gets: the most shards that a node may have here.
 const PORTS_PER_ADDRESS: u16 = 2;
 
+/// A node has addresses for clients, peers, HTTP and SQL.
+const ADDRESSES: u16 = 4;
+
 /// Free ports for the nodes of one cluster.
 #[derive(Clone, Copy)]
 pub(crate) struct Ports {
@@ -20,7 +23,7 @@ pub(crate) struct Ports {
 
 impl Ports {
     pub(crate) fn reserve(nodes: u16) -> Self {
-        Self { first: free_ports(3 * PORTS_PER_ADDRESS * nodes).expect("free ports") }
+        Self { first: free_ports(ADDRESSES * PORTS_PER_ADDRESS * nodes).expect("free ports") }
     }
 
     pub(crate) fn client_address(self, node: u16) -> SocketAddr {
@@ -31,12 +34,16 @@ impl Ports {
         self.address(node, 2)
     }
 
+    pub(crate) fn sql_address(self, node: u16) -> SocketAddr {
+        self.address(node, 3)
+    }
+
     fn peer_address(self, node: u16) -> SocketAddr {
         self.address(node, 1)
     }
 
     fn address(self, node: u16, kind: u16) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.first + (3 * node + kind) * PORTS_PER_ADDRESS).into()
+        (Ipv4Addr::LOCALHOST, self.first + (ADDRESSES * node + kind) * PORTS_PER_ADDRESS).into()
     }
 
     /// Returns a configuration with these ports. Its other lines stay as they are. A port belongs
@@ -55,6 +62,7 @@ impl Ports {
             Some((key @ "metrics_address", _)) => {
                 format!("{key} = \"{}\"\n", self.http_address(node))
             }
+            Some((key @ "address", _)) => format!("{key} = \"{}\"\n", self.sql_address(node)),
             _ => format!("{line}\n"),
         });
         lines.collect()

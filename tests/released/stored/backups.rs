@@ -2,7 +2,7 @@
 
 use std::{fs, path::PathBuf};
 
-use palisade::{Bytes, Client, EncryptionKey, Expiry, Timestamp};
+use palisade::{Bytes, Client, EncryptionKey, Timestamp};
 use palisade_backup::{create, restore};
 
 use super::{Fixture, comparison::compare_typed_tables};
@@ -33,8 +33,14 @@ pub(super) async fn compare_restored(client: &Client, fixture: &Fixture, at_ts: 
     compare_typed_tables(client).await;
 }
 
-/// Restores the full backup of a format, then the incremental one, then a new one after both.
-async fn is_restored_and_continued(fixture: &Fixture, format: u32, keys: &[EncryptionKey]) {
+/// Restores the full backup of a format, then the incremental one, then a new one after both. The
+/// restore rewrites so many `records` of expiries.
+async fn is_restored_and_continued(
+    fixture: &Fixture,
+    format: u32,
+    keys: &[EncryptionKey],
+    records: u64,
+) {
     let files = ["full", "incremental", "later"];
     let files = files.map(|name| fixture.path(&format!("format-{format}-{name}")));
     for file in &files[..2] {
@@ -45,30 +51,36 @@ async fn is_restored_and_continued(fixture: &Fixture, format: u32, keys: &[Encry
     assert!(rows(&full).await != rows(&client).await);
 
     client.put("later", "1").await.unwrap();
-    // The restore has marked each time to live as held by its row.
-    let mut changes = 1;
-    for (key, _) in rows(&client).await {
-        changes += u64::from(matches!(client.expiry(key).await, Ok(Some(Expiry::After(_)))));
-    }
-    assert_eq!(create(&client, &files[..2], &files[2], keys).await.unwrap().changes, changes);
+    assert_eq!(create(&client, &files[..2], &files[2], keys).await.unwrap().changes, 1 + records);
     restore(&full, &files, keys, true).await.unwrap();
     assert!(rows(&full).await == rows(&client).await);
 }
 
 #[test]
 fn backups_are_restored_and_continued() {
-    run(is_restored_and_continued(&Fixture::unpack("0dc50e9/backups"), 1, &[]));
+    run(is_restored_and_continued(&Fixture::unpack("0dc50e9/backups"), 1, &[], 0));
 }
 
 #[test]
 fn encrypted_backups_are_restored_and_continued() {
     let fixture = Fixture::unpack("0dc50e9/backups");
-    run(is_restored_and_continued(&fixture, 2, &fixture.keys));
+    run(is_restored_and_continued(&fixture, 2, &fixture.keys, 0));
+}
+
+#[test]
+fn backups_with_deadlines_are_restored_and_continued() {
+    let fixture = Fixture::unpack("cede5b48/embedded");
+    let key = fixture.read("backup-key").parse().unwrap();
+    // The restore starts the time to live again that a write has kept.
+    run(is_restored_and_continued(&fixture, 3, &[], 1));
+    run(is_restored_and_continued(&fixture, 4, &[key], 1));
 }
 
 #[test]
 fn backups_that_name_a_feed_are_restored_and_continued() {
     let fixture = Fixture::unpack("9781076/embedded");
-    run(is_restored_and_continued(&fixture, 3, &[]));
-    run(is_restored_and_continued(&fixture, 4, &[fixture.read("backup-key").parse().unwrap()]));
+    let key = fixture.read("backup-key").parse().unwrap();
+    // The restore marks each time to live as held by its row.
+    run(is_restored_and_continued(&fixture, 3, &[], 5));
+    run(is_restored_and_continued(&fixture, 4, &[key], 5));
 }

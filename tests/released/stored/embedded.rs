@@ -1,8 +1,8 @@
 //! The directories of embedded databases.
 
-use std::fs;
+use std::{fs, time::UNIX_EPOCH};
 
-use palisade::{ClientOptions, StorageOptions};
+use palisade::{BlockingClient, ClientOptions, StorageOptions, Timestamp};
 use palisade_wal::NEWEST_FORMAT;
 
 use super::{
@@ -26,9 +26,23 @@ fn open(fixture: &Fixture, retention_s: u64) -> palisade::Client {
         .unwrap()
 }
 
+/// Unpacks a fixture. If it has a lease, its time continues an hour after its last commit: a lease
+/// lasts at most 30 days, also while its directory is closed.
+fn unpack(name: &str) -> Fixture {
+    const HOUR_US: u64 = 3_600_000_000;
+    let fixture = Fixture::unpack(name);
+    if fixture.acknowledged.rows_at(Timestamp::MAX).contains_key(&b"shop/worker"[..]) {
+        let wall_us = UNIX_EPOCH.elapsed().unwrap().as_micros();
+        let database_us = fixture.acknowledged.last_ts().physical_us() + HOUR_US;
+        let clock = format!("wall_us = {wall_us}\ndatabase_us = {database_us}\n");
+        fs::write(fixture.path("data/clock.toml"), clock).unwrap();
+    }
+    fixture
+}
+
 /// Opens a fixture, compares it, writes to it, and opens it again.
 fn keeps_all_versions(name: &str, features: &[Feature]) {
-    let mut fixture = Fixture::unpack(name);
+    let mut fixture = unpack(name);
     fixture.assert_features(&["data"], features);
     run(async {
         let client = open(&fixture, RETENTION_S);
@@ -70,15 +84,39 @@ fn killed_database_with_splits_installs_its_large_commit() {
 }
 
 #[test]
+fn killed_database_with_deadlines_and_batches_keeps_all_versions() {
+    let features = [
+        SeveralShards,
+        PlainTable,
+        HistoryTable,
+        ModeSwitch,
+        UndecidedTransaction,
+        UninstalledChunks,
+    ];
+    keeps_all_versions("cede5b48/embedded", &features);
+}
+
+#[test]
 fn database_continues_its_ranges_feeds_and_recipes() {
-    let mut fixture = Fixture::unpack("9781076/embedded");
+    continues("9781076/embedded", |_| {});
+}
+
+#[test]
+fn database_with_deadlines_continues_its_recipes_and_its_expiring_table() {
+    continues("cede5b48/embedded", shop::expiring_table_continues);
+}
+
+fn continues(name: &str, check_more: fn(&BlockingClient)) {
+    let mut fixture = unpack(name);
     let client = open(&fixture, RETENTION_S);
     run(async {
         learn_expiry(&client, &mut fixture.acknowledged).await;
         compare_and_change_ranges(&client, &["", "large/1", "shop/p"]).await;
         feeds::resume(&client, &fixture).await;
     });
-    shop::continues(&client.into());
+    let client = client.into();
+    shop::continues(&client, &fixture);
+    check_more(&client);
 }
 
 #[test]

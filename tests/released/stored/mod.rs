@@ -11,6 +11,7 @@ mod embedded;
 mod feeds;
 mod nodes;
 mod shop;
+mod sql;
 mod stopped;
 mod users;
 

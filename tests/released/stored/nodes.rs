@@ -24,17 +24,21 @@ use crate::{
 
 /// Starts the nodes of a fixture on fresh ports, and waits until all of their replicas serve.
 async fn start(fixture: &Fixture, nodes: u16) -> (Vec<NodeProcess>, Client) {
-    let (program, ports) = (Path::new(env!("CARGO_BIN_EXE_palisade")), Ports::reserve(nodes));
-    let start =
-        |node| NodeProcess::start(program, &fixture.path(&format!("node-{node}.toml")), ports);
+    start_in(fixture.dir.path(), nodes, Ports::reserve(nodes)).await
+}
+
+/// Like [`start`], for the configurations in any directory.
+pub(super) async fn start_in(dir: &Path, nodes: u16, ports: Ports) -> (Vec<NodeProcess>, Client) {
+    let program = Path::new(env!("CARGO_BIN_EXE_palisade"));
+    let start = |node| NodeProcess::start(program, &dir.join(format!("node-{node}.toml")), ports);
     let mut processes: Vec<_> = (0..nodes).map(start).collect();
     let addresses: Vec<_> = (0..nodes).map(|node| ports.client_address(node)).collect();
     let mut builder = ClientBuilder::new();
-    if fixture.path("admin-key").exists() {
-        builder = builder.key(fixture.read("admin-key").parse().unwrap());
+    if let Ok(key) = fs::read_to_string(dir.join("admin-key")) {
+        builder = builder.key(key.parse().unwrap());
     }
-    if fixture.path("ca.crt").exists() {
-        builder = builder.tls(TlsOptions::ca_file(fixture.path("ca.crt")));
+    if dir.join("ca.crt").exists() {
+        builder = builder.tls(TlsOptions::ca_file(dir.join("ca.crt")));
     }
     let (deadline, mut client) = (Instant::now() + TIMEOUT, None);
     loop {
@@ -118,8 +122,36 @@ fn killed_cluster_with_splits_installs_its_large_commit() {
 }
 
 #[test]
+fn killed_cluster_with_deadlines_and_batches_keeps_all_versions() {
+    let fixture = Fixture::unpack("cede5b48/cluster");
+    fixture.assert_features(
+        &["node-0", "node-1", "node-2"],
+        &[
+            PlainTable,
+            HistoryTable,
+            RangeTombstone,
+            ModeSwitch,
+            UndecidedTransaction,
+            UninstalledChunks,
+            StagedTable,
+        ],
+    );
+    let modes = [Mode::Raft, Mode::Raft, Mode::Chain, Mode::Chain, Mode::Raft];
+    run(keeps_all_versions(fixture, 3, &modes, &[""; 3]));
+}
+
+#[test]
 fn cluster_continues_its_users_ranges_feeds_and_recipes() {
-    let mut fixture = Fixture::unpack("9781076/cluster");
+    continues("9781076/cluster");
+}
+
+#[test]
+fn cluster_with_deadlines_continues_its_users_ranges_feeds_and_recipes() {
+    continues("cede5b48/cluster");
+}
+
+fn continues(name: &str) {
+    let mut fixture = Fixture::unpack(name);
     let (_processes, client) = run(start(&fixture, 3));
     run(async {
         learn_expiry(&client, &mut fixture.acknowledged).await;
@@ -127,7 +159,7 @@ fn cluster_continues_its_users_ranges_feeds_and_recipes() {
         compare_and_change_ranges(&client, &["", "large/1", "shop/", "shop/p", "shop0"]).await;
         feeds::resume(&client, &fixture).await;
     });
-    shop::continues(&client.into());
+    shop::continues(&client.into(), &fixture);
 }
 
 /// Runs a command of the program against the cluster of a client. Returns its success and output.

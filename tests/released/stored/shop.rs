@@ -8,6 +8,7 @@ use std::{
 
 use palisade::{
     BlockingClient, ClientError, Expiry, Index, MAX_LEASE_TTL, SerdeFormat, SerdeValue, Table,
+    Timestamp,
     mergeable::{Replica, Update},
     recipes::{
         election::Election,
@@ -20,15 +21,15 @@ use palisade::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::TIMEOUT;
+use super::{Fixture, TIMEOUT};
 
 /// A lease or a timeout that no test reaches.
 const DAY: Duration = Duration::from_hours(24);
 
 /// Reads all of it through the public API, and continues to use it. Blocks, so it must run outside
 /// an executor.
-pub(super) fn continues(db: &BlockingClient) {
-    expiries_are_pending(db);
+pub(super) fn continues(db: &BlockingClient, fixture: &Fixture) {
+    expiries_are_pending(db, fixture);
     indexes_find_rows(db);
     lease_holds_until_it_is_revoked(db);
     queue_delivers(db);
@@ -37,15 +38,27 @@ pub(super) fn continues(db: &BlockingClient) {
     replicas_merge(db);
 }
 
+/// Checks the table that `fixtures/cede5b48/writer/keys.patch` has added.
+pub(super) fn expiring_table_continues(db: &BlockingClient) {
+    let user = Index::unique("user", |_, user: &u64| *user);
+    let carts = Table::<String, u64, _>::open_expiring(db, "shop/carts", &[&user]).unwrap();
+    assert_eq!(carts.rows(user.equal_to(1)).all().unwrap(), [("pending".into(), 1)]);
+    assert!(matches!(db.expiry(carts.key("pending")), Ok(Some(Expiry::After(_)))));
+    assert!(matches!(carts.put("other", &1), Err(ClientError::DuplicateKey { .. })));
+    carts.delete("pending").unwrap();
+    carts.put_expiring("other", &1, DAY).unwrap();
+}
+
 fn text(db: &BlockingClient, key: &str) -> Option<String> {
     db.get(key).unwrap().map(|row| String::from_utf8(row.value.into()).unwrap())
 }
 
-fn expiries_are_pending(db: &BlockingClient) {
+fn expiries_are_pending(db: &BlockingClient, fixture: &Fixture) {
     let Ok(Some(Expiry::After(left))) = db.expiry("shop/session") else { panic!("no expiry") };
-    // The deadline is in December 2106.
-    let deadline = SystemTime::UNIX_EPOCH + 50_016 * DAY;
-    assert!((deadline - 2 * DAY..deadline + 2 * DAY).contains(&(SystemTime::now() + left)));
+    let since_epoch = |ts: Timestamp| Duration::from_micros(ts.physical_us());
+    let deadline = since_epoch(fixture.acknowledged.readable[0]) + 80 * 365 * DAY;
+    let now = since_epoch(db.put("now", "").unwrap().commit_ts);
+    assert!((deadline - 2 * DAY..deadline + 2 * DAY).contains(&(now + left)));
     assert_eq!(db.expiry("shop/kept"), Ok(None));
 }
 

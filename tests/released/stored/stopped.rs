@@ -15,6 +15,8 @@ fn backup_from_stopped_directories_has_every_acknowledged_row() {
         "0dc50e9/cluster",
         "9781076/embedded",
         "9781076/cluster",
+        "cede5b48/embedded",
+        "cede5b48/cluster",
     ] {
         let mut fixture = Fixture::unpack(name);
         let entries = fixture.dir.path().read_dir().unwrap().map(|entry| entry.unwrap().path());

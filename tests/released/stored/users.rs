@@ -1,4 +1,4 @@
-//! The users and roles of the cluster of `9781076`.
+//! The users and roles of the clusters of `9781076` and `cede5b48`.
 
 use std::time::Instant;
 
