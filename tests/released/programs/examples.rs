@@ -42,6 +42,19 @@ pub(super) mod of_9781076 {
     mod web_service;
 }
 
+#[expect(dead_code, reason = "the main functions that read their arguments are only built")]
+#[path = "release_cede5b48/examples"]
+#[rustfmt::skip]
+mod of_cede5b48 {
+    pub(super) mod bank;
+    pub(super) mod job_queue;
+    pub(super) mod on_disk;
+    pub(super) mod outbox;
+    mod sql;
+    pub(super) mod time_series;
+    mod web_service;
+}
+
 #[test]
 fn examples_in_memory_end_without_error() {
     of_0650e8c::in_memory::main().unwrap();
@@ -57,6 +70,10 @@ fn examples_in_memory_end_without_error() {
     of_9781076::outbox::main().unwrap();
     of_9781076::saga::main().unwrap();
     of_9781076::time_series::main().unwrap();
+    of_cede5b48::bank::main().unwrap();
+    of_cede5b48::job_queue::main().unwrap();
+    of_cede5b48::outbox::main().unwrap();
+    of_cede5b48::time_series::main().unwrap();
 }
 
 #[test]
@@ -66,5 +83,8 @@ fn example_on_disk_counts_over_restarts() {
     assert_eq!([visit(), visit()], [1, 2]);
     let dir = tempfile::tempdir().unwrap();
     let visit = || of_9781076::on_disk::visit(dir.path().to_str().unwrap()).unwrap();
+    assert_eq!([visit(), visit()], [1, 2]);
+    let dir = tempfile::tempdir().unwrap();
+    let visit = || of_cede5b48::on_disk::visit(dir.path().to_str().unwrap()).unwrap();
     assert_eq!([visit(), visit()], [1, 2]);
 }

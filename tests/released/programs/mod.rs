@@ -8,6 +8,7 @@ mod examples;
 mod release_0650e8c;
 mod release_0dc50e9;
 mod release_9781076;
+mod release_cede5b48;
 
 use palisade_cluster::Cluster;
 
@@ -87,6 +88,12 @@ fn types_of_0dc50e9_keep_their_stored_forms() {
         assert_eq!(form, released);
     }
     assert_eq!(forms.lines().count(), released.lines().count());
+}
+
+#[test]
+fn program_of_cede5b48_runs_sql_in_memory() {
+    run(async { release_cede5b48::sql::calls(&palisade::open("mem:").await.unwrap()).await })
+        .unwrap();
 }
 
 #[test]
