@@ -10,6 +10,7 @@
 mod control;
 mod status;
 mod version_20;
+mod version_21;
 
 use std::{fmt::Debug, fs};
 
@@ -48,7 +49,7 @@ fn assert_frozen<T: Debug + PartialEq>(
 ) {
     let read =
         |release| fs::read_to_string(fixture::path(&format!("{release}/golden.txt"))).unwrap();
-    let lines = ["0dc50e9", "9781076"].map(read).concat();
+    let lines = ["0dc50e9", "9781076", "cede5b48"].map(read).concat();
     let of_kind = lines.lines().filter_map(|line| line.strip_prefix(kind)?.strip_prefix(' '));
     let released: Vec<_> = of_kind.collect();
     assert_eq!(values.len(), released.len(), "each released {kind} has its value here");
