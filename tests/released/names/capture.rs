@@ -12,14 +12,18 @@ mod cluster;
 mod node_process;
 mod program;
 mod script;
+#[path = "../sql"]
+mod sql {
+    pub(crate) mod login;
+}
 
 use std::{env, fs, path::PathBuf, thread, time::Duration};
 
 use cluster::Cluster;
 use program::{Names, Program};
 
-/// A cluster shows all of its names within so many seconds.
-const LOOKS: usize = 5;
+/// A cluster shows all of its names within so many seconds. It lists its feeds every 15 s.
+const LOOKS: usize = 20;
 
 fn main() {
     let arguments: Vec<_> = env::args_os().skip(1).map(PathBuf::from).collect();

@@ -10,23 +10,30 @@ use super::{
     program::{Names, Program, fields},
     script::{self, CREDENTIALS},
 };
-use crate::node_process::{NodeProcess, Ports};
+use crate::{
+    node_process::{NodeProcess, Ports},
+    sql::login::log_in,
+};
 
 const NODES: u16 = 3;
 
 /// The routes to try. A program does not list its own.
-const ROUTES: [&str; 5] = ["/", "/cluster.json", "/healthz", "/metrics", "/readyz"];
+const ROUTES: [&str; 6] =
+    ["/", "/cluster.json", "/healthz", "/history.json", "/metrics", "/readyz"];
 
 /// Labels whose values are data.
-const DATA_LABELS: [&str; 7] = ["executor", "node", "peer", "port", "reason", "shard", "version"];
+const DATA_LABELS: [&str; 9] =
+    ["code", "executor", "feed", "node", "peer", "port", "reason", "shard", "version"];
 
 /// Three nodes.
 pub(crate) struct Cluster<'a> {
     program: &'a Program,
     ports: Ports,
     processes: Vec<NodeProcess>,
-    /// True from `9781076` on. Such a program also has the commands of the script.
+    /// True from `9781076` on. Such a program also has the commands of a script.
     has_tls: bool,
+    /// True from `cede5b48` on.
+    has_sql: bool,
     looks: u32,
 }
 
@@ -47,7 +54,8 @@ impl<'a> Cluster<'a> {
             fs::write(dir.join("node.toml"), config).unwrap();
             NodeProcess::start(&program.path, &dir.join("node.toml"), ports)
         };
-        Self { program, ports, processes: (0..NODES).map(start).collect(), has_tls, looks: 0 }
+        let (processes, has_sql) = ((0..NODES).map(start).collect(), config.contains("\n[sql]\n"));
+        Self { program, ports, processes, has_tls, has_sql, looks: 0 }
     }
 
     /// Returns the names that the cluster shows at present. Some show only once it serves.
@@ -62,14 +70,39 @@ impl<'a> Cluster<'a> {
         run(&format!("node zone 0 {}", "too-long".repeat(10)));
         let mut names = fields("status", &run("status --json"));
         names.extend(fields("range-list", &run("range list --json")));
+        if self.has_sql {
+            run("user add sql --role admin");
+            self.use_sql(String::from_utf8_lossy(&run("user token sql")).trim());
+        }
         if self.has_tls {
             self.looks += 1;
-            names.extend(script::output_fields(self.program, address, self.looks));
+            let script = if self.has_sql { script::OF_CEDE5B48 } else { script::OF_9781076 };
+            names.extend(script::output_fields(script, self.program, address, self.looks));
         }
         for node in 0..NODES {
             names.extend(ROUTES.iter().flat_map(|route| self.route_names(node, route)));
         }
         names
+    }
+
+    /// Runs some statements and one that fails, because a metric shows only what has
+    /// happened. Does nothing while the cluster does not serve.
+    fn use_sql(&self, token: &str) {
+        const STATEMENTS: &str = "
+            CREATE TABLE IF NOT EXISTS t (key text, value text); INSERT INTO t VALUES ('k', 'v');
+            UPDATE t SET value = 'w'; DELETE FROM t WHERE key = ''; SELECT * FROM t";
+        if token.is_empty() {
+            return;
+        }
+        let ca_file = self.program.dir.path().join("authority/ca.crt");
+        let login = format!("user=sql password={token} dbname=postgres");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            if let Ok(client) = log_in(self.ports.sql_address(0), &ca_file, &login).await {
+                let _ = client.batch_execute(STATEMENTS).await;
+                let _ = client.batch_execute("SELECT 1 / 0").await;
+            }
+        });
     }
 
     fn route_names(&self, node: u16, route: &str) -> Names {

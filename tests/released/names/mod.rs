@@ -18,7 +18,7 @@ use program::{Names, Program};
 
 use crate::fixture;
 
-const RELEASES: [&str; 3] = ["0650e8c", "0dc50e9", "9781076"];
+const RELEASES: [&str; 4] = ["0650e8c", "0dc50e9", "9781076", "cede5b48"];
 const LISTS: [&str; 5] = ["cluster", "commands", "configuration", "doctor", "results"];
 
 /// How long a name may take to show, if it depends on what a cluster has done.
@@ -106,6 +106,11 @@ fn nodes_configured_for_0dc50e9_show_its_status_fields_routes_and_metrics() {
 #[test]
 fn nodes_configured_for_9781076_show_its_fields_routes_and_metrics() {
     cluster_shows_the_names_of("9781076");
+}
+
+#[test]
+fn nodes_configured_for_cede5b48_show_its_fields_routes_and_metrics() {
+    cluster_shows_the_names_of("cede5b48");
 }
 
 /// The list of exceptions can't excuse a later removal.

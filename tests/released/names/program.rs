@@ -14,7 +14,7 @@ use tempfile::TempDir;
 pub(crate) type Names = BTreeSet<String>;
 
 /// The objects whose keys depend on what has happened.
-const DATA_KEYS: [&str; 2] = [".certificate_cutoffs_us", ".rejections"];
+const DATA_KEYS: [&str; 3] = [".certificate_cutoffs_us", ".rejections", ".sizes.databases"];
 
 /// The field whose values are names.
 const NAMED_VALUES: &str = "doctor [].check";

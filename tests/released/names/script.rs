@@ -9,7 +9,7 @@ pub(crate) const CREDENTIALS: &str = "--ca-file authority/ca.crt --key-file admi
 
 /// Each line has the name of a document, and the command that prints it. `@` stands for an
 /// administrator's connection, `~` for one without a credential, and `#` for the number of the run.
-const SCRIPT: &str = "\
+pub(crate) const OF_9781076: &str = "\
     init: init --tls --shards 1 --out init-#
     key-create: key create secret-#
     key-derive: key derive --role client secret client-#.key
@@ -66,6 +66,27 @@ const SCRIPT: &str = "\
     node-list: node list @
     upgrade-finalize: upgrade finalize @";
 
+/// The commands that `cede5b48` has added, or whose output it has extended.
+pub(crate) const OF_CEDE5B48: &str = "\
+    backup-schedule: backup schedule place --once --unencrypted @
+    backup-list: backup list place
+    backup-restore: backup restore place --connect mem:
+    availability: availability
+    role-add: role add r# @
+    role-grant: role grant r# --read --database postgres @
+    role-show: role show r# @
+    node-list: node list @
+    node-token: node token --host 127.0.0.1 --port 7500 @
+    node-revoke-token: node revoke-token 3 @
+    increment: increment counter @
+    get: get counter --counter @
+    scan: scan counter --counters @
+    export: export rows-#.jsonl @
+    import: import rows-#.jsonl --table t @
+    delete: delete --prefix counter @
+    lease-grant: lease grant 1h @
+    lease-list: lease list @";
+
 /// Creates the secret and the certificate that all nodes share, and the administrator's key.
 pub(crate) fn create_credentials(program: &Program) {
     for command in [
@@ -79,10 +100,15 @@ pub(crate) fn create_credentials(program: &Program) {
     }
 }
 
-/// Runs the script against a cluster, and returns the fields of each output. A command that fails
+/// Runs a script against a cluster, and returns the fields of each output. A command that fails
 /// has none. Each run needs another `number`.
-pub(crate) fn output_fields(program: &Program, address: SocketAddr, number: u32) -> Names {
-    let script = SCRIPT
+pub(crate) fn output_fields(
+    script: &str,
+    program: &Program,
+    address: SocketAddr,
+    number: u32,
+) -> Names {
+    let script = script
         .replace('#', &number.to_string())
         .replace('@', &format!("--connect {address} {CREDENTIALS}"))
         .replace('~', &format!("--connect {address} --ca-file authority/ca.crt"));
