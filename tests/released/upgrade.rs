@@ -1,9 +1,11 @@
 //! A cluster of the released program is upgraded while it serves.
 //!
 //! `PALISADE_RELEASE` names the program of a release from `0dc50e9` on, which `.ci/nightly` builds
-//! from the history.
+//! from the history. If it has the newest cluster version, the finalization changes nothing.
 //! Each cluster version adds the use of its new messages and records to this test.
 #![allow(clippy::print_stdout, reason = "reports its progress")]
+
+mod sql_clients;
 
 use std::{
     env, fs,
@@ -25,8 +27,9 @@ use palisade_server::NodeConfig;
 use palisade_wal::NEWEST_FORMAT;
 use palisade_wire::ClusterVersion;
 use serde_json::Value;
+use sql_clients::SqlClients;
 
-use crate::support::{KEYS, add, last_words, load, options, palisade, pause, run, text};
+use crate::support::{KEYS, add, last_words, load, options, palisade, pause, run, start_all, text};
 
 /// The version of `0dc50e9`. It has no users, large commits, expiries, feeds or splits.
 const OLDEST: u8 = ClusterVersion::OLDEST.0;
@@ -47,7 +50,7 @@ fn present_program() -> PathBuf {
     env!("CARGO_BIN_EXE_palisade").into()
 }
 
-/// A checked load from a present client and from a released one.
+/// A checked load from a present client, from a released one, and from clients of SQL.
 struct Load {
     client: Client,
     keys: Keys,
@@ -55,18 +58,25 @@ struct Load {
     start: Instant,
     history: Vec<Operation>,
     rounds: u64,
+    /// `None` if the release has no SQL.
+    sql: Option<SqlClients>,
 }
 
 impl Load {
-    fn new(cluster: &mut Cluster) -> Self {
-        run(async {
+    /// Starts the nodes of a prepared cluster.
+    fn start(cluster: &mut Cluster) -> Self {
+        let has_sql = released_version() >= ClusterVersion::SQL.0;
+        let listeners = has_sql.then(|| SqlClients::configure(cluster));
+        start_all(cluster, 3);
+        let load = run(async {
             let client = cluster.wait_until_serving().await.unwrap();
             let keys = Keys::new(&client.topology().await.unwrap(), None, KEYS).unwrap();
             let addresses: Vec<_> = cluster.addresses().iter().map(ToString::to_string).collect();
-            let start = Instant::now();
+            let (addresses, start) = (addresses.join(","), Instant::now());
             let history = palisade_load::preload(&client, &keys, 256, start).await.unwrap();
-            Self { client, keys, addresses: addresses.join(","), start, history, rounds: 0 }
-        })
+            Self { client, keys, addresses, start, history, rounds: 0, sql: None }
+        });
+        Self { sql: listeners.map(SqlClients::start), ..load }
     }
 
     /// Runs rounds of the load until a step has ended. The step begins a second after the first.
@@ -80,6 +90,9 @@ impl Load {
                 self.round(name);
             }
         });
+        if let Some(sql) = &self.sql {
+            run(sql.assert_all_nodes_serve());
+        }
     }
 
     fn round(&mut self, name: &str) {
@@ -120,6 +133,9 @@ impl Load {
         // The released program writes key 0 before each of its runs.
         history.retain(|operation| operation.key != 0);
         check(history).unwrap();
+        if let Some(sql) = self.sql {
+            run(sql.check());
+        }
     }
 }
 
@@ -167,8 +183,8 @@ fn released_options() -> ClusterOptions {
 #[ignore = "needs the released program"]
 fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
     let (released, present, old) = (released_program(), present_program(), released_version());
-    let mut cluster = start_released();
-    let mut load = Load::new(&mut cluster);
+    let mut cluster = Cluster::prepare(released_options()).unwrap();
+    let mut load = Load::start(&mut cluster);
     let mut expected = [(old, old); 3];
     for (program, version) in [(&present, NEW), (&released, old), (&present, NEW)] {
         for node in 0..3 {
@@ -197,15 +213,17 @@ fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
         assert!(added.status.success(), "{}", text(&added));
     });
     assert_eq!(run(versions(&cluster)), [(NEW, NEW); 3]);
-    load.during("the released program is refused", async || {
-        assert!(cluster.stop(0).unwrap());
-        cluster.set_program(released.clone());
-        cluster.start_node(0).unwrap();
-        assert!(!cluster.wait_until_ended(0).unwrap());
-        let refusal = cluster.last_words(0);
-        assert!(refusal.contains(&format!("format {NEWEST_FORMAT}")), "{refusal}");
-        replace(&mut cluster, 0, &present).await;
-    });
+    if old < NEW {
+        load.during("the released program is refused", async || {
+            assert!(cluster.stop(0).unwrap());
+            cluster.set_program(released.clone());
+            cluster.start_node(0).unwrap();
+            assert!(!cluster.wait_until_ended(0).unwrap());
+            let refusal = cluster.last_words(0);
+            assert!(refusal.contains(&format!("format {NEWEST_FORMAT}")), "{refusal}");
+            replace(&mut cluster, 0, &present).await;
+        });
+    }
     for node in 0..3 {
         load.during(&format!("node {node} gets the source \"cluster\""), async || {
             cluster.change_config(node, |it| it.clock.source = Some(ClockSourceConfig::Cluster));
@@ -323,7 +341,8 @@ async fn snapshot_once_passed(client: &Client, at_ts: Timestamp) -> Snapshot {
 #[ignore = "needs the released program"]
 fn released_expiries_become_exact_and_can_be_kept_after_the_finalization() {
     const TTL: Duration = Duration::from_secs(60);
-    if released_version() == OLDEST {
+    // Version 19 has no expiries, and those of version 21 are exact.
+    if released_version() != ClusterVersion::RECORDED_VERSIONS.0 {
         return;
     }
     run(async {
@@ -416,6 +435,9 @@ fn present_node_joins_released_ones_and_can_be_put_back() {
 #[ignore = "needs the released program"]
 fn released_spare_node_neither_delays_a_finalization_nor_joins_after_it() {
     let old = released_version();
+    if old == NEW {
+        return;
+    }
     run(async {
         let mut cluster = start_released();
         let client = cluster.wait_until_serving().await.unwrap();
