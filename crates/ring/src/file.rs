@@ -88,12 +88,10 @@ impl File {
     /// # Errors
     ///
     /// As fdatasync(2).
-    ///
-    /// # Panics
-    ///
-    /// If the range is empty.
     pub async fn sync_data(&self, range: Range<u64>) -> io::Result<()> {
-        assert!(!range.is_empty(), "a sync covers at least one byte");
+        if range.is_empty() {
+            return Ok(());
+        }
         check(operate(Operation::SyncData { file: self.0.clone(), range }).await.1).map(drop)
     }
 

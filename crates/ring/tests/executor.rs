@@ -337,6 +337,7 @@ fn direct_writes_reach_the_file() {
             result.unwrap();
             pages = same;
         }
+        file.sync_data(4_096..4_096).await.unwrap();
         file.sync_data(0..4_096).await.unwrap();
         file.sync_data(4_096..1 << 40).await.unwrap();
         // The kernel writes to the pages of a dropped read.

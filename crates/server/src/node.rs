@@ -502,7 +502,7 @@ fn open_files(
     if log.backend() != options.backend {
         tracing::info!(
             "the log of shard {} uses the backend \"direct\", because its file system copies on \
-             write or can't map files for writes",
+             write, can't map files for writes, or is too full for a sparse segment",
             at.shard.0
         );
     }

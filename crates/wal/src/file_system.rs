@@ -3,9 +3,11 @@
 //! The log allocates its files ahead, and expects that an overwrite needs no further space. Where
 //! that is false, a full disk fails a write, and a store into a mapping raises `SIGBUS`.
 
-use std::{fs::File, path::Path};
+use std::{fs::File, os::unix::fs::MetadataExt, path::Path};
 
-use rustix::fs::{IFlags, fstatfs, ioctl_getflags, ioctl_setflags, statvfs};
+use rustix::fs::{
+    FallocateFlags, IFlags, fallocate, fstatfs, ioctl_getflags, ioctl_setflags, statvfs,
+};
 
 /// The magic numbers of btrfs, ZFS, bcachefs and NILFS.
 const COPY_ON_WRITE: [u32; 4] = [0x9123_683e, 0x2fc1_2fc1, 0xca45_1a4e, 0x3434];
@@ -21,6 +23,13 @@ pub fn data_limit_of_disk(dir: &Path) -> u64 {
 pub(crate) fn copies_on_write(file: &File) -> bool {
     // The type of the field differs between architectures.
     fstatfs(file).is_ok_and(|found| COPY_ON_WRITE.contains(&(found.f_type as u32)))
+}
+
+/// Allocates the holes that a sparse copy of a file has. Returns false if it can't.
+pub(crate) fn fill_holes(file: &File, len: u64) -> bool {
+    // XFS refuses the call on a full disk, even if it has nothing to allocate.
+    let is_allocated = file.metadata().is_ok_and(|found| found.blocks() * 512 >= len);
+    is_allocated || fallocate(file, FallocateFlags::empty(), 0, len).is_ok()
 }
 
 /// Asks the file system to overwrite an empty file's later blocks in place, like `chattr +C`.

@@ -15,7 +15,7 @@
 //! - After a crash, [`Log::open`] recovers every needed record below a position that was reported
 //!   durable, or it fails.
 //! - A segment has no holes: every byte of it is allocated before the first append.
-//! - [`Log::append`] never blocks: another thread prepares the segments.
+//! - [`Log::append`] makes no call of the file system: another thread prepares the segments.
 //! - A file is reused or removed only when no later restart can need any record in it.
 //! - After a failed sync, nothing is appended and nothing is reported durable.
 //!

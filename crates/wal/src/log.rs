@@ -163,9 +163,7 @@ impl Log {
                 let filling =
                     if options.waits_for_ahead { Filling::Written } else { Filling::Allocated };
                 let mut active = pool.take_first(filling)?;
-                let start = SegmentStart { sequence: 0, previous_crc: 0, first_needed: 0 };
-                active.start(&options, start);
-                active.sync_header()?;
+                active.start_log(&options)?;
                 live.push_back(Live { sequence: 0, path: active.path.to_path_buf() });
                 End {
                     active,
@@ -208,7 +206,8 @@ impl Log {
     }
 
     /// Appends a record and returns the position of its end. The record is durable once
-    /// [`Log::durable`] reaches that position. Never blocks.
+    /// [`Log::durable`] reaches that position. Waits for no other thread and no sync, but a store
+    /// into a mapping may take a page fault.
     ///
     /// # Errors
     /// Nothing was written if this fails:
@@ -620,6 +619,7 @@ impl Log {
         self.sealed = false;
         self.offset = SEGMENT_HEADER_BYTES;
         self.claims.push_back((self.end(), first_needed));
+        self.advance_memory(0);
         self.pool.keep_spare();
         Ok(())
     }

@@ -78,8 +78,8 @@ impl Mapping {
 
     #[expect(unsafe_code, reason = "a file mapping is shared memory that the compiler can't see")]
     pub(crate) fn bytes(&self) -> &[u8] {
-        // SAFETY: the memory lives as long as `self.map`. Only `bytes_mut` changes it: the log has
-        // locked its data directory, and neither writes nor truncates a file that it has mapped.
+        // SAFETY: the memory lives as long as `self.map`. It does not change during the borrow: the
+        // log has locked its data directory, and changes a mapped file only through its segment.
         unsafe { slice::from_raw_parts(self.map.as_ptr(), self.map.len()) }
     }
 

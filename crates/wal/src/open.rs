@@ -322,9 +322,14 @@ impl Chain {
         options: &LogOptions,
         opened: &mut Opened,
     ) -> Result<(), WalError> {
-        let Verified { segment: SegmentBytes { path, .. }, header, .. } = file;
+        let Verified { segment: SegmentBytes { path, .. }, header, scan } = file;
         match header {
-            Header::Started(SegmentStart { sequence, .. }) if sequence < self.claimed => {}
+            Header::Started(SegmentStart { sequence, .. }) if sequence < self.claimed => {
+                // It had a seal. So a later use has written records to it, but not its header.
+                if !scan.sealed {
+                    zero_from(&open_file(&path, options.segment_bytes)?, &path, 0)?;
+                }
+            }
             Header::Started(SegmentStart { sequence, .. }) if sequence < self.first_needed => {
                 opened.released.push_back(Live { sequence, path });
                 return Ok(());
@@ -334,6 +339,7 @@ impl Chain {
             Header::Started(_) | Header::Unreadable => {
                 zero_from(&open_file(&path, options.segment_bytes)?, &path, 0)?;
             }
+            // It is erased when it is reused.
             Header::Blank => {}
         }
         opened.idle.push(path);

@@ -36,11 +36,16 @@ pub(crate) fn load(
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
             let mut file = File::open(path)?;
             file.seek(SeekFrom::Start(range.start as u64))?;
-            fadvise(&file, 0, None, FileAdvice::Random)?;
+            read_small_folios(&file);
             io::copy(&mut file.take(range.len() as u64), &mut io::sink()).map(drop)
         }
         populated => populated,
     }
+}
+
+/// Makes the reads through a descriptor cache one page in each folio. A failure costs only speed.
+pub(crate) fn read_small_folios(file: &File) {
+    let _ = fadvise(file, 0, None, FileAdvice::Random);
 }
 
 /// Drops the pages of a file that are clean and not mapped. A failure costs only speed.

@@ -29,7 +29,10 @@ use std::{
         unix::fs::{FileExt, OpenOptionsExt},
     },
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{Ordering, compiler_fence},
+    },
 };
 
 use memmap2::{Advice, Mmap, MmapOptions};
@@ -212,6 +215,20 @@ impl Segment {
         Self::with_memory(open_file(path, options.segment_bytes)?, path, used, options)
     }
 
+    /// Opens a file that holds nothing needed, as a spare.
+    pub(crate) fn reuse(path: &Path, options: &LogOptions) -> Result<Self, WalError> {
+        let file = open_file(path, options.segment_bytes)?;
+        page_cache::read_small_folios(&file);
+        let mut header = BLANK_PAGE;
+        file.read_exact_at(&mut header, 0).map_err(WalError::io("read", path))?;
+        // A power loss may have kept records of a segment without its header. They would verify
+        // again if the file got the same sequence.
+        if header == BLANK_PAGE {
+            zero_from(&file, path, 0)?;
+        }
+        Self::with_memory(file, path, 0, options)
+    }
+
     fn with_memory(
         file: File,
         path: &Path,
@@ -219,9 +236,10 @@ impl Segment {
         options: &LogOptions,
     ) -> Result<Self, WalError> {
         let len = in_memory(options.segment_bytes);
-        // On a file system that copies on write, a store would end the process on a full disk.
+        // A store that needs a block would end the process on a full disk.
         if options.backend == Backend::Mapped
             && !file_system::copies_on_write(&file)
+            && file_system::fill_holes(&file, options.segment_bytes)
             && let Some(mapping) = Mapping::new(&file, path, used, len)?
         {
             let header = mapping.bytes()[..used.min(SEGMENT_HEADER_BYTES)].to_vec();
@@ -256,23 +274,31 @@ impl Segment {
     /// Writes the header that makes a spare the next segment of the log. The header becomes durable
     /// with the first sync of the segment's records.
     pub(crate) fn start(&mut self, options: &LogOptions, start: SegmentStart) {
-        let mut header = SegmentHeader {
-            magic: MAGIC,
-            version: U32::new(FORMAT_VERSION),
-            crc: U32::ZERO,
-            cluster_id: U64::new(options.cluster_id),
-            node: U16::new(options.node),
-            shard: U16::new(options.shard),
-            previous_crc: U32::new(start.previous_crc),
-            sequence: U64::new(start.sequence),
-            segment_bytes: U64::new(options.segment_bytes),
-            first_needed: U64::new(start.first_needed),
+        self.header = encode_header(options, start);
+        let (magic, rest) = self.memory.append(0..SEGMENT_HEADER_BYTES).split_at_mut(MAGIC.len());
+        // A kill may end the stores into a mapping at any point. Without the magic, a part of a
+        // header would look like a foreign file, and the next start would refuse the log.
+        magic.copy_from_slice(&MAGIC);
+        compiler_fence(Ordering::SeqCst);
+        rest.copy_from_slice(&self.header[MAGIC.len()..]);
+    }
+
+    /// Makes a spare the first segment of a log, and waits until its header is durable.
+    pub(crate) fn start_log(&mut self, options: &LogOptions) -> Result<(), WalError> {
+        let start = SegmentStart { sequence: 0, previous_crc: 0, first_needed: 0 };
+        self.header = encode_header(options, start);
+        let written = match &mut self.memory {
+            // A kill can't interrupt this write. Recovery refuses a part of the first header.
+            Memory::Mapped(_) => {
+                self.file.write_all_at(&self.header, 0).and_then(|()| self.file.sync_data())
+            }
+            Memory::Direct(tail) => {
+                let page = tail.append(0..SEGMENT_HEADER_BYTES);
+                page.copy_from_slice(&self.header);
+                self.file.write_all_at(page, 0)
+            }
         };
-        header.crc = U32::new(crc32fast::hash(header.as_bytes()));
-        let mut page = header.as_bytes().to_vec();
-        page.resize(SEGMENT_HEADER_BYTES, 0);
-        self.memory.append(0..SEGMENT_HEADER_BYTES).copy_from_slice(&page);
-        self.header = page;
+        written.map_err(WalError::io("sync", &self.path))
     }
 
     /// Names a later beginning of the log in a durable header, which then needs a sync of its own.
@@ -289,16 +315,26 @@ impl Segment {
     pub(crate) fn header_page(&self) -> &[u8] {
         &self.header
     }
+}
 
-    /// Makes the header durable before the first record is written.
-    pub(crate) fn sync_header(&self) -> Result<(), WalError> {
-        let page = 0..SEGMENT_HEADER_BYTES;
-        let synced = match &self.memory {
-            Memory::Mapped(mapping) => mapping.pages(page).sync(),
-            Memory::Direct(tail) => self.file.write_all_at(tail.get(page), 0),
-        };
-        synced.map_err(WalError::io("sync", &self.path))
-    }
+/// Returns the header page of a segment.
+fn encode_header(options: &LogOptions, start: SegmentStart) -> Vec<u8> {
+    let mut header = SegmentHeader {
+        magic: MAGIC,
+        version: U32::new(FORMAT_VERSION),
+        crc: U32::ZERO,
+        cluster_id: U64::new(options.cluster_id),
+        node: U16::new(options.node),
+        shard: U16::new(options.shard),
+        previous_crc: U32::new(start.previous_crc),
+        sequence: U64::new(start.sequence),
+        segment_bytes: U64::new(options.segment_bytes),
+        first_needed: U64::new(start.first_needed),
+    };
+    header.crc = U32::new(crc32fast::hash(header.as_bytes()));
+    let mut page = header.as_bytes().to_vec();
+    page.resize(SEGMENT_HEADER_BYTES, 0);
+    page
 }
 
 /// Opens a segment's file without mapping it. Fails if its length is not `segment_bytes`.
@@ -462,8 +498,11 @@ fn read_header(bytes: &[u8]) -> Result<Option<SegmentHeader>, Unread> {
     if header.magic != MAGIC {
         return Err(Unread::NotOurs);
     }
-    if header.version.get() != FORMAT_VERSION {
-        return Err(Unread::Version);
+    match header.version.get() {
+        FORMAT_VERSION => {}
+        // Its stores were interrupted.
+        0 => return Err(Unread::Damaged),
+        _ => return Err(Unread::Version),
     }
     let unsigned = SegmentHeader { crc: U32::ZERO, ..header };
     if crc32fast::hash(unsigned.as_bytes()) != header.crc.get() {

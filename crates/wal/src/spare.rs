@@ -65,7 +65,7 @@ impl SpareSegments {
                 for order in incoming {
                     let prepared = match order {
                         Order::Create(path, filling) => create(&dir, &path, &options, filling),
-                        Order::Recycle(path) => Segment::open(&path, 0, &options),
+                        Order::Recycle(path) => Segment::reuse(&path, &options),
                         Order::Remove(path) => {
                             monitor.iter().for_each(|monitor| monitor.unwatch(&path));
                             let result =

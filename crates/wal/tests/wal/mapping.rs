@@ -2,12 +2,14 @@
 
 use std::{
     fs,
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
     thread,
 };
 
-use palisade_wal::{Backend, BlockingSync, Log, LogOptions, Record, RecordKind, WalError};
+use palisade_wal::{
+    Backend, BlockingSync, Log, LogOptions, RECORD_HEADER_BYTES, Record, RecordKind, WalError,
+};
 
 const SEGMENT_BYTES: usize = LogOptions::MIN_SEGMENT_BYTES as usize;
 const PAGE_BYTES: usize = 4096;
@@ -61,8 +63,16 @@ impl Writer {
         self.append(RecordKind::SnapshotEnd, self.last_index - 1, 0);
     }
 
-    fn sync(&mut self) {
-        BlockingSync::default().sync_all(&mut self.log).unwrap();
+    /// Returns the segment that was synced last.
+    fn sync(&mut self) -> PathBuf {
+        let (mut sync, mut path) = (BlockingSync::default(), PathBuf::new());
+        while let Some(plan) = self.log.sync_plan() {
+            sync.copy_pages(&self.log, &plan);
+            sync.carry_out(&plan).unwrap();
+            self.log.synced(&plan);
+            path = plan.path.to_path_buf();
+        }
+        path
     }
 }
 
@@ -192,4 +202,70 @@ fn small_append_dirties_few_pages_of_a_copied_directory() {
     writer.append_entry(100);
     let dirtied = dirtied_bytes() - before;
     assert!(dirtied <= 2 * rustix::param::page_size(), "{dirtied} bytes are dirty");
+}
+
+/// The file of the cut records is blank in the first rounds, and has an old header later.
+#[test]
+fn cut_records_do_not_return_after_the_loss_of_their_header() {
+    // The entries end on page boundaries, so a direct write of one leaves the next one intact.
+    let bytes = (2 << 20) - RECORD_HEADER_BYTES;
+    for backend in [Backend::Mapped, Backend::Direct] {
+        let (mut cache, mut reused_files) = (tempfile::tempdir().unwrap(), 0);
+        for round in 0..8 {
+            let mut writer = Writer::open(cache.path(), backend);
+            while writer.log.end() - writer.log.base() < 6 << 20 {
+                writer.append_entry(bytes);
+            }
+            writer.checkpoint();
+            writer.sync();
+            let (disk, synced_index) = (Disk::copy_of(cache.path()), writer.last_index);
+            writer.append_entry(bytes);
+            writer.append_entry(bytes);
+            let next_segment = writer.sync();
+            drop(writer);
+            // The disk has all pages of the next segment but its header, and not the seal before.
+            let mut pages = 0..;
+            disk.write_back(&next_segment, || pages.next() != Some(0));
+            cache = disk.dir;
+
+            let mut writer = Writer::open(cache.path(), backend);
+            assert_eq!(writer.last_index, synced_index);
+            writer.append_entry(bytes);
+            reused_files += u32::from(writer.sync().file_name() == next_segment.file_name());
+            drop(writer);
+            let found = Writer::open(cache.path(), backend).last_index;
+            assert_eq!(found, synced_index + 1, "{backend:?}, round {round}");
+        }
+        assert!(reused_files > 4, "{backend:?}: {reused_files}");
+    }
+}
+
+/// A process may be killed between any two of its stores.
+#[test]
+fn spare_with_the_beginning_of_a_header_is_used_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = Writer::open(dir.path(), Backend::Mapped);
+    writer.append_entry(100);
+    writer.sync();
+    drop(writer);
+    let spare = fs::File::options().write(true).open(&segments(dir.path())[1]).unwrap();
+    spare.write_all_at(b"PALISWAL", 0).unwrap();
+    assert_eq!(Writer::open(dir.path(), Backend::Mapped).last_index, 1);
+}
+
+/// On a full disk, a store into a hole would end the process.
+#[test]
+fn holes_of_a_sparse_copy_are_allocated_before_it_is_mapped() {
+    let original = tempfile::tempdir().unwrap();
+    drop(Writer::open(original.path(), Backend::Mapped));
+    let copy = Disk { dir: tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap() };
+    for segment in segments(original.path()) {
+        let mut pages = 0..;
+        copy.write_back(&segment, || pages.next() == Some(0));
+    }
+    let writer = Writer::open(copy.dir.path(), Backend::Mapped);
+    for segment in segments(copy.dir.path()) {
+        let allocated_bytes = fs::metadata(segment).unwrap().blocks() * 512;
+        assert!(allocated_bytes >= SEGMENT_BYTES as u64 || writer.log.backend() == Backend::Direct);
+    }
 }
