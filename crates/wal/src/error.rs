@@ -79,8 +79,7 @@ pub enum WalError {
 impl WalError {
     /// Returns true if the process or the machine has run out of open files or of memory.
     pub fn is_out_of_resources(&self) -> bool {
-        let Self::Io { source, .. } = self else { return false };
-        matches!(Errno::from_io_error(source), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM))
+        matches!(self, Self::Io { source, .. } if is_out_of_resources(source))
     }
 
     pub(crate) fn io(
@@ -89,4 +88,10 @@ impl WalError {
     ) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Io { action, path: path.to_owned(), source }
     }
+}
+
+/// Returns true if an operation has failed for lack of open files or of memory. That may end at any
+/// time.
+pub fn is_out_of_resources(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM))
 }

@@ -71,7 +71,7 @@ pub use blocking_sync::BlockingSync;
 pub use data_dir::DataDir;
 pub use data_dir_error::DataDirError;
 pub use encrypted_records::RecordDecryptor;
-pub use error::WalError;
+pub use error::{WalError, is_out_of_resources};
 pub use file_size::FileSize;
 pub use file_system::data_limit_of_disk;
 pub use identity::{NEWEST_FORMAT, Owner};

@@ -1,6 +1,6 @@
 //! The log: appends records, plans syncs, and reuses or removes segments.
 
-use std::{collections::VecDeque, path::Path, sync::Weak};
+use std::{collections::VecDeque, ops::Range, path::Path, sync::Weak};
 
 use palisade_encryption::{Cipher, TRAILER_BYTES};
 
@@ -206,8 +206,8 @@ impl Log {
     }
 
     /// Appends a record and returns the position of its end. The record is durable once
-    /// [`Log::durable`] reaches that position. Waits for no other thread and no sync, but a store
-    /// into a mapping may take a page fault.
+    /// [`Log::durable`] reaches that position. Waits for no other thread. A store into a mapping
+    /// may take a page fault, which on some devices waits until a sync has written that page.
     ///
     /// # Errors
     /// Nothing was written if this fails:
@@ -314,12 +314,11 @@ impl Log {
     /// # Panics
     /// Panics if the plan is for another segment than the one to be synced next.
     pub fn pages(&self, plan: &SyncPlan) -> &[u8] {
-        let segment = self.syncing();
-        assert_eq!(segment.path, plan.path, "the pages of another plan were asked for");
+        let (segment, pages) = self.locate(plan);
         if self.is_for_header(plan) {
             return segment.header_page();
         }
-        segment.memory.get(in_memory(plan.pages.start)..in_memory(plan.pages.end))
+        segment.memory.get(pages)
     }
 
     /// Returns the plan's pages if they are mapped from its file, and so need only a sync. After
@@ -328,10 +327,16 @@ impl Log {
     /// # Panics
     /// Panics if the plan is for another segment than the one to be synced next.
     pub fn mapped_pages(&self, plan: &SyncPlan) -> Option<MappedPages> {
-        let segment = self.syncing();
+        let (segment, pages) = self.locate(plan);
         let Memory::Mapped(mapping) = &segment.memory else { return None };
+        Some(mapping.pages(pages))
+    }
+
+    /// Returns the segment of the next plan, and the offsets of the plan's pages in it.
+    fn locate(&self, plan: &SyncPlan) -> (&Segment, Range<usize>) {
+        let segment = self.syncing();
         assert_eq!(segment.path, plan.path, "the pages of another plan were asked for");
-        Some(mapping.pages(in_memory(plan.pages.start)..in_memory(plan.pages.end)))
+        (segment, in_memory(plan.pages.start)..in_memory(plan.pages.end))
     }
 
     /// Reports to the log that a plan was carried out.

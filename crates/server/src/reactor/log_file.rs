@@ -3,7 +3,7 @@
 use std::{io, path::Path, sync::Arc, time::Duration};
 
 use palisade_ring::{File, Pages};
-use palisade_wal::{MappedPages, SyncPlan, lock_for_writes};
+use palisade_wal::{MappedPages, SyncPlan, is_out_of_resources, lock_for_writes};
 
 use super::{direct_file::open_with_fallback, epoll, kind::ExecutorKind, sleep};
 
@@ -105,7 +105,7 @@ impl Opened {
         let mut has_warned = false;
         loop {
             match Self::try_open(path).await {
-                Err(error) if is_shortage(&error) => {
+                Err(error) if is_out_of_resources(&error) => {
                     if !std::mem::replace(&mut has_warned, true) {
                         tracing::warn!(
                             "writes wait until {} can be opened: {error}. Raise the limit of open \
@@ -173,11 +173,6 @@ impl Opened {
     }
 }
 
-/// Returns true if the process lacks descriptors or memory, which may end at any time.
-fn is_shortage(error: &io::Error) -> bool {
-    matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM))
-}
-
 #[cfg(test)]
 mod tests {
     use std::{cell::Cell, fs};
@@ -241,7 +236,7 @@ mod tests {
 
     #[test]
     fn only_a_shortage_of_the_process_delays_a_sync() {
-        let is_delayed = |number| is_shortage(&io::Error::from_raw_os_error(number));
+        let is_delayed = |number| is_out_of_resources(&io::Error::from_raw_os_error(number));
         assert!([libc::EMFILE, libc::ENFILE, libc::ENOMEM].into_iter().all(is_delayed));
         assert!(![libc::EIO, libc::ENOENT].into_iter().any(is_delayed));
     }
