@@ -27,9 +27,10 @@ pub(crate) fn copies_on_write(file: &File) -> bool {
 
 /// Allocates the holes that a sparse copy of a file has. Returns false if it can't.
 pub(crate) fn fill_holes(file: &File, len: u64) -> bool {
-    // XFS refuses the call on a full disk, even if it has nothing to allocate.
-    let is_allocated = file.metadata().is_ok_and(|found| found.blocks() * 512 >= len);
-    is_allocated || fallocate(file, FallocateFlags::empty(), 0, len).is_ok()
+    // XFS refuses the call on a full disk, even if it has nothing to allocate. The count of blocks
+    // comes second, because blocks of metadata can hide a small hole in it.
+    fallocate(file, FallocateFlags::empty(), 0, len).is_ok()
+        || file.metadata().is_ok_and(|found| found.blocks() * 512 >= len)
 }
 
 /// Asks the file system to overwrite an empty file's later blocks in place, like `chattr +C`.

@@ -322,13 +322,15 @@ impl Chain {
         options: &LogOptions,
         opened: &mut Opened,
     ) -> Result<(), WalError> {
-        let Verified { segment: SegmentBytes { path, .. }, header, scan } = file;
+        let Verified { segment: SegmentBytes { path, bytes }, header, scan } = file;
+        // A failed erasure can't evict pages that are mapped.
+        drop(bytes);
+        let open = || open_file(&path, options.segment_bytes);
         match header {
+            // A later use may have written records to it, but not its header. Those have either
+            // broken its chain of records, or lie behind its seal.
             Header::Started(SegmentStart { sequence, .. }) if sequence < self.claimed => {
-                // It had a seal. So a later use has written records to it, but not its header.
-                if !scan.sealed {
-                    zero_from(&open_file(&path, options.segment_bytes)?, &path, 0)?;
-                }
+                zero_from(&open()?, &path, if scan.sealed { scan.end as u64 } else { 0 })?;
             }
             Header::Started(SegmentStart { sequence, .. }) if sequence < self.first_needed => {
                 opened.released.push_back(Live { sequence, path });
@@ -336,11 +338,10 @@ impl Chain {
             }
             // It was started after the recovered end, and its sequence will be used again. None of
             // its records may remain.
-            Header::Started(_) | Header::Unreadable => {
-                zero_from(&open_file(&path, options.segment_bytes)?, &path, 0)?;
-            }
-            // It is erased when it is reused.
-            Header::Blank => {}
+            Header::Started(_) | Header::Unreadable => zero_from(&open()?, &path, 0)?,
+            // A killed process may have erased its header without a sync. Its records are erased
+            // when it is reused.
+            Header::Blank => open()?.sync_data().map_err(WalError::io("sync", &path))?,
         }
         opened.idle.push(path);
         Ok(())

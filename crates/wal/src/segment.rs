@@ -62,6 +62,9 @@ const BLANK_PAGE: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 const MAGIC: [u8; 8] = *b"PALISWAL";
 const FORMAT_VERSION: u32 = 3;
 
+/// The bytes of a header that are stored before the others: its magic, version and checksum.
+const FIRST_STORE_BYTES: usize = 16;
+
 /// Bytes that are pre-written between two syncs.
 const PREWRITE_BURST_BYTES: u64 = 1024 * 1024;
 
@@ -275,12 +278,12 @@ impl Segment {
     /// with the first sync of the segment's records.
     pub(crate) fn start(&mut self, options: &LogOptions, start: SegmentStart) {
         self.header = encode_header(options, start);
-        let (magic, rest) = self.memory.append(0..SEGMENT_HEADER_BYTES).split_at_mut(MAGIC.len());
-        // A kill may end the stores into a mapping at any point. Without the magic, a part of a
-        // header would look like a foreign file, and the next start would refuse the log.
-        magic.copy_from_slice(&MAGIC);
+        let page = self.memory.append(0..SEGMENT_HEADER_BYTES);
+        // A kill may end the stores into a mapping at any point. Without its magic and version, a
+        // part of a header would look like a foreign file, and the next start would refuse the log.
+        page[..FIRST_STORE_BYTES].copy_from_slice(&self.header[..FIRST_STORE_BYTES]);
         compiler_fence(Ordering::SeqCst);
-        rest.copy_from_slice(&self.header[MAGIC.len()..]);
+        page[FIRST_STORE_BYTES..].copy_from_slice(&self.header[FIRST_STORE_BYTES..]);
     }
 
     /// Makes a spare the first segment of a log, and waits until its header is durable.
@@ -394,7 +397,8 @@ pub(crate) fn zero_from(file: &File, path: &Path, offset: u64) -> Result<(), Wal
             at += page.len() as u64;
         }
     }
-    file.sync_data().map_err(WalError::io("sync", path))
+    // After a failure, the cache may keep zeros that the disk lacks. The next try would skip them.
+    file.sync_data().inspect_err(|_| page_cache::evict(file)).map_err(WalError::io("sync", path))
 }
 
 /// The bytes of a segment, mapped read-only.
@@ -495,6 +499,10 @@ fn read_header(bytes: &[u8]) -> Result<Option<SegmentHeader>, Unread> {
         return Ok(None);
     }
     let (header, _) = SegmentHeader::read_from_prefix(page).map_err(|_| Unread::NotOurs)?;
+    // Its erasure was interrupted before the sector of its amendments.
+    if header.as_bytes().iter().all(|byte| *byte == 0) {
+        return Err(Unread::Damaged);
+    }
     if header.magic != MAGIC {
         return Err(Unread::NotOurs);
     }

@@ -240,17 +240,58 @@ fn cut_records_do_not_return_after_the_loss_of_their_header() {
     }
 }
 
-/// A process may be killed between any two of its stores.
+/// The header, the records and the seal of the file's earlier use all stay intact.
 #[test]
-fn spare_with_the_beginning_of_a_header_is_used_again() {
+fn cut_records_behind_an_old_seal_are_erased() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = Writer::open(dir.path(), Backend::Mapped);
-    writer.append_entry(100);
-    writer.sync();
+    while writer.log.base() < 2 * SEGMENT_BYTES as u64 {
+        writer.append_entry(2_000_000);
+        writer.checkpoint();
+        writer.sync();
+    }
     drop(writer);
-    let spare = fs::File::options().write(true).open(&segments(dir.path())[1]).unwrap();
-    spare.write_all_at(b"PALISWAL", 0).unwrap();
-    assert_eq!(Writer::open(dir.path(), Backend::Mapped).last_index, 1);
+    let released = fs::File::options().write(true).open(&segments(dir.path())[0]).unwrap();
+    released.write_all_at(&[1; PAGE_BYTES], (SEGMENT_BYTES - PAGE_BYTES) as u64).unwrap();
+    drop(Writer::open(dir.path(), Backend::Mapped));
+    assert!(fs::read(&segments(dir.path())[0]).unwrap().ends_with(&[0; PAGE_BYTES]));
+}
+
+/// A process may be killed between any two of its stores, and a power loss may end an erasure
+/// between the sectors of the header and of its amendments.
+#[test]
+fn spare_with_a_part_of_a_header_is_used_again() {
+    for (offset, part) in [(0, &b"PALISWAL"[..]), (512, &[1])] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut writer = Writer::open(dir.path(), Backend::Mapped);
+        writer.append_entry(100);
+        writer.sync();
+        drop(writer);
+        let spare = fs::File::options().write(true).open(&segments(dir.path())[1]).unwrap();
+        spare.write_all_at(part, offset).unwrap();
+        assert_eq!(Writer::open(dir.path(), Backend::Mapped).last_index, 1);
+    }
+}
+
+/// A killed process may have erased the header in the page cache alone. If the header returned
+/// after a power loss, two files could have the same sequence.
+#[test]
+fn start_syncs_a_blank_file_that_it_does_not_prepare() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    drop(Writer::open(dir.path(), Backend::Direct));
+    let spare = &segments(dir.path())[1];
+    for later_spare in ["00000008.seg", "00000009.seg"] {
+        fs::copy(spare, dir.path().join(later_spare)).unwrap();
+    }
+    let spare = fs::File::options().write(true).open(spare).unwrap();
+    let dirty_header = || {
+        let before = dirtied_bytes();
+        spare.write_all_at(&[0; PAGE_BYTES], 0).unwrap();
+        dirtied_bytes() - before
+    };
+    let first = dirty_header();
+    drop(Writer::open(dir.path(), Backend::Direct));
+    assert_eq!(dirty_header() > 0, first > 0, "the page was still dirty");
 }
 
 /// On a full disk, a store into a hole would end the process.
