@@ -401,7 +401,8 @@ fn replicas_of_both_programs_have_the_same_checksum() {
         let client = cluster.wait_until_serving().await.unwrap();
         replace(&mut cluster, 0, &present_program()).await;
         let keys = Keys::new(&client.topology().await.unwrap(), Some(Mode::Raft), KEYS).unwrap();
-        let puts = LoadOptions { clients: 128, ..load(Workload::Put, Duration::from_secs(2)) };
+        // A comparison needs 65,536 entries. Many clients would share each of them.
+        let puts = LoadOptions { clients: 4, ..load(Workload::Put, Duration::from_secs(2)) };
         let write = async || {
             palisade_load::run(&client, &keys, puts, Instant::now(), Vec::new(), async |_| {}).await
         };
