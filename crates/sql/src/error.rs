@@ -192,6 +192,11 @@ impl Error {
         Self(Box::new(Report { code, message: message.into(), fields: Vec::new(), retry: None }))
     }
 
+    /// Returns the error of a try that contradicts what the client has seen of an earlier one.
+    pub(crate) fn other_answer() -> Self {
+        Self::from(Retry::Conflict).retried(Retry::AfterRollback)
+    }
+
     pub(crate) fn retried(mut self, retry: Retry) -> Self {
         self.0.retry = Some(retry);
         self

@@ -225,6 +225,17 @@ impl Settings {
         Ok(())
     }
 
+    /// Fails for a change that would let a read-only transaction write.
+    pub(crate) fn check_change_after_query(&self, name: &str, value: &str) -> Result<()> {
+        if name.eq_ignore_ascii_case("transaction_read_only")
+            && self.is_read_only()
+            && parse_bool(value) == Some(false)
+        {
+            fail!(ActiveTransaction, "transaction read-write mode must be set before any query");
+        }
+        Ok(())
+    }
+
     /// Parses a timestamp, or a negative interval such as `-90 s`.
     fn parse_past(&self, text: &str) -> Result<i64> {
         let clock = Clock { zone: self.zone.clone(), now_us: calendar::now_us() };

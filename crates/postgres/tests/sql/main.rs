@@ -5,6 +5,7 @@
 //! `postgres`.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, reason = "tests use real sockets")]
 
+mod advisory_locks;
 mod answers;
 mod drivers;
 mod formats;

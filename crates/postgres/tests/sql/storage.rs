@@ -2,39 +2,16 @@
 
 use std::sync::Arc;
 
-use palisade::{Client, ClientError, DatabaseBuilder, Timestamp};
-use palisade_client::{
-    Command, InProcess,
-    routing::{Call, ScanSpan},
-};
-use palisade_embedded::Database;
-use palisade_sync::Submission;
-use palisade_wire::{Outcome, ReadKind};
+use palisade::{Client, DatabaseBuilder};
+use palisade_client::{InProcess, routing::Call};
+use palisade_wire::Outcome;
 use parking_lot::Mutex;
 
-use crate::support::{Wire, server_of};
+use crate::support::{Wire, intercepted, server_of};
 
-/// A database that notes each request, with the number of rows of a scan.
-#[derive(Debug)]
-struct Observed {
-    database: Database,
-    requests: Mutex<Vec<String>>,
-}
-
-impl InProcess for Observed {
-    fn get(&self, _: &[u8], _: ReadKind, _: bool) -> Option<Outcome> {
-        None
-    }
-
-    fn page(&self, _: &ScanSpan, _: ReadKind, _: bool) -> Option<Outcome> {
-        None
-    }
-
-    fn keep_versions(&self, at_ts: Timestamp) {
-        self.database.keep_versions(at_ts);
-    }
-
-    fn call(&self, command: Command) -> Result<Outcome, ClientError> {
+/// Returns the client of a database that notes each request, with the number of rows of a scan.
+fn observed(requests: Arc<Mutex<Vec<String>>>) -> Client {
+    let (client, _) = intercepted(move |database, command| {
         let kind = match &command.call {
             // The key of a guard ends in the integer 0, which no row here has.
             Call::Get { key, .. } if key.ends_with(&[0x20]) => "guard",
@@ -42,30 +19,21 @@ impl InProcess for Observed {
             Call::Commit { .. } => "commit",
             _ => "other",
         };
-        let outcome = self.database.call(command);
-        self.requests.lock().push(match &outcome {
+        let outcome = database.call(command);
+        requests.lock().push(match &outcome {
             Ok(Outcome::Page { page, .. }) => format!("scan:{}", page.rows.len()),
             _ => kind.to_owned(),
         });
         outcome
-    }
-
-    fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
-        Submission::ready(self.call(command))
-    }
-
-    fn close(&self) -> Result<(), ClientError> {
-        self.database.close()
-    }
+    });
+    client
 }
 
 /// The table is not busy, so its guard has no lease. `cargo costs` counts the requests with one.
 #[test]
 fn statements_send_only_the_requests_that_they_need() {
-    let state = Arc::default();
-    let database = Database::in_memory(&Default::default(), &state).unwrap();
-    let observed = Arc::new(Observed { database, requests: Mutex::default() });
-    let client = Client::in_process(observed.clone(), state, Default::default()).unwrap();
+    let requests = Arc::new(Mutex::default());
+    let client = observed(requests.clone());
     let mut wire = Wire::connect(server_of(&client, Default::default()), "postgres");
     wire.ask("CREATE TABLE t (id int PRIMARY KEY, name text UNIQUE, n int)");
     wire.ask("INSERT INTO t SELECT i, 'n' || nullif(i, 7), 0 FROM generate_series(1, 100) i");
@@ -99,9 +67,9 @@ fn statements_send_only_the_requests_that_they_need() {
             "get guard",
         ),
     ] {
-        observed.requests.lock().clear();
+        requests.lock().clear();
         wire.ask(statement);
-        assert_eq!(observed.requests.lock().join(" "), expected, "{statement}");
+        assert_eq!(requests.lock().join(" "), expected, "{statement}");
     }
 }
 

@@ -3,12 +3,18 @@
 use std::{
     io::{BufReader, Read, Write},
     net::{TcpListener, TcpStream},
+    sync::Arc,
 };
 
 use bytes::Buf;
+use palisade::{ClientError, Timestamp};
 use palisade_base::Planted;
+use palisade_client::{Command, InProcess, routing::ScanSpan};
+use palisade_embedded::Database;
 use palisade_postgres::{Metrics, Options, Source, serve};
 use palisade_sql::Fault;
+use palisade_sync::Submission;
+use palisade_wire::{Outcome, ReadKind};
 
 /// Begins a query whose `ORDER BY` leaves ties.
 pub(crate) const ANY_ORDER: &str = "/* rowsort */ ";
@@ -32,6 +38,56 @@ pub(crate) fn server_of(client: &palisade::Client, planted: Planted<Fault>) -> u
     let options = Options::new(source, 2, Metrics::new(&mut Default::default()));
     serve(listener, Options { planted, ..options }).unwrap();
     port
+}
+
+/// Returns a database in memory, and a client whose calls all pass through `handle`.
+pub(crate) fn intercepted(
+    handle: impl Fn(&Database, Command) -> Result<Outcome, ClientError> + Send + Sync + 'static,
+) -> (palisade::Client, Arc<Database>) {
+    let state = Arc::default();
+    let database = Arc::new(Database::in_memory(&Default::default(), &state).unwrap());
+    let proxy = Arc::new(Intercepted { database: database.clone(), handle });
+    (palisade::Client::in_process(proxy, state, Default::default()).unwrap(), database)
+}
+
+struct Intercepted<F> {
+    database: Arc<Database>,
+    handle: F,
+}
+
+impl<F> std::fmt::Debug for Intercepted<F> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.database.fmt(f)
+    }
+}
+
+impl<F> InProcess for Intercepted<F>
+where
+    F: Fn(&Database, Command) -> Result<Outcome, ClientError> + Send + Sync,
+{
+    fn get(&self, _: &[u8], _: ReadKind, _: bool) -> Option<Outcome> {
+        None
+    }
+
+    fn page(&self, _: &ScanSpan, _: ReadKind, _: bool) -> Option<Outcome> {
+        None
+    }
+
+    fn keep_versions(&self, at_ts: Timestamp) {
+        self.database.keep_versions(at_ts);
+    }
+
+    fn call(&self, command: Command) -> Result<Outcome, ClientError> {
+        (self.handle)(&self.database, command)
+    }
+
+    fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
+        Submission::ready(self.call(command))
+    }
+
+    fn close(&self) -> Result<(), ClientError> {
+        self.database.close()
+    }
 }
 
 pub(crate) struct Wire {

@@ -1,7 +1,5 @@
 //! Isolation, replay, and changes of the catalog beside other transactions.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
-
 use palisade_base::Planted;
 use palisade_sql::Fault;
 
@@ -61,10 +59,41 @@ fn scripts_catch_planted_faults() {
         (Fault::IgnoredDigest, "# P4"),
         (Fault::WriteWithoutReplay, "# G2-item"),
         (Fault::UncheckedParent, "# A child waits"),
+        (Fault::IgnoredSettings, "# A setting that a replay would change"),
     ] {
         let script = scripts().find(|it| it.starts_with(title)).unwrap();
         assert!(run(server_with(Planted::new(fault)).0, script).is_some(), "{fault:?}");
     }
+}
+
+/// Begins a lone `COPY`, runs some DDL in another session, and then sends a row. Returns the answer
+/// to the `COPY`, and that of a search for its row.
+fn copy_beside(port: u16, ddl: &str) -> [String; 2] {
+    let (mut loader, mut other) = (Wire::fresh(port, "load"), Wire::connect(port, "load"));
+    other.ask("CREATE TABLE t (id int PRIMARY KEY, v int)");
+    loader.begin("COPY t FROM STDIN");
+    assert_eq!(loader.receive().unwrap().0, b'G');
+    other.ask(ddl);
+    loader.send(b"d", b"1\t10\n");
+    loader.send(b"c", b"");
+    [loader.end(), other.ask("SELECT id FROM t WHERE v = 10")]
+}
+
+#[test]
+fn copy_follows_the_changes_of_its_table_while_it_awaits_its_data() {
+    let port = server();
+    for (ddl, answers) in [
+        ("CREATE INDEX ON t (v)", ["COPY 1", "1"]),
+        ("DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, v int)", ["40001", ""]),
+        ("ALTER TABLE t ADD CHECK (v < 10)", ["23514", ""]),
+        ("ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES t", ["23503", ""]),
+        ("ALTER TABLE t ALTER v TYPE numeric", ["COPY 1", "1"]),
+        ("TRUNCATE t", ["COPY 1", "1"]),
+    ] {
+        assert_eq!(copy_beside(port, ddl), answers, "{ddl}");
+    }
+    let (faulty, _) = server_with(Planted::new(Fault::GuardCheckedEarly));
+    assert_eq!(copy_beside(faulty, "CREATE INDEX ON t (v)"), ["COPY 1", ""]);
 }
 
 #[test]
@@ -108,46 +137,4 @@ fn error_does_not_rest_on_a_lock_that_is_lost_in_another_range() {
         a: SELECT pg_sleep(0.2); INSERT INTO u VALUES (1, 1); COMMIT
         b: => INSERT 0 0";
     assert_eq!(run(server_of(&client, Planted::default()), script), None);
-}
-
-/// Each thread always has a waiting session, so it could pass the lock on for ever.
-#[test]
-fn busy_advisory_lock_has_one_holder_and_reaches_each_session() {
-    let (port, is_held, unserved) = (server(), AtomicBool::new(false), AtomicU32::new(6));
-    let overlaps = AtomicU32::new(0);
-    let contend = || {
-        let mut wire = Wire::connect(port, "postgres");
-        for round in (0..).take_while(|_| unserved.load(SeqCst) > 0) {
-            assert_eq!(wire.ask("SELECT 1 FROM pg_advisory_lock(1)"), "1");
-            let was_held = is_held.swap(true, SeqCst);
-            wire.ask("SELECT pg_sleep(0.005)");
-            is_held.store(false, SeqCst);
-            assert_eq!(wire.ask("SELECT pg_advisory_unlock(1)"), "t");
-            unserved.fetch_sub((round == 20).into(), SeqCst);
-            overlaps.fetch_add(was_held.into(), SeqCst);
-        }
-    };
-    std::thread::scope(|scope| (0..6).for_each(|_| _ = scope.spawn(contend)));
-    assert_eq!(overlaps.load(SeqCst), 0);
-    assert_eq!(Wire::connect(port, "postgres").ask("SELECT pg_try_advisory_lock(1)"), "t");
-}
-
-#[test]
-fn waiter_whose_lease_ends_gets_the_advisory_lock_and_leaves_no_key() {
-    let (port, client) = server_with(Planted::default());
-    let [mut holder, mut waiter] = [(); 2].map(|()| Wire::connect(port, "postgres"));
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-    let prefix = [palisade_wire::SQL_PREFIX, b"\x21\x20\x22"].concat();
-    let queues = || runtime.block_on(client.scan_prefix(&prefix).all()).unwrap();
-    holder.ask("SELECT pg_advisory_lock(1)");
-    waiter.begin("SELECT 1 FROM pg_advisory_lock(1)");
-    let mut second =
-        std::iter::repeat_with(|| palisade::LeaseId::from_bytes(&queues()[0].value[16..]))
-            .flatten();
-    runtime.block_on(client.revoke_lease(second.next().unwrap())).unwrap();
-    holder.ask("SELECT pg_advisory_unlock_all()");
-    assert_eq!(waiter.end(), "1");
-    assert_eq!(holder.ask("SET statement_timeout = 50; SELECT pg_advisory_lock(1)"), "57014");
-    waiter.ask("SELECT pg_advisory_unlock_all()");
-    assert_eq!(queues(), []);
 }

@@ -505,6 +505,7 @@ impl<'a> SystemRows<'a> {
                 conrelid = table.id,
                 contype = if index.is_primary() { "p" } else { "u" },
                 conindid = index.id,
+                convalidated = index.is_valid,
                 connoinherit = true,
                 conkey = numbers(index.columns())
             );

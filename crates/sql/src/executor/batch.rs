@@ -215,6 +215,7 @@ impl<'a> Batch<'a> {
     /// Writes the batches of distinct tables. Their checks of uniqueness share a round trip.
     pub(crate) async fn apply(batches: &mut [Self], transaction: &mut Transaction) -> Result<()> {
         for batch in &mut *batches {
+            transaction.rely_on(&[batch.target.table.object.id], false);
             if !batch.doubtful.is_empty() {
                 batch.remove_doubtful(transaction).await?;
             }

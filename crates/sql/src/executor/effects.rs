@@ -4,67 +4,16 @@ use std::{rc::Rc, time::Duration};
 
 use super::{
     descriptions,
-    execution::{Effects, Execution, Recorded},
+    execution::Execution,
+    session_values::{Effects, SettingChange},
 };
 use crate::{
-    catalog::{Body, Namespace, Object, Oid, ROWS, Sequence, keys::Keys},
+    catalog::{Namespace, Object, Oid, ROWS, Sequence},
     error::{Code, Result},
     functions::Effect,
-    store::{AdvisoryLocks, Transaction},
     syntax::ast::ObjectKind,
     types::{Value, calendar},
 };
-
-impl Effects<'_> {
-    pub(crate) async fn new_id(&mut self, transaction: &Transaction) -> Result<Oid> {
-        let id = self
-            .once((Effect::NextValue, 0), async {
-                Ok(transaction.store.new_id(transaction.catalog.keys).await?.into())
-            })
-            .await?;
-        Ok(id.int() as Oid)
-    }
-
-    /// Gives a sequence a new counter, so that the numbers which others have reserved do not count.
-    /// The old one stays: a transaction with an older snapshot may still draw from it.
-    pub(crate) async fn restart(
-        &mut self,
-        transaction: &mut Transaction,
-        object: &Object,
-        (value, is_called): (i64, bool),
-    ) -> Result<()> {
-        let (old, counter) =
-            (object.sequence().expect("it is a sequence"), self.new_id(transaction).await?);
-        let first = i128::from(value) + i128::from(is_called) * i128::from(old.increment);
-        transaction
-            .put_object(Object {
-                body: Body::Sequence(Sequence { counter, first, is_called, ..old }),
-                ..object.clone()
-            })
-            .await
-    }
-}
-
-/// Gives up the advisory locks that only earlier tries of a statement have taken. Returns false if
-/// only those have given one up.
-pub(crate) fn undo_unused_locks(
-    recorded: &mut Recorded,
-    locks: &AdvisoryLocks,
-    keys: Keys,
-) -> bool {
-    for ((effect, name), (values, used)) in recorded {
-        let mut unused = values.iter().skip(*used).filter(|it| !matches!(it, Value::Int(0)));
-        match effect {
-            Effect::Lock { is_of_session: true, .. } => {
-                unused.for_each(|_| _ = locks.unlock(Some(&keys.advisory_lock(*name))));
-                values.truncate(*used);
-            }
-            Effect::Unlock | Effect::UnlockAll if unused.next().is_some() => return false,
-            _ => {}
-        }
-    }
-    true
-}
 
 impl Execution<'_> {
     pub(super) async fn effect(&self, effect: Effect, arguments: &[Value]) -> Result<Value> {
@@ -129,14 +78,16 @@ impl Execution<'_> {
                 {
                     Ok(Value::Null)
                 }
-                found => Ok(found?.1.into()),
+                found => Ok(found?.into()),
             },
             Effect::SetSetting => {
-                let (name, value) = (arguments[0].text(), arguments[1].text());
-                Rc::make_mut(&mut effects.settings).set(name, value)?;
-                effects.changes.retain(|it| it.0 != name || it.2 != arguments[2].is_true());
-                effects.changes.push((name.to_owned(), value.to_owned(), arguments[2].is_true()));
-                Ok(effects.settings.get(name)?.1.into())
+                let name = arguments[0].text();
+                effects.settings.change(SettingChange {
+                    name: name.to_owned(),
+                    value: arguments[1].text().to_owned(),
+                    is_local: arguments[2].is_true(),
+                })?;
+                Ok(effects.settings.get(name)?.into())
             }
         }
     }
@@ -195,7 +146,7 @@ impl Execution<'_> {
                 }
             })
         };
-
+        effects.recorded.admit_lock_call((effect, name))?;
         effects.once((effect, name), call).await
     }
 

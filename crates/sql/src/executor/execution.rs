@@ -14,85 +14,19 @@ use std::{
 use bytes::Bytes;
 use hashbrown::HashMap;
 
+use super::session_values::Effects;
 use crate::{
     catalog::{Namespace, Oid},
     copy::CopyData,
     error::Result,
-    functions::Effect,
     limits::check_memory,
     plan::{Node, Plan, Slot},
-    settings::Settings,
-    store::{AdvisoryLocks, Pair, Transaction},
+    store::{Pair, Transaction},
     types::{Row, Value, row_bytes},
 };
 
 /// The time after which a statement lets the other connections of its thread run.
 const TIME_SLICE: Duration = Duration::from_micros(500);
-
-/// The results of volatile functions, by function and object, for the later tries. Each list
-/// has the number of its values that the present try has used.
-pub(crate) type Recorded = BTreeMap<(Effect, i128), (Row, usize)>;
-
-/// What functions read and change of a session, outside of its transactions.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SessionValues {
-    pub(crate) process_id: u32,
-    pub(crate) current: BTreeMap<Oid, i64>,
-    /// The sequence of `lastval`.
-    pub(crate) last: Option<Oid>,
-    /// A replay does not set these back.
-    pub(crate) locks: Rc<AdvisoryLocks>,
-}
-
-/// The effects of one try of a statement.
-pub(crate) struct Effects<'a> {
-    recorded: &'a mut Recorded,
-    pub(super) session: &'a mut SessionValues,
-
-    pub(super) settings: Rc<Settings>,
-    /// The calls of `set_config`: a name, a value, and true if it is local.
-    pub(crate) changes: Vec<(String, String, bool)>,
-}
-
-impl<'a> Effects<'a> {
-    pub(crate) fn new(
-        recorded: &'a mut Recorded,
-        session: &'a mut SessionValues,
-        namespace: &Namespace,
-    ) -> Self {
-        recorded.values_mut().for_each(|it| it.1 = 0);
-        Self { recorded, session, settings: namespace.settings.clone(), changes: Vec::new() }
-    }
-
-    /// Returns those of a statement that this one runs.
-    pub(crate) fn nested(&mut self) -> Effects<'_> {
-        Effects {
-            recorded: self.recorded,
-            session: self.session,
-            settings: self.settings.clone(),
-            changes: Vec::new(),
-        }
-    }
-
-    /// Returns the next value of an earlier try, or computes and records one.
-    pub(crate) async fn once(
-        &mut self,
-        key: (Effect, i128),
-        compute: impl Future<Output = Result<Value>>,
-    ) -> Result<Value> {
-        let (values, used) = self.recorded.entry(key).or_default();
-        let value = match values.get(*used) {
-            Some(value) => value.clone(),
-            None => compute.await?,
-        };
-        // A later try gets other values beyond these, and then other answers.
-        if *used == values.len() && *used < 1 << 21 {
-            values.push(value.clone());
-        }
-        *used += 1;
-        Ok(value)
-    }
-}
 
 #[derive(Default)]
 pub(crate) struct Inputs {

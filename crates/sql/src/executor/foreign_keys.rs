@@ -14,8 +14,9 @@ use palisade_client::MAX_KEY_BYTES;
 
 use super::{
     batch::{KeyEvent, KeyEvents},
-    execution::{Effects, Recorded, SessionValues},
     nested::Nested,
+    recorded::Recorded,
+    session_values::{Effects, SessionValues, StatementSettings},
 };
 use crate::{
     catalog::{ForeignKey, Namespace, Object, Oid, rows::Table},
@@ -126,8 +127,11 @@ pub(crate) async fn check_deferred(transaction: &mut Transaction) -> Result<()> 
     }
     // The checks name their schemas, and call no function.
     let namespace = Namespace::new(transaction.catalog.clone(), Rc::new(Settings::new("")), 0);
-    let (recorded, session) = (&mut Recorded::new(), &mut SessionValues::default());
-    let effects = Effects::new(recorded, session, &namespace);
+    let effects = Effects {
+        recorded: &mut Recorded::default(),
+        session: &mut SessionValues::default(),
+        settings: &mut StatementSettings::new(namespace.settings.clone()),
+    };
     Nested::new(&namespace, transaction, effects).check_pending(None).await
 }
 

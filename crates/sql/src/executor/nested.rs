@@ -2,7 +2,8 @@
 
 use super::{
     batch::{Batch, KeyEvents},
-    execution::{Effects, Execution, Inputs},
+    execution::{Execution, Inputs},
+    session_values::Effects,
 };
 use crate::{
     binder::bind_over_keys,

@@ -12,7 +12,7 @@ use crate::{
     copy::CopyFormat,
     error::Error,
     syntax::ast::{Ddl, SubqueryKind},
-    types::Type,
+    types::{Modifier, Type},
 };
 
 #[derive(Debug, Default)]
@@ -100,6 +100,14 @@ impl Plan {
             return None;
         };
         Some((write.target.table.object.id, columns.iter().map(|it| it.name.clone()).collect()))
+    }
+
+    /// Returns true if the results of both plans have the same description.
+    pub(crate) fn has_columns_of(&self, other: &Self) -> bool {
+        fn described(plan: &Plan) -> impl Iterator<Item = (&str, Type, Modifier)> {
+            plan.columns.iter().flatten().map(|column| (&*column.name, column.ty, column.modifier))
+        }
+        described(self).eq(described(other))
     }
 
     /// Returns the writes in `WITH` that run before the statement's own action, or those after it.

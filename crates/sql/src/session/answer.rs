@@ -6,7 +6,8 @@ use bytes::{Buf, BufMut};
 
 use super::statement::{Description, describe};
 use crate::{
-    error::{Result, unsupported},
+    error::{Error, Result, unsupported},
+    executor::SettingChange,
     plan::Plan,
     types::{Value, Zone, binary, text},
 };
@@ -58,6 +59,17 @@ pub(super) struct Seen {
     pub(super) has_header: bool,
     /// The command tag or the error, unless the answer is cut short.
     pub(super) end: Option<Result<String>>,
+    /// `None` unless the statement has succeeded.
+    pub(super) side_effects: Option<SideEffects>,
+}
+
+/// What a statement gives its client and its session beside its rows and its tag.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct SideEffects {
+    /// Those that the client wants.
+    pub(super) notices: Vec<Error>,
+    /// Later statements have run with these, so a replay must make the same ones.
+    pub(super) settings: Vec<SettingChange>,
 }
 
 /// Encoded rows that have not left.

@@ -14,9 +14,9 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::future::{Either, select};
 
 use super::{
-    answer::{Output, Replayed},
+    answer::Output,
     statement::Statement,
-    step::{Context, Outcome, Step, differs},
+    step::{Context, Outcome, Step},
 };
 use crate::{
     catalog::Catalog,
@@ -44,6 +44,8 @@ pub(super) struct Block {
     record_bytes: usize,
     /// The setting `palisade.read_time` of its statements, once it has one.
     read_time_us: Option<Option<i64>>,
+    /// True once a statement may have read, after which the transaction stays read-only if it is.
+    pub(super) has_queried: bool,
     /// The statements that the record keeps alive, which count once.
     statements: BTreeSet<*const Statement>,
     /// Those of the session at the beginning, to which each replay returns.
@@ -63,6 +65,7 @@ impl Block {
             record: Some(Vec::new()),
             record_bytes: 0,
             read_time_us: None,
+            has_queried: false,
             statements: BTreeSet::new(),
             first_values,
             broken: None,
@@ -113,7 +116,7 @@ impl Block {
     fn replay<'a>(&'a mut self, session: &'a mut SessionValues) -> LocalBoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let Some(reason) = self.broken else { return Ok(()) };
-            let Some(record) = &mut self.record else { return Err(differs()) };
+            let Some(record) = &mut self.record else { return Err(Error::other_answer()) };
             let Transaction { store, catalog: old, priority, .. } = &self.transaction;
             let catalog = if reason == Retry::StaleCatalog {
                 store.current(old).await?
@@ -133,7 +136,7 @@ impl Block {
                         self.transaction.unwind(*depth, *rolls_back);
                     }
                     Entry::Statement(step) => {
-                        let cx = Context::<Replayed> {
+                        let cx = Context {
                             transaction: &mut self.transaction,
                             session,
                             now_us: self.now_us,
@@ -141,13 +144,7 @@ impl Block {
                             is_lone: false,
                             is_first_try: false,
                         };
-                        let end = match step.run(cx).await {
-                            Err(error) if !error.is_repeatable() => return Err(error),
-                            ended => ended.map(|it| it.tag).transpose(),
-                        };
-                        if end != step.seen.end {
-                            return Err(differs());
-                        }
+                        step.replay(cx).await?;
                     }
                 }
             }
@@ -171,6 +168,7 @@ impl Block {
         {
             fail!(ActiveTransaction, "palisade.read_time must be set before any query");
         }
+        self.has_queried |= step.portal.statement.is_query();
         let (mut stop, mut deadline) = (pin!(stop), None);
         let mut result = loop {
             let attempt = async {
@@ -189,7 +187,9 @@ impl Block {
             };
             let result = until(&mut stop, pin!(attempt)).await;
             let result = match result {
-                Ok(outcome) if is_lone => self.commit_try(session).await.map(|()| outcome),
+                Ok(outcome) if is_lone => {
+                    self.transaction.commit(&session.locks).await.map(|()| outcome)
+                }
                 Err(error) => self.confirm(error, &mut stop).await,
                 other => other,
             };
@@ -210,6 +210,9 @@ impl Block {
             Err(_) => None,
         };
         if !is_lone && (step.seen.end.is_some() || step.seen.rows > 0) {
+            step.seen.side_effects =
+                result.as_ref().ok().map(|outcome| outcome.side_effects.clone());
+            step.recorded.note_answer();
             let is_new =
                 self.record.is_some() && self.statements.insert(Rc::as_ptr(&step.portal.statement));
             let bytes = step.bytes() + if is_new { step.portal.statement.bytes() } else { 0 };
@@ -224,11 +227,6 @@ impl Block {
         stop: impl Future<Output = Error> + Unpin,
     ) -> Result<T> {
         until(stop, Box::pin(async { Err(self.transaction.confirm(error).await) })).await
-    }
-
-    async fn commit_try(&mut self, session: &SessionValues) -> Result<()> {
-        session.locks.check()?;
-        self.transaction.commit().await
     }
 
     /// Replays the record if the present try can't continue.
@@ -253,7 +251,7 @@ impl Block {
             until(&mut stop, pin!(self.repair(session))).await?;
             let checked = until(&mut stop, pin!(check_deferred(&mut self.transaction))).await;
             let committed = match checked {
-                Ok(()) => self.commit_try(session).await,
+                Ok(()) => self.transaction.commit(&session.locks).await,
                 Err(error) => self.confirm(error, &mut stop).await,
             };
             match committed {

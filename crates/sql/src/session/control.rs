@@ -97,7 +97,7 @@ impl Session {
                     .iter()
                     .try_for_each(|(name, value)| self.set(name, value.as_deref(), *is_local))?;
             }
-            Control::DiscardAll if is_in_block => {
+            Control::DiscardAll if !self.is_between_transactions() => {
                 fail!(ActiveTransaction, "DISCARD ALL cannot run inside a transaction block")
             }
             Control::ResetAll | Control::DiscardAll => {
@@ -164,6 +164,10 @@ impl Session {
             (self.defaults.clone(), self.settings.present.is_read_only());
         let value = value.unwrap_or_else(|| defaults.get(name).map_or("", |it| it.1));
         let is_of_transaction = name.to_lowercase().starts_with("transaction_");
+        let has_queried = self.block.as_ref().is_some_and(|block| block.has_queried);
+        if has_queried || !self.savepoints.is_empty() {
+            self.settings.present.check_change_after_query(name, value)?;
+        }
         Rc::make_mut(&mut self.settings.present).set(name, value)?;
         if !is_local && !is_of_transaction {
             Rc::make_mut(&mut self.settings.lasting).set(name, value)?;

@@ -19,7 +19,7 @@ use crate::{
     catalog::{Catalog, Namespace},
     copy::CopyData,
     error::{Error, Result, Retry},
-    executor::{Recorded, SessionValues},
+    executor::{Recorded, SessionValues, SettingChange},
     plan::Plan,
     settings::Settings,
     store::{Store, Transaction},
@@ -272,7 +272,7 @@ impl Session {
         if let Some(step) = outcome.next {
             Box::pin(self.build_index(step, output, stop)).await?;
         }
-        let notices = outcome.notices.into_iter().map(|it| (it, false)).collect();
+        let notices = outcome.side_effects.notices.into_iter().map(|it| (it, false)).collect();
         Ok(Completion { tag: outcome.tag, release: None, notices })
     }
 
@@ -295,8 +295,9 @@ impl Session {
             settings: self.settings.present.clone(),
             started_us: calendar::now_us(),
             copy_data,
-            recorded: Recorded::new(),
+            recorded: Recorded::default(),
             seen: Seen::default(),
+            plan: None,
         };
         let block = self
             .block
@@ -306,7 +307,7 @@ impl Session {
             fail!(ActiveTransaction, "this statement cannot run inside a transaction block");
         }
         let outcome = block.run(step, &mut self.values, output, is_first && is_last, stop).await?;
-        for (name, value, is_local) in &outcome.settings {
+        for SettingChange { name, value, is_local } in &outcome.side_effects.settings {
             self.set(name, Some(value), *is_local)?;
         }
         if is_first && is_last {

@@ -13,7 +13,7 @@ use crate::{
     error::{Field, Result},
     plan::Plan,
     syntax::{
-        ast::{self, Control},
+        ast::{self, Control, Ddl},
         normalized, parse,
     },
     types::{Row, Type, Value, binary, text},
@@ -86,6 +86,17 @@ impl Statement {
         matches!(*self.syntax, ast::Statement::Control(..))
     }
 
+    /// Returns false for the statements before which PostgreSQL takes no snapshot.
+    pub(super) fn is_query(&self) -> bool {
+        match &*self.syntax {
+            ast::Statement::Show(_) => false,
+            ast::Statement::Ddl(_, ddl) => {
+                !matches!(**ddl, Ddl::Lock { .. } | Ddl::SetConstraints { .. })
+            }
+            _ => true,
+        }
+    }
+
     pub(super) fn bind(&self, parameters: Option<&[Type]>, namespace: &Namespace) -> Result<Plan> {
         bind(&self.syntax, self.executed.as_deref(), parameters, namespace)
     }
@@ -145,12 +156,7 @@ impl Statement {
 
     /// Fails if the client expects other columns.
     pub(super) fn check_columns(&self, plan: &Plan) -> Result<()> {
-        let types = |plan: &Plan| {
-            Vec::from_iter(
-                plan.columns.iter().flatten().map(|it| (it.name.clone(), it.ty, it.modifier)),
-            )
-        };
-        if self.prepared.as_ref().is_some_and(|it| types(it) != types(plan)) {
+        if self.prepared.as_ref().is_some_and(|prepared| !prepared.has_columns_of(plan)) {
             return Err(error!(NotSupported, "cached plan must not change result type")
                 .with(Field::Routine, "RevalidateCachedQuery"));
         }

@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 
 use super::{
-    answer::{Held, Output, Seen},
+    answer::{Held, Output, Replayed, Seen, SideEffects},
     statement::Portal,
 };
 use crate::{
@@ -17,8 +17,8 @@ use crate::{
     ddl::Definer,
     error::{Error, Result, Retry},
     executor::{
-        Demand, Effects, Execution, Inputs, Recorded, SessionValues, check_deferred,
-        undo_unused_locks,
+        Demand, Effects, Execution, Inputs, Recorded, SessionValues, StatementSettings,
+        check_deferred,
     },
     plan::{Action, Plan},
     settings::Settings,
@@ -38,6 +38,8 @@ pub(super) struct Step {
     pub(super) copy_data: Option<CopyData>,
     pub(super) recorded: Recorded,
     pub(super) seen: Seen,
+    /// That of the last try. Once the client has a header, all plans have the same columns.
+    pub(super) plan: Option<Rc<Plan>>,
 }
 
 /// What a try works with.
@@ -59,14 +61,9 @@ pub(super) struct Outcome {
     pub(super) tag: Option<String>,
     pub(super) count: u64,
     pub(super) held: Held,
-    pub(super) notices: Vec<Error>,
+    pub(super) side_effects: SideEffects,
     /// The next transaction of an online build.
     pub(super) next: Option<BuildStep>,
-    pub(super) settings: Vec<(String, String, bool)>,
-}
-
-pub(super) fn differs() -> Error {
-    Error::from(Retry::Conflict).retried(Retry::AfterRollback)
 }
 
 /// A read of the past has no conflicts: its snapshot has expired, and another try would not help.
@@ -115,14 +112,18 @@ impl<O: Output> Sink<'_, O> {
                 && self.digest.finish() != self.seen.digest.finish()
                 && !is_ignored
             {
-                return Err(differs());
+                return Err(Error::other_answer());
             }
             return Ok(*self.unrepeated > 0 || self.output.is_some() || self.seen.end.is_some());
         }
         let Some(output) = &mut self.output else {
             self.held.clear();
             // Rows before an error were held back, and dropped.
-            return if let Some(Err(_)) = self.seen.end { Ok(true) } else { Err(differs()) };
+            return if let Some(Err(_)) = self.seen.end {
+                Ok(true)
+            } else {
+                Err(Error::other_answer())
+            };
         };
         let has_all = self.held.rows == output.wanted_rows();
         if has_all && self.is_lone {
@@ -186,25 +187,51 @@ impl Step {
         size_of::<Self>()
             + parameters
             + self.copy_data.as_ref().map_or(0, |it| it.bytes.len())
-            + 32 * self.recorded.values().map(|it| it.0.len()).sum::<usize>()
+            + self.recorded.bytes()
     }
 
     /// No error leaves before the descriptors are known to be current, because it may stem from
     /// them.
     pub(super) async fn run(&mut self, mut cx: Context<'_, impl Output>) -> Result<Outcome> {
         let mut unrepeated = self.seen.rows;
+        self.recorded.begin_try();
         let outcome =
             self.execute(&mut cx, &mut unrepeated).await.map_err(|it| of_time(it, &self.settings));
-        if outcome.as_ref().err().is_none_or(|error| error.is_repeatable() || *error == differs()) {
+        let needs_check = match &outcome {
+            Ok(_) => !cx.transaction.commits_blindly(),
+            Err(error) => error.is_repeatable() || *error == Error::other_answer(),
+        };
+        if needs_check {
             cx.transaction.check_guards().await?;
         }
-        let has_ended = outcome.as_ref().err().is_none_or(Error::is_repeatable);
-        let (locks, keys) = (&cx.session.locks, cx.transaction.catalog.keys);
-        if has_ended && (!undo_unused_locks(&mut self.recorded, locks, keys) || unrepeated > 0) {
-            Err(differs())
-        } else {
-            outcome
+        if outcome.as_ref().err().is_none_or(Error::is_repeatable) {
+            self.recorded.end_try(&cx.session.locks, cx.transaction.catalog.keys)?;
+            if unrepeated > 0 {
+                return Err(Error::other_answer());
+            }
         }
+        outcome
+    }
+
+    /// Runs a statement that the client has seen, and fails if its answer would be another one.
+    pub(super) async fn replay(&mut self, cx: Context<'_, Replayed>) -> Result<()> {
+        let ignores_settings = cx.transaction.store.planted.is(Fault::IgnoredSettings);
+        let (end, side_effects) = match self.run(cx).await {
+            Ok(outcome) => (outcome.tag.map(Ok), Some(outcome.side_effects)),
+            Err(error) if error.is_repeatable() => (Some(Err(error)), None),
+            Err(error) => return Err(error),
+        };
+        let has_other_effects = match (&self.seen.side_effects, side_effects) {
+            (Some(seen), Some(new)) if ignores_settings => seen.notices != new.notices,
+            (Some(seen), Some(new)) => *seen != new,
+            (Some(_), None) => true,
+            // The statement has failed, and its effects were dropped.
+            (None, _) => false,
+        };
+        if end != self.seen.end || has_other_effects {
+            return Err(Error::other_answer());
+        }
+        Ok(())
     }
 
     async fn plan(&self, namespace: &Namespace, transaction: &Transaction) -> Result<Rc<Plan>> {
@@ -242,6 +269,11 @@ impl Step {
             Namespace::new(cx.transaction.catalog.clone(), self.settings.clone(), cx.now_us);
         let plan = self.plan(&namespace, cx.transaction).await?;
         cx.transaction.rely_on(&plan.guards, plan.reads_catalog);
+        if self.seen.has_header && self.plan.as_ref().is_some_and(|old| !old.has_columns_of(&plan))
+        {
+            return Err(Error::other_answer());
+        }
+        self.plan = Some(plan.clone());
         plan.failure.clone().map_or(Ok(()), Err)?;
         if plan.needs_locks && !self.settings.may_write() {
             fail!(ReadOnlyTransaction, "cannot write or lock in a read-only transaction");
@@ -261,7 +293,7 @@ impl Step {
             .as_ref()
             .is_some_and(|it| !it.bytes.is_empty() && it.target != plan.copy_target())
         {
-            return Err(differs());
+            return Err(Error::other_answer());
         }
         let inputs = Inputs {
             parameters: self.portal.values(&plan.parameters, &namespace)?,
@@ -273,9 +305,10 @@ impl Step {
         if plan.needs_locks && cx.transaction.shortcut.is_none() {
             cx.transaction.locking().await?;
         }
-        let (mut effects, mut notices) =
-            (Effects::new(&mut self.recorded, cx.session, &namespace), Vec::new());
-        let mut next = None;
+        let mut settings = StatementSettings::new(self.settings.clone());
+        let mut effects =
+            Effects { recorded: &mut self.recorded, session: cx.session, settings: &mut settings };
+        let (mut notices, mut next) = (Vec::new(), None);
         if let Action::Ddl(ddl) = &plan.action {
             let mut definer = Definer {
                 outer: &namespace,
@@ -287,6 +320,7 @@ impl Step {
             };
             definer.run(ddl).await?;
             next = definer.next;
+            notices.retain(|_| self.settings.shows(false));
         }
         let execution = Execution::new(&plan, &namespace, cx.transaction, effects, inputs);
         let mut sink = Sink {
@@ -300,19 +334,12 @@ impl Step {
         };
         let count = sink.run(&execution).await?;
         let tag = count.map(|count| tag(&self.portal.statement.syntax, &plan, count));
-        let settings = execution.effects.into_inner().changes;
+        drop(execution);
         if cx.is_lone {
             check_deferred(cx.transaction).await?;
         }
-        Ok(Outcome {
-            plan,
-            tag,
-            count: count.unwrap_or(0),
-            held: sink.held,
-            notices,
-            next,
-            settings,
-        })
+        let side_effects = SideEffects { notices, settings: settings.changes };
+        Ok(Outcome { plan, tag, count: count.unwrap_or(0), held: sink.held, side_effects, next })
     }
 
     /// Returns true for a statement that PostgreSQL refuses within a transaction block.

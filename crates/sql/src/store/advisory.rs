@@ -13,6 +13,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_client::Lease;
+use palisade_wire::LEASE_LIVE;
 use tokio::{sync::OwnedMutexGuard, time::timeout_at};
 
 use super::{
@@ -40,11 +41,37 @@ struct Held {
     /// The calls for the session that are not undone.
     count: u64,
     is_of_transaction: bool,
+    /// True if a commit under it has an unknown outcome, and so may still take effect.
+    has_open_commit: bool,
 }
 
 impl Held {
+    fn is_needed(&self) -> bool {
+        self.count > 0 || self.is_of_transaction
+    }
+
     fn claim(&mut self) -> &mut Claim {
         self.turn.as_mut().expect("it has a claim until its release")
+    }
+
+    /// Passes the claim to the next session of the store, or withdraws it. Returns its lease if
+    /// another claim may use that.
+    async fn release(mut self, stored: StoredQueue<'_>) -> Result<Option<Lease>> {
+        let is_awaited = Arc::strong_count(OwnedMutexGuard::mutex(&self.turn)) > 1;
+        let is_recent = self.claim().granted_at.is_some_and(|at| at.elapsed() < HANDOVER_TIME);
+        let is_passed_on = is_awaited && is_recent && !self.has_open_commit;
+        let Some(Claim { lease, granted_at }) = self.turn.take_if(|_| !is_passed_on) else {
+            return Ok(None);
+        };
+        let id = lease.id();
+        if self.has_open_commit {
+            // That commit must not follow those of the next holder.
+            lease.revoke().await?;
+            return stored.withdraw(id).await.map(|()| None);
+        }
+        stored.withdraw(id).await?;
+        // A claim that was never granted may have lost its lease.
+        Ok(granted_at.map(|_| lease))
     }
 }
 
@@ -103,7 +130,7 @@ impl AdvisoryLocks {
             if turn.is_none() {
                 return Ok(false);
             }
-            let held = Held { turn, count: 0, is_of_transaction: false };
+            let held = Held { turn, count: 0, is_of_transaction: false, has_open_commit: false };
             self.held.borrow_mut().insert(stored.key.clone(), held);
             Ok(true)
         })
@@ -131,34 +158,51 @@ impl AdvisoryLocks {
     }
 
     async fn release_unused(&self, store: &Store) {
-        let unused = Vec::from_iter(
-            self.held.borrow_mut().extract_if(.., |_, it| it.count == 0 && !it.is_of_transaction),
-        );
+        let unused =
+            Vec::from_iter(self.held.borrow_mut().extract_if(.., |_, held| !held.is_needed()));
         let deadline = (Instant::now() + TTL).into();
-        for (key, Held { mut turn, .. }) in unused {
-            let is_awaited = Arc::strong_count(OwnedMutexGuard::mutex(&turn)) > 1;
-            let is_recent =
-                |it: &Claim| it.granted_at.is_some_and(|at| at.elapsed() < HANDOVER_TIME);
+        for (key, held) in unused {
             let stored = StoredQueue { client: &store.client, key: &key };
-            if let Some(Claim { lease, granted_at }) =
-                turn.take_if(|it| !is_awaited || !is_recent(it))
-                && let Ok(Ok(())) = timeout_at(deadline, stored.withdraw(lease.id())).await
-            {
-                // A claim that was never granted may have lost its lease.
-                self.spare.replace(granted_at.map(|_| lease));
+            if let Ok(Ok(Some(lease))) = timeout_at(deadline, held.release(stored)).await {
+                self.spare.replace(Some(lease));
             }
         }
     }
 
     /// Fails once if another session may have got one of the locks.
     pub(crate) fn check(&self) -> Result<()> {
-        if self
-            .held
-            .borrow_mut()
-            .extract_if(.., |_, it| it.claim().lease.valid_until() < Instant::now())
-            .count()
-            > 0
+        self.remove_lost(|claim| claim.lease.valid_until() < Instant::now())
+    }
+
+    /// Returns the keys of the leases that must be live at a commit.
+    pub(super) fn lease_keys(&self) -> Vec<Bytes> {
+        let mut all = self.held.borrow_mut();
+        let granted = all.values_mut().map(Held::claim).filter(|claim| claim.granted_at.is_some());
+        granted.map(|claim| claim.lease_key()).collect()
+    }
+
+    /// Like [`AdvisoryLocks::check`], given the values that a commit has read for those keys.
+    pub(super) fn check_leases(&self, keys: &[Bytes], values: &[Option<Bytes>]) -> Result<()> {
+        let ended =
+            keys.iter().zip(values).filter(|(_, value)| value.as_deref() != Some(LEASE_LIVE));
+        let ended = Vec::from_iter(ended.map(|(key, _)| key));
+        self.remove_lost(|claim| ended.contains(&&claim.lease_key()))
+    }
+
+    /// Notes that a commit under the present locks may take effect at any later time.
+    pub(super) fn note_unknown_outcome(&self) {
+        self.held.borrow_mut().values_mut().for_each(|held| held.has_open_commit = true);
+    }
+
+    fn remove_lost(&self, is_lost: impl Fn(&Claim) -> bool) -> Result<()> {
+        let mut has_lost = false;
+        for (_, mut held) in self.held.borrow_mut().extract_if(.., |_, held| is_lost(held.claim()))
         {
+            // The next session of this store must not inherit the claim.
+            *held.turn = None;
+            has_lost = true;
+        }
+        if has_lost {
             fail!(LockNotAvailable, "an advisory lock is lost, because its lease was not renewed");
         }
         Ok(())

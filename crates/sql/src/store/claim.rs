@@ -25,6 +25,12 @@ pub(super) struct Claim {
     pub(super) granted_at: Option<Instant>,
 }
 
+impl Claim {
+    pub(super) fn lease_key(&self) -> Bytes {
+        RecordKey::Lease(self.lease.id()).to_bytes()
+    }
+}
+
 /// Returns true if the renewals of a lease are on time.
 pub(super) fn is_fresh(lease: &Lease) -> bool {
     lease.valid_until() > Instant::now() + TTL / 2

@@ -27,8 +27,14 @@ pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(120);
 pub enum Fault {
     /// A transaction does not check the guards of the descriptors that it uses.
     UncheckedGuard,
+    /// A guard that a snapshot has read counts as checked for the commit too.
+    GuardCheckedEarly,
     /// A replay continues although an answer differs.
     IgnoredDigest,
+    /// A replay continues although a statement changes a setting in another way.
+    IgnoredSettings,
+    /// A commit does not check the leases of the session's advisory locks.
+    UnfencedCommit,
     /// The first write of a transaction does not lock what its snapshot has read.
     WriteWithoutReplay,
     /// A new child of a foreign key does not read its parent.

@@ -6,6 +6,7 @@ use palisade_client::Prefix;
 
 use super::{
     databases::{add_database, encode, lock_databases, version_bytes},
+    guards::Guards,
     transaction::Transaction,
 };
 use crate::{
@@ -21,7 +22,7 @@ impl Transaction {
             return Err(Retry::StaleCatalog.into());
         }
         self.has_ddl = true;
-        self.unchecked.clear();
+        self.guards = Guards::default();
         Ok(())
     }
 

@@ -2,11 +2,13 @@
 
 mod advisory;
 mod claim;
+mod commit;
 mod counters;
 mod databases;
 mod deferred;
 mod descriptors;
 mod errors;
+mod guards;
 mod inventory;
 mod lock_queues;
 mod reads;

@@ -7,7 +7,10 @@ use futures_util::future::try_join;
 use palisade_client::{MAX_KEY_BYTES, Prefix};
 use palisade_wire::KeySpan;
 
-use super::transaction::{Access, ReadSet, Shortcut, Transaction, WHOLE_CATALOG};
+use super::{
+    guards::WHOLE_CATALOG,
+    transaction::{Access, ReadSet, Shortcut, Transaction},
+};
 use crate::{
     error::{Error, Result, Retry},
     syntax::ast::{Lock, WaitPolicy},
@@ -127,7 +130,8 @@ impl Transaction {
             }
             (_, WaitPolicy::Wait, _) => {
                 let guard = self
-                    .unchecked
+                    .guards
+                    .unchecked()
                     .iter()
                     .find(|id| **id != WHOLE_CATALOG)
                     .map(|id| self.catalog.keys.guard(*id));
@@ -168,7 +172,7 @@ impl Transaction {
     /// before, so it is current for a row that is older than its own check or the end of its lease.
     async fn read_alone(&mut self, key: &Bytes) -> Result<Option<Bytes>> {
         let client = &self.store.client;
-        let Some(id) = self.unchecked.pop() else {
+        let Some(id) = self.guards.take_last() else {
             return Ok(client.get(key).await?.map(|it| it.value));
         };
         let (guard, version) = self.guard(id);

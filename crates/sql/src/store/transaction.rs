@@ -4,14 +4,13 @@
 use std::{mem, rc::Rc, time::Duration};
 
 use bytes::Bytes;
-use palisade_client::{
-    ClientOptions, Commit, Expected, Savepoint, Snapshot, Timestamp, TransactionPriority,
-};
+use palisade_client::{Commit, Expected, Savepoint, Snapshot, Timestamp, TransactionPriority};
 
 use super::{
     databases::{Fault, READ_TIMEOUT, Store, version_bytes},
     deferred::{Deferred, Mark},
     errors::of_commit,
+    guards::{Guards, WHOLE_CATALOG},
 };
 use crate::{
     catalog::{Catalog, Oid},
@@ -19,9 +18,6 @@ use crate::{
     syntax::ast::Lock,
     types::calendar::UNIX_EPOCH_US,
 };
-
-/// Stands for the version of the whole catalog among the guards.
-pub(super) const WHOLE_CATALOG: Oid = 0;
 
 /// The keys that an insert commits without reading them, at most.
 const MAX_BLIND_WRITES: usize = 256;
@@ -36,6 +32,7 @@ pub(crate) enum Shortcut {
 pub(super) enum Access {
     Snapshot(Snapshot),
     Locking(Box<palisade_client::Transaction>),
+    /// The writes of a lone insert, whose checks are all conditions of its commit.
     Blind(Box<Commit>),
 }
 
@@ -56,14 +53,12 @@ pub(crate) struct Transaction {
     pub(crate) priority: Option<TransactionPriority>,
     pub(super) access: Access,
     pub(super) read_set: ReadSet,
-    /// The guards on which it relies.
-    pub(super) unchecked: Vec<Oid>,
-    checked: Vec<Oid>,
+    pub(super) guards: Guards,
     /// True once it has locked the version of the catalog, which makes all guards needless.
     pub(super) has_ddl: bool,
     /// A full database takes a transaction that drops or truncates, unless it also writes rows.
     pub(crate) has_dropped: bool,
-    has_new_rows: bool,
+    pub(super) has_new_rows: bool,
     pub(crate) deferred: Deferred,
     /// The time of its snapshot and of its catalog, if they are past ones.
     pub(crate) past_us: Option<i64>,
@@ -76,23 +71,20 @@ impl Transaction {
         catalog: Rc<Catalog>,
         priority: Option<TransactionPriority>,
     ) -> Self {
-        let (access, (read_set, unchecked, checked, savepoints)) =
-            (Access::Snapshot(store.client.snapshot()), Default::default());
         Self {
+            access: Access::Snapshot(store.client.snapshot()),
             store,
             catalog,
             shortcut: None,
             priority,
-            access,
-            read_set,
-            unchecked,
-            checked,
+            read_set: ReadSet::default(),
+            guards: Guards::default(),
             has_ddl: false,
             has_dropped: false,
             has_new_rows: false,
             deferred: Deferred::default(),
             past_us: None,
-            savepoints,
+            savepoints: Vec::new(),
         }
     }
 
@@ -124,16 +116,14 @@ impl Transaction {
     /// current.
     pub(crate) async fn locking(&mut self) -> Result<&mut palisade_client::Transaction> {
         if !matches!(self.access, Access::Locking(_)) {
-            assert!(self.past_us.is_none(), "the past is read-only");
             let client = self.store.client.with_timeout(Duration::MAX);
             let mut tx = Box::new(
                 self.priority.map_or_else(|| client.begin(), |it| client.begin_with_priority(it)),
             );
             tx.set_call_timeout(READ_TIMEOUT);
             self.savepoints.iter_mut().for_each(|it| it.0 = Some(tx.savepoint()));
-            (self.priority, self.access, self.shortcut) =
-                (Some(tx.priority()), Access::Locking(tx), None);
-            self.unchecked.append(&mut self.checked);
+            (self.priority, self.shortcut) = (Some(tx.priority()), None);
+            self.leave_snapshot(Access::Locking(tx));
             let read_set = mem::take(&mut self.read_set);
             if !self.store.planted.is(Fault::WriteWithoutReplay)
                 && (read_set.is_incomplete
@@ -147,16 +137,29 @@ impl Transaction {
         Ok(tx)
     }
 
+    /// Changes to an access that can write.
+    fn leave_snapshot(&mut self, access: Access) {
+        assert!(self.past_us.is_none(), "the past is read-only");
+        assert!(matches!(self.access, Access::Snapshot(_)), "the try would lose its writes");
+        self.access = access;
+        if !self.store.planted.is(Fault::GuardCheckedEarly) {
+            self.guards.uncheck_all();
+        }
+    }
+
+    /// Returns true if it has writes that only its commit checks.
+    pub(crate) fn commits_blindly(&self) -> bool {
+        matches!(self.access, Access::Blind(_))
+    }
+
     /// Notes descriptors that a statement uses. They may be checked after its reads, but before any
     /// of its answer leaves.
     pub(crate) fn rely_on(&mut self, guards: &[Oid], whole_catalog: bool) {
+        if self.has_own_catalog() || self.store.planted.is(Fault::UncheckedGuard) {
+            return;
+        }
         for id in guards.iter().copied().chain(whole_catalog.then_some(WHOLE_CATALOG)) {
-            let is_known = self.has_own_catalog()
-                || self.checked.contains(&id)
-                || self.unchecked.contains(&id);
-            if !is_known && !self.store.planted.is(Fault::UncheckedGuard) {
-                self.unchecked.push(id);
-            }
+            self.guards.add(id);
         }
     }
 
@@ -168,11 +171,13 @@ impl Transaction {
         }
     }
 
+    /// Checks that the descriptors which the try has used are current, so that an answer may leave.
+    /// A blind insert can't know that before its commit, so it is tried again with locks.
     pub(crate) async fn check_guards(&mut self) -> Result<()> {
-        while let Some(&id) = self.unchecked.last() {
+        while let Some(&id) = self.guards.unchecked().last() {
             let (key, version) = self.guard(id);
             let found = match &mut self.access {
-                Access::Blind(_) => return Ok(()),
+                Access::Blind(_) => return Err(Retry::Conflict.into()),
                 Access::Locking(_) if id == WHOLE_CATALOG => {
                     self.store.client.get(key).await?.map(|it| it.value)
                 }
@@ -190,8 +195,7 @@ impl Transaction {
             if found != Some(version) {
                 return Err(Retry::StaleCatalog.into());
             }
-            self.unchecked.pop();
-            self.checked.extend((id != WHOLE_CATALOG).then_some(id));
+            self.guards.confirm_last();
         }
         Ok(())
     }
@@ -208,9 +212,10 @@ impl Transaction {
             let commit = unique
                 .iter()
                 .fold(Commit::new(), |commit, key| commit.expect(key.clone(), Expected::Absent));
-            self.access = Access::Blind(Box::new(writes.fold(commit, |commit, (key, value)| {
+            let commit = writes.fold(commit, |commit, (key, value)| {
                 commit.put(key, value.expect("an insert deletes nothing"))
-            })));
+            });
+            self.leave_snapshot(Access::Blind(Box::new(commit)));
             return Ok(None);
         }
         self.locking().await?;
@@ -272,43 +277,7 @@ impl Transaction {
         self.take_access();
     }
 
-    fn take_access(&mut self) -> Access {
+    pub(super) fn take_access(&mut self) -> Access {
         mem::replace(&mut self.access, Access::Snapshot(self.store.client.snapshot()))
-    }
-
-    pub(crate) async fn commit(&mut self) -> Result<()> {
-        if matches!(self.access, Access::Snapshot(_)) {
-            return Ok(());
-        }
-        self.check_guards().await?;
-
-        match self.take_access() {
-            Access::Snapshot(_) => {}
-            Access::Locking(mut tx) => {
-                // With the default limit, a large commit continues while it makes progress.
-                tx.set_call_timeout(ClientOptions::default().timeout);
-                if self.has_dropped && !self.has_new_rows {
-                    tx.set_makes_room();
-                }
-                tx.commit().await.map_err(of_commit)?;
-            }
-            Access::Blind(commit) => {
-                let (client, mut guards) =
-                    (&self.store.client, self.unchecked.iter().map(|id| self.guard(*id)));
-                let first = guards.next();
-                let commit = guards.fold(*commit, |commit, (key, version)| {
-                    commit.expect(key, Expected::Value(version))
-                });
-                match first {
-                    Some((key, version)) => client.commit_leased(key, version, commit).await,
-                    None => client.commit(commit).await,
-                }
-                .map_err(of_commit)?;
-            }
-        }
-        if self.has_ddl {
-            self.store.cache(self.catalog.clone());
-        }
-        Ok(())
     }
 }

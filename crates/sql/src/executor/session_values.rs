@@ -1,0 +1,108 @@
+//! What the functions of a statement read and change beside the keys of its transaction.
+
+use std::{collections::BTreeMap, rc::Rc};
+
+use super::recorded::Recorded;
+use crate::{
+    catalog::{Body, Object, Oid, Sequence},
+    error::Result,
+    functions::Effect,
+    settings::Settings,
+    store::{AdvisoryLocks, Transaction},
+    types::Value,
+};
+
+/// The part of a session that no rollback changes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SessionValues {
+    pub(crate) process_id: u32,
+    /// The result of `currval` for each sequence.
+    pub(crate) current: BTreeMap<Oid, i64>,
+    /// The sequence of `lastval`.
+    pub(crate) last: Option<Oid>,
+    /// A replay does not set these back.
+    pub(crate) locks: Rc<AdvisoryLocks>,
+}
+
+/// A call of `set_config`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SettingChange {
+    pub(crate) name: String,
+    pub(crate) value: String,
+    pub(crate) is_local: bool,
+}
+
+/// The settings during one try of a statement. The session gets the changes if that succeeds.
+pub(crate) struct StatementSettings {
+    present: Rc<Settings>,
+    pub(crate) changes: Vec<SettingChange>,
+}
+
+impl StatementSettings {
+    pub(crate) fn new(settings: Rc<Settings>) -> Self {
+        Self { present: settings, changes: Vec::new() }
+    }
+
+    pub(super) fn get<'a>(&'a self, name: &'a str) -> Result<&'a str> {
+        self.present.get(name).map(|(_, value)| value)
+    }
+
+    pub(super) fn change(&mut self, change: SettingChange) -> Result<()> {
+        self.present.check_change_after_query(&change.name, &change.value)?;
+        Rc::make_mut(&mut self.present).set(&change.name, &change.value)?;
+        self.changes.retain(|old| old.name != change.name || old.is_local != change.is_local);
+        self.changes.push(change);
+        Ok(())
+    }
+}
+
+/// The effects of one try of a statement.
+pub(crate) struct Effects<'a> {
+    pub(crate) recorded: &'a mut Recorded,
+    pub(crate) session: &'a mut SessionValues,
+    pub(crate) settings: &'a mut StatementSettings,
+}
+
+impl Effects<'_> {
+    /// Returns those of a statement that this one runs.
+    pub(crate) fn nested(&mut self) -> Effects<'_> {
+        Effects { recorded: self.recorded, session: self.session, settings: self.settings }
+    }
+
+    /// Returns the next result of an earlier try, or computes and records one.
+    pub(super) fn once(
+        &mut self,
+        key: (Effect, i128),
+        compute: impl Future<Output = Result<Value>>,
+    ) -> impl Future<Output = Result<Value>> {
+        self.recorded.once(key, compute)
+    }
+
+    pub(crate) async fn new_id(&mut self, transaction: &Transaction) -> Result<Oid> {
+        let id = self
+            .once((Effect::NextValue, 0), async {
+                Ok(transaction.store.new_id(transaction.catalog.keys).await?.into())
+            })
+            .await?;
+        Ok(id.int() as Oid)
+    }
+
+    /// Gives a sequence a new counter, so that the numbers which others have reserved do not count.
+    /// The old one stays: a transaction with an older snapshot may still draw from it.
+    pub(crate) async fn restart(
+        &mut self,
+        transaction: &mut Transaction,
+        object: &Object,
+        (value, is_called): (i64, bool),
+    ) -> Result<()> {
+        let (old, counter) =
+            (object.sequence().expect("it is a sequence"), self.new_id(transaction).await?);
+        let first = i128::from(value) + i128::from(is_called) * i128::from(old.increment);
+        transaction
+            .put_object(Object {
+                body: Body::Sequence(Sequence { counter, first, is_called, ..old }),
+                ..object.clone()
+            })
+            .await
+    }
+}
