@@ -16,3 +16,4 @@ mod rust_api;
 mod storage;
 mod support;
 mod transactions;
+mod views;

@@ -137,8 +137,8 @@ impl Binder {
     pub(super) fn arguments(&mut self, syntax: &ast::Call) -> Result<Vec<Expr>> {
         let takes_rows = syntax.name.name.contains("json");
         let argument = |expr: &ast::Expr| match expr {
-            ast::Expr::Star(table) if takes_rows => self.whole_row(table),
-            ast::Expr::Column(name) if takes_rows && self.qualified(name).is_ok() => {
+            ast::Expr::Star(table, _) if takes_rows => self.whole_row(table),
+            ast::Expr::Column(name, _) if takes_rows && self.qualified(name).is_ok() => {
                 self.column(name).or_else(|_| self.whole_row(name))
             }
             _ => self.expr(expr),

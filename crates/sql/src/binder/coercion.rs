@@ -15,7 +15,16 @@ use crate::{
 
 impl Binder {
     /// A cast must exist.
-    pub(super) fn convert(&mut self, mut expr: Expr, to: Type) -> Result<Expr> {
+    pub(super) fn convert(&mut self, expr: Expr, to: Type) -> Result<Expr> {
+        let place = self.place_of_literal(&expr);
+        let converted = self.cast_to(expr, to)?;
+        if let Some(place) = place {
+            self.restate_literal(place, &converted);
+        }
+        Ok(converted)
+    }
+
+    fn cast_to(&mut self, mut expr: Expr, to: Type) -> Result<Expr> {
         let from = expr.ty;
         let is_name = |it: &Value| {
             from == Type::Unknown && !it.is_null() && it.text().parse::<u32>().is_err()

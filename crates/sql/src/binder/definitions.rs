@@ -37,7 +37,7 @@ pub(super) const DEFINITION: &str = "the definition of a table";
 
 impl Binder {
     /// Binds a definition as it was meant when it was made.
-    fn stored<T>(
+    pub(super) fn stored<T>(
         &mut self,
         definition: &Definition,
         bind: impl FnOnce(&mut Self) -> Result<T>,
@@ -55,7 +55,10 @@ impl Binder {
             ),
             mem::replace(&mut self.namespace.clock, clock),
         );
+        // Its places are those of the outer text.
+        let restatement = self.restatement.take();
         let bound = bind(self);
+        self.restatement = restatement;
         (self.scopes, self.ctes, self.relations, self.parts, self.namespace.clock) = outer;
         bound
     }

@@ -1,5 +1,7 @@
 //! Expressions other than calls and subqueries.
 
+use std::rc::Rc;
+
 use super::{scope::Named, state::Binder};
 use crate::{
     error::{Result, unsupported},
@@ -19,7 +21,11 @@ impl Binder {
         match expr {
             ast::Expr::Null => Ok(Expr::constant(Value::Null, Type::Unknown)),
             ast::Expr::Bool(truth) => Ok(Expr::constant(*truth, Type::Bool)),
-            ast::Expr::String(text) => Ok(Expr::constant(&**text, Type::Unknown)),
+            ast::Expr::String(text, place) => {
+                let text = Rc::from(&**text);
+                self.note_literal(&text, place);
+                Ok(Expr::constant(Value::Text(text), Type::Unknown))
+            }
             ast::Expr::Number(digits) => Ok(match digits.parse::<i64>() {
                 Ok(number) => Expr::constant(
                     number,
@@ -41,8 +47,11 @@ impl Binder {
                 Ok(Expr::new(Kind::Parameter(*at), Vec::new(), self.plan.parameters[*at]))
             }
             ast::Expr::Default => fail!(Syntax, "DEFAULT is not allowed in this context"),
-            ast::Expr::Column(parts) => self.column(parts),
-            ast::Expr::Star(_) => unsupported("a whole row as a value"),
+            ast::Expr::Column(parts, place) => {
+                self.restate_column(parts, place);
+                self.column(parts)
+            }
+            ast::Expr::Star(..) => unsupported("a whole row as a value"),
             ast::Expr::Operator(name, operands) => match &operands[..] {
                 [ast::Expr::Form(Form::Row, left), ast::Expr::Form(Form::Row, right)] => {
                     self.compare_rows(name, left, right)
@@ -79,7 +88,10 @@ impl Binder {
         let mut columns = Vec::new();
         for (expr, alias) in targets {
             match expr {
-                ast::Expr::Star(table) => columns.extend(self.star(table)?),
+                ast::Expr::Star(table, place) => {
+                    columns.extend(self.star(table)?);
+                    self.restate_star(table, place)?;
+                }
                 _ => {
                     let (name, bound) = self.named(expr)?;
                     columns.push((
@@ -395,7 +407,7 @@ pub(super) fn column_name(expr: &ast::Expr) -> &str {
 /// Returns the name that a result column gets, also through a cast.
 fn own_name(expr: &ast::Expr) -> Option<&str> {
     Some(match expr {
-        ast::Expr::Column(parts) => parts.last()?,
+        ast::Expr::Column(parts, _) => parts.last()?,
         ast::Expr::Call(call) => &call.name.name,
         ast::Expr::Operator(name, _) => name.strip_prefix('.')?,
         ast::Expr::Cast(operand, _) => own_name(operand)?,

@@ -39,7 +39,7 @@ impl Binder {
             .iter()
             .map(|key| {
                 let is_input = match key {
-                    ast::Expr::Column(parts) => self.scope().find(&parts[0])?.is_some(),
+                    ast::Expr::Column(parts, _) => self.scope().find(&parts[0])?.is_some(),
                     _ => false,
                 };
                 let named = if is_input {
@@ -82,11 +82,10 @@ impl Binder {
             .collect::<Result<_>>()?;
         let scope = self.scope();
         let calls = std::mem::take(&mut scope.aggregates);
-        // A primary key determines all columns of its table.
         let determined = scope
             .relations
             .iter()
-            .filter(|it| !it.key.is_empty() && it.key.iter().all(|slot| slots.contains(slot)))
+            .filter(|relation| relation.has_key_in(&slots))
             .flat_map(|it| &it.columns)
             .filter_map(|it| it.1.as_slot());
         let readable = determined

@@ -7,6 +7,7 @@ mod expressions;
 mod from;
 mod grouping;
 mod queries;
+mod restatement;
 mod scope;
 mod state;
 mod statements;
@@ -16,5 +17,6 @@ mod windows;
 mod writes;
 
 pub(crate) use definitions::{Role, bind_definition, define, define_view, show_definition};
+pub(crate) use restatement::{Edit, Edits, edits_of_view};
 pub(crate) use statements::{Prepared, bind, bind_over_keys};
 pub(crate) use tables::{bind_rewrite, bind_target};

@@ -135,6 +135,7 @@ impl Binder {
         if combines_rows && (lock.is_some() || !query.locks.is_empty()) {
             fail!(NotSupported, "a locking clause is not allowed with DISTINCT, groups or windows");
         }
+        self.restate_groups(select, &keys);
         let node = if is_grouped { self.group(node, keys, having, &mut columns)? } else { node };
         let node = self.windows(node)?;
         let sets = std::mem::take(&mut self.scope().sets);
@@ -202,10 +203,10 @@ impl Binder {
                     ),
                 }
             }
-            ast::Expr::Number(_) | ast::Expr::String(_) | ast::Expr::Null | ast::Expr::Bool(_) => {
+            ast::Expr::Number(_) | ast::Expr::String(..) | ast::Expr::Null | ast::Expr::Bool(_) => {
                 fail!(Syntax, "non-integer constant in {clause}")
             }
-            ast::Expr::Column(parts)
+            ast::Expr::Column(parts, _)
                 if let [name] = &parts[..]
                     && let Some(at) = columns.iter().position(|it| it.0 == *name) =>
             {

@@ -66,6 +66,11 @@ impl Relation {
             ..Self::default()
         }
     }
+
+    /// Returns true if some slots include its primary key, and so determine all its columns.
+    pub(super) fn has_key_in(&self, slots: &[Slot]) -> bool {
+        !self.key.is_empty() && self.key.iter().all(|slot| slots.contains(slot))
+    }
 }
 
 impl Scope {

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, ops::Range, rc::Rc};
 
-use super::scope::{Named, Relation, Scope};
+use super::{
+    restatement::Restatement,
+    scope::{Named, Relation, Scope},
+};
 use crate::{
     catalog::{Mention, Namespace, Object, Oid},
     error::{Result, unsupported},
@@ -32,6 +35,8 @@ pub(super) struct Binder {
     /// True if constants stay as they are written, because the expression is to be shown.
     pub(super) keeps_constants: bool,
     pub(super) parts: Parts,
+    /// `Some` while it binds the text of a view that is to be shown.
+    pub(super) restatement: Option<Restatement>,
     /// Those of `EXECUTE`.
     pub(super) arguments: Vec<Expr>,
     relation_count: usize,
@@ -79,6 +84,7 @@ impl Binder {
             is_at_top: false,
             keeps_constants: false,
             parts: Parts::Current,
+            restatement: None,
             arguments: Vec::new(),
         }
     }

@@ -1,11 +1,9 @@
 //! The functions that show definitions, such as `pg_get_expr`. They need the binder.
 
-use std::collections::BTreeSet;
-
 use crate::{
-    binder::{Role, bind_definition, define_view, show_definition},
-    catalog::{Body, Definition, ForeignKey, IndexKey, Mention, Namespace, Object, Oid},
-    error::{Result, unsupported},
+    binder::{Role, bind_definition, show_definition},
+    catalog::{Definition, ForeignKey, IndexKey, Namespace, Object, Oid},
+    error::Result,
     plan::Kind,
     syntax::{
         ast::{Deferral, Form, ReferentialAction},
@@ -20,7 +18,7 @@ struct Describer<'a> {
     is_pretty: bool,
 }
 
-fn columns(table: &Object, positions: impl IntoIterator<Item = usize>) -> String {
+pub(super) fn columns(table: &Object, positions: impl IntoIterator<Item = usize>) -> String {
     Vec::from_iter(positions.into_iter().map(|at| quote_identifier(&table.columns[at].name)))
         .join(", ")
 }
@@ -152,69 +150,4 @@ pub(super) fn constraint(namespace: &Namespace, arguments: &[Value]) -> Result<V
         let key = table.foreign_keys.iter().find(|it| it.id == id);
         key.and_then(|it| Some(describer.foreign_key(it)? + suffix(it.is_valid))).into()
     })
-}
-
-/// Returns the text of a view with the present names of its relations. If their columns have
-/// changed, subqueries restore the old ones. The result is checked to use the same columns.
-pub(super) fn view(namespace: &Namespace, arguments: &[Value]) -> Result<Value> {
-    let id = match &arguments[0] {
-        Value::Text(name) => namespace.relation(&Namespace::parse_name(name)?)?,
-        id => id.int() as Oid,
-    };
-    let Some(view @ Object { body: Body::View(query), .. }) =
-        namespace.catalog.get(id).map(|it| &**it)
-    else {
-        return Ok(Value::Null);
-    };
-    let used = |it: &Definition| BTreeSet::from_iter(it.parts.iter().map(|it| it.0));
-    let is_renamed = |((id, at), name): &((Oid, usize), String)| {
-        namespace
-            .catalog
-            .get(*id)
-            .and_then(|it| it.columns.get(*at))
-            .is_some_and(|it| it.name != *name)
-    };
-    for restores_columns in [query.parts.iter().any(is_renamed), true] {
-        let mut text = query.text.clone();
-        for mention in query.mentions.iter().rev() {
-            text.replace_range(
-                mention.bytes.clone(),
-                &mentioned(namespace, query, mention, restores_columns),
-            );
-        }
-        let Some((_, own)) =
-            define_view(namespace, &text).ok().filter(|it| used(&it.0) == used(query))
-        else {
-            continue;
-        };
-        if own.iter().zip(&view.columns).any(|(a, b)| a.name != b.name) {
-            text = format!("SELECT * FROM ({text}) v ({})", columns(view, 0..own.len()));
-        }
-        return Ok(format!(" {text};").into());
-    }
-    unsupported(format_args!("the text of view {} under the present names", view.name))
-}
-
-fn mentioned(
-    namespace: &Namespace,
-    query: &Definition,
-    mention: &Mention,
-    restores_columns: bool,
-) -> String {
-    let object = namespace.catalog.get(mention.id).expect("the view depends on it");
-    let mut text = namespace.shortest_name(mention.id).expect("it is in the catalog");
-    let is_replaced = restores_columns && !object.is_system() && !object.columns.is_empty();
-    if is_replaced {
-        let own = BTreeSet::from_iter(query.parts.iter().filter(|it| it.0.0 == mention.id));
-        let list = own.iter().map(|((_, at), name)| {
-            format!("{} AS {}", columns(object, [*at]), quote_identifier(name))
-        });
-        text = format!("(SELECT {} FROM {text})", Vec::from_iter(list).join(", "));
-    }
-    match &mention.known_as {
-        Some(name) if is_replaced || *name != object.name => {
-            format!("{text} {}", quote_identifier(name))
-        }
-        _ => text,
-    }
 }

@@ -6,6 +6,7 @@ use super::{
     descriptions,
     execution::Execution,
     session_values::{Effects, SettingChange},
+    view_text,
 };
 use crate::{
     catalog::{Namespace, Object, Oid, ROWS, Sequence},
@@ -54,7 +55,7 @@ impl Execution<'_> {
             Effect::ShowExpression => descriptions::expression(self.namespace, arguments),
             Effect::ShowIndex => descriptions::index(self.namespace, arguments),
             Effect::ShowConstraint => descriptions::constraint(self.namespace, arguments),
-            Effect::ShowView => descriptions::view(self.namespace, arguments),
+            Effect::ShowView => view_text::of_view(self.namespace, arguments),
             Effect::ReservedValue => self.reserved_value(effects, &arguments[0]).await,
             Effect::Lock { .. } | Effect::Unlock | Effect::UnlockAll => {
                 self.advisory(effects, effect, arguments).await

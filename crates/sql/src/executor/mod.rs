@@ -24,6 +24,7 @@ mod scans;
 mod session_values;
 mod sort;
 mod spans;
+mod view_text;
 mod windows;
 mod writes;
 

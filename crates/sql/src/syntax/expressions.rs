@@ -2,7 +2,7 @@
 
 use super::{
     Parser,
-    ast::{Call, Expr, Form, SubqueryKind},
+    ast::{Call, Expr, Form, Name, Place, SubqueryKind},
     keywords::{Usable, usable},
     lexer::Kind,
 };
@@ -218,7 +218,7 @@ impl Parser<'_> {
 
     pub(super) fn primary(&mut self) -> Result<Expr> {
         if let Some(text) = self.string() {
-            return Ok(Expr::String(text));
+            return Ok(Expr::String(text, self.place_of_last(1)));
         }
         let base = match self.kind() {
             Kind::Number => return Ok(Expr::Number(self.next().to_owned())),
@@ -271,15 +271,18 @@ impl Parser<'_> {
             return self.unexpected();
         }
         let parts = self.dotted()?;
+        let place = self.place_of_last(2 * parts.len() - 1);
         if self.peek() == "(" {
             self.call(Call::new(Self::name_of(parts)?, Vec::new()))
         } else if let Some(text) = self.string() {
             let name = if parts == ["n"] { "bpchar".into() } else { Self::name_of(parts)? };
-            Ok(Self::cast_to(Expr::String(text), name, Vec::new()))
+            let literal = Expr::String(text, self.place_of_last(1));
+            Ok(Self::cast_to(literal, Name { bytes: place.0, ..name }, Vec::new()))
         } else if self.eat(". *") {
-            Ok(Expr::Star(parts))
+            let place = self.place_of_last(2 * parts.len() + 1);
+            Ok(Expr::Star(parts, place))
         } else {
-            self.subscripted(Expr::Column(parts))
+            self.subscripted(Expr::Column(parts, place))
         }
     }
 
@@ -371,7 +374,8 @@ impl Parser<'_> {
             }
             "nullif" => Expr::Form(Form::NullIf, vec![self.expr()?, second(self, ",")?]),
             "extract" => {
-                call(name, vec![Expr::String(self.option_value()?), second(self, "from")?])
+                let field = Expr::String(self.option_value()?, Place::default());
+                call(name, vec![field, second(self, "from")?])
             }
             "position" => {
                 let part = self.above(Precedence::Pattern)?;

@@ -3,7 +3,7 @@
 use std::{mem, str::FromStr};
 
 use super::{
-    ast::Name,
+    ast::{Name, Place},
     keywords::{Usable, unsupported_feature, usable},
     lexer::{Kind, Token, located, tokens},
 };
@@ -206,6 +206,11 @@ impl<'a> Parser<'a> {
     ) -> Result<(T, String)> {
         let start = self.token(0).span.start;
         Ok((rule(self)?, self.text[start..self.tokens[self.at - 1].span.end].to_owned()))
+    }
+
+    /// Returns the place of so many tokens before the present one.
+    pub(super) fn place_of_last(&self, tokens: usize) -> Place {
+        Place(self.tokens[self.at - tokens].span.start..self.tokens[self.at - 1].span.end)
     }
 
     /// Applies a rule that may recur.

@@ -110,7 +110,8 @@ impl Parser<'_> {
         } else if self.eat("values") {
             Ok(Body::Values(self.list(|it| it.tuple(Self::expr))?).into())
         } else if self.eat("table") {
-            Ok(Self::query_of_table(self.table_name()?, Vec::new()))
+            let star = Expr::Star(Vec::new(), self.place_of_last(1));
+            Ok(Self::select_from(self.table_name()?, vec![star]))
         } else {
             self.parenthesized(Self::query)
         }
@@ -118,11 +119,15 @@ impl Parser<'_> {
 
     /// Selects some columns of a table, or all.
     pub(super) fn query_of_table(table: Name, columns: Vec<String>) -> Query {
-        let star = columns.is_empty().then_some(Expr::Star(Vec::new()));
-        let exprs = columns.into_iter().map(|name| Expr::Column(vec![name])).chain(star);
+        let star = columns.is_empty().then_some(Expr::Star(Vec::new(), Place::default()));
+        let named = columns.into_iter().map(|name| Expr::Column(vec![name], Place::default()));
+        Self::select_from(table, named.chain(star).collect())
+    }
+
+    fn select_from(table: Name, exprs: Vec<Expr>) -> Query {
         let from = vec![FromItem { source: Source::Relation(table), alias: None }];
         Body::Select(Box::new(Select {
-            targets: exprs.map(|it| (it, None)).collect(),
+            targets: exprs.into_iter().map(|expr| (expr, None)).collect(),
             from,
             ..Select::default()
         }))
@@ -149,6 +154,7 @@ impl Parser<'_> {
                 )?;
                 it.expr()
             })?,
+            end_of_groups: self.place_of_last(1),
             having: self.after("having", Self::expr)?,
             windows: self.list_after("window", Self::named_window)?,
         })
@@ -156,7 +162,7 @@ impl Parser<'_> {
 
     fn target(&mut self) -> Result<Target> {
         if self.eat("*") {
-            return Ok((Expr::Star(Vec::new()), None));
+            return Ok((Expr::Star(Vec::new(), self.place_of_last(1)), None));
         }
         let expr = self.expr()?;
         let has_name = self.eat("as")
@@ -179,8 +185,11 @@ impl Parser<'_> {
 
     /// No table has descendants, so `ONLY` always holds.
     pub(super) fn table_name(&mut self) -> Result<Name> {
-        self.eat("only");
-        self.name()
+        let only = self.eat("only").then(|| self.place_of_last(1));
+        let mut name = self.name()?;
+        // The text of a view may get a subquery in this place.
+        name.bytes.start = only.map_or(name.bytes.start, |Place(bytes)| bytes.start);
+        Ok(name)
     }
 
     fn joined_item(&mut self) -> Result<FromItem> {

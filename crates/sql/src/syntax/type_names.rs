@@ -85,6 +85,7 @@ impl Parser<'_> {
     pub(super) fn standard_constant(&mut self) -> Result<Option<Expr>> {
         let Some(ty) = self.standard_type()? else { return Ok(None) };
         let Some(mut text) = self.string() else { return Ok(None) };
+        let place = self.place_of_last(1);
         if ty.name.name == "interval" && INTERVAL_FIELDS.contains(&self.peek()) {
             let field = self.next();
             let unit = Unit::named(field).expect("each field is a unit");
@@ -92,7 +93,7 @@ impl Parser<'_> {
             let interval = Interval::parse(&text, unit)?;
             text = if field == "second" { interval } else { interval.truncated(unit) }.to_string();
         }
-        Ok(Some(Expr::Cast(Box::new(Expr::String(text)), Box::new(ty))))
+        Ok(Some(Expr::Cast(Box::new(Expr::String(text, place)), Box::new(ty))))
     }
 
     pub(super) fn cast_to(expr: Expr, name: Name, modifiers: Vec<i32>) -> Expr {

@@ -33,6 +33,17 @@ impl fmt::Display for Name {
     }
 }
 
+/// The bytes of a part of a text, which do not count for the equality of trees. It is empty for a
+/// part that the parser has added.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Place(pub(crate) Range<usize>);
+
+impl PartialEq for Place {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
 #[derive(Debug, PartialEq)]
 pub(crate) struct TypeName {
     pub(crate) name: Name,

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::{
     ddl::Ddl,
-    names::{Direction, Name, TypeName},
+    names::{Direction, Name, Place, TypeName},
 };
 
 #[derive(Debug, PartialEq)]
@@ -12,13 +12,13 @@ pub(crate) enum Expr {
     Null,
     Bool(bool),
     Number(String),
-    String(String),
+    String(String, Place),
     /// `$1` has the index 0.
     Parameter(usize),
     Default,
-    Column(Vec<String>),
-    /// `*`, with the parts before it.
-    Star(Vec<String>),
+    Column(Vec<String>, Place),
+    /// `*`, with the parts before it. In `TABLE t`, it has the place of the keyword.
+    Star(Vec<String>, Place),
     Operator(String, Vec<Expr>),
     Call(Box<Call>),
     Cast(Box<Expr>, Box<TypeName>),
@@ -200,6 +200,8 @@ pub(crate) struct Select {
     pub(crate) from: Vec<FromItem>,
     pub(crate) filter: Option<Expr>,
     pub(crate) groups: Vec<Expr>,
+    /// That of the last token of `GROUP BY`.
+    pub(crate) end_of_groups: Place,
     pub(crate) having: Option<Expr>,
     pub(crate) windows: Vec<(String, Rc<Window>)>,
 }

@@ -1,0 +1,115 @@
+//! `pg_get_viewdef`: the text of a view, as a statement that has the same meaning today.
+//!
+//! It tries ever larger edits of the stored text, and binds each result to check that it uses the
+//! same columns and labels.
+
+use std::collections::BTreeSet;
+
+use super::descriptions::columns;
+use crate::{
+    binder::{Edit, Edits, define_view, edits_of_view},
+    catalog::{Body, Definition, Mention, Namespace, Object, Oid},
+    error::{Result, unsupported},
+    syntax::quote_identifier,
+    types::Value,
+};
+
+/// How much of a text is replaced.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Extent {
+    /// The names of relations and types, and the literals whose meaning may change.
+    Names,
+    /// Also each `*`, which would include new columns.
+    Columns,
+    /// Also each table, by a subquery that has only the old columns, with their old names.
+    Tables,
+}
+
+pub(super) fn of_view(namespace: &Namespace, arguments: &[Value]) -> Result<Value> {
+    let id = match &arguments[0] {
+        Value::Text(name) => namespace.relation(&Namespace::parse_name(name)?)?,
+        id => id.int() as Oid,
+    };
+    let Some(view @ Object { body: Body::View(query), .. }) =
+        namespace.catalog.get(id).map(|object| &**object)
+    else {
+        return Ok(Value::Null);
+    };
+    let edits = edits_of_view(namespace, query)?;
+    let least = if has_renamed_column(namespace, query) { Extent::Tables } else { Extent::Names };
+    for extent in [Extent::Names, Extent::Columns, Extent::Tables] {
+        if extent < least {
+            continue;
+        }
+        let mut text = edited(namespace, query, &edits, extent);
+        let Ok((new_query, new_columns)) = define_view(namespace, &text) else { continue };
+        if used_parts(&new_query) != used_parts(query) {
+            continue;
+        }
+        if new_columns.iter().zip(&view.columns).any(|(new, old)| new.name != old.name) {
+            text = format!("SELECT * FROM ({text}) v ({})", columns(view, 0..new_columns.len()));
+        }
+        return Ok(format!(" {text};").into());
+    }
+    unsupported(format_args!("the text of view {} under the present names", view.name))
+}
+
+fn used_parts(query: &Definition) -> BTreeSet<(Oid, usize)> {
+    query.parts.iter().map(|(part, _)| *part).collect()
+}
+
+/// Two columns may have swapped their names, which [`used_parts`] would not show.
+fn has_renamed_column(namespace: &Namespace, query: &Definition) -> bool {
+    query.parts.iter().any(|((id, at), old_name)| {
+        let column = namespace.catalog.get(*id).and_then(|object| object.columns.get(*at));
+        column.is_some_and(|column| column.name != *old_name)
+    })
+}
+
+fn edited(namespace: &Namespace, query: &Definition, edits: &Edits, extent: Extent) -> String {
+    let mut all = edits.literals.clone();
+    all.extend(query.mentions.iter().map(|mention| Edit {
+        bytes: mention.bytes.clone(),
+        text: mentioned(namespace, query, mention, extent),
+    }));
+    if extent >= Extent::Columns {
+        all.extend_from_slice(&edits.columns);
+    }
+    if extent >= Extent::Tables {
+        all.extend_from_slice(&edits.groups);
+    }
+    // The binder reads some parts twice, such as a window that two calls name.
+    all.sort_by_key(|edit| edit.bytes.start);
+    all.dedup_by_key(|edit| edit.bytes.start);
+    let (mut text, mut copied) = (String::new(), 0);
+    for Edit { bytes, text: new } in all {
+        text += &query.text[copied..bytes.start];
+        text += &new;
+        copied = bytes.end;
+    }
+    text + &query.text[copied..]
+}
+
+fn mentioned(
+    namespace: &Namespace,
+    query: &Definition,
+    mention: &Mention,
+    extent: Extent,
+) -> String {
+    let object = namespace.catalog.get(mention.id).expect("the view depends on it");
+    let mut text = namespace.shortest_name(mention.id).expect("it is in the catalog");
+    let is_replaced = extent == Extent::Tables && !object.is_system() && !object.columns.is_empty();
+    if is_replaced {
+        let own = BTreeSet::from_iter(query.parts.iter().filter(|((id, _), _)| *id == mention.id));
+        let list = own.iter().map(|((_, at), name)| {
+            format!("{} AS {}", columns(object, [*at]), quote_identifier(name))
+        });
+        text = format!("(SELECT {} FROM {text})", Vec::from_iter(list).join(", "));
+    }
+    match &mention.known_as {
+        Some(name) if is_replaced || *name != object.name => {
+            format!("{text} {}", quote_identifier(name))
+        }
+        _ => text,
+    }
+}
