@@ -30,6 +30,9 @@ pub(crate) const MAX_JSON_DEPTH: usize = 128;
 /// The height of a syntax tree. Each operator of a chain counts, except for `AND` and `OR`.
 pub(crate) const MAX_DEPTH: usize = 1000;
 
+/// The same for a plan, in which views and the queries of `WITH` lie below their names.
+pub(crate) const MAX_PLAN_DEPTH: usize = 10_000;
+
 /// The words, constants and signs in the text of one message.
 pub(crate) const MAX_TOKENS: usize = 1 << 20;
 

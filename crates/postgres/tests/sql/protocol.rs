@@ -139,6 +139,40 @@ fn statements_beyond_a_limit_are_refused() {
     check("SELECT count(*) FROM t WHERE k > repeat('k', 5000)", "0");
 }
 
+/// Each text has a depth below 1,000, and a chain of them has as many times that.
+#[test]
+fn depth_is_limited_however_it_is_composed() {
+    let mut wire = Wire::connect(server(), "postgres");
+    let link = |input: String| format!("SELECT {}(SELECT a FROM {input}) a", "NOT ".repeat(960));
+    let chain = |length: usize, from: &str| {
+        let queries =
+            (1..=length).map(|at| format!(", q{at} AS ({})", link(format!("q{}", at - 1))));
+        format!(
+            "WITH q0 AS (SELECT true a){} SELECT q{length}.a FROM {from}",
+            String::from_iter(queries)
+        )
+    };
+    assert_eq!(wire.ask(&chain(10, "q10")), "t");
+    assert_eq!(wire.ask(&format!("EXPLAIN {}", chain(11, "q11"))), "54001");
+    assert_eq!(wire.ask(&chain(650, "q650")), "54001");
+    // The short chains are reached first.
+    assert_eq!(wire.ask(&chain(20, "q5, q10, q15, q20")), "54001");
+
+    wire.ask("CREATE VIEW v0 AS SELECT true a");
+    let mut define =
+        |at: usize| wire.ask(&format!("CREATE VIEW v{at} AS {}", link(format!("v{}", at - 1))));
+    (1..=10).for_each(|at| assert_eq!(define(at), "CREATE VIEW"));
+    assert_eq!(define(11), "54001");
+    assert_eq!(wire.ask("TABLE v10"), "t");
+    assert_eq!(wire.ask(&link("v10".to_owned())), "54001");
+    // A view that is replaced makes those above it deeper.
+    assert_eq!(
+        wire.ask(&format!("CREATE OR REPLACE VIEW v0 AS {}", link("(SELECT true a) x".to_owned()))),
+        "CREATE VIEW"
+    );
+    assert_eq!(wire.ask("TABLE v10"), "54001");
+}
+
 #[test]
 fn bad_messages_end_a_statement_or_a_connection() {
     let port = server();

@@ -18,6 +18,10 @@ use crate::{
 
 impl Binder {
     pub(super) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        self.nested(|binder| binder.expr_by_kind(expr))
+    }
+
+    fn expr_by_kind(&mut self, expr: &ast::Expr) -> Result<Expr> {
         match expr {
             ast::Expr::Null => Ok(Expr::constant(Value::Null, Type::Unknown)),
             ast::Expr::Bool(truth) => Ok(Expr::constant(*truth, Type::Bool)),

@@ -84,7 +84,7 @@ impl Binder {
                 (lateral(node, needs), relation)
             }
             Source::Join { kind, sides, condition } => {
-                let node = self.join(*kind, sides, condition, locks)?;
+                let node = self.nested(|binder| binder.join(*kind, sides, condition, locks))?;
                 if alias.is_none() {
                     return Ok(node);
                 }
@@ -126,6 +126,7 @@ impl Binder {
                 fail!(NotSupported, "WITH query \"{name}\" does not have a RETURNING clause");
             }
             cte.uses += 1;
+            self.depth.add_below(cte.height)?;
             self.plan.ctes[number].is_shared |= cte.uses > 1 || self.loops > cte.loops;
             if self.plan.ctes[number].is_shared && cte.is_volatile && !cte.needs.is_empty() {
                 return unsupported("a second use of a volatile, correlated query of WITH");

@@ -3,6 +3,8 @@
 mod calls;
 mod coercion;
 mod definitions;
+mod depth;
+mod edits;
 mod expressions;
 mod from;
 mod grouping;
@@ -17,6 +19,7 @@ mod windows;
 mod writes;
 
 pub(crate) use definitions::{Role, bind_definition, define, define_view, show_definition};
-pub(crate) use restatement::{Edit, Edits, edits_of_view};
+pub(crate) use edits::{Edit, Edits};
+pub(crate) use restatement::edits_of_view;
 pub(crate) use statements::{Prepared, bind, bind_over_keys};
 pub(crate) use tables::{bind_rewrite, bind_target};

@@ -383,29 +383,31 @@ impl Binder {
                 self.cte_write(alias, write)?;
                 continue;
             }
-            let (first_slot, volatile_calls) = (self.next_slot(), self.volatile_calls);
-            let ((rows, columns), needs) = self.with_needs(|it| {
-                // It runs once, however often it is read.
-                it.loops -= 1;
-                let rows = if with.is_recursive {
-                    it.in_scope(|it| it.recursive(alias, query))
-                } else {
-                    it.query(query, None)
-                }?;
-                it.loops += 1;
-                it.store_all(rows, first_slot)
-            })?;
-            let cte = Cte {
-                node: Some(rows.node),
-                columns,
-                is_shared: false,
-                is_correlated: !needs.is_empty(),
-            };
-            self.name_cte(alias, cte, rows.columns, needs)?;
-            self.ctes.last_mut().expect("it was added").is_volatile =
-                self.volatile_calls > volatile_calls;
+            let volatile_calls = self.volatile_calls;
+            let ((), height) =
+                self.with_height(|binder| binder.cte_query(alias, query, with.is_recursive))?;
+            let named = self.ctes.last_mut().expect("it was added");
+            (named.is_volatile, named.height) = (self.volatile_calls > volatile_calls, height);
         }
         Ok(())
+    }
+
+    fn cte_query(&mut self, alias: &Alias, query: &ast::Query, is_recursive: bool) -> Result<()> {
+        let first_slot = self.next_slot();
+        let ((rows, columns), needs) = self.with_needs(|it| {
+            // It runs once, however often it is read.
+            it.loops -= 1;
+            let rows = if is_recursive {
+                it.in_scope(|it| it.recursive(alias, query))
+            } else {
+                it.query(query, None)
+            }?;
+            it.loops += 1;
+            it.store_all(rows, first_slot)
+        })?;
+        let is_correlated = !needs.is_empty();
+        let cte = Cte { node: Some(rows.node), columns, is_shared: false, is_correlated };
+        self.name_cte(alias, cte, rows.columns, needs)
     }
 
     pub(super) fn name_cte(
@@ -424,6 +426,7 @@ impl Binder {
             needs,
             loops: self.loops,
             uses: 0,
+            height: 0,
         });
         self.plan.ctes.push(cte);
         Ok(())

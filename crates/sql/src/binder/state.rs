@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, ops::Range, rc::Rc};
 
 use super::{
-    restatement::Restatement,
+    depth::Depth,
+    edits::Restatement,
     scope::{Named, Relation, Scope},
 };
 use crate::{
@@ -39,6 +40,7 @@ pub(super) struct Binder {
     pub(super) restatement: Option<Restatement>,
     /// Those of `EXECUTE`.
     pub(super) arguments: Vec<Expr>,
+    pub(super) depth: Depth,
     relation_count: usize,
 }
 
@@ -65,6 +67,8 @@ pub(super) struct NamedCte {
     /// [`Binder::loops`] at its definition.
     pub(super) loops: usize,
     pub(super) uses: usize,
+    /// The [depth](Depth) that a reference to it adds.
+    pub(super) height: usize,
 }
 
 impl Binder {
@@ -80,6 +84,7 @@ impl Binder {
             loops: 0,
             volatile_calls: 0,
             may_add_parameters: false,
+            depth: Depth::default(),
             relation_count: 0,
             is_at_top: false,
             keeps_constants: false,
@@ -123,7 +128,7 @@ impl Binder {
         self.count_relation()?;
         self.scopes.push(Scope { first_slot: self.next_slot(), ..Scope::default() });
         let cte_count = self.ctes.len();
-        let bound = bind(self);
+        let bound = self.nested(bind);
         self.ctes.truncate(cte_count);
         self.scopes.pop();
         bound
@@ -256,5 +261,23 @@ impl Binder {
             self.qualified(table)?.columns.clone()
         };
         columns.iter().try_for_each(|it| self.refer(it).map(drop)).map(|()| columns)
+    }
+
+    /// Binds a part that may contain others.
+    pub(super) fn nested<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.depth.descend()?;
+        let bound = bind(self);
+        self.depth.ascend();
+        bound
+    }
+
+    /// Binds a part that runs elsewhere, and also returns its height.
+    pub(super) fn with_height<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<(T, usize)> {
+        let deepest_beside = self.depth.begin_part();
+        let bound = bind(self)?;
+        Ok((bound, self.depth.end_part(deepest_beside)))
     }
 }
