@@ -85,6 +85,7 @@ mod silence;
 mod soak;
 mod sql;
 mod sql_applications;
+mod sql_sessions;
 mod stopped_splits;
 mod suite;
 #[path = "../support/mod.rs"]

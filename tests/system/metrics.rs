@@ -181,7 +181,7 @@ pub(crate) async fn start(mode: ModeConfig) -> (Cluster, Client, SocketAddr) {
     let sql_address = Host::LOOPBACK.with_port(free_ports(1).unwrap());
     cluster.change_config(0, |config| {
         config.metrics_address = Some(address.into());
-        config.sql = Some(SqlConfig { address: sql_address, slow_statement_ms: None });
+        config.sql = Some(SqlConfig::new(sql_address));
     });
     cluster.start_node(0).unwrap();
     let client = cluster.wait_until_serving().await.unwrap();

@@ -50,7 +50,7 @@ pub(crate) async fn connect(
     Ok(client)
 }
 
-fn code<T>(result: Result<T, Error>) -> String {
+pub(crate) fn code<T>(result: Result<T, Error>) -> String {
     result.map_or_else(
         |error| error.code().map_or(error.to_string(), |it| it.code().to_owned()),
         |_| "ok".to_owned(),
@@ -166,7 +166,7 @@ pub(crate) async fn start_cluster() -> (Cluster, palisade::Client, [u16; 3]) {
     for node in 0..3 {
         let address = Host::LOOPBACK.with_port(first_port + node);
         cluster.change_config(node, |it| {
-            it.sql = Some(SqlConfig { address, slow_statement_ms: None });
+            it.sql = Some(SqlConfig::new(address));
         });
         cluster.start_node(node).unwrap();
     }

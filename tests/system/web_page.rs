@@ -54,7 +54,7 @@ fn page_shows_nodes_ranges_and_decisions() {
         cluster.stop(0).unwrap();
         cluster.change_config(0, |config| {
             config.metrics_address = Some(address.into());
-            config.sql = Some(SqlConfig { address: sql.into(), slow_statement_ms: None });
+            config.sql = Some(SqlConfig::new(sql.into()));
         });
         cluster.start_node(0).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();

@@ -15,8 +15,8 @@ x-node: &node
     init:
       condition: service_completed_successfully
   restart: unless-stopped
-  # A shutdown takes at most 10 s.
-  stop_grace_period: 15s
+  # A shutdown takes at most 18 s.
+  stop_grace_period: 25s
   # A node uses half of this limit for rows. Without one, each would use half of the machine.
   mem_limit: 2g
   ulimits:
@@ -52,19 +52,19 @@ services:
   node-0:
     <<: *node
     command: start --config /etc/palisade/node-0.toml
-    ports: ["127.0.0.1:7000:7000", "127.0.0.1:7600:7600"]
+    ports: ["127.0.0.1:7000:7000", "127.0.0.1:7600:7600", "127.0.0.1:7900:7900"]
     volumes: ["config:/etc/palisade:ro", "data-0:/var/lib/palisade"]
 
   node-1:
     <<: *node
     command: start --config /etc/palisade/node-1.toml
-    ports: ["127.0.0.1:7001:7000", "127.0.0.1:7601:7600"]
+    ports: ["127.0.0.1:7001:7000", "127.0.0.1:7601:7600", "127.0.0.1:7901:7900"]
     volumes: ["config:/etc/palisade:ro", "data-1:/var/lib/palisade"]
 
   node-2:
     <<: *node
     command: start --config /etc/palisade/node-2.toml
-    ports: ["127.0.0.1:7002:7000", "127.0.0.1:7602:7600"]
+    ports: ["127.0.0.1:7002:7000", "127.0.0.1:7602:7600", "127.0.0.1:7902:7900"]
     volumes: ["config:/etc/palisade:ro", "data-2:/var/lib/palisade"]
 
 volumes:

@@ -49,8 +49,8 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: palisade }
     spec:
-      # A node hands over its work for at most 10 s.
-      terminationGracePeriodSeconds: 15
+      # A shutdown takes at most 18 s.
+      terminationGracePeriodSeconds: 25
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -69,7 +69,7 @@ spec:
       containers:
         - name: palisade
           # The image of tools/deploy/Dockerfile, in your own registry.
-          image: registry.example.com/palisade
+          image: registry.example.com/palisade:0.1.5
           command:
             - sh
             - -ec
@@ -83,9 +83,8 @@ spec:
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            # For `kubectl exec palisade-0 -- palisade ...`.
+            # For `kubectl exec`, which gets the admin key on its standard input.
             - { name: PALISADE_CA_FILE, value: /etc/palisade/ca.crt }
-            - { name: PALISADE_KEY_FILE, value: /etc/palisade/admin.key }
           ports:
             - { name: clients, containerPort: 7000 }
             - { name: peers, containerPort: 7300 }
@@ -124,7 +123,23 @@ spec:
             - { name: data, mountPath: /var/lib/palisade }
       volumes:
         - name: config
-          secret: { secretName: palisade, defaultMode: 0440 }
+          # All pods share the certificate of the first node, which covers their names.
+          # Add three lines for each further node that `init` has created.
+          secret:
+            secretName: palisade
+            defaultMode: 0440
+            items:
+              - { key: ca.crt, path: ca.crt }
+              - { key: cluster.secret, path: cluster.secret }
+              - { key: node-0.toml, path: node-0.toml }
+              - { key: node-0.crt, path: node-0.crt }
+              - { key: node-0.key, path: node-0.key }
+              - { key: node-1.toml, path: node-1.toml }
+              - { key: node-0.crt, path: node-1.crt }
+              - { key: node-0.key, path: node-1.key }
+              - { key: node-2.toml, path: node-2.toml }
+              - { key: node-0.crt, path: node-2.crt }
+              - { key: node-0.key, path: node-2.key }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -4,7 +4,7 @@ use std::{net::TcpListener, thread, time::Duration};
 
 use clap::Args;
 use palisade_map::Endpoint;
-use palisade_postgres::{Metrics, Options, Source, StatementTimes, TlsSource, serve};
+use palisade_postgres::{Listener, Metrics, Options, Source, StatementTimes, TlsSource, serve};
 use palisade_server::{Config, StartedNode, own_address};
 use prometheus_client::registry::Registry;
 use serde_json::json;
@@ -51,16 +51,25 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let (source, metrics) =
                 (Source::Client(client.clone()), Metrics::new(&mut Registry::default()));
             let slow_statement = limit(slow_statement_ms);
-            serve(listener, Options { slow_statement, ..Options::new(source, threads, metrics) })
-                .map_err(failed)?;
+            let options = Options { slow_statement, ..Options::new(source, threads, metrics) };
+            let listener = serve(listener, options).map_err(failed)?;
             output.result(
                 format!("SQL is served until Ctrl-C: {}", psql_line(&address)),
                 &json!({ "sql": address.to_string() }),
             )?;
             signals.wait().await;
-            Ok(())
+            tokio::select! {
+                () = shut_down(listener) => Ok(()),
+                () = signals.wait() => Err(Failure::Interrupted),
+            }
         })
         .await
+}
+
+pub(crate) async fn shut_down(listener: Listener) {
+    if !listener.shut_down().await {
+        tracing::warn!("some SQL sessions have not ended in time: their locks will expire");
+    }
 }
 
 pub(crate) fn psql_line(address: &Endpoint) -> String {
@@ -81,19 +90,18 @@ pub(crate) fn prepare(
     config: &Config,
     registry: &mut Registry,
     times: StatementTimes,
-) -> Result<Option<impl FnOnce(StartedNode) -> std::io::Result<()> + use<>>, Failure> {
+) -> Result<Option<impl FnOnce(StartedNode) -> std::io::Result<Listener> + use<>>, Failure> {
     let Some(sql) = &config.sql else { return Ok(None) };
     let (listener, metrics) = (bind(&sql.address)?, Metrics::new(registry));
     let (threads, needs_token) =
         (usize::from(config.shards).div_ceil(2), config.secret_file.is_some());
     let slow_statement = limit(sql.slow_statement_ms.unwrap_or(DEFAULT_SLOW_STATEMENT_MS));
+    let connections_per_user = sql.connections_per_user.filter(|limit| *limit > 0);
     Ok(Some(move |StartedNode { builder, addresses, identity }| {
         let builder = Box::new(builder.timeout(palisade::ClientOptions::default().timeout));
         let tls = identity.map(|identity| Box::new(move || identity.http_port()) as TlsSource);
         let source = Source::Cluster { builder, addresses, needs_token };
-        serve(
-            listener,
-            Options { tls, times, slow_statement, ..Options::new(source, threads, metrics) },
-        )
+        let defaults = Options::new(source, threads, metrics);
+        serve(listener, Options { tls, times, slow_statement, connections_per_user, ..defaults })
     }))
 }

@@ -3,11 +3,11 @@
 use std::{io::Read, path::PathBuf, process, thread};
 
 use clap::Args;
-use palisade_server::ConfigFile;
+use palisade_server::{BeforeDrain, ConfigFile};
 use prometheus_client::registry::Registry;
 use tracing_subscriber::EnvFilter;
 
-use crate::{Failure, sql, sql_overview, version};
+use crate::{Failure, block_on, sql, sql_overview, version};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -65,12 +65,21 @@ pub(crate) fn serve(arguments: &Arguments, on_start: impl FnOnce()) -> Result<()
     let times = palisade_postgres::StatementTimes::default();
     let start_sql = sql::prepare(&config, &mut registry, times.clone())?;
     let overview = start_sql.is_some().then(|| sql_overview::of(times));
-    let started = |started| {
-        if let Some(Err(error)) = start_sql.map(|start| start(started)) {
-            tracing::error!("SQL is not served: {error}");
-        }
+    let started = |started| -> BeforeDrain {
+        let listener = start_sql.and_then(|start| {
+            start(started).inspect_err(|error| tracing::error!("SQL is not served: {error}")).ok()
+        });
         tracing::info!("node {} listens, {shards} shards", node.0);
         on_start();
+        Box::new(|| {
+            if let Some(listener) = listener {
+                // Without a runtime, the sessions end with the process.
+                _ = block_on(async {
+                    sql::shut_down(listener).await;
+                    Ok(())
+                });
+            }
+        })
     };
     palisade_server::run(config, registry, overview, Box::new(started))
         .map_err(|error| Failure::Usage(error.to_string()))

@@ -1,6 +1,6 @@
 //! The loop of one connection.
 
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{cell::Cell, pin::pin, rc::Rc, time::Duration};
 
 use bytes::Bytes;
 use palisade_sql::{
@@ -9,18 +9,22 @@ use palisade_sql::{
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    cancellation::Registration,
+    connections::Registration,
+    ending::{Ending, Urgency},
     extended::{Objects, Rest, with_count},
+    interruption::Interruption,
     login::{Login, log_in},
     replies::Signal,
     requests::{MAX_MESSAGE_BYTES, Request, violation},
     results::{Progress, Results},
+    socket::SharedSocket,
     stream::Stream,
-    worker::{Worker, linger},
+    supervisor::Supervisor,
+    worker::Worker,
 };
 
-/// The time for a login, and for the last message of a connection.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time for the last message of a connection.
+const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The characters of a slow statement in the log, at most.
 const LOGGED_BYTES: usize = 1000;
@@ -28,49 +32,52 @@ const LOGGED_BYTES: usize = 1000;
 struct Connection<'a> {
     stream: &'a mut Stream,
     worker: &'a Worker,
-    registration: Registration,
-    session: Session,
+    registration: &'a Registration,
+    interruption: Interruption,
+    session: &'a mut Session,
     objects: Objects,
     /// The settings that the client knows.
     reported: Option<Rc<Settings>>,
 }
 
-pub(crate) async fn run(mut stream: Stream, worker: &Worker) {
-    let opened = timeout(LOGIN_TIMEOUT, async {
-        let Some(Login { store, database, settings }) = log_in(&mut stream, worker).await? else {
-            return Ok(None);
+pub(crate) async fn run(socket: &SharedSocket, worker: &Worker) {
+    let ending = Rc::new(Ending::default());
+    let mut stream = Stream::new(Box::new(socket.clone()), ending.clone());
+    let Login { mut session, account, registration, mut is_stopping } =
+        match log_in(&mut stream, worker).await {
+            Ok(Some(login)) => login,
+            Ok(None) => return,
+            Err(error) => return report_end(&mut stream, worker, &error).await,
         };
-        let registration = worker.connections.register()?;
-        Ok(Some((
-            Session::open(store.clone(), &database, settings, registration.process_id).await?,
-            registration,
-            store,
-        )))
-    });
-    let ended = match opened
-        .await
-        .unwrap_or_else(|_| Err(Error::new(Code::CannotConnect, "the login has taken too long")))
-    {
-        Ok(Some((session, registration, store))) => {
-            let mut connection = Connection {
-                stream: &mut stream,
-                worker,
-                registration,
-                session,
-                objects: Objects::default(),
-                reported: None,
-            };
-            let ended = connection.serve().await;
-            connection.session.close().await;
-            linger(store);
-            ended
-        }
-        other => other.map(drop),
+    let cancellation = registration.cancellation.clone();
+    let mut connection = Connection {
+        stream: &mut stream,
+        worker,
+        registration: &registration,
+        interruption: Interruption { cancellation, ending: ending.clone() },
+        session: &mut session,
+        objects: Objects::default(),
+        reported: None,
     };
-    if let Some(error) = ended.err().filter(|it| it.code != Code::ConnectionFailure) {
-        worker.options.metrics.count(&error);
-        stream.replies.report("FATAL", &error);
-        _ = timeout(LOGIN_TIMEOUT, stream.flush()).await;
+    let supervisor =
+        Supervisor { ending: &ending, socket, account: &account, is_stopping: &mut is_stopping };
+    let ended = supervisor.run(pin!(connection.serve())).await;
+    // The answer to a commit must not wait for the locks.
+    if let Err(error) = ended {
+        report_end(&mut stream, worker, &error).await;
+    }
+    session.close().await;
+    if *is_stopping.borrow() {
+        account.deliver_rollbacks().await;
+    }
+    account.linger();
+}
+
+async fn report_end(stream: &mut Stream, worker: &Worker, error: &Error) {
+    if error.code != Code::ConnectionFailure {
+        worker.options.metrics.count(error);
+        stream.replies.report("FATAL", error);
+        _ = timeout(FAREWELL_TIMEOUT, stream.flush()).await;
     }
 }
 
@@ -82,9 +89,9 @@ impl Connection<'_> {
         self.ready().await?;
         // After an error in the extended protocol, all messages up to `Sync` are ignored.
         let mut is_skipping = false;
+        let mut ends_cycle = true;
         loop {
-            self.stream.wait(self.idle_limit()).await?;
-            let (tag, body) = self.stream.take().await?;
+            let (tag, body) = self.next_message(ends_cycle).await?;
             match tag {
                 b'X' => return Ok(()),
                 b'S' => is_skipping = false,
@@ -96,12 +103,20 @@ impl Connection<'_> {
                 b'Q' | b'F' | b'P' | b'B' | b'D' | b'E' | b'C' | b'H' | b'd' | b'c' | b'f' => {}
                 _ => return Err(violation(format!("invalid frontend message type {tag}"))),
             }
-            let ends_cycle = matches!(tag, b'S' | b'Q' | b'F');
+            ends_cycle = matches!(tag, b'S' | b'Q' | b'F');
             let handled = self.handle(tag, &body).await;
             if let Some(failure) = self.stream.failure.take() {
                 return Err(failure);
             }
             if let Err(error) = handled {
+                if self
+                    .interruption
+                    .ending
+                    .cause(Urgency::Now)
+                    .is_some_and(|cause| cause.code == error.code)
+                {
+                    return Err(error);
+                }
                 self.session.fail();
                 self.worker.options.metrics.count(&error);
                 self.stream.replies.report("ERROR", &error);
@@ -111,12 +126,33 @@ impl Connection<'_> {
         }
     }
 
+    /// Returns the tag and the body of the next message, unless the connection is to end before it.
+    /// `is_ready` states that the last reply was `ReadyForQuery`.
+    async fn next_message(&mut self, is_ready: bool) -> Result<(u8, Bytes), Error> {
+        // A statement may have committed already, and its client counts that only after this.
+        if !is_ready && self.stream.next_tag() == Some(b'S') {
+            return self.stream.take().await;
+        }
+        let is_idle = is_ready && self.session.status() == Status::Idle;
+        let (urgency, limit) =
+            (if is_idle { Urgency::WhenIdle } else { Urgency::Now }, self.idle_limit());
+        let message = async {
+            self.stream.wait(limit).await?;
+            self.stream.take().await
+        };
+        tokio::select! {
+            biased;
+            cause = self.interruption.ending.decided(urgency) => Err(cause),
+            message = message => message,
+        }
+    }
+
     fn statement_timeout(&self) -> Option<Duration> {
         self.session.settings().timeout("statement_timeout")
     }
 
     async fn sync(&mut self) -> Result<(), Error> {
-        self.session.sync(self.registration.stop_after(self.statement_timeout())).await
+        self.session.sync(self.interruption.wait_from_now(self.statement_timeout())).await
     }
 
     fn idle_limit(&self) -> Option<Duration> {
@@ -190,7 +226,7 @@ impl Connection<'_> {
                 "cannot insert multiple commands into a prepared statement",
             ));
         };
-        let stop = self.registration.stop_after(self.statement_timeout());
+        let stop = self.interruption.wait_from_now(self.statement_timeout());
         tokio::select! {
             biased;
             prepared = self.session.prepare(&mut statement, type_oids) => prepared?,
@@ -235,7 +271,7 @@ impl Connection<'_> {
         is_last: bool,
     ) -> Result<(), Error> {
         let (since, status) = (Cell::new(Some(Instant::now())), self.session.status());
-        let stop = self.registration.stop(self.statement_timeout(), &since);
+        let stop = self.interruption.wait(self.statement_timeout(), &since);
         let mut results = Results {
             idle_limit: self.idle_limit(),
             stream: self.stream,

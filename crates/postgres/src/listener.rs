@@ -3,37 +3,50 @@
 use std::{io, net, panic, rc::Rc, sync::Arc, thread, time::Duration};
 
 use palisade_sql::{STACK_BYTES, Shared};
-use socket2::{SockRef, TcpKeepalive};
 use tokio::{
-    net::TcpStream,
     runtime,
-    sync::mpsc,
+    sync::{mpsc, watch},
     task::{LocalSet, spawn_local},
+    time::timeout,
 };
 
 use crate::{
-    cancellation::{Connections, MAX_CONNECTIONS},
     connection,
-    stream::Stream,
+    connections::{Connections, MAX_SESSIONS},
+    socket::SharedSocket,
+    supervisor::SHUTDOWN_TIME,
     worker::{Options, Worker},
 };
 
 const THREAD_NAME: &str = "sql-worker";
 
 /// The sockets at most, with those that log in or cancel a statement. Further ones are closed.
-const MAX_SOCKETS: i64 = 2 * MAX_CONNECTIONS as i64;
+const MAX_SOCKETS: i64 = 2 * MAX_SESSIONS as i64;
 
-/// A client that vanishes loses its locks after about twice this time.
-const KEEPALIVE: Duration = Duration::from_secs(30);
+/// A running listener. Dropping this leaves it running.
+#[derive(Debug)]
+pub struct Listener {
+    /// Each session has a receiver until it has ended.
+    is_stopping: watch::Sender<bool>,
+}
 
-/// Serves SQL until the process ends. Returns once its threads run.
+impl Listener {
+    /// Refuses further logins, and ends all sessions in good order. Open transactions get 3 s, and
+    /// their commits another 3 s. Returns false if a session is left after 8 s.
+    pub async fn shut_down(self) -> bool {
+        self.is_stopping.send_replace(true);
+        timeout(SHUTDOWN_TIME, self.is_stopping.closed()).await.is_ok()
+    }
+}
+
+/// Serves SQL until the process ends, or until a shutdown. Returns once its threads run.
 ///
 /// From then on, a panic on one of these threads is logged, and does not reach the earlier hook.
 ///
 /// # Errors
 ///
 /// The system gives no thread.
-pub fn serve(listener: net::TcpListener, options: Options) -> io::Result<()> {
+pub fn serve(listener: net::TcpListener, options: Options) -> io::Result<Listener> {
     let earlier = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
         if thread::current().name() == Some(THREAD_NAME) {
@@ -42,19 +55,17 @@ pub fn serve(listener: net::TcpListener, options: Options) -> io::Result<()> {
             earlier(panic);
         }
     }));
-    let (options, connections, shared) =
-        (Arc::new(options), Connections::default(), Shared::default());
+    let connections = Connections::new(options.connections_per_user);
+    let (options, shared) = (Arc::new(options), Shared::default());
+    let is_stopping = watch::Sender::new(false);
     let start = |_| {
-        let (runtime, (sender, sockets)) = (
-            runtime::Builder::new_current_thread().enable_all().build()?,
-            mpsc::unbounded_channel(),
-        );
+        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+        let (sender, sockets) = mpsc::unbounded_channel();
         let (options, connections, shared) = (options.clone(), connections.clone(), shared.clone());
+        let is_stopping = is_stopping.clone();
         let work = move || {
-            LocalSet::new().block_on(
-                &runtime,
-                work(Rc::new(Worker::new(options, connections, shared)), sockets),
-            );
+            let worker = Worker::new(options, connections, shared, is_stopping);
+            LocalSet::new().block_on(&runtime, work(Rc::new(worker), sockets));
         };
         thread::Builder::new()
             .name(THREAD_NAME.to_owned())
@@ -76,15 +87,16 @@ pub fn serve(listener: net::TcpListener, options: Options) -> io::Result<()> {
             }
         }
     };
-    thread::Builder::new().name("sql-listener".to_owned()).spawn(accept).map(drop)
+    thread::Builder::new().name("sql-listener".to_owned()).spawn(accept)?;
+    Ok(Listener { is_stopping })
 }
 
 async fn work(worker: Rc<Worker>, mut sockets: mpsc::UnboundedReceiver<net::TcpStream>) {
     while let Some(socket) = sockets.recv().await {
         let (own, open) = (worker.clone(), worker.options.metrics.connections.clone());
         let connection = spawn_local(async move {
-            if let Ok(socket) = configure(socket) {
-                connection::run(Stream::new(Box::new(socket)), &own).await;
+            if let Ok(socket) = SharedSocket::new(socket) {
+                connection::run(&socket, &own).await;
             }
         });
         spawn_local(async move {
@@ -92,13 +104,4 @@ async fn work(worker: Rc<Worker>, mut sockets: mpsc::UnboundedReceiver<net::TcpS
             open.dec()
         });
     }
-}
-
-fn configure(socket: net::TcpStream) -> io::Result<TcpStream> {
-    socket.set_nonblocking(true)?;
-    socket.set_nodelay(true)?;
-    SockRef::from(&socket).set_tcp_keepalive(
-        &TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE / 6).with_retries(6),
-    )?;
-    TcpStream::from_std(socket)
 }

@@ -1,25 +1,85 @@
 //! The beginning of a connection: TLS, the password, and the settings.
 
-use std::{rc::Rc, sync::Arc};
+use std::{rc::Rc, sync::Arc, time::Duration};
 
-use palisade_client::Token;
-use palisade_sql::{Code, Error, Settings, Store};
+use palisade_access::Grant;
+use palisade_client::{Token, UsersError};
+use palisade_sql::{Code, Error, Session, Settings};
+use tokio::{sync::watch, time::timeout};
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
+    account::Account,
+    connections::{Owner, Registration},
     requests::{Request, violation},
     stream::{Stream, lost},
     worker::Worker,
 };
 
+/// The time for the messages of a client, and then for the answers of the store.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(15);
+
+const STORE_IS_SILENT: &str = "the store does not answer: a range of the catalog has no quorum, or \
+    is busy. See `palisade status`";
+
+/// A client that was admitted.
 pub(crate) struct Login {
-    pub(crate) store: Rc<Store>,
-    pub(crate) database: String,
-    pub(crate) settings: Settings,
+    pub(crate) session: Session,
+    pub(crate) account: Rc<Account>,
+    pub(crate) registration: Registration,
+    /// A shutdown waits until this is dropped.
+    pub(crate) is_stopping: watch::Receiver<bool>,
+}
+
+/// What a client has stated.
+struct Startup {
+    user: String,
+    token: Option<Token>,
+    database: String,
+    settings: Settings,
 }
 
 /// Returns `None` for a connection that has only cancelled a statement.
 pub(crate) async fn log_in(stream: &mut Stream, worker: &Worker) -> Result<Option<Login>, Error> {
+    let displaced = worker.pending_logins.enter();
+    let too_late = |message| Error::new(Code::CannotConnect, message);
+    let steps = async {
+        let startup = timeout(LOGIN_TIMEOUT, read_startup(stream, worker)).await;
+        let startup = startup.map_err(|_| too_late("the client has not completed its login"))??;
+        let Some(startup) = startup else { return Ok(None) };
+        let login = timeout(LOGIN_TIMEOUT, admit(startup, worker)).await;
+        login.map_err(|_| too_late(STORE_IS_SILENT))?.map(Some)
+    };
+    tokio::select! {
+        login = steps => login,
+        () = displaced => Err(Error::new(Code::TooManyConnections, "too many clients are logging in")),
+    }
+}
+
+async fn admit(startup: Startup, worker: &Worker) -> Result<Login, Error> {
+    let Startup { user, token, database, settings } = startup;
+    refuse_if_stopping(*worker.is_stopping.borrow())?;
+    let (account, owner) = match token {
+        Some(token) => authenticate(worker, user, token).await?,
+        None => (worker.account(None).await?, Owner::Unknown),
+    };
+    let registration = worker.connections.register(owner)?;
+    let session =
+        Session::open(account.store.clone(), &database, settings, registration.process_id).await?;
+    // Either the shutdown sees this receiver, or the receiver sees the shutdown.
+    let is_stopping = worker.is_stopping.subscribe();
+    refuse_if_stopping(*is_stopping.borrow())?;
+    Ok(Login { session, account, registration, is_stopping })
+}
+
+fn refuse_if_stopping(is_stopping: bool) -> Result<(), Error> {
+    if is_stopping {
+        return Err(Error::new(Code::CannotConnect, "the database system is shutting down"));
+    }
+    Ok(())
+}
+
+async fn read_startup(stream: &mut Stream, worker: &Worker) -> Result<Option<Startup>, Error> {
     let mut is_encrypted = false;
     // A client may ask for each kind of encryption once.
     for _ in 0..3 {
@@ -30,14 +90,8 @@ pub(crate) async fn log_in(stream: &mut Stream, worker: &Worker) -> Result<Optio
                 stream.flush().await?;
                 let mut config = (*tls()).clone();
                 config.alpn_protocols = vec![b"postgresql".to_vec()];
-                let plain = std::mem::replace(stream, Stream::new(Box::new(tokio::io::empty())))
-                    .into_socket()?;
-                *stream = Stream::new(Box::new(
-                    TlsAcceptor::from(Arc::new(config))
-                        .accept(plain)
-                        .await
-                        .map_err(|error| lost(&error))?,
-                ));
+                let handshake = TlsAcceptor::from(Arc::new(config)).accept(stream.take_socket()?);
+                stream.set_socket(Box::new(handshake.await.map_err(|error| lost(&error))?));
                 is_encrypted = true;
             }
             (Request::Encrypt { .. }, _) => stream.replies.0.push(b'N'),
@@ -65,14 +119,14 @@ async fn start(
     worker: &Worker,
     parameters: &[(&str, &str)],
     is_encrypted: bool,
-) -> Result<Login, Error> {
+) -> Result<Startup, Error> {
     let get = |name| parameters.iter().find(|it| it.0 == name && !it.1.is_empty()).map(|it| it.1);
     let user = get("user").ok_or_else(|| {
         Error::new(Code::InvalidAuthorization, "no user name specified in startup packet")
     })?;
-    let store = match worker.needs_token() {
-        false => worker.store(None).await?,
-        true if is_encrypted => authenticate(stream, worker, user).await?,
+    let token = match worker.needs_token() {
+        false => None,
+        true if is_encrypted => Some(read_token(stream, user).await?),
         true => {
             return Err(Error::new(
                 Code::InvalidAuthorization,
@@ -95,40 +149,45 @@ async fn start(
             _ => settings.set(name, value)?,
         }
     }
-    Ok(Login { store, database: get("database").unwrap_or(user).to_owned(), settings })
+    let database = get("database").unwrap_or(user).to_owned();
+    Ok(Startup { user: user.to_owned(), token, database, settings })
 }
 
-async fn authenticate(
-    stream: &mut Stream,
-    worker: &Worker,
-    user: &str,
-) -> Result<Rc<Store>, Error> {
+async fn read_token(stream: &mut Stream, user: &str) -> Result<Token, Error> {
     stream.replies.request_password();
     let (tag, body) = stream.take().await?;
     let Request::Password(password) = Request::decode(Some(tag), &body)? else {
         return Err(violation("expected a password"));
     };
-    let refused = || {
-        Error::new(
-            Code::InvalidPassword,
-            format!(
-                "password authentication failed for user \"{user}\": the password is a token \
-                 from `palisade user token`"
-            ),
-        )
-    };
-    let token = password.trim().parse::<Token>().map_err(|_| refused())?;
-    let store = worker
-        .store(Some(token))
-        .await
-        .map_err(|error| if error.code == Code::InvalidPassword { refused() } else { error })?;
-    match store.client().internal().whoami().await {
-        Ok(identity) if identity.user.as_deref() == Some(user) => Ok(store),
-        Err(palisade_client::UsersError::Client(error)) if error.is_retryable() => {
+    password.trim().parse().map_err(|_| wrong_password(user))
+}
+
+async fn authenticate(
+    worker: &Worker,
+    user: String,
+    token: Token,
+) -> Result<(Rc<Account>, Owner), Error> {
+    let account = worker.account(Some(token)).await.map_err(|error| {
+        if error.code == Code::InvalidPassword { wrong_password(&user) } else { error }
+    })?;
+    match account.store.client().internal().whoami().await {
+        Ok(identity) if identity.user.as_ref() == Some(&user) => {
+            let administers = identity.grants.contains(&Grant::Administer);
+            Ok((account, if administers { Owner::Administrator } else { Owner::User(user) }))
+        }
+        Err(UsersError::Client(error)) if error.is_retryable() => {
             Err(Error::new(Code::CannotConnect, error.to_string()))
         }
-        _ => Err(refused()),
+        _ => Err(wrong_password(&user)),
     }
+}
+
+fn wrong_password(user: &str) -> Error {
+    let message = format!(
+        "password authentication failed for user \"{user}\": the password is a token from \
+         `palisade user token`"
+    );
+    Error::new(Code::InvalidPassword, message)
 }
 
 /// Applies a text such as `-c search_path=a --statement-timeout=5s`. A backslash escapes a space.

@@ -1,6 +1,6 @@
 //! A socket with its buffers. Each of its futures may be dropped without losing a byte.
 
-use std::{io, time::Duration};
+use std::{io, mem, rc::Rc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use palisade_sql::{Code, Error};
@@ -10,6 +10,7 @@ use tokio::{
 };
 
 use crate::{
+    ending::{Ending, Urgency},
     replies::Replies,
     requests::{MAX_LOGIN_BYTES, violation},
 };
@@ -29,6 +30,8 @@ pub(crate) struct Stream {
     pub(crate) max_message_bytes: usize,
     /// Why the connection must end.
     pub(crate) failure: Option<Error>,
+    /// An urgent one ends each wait for the client.
+    ending: Rc<Ending>,
 }
 
 pub(crate) fn lost(error: &io::Error) -> Error {
@@ -36,7 +39,7 @@ pub(crate) fn lost(error: &io::Error) -> Error {
 }
 
 impl Stream {
-    pub(crate) fn new(socket: Box<dyn Socket>) -> Self {
+    pub(crate) fn new(socket: Box<dyn Socket>, ending: Rc<Ending>) -> Self {
         Self {
             socket,
             input: BytesMut::new(),
@@ -44,16 +47,21 @@ impl Stream {
             written_bytes: 0,
             max_message_bytes: MAX_LOGIN_BYTES,
             failure: None,
+            ending,
         }
     }
 
-    /// Fails if bytes have arrived that a handshake would not protect.
-    pub(crate) fn into_socket(self) -> Result<Box<dyn Socket>, Error> {
-        if self.input.is_empty() {
-            Ok(self.socket)
-        } else {
-            Err(violation("received unencrypted data after SSL request"))
+    /// Removes the socket, for a handshake. Fails if bytes have arrived that it would not protect.
+    pub(crate) fn take_socket(&mut self) -> Result<Box<dyn Socket>, Error> {
+        let socket = mem::replace(&mut self.socket, Box::new(tokio::io::empty()));
+        if !self.input.is_empty() {
+            return Err(violation("received unencrypted data after SSL request"));
         }
+        Ok(socket)
+    }
+
+    pub(crate) fn set_socket(&mut self, socket: Box<dyn Socket>) {
+        self.socket = socket;
     }
 
     pub(crate) fn fail(&mut self, error: Error) -> Error {
@@ -92,11 +100,16 @@ impl Stream {
                 self.input = BytesMut::new();
             }
             self.input.reserve(BUFFER_BYTES);
-            match self.socket.read_buf(&mut self.input).await {
-                Ok(0) => _ = self.fail(lost(&io::ErrorKind::UnexpectedEof.into())),
-                Ok(_) => {}
-                Err(error) => _ = self.fail(lost(&error)),
-            }
+            let failure = tokio::select! {
+                biased;
+                cause = self.ending.decided(Urgency::Now) => cause,
+                read = self.socket.read_buf(&mut self.input) => match read {
+                    Ok(0) => lost(&io::ErrorKind::UnexpectedEof.into()),
+                    Ok(_) => continue,
+                    Err(error) => lost(&error),
+                },
+            };
+            self.fail(failure);
         }
     }
 
@@ -138,7 +151,11 @@ impl Stream {
             }
             self.socket.flush().await
         };
-        let written = writing.await;
+        let written = tokio::select! {
+            biased;
+            written = writing => written,
+            cause = self.ending.decided(Urgency::Now) => return Err(self.fail(cause)),
+        };
         self.written_bytes = 0;
         self.replies.0.clear();
         self.replies.0.shrink_to(4 * BUFFER_BYTES);

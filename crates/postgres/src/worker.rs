@@ -13,11 +13,16 @@ use palisade_client::{Client, ClientBuilder, Token};
 use palisade_map::Endpoint;
 use palisade_sql::{Code, Error, Fault, Shared, Store};
 use rustls::ServerConfig;
+use tokio::sync::watch;
 
-use crate::{cancellation::Connections, metrics::Metrics, statement_times::StatementTimes};
+use crate::{
+    account::Account, connections::Connections, metrics::Metrics, pending_logins::PendingLogins,
+    statement_times::StatementTimes,
+};
 
-/// How long a client stays connected after the last connection that has used it.
-const LINGER: Duration = Duration::from_secs(10);
+/// The connections of all threads that have not logged in, at most. With the sessions, that is less
+/// than the limit on sockets.
+const MAX_PENDING_LOGINS: usize = 960;
 
 /// The database that is served.
 #[derive(Debug)]
@@ -46,6 +51,8 @@ pub struct Options {
     pub tls: Option<TlsSource>,
     /// The number of threads, at least 1.
     pub threads: usize,
+    /// The sessions of a user who has logged in with a token, and is no administrator.
+    pub connections_per_user: Option<usize>,
     /// Statements that take longer are logged.
     pub slow_statement: Option<Duration>,
     /// Where it counts.
@@ -63,6 +70,7 @@ impl Options {
             source,
             tls: None,
             threads,
+            connections_per_user: None,
             slow_statement: None,
             metrics,
             times: StatementTimes::default(),
@@ -74,26 +82,45 @@ impl Options {
 pub(crate) struct Worker {
     pub(crate) options: Arc<Options>,
     pub(crate) connections: Connections,
+    pub(crate) pending_logins: PendingLogins,
+    pub(crate) is_stopping: watch::Sender<bool>,
     shared: Shared,
     /// By the hash of their token.
-    stores: RefCell<BTreeMap<Option<String>, Weak<Store>>>,
+    accounts: RefCell<BTreeMap<Option<String>, Weak<Account>>>,
 }
 
 impl Worker {
-    pub(crate) fn new(options: Arc<Options>, connections: Connections, shared: Shared) -> Self {
-        Self { options, connections, shared, stores: RefCell::default() }
+    pub(crate) fn new(
+        options: Arc<Options>,
+        connections: Connections,
+        shared: Shared,
+        is_stopping: watch::Sender<bool>,
+    ) -> Self {
+        let pending_logins =
+            PendingLogins::new((MAX_PENDING_LOGINS / options.threads.max(1)).max(1));
+        Self {
+            options,
+            connections,
+            pending_logins,
+            is_stopping,
+            shared,
+            accounts: RefCell::default(),
+        }
     }
 
     pub(crate) fn needs_token(&self) -> bool {
         matches!(self.options.source, Source::Cluster { needs_token: true, .. })
     }
 
-    /// Returns the store for the connections with a token, or without one.
-    pub(crate) async fn store(&self, token: Option<Token>) -> Result<Rc<Store>, Error> {
-        let key = token.as_ref().map(|it| it.hash().to_hex());
-        let known = || self.stores.borrow().get(&key).and_then(Weak::upgrade);
-        if let Some(store) = known() {
-            return Ok(store);
+    /// Returns the account for the connections with a token, or without one.
+    pub(crate) async fn account(&self, token: Option<Token>) -> Result<Rc<Account>, Error> {
+        let key = token.as_ref().map(|token| token.hash().to_hex());
+        let known = || {
+            let account = self.accounts.borrow().get(&key).and_then(Weak::upgrade);
+            account.filter(|account| account.refusal().is_none())
+        };
+        if let Some(account) = known() {
+            return Ok(account);
         }
         let client = match &self.options.source {
             Source::Client(client) => client.clone(),
@@ -109,20 +136,13 @@ impl Worker {
                 )?
             }
         };
-        let store = known().unwrap_or_else(|| {
-            Rc::new(Store::new(&client, self.shared.clone(), self.options.planted))
+        let account = known().unwrap_or_else(|| {
+            let store = Store::new(&client, self.shared.clone(), self.options.planted);
+            Account::new(store, key.is_some())
         });
-        let mut stores = self.stores.borrow_mut();
-        stores.retain(|_, it| it.strong_count() > 0);
-        stores.insert(key, Rc::downgrade(&store));
-        Ok(store)
+        let mut accounts = self.accounts.borrow_mut();
+        accounts.retain(|_, account| account.strong_count() > 0);
+        accounts.insert(key, Rc::downgrade(&account));
+        Ok(account)
     }
-}
-
-/// Keeps the client of a connection that has ended, which still has to release its locks.
-pub(crate) fn linger(store: Rc<Store>) {
-    tokio::task::spawn_local(async move {
-        tokio::time::sleep(LINGER).await;
-        drop(store);
-    });
 }

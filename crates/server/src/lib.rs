@@ -55,7 +55,7 @@ pub use config::{
 pub use invitation::{Invitation, Sealed, Ticket, Welcome};
 pub use memory::JEMALLOC_SETTINGS;
 pub use net::network::{ListenError, own_address};
-pub use node::{StartError, StartedNode, raise_file_limit, run};
+pub use node::{BeforeDrain, StartError, StartedNode, raise_file_limit, run};
 pub use palisade_shard::Compression;
 #[cfg(feature = "planted-faults")]
 pub use planted::FaultConfig;

@@ -143,9 +143,12 @@ pub struct StartedNode {
     pub identity: Option<Identity>,
 }
 
+/// Ends the other listeners in the process, which still need the shards for that.
+pub type BeforeDrain = Box<dyn FnOnce()>;
+
 /// Runs a node until it receives one of the [`stop_signals`], and then drains it. Calls `started`
-/// once every shard listens. The node logs when it serves, which needs its peers. Its metrics
-/// include those in `registry`, and its web page includes `sql`.
+/// once every shard listens, and its result before the drain. The node logs when it serves, which
+/// needs its peers. Its metrics include those in `registry`, and its web page includes `sql`.
 ///
 /// This function is not generic, so that the shards are compiled with this crate's optimization.
 ///
@@ -156,7 +159,7 @@ pub fn run(
     config: Config,
     registry: Registry,
     sql: Option<SqlOverview>,
-    started: Box<dyn FnOnce(StartedNode) + '_>,
+    started: Box<dyn FnOnce(StartedNode) -> BeforeDrain + '_>,
 ) -> Result<(), StartError> {
     // Checks that can fail come before the panic hook and the threads.
     let Config { cluster_id, node, shards, .. } = config;
@@ -281,7 +284,7 @@ pub fn run(
         let Access { builder, addresses, .. } =
             Access::new(&config, network.own_client_address(ShardId(0)), None);
         let identity = network.tls.as_ref().map(|tls| tls.identity.clone());
-        started(StartedNode { builder, addresses, identity });
+        let before_drain = started(StartedNode { builder, addresses, identity });
         health_log::spawn(node, senders.clone());
         let signal = signals.forever().next().and_then(signal_name).unwrap_or("a signal");
         tracing::info!("{signal}: shutting down; another one ends the node at once");
@@ -292,6 +295,7 @@ pub fn run(
                 process::exit(1);
             }
         });
+        before_drain();
     }
     finish(shards, &senders)?;
     serves?.into_iter().for_each(ClockThread::close);

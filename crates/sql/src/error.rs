@@ -129,6 +129,7 @@ codes! {
     FixedSetting "55P02",
     LockNotAvailable "55P03",
     Canceled "57014",
+    AdminShutdown "57P01",
     CannotConnect "57P03",
     System "58000",
     SnapshotTooOld "72000",

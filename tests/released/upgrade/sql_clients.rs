@@ -83,7 +83,7 @@ impl SqlClients {
         let first_port = free_ports(NODES as u16).expect("free ports");
         [0, 1, 2].map(|node| {
             let address = Host::LOOPBACK.with_port(first_port + node);
-            let sql = SqlConfig { address, slow_statement_ms: None };
+            let sql = SqlConfig::new(address);
             cluster.change_config(node, |config| config.sql = Some(sql));
             (Ipv4Addr::LOCALHOST, first_port + node).into()
         })

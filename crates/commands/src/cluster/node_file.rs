@@ -103,7 +103,10 @@ impl NodeFile {
     pub(crate) fn add_sql(&mut self) {
         let Endpoint { host, port } = &self.metrics_address;
         let address = port.checked_add(PORT_DISTANCE).map(|port| host.with_port(port));
-        self.sql = address.map(|address| SqlConfig { address, slow_statement_ms: None });
+        // One user leaves a fifth of the node's sessions to the others.
+        let connections_per_user = Some(800);
+        self.sql =
+            address.map(|address| SqlConfig { connections_per_user, ..SqlConfig::new(address) });
     }
 
     /// Returns the address at which clients reach its SQL.

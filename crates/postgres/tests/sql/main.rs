@@ -8,6 +8,7 @@
 mod advisory_locks;
 mod answers;
 mod drivers;
+mod endings;
 mod formats;
 mod generator;
 mod large_tables;

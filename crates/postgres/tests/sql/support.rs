@@ -11,7 +11,7 @@ use palisade::{ClientError, Timestamp};
 use palisade_base::Planted;
 use palisade_client::{Command, InProcess, routing::ScanSpan};
 use palisade_embedded::Database;
-use palisade_postgres::{Metrics, Options, Source, serve};
+use palisade_postgres::{Listener, Metrics, Options, Source, serve};
 use palisade_sql::Fault;
 use palisade_sync::Submission;
 use palisade_wire::{Outcome, ReadKind};
@@ -31,13 +31,16 @@ pub(crate) fn server_with(planted: Planted<Fault>) -> (u16, palisade::Client) {
 }
 
 pub(crate) fn server_of(client: &palisade::Client, planted: Planted<Fault>) -> u16 {
+    listener_of(client, planted).0
+}
+
+pub(crate) fn listener_of(client: &palisade::Client, planted: Planted<Fault>) -> (u16, Listener) {
     // Shows the panics of its threads.
     _ = tracing_subscriber::fmt().with_writer(std::io::stderr).try_init();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (port, source) = (listener.local_addr().unwrap().port(), Source::Client(client.clone()));
     let options = Options::new(source, 2, Metrics::new(&mut Default::default()));
-    serve(listener, Options { planted, ..options }).unwrap();
-    port
+    (port, serve(listener, Options { planted, ..options }).unwrap())
 }
 
 /// Returns a database in memory, and a client whose calls all pass through `handle`.

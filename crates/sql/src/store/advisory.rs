@@ -41,8 +41,8 @@ struct Held {
     /// The calls for the session that are not undone.
     count: u64,
     is_of_transaction: bool,
-    /// True if a commit under it has an unknown outcome, and so may still take effect.
-    has_open_commit: bool,
+    /// The commits under it whose outcome is not known, and which so may still take effect.
+    open_commits: u64,
 }
 
 impl Held {
@@ -59,12 +59,12 @@ impl Held {
     async fn release(mut self, stored: StoredQueue<'_>) -> Result<Option<Lease>> {
         let is_awaited = Arc::strong_count(OwnedMutexGuard::mutex(&self.turn)) > 1;
         let is_recent = self.claim().granted_at.is_some_and(|at| at.elapsed() < HANDOVER_TIME);
-        let is_passed_on = is_awaited && is_recent && !self.has_open_commit;
+        let is_passed_on = is_awaited && is_recent && self.open_commits == 0;
         let Some(Claim { lease, granted_at }) = self.turn.take_if(|_| !is_passed_on) else {
             return Ok(None);
         };
         let id = lease.id();
-        if self.has_open_commit {
+        if self.open_commits > 0 {
             // That commit must not follow those of the next holder.
             lease.revoke().await?;
             return stored.withdraw(id).await.map(|()| None);
@@ -130,7 +130,7 @@ impl AdvisoryLocks {
             if turn.is_none() {
                 return Ok(false);
             }
-            let held = Held { turn, count: 0, is_of_transaction: false, has_open_commit: false };
+            let held = Held { turn, count: 0, is_of_transaction: false, open_commits: 0 };
             self.held.borrow_mut().insert(stored.key.clone(), held);
             Ok(true)
         })
@@ -189,9 +189,14 @@ impl AdvisoryLocks {
         self.remove_lost(|claim| ended.contains(&&claim.lease_key()))
     }
 
-    /// Notes that a commit under the present locks may take effect at any later time.
-    pub(super) fn note_unknown_outcome(&self) {
-        self.held.borrow_mut().values_mut().for_each(|held| held.has_open_commit = true);
+    /// Notes that a commit under the present locks may take effect at any time from now on.
+    pub(super) fn begin_commit(&self) {
+        self.held.borrow_mut().values_mut().for_each(|held| held.open_commits += 1);
+    }
+
+    /// Notes that the outcome of that commit is known.
+    pub(super) fn end_commit(&self) {
+        self.held.borrow_mut().values_mut().for_each(|held| held.open_commits -= 1);
     }
 
     fn remove_lost(&self, is_lost: impl Fn(&Claim) -> bool) -> Result<()> {

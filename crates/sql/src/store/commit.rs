@@ -34,15 +34,17 @@ impl Transaction {
                 locks.check_leases(&lease_keys, &leases)?;
             }
         }
+        locks.begin_commit();
         let committed = match self.take_access() {
             Access::Snapshot(_) => unreachable!("a snapshot has no writes"),
             Access::Locking(tx) => self.commit_locked(tx).await,
             Access::Blind(commit) => self.commit_blindly(*commit, lease_keys).await,
         };
-        match &committed {
-            Ok(()) if self.has_ddl => self.store.cache(self.catalog.clone()),
-            Err(error) if error.code == Code::CompletionUnknown => locks.note_unknown_outcome(),
-            _ => {}
+        if !committed.as_ref().is_err_and(|error| error.code == Code::CompletionUnknown) {
+            locks.end_commit();
+        }
+        if committed.is_ok() && self.has_ddl {
+            self.store.cache(self.catalog.clone());
         }
         committed
     }

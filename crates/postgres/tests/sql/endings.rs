@@ -1,0 +1,101 @@
+//! Sessions whose client leaves, or whose listener shuts down.
+
+use std::thread::{self, JoinHandle};
+
+use palisade::{Client, DatabaseBuilder};
+use palisade_postgres::Listener;
+
+use crate::support::{Wire, listener_of, server, server_of, strings};
+
+#[test]
+fn statement_ends_once_its_client_has_left() {
+    let port = server();
+    let mut other = Wire::connect(port, "postgres");
+    other.ask("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
+    other.ask("SELECT pg_advisory_lock(2)");
+    for endless in [
+        "SELECT count(*) FROM generate_series(1, 1e18::int8)",
+        "SELECT pg_sleep(1e6)",
+        "SELECT pg_advisory_lock(2)",
+    ] {
+        let mut leaving = Wire::connect(port, "postgres");
+        leaving.ask("SELECT pg_advisory_lock(1); BEGIN; DELETE FROM t");
+        leaving.begin(endless);
+        // A message that waits behind the statement does not hide the end.
+        leaving.begin("COMMIT");
+        drop(leaving);
+        assert_eq!(other.ask("SELECT id FROM t, pg_advisory_xact_lock(1) FOR UPDATE OF t"), "1");
+    }
+}
+
+#[test]
+fn short_statement_is_answered_although_its_client_has_closed_its_side() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.begin("SELECT count(*) FROM generate_series(1, 1000)");
+    wire.socket.get_ref().shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(wire.end(), "1000");
+}
+
+fn listener() -> (Client, u16, Listener) {
+    let client = DatabaseBuilder::new().open_memory().unwrap();
+    let (port, listener) = listener_of(&client, Default::default());
+    Wire::connect(port, "postgres").ask("CREATE TABLE t (id int PRIMARY KEY)");
+    (client, port, listener)
+}
+
+fn shut_down(listener: Listener) -> JoinHandle<bool> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    thread::spawn(move || runtime.block_on(listener.shut_down()))
+}
+
+#[test]
+fn shutdown_ends_idle_sessions_and_lets_a_transaction_commit() {
+    let (client, port, listener) = listener();
+    let [mut idle, mut writer] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    writer.ask("BEGIN; INSERT INTO t VALUES (1)");
+    let shutdown = shut_down(listener);
+    assert_eq!((idle.end(), idle.receive()), ("57P01".into(), None));
+    assert_eq!([writer.ask("COMMIT"), writer.ask("DELETE FROM t")], ["COMMIT", "57P01"]);
+    let mut late = Wire::open(port);
+    late.send(b"", &[&[0, 3, 0, 0], &strings(&["user", "postgres", ""])[..]].concat());
+    assert_eq!(late.end(), "57P03");
+    assert!(shutdown.join().unwrap());
+    let mut next = Wire::connect(server_of(&client, Default::default()), "postgres");
+    assert_eq!(next.ask("TABLE t"), "1");
+}
+
+#[test]
+fn shutdown_ends_each_kind_of_wait_and_frees_the_locks() {
+    let (client, port, listener) = listener();
+    let waits =
+        ["", "SELECT pg_sleep(1e6)", "COPY t FROM STDIN", "SELECT generate_series(1, 1e18::int8)"];
+    let mut sessions = waits.map(|_| Wire::connect(port, "postgres"));
+    for (id, (wire, wait)) in sessions.iter_mut().zip(waits).enumerate() {
+        wire.ask(&format!("SELECT pg_advisory_lock({id}); BEGIN; INSERT INTO t VALUES ({id})"));
+        if !wait.is_empty() {
+            wire.begin(wait);
+        }
+    }
+    assert!(shut_down(listener).join().unwrap());
+    // The last client has not read its rows, so it gets no error.
+    assert_eq!(Vec::from_iter(sessions[..3].iter_mut().map(Wire::end)), ["57P01"; 3]);
+    let mut next = Wire::connect(server_of(&client, Default::default()), "postgres");
+    let locks = "SELECT pg_try_advisory_lock(i) FROM generate_series(0, 3) i";
+    assert_eq!(next.ask(locks), "t t t t");
+    assert_eq!(next.ask("INSERT INTO t SELECT generate_series(0, 3)"), "INSERT 0 4");
+}
+
+#[test]
+fn shutdown_reports_a_commit_that_it_cannot_await_as_unknown() {
+    let (client, port, listener) = listener();
+    let mut blocker = Wire::connect(server_of(&client, Default::default()), "postgres");
+    let mut writer = Wire::connect(port, "postgres");
+    blocker.ask("BEGIN; INSERT INTO t VALUES (1)");
+    // This insert waits within its commit, and its advisory lock shows that it has begun.
+    writer.begin("INSERT INTO t SELECT 1 FROM pg_advisory_lock(1)");
+    while blocker.ask("SELECT pg_try_advisory_lock(1) AND pg_advisory_unlock(1)") == "t" {}
+    let shutdown = shut_down(listener);
+    assert_eq!(writer.end(), "40003");
+    blocker.ask("ROLLBACK");
+    shutdown.join().unwrap();
+}

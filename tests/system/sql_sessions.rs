@@ -1,0 +1,105 @@
+//! The sessions of SQL on real nodes: their limits, and their ends.
+
+use futures_util::future::join_all;
+use rustix::process::Signal;
+use tokio_postgres::Client;
+
+use crate::{
+    sql::{ANY_USER, ask, code, connect, start_cluster},
+    support::{job::Job, pause, run, shell::Shell},
+};
+
+/// Returns the token of a new user.
+fn add_user(shell: &Shell, name: &str, role: &str) -> String {
+    shell
+        .run(&format!("palisade user add {name} --role {role} >&2; palisade user token {name}"))
+        .remove(0)
+}
+
+async fn log_in(shell: &Shell, user: &str, token: &str) -> Result<Client, tokio_postgres::Error> {
+    let login = format!("user={user} password={token} dbname=postgres");
+    connect(shell.port + 900, &login, Some(shell.file("ca.crt"))).await
+}
+
+#[test]
+fn sessions_end_with_their_user_or_their_token() {
+    let (shell, _node) = Shell::with_secure_node();
+    let [gone, revoked, kept] =
+        ["gone", "revoked", "kept"].map(|name| add_user(&shell, name, "client"));
+    run(async {
+        let idle = log_in(&shell, "gone", &gone).await.unwrap();
+        let busy = log_in(&shell, "revoked", &revoked).await.unwrap();
+        let other = log_in(&shell, "kept", &kept).await.unwrap();
+        let revoke = async {
+            shell.run("palisade user remove gone; palisade user revoke-token revoked --all");
+            while !idle.is_closed() {
+                pause().await;
+            }
+        };
+        assert_eq!(tokio::join!(ask(&busy, "SELECT pg_sleep(1e6)"), revoke).0, "28000");
+        assert_eq!(ask(&other, "SELECT count(*) FROM pg_tables WHERE false").await, "0");
+    });
+}
+
+#[test]
+fn user_has_a_limit_on_its_sessions_and_an_administrator_has_none() {
+    let (shell, mut node) = Shell::with_secure_node();
+    let [web, root] =
+        [("web", "client"), ("root", "admin")].map(|(name, role)| add_user(&shell, name, role));
+    node.stop(Signal::TERM);
+    shell.run("sed -i 's/^connections_per_user = 800/connections_per_user = 2/' node-0.toml");
+    let _node = Job::start(&mut shell.command("exec palisade start --config node-0.toml 2>log"));
+    run(async {
+        let mut sessions = Vec::new();
+        while sessions.len() < 2 {
+            sessions.extend(log_in(&shell, "web", &web).await);
+            pause().await;
+        }
+        assert_eq!(code(log_in(&shell, "web", &web).await), "53300");
+        for _ in 0..3 {
+            sessions.push(log_in(&shell, "root", &root).await.unwrap());
+        }
+    });
+}
+
+/// Inserts the numbers from `first` on, and returns how many were acknowledged.
+async fn insert_until_it_ends(client: &Client, first: i32) -> i32 {
+    let insert = client.prepare("INSERT INTO t VALUES ($1)").await.unwrap();
+    let mut count = 0;
+    while client.execute(&insert, &[&(first + count)]).await.is_ok() {
+        count += 1;
+    }
+    count
+}
+
+#[test]
+fn node_that_shuts_down_answers_each_commit_and_frees_its_locks() {
+    run(async {
+        let (mut cluster, _, ports) = start_cluster().await;
+        let open = async |node: usize| connect(ports[node], ANY_USER, None).await.unwrap();
+        let (observer, holder) = (open(0).await, open(2).await);
+        ask(&observer, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int PRIMARY KEY)")
+            .await;
+        ask(&observer, "INSERT INTO u VALUES (1)").await;
+        assert_eq!(ask(&holder, "SELECT pg_try_advisory_lock(7); BEGIN; DELETE FROM u").await, "t");
+        let writers = join_all((0..8).map(|_| open(2))).await;
+        let inserts = writers
+            .iter()
+            .zip(0..)
+            .map(|(client, number)| insert_until_it_ends(client, number << 24));
+        let stop = async {
+            while ask(&observer, "SELECT count(DISTINCT id / 16777216) FROM t").await != "8" {}
+            cluster.signal(2, Signal::TERM).unwrap();
+            while cluster.is_running(2) {
+                pause().await;
+            }
+        };
+        let (counts, held, ()) =
+            tokio::join!(join_all(inserts), ask(&holder, "SELECT pg_sleep(1e6)"), stop);
+        assert_eq!(held, "57P01");
+        assert_eq!(ask(&observer, "SELECT pg_try_advisory_lock(7)").await, "t");
+        assert_eq!(ask(&observer, "SELECT id FROM u FOR UPDATE NOWAIT").await, "1");
+        let acknowledged: i32 = counts.iter().sum();
+        assert_eq!(ask(&observer, "SELECT count(*) FROM t").await, acknowledged.to_string());
+    });
+}
