@@ -86,6 +86,7 @@ mod soak;
 mod sql;
 mod sql_applications;
 mod sql_sessions;
+mod sql_transfer;
 mod stopped_splits;
 mod suite;
 #[path = "../support/mod.rs"]

@@ -1,12 +1,8 @@
-//! Conditions, transactions, past reads and tables, as scripts use them.
+//! Conditions, transactions and past reads, as scripts use them.
 
-use std::fs;
+use crate::support::shell::Shell;
 
-use palisade::sql::Connection;
-
-use crate::support::{run, shell::Shell};
-
-fn with_directory() -> Shell {
+pub(crate) fn with_directory() -> Shell {
     let mut shell = Shell::new();
     shell.export("PALISADE_CONNECT", "file:db");
     shell
@@ -44,37 +40,4 @@ fn exit_status_tells_a_condition_from_a_failure() {
     ] {
         shell.expect(line, status, part);
     }
-}
-
-#[test]
-fn sql_table_is_equal_after_an_export_and_an_import() {
-    let shell = with_directory();
-    let count = |text: &str| {
-        run(async {
-            let client = palisade::DatabaseBuilder::new().open_directory(shell.file("db")).unwrap();
-            let mut sql = Connection::open(&client, "postgres").await.unwrap();
-            let count = sql.execute(text, &[]).await.unwrap();
-            sql.close().await;
-            client.close().unwrap();
-            count
-        })
-    };
-    let columns = r#"(id int PRIMARY KEY GENERATED ALWAYS AS IDENTITY, "A b" text NOT NULL,
-        n numeric, j jsonb, tags int[], at timestamptz, g int GENERATED ALWAYS AS (-id) STORED)"#;
-    count(&format!(
-        r#"CREATE TABLE t {columns}; CREATE TABLE u {columns};
-        INSERT INTO t VALUES (DEFAULT, E'=1,"\n', -12.50, '{{"a": [1]}}', '{{1,NULL}}', now());
-        INSERT INTO t ("A b") SELECT '' FROM generate_series(2, 600)"#
-    ));
-    for format in ["csv --plain", "json-array"] {
-        shell.run(&format!(
-            "palisade export --table t --format {format} >rows; palisade import rows --table u"
-        ));
-        assert_eq!([count("TABLE t EXCEPT TABLE u"), count("DELETE FROM u")], [0, 600]);
-    }
-    shell.expect("palisade export --table t --format csv", 0, "1,\"'=1,\"\"\n\",-12.50,");
-    shell.expect("cat rows rows | palisade import --table u", 1, "duplicate key");
-    fs::write(shell.file("rows"), "ID;other\n1;2\n").unwrap();
-    shell.expect("palisade import rows --table u", 1, "line 2: the table has no column \"other\"");
-    assert_eq!(count("TABLE u"), 0);
 }

@@ -1,5 +1,7 @@
 //! The sessions of SQL on real nodes: their limits, and their ends.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use rustix::process::Signal;
 use tokio_postgres::Client;
@@ -8,6 +10,8 @@ use crate::{
     sql::{ANY_USER, ask, code, connect, start_cluster},
     support::{job::Job, pause, run, shell::Shell},
 };
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns the token of a new user.
 fn add_user(shell: &Shell, name: &str, role: &str) -> String {
@@ -33,7 +37,7 @@ fn sessions_end_with_their_user_or_their_token() {
         let revoke = async {
             shell.run("palisade user remove gone; palisade user revoke-token revoked --all");
             while !idle.is_closed() {
-                pause().await;
+                pause(POLL_INTERVAL).await;
             }
         };
         assert_eq!(tokio::join!(ask(&busy, "SELECT pg_sleep(1e6)"), revoke).0, "28000");
@@ -43,17 +47,18 @@ fn sessions_end_with_their_user_or_their_token() {
 
 #[test]
 fn user_has_a_limit_on_its_sessions_and_an_administrator_has_none() {
-    let (shell, mut node) = Shell::with_secure_node();
+    let (shell, node) = Shell::with_secure_node();
     let [web, root] =
         [("web", "client"), ("root", "admin")].map(|(name, role)| add_user(&shell, name, role));
     node.stop(Signal::TERM);
     shell.run("sed -i 's/^connections_per_user = 800/connections_per_user = 2/' node-0.toml");
     let _node = Job::start(&mut shell.command("exec palisade start --config node-0.toml 2>log"));
+    shell.run("for _ in $(seq 100); do palisade user list && exit; sleep 0.1; done; false");
     run(async {
         let mut sessions = Vec::new();
         while sessions.len() < 2 {
             sessions.extend(log_in(&shell, "web", &web).await);
-            pause().await;
+            pause(POLL_INTERVAL).await;
         }
         assert_eq!(code(log_in(&shell, "web", &web).await), "53300");
         for _ in 0..3 {
@@ -91,7 +96,7 @@ fn node_that_shuts_down_answers_each_commit_and_frees_its_locks() {
             while ask(&observer, "SELECT count(DISTINCT id / 16777216) FROM t").await != "8" {}
             cluster.signal(2, Signal::TERM).unwrap();
             while cluster.is_running(2) {
-                pause().await;
+                pause(POLL_INTERVAL).await;
             }
         };
         let (counts, held, ()) =

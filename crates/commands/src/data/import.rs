@@ -18,7 +18,7 @@ use super::{
     formats::{options::InputOptions, reader::Reader, record::Record},
     progress::Progress,
     read_ahead::{Batch, ReadAhead},
-    sql_table::{SqlDatabase, SqlTable},
+    sql_table::{DateOrder, Reading, SqlDatabase, SqlTable},
 };
 use crate::{
     Failure,
@@ -41,6 +41,9 @@ pub(crate) struct Arguments {
     options: InputOptions,
     #[command(flatten)]
     sql: SqlDatabase,
+    /// How --table reads a date such as 01.12.2024 [default: refuse it if it is ambiguous]
+    #[arg(long, value_name = "ORDER", requires = "table")]
+    date_order: Option<DateOrder>,
     /// Check the whole input, and open no database
     #[arg(long)]
     dry_run: bool,
@@ -128,11 +131,13 @@ impl Import<'_> {
     /// No row counts before the commit of all.
     async fn insert(&mut self, client: &Client, name: &str, reader: Reader) -> Result<(), Failure> {
         let mut table = SqlTable::open(client, &self.arguments.sql, name).await?;
-        let (has_types, mut input) = (reader.is_json(), ReadAhead::start(reader).map_err(failed)?);
+        let reading =
+            Reading { has_types: reader.is_json(), date_order: self.arguments.date_order };
+        let mut input = ReadAhead::start(reader).map_err(failed)?;
         let (mut rows, mut bytes, mut last_line) = (0, 0, 0);
         loop {
             let Batch { records, end } = input.next().await;
-            table.insert(&records, has_types).await.map_err(|it| self.invalid(it))?;
+            table.insert(&records, reading).await.map_err(|it| self.invalid(it))?;
             for record in records {
                 (rows, bytes, last_line) = (rows + 1, bytes + record.bytes(), record.line);
             }

@@ -14,6 +14,11 @@ const MAX_CELLS: usize = 16_384;
 
 pub(super) const QUOTES_ADVICE: &str = "If quotes are text in this file, use --literal-quotes";
 
+pub(super) struct Cell {
+    pub(super) text: String,
+    pub(super) is_quoted: bool,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Dialect {
     pub(super) delimiter: char,
@@ -35,12 +40,21 @@ impl Dialect {
         self.has_quoting && cells.any(|cell| cell.trim_start_matches(' ').starts_with('"'))
     }
 
-    /// Returns the cells of the row that begins with `first`. A quoted cell may take `more` lines.
+    /// Returns the texts of the [cells](Dialect::cells) of a row.
     pub(super) fn split(
         self,
         first: Line,
-        mut more: impl FnMut() -> Result<Option<Line>, InputError>,
+        more: impl FnMut() -> Result<Option<Line>, InputError>,
     ) -> Result<Vec<String>, InputError> {
+        Ok(self.cells(first, more)?.into_iter().map(|cell| cell.text).collect())
+    }
+
+    /// Returns the cells of the row that begins with `first`. A quoted cell may take `more` lines.
+    pub(super) fn cells(
+        self,
+        first: Line,
+        mut more: impl FnMut() -> Result<Option<Line>, InputError>,
+    ) -> Result<Vec<Cell>, InputError> {
         let Line { number, mut text } = first;
         let invalid = |cause| InputError::new(number, format!("{cause}. {QUOTES_ADVICE}"));
         let is_space = |character| character == ' ' && self.delimiter != ' ';
@@ -54,13 +68,14 @@ impl Dialect {
                 let begin = text.len() - rest.len();
                 let end = closing_quote(&mut text, begin, &mut more)?;
                 let end = end.ok_or_else(|| invalid("a quote is not closed"))?;
-                cells.push(text[begin..end].replace("\"\"", "\""));
+                cells.push(Cell { text: text[begin..end].replace("\"\"", "\""), is_quoted: true });
                 at = text.len() - text[end + 1..].trim_start_matches(is_space).len();
             } else {
                 let cell =
                     text[at..].split([self.delimiter, '\r', '\n']).next().unwrap_or_default();
                 at += cell.len();
-                cells.push(if self.is_padded { cell.trim() } else { cell }.to_owned());
+                let cell = if self.is_padded { cell.trim() } else { cell };
+                cells.push(Cell { text: cell.to_owned(), is_quoted: false });
             }
             match text[at..].chars().next() {
                 None | Some('\r' | '\n') => return Ok(cells),

@@ -7,6 +7,7 @@ use std::iter;
 
 use super::{
     csv_cells::{Dialect, width},
+    csv_writer::quoted,
     format::Format,
     lines::{Line, Lines},
     options::{InputOptions, is_name},
@@ -29,6 +30,9 @@ pub(super) struct Layout {
     /// The columns of the key and of the value. `None` if each row is taken as a whole.
     pub(super) pair: Option<[usize; 2]>,
     pub(super) escaped_column: Option<usize>,
+    /// True if the header has quotes that it does not need. The quotes of an empty cell then do not
+    /// tell an empty text from NULL.
+    pub(super) quotes_all: bool,
 }
 
 impl Layout {
@@ -92,7 +96,13 @@ impl Layout {
     }
 
     fn without_header(dialect: Dialect) -> Self {
-        Self { dialect, header: Vec::new(), pair: Some([0, 1]), escaped_column: None }
+        Self {
+            dialect,
+            header: Vec::new(),
+            pair: Some([0, 1]),
+            escaped_column: None,
+            quotes_all: false,
+        }
     }
 
     fn of_header(line: &Line, delimiter: char, options: &InputOptions) -> Option<Self> {
@@ -102,11 +112,14 @@ impl Layout {
         let [key, value, escaped_column] =
             options.names().map(|name| header.iter().position(|cell| is_name(cell, name)));
         let dialect = Dialect { is_padded: split(false).ok()? != header, ..plain };
+        let cells = dialect.cells(line.clone(), || Ok(None)).ok()?;
+        let quotes_all = cells.iter().any(|cell| cell.is_quoted && quoted(&cell.text) == cell.text);
         if options.takes_whole_rows(value.is_some()) {
             let is_header = key.is_some() || options.table.is_some() && width(&header) > 0;
-            return is_header.then_some(Self { dialect, header, pair: None, escaped_column: None });
+            let layout = Self { dialect, header, pair: None, escaped_column: None, quotes_all };
+            return is_header.then_some(layout);
         }
-        Some(Self { dialect, header, pair: Some([key?, value?]), escaped_column })
+        Some(Self { dialect, header, pair: Some([key?, value?]), escaped_column, quotes_all })
     }
 
     /// Fails if a line above the header could be a row.
@@ -147,7 +160,11 @@ impl Layout {
         for (at, name) in self.header.iter().enumerate().filter(|(_, name)| !name.is_empty()) {
             let is_needed =
                 self.pair.is_none() || options.names().iter().any(|it| is_name(name, it));
-            if is_needed && self.header[..at].iter().any(|earlier| is_name(earlier, name)) {
+            // The names of SQL's columns may differ only in their case.
+            let is_same = |earlier: &String| {
+                if options.table.is_some() { earlier == name } else { is_name(earlier, name) }
+            };
+            if is_needed && self.header[..at].iter().any(is_same) {
                 let cause = format!("the column {} occurs twice", excerpt(name));
                 return Err(InputError::new(line, cause));
             }

@@ -52,12 +52,14 @@ impl CsvReader {
                 ));
             }
             self.report_quotes(&first);
-            let cells = self.layout.dialect.split(first, || self.lines.next())?;
+            let cells = self.layout.dialect.cells(first, || self.lines.next())?;
+            let (cells, are_quoted): (Vec<_>, Vec<_>) =
+                cells.into_iter().map(|cell| (cell.text, cell.is_quoted)).unzip();
             if cells == self.layout.header {
                 self.repeated_header(line)?;
             } else if width(&cells) > 0 {
                 self.report_unused(line, &cells);
-                return self.record(line, &cells).map(Some);
+                return self.record(line, &cells, &are_quoted).map(Some);
             }
         }
         Ok(None)
@@ -74,15 +76,24 @@ impl CsvReader {
         Ok(())
     }
 
-    fn record(&self, line: u64, cells: &[String]) -> Result<Record, InputError> {
+    fn record(
+        &self,
+        line: u64,
+        cells: &[String],
+        are_quoted: &[bool],
+    ) -> Result<Record, InputError> {
         let invalid = |cause| InputError::new(line, cause);
         self.check_width(cells).map_err(invalid)?;
         if let Some(pair) = self.layout.pair {
             let (key, value, is_escaped) = self.row(pair, cells).map_err(invalid)?;
             return Record::new(line, key, value, is_escaped);
         }
-        let fields = self.layout.header.iter().zip(cells).filter(|(name, _)| !name.is_empty());
-        let object = Object::of_texts(fields.map(|(name, cell)| (&**name, &**cell)));
+        let texts = cells.iter().zip(are_quoted).map(|(cell, is_quoted)| {
+            let is_null = cell.is_empty() && (!is_quoted || self.layout.quotes_all);
+            (!is_null || self.options.table.is_none()).then_some(&**cell)
+        });
+        let fields = self.layout.header.iter().map(String::as_str).zip(texts);
+        let object = Object::of_texts(fields.filter(|(name, _)| !name.is_empty()));
         let [key, value] = document(&object, &self.options).map_err(invalid)?;
         Ok(Record { line, key: key.into(), value: value.into() })
     }

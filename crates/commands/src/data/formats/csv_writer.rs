@@ -95,7 +95,7 @@ fn hides_formula(text: &str) -> bool {
 
 pub(super) fn quoted(text: &str) -> String {
     if text.contains([',', ';', '"', '\t', '\n', '\r'])
-        || text.starts_with('#')
+        || text.starts_with(['#', ' ', '\u{feff}'])
         || text.ends_with(' ')
     {
         format!("\"{}\"", text.replace('"', "\"\""))

@@ -29,10 +29,10 @@ pub(crate) fn text_of(json: &str) -> Result<Option<String>, String> {
 pub(crate) struct Object(pub(crate) Vec<(String, Box<RawValue>)>);
 
 impl Object {
-    pub(super) fn of_texts<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
+    pub(crate) fn of_texts<'a>(fields: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> Self {
         Self(
             fields
-                .map(|(name, text)| (name.into(), to_raw_value(text).expect("it is a text")))
+                .map(|(name, text)| (name.into(), to_raw_value(&text).expect("it is a text")))
                 .collect(),
         )
     }

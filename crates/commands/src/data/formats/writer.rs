@@ -39,6 +39,10 @@ impl Writer {
         self.format.delimiter().is_some() && !self.is_plain
     }
 
+    pub(crate) fn is_csv(&self) -> bool {
+        self.format.delimiter().is_some()
+    }
+
     /// Returns true if it has changed a cell in a way that no import undoes.
     pub(crate) fn has_marked_cells(&self) -> bool {
         self.has_marked_cells
@@ -78,7 +82,7 @@ impl Writer {
     }
 
     /// Writes the header of a CSV, unless it has one. Returns its columns.
-    pub(crate) fn set_columns<'a>(&mut self, names: impl Iterator<Item = &'a String>) -> &[String] {
+    fn set_columns<'a>(&mut self, names: impl Iterator<Item = &'a String>) -> &[String] {
         if let (None, Some(delimiter)) = (&self.columns, self.format.delimiter()) {
             let names = Vec::from_iter(names.cloned());
             self.add_cells(&names, delimiter);
@@ -87,14 +91,26 @@ impl Writer {
         self.columns.as_deref().unwrap_or_default()
     }
 
+    /// Adds a line to a CSV. As in PostgreSQL's, NULL is an empty cell, and an empty text is `""`.
+    pub(crate) fn add_row(&mut self, cells: &[Option<String>]) {
+        let delimiter = self.format.delimiter().expect("it writes CSV");
+        let cells = Vec::from_iter(cells.iter().map(|cell| match cell.as_deref() {
+            None => String::new(),
+            Some("") => "\"\"".to_owned(),
+            Some(text) => self.cell(text),
+        }));
+        self.add_line(&cells.join(&delimiter.to_string()));
+    }
+
     fn add_cells(&mut self, cells: &[String], delimiter: char) {
-        let cells = cells.iter().map(|cell| {
-            let text = if self.is_plain { cell } else { &without_formulas(cell) };
-            self.has_marked_cells |= text != cell;
-            quoted(text)
-        });
-        let line = Vec::from_iter(cells).join(&delimiter.to_string());
-        self.add_line(&line);
+        let cells = Vec::from_iter(cells.iter().map(|text| self.cell(text)));
+        self.add_line(&cells.join(&delimiter.to_string()));
+    }
+
+    fn cell(&mut self, text: &str) -> String {
+        let shown = if self.is_plain { text } else { &without_formulas(text) };
+        self.has_marked_cells |= shown != text;
+        quoted(shown)
     }
 
     fn add_line(&mut self, line: &str) {
@@ -103,6 +119,11 @@ impl Writer {
             (Format::JsonArray, true) => [",\n", line],
             _ => [line, "\n"],
         });
+    }
+
+    /// Returns the size of the text that was not taken yet.
+    pub(crate) fn pending_bytes(&self) -> usize {
+        self.text.len()
     }
 
     /// Returns the text since the last call.
