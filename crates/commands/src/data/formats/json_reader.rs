@@ -3,10 +3,11 @@
 //! A string is stored as its text. Any other value is stored as it is written, so `1.50` and
 //! integers of any size keep their digits.
 
-use std::{mem, vec};
+use std::{io::Cursor, mem, vec};
 
 use super::{
-    json_shape::{Pair, Shape, document, of_consul, of_etcd, of_map},
+    etcd_reader::EtcdReader,
+    json_shape::{Pair, Shape, document, of_consul, of_map},
     lines::{Lines, MAX_TEXT_BYTES},
     object::{Object, cause_of},
     options::InputOptions,
@@ -71,7 +72,7 @@ impl JsonReader {
                 Shape::Pairs => return self.pair(&object, line).map(Some),
                 Shape::Documents => document(&object, &self.options).map(|it| vec![it]),
                 Shape::Map => of_map(object),
-                Shape::Etcd => of_etcd(&object),
+                Shape::Etcd => Ok(of_etcd(&object, line)?),
                 Shape::Consul => of_consul(&object).map(|it| vec![it]),
             };
             self.pending = (line, pairs.map_err(|cause| InputError::new(line, cause))?.into_iter());
@@ -172,4 +173,13 @@ impl JsonReader {
         }
         Ok(())
     }
+}
+
+fn of_etcd(export: &Object, line: u64) -> Result<Vec<Pair>, InputError> {
+    let mut reader = EtcdReader::new(Box::new(Cursor::new(export.to_line())), line);
+    let mut pairs = Vec::new();
+    while let Some(Record { key, value, .. }) = reader.next()? {
+        pairs.push([key.into(), value.into()]);
+    }
+    Ok(pairs)
 }

@@ -3,10 +3,12 @@
 use base64::{Engine, prelude::BASE64_STANDARD};
 
 use super::{
-    object::{Object, cause_of, text_of},
+    object::{Object, text_of},
     options::{InputOptions, is_name},
     record::excerpt,
 };
+
+pub(super) const ETCD_WARNING: &str = "this is an export of etcd. Its keys lose their leases";
 
 const CONSUL_FIELDS: [&str; 9] = [
     "key",
@@ -30,7 +32,7 @@ pub(super) enum Shape {
     Documents,
     /// Each field of the only object is a row.
     Map,
-    /// The output of `etcdctl get -w json`.
+    /// The output of `etcdctl get -w json`, after another program has reordered its fields.
     Etcd,
     /// The output of `consul kv export`.
     Consul,
@@ -42,7 +44,7 @@ impl Shape {
         let field = |name| first.field(name).ok().flatten().unwrap_or_default();
         if options.takes_whole_rows(first.has("value")) {
             Self::Documents
-        } else if options.key_column.is_some() || options.value_column.is_some() {
+        } else if !options.takes_usual_pairs() {
             Self::Pairs
         } else if is_in_array
             && field("flags").parse::<u64>().is_ok()
@@ -63,7 +65,7 @@ impl Shape {
         match self {
             Self::Pairs | Self::Documents => None,
             Self::Map => Some("each field becomes a key. For one document, use --key-column"),
-            Self::Etcd => Some("this is an export of etcd. Its keys lose their leases"),
+            Self::Etcd => Some(ETCD_WARNING),
             Self::Consul => Some("this is an export of Consul. Its keys lose their flags"),
         }
     }
@@ -87,22 +89,13 @@ pub(super) fn of_map(object: Object) -> Result<Vec<Pair>, String> {
     pairs.collect()
 }
 
-pub(super) fn of_etcd(object: &Object) -> Result<Vec<Pair>, String> {
-    if !object.has("header") || object.field("more")? == Some("true") {
-        return Err("this is no complete export of etcd: repeat it without --limit".to_owned());
-    }
-    let rows: Vec<Object> =
-        serde_json::from_str(object.field("kvs")?.unwrap_or("[]")).map_err(|it| cause_of(&it))?;
-    rows.iter().map(|row| Ok([decoded(row, "key")?, decoded(row, "value")?])).collect()
-}
-
 pub(super) fn of_consul(object: &Object) -> Result<Pair, String> {
     let advice = |cause| format!("{cause}. To store it as it is, use --value-column value");
     Ok([object.text("key", "--key-column")?.into(), decoded(object, "value").map_err(advice)?])
 }
 
 /// Both programs leave out an empty value.
-fn decoded(object: &Object, name: &str) -> Result<Vec<u8>, String> {
+pub(super) fn decoded(object: &Object, name: &str) -> Result<Vec<u8>, String> {
     let text = text_of(object.field(name)?.unwrap_or("null"))?.unwrap_or_default();
     BASE64_STANDARD
         .decode(&text)

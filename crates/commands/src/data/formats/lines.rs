@@ -32,8 +32,8 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    pub(super) fn new(input: impl BufRead + Send + 'static) -> Self {
-        Self { input: Box::new(input), peeked: VecDeque::new(), read_lines: 0 }
+    pub(super) fn new(input: Box<dyn BufRead + Send>) -> Self {
+        Self { input, peeked: VecDeque::new(), read_lines: 0 }
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Line>, InputError> {

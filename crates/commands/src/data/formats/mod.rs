@@ -11,6 +11,7 @@ mod csv_cells;
 mod csv_layout;
 mod csv_reader;
 mod csv_writer;
+mod etcd_reader;
 pub(super) mod format;
 pub(super) mod json;
 mod json_reader;

@@ -54,6 +54,11 @@ impl InputOptions {
         self.whole_rows || self.table.is_some() || is_implied
     }
 
+    /// Returns true if no flag chooses other keys or values than those that the input has.
+    pub(super) fn takes_usual_pairs(&self) -> bool {
+        !self.takes_whole_rows(true) && self.key_column.is_none() && self.value_column.is_none()
+    }
+
     /// Returns the names of the columns with the key, the value, and the mark of an escaped row.
     pub(super) fn names(&self) -> [&str; 3] {
         let (key, value) = (self.key_column.as_deref(), self.value_column.as_deref());

@@ -1,12 +1,17 @@
 //! Chooses the reader for an input.
 
-use std::{io::Read, path::Path};
+use std::{
+    io::{self, BufRead, Read},
+    path::Path,
+};
 
 use super::{
     csv_layout::Layout,
     csv_reader::CsvReader,
+    etcd_reader::{self, EtcdReader},
     format::Format,
     json_reader::JsonReader,
+    json_shape::ETCD_WARNING,
     lines::{Line, Lines},
     options::InputOptions,
     record::{InputError, Record, Warn},
@@ -21,6 +26,7 @@ pub(crate) struct Reader {
 
 enum Source {
     Json(JsonReader),
+    Etcd(EtcdReader),
     Csv(CsvReader),
     Text(Lines),
 }
@@ -33,9 +39,9 @@ impl Reader {
         options: &InputOptions,
         warn: Warn,
     ) -> Result<Self, InputError> {
-        let text = Utf8Reader::new(input, options.encoding);
-        let lines = Lines::new(text.map_err(|error| InputError::new(1, error.to_string()))?);
-        let source = Source::detect(lines, name, options, warn)?;
+        let unreadable = |error: io::Error| InputError::new(1, error.to_string());
+        let text = Utf8Reader::new(input, options.encoding).map_err(unreadable)?;
+        let source = Source::detect(Box::new(text), name, options, warn)?;
         if matches!(source, Source::Text(_)) && options.takes_whole_rows(true) {
             return Err(InputError::new(1, "the format text has no columns"));
         }
@@ -51,6 +57,7 @@ impl Reader {
     pub(crate) fn next(&mut self) -> Result<Option<Record>, InputError> {
         let record = match &mut self.source {
             Source::Json(reader) => reader.next()?,
+            Source::Etcd(reader) => reader.next()?,
             Source::Csv(reader) => reader.next()?,
             Source::Text(lines) => text::read(lines)?,
         };
@@ -63,13 +70,20 @@ impl Reader {
 
 impl Source {
     fn detect(
-        mut lines: Lines,
+        text: Box<dyn BufRead + Send>,
         name: &Path,
         options: &InputOptions,
         warn: Warn,
     ) -> Result<Self, InputError> {
-        lines.skip_while(|line| line.number <= options.skip_lines)?;
         let format = options.format.or_else(|| Format::of_name(name));
+        let (is_export, text) = etcd_reader::is_export(text);
+        let may_be_json = matches!(format, None | Some(Format::Jsonl | Format::JsonArray));
+        if is_export && may_be_json && options.takes_usual_pairs() && options.skip_lines == 0 {
+            warn(&format!("line 1: {ETCD_WARNING}"));
+            return Ok(Self::Etcd(EtcdReader::new(text, 1)));
+        }
+        let mut lines = Lines::new(text);
+        lines.skip_while(|line| line.number <= options.skip_lines)?;
         if format == Some(Format::Text) {
             return Ok(Self::Text(lines));
         }

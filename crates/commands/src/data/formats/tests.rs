@@ -197,3 +197,45 @@ fn row_with_several_columns_becomes_a_document() {
         assert!(read(input, "--key-column id --prefix user/").unwrap_err().contains(cause));
     }
 }
+
+#[test]
+fn export_of_etcd_needs_its_values_and_all_its_rows() {
+    let (empty, full) = (r#"{"key":"YQ==","version":1}"#, r#"{"key":"Yg==","value":"Mg=="}"#);
+    let rows = [["a", ""], ["b", "2"]].map(|row| row.map(Bytes::from)).to_vec();
+    for (fields, expected) in [
+        (format!(r#""kvs":[{empty},{full}],"count":2"#), Ok(rows)),
+        (r#""count":0"#.to_owned(), Ok(Vec::new())),
+        (format!(r#""kvs":[{empty},{empty}],"count":2"#), Err("--keys-only")),
+        (format!(r#""kvs":[{full}],"more":true,"count":2"#), Err("--limit")),
+        (r#""count":2"#.to_owned(), Err("--count-only")),
+        (format!(r#""kvs":[{full},{{"key":"!"}}]"#), Err("not base64")),
+    ] {
+        let header = r#""header":{"cluster_id":1}"#;
+        for export in [format!("{{{header},{fields}}}\n"), format!("{{{fields},{header}}}")] {
+            match (read(&export, ""), &expected) {
+                (Ok((found, _)), Ok(rows)) => assert_eq!(found, *rows),
+                (Err(error), Err(part)) => assert!(error.contains(part), "{error}"),
+                (found, _) => panic!("{export}: {found:?}"),
+            }
+        }
+    }
+    let cut = format!(r#"{{"header":{{"cluster_id":1}},"kvs":[{full}"#);
+    assert!(read(cut, "").unwrap_err().contains("the input ends"));
+}
+
+#[test]
+fn export_of_etcd_is_read_as_it_arrives() {
+    struct Endless;
+
+    impl std::io::Read for Endless {
+        fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
+            Err(std::io::Error::other("the rest of the line was requested"))
+        }
+    }
+
+    let begin = Cursor::new(r#"{"header":{"cluster_id":1},"kvs":[{"key":"Yg==","value":"Mg=="},"#);
+    let Flags { options } = Flags::parse_from(["import"]);
+    let input = Box::new(std::io::Read::chain(begin, Endless));
+    let mut reader = Reader::open(input, "-".as_ref(), &options, Box::new(|_| {})).unwrap();
+    assert_eq!(reader.next().unwrap().unwrap().key, "b");
+}
