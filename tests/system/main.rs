@@ -60,6 +60,7 @@ mod mixed_transactions;
 mod modes;
 mod moves;
 mod network;
+mod object_stores;
 mod older_copy;
 mod open_files;
 mod order;

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Stores three values of a key, and restores each. A large value needs several parts in S3.
-fn restores_each_time(shell: &mut Shell, place: &str) {
+pub(crate) fn restores_each_time(shell: &mut Shell, place: &str) {
     shell.export("PALISADE_CONNECT", "file:db");
     shell.export("PLACE", format!("{place} --encryption-key-file key"));
     let values = shell.run(
@@ -34,6 +34,7 @@ fn restores_each_time(shell: &mut Shell, place: &str) {
         palisade delete large --connect file:copy >&2"#,
     );
     assert_eq!(values, ["a", "b", "c"]);
+    shell.expect("palisade backup verify $PLACE", 0, "complete: ");
     shell.expect(&format!("palisade backup restore {place}"), 1, "--encryption-key-file");
     shell.expect("palisade backup restore $PLACE --at tomorrow", 1, "the last stored time");
     shell.expect("palisade backup schedule $PLACE --once --connect mem:", 2, "another database");
@@ -61,6 +62,7 @@ fn directory_restores_each_time_within_the_retention() {
     shell.run("rm $(ls place/feed-* | tail -n 2 | head -n 1)");
     shell.expect("palisade backup restore $PLACE --replace", 1, "are missing");
     shell.expect("palisade backup list $PLACE", 0, "is missing");
+    shell.expect("palisade backup verify $PLACE", 1, "are missing");
 }
 
 #[test]

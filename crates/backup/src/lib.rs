@@ -67,7 +67,7 @@ pub use create::{create, create_from_rows, create_stream};
 pub use dated::Dated;
 #[doc(hidden)]
 pub use feed::FeedLines;
-pub use feed::{FeedFile, FeedFileError, PointInTime, restore_at};
+pub use feed::{FeedFile, FeedFileError, PointInTime, restore_at, verify_at};
 pub use palisade_encryption::EncryptionKey;
 pub use restore::{restore, verify};
 

@@ -22,7 +22,7 @@ mod writer;
 
 pub use error::FeedFileError;
 pub use lines::FeedLines;
-pub use point_in_time::{PointInTime, restore_at};
+pub use point_in_time::{PointInTime, restore_at, verify_at};
 pub use writer::FeedFile;
 
 use palisade_client::{ChangeFeedError, ChangeFeedInfo, Client, ClientError, Span, Timestamp};

@@ -13,13 +13,14 @@ use std::{
 use futures_lite::future::yield_now;
 use palisade_client::{Client, Timestamp};
 use palisade_encryption::EncryptionKey;
+use tempfile::TempDir;
 
 use super::{
     FeedFileError,
     extent::{Extent, damaged},
     overlay::Overlay,
 };
-use crate::{BackupError, Summary, file::Reader, restore};
+use crate::{BackupError, Summary, file::Reader, restore, verify};
 
 /// Memory for the changes of one temporary backup, in bytes. Each one reads all rows again.
 const OVERLAY_BYTES: usize = 512 << 20;
@@ -87,10 +88,42 @@ pub async fn restore_at(
     keys: &[EncryptionKey],
     replaces: bool,
 ) -> Result<Summary, FeedFileError> {
+    let (_dir, backups) = backups_for(point, keys).await?;
+    Ok(restore(client, &backups, keys, replaces).await?)
+}
+
+/// Reads all that [`restore_at`] would, and writes to no database. Returns what that would restore.
+///
+/// # Errors
+///
+/// Those of [`restore_at`] after which nothing was changed.
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example() -> Result<(), palisade_backup::FeedFileError> {
+/// let (backups, feed_files) = (&["monday".into()], &["changes.jsonl".into()]);
+/// let point = palisade_backup::PointInTime { backups, feed_files, at_ts: None };
+/// println!("{} rows", palisade_backup::verify_at(point, &[]).await?.rows);
+/// # Ok(()) }
+/// ```
+pub async fn verify_at(
+    point: PointInTime<'_>,
+    keys: &[EncryptionKey],
+) -> Result<Summary, FeedFileError> {
+    let (_dir, backups) = backups_for(point, keys).await?;
+    Ok(verify(&backups, keys).await?)
+}
+
+/// Returns the backups that lead to a time, and the directory of the temporary ones among them.
+async fn backups_for(
+    point: PointInTime<'_>,
+    keys: &[EncryptionKey],
+) -> Result<(TempDir, Vec<PathBuf>), FeedFileError> {
     let replay = Replay::plan(point, keys)?;
     let dir = tempfile::tempdir().map_err(BackupError::io("write in", &env::temp_dir()))?;
     let backups = replay.write_backups(point.backups, dir.path(), keys, OVERLAY_BYTES).await?;
-    Ok(restore(client, &backups, keys, replaces).await?)
+    Ok((dir, backups))
 }
 
 /// The transactions between a backup and a time, in files that are known to have all of them.

@@ -16,7 +16,7 @@ use palisade_legacy::LegacyError;
 use crate::{
     Failure, block_on,
     data::{
-        archive::{Contents, Place, schedule},
+        archive::{Contents, Place, S3Options, schedule},
         backup_files::{BackupFiles, explain, to_json},
         restore,
     },
@@ -62,6 +62,8 @@ enum Command {
     List {
         /// A directory, or s3://BUCKET/PREFIX
         place: PathBuf,
+        #[command(flatten)]
+        s3: S3Options,
     },
     /// Make a database equal to a backup. It refuses other clients until that has ended
     Restore(restore::Arguments),
@@ -76,9 +78,12 @@ enum Command {
     },
     /// Read a backup, and check that it is complete
     Verify {
-        /// The backup and those before it, the first one first; - is standard input
+        /// The directory or s3:// URL of a schedule. Or the backup and those before it, the first
+        /// one first; - is standard input
         #[arg(required = true)]
         files: Vec<PathBuf>,
+        #[command(flatten)]
+        s3: S3Options,
     },
 }
 
@@ -111,9 +116,16 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
                 schedule::run(&arguments, client, keys, output).await
             }))
         }
-        Command::List { place } => Contents::read(&Place::new(&place)?)?.print(output),
+        Command::List { place, s3 } => Contents::read(&Place::new(&place, s3)?)?.print(output),
         Command::Restore(arguments) => restore::run(arguments, &keys, output),
-        Command::Verify { files } => {
+        Command::Verify { ref files, s3 }
+            if let [place] = &files[..]
+                && Place::is_named_by(place) =>
+        {
+            let place = Place::new(place, s3)?;
+            interruptible(Contents::read(&place)?.verify(&keys, output))
+        }
+        Command::Verify { files, .. } => {
             let files = BackupFiles::open(&files)?;
             interruptible(async {
                 let summary = verify(files.paths(), &keys).await.map_err(|it| files.explain(it))?;

@@ -11,7 +11,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use palisade_backup::{BackupError, Summary};
+use palisade_backup::{BackupError, FeedFileError, Summary};
 use palisade_client::{ClientError, Rejection};
 use serde_json::{Value, json};
 
@@ -70,8 +70,20 @@ impl BackupFiles {
         failed(error)
     }
 
+    /// Like [`BackupFiles::explain`], also for the files of a feed.
+    pub(super) fn explain_feed(&self, mut error: FeedFileError) -> Failure {
+        match error {
+            FeedFileError::Backup(error) => return self.explain(error),
+            FeedFileError::Damaged { ref mut path, .. }
+            | FeedFileError::Gap { ref mut path, .. }
+            | FeedFileError::OtherDatabase { ref mut path } => self.rename(path),
+            _ => {}
+        }
+        failed(error)
+    }
+
     /// Replaces the path of a copy by the name that the user knows.
-    pub(super) fn rename(&self, path: &mut PathBuf) {
+    fn rename(&self, path: &mut PathBuf) {
         if let Some((_, name)) = self.copies.iter().find(|(copy, _)| path_of(copy) == *path) {
             *path = name.into();
         }

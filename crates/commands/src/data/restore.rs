@@ -9,14 +9,13 @@ use palisade_backup::{
 use palisade_client::{ChangeFeedInfo, Client, Timestamp};
 
 use super::{
-    archive::{Contents, Place},
+    archive::{Contents, Place, S3Options},
     backup_files::{BackupFiles, explain, to_json},
     feed,
 };
 use crate::{
     Failure,
     database::{Access, Database},
-    failed,
     file_argument::no_stream,
     interruptible,
     output::{Output, print_error},
@@ -45,6 +44,8 @@ pub(super) struct Arguments {
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
+    s3: S3Options,
+    #[command(flatten)]
     database: Database,
 }
 
@@ -56,9 +57,8 @@ pub(super) fn run(
     let start = Instant::now();
     let files = match (&arguments.files[..], &arguments.feed[..], arguments.at) {
         ([place], [], at_ts) if Place::is_named_by(place) => {
-            // Each segment of the feed stays open.
-            palisade_server::raise_file_limit();
-            let (copies, at_ts) = Contents::read(&Place::new(place)?)?.download(at_ts, keys)?;
+            let (copies, at_ts) =
+                Contents::read(&Place::new(place, arguments.s3)?)?.download(at_ts, keys)?;
             let files;
             (files, arguments.feed) = BackupFiles::of_copies(copies);
             arguments.at = Some(at_ts);
@@ -75,15 +75,9 @@ pub(super) fn run(
             [] => restore(client, files.paths(), keys, replace).await.map_err(Into::into),
             _ => restore_at(client, point, keys, replace).await,
         };
-        let summary = restored.map_err(|mut error| match error {
+        let summary = restored.map_err(|error| match error {
             FeedFileError::Backup(error) => explain(error, &files, RESTORE_RIGHTS),
-            FeedFileError::Damaged { ref mut path, .. }
-            | FeedFileError::Gap { ref mut path, .. }
-            | FeedFileError::OtherDatabase { ref mut path } => {
-                files.rename(path);
-                failed(error)
-            }
-            other => failed(other),
+            other => files.explain_feed(other),
         })?;
         let Summary { at_ts, rows, changes } = summary;
         let (at, took_s) = (Dated(at_ts), start.elapsed().as_secs_f64());

@@ -3,12 +3,17 @@
 use std::{fs::File, mem};
 
 use indicatif::HumanBytes;
-use palisade_backup::{Dated, EncryptionKey};
+use palisade_backup::{Dated, EncryptionKey, PointInTime, verify, verify_at};
 use palisade_client::Timestamp;
 use serde_json::json;
 
 use super::{place::Place, segment};
-use crate::{Failure, failed, output::Output};
+use crate::{
+    Failure,
+    data::backup_files::{BackupFiles, to_json},
+    failed,
+    output::Output,
+};
 
 pub(super) const BACKUP: &str = "backup";
 pub(super) const SEGMENT: &str = "feed";
@@ -123,6 +128,49 @@ impl<'a> Contents<'a> {
         keys: &[EncryptionKey],
     ) -> Result<(Vec<(File, String)>, Timestamp), Failure> {
         let (backup, at_ts) = self.choose(at_ts)?;
+        Ok((self.download_from(backup, at_ts, keys)?, at_ts))
+    }
+
+    /// Reads all that a restore of any time would read, one backup after the other.
+    pub(crate) async fn verify(
+        &self,
+        keys: &[EncryptionKey],
+        output: Output,
+    ) -> Result<(), Failure> {
+        for (at, backup) in self.backups.iter().enumerate() {
+            let next_ts = self.backups.get(at + 1).map_or(Timestamp::MAX, |next| next.end_ts);
+            let until_ts = self.reach_of(backup).min(next_ts);
+            let copies = self.download_from(backup, until_ts, keys)?;
+            let (files, feed_files) = BackupFiles::of_copies(copies);
+            let point = PointInTime {
+                backups: files.paths(),
+                feed_files: &feed_files,
+                at_ts: Some(until_ts),
+            };
+            let verified = match feed_files[..] {
+                [] => verify(files.paths(), keys).await.map_err(Into::into),
+                _ => verify_at(point, keys).await,
+            };
+            let summary = verified.map_err(|error| files.explain_feed(error))?;
+            let (from, until) = (Dated(backup.end_ts), Dated(until_ts));
+            let mut json = to_json(summary);
+            json["name"] = backup.name.clone().into();
+            output.result(
+                format!("complete: {from}, up to {} rows at {until}", summary.rows),
+                &json,
+            )?;
+        }
+        Ok(())
+    }
+
+    fn download_from(
+        &self,
+        backup: &Object,
+        at_ts: Timestamp,
+        keys: &[EncryptionKey],
+    ) -> Result<Vec<(File, String)>, Failure> {
+        // Each segment of the feed stays open.
+        palisade_server::raise_file_limit();
         let create =
             || tempfile::tempfile().map_err(|it| failed(format!("cannot write in TMPDIR: {it}")));
         let advice =
@@ -139,7 +187,7 @@ impl<'a> Contents<'a> {
             copies.push((copy, name.clone()));
         }
         self.place.get(&backup.name, backup.bytes, &mut copies[0].0)?;
-        Ok((copies, at_ts))
+        Ok(copies)
     }
 
     /// Deletes the objects that no time from `kept_ts` on needs. Backups go before their segments.

@@ -21,3 +21,4 @@ mod segment;
 
 pub(super) use contents::Contents;
 pub(super) use place::Place;
+pub(super) use s3::S3Options;

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use super::s3::S3;
+use super::s3::{S3, S3Options};
 use crate::{Failure, failed, usage};
 
 const PARTIAL_PREFIX: &str = ".partial-";
@@ -38,12 +38,13 @@ impl Place {
         argument.is_dir() || !argument.exists() && argument.to_string_lossy().contains("://")
     }
 
-    pub(crate) fn new(argument: &Path) -> Result<Self, Failure> {
+    pub(crate) fn new(argument: &Path, options: S3Options) -> Result<Self, Failure> {
         let name = argument.to_string_lossy().into_owned();
         match name.split_once("://") {
-            Some(("s3", path)) => {
-                Ok(Self { store: Store::S3(Box::new(S3::from_env(path).map_err(usage)?)), name })
-            }
+            Some(("s3", path)) => Ok(Self {
+                store: Store::S3(Box::new(S3::from_env(path, options).map_err(usage)?)),
+                name,
+            }),
             Some(_) => Err(usage("a place is a directory, or s3://BUCKET/PREFIX")),
             None => {
                 let dir = path::absolute(argument).map_err(usage)?;

@@ -62,6 +62,8 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with = "encryption_key_file")]
     pub(crate) unencrypted: bool,
     #[command(flatten)]
+    s3: super::S3Options,
+    #[command(flatten)]
     pub(crate) database: Database,
 }
 
@@ -117,7 +119,7 @@ impl Schedule {
         output: Output,
     ) -> Result<Self, Failure> {
         require_operator_records(client).await?;
-        let place = Place::new(&arguments.place)?;
+        let place = Place::new(&arguments.place, arguments.s3)?;
         place.prepare()?;
         let mark = place.list(MARK)?.into_iter().map(|it| it.0).min();
         let feed =
