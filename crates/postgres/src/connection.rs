@@ -106,7 +106,10 @@ impl Connection<'_> {
             ends_cycle = matches!(tag, b'S' | b'Q' | b'F');
             let handled = self.handle(tag, &body).await;
             if let Some(failure) = self.stream.failure.take() {
-                return Err(failure);
+                // The error of a statement also tells what it has committed.
+                let tells_more =
+                    |error: &Error| [failure.code, Code::CompletionUnknown].contains(&error.code);
+                return Err(handled.err().filter(tells_more).unwrap_or(failure));
             }
             if let Err(error) = handled {
                 if self
@@ -301,7 +304,7 @@ impl Connection<'_> {
                 "the portal has too many rows left to keep them beside another statement",
             )
         };
-        if let Some(messages) = rest {
+        if let Some(messages) = rest.filter(|_| self.stream.failure.is_none()) {
             let end = ended.and_then(|it| it.tag.filter(|_| !is_cut).ok_or_else(cut_short));
             self.objects.keep(name.unwrap_or_default(), Rest { messages: messages.into(), end });
             return Ok(());

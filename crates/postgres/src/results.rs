@@ -81,7 +81,12 @@ impl Output for Results<'_> {
         if self.progress.rest.is_some() { u64::MAX } else { self.max_rows - self.progress.rows }
     }
 
-    async fn send(&mut self, header: Option<Header<'_>>, messages: &[u8], rows: u64) -> bool {
+    async fn send(
+        &mut self,
+        header: Option<Header<'_>>,
+        messages: &[u8],
+        rows: u64,
+    ) -> Result<bool, Error> {
         match header {
             Some(Header::Rows(columns)) if self.portal.is_none() => {
                 self.stream.replies.columns(Some(columns), &[]);
@@ -95,14 +100,14 @@ impl Output for Results<'_> {
         if let Some(rest) = &mut self.progress.rest {
             self.progress.is_cut |= rest.len() + messages.len() > self.free_bytes;
             rest.extend(if self.progress.is_cut { &[] } else { messages });
-            return !self.progress.is_cut;
+            return Ok(!self.progress.is_cut);
         }
         self.stream.replies.0.extend(messages);
         self.progress.rows += rows;
         if self.progress.rows < self.max_rows {
-            self.stream.flush_if_full().await.is_ok()
+            self.stream.flush_if_full().await.map(|()| true)
         } else {
-            self.pause().await.unwrap_or(false)
+            self.pause().await
         }
     }
 

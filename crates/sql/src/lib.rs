@@ -28,6 +28,7 @@ mod functions;
 mod limits;
 mod missing;
 mod plan;
+mod scoped_settings;
 mod session;
 mod settings;
 mod store;

@@ -38,8 +38,13 @@ pub(crate) const DEFAULT_SCRIPT: Script = &[
 struct Discard;
 
 impl Output for Discard {
-    async fn send(&mut self, _: Option<Header<'_>>, _: &[u8], _: u64) -> bool {
-        true
+    async fn send(
+        &mut self,
+        _: Option<Header<'_>>,
+        _: &[u8],
+        _: u64,
+    ) -> Result<bool, palisade_sql::Error> {
+        Ok(true)
     }
 }
 

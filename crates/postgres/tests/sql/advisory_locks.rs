@@ -76,7 +76,10 @@ fn commit_without_lock(planted: Planted<Fault>, before: &str, after: &str) -> [S
 
 #[test]
 fn commit_fails_once_another_session_may_have_its_advisory_lock() {
+    // So many inserts get a read lease of their table's guard.
+    let busy = "INSERT INTO t VALUES (1); DELETE FROM t WHERE id = 1; COMMIT; ".repeat(300);
     for (before, after) in [
+        (&*format!("{busy} SELECT pg_advisory_lock(1)"), "INSERT INTO t VALUES (1)"),
         ("SELECT pg_advisory_lock(1)", "INSERT INTO t VALUES (1)"),
         ("SELECT pg_advisory_lock(1)", "UPDATE t SET id = 1"),
         ("SELECT pg_advisory_lock(1)", "DROP TABLE t"),
@@ -88,6 +91,19 @@ fn commit_fails_once_another_session_may_have_its_advisory_lock() {
     let (before, after) = ("SELECT pg_advisory_lock(1)", "INSERT INTO t VALUES (1)");
     let faulty = || commit_without_lock(Planted::new(Fault::UnfencedCommit), before, after);
     assert!((0..5).any(|_| faulty() == ["INSERT 0 1", "0 1"]));
+}
+
+#[test]
+fn savepoint_does_not_save_a_transaction_that_has_lost_its_advisory_lock() {
+    let (port, client) = server_with(Planted::default());
+    let mut holder = Wire::connect(port, "postgres");
+    holder.ask("CREATE TABLE t (id int PRIMARY KEY)");
+    holder.ask("BEGIN; SELECT pg_advisory_xact_lock(1); INSERT INTO t VALUES (1); SAVEPOINT s");
+    revoke(&client, queues(&client)[0][0]);
+    // The next renewal finds the end of the lease.
+    while holder.ask("SELECT 1 FROM pg_sleep(0.1)") == "1" {}
+    assert_eq!([holder.ask("ROLLBACK TO s"), holder.ask("COMMIT")], ["ROLLBACK", "55P03"]);
+    assert_eq!(holder.ask("INSERT INTO t VALUES (1)"), "INSERT 0 1");
 }
 
 #[test]

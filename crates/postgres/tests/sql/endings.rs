@@ -99,3 +99,18 @@ fn shutdown_reports_a_commit_that_it_cannot_await_as_unknown() {
     blocker.ask("ROLLBACK");
     shutdown.join().unwrap();
 }
+
+#[test]
+fn shutdown_commits_no_statement_whose_rows_it_cuts_short() {
+    let (client, port, listener) = listener();
+    let [mut lone, mut block] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    let rows = "generate_series(1, 2000) RETURNING repeat('x', 50000)";
+    lone.begin(&format!("INSERT INTO t SELECT {rows}"));
+    block.begin(&format!("BEGIN; INSERT INTO t SELECT -{rows}; COMMIT"));
+    for wire in [&mut lone, &mut block] {
+        while wire.receive().unwrap().0 != b'T' {}
+    }
+    assert!(shut_down(listener).join().unwrap());
+    let mut next = Wire::connect(server_of(&client, Default::default()), "postgres");
+    assert_eq!(next.ask("SELECT count(*) FROM t"), "0");
+}

@@ -59,6 +59,21 @@ fn rows_before_an_error_are_part_of_its_answer() {
 }
 
 #[test]
+fn error_that_waits_in_a_portal_costs_its_transaction_nothing() {
+    let port = server();
+    let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    let mut fail_unseen = |before: &str| {
+        wire.ask(before);
+        wire.portal("p", "SELECT 1 / (3 - x) FROM generate_series(1, 5) x");
+        wire.execute("p", 1);
+        assert_eq!([wire.sync(), wire.ask("SELECT 1")], ["1 2 0 s", "1"]);
+    };
+    fail_unseen("BEGIN; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
+    fail_unseen("INSERT INTO t VALUES (2); COMMIT; BEGIN; TABLE t");
+    assert_eq!([other.ask("DELETE FROM t"), wire.ask("TABLE t")], ["DELETE 2", "1 2"]);
+}
+
+#[test]
 fn paused_portal_has_limited_memory_and_time() {
     let mut wire = Wire::connect(server(), "postgres");
     wire.ask("BEGIN");
@@ -164,6 +179,9 @@ fn depth_is_limited_however_it_is_composed() {
     (1..=10).for_each(|at| assert_eq!(define(at), "CREATE VIEW"));
     assert_eq!(define(11), "54001");
     assert_eq!(wire.ask("TABLE v10"), "t");
+    // This function binds the deepest view at the bottom of the deepest plan.
+    let shown = chain(10, "q10").replace("true a", "pg_get_viewdef('v10') IS NOT NULL a");
+    assert_eq!(wire.ask(&shown), "t");
     assert_eq!(wire.ask(&link("v10".to_owned())), "54001");
     // A view that is replaced makes those above it deeper.
     assert_eq!(

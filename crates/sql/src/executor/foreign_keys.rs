@@ -21,6 +21,7 @@ use super::{
 use crate::{
     catalog::{ForeignKey, Namespace, Object, Oid, rows::Table},
     error::{Error, Field, Result, unsupported},
+    scoped_settings::ScopedSettings,
     settings::Settings,
     store::{Fault, KeyCheck, Transaction},
     syntax::{ast::ReferentialAction, quote_identifier},
@@ -130,7 +131,7 @@ pub(crate) async fn check_deferred(transaction: &mut Transaction) -> Result<()> 
     let effects = Effects {
         recorded: &mut Recorded::default(),
         session: &mut SessionValues::default(),
-        settings: &mut StatementSettings::new(namespace.settings.clone()),
+        settings: &mut StatementSettings::new(ScopedSettings::new(namespace.settings.clone())),
     };
     Nested::new(&namespace, transaction, effects).check_pending(None).await
 }

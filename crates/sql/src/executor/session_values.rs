@@ -7,7 +7,7 @@ use crate::{
     catalog::{Body, Object, Oid, Sequence},
     error::Result,
     functions::Effect,
-    settings::Settings,
+    scoped_settings::ScopedSettings,
     store::{AdvisoryLocks, Transaction},
     types::Value,
 };
@@ -32,24 +32,26 @@ pub(crate) struct SettingChange {
     pub(crate) is_local: bool,
 }
 
-/// The settings during one try of a statement. The session gets the changes if that succeeds.
+/// The settings during one try of a statement. The session gets them if that succeeds, so no change
+/// can fail after a commit.
 pub(crate) struct StatementSettings {
-    present: Rc<Settings>,
+    pub(crate) scoped: ScopedSettings,
+    /// The last one of each name and scope.
     pub(crate) changes: Vec<SettingChange>,
 }
 
 impl StatementSettings {
-    pub(crate) fn new(settings: Rc<Settings>) -> Self {
-        Self { present: settings, changes: Vec::new() }
+    pub(crate) fn new(scoped: ScopedSettings) -> Self {
+        Self { scoped, changes: Vec::new() }
     }
 
     pub(super) fn get<'a>(&'a self, name: &'a str) -> Result<&'a str> {
-        self.present.get(name).map(|(_, value)| value)
+        self.scoped.present.get(name).map(|(_, value)| value)
     }
 
     pub(super) fn change(&mut self, change: SettingChange) -> Result<()> {
-        self.present.check_change_after_query(&change.name, &change.value)?;
-        Rc::make_mut(&mut self.present).set(&change.name, &change.value)?;
+        self.scoped.present.check_change_after_query(&change.name, &change.value)?;
+        self.scoped.set(&change.name, &change.value, change.is_local)?;
         self.changes.retain(|old| old.name != change.name || old.is_local != change.is_local);
         self.changes.push(change);
         Ok(())

@@ -6,7 +6,7 @@ use bytes::{Buf, BufMut};
 
 use super::statement::{Description, describe};
 use crate::{
-    error::{Error, Result, unsupported},
+    error::{Error, Result, Retry, unsupported},
     executor::SettingChange,
     plan::Plan,
     types::{Value, Zone, binary, text},
@@ -30,8 +30,13 @@ pub trait Output {
     }
 
     /// Takes so many messages `DataRow` or `CopyData`. The first call has the header. Returns false
-    /// if the client wants no further row.
-    async fn send(&mut self, header: Option<Header<'_>>, messages: &[u8], rows: u64) -> bool;
+    /// if the client wants no further row, and an error if its connection ends.
+    async fn send(
+        &mut self,
+        header: Option<Header<'_>>,
+        messages: &[u8],
+        rows: u64,
+    ) -> Result<bool>;
 
     /// Requests the data of `COPY FROM`, for so many columns.
     fn request_data(&mut self, _columns: usize) {}
@@ -46,7 +51,7 @@ pub trait Output {
 pub(super) enum Replayed {}
 
 impl Output for Replayed {
-    async fn send(&mut self, _: Option<Header<'_>>, _: &[u8], _: u64) -> bool {
+    async fn send(&mut self, _: Option<Header<'_>>, _: &[u8], _: u64) -> Result<bool> {
         match *self {}
     }
 }
@@ -131,18 +136,18 @@ impl Held {
         plan: &Plan,
         seen: &mut Seen,
         output: &mut impl Output,
-    ) -> bool {
+    ) -> Result<bool> {
         let header = match (&plan.columns, &plan.copy) {
             _ if seen.has_header => None,
             (Some(columns), _) => Some(Header::Rows(describe(columns))),
             (None, Some((_, columns))) if !plan.is_write() => Some(Header::Copy(columns.len())),
-            _ => return true,
+            _ => return Ok(true),
         };
         seen.digest.write(&self.messages);
         (seen.rows, seen.has_header) = (seen.rows + self.rows, true);
         let wants_more = output.send(header, &self.messages, self.rows).await;
         self.clear();
-        wants_more
+        wants_more.map_err(|error| error.retried(Retry::AfterRollback))
     }
 }
 
@@ -178,12 +183,12 @@ impl Collector {
 }
 
 impl Output for Collector {
-    async fn send(&mut self, _: Option<Header<'_>>, mut messages: &[u8], _: u64) -> bool {
+    async fn send(&mut self, _: Option<Header<'_>>, mut messages: &[u8], _: u64) -> Result<bool> {
         while let Some(mut length) = messages.get(1..5) {
             self.starts.push(self.messages.len());
             self.messages
                 .extend(messages.split_off(..=length.get_u32() as usize).expect("it is whole"));
         }
-        self.bytes() <= self.max_bytes
+        Ok(self.bytes() <= self.max_bytes)
     }
 }

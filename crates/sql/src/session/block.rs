@@ -199,13 +199,18 @@ impl Block {
                 Ok(outcome) => break Ok(outcome),
             }
         };
-        step.seen.end = match &mut result {
-            Ok(outcome) => {
-                if outcome.tag.is_some() || is_lone {
-                    outcome.held.send(&outcome.plan, &mut step.seen, output).await;
-                }
-                outcome.tag.clone().map(Ok)
+        if let Ok(outcome) = &mut result
+            && (outcome.tag.is_some() || is_lone)
+            && let Err(cause) = outcome.held.send(&outcome.plan, &mut step.seen, output).await
+        {
+            self.abandon(Retry::AfterRollback);
+            if is_lone && outcome.plan.needs_locks {
+                fail!(CompletionUnknown, "the statement has committed, but is cut short: {cause}");
             }
+            return Err(cause);
+        }
+        step.seen.end = match &result {
+            Ok(outcome) => outcome.tag.clone().map(Ok),
             Err(error) if error.is_repeatable() => Some(Err(error.clone())),
             Err(_) => None,
         };
@@ -226,7 +231,13 @@ impl Block {
         error: Error,
         stop: impl Future<Output = Error> + Unpin,
     ) -> Result<T> {
-        until(stop, Box::pin(async { Err(self.transaction.confirm(error).await) })).await
+        let confirmed =
+            until(stop, Box::pin(async { Err(self.transaction.confirm(error).await) })).await;
+        // The transaction may go on, because a portal keeps its error until the client fetches it.
+        if self.transaction.has_ended() {
+            self.broken.get_or_insert(Retry::AfterRollback);
+        }
+        confirmed
     }
 
     /// Replays the record if the present try can't continue.

@@ -1,7 +1,5 @@
 //! The statements about a session and its transaction.
 
-use std::rc::Rc;
-
 use super::{
     cursors::Cursor,
     state::{Completion, Release, Session, Status, Stop},
@@ -101,10 +99,7 @@ impl Session {
                 fail!(ActiveTransaction, "DISCARD ALL cannot run inside a transaction block")
             }
             Control::ResetAll | Control::DiscardAll => {
-                let was_read_only = self.settings.present.is_read_only();
-                (self.settings.present, self.settings.lasting) =
-                    (self.defaults.clone(), self.defaults.clone());
-                self.keep_read_only(was_read_only)?;
+                self.settings.reset_all(self.defaults.clone())?;
                 if let Control::DiscardAll = control {
                     (self.values.current, self.values.last, self.cursors, self.prepared) =
                         Default::default();
@@ -160,27 +155,11 @@ impl Session {
 
     /// A setting without a value gets that of the login.
     pub(super) fn set(&mut self, name: &str, value: Option<&str>, is_local: bool) -> Result<()> {
-        let (defaults, was_read_only) =
-            (self.defaults.clone(), self.settings.present.is_read_only());
-        let value = value.unwrap_or_else(|| defaults.get(name).map_or("", |it| it.1));
-        let is_of_transaction = name.to_lowercase().starts_with("transaction_");
+        let value = value.unwrap_or_else(|| self.defaults.get(name).map_or("", |it| it.1));
         let has_queried = self.block.as_ref().is_some_and(|block| block.has_queried);
         if has_queried || !self.savepoints.is_empty() {
             self.settings.present.check_change_after_query(name, value)?;
         }
-        Rc::make_mut(&mut self.settings.present).set(name, value)?;
-        if !is_local && !is_of_transaction {
-            Rc::make_mut(&mut self.settings.lasting).set(name, value)?;
-        }
-        if is_of_transaction { Ok(()) } else { self.keep_read_only(was_read_only) }
-    }
-
-    /// A new default applies to later transactions.
-    fn keep_read_only(&mut self, was_read_only: bool) -> Result<()> {
-        if self.settings.present.is_read_only() == was_read_only {
-            return Ok(());
-        }
-        Rc::make_mut(&mut self.settings.present)
-            .set("transaction_read_only", if was_read_only { "on" } else { "off" })
+        self.settings.set(name, value, is_local)
     }
 }

@@ -90,11 +90,11 @@ impl Cursors {
         for row in cursor.advance(movement)? {
             cursor.push(row, &portal.binary_columns, &mut held)?;
             let is_due = held.rows == output.wanted_rows() || held.messages.len() >= HELD_BYTES;
-            if is_due && !held.send(&cursor.plan, &mut seen, output).await {
+            if is_due && !held.send(&cursor.plan, &mut seen, output).await? {
                 return Ok(None);
             }
         }
-        held.send(&cursor.plan, &mut seen, output).await;
+        held.send(&cursor.plan, &mut seen, output).await?;
         Ok(Some(format!("FETCH {}", seen.rows)))
     }
 }

@@ -19,8 +19,9 @@ use crate::{
     catalog::{Catalog, Namespace},
     copy::CopyData,
     error::{Error, Result, Retry},
-    executor::{Recorded, SessionValues, SettingChange},
+    executor::{Recorded, SessionValues},
     plan::Plan,
+    scoped_settings::ScopedSettings,
     settings::Settings,
     store::{Store, Transaction},
     syntax::ast,
@@ -70,13 +71,6 @@ impl Completion {
 /// Ends a statement early, with its error.
 pub(super) type Stop<'a> = Pin<&'a mut (dyn Future<Output = Error> + 'a)>;
 
-/// The present settings, and those that a commit leaves.
-#[derive(Clone, Debug)]
-pub(super) struct Scoped {
-    pub(super) present: Rc<Settings>,
-    pub(super) lasting: Rc<Settings>,
-}
-
 /// Runs the statements of one client, one at a time.
 ///
 /// A statement outside of `BEGIN` opens an implicit transaction, which [`Session::sync`] commits.
@@ -87,8 +81,8 @@ pub struct Session {
     pub(super) catalog: Rc<Catalog>,
     pub(super) status: Status,
     pub(super) block: Option<Block>,
-    pub(super) savepoints: Vec<(String, Scoped)>,
-    pub(super) settings: Scoped,
+    pub(super) savepoints: Vec<(String, ScopedSettings)>,
+    pub(super) settings: ScopedSettings,
     /// The settings before the transaction, and those of the login.
     pub(super) committed: Rc<Settings>,
     pub(super) defaults: Rc<Settings>,
@@ -113,7 +107,7 @@ impl Session {
     ) -> Result<Self> {
         let (catalog, defaults) = (store.open(database).await?, Rc::new(settings));
         let (settings, values) = (
-            Scoped { present: defaults.clone(), lasting: defaults.clone() },
+            ScopedSettings::new(defaults.clone()),
             SessionValues { process_id, ..SessionValues::default() },
         );
         Ok(Self {
@@ -293,6 +287,7 @@ impl Session {
         let step = Step {
             portal,
             settings: self.settings.present.clone(),
+            lasting_settings: self.settings.lasting.clone(),
             started_us: calendar::now_us(),
             copy_data,
             recorded: Recorded::default(),
@@ -306,9 +301,10 @@ impl Session {
         if !is_first && step.must_be_alone() {
             fail!(ActiveTransaction, "this statement cannot run inside a transaction block");
         }
-        let outcome = block.run(step, &mut self.values, output, is_first && is_last, stop).await?;
-        for SettingChange { name, value, is_local } in &outcome.side_effects.settings {
-            self.set(name, Some(value), *is_local)?;
+        let mut outcome =
+            block.run(step, &mut self.values, output, is_first && is_last, stop).await?;
+        if let Some(settings) = outcome.settings.take() {
+            self.settings = settings;
         }
         if is_first && is_last {
             self.end(true);
@@ -356,10 +352,7 @@ impl Session {
         if has_committed {
             self.committed = self.settings.lasting.clone();
         }
-        (self.status, self.settings) = (
-            Status::Idle,
-            Scoped { present: self.committed.clone(), lasting: self.committed.clone() },
-        );
+        (self.status, self.settings) = (Status::Idle, ScopedSettings::new(self.committed.clone()));
         self.savepoints.clear();
         self.cursors.end_transaction(has_committed);
         self.values.locks.end_transaction();

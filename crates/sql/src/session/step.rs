@@ -21,6 +21,7 @@ use crate::{
         check_deferred,
     },
     plan::{Action, Plan},
+    scoped_settings::ScopedSettings,
     settings::Settings,
     store::{Fault, Shortcut, Transaction},
     syntax::ast::{BuildStep, Ddl, Statement},
@@ -34,6 +35,8 @@ pub(super) const HELD_BYTES: usize = 512 << 10;
 pub(super) struct Step {
     pub(super) portal: Portal,
     pub(super) settings: Rc<Settings>,
+    /// Those that a commit would leave.
+    pub(super) lasting_settings: Rc<Settings>,
     pub(super) started_us: i64,
     pub(super) copy_data: Option<CopyData>,
     pub(super) recorded: Recorded,
@@ -62,6 +65,8 @@ pub(super) struct Outcome {
     pub(super) count: u64,
     pub(super) held: Held,
     pub(super) side_effects: SideEffects,
+    /// The settings after the statement, if it has changed any.
+    pub(super) settings: Option<ScopedSettings>,
     /// The next transaction of an online build.
     pub(super) next: Option<BuildStep>,
 }
@@ -133,7 +138,7 @@ impl<O: Output> Sink<'_, O> {
             return Ok(true);
         }
         execution.transaction.borrow_mut().check_guards().await?;
-        Ok(self.held.send(execution.plan, self.seen, *output).await)
+        self.held.send(execution.plan, self.seen, *output).await
     }
 
     /// Returns the number of rows for the command tag, unless the client has not wanted them all.
@@ -305,7 +310,10 @@ impl Step {
         if plan.needs_locks && cx.transaction.shortcut.is_none() {
             cx.transaction.locking().await?;
         }
-        let mut settings = StatementSettings::new(self.settings.clone());
+        let mut settings = StatementSettings::new(ScopedSettings {
+            present: self.settings.clone(),
+            lasting: self.lasting_settings.clone(),
+        });
         let mut effects =
             Effects { recorded: &mut self.recorded, session: cx.session, settings: &mut settings };
         let (mut notices, mut next) = (Vec::new(), None);
@@ -338,8 +346,16 @@ impl Step {
         if cx.is_lone {
             check_deferred(cx.transaction).await?;
         }
-        let side_effects = SideEffects { notices, settings: settings.changes };
-        Ok(Outcome { plan, tag, count: count.unwrap_or(0), held: sink.held, side_effects, next })
+        let StatementSettings { scoped, changes } = settings;
+        Ok(Outcome {
+            plan,
+            tag,
+            count: count.unwrap_or(0),
+            held: sink.held,
+            settings: (!changes.is_empty()).then_some(scoped),
+            side_effects: SideEffects { notices, settings: changes },
+            next,
+        })
     }
 
     /// Returns true for a statement that PostgreSQL refuses within a transaction block.

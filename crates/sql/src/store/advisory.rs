@@ -4,7 +4,7 @@
 //! for a short time, which saves two commits each.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
@@ -20,7 +20,7 @@ use super::{
     claim::{Claim, StoredQueue, TTL, is_fresh},
     databases::Store,
 };
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 /// An older claim is not passed on, so that the sessions of other stores get the lock too.
 const HANDOVER_TIME: Duration = Duration::from_millis(100);
@@ -33,6 +33,8 @@ pub(crate) struct AdvisoryLocks {
     held: RefCell<BTreeMap<Bytes, Held>>,
     /// A lease that no key names any more.
     spare: RefCell<Option<Lease>>,
+    /// True if one was lost during the present transaction.
+    has_lost: Cell<bool>,
 }
 
 #[derive(Debug)]
@@ -72,6 +74,16 @@ impl Held {
         stored.withdraw(id).await?;
         // A claim that was never granted may have lost its lease.
         Ok(granted_at.map(|_| lease))
+    }
+}
+
+impl Drop for Held {
+    /// The next session of the store must not inherit a claim under which a commit is open. Without
+    /// its claim, the lease ends.
+    fn drop(&mut self) {
+        if self.open_commits > 0 {
+            *self.turn = None;
+        }
     }
 }
 
@@ -147,6 +159,7 @@ impl AdvisoryLocks {
     }
 
     pub(crate) fn end_transaction(&self) {
+        self.has_lost.set(false);
         self.held.borrow_mut().values_mut().for_each(|it| it.is_of_transaction = false);
     }
 
@@ -172,6 +185,12 @@ impl AdvisoryLocks {
     /// Fails once if another session may have got one of the locks.
     pub(crate) fn check(&self) -> Result<()> {
         self.remove_lost(|claim| claim.lease.valid_until() < Instant::now())
+    }
+
+    /// Also fails if the transaction has gone on after such an error, from a savepoint.
+    pub(super) fn check_transaction(&self) -> Result<()> {
+        self.check()?;
+        if self.has_lost.get() { Err(lost_lock()) } else { Ok(()) }
     }
 
     /// Returns the keys of the leases that must be live at a commit.
@@ -200,16 +219,18 @@ impl AdvisoryLocks {
     }
 
     fn remove_lost(&self, is_lost: impl Fn(&Claim) -> bool) -> Result<()> {
-        let mut has_lost = false;
+        let mut result = Ok(());
         for (_, mut held) in self.held.borrow_mut().extract_if(.., |_, held| is_lost(held.claim()))
         {
             // The next session of this store must not inherit the claim.
             *held.turn = None;
-            has_lost = true;
+            self.has_lost.set(true);
+            result = Err(lost_lock());
         }
-        if has_lost {
-            fail!(LockNotAvailable, "an advisory lock is lost, because its lease was not renewed");
-        }
-        Ok(())
+        result
     }
+}
+
+fn lost_lock() -> Error {
+    error!(LockNotAvailable, "an advisory lock is lost, because its lease was not renewed")
 }

@@ -21,7 +21,8 @@ use crate::error::{Code, Result};
 impl Transaction {
     /// Commits the try, under the advisory locks of its session.
     pub(crate) async fn commit(&mut self, locks: &AdvisoryLocks) -> Result<()> {
-        locks.check()?;
+        assert!(!self.has_ended(), "a try that has ended has lost its writes");
+        locks.check_transaction()?;
         if matches!(self.access, Access::Snapshot(_)) {
             return Ok(());
         }

@@ -30,9 +30,12 @@ pub(super) fn of_commit(error: ClientError) -> Error {
         (_, ErrorKind::UnknownOutcome) => {
             error!(CompletionUnknown, "the transaction may have committed: {error}")
         }
-        (ClientError::ConditionFailed { .. } | ClientError::Deadline { .. }, _) => {
-            Error::new(Code::SerializationFailure, error.to_string()).retried(Retry::Conflict)
-        }
+        (
+            ClientError::ConditionFailed { .. }
+            | ClientError::LeaseEnded { .. }
+            | ClientError::Deadline { .. },
+            _,
+        ) => Error::new(Code::SerializationFailure, error.to_string()).retried(Retry::Conflict),
         _ => error.into(),
     }
 }

@@ -54,6 +54,8 @@ pub(crate) struct Transaction {
     pub(super) access: Access,
     pub(super) read_set: ReadSet,
     pub(super) guards: Guards,
+    /// True once it has given up its snapshot, or its locks and its writes.
+    has_ended: bool,
     /// True once it has locked the version of the catalog, which makes all guards needless.
     pub(super) has_ddl: bool,
     /// A full database takes a transaction that drops or truncates, unless it also writes rows.
@@ -79,6 +81,7 @@ impl Transaction {
             priority,
             read_set: ReadSet::default(),
             guards: Guards::default(),
+            has_ended: false,
             has_ddl: false,
             has_dropped: false,
             has_new_rows: false,
@@ -155,6 +158,7 @@ impl Transaction {
     /// Notes descriptors that a statement uses. They may be checked after its reads, but before any
     /// of its answer leaves.
     pub(crate) fn rely_on(&mut self, guards: &[Oid], whole_catalog: bool) {
+        assert!(!self.has_ended, "a try that has ended runs no statement");
         if self.has_own_catalog() || self.store.planted.is(Fault::UncheckedGuard) {
             return;
         }
@@ -277,7 +281,12 @@ impl Transaction {
         self.take_access();
     }
 
+    pub(crate) fn has_ended(&self) -> bool {
+        self.has_ended
+    }
+
     pub(super) fn take_access(&mut self) -> Access {
+        self.has_ended = true;
         mem::replace(&mut self.access, Access::Snapshot(self.store.client.snapshot()))
     }
 }

@@ -1,0 +1,45 @@
+//! The settings of a transaction, which differ from those that it leaves by `SET LOCAL`.
+
+use std::rc::Rc;
+
+use crate::{error::Result, settings::Settings};
+
+#[derive(Clone, Debug)]
+pub(crate) struct ScopedSettings {
+    pub(crate) present: Rc<Settings>,
+    /// Those that a commit leaves.
+    pub(crate) lasting: Rc<Settings>,
+}
+
+impl ScopedSettings {
+    pub(crate) fn new(settings: Rc<Settings>) -> Self {
+        Self { present: settings.clone(), lasting: settings }
+    }
+
+    pub(crate) fn set(&mut self, name: &str, value: &str, is_local: bool) -> Result<()> {
+        let was_read_only = self.present.is_read_only();
+        Rc::make_mut(&mut self.present).set(name, value)?;
+        if name.to_lowercase().starts_with("transaction_") {
+            return Ok(());
+        }
+        if !is_local {
+            Rc::make_mut(&mut self.lasting).set(name, value)?;
+        }
+        self.keep_read_only(was_read_only)
+    }
+
+    pub(crate) fn reset_all(&mut self, defaults: Rc<Settings>) -> Result<()> {
+        let was_read_only = self.present.is_read_only();
+        *self = Self::new(defaults);
+        self.keep_read_only(was_read_only)
+    }
+
+    /// A new default applies to later transactions.
+    fn keep_read_only(&mut self, was_read_only: bool) -> Result<()> {
+        if self.present.is_read_only() == was_read_only {
+            return Ok(());
+        }
+        let value = if was_read_only { "on" } else { "off" };
+        Rc::make_mut(&mut self.present).set("transaction_read_only", value)
+    }
+}
