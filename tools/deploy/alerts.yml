@@ -129,6 +129,43 @@ groups:
           summary: "The certificate of {{ $labels.instance }} or its authority has less than 3 days left"
           description: "Peers and clients refuse the node after that. Run `palisade cert renew`, or replace the authority."
 
+      - alert: PalisadeSqlDataDamaged
+        expr: palisade_sql_errors_total{code="XX001"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "SQL at {{ $labels.instance }} has read a row or a descriptor that it cannot decode"
+          description: "Find the statement in the logs of your programs, and restore its table from a backup."
+
+      - alert: PalisadeSqlFailing
+        expr: rate(palisade_sql_errors_total{code=~"40003|53000|53100|53200|58000"}[2m]) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Statements at {{ $labels.instance }} keep failing with {{ $labels.code }}"
+          description: "Ranges are unavailable, or space or memory is short. Run `palisade status`."
+
+      - alert: PalisadeSqlConnectionsRefused
+        expr: rate(palisade_sql_errors_total{code="53300"}[2m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses sessions of SQL, because it or a user has too many"
+          description: "Make the pools smaller, spread them over the nodes, or raise sql.connections_per_user."
+
+      - alert: PalisadeSqlConflicts
+        expr: >-
+          sum without (code) (rate(palisade_sql_errors_total{code="40001"}[5m]))
+          > 0.1 * sum without (kind, le) (rate(palisade_sql_statement_seconds_bucket{le="+Inf"}[5m]))
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than a tenth of the statements at {{ $labels.instance }} fail with 40001"
+          description: "Shorten the transactions that share rows, or lock those rows with FOR UPDATE."
+
       - alert: PalisadeCertificateExpiring
         expr: palisade_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels:
