@@ -210,7 +210,7 @@ fn refusals_name_their_reason() {
             (hello, Refusal::KeyNeeded),
             (PeerHello { key: client_key, ..hello }, Refusal::UnknownKey),
             // A released program states no version.
-            (PeerHello { nonce: [0; 32], ..hello }, Refusal::OtherVersion { theirs: 21, ours: 19 }),
+            (PeerHello { nonce: [0; 32], ..hello }, Refusal::OtherVersion { theirs: 22, ours: 19 }),
             (PeerHello { cluster_id: 7, ..hello }, other_cluster),
             (PeerHello { to: at(1), ..hello }, Refusal::OtherAddress),
             (PeerHello { from: at(9), ..hello }, Refusal::OtherAddress),

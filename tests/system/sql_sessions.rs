@@ -108,3 +108,84 @@ fn node_that_shuts_down_answers_each_commit_and_frees_its_locks() {
         assert_eq!(ask(&observer, "SELECT count(*) FROM t").await, acknowledged.to_string());
     });
 }
+
+/// Returns the answers to a user who reads the table `t` of the databases `shop` and `payroll`.
+async fn reach(shell: &Shell, token: &str) -> [String; 2] {
+    let read = async |database| {
+        let login = format!("user=web password={token} dbname={database}");
+        match connect(shell.port + 900, &login, Some(shell.file("ca.crt"))).await {
+            Ok(client) => ask(&client, "TABLE t").await,
+            refused => code(refused),
+        }
+    };
+    [read("shop").await, read("payroll").await]
+}
+
+async fn create_databases(shell: &Shell, root: &str, names: &[&str]) {
+    for name in names {
+        let first = log_in(shell, "root", root).await.unwrap();
+        first.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
+        let login = format!("user=root password={root} dbname={name}");
+        let own = connect(shell.port + 900, &login, Some(shell.file("ca.crt"))).await.unwrap();
+        let fill = format!("CREATE TABLE t (name text); INSERT INTO t VALUES ('{name}')");
+        own.batch_execute(&fill).await.unwrap();
+    }
+}
+
+const GRANT_SHOP: &str =
+    "palisade role add shop; palisade role grant shop --read --write --database shop";
+
+#[test]
+fn grant_stays_with_the_name_of_its_database_over_restores() {
+    let (shell, _node) = Shell::with_secure_node();
+    let root = add_user(&shell, "root", "admin");
+    let restore = |file| drop(shell.run(&format!("palisade backup restore {file} --replace")));
+    run(async {
+        log_in(&shell, "root", &root).await.unwrap();
+        shell.run("palisade backup create empty");
+        create_databases(&shell, &root, &["shop"]).await;
+        shell.run(GRANT_SHOP);
+        let web = add_user(&shell, "web", "shop");
+        shell.run("palisade backup create first");
+        log_in(&shell, "root", &root)
+            .await
+            .unwrap()
+            .batch_execute("DROP DATABASE shop")
+            .await
+            .unwrap();
+        restore("first");
+        assert_eq!(reach(&shell, &web).await, ["shop", "3D000"]);
+        shell.expect("palisade backup restore empty --replace", 0, "the role shop had the grant");
+        create_databases(&shell, &root, &["payroll", "shop"]).await;
+        assert_eq!(reach(&shell, &web).await, ["42501", "42501"]);
+        shell.expect("palisade role show shop", 0, "write database \"shop\" once a restore");
+        shell.run("palisade backup create swapped");
+        restore("swapped");
+        assert_eq!(reach(&shell, &web).await, ["shop", "42501"]);
+        restore("empty");
+        shell.run("palisade role revoke shop --read --write --database shop");
+        restore("swapped");
+        assert_eq!(reach(&shell, &web).await, ["42501", "42501"]);
+    });
+}
+
+#[test]
+fn imported_grant_reaches_the_database_with_its_name() {
+    let [(old, _first), (new, _second), (restored, _third)] =
+        [(); 3].map(|()| Shell::with_secure_node());
+    let [users, backup] = ["users.json", "backup"].map(|name| old.file(name).display().to_string());
+    run(async {
+        create_databases(&old, &add_user(&old, "root", "admin"), &["shop", "payroll"]).await;
+        old.run(&format!("{GRANT_SHOP}; palisade user remove root"));
+        let web = add_user(&old, "web", "shop");
+        old.run(&format!("palisade user export {users}; palisade backup create {backup}"));
+
+        create_databases(&new, &add_user(&new, "root", "admin"), &["payroll", "shop"]).await;
+        new.run(&format!("palisade user import {users}; palisade user import {users}"));
+        assert_eq!(reach(&new, &web).await, ["shop", "42501"]);
+
+        restored.expect(&format!("palisade user import {users}"), 0, "\"shop\" is absent");
+        restored.run(&format!("palisade backup restore {backup}"));
+        assert_eq!(reach(&restored, &web).await, ["shop", "42501"]);
+    });
+}

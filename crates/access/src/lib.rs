@@ -11,6 +11,7 @@
 
 mod policy;
 mod rights;
+mod sql_databases;
 
 pub use policy::{
     ADMIN_ROLE, CLIENT_ROLE, CertificateFacts, Credential, Grant, Login, MAX_CHANGES,
@@ -19,3 +20,4 @@ pub use policy::{
     identity::{Identity, LoginMethod},
 };
 pub use rights::{Denial, KeySet, Rights, request_kind};
+pub use sql_databases::SqlDatabases;

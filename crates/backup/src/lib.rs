@@ -54,6 +54,7 @@ mod encrypted;
 mod expiries;
 mod feed;
 mod file;
+mod grants;
 mod restore;
 mod state;
 

@@ -12,6 +12,7 @@ use crate::{
     changes::{Changes, Source},
     database::{DatabaseRows, repeat, write},
     expiries::{restart_expiries, suspend_expiries},
+    grants::{attach_grants, detach_grants},
     state::State,
 };
 
@@ -54,12 +55,14 @@ pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary
 /// [`Rejection::Restoring`](palisade_client::Rejection::Restoring). It goes on refusing them after
 /// an error or a crash: repeat the call with `replaces`. Rows that are there already are not
 /// written again. Keys keep their expiries, and each time to live starts again. All change feeds of
-/// the database are deleted.
+/// the database are deleted. Its open transactions, sessions of SQL and renewals of leases end, and
+/// each grant of a database of SQL passes to the restored one with the same name.
 ///
 /// # Errors
 ///
 /// - Those of [`verify`]. Nothing was changed.
-/// - [`BackupError::NotEmpty`]. Nothing was changed.
+/// - [`BackupError::NotEmpty`]. No row was changed. If the first row came just as the restore
+///   began, the sessions and the leases have ended.
 /// - [`BackupError::Differs`] if a commit was in progress, or another restore is.
 /// - [`BackupError::Client`] if the database does not answer, or refuses a write. A cluster with a
 ///   secret needs an administrator who may read and write all keys.
@@ -73,19 +76,23 @@ pub async fn restore(
     keys: &[EncryptionKey],
     replaces: bool,
 ) -> Result<Summary, BackupError> {
-    // Also fails after an interrupted restore, which the second check must not end.
+    // Also fails after an interrupted restore, which the last check must not end.
     if !replaces && has_rows(client).await? {
         return Err(BackupError::NotEmpty);
     }
     let found = verify(paths, keys).await?;
+    // Others were served while the files were read. A beginning would end their sessions.
+    if !replaces && has_rows(client).await? {
+        return Err(BackupError::NotEmpty);
+    }
     let restore = client.prepare_restore().await?;
     let client = restore.client();
     repeat(|| restore.begin()).await?;
-    // Others were served while the files were read.
     if !replaces && has_rows(client).await? {
         repeat(|| restore.end()).await?;
         return Err(BackupError::NotEmpty);
     }
+    detach_grants(client).await?;
     suspend_expiries(client).await?;
     let changes = write_changes(client, &mut State::open(paths, keys)?).await?;
     let mut state = State::open(paths, keys)?;
@@ -94,6 +101,7 @@ pub async fn restore(
     if let Some(change) = left.next().await? {
         return Err(BackupError::Differs { key: change.key().clone() });
     }
+    attach_grants(client).await?;
     restart_expiries(client).await?;
     repeat(|| restore.end()).await?;
     Ok(Summary { changes, ..found })

@@ -42,6 +42,8 @@ pub struct Client {
     pub(crate) commit_protocol: CommitProtocol,
     /// True if ranges serve its calls during a restore.
     pub(crate) is_restore: bool,
+    /// Its reads and commits fail once a restore has ended after this timestamp.
+    pub(crate) bound_ts: Option<Timestamp>,
     /// True if its commits are steps of a removal, which a full database takes.
     pub(crate) makes_room: bool,
 }
@@ -91,6 +93,7 @@ impl Client {
             timeout,
             commit_protocol,
             is_restore,
+            bound_ts: None,
             makes_room,
         })
     }
@@ -203,8 +206,18 @@ impl Client {
         {
             commit.makes_room = true;
         }
+        if let Some(bound_ts) = self.bound_ts {
+            call = call.bound_to(bound_ts);
+        }
         let timeout_us = u64::try_from(self.timeout.as_micros()).unwrap_or(u64::MAX);
         Command { call, deadline, timeout_us, is_restore: self.is_restore }
+    }
+
+    /// Returns the outcome of a read that has taken no call, unless the client is bound to data
+    /// that a restore has replaced. A call then finds that out.
+    pub(crate) fn unless_restored(&self, outcome: Option<Outcome>) -> Option<Outcome> {
+        outcome
+            .filter(|_| self.bound_ts.is_none_or(|bound_ts| self.state.restored_ts() <= bound_ts))
     }
 
     /// Records the timestamp of an outcome as seen.

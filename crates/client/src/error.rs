@@ -256,6 +256,10 @@ pub enum ClientError {
         "the client belongs to the process that this one was forked from: open it after the fork"
     )]
     Forked,
+    /// A restore has replaced the data on which a session of SQL or a lease relies. Nothing was
+    /// changed. Not retryable: begin another session.
+    #[error("a restore has replaced the data")]
+    Restored,
     /// A row of a typed table can't be encoded, decoded or indexed. The call has changed nothing,
     /// and its transaction may continue. Not retryable.
     #[error("the row {key} of the table {table:?} is invalid: {cause}")]
@@ -359,6 +363,7 @@ impl ClientError {
             | Self::ExpiryUnavailable
             | Self::Stopped { .. }
             | Self::Forked
+            | Self::Restored
             | Self::InvalidSavepoint
             | Self::CannotLead { .. }
             | Self::WrongPort { .. }
@@ -405,6 +410,7 @@ impl ClientError {
             | Self::NoEntropy(_)
             | Self::TooManyCalls
             | Self::Forked
+            | Self::Restored
             | Self::InvalidSavepoint
             | Self::CannotLead { .. }
             | Self::CannotChangeRanges { .. }
@@ -436,7 +442,10 @@ impl ClientError {
     /// It is no `From`: with a second such impl, `run(|tx| { …; Ok(()) })?` would need a type
     /// annotation in a function that returns `ClientError`.
     pub(crate) fn rejected(rejection: wire::Rejection) -> Self {
-        Self::Rejected(Rejection::of(rejection))
+        match rejection {
+            wire::Rejection::Restored => Self::Restored,
+            other => Self::Rejected(Rejection::of(other)),
+        }
     }
 
     /// Converts an error of the router. For its drivers; no part of the public API.

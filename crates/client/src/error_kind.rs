@@ -67,6 +67,7 @@ impl ClientError {
             | Self::SnapshotTooOld { .. }
             | Self::WatchTooOld { .. }
             | Self::LeaseEnded { .. }
+            | Self::Restored
             | Self::ExpiryUnavailable
             | Self::CannotLead { .. }
             | Self::CannotChangeRanges { .. } => ErrorKind::FailedPrecondition,

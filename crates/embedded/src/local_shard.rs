@@ -316,7 +316,7 @@ impl LocalShard {
         let (id, deadline_us) = (CallId(id), self.clock.monotonic_us(deadline));
         let now = self.clock.now();
         if self.only_range.is_none() {
-            self.first_reads.start(id, &call, now);
+            self.first_reads.start(id, call.unbound(), now);
         }
         self.step(
             RouterInput::Start { id, call, deadline_us, timeout_us, is_restore },

@@ -53,7 +53,7 @@ impl ReaperThread {
     ///
     /// [`ClientError::NoResources`]. The call must not run then: its key would not expire.
     pub(crate) fn start_for(&self, call: &Call) -> Result<(), ClientError> {
-        match call {
+        match call.unbound() {
             Call::Commit { commit, .. }
                 if commit.writes.iter().any(|write| RecordKey::parse(&write.key).is_some()) =>
             {

@@ -42,7 +42,7 @@ pub(crate) enum FirstKey<'a> {
 
 impl<'a> FirstKey<'a> {
     pub(crate) fn of_call(call: &'a Call) -> Option<Self> {
-        match call {
+        match call.unbound() {
             Call::Commit { commit, .. } => {
                 let span = commit.deleted_spans().first();
                 Some(Self::At(commit.keys().next().or(span.map(|span| &span.begin))?))

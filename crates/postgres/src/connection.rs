@@ -112,11 +112,9 @@ impl Connection<'_> {
                 return Err(handled.err().filter(tells_more).unwrap_or(failure));
             }
             if let Err(error) = handled {
-                if self
-                    .interruption
-                    .ending
-                    .cause(Urgency::Now)
-                    .is_some_and(|cause| cause.code == error.code)
+                let ending = self.interruption.ending.cause(Urgency::Now);
+                if error.code == Code::AdminShutdown
+                    || ending.is_some_and(|cause| cause.code == error.code)
                 {
                     return Err(error);
                 }

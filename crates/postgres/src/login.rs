@@ -3,7 +3,7 @@
 use std::{rc::Rc, sync::Arc, time::Duration};
 
 use palisade_access::Grant;
-use palisade_client::{Token, UsersError};
+use palisade_client::{Client, Token, UsersError};
 use palisade_sql::{Code, Error, Session, Settings};
 use tokio::{sync::watch, time::timeout};
 use tokio_rustls::TlsAcceptor;
@@ -59,10 +59,11 @@ pub(crate) async fn log_in(stream: &mut Stream, worker: &Worker) -> Result<Optio
 async fn admit(startup: Startup, worker: &Worker) -> Result<Login, Error> {
     let Startup { user, token, database, settings } = startup;
     refuse_if_stopping(*worker.is_stopping.borrow())?;
-    let (account, owner) = match token {
+    let (client, owner) = match &token {
         Some(token) => authenticate(worker, user, token).await?,
-        None => (worker.account(None).await?, Owner::Unknown),
+        None => (worker.client(None).await?, Owner::Unknown),
     };
+    let account = worker.account(token.as_ref(), client).await?;
     let registration = worker.connections.register(owner)?;
     let session =
         Session::open(account.store.clone(), &database, settings, registration.process_id).await?;
@@ -165,15 +166,15 @@ async fn read_token(stream: &mut Stream, user: &str) -> Result<Token, Error> {
 async fn authenticate(
     worker: &Worker,
     user: String,
-    token: Token,
-) -> Result<(Rc<Account>, Owner), Error> {
-    let account = worker.account(Some(token)).await.map_err(|error| {
+    token: &Token,
+) -> Result<(Client, Owner), Error> {
+    let client = worker.client(Some(token)).await.map_err(|error| {
         if error.code == Code::InvalidPassword { wrong_password(&user) } else { error }
     })?;
-    match account.store.client().internal().whoami().await {
+    match client.internal().whoami().await {
         Ok(identity) if identity.user.as_ref() == Some(&user) => {
             let administers = identity.grants.contains(&Grant::Administer);
-            Ok((account, if administers { Owner::Administrator } else { Owner::User(user) }))
+            Ok((client, if administers { Owner::Administrator } else { Owner::User(user) }))
         }
         Err(UsersError::Client(error)) if error.is_retryable() => {
             Err(Error::new(Code::CannotConnect, error.to_string()))

@@ -1,4 +1,5 @@
-//! Ends a session whose client has left, whose user may log in no more, or whose node stops.
+//! Ends a session whose client has left, whose user may log in no more, whose data is restored,
+//! or whose node stops.
 //!
 //! ```text
 //! shutdown   0 s ─────────────────── 3 s ─────────────────── 6 s ─────────── 8 s

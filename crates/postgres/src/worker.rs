@@ -112,20 +112,16 @@ impl Worker {
         matches!(self.options.source, Source::Cluster { needs_token: true, .. })
     }
 
-    /// Returns the account for the connections with a token, or without one.
-    pub(crate) async fn account(&self, token: Option<Token>) -> Result<Rc<Account>, Error> {
-        let key = token.as_ref().map(|token| token.hash().to_hex());
-        let known = || {
-            let account = self.accounts.borrow().get(&key).and_then(Weak::upgrade);
-            account.filter(|account| account.refusal().is_none())
-        };
-        if let Some(account) = known() {
-            return Ok(account);
+    /// Returns a client with the rights of a token, or with those of the listener.
+    pub(crate) async fn client(&self, token: Option<&Token>) -> Result<Client, Error> {
+        if let Some(account) = self.known_account(token) {
+            return Ok(account.client.clone());
         }
-        let client = match &self.options.source {
-            Source::Client(client) => client.clone(),
+        match &self.options.source {
+            Source::Client(client) => Ok(client.clone()),
             Source::Cluster { builder, addresses, .. } => {
-                let builder = token.into_iter().fold((**builder).clone(), ClientBuilder::token);
+                let builder =
+                    token.cloned().into_iter().fold((**builder).clone(), ClientBuilder::token);
                 builder.connect_local_to(addresses.clone()).await.map_err(
                     |error| match Error::from(error) {
                         error if error.code == Code::InsufficientPrivilege => {
@@ -133,16 +129,41 @@ impl Worker {
                         }
                         error => Error::new(Code::CannotConnect, &error.message),
                     },
-                )?
+                )
             }
-        };
-        let account = known().unwrap_or_else(|| {
-            let store = Store::new(&client, self.shared.clone(), self.options.planted);
-            Account::new(store, key.is_some())
-        });
+        }
+    }
+
+    /// Returns the account for the connections with a token, given the [client](Self::client) of
+    /// that token.
+    pub(crate) async fn account(
+        &self,
+        token: Option<&Token>,
+        client: Client,
+    ) -> Result<Rc<Account>, Error> {
+        if let Some(account) = self.known_account(token) {
+            // The login reports any other error with its own cause.
+            _ = account.check_data().await;
+            if account.refusal().is_none() {
+                return Ok(account);
+            }
+        }
+        let store = Store::connect(&client, self.shared.clone(), self.options.planted).await?;
+        let account = self
+            .known_account(token)
+            .unwrap_or_else(|| Account::new(client, store, token.is_some()));
         let mut accounts = self.accounts.borrow_mut();
         accounts.retain(|_, account| account.strong_count() > 0);
-        accounts.insert(key, Rc::downgrade(&account));
+        accounts.insert(key_of(token), Rc::downgrade(&account));
         Ok(account)
     }
+
+    fn known_account(&self, token: Option<&Token>) -> Option<Rc<Account>> {
+        let account = self.accounts.borrow().get(&key_of(token)).and_then(Weak::upgrade);
+        account.filter(|account| account.refusal().is_none())
+    }
+}
+
+fn key_of(token: Option<&Token>) -> Option<String> {
+    token.map(|token| token.hash().to_hex())
 }

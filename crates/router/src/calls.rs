@@ -150,9 +150,29 @@ pub enum Call {
     Identity(Option<PeerAddress>),
     /// Fetches the versions of any shard.
     Versions,
+    /// A read or a commit that fails with [`Rejection::Restored`] if a restore has ended after a
+    /// timestamp. [`Call::bound_to`] makes it.
+    Bound(Timestamp, Box<Call>),
 }
 
 impl Call {
+    /// Binds a read or a commit to the data of a timestamp. Other calls stay as they are.
+    #[must_use]
+    pub fn bound_to(self, bound_ts: Timestamp) -> Self {
+        match self {
+            Self::Commit { .. } | Self::Get { .. } | Self::Scan { .. } | Self::WideScan { .. } => {
+                Self::Bound(bound_ts, Box::new(self))
+            }
+            other => other,
+        }
+    }
+
+    /// Returns the call without its bound.
+    #[inline]
+    pub fn unbound(&self) -> &Self {
+        if let Self::Bound(_, call) = self { call } else { self }
+    }
+
     /// Returns about how many bytes the request of the call takes.
     pub(crate) fn bytes(&self) -> usize {
         let bytes = match self {
@@ -165,6 +185,7 @@ impl Call {
                 span.begin.len() + span.end.as_ref().map_or(0, Bytes::len)
             }
             Self::Control(request) | Self::Policy(request) => request.len(),
+            Self::Bound(_, call) => return call.bytes(),
             Self::Rollback(_)
             | Self::Release { .. }
             | Self::KeepLocks { .. }
@@ -189,6 +210,7 @@ impl Call {
         match self {
             Self::Commit { locks, .. } => locks.is_some(),
             Self::Stage { .. } | Self::AwaitChanges { .. } => false,
+            Self::Bound(_, call) => call.is_urgent(),
             Self::Get { mode, .. } | Self::Scan { mode, .. } | Self::WideScan { mode, .. } => {
                 matches!(mode, ReadMode::Locked(locks) if !locks.tokens.is_empty())
             }

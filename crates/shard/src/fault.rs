@@ -156,6 +156,8 @@ pub enum TestFault {
     LateUnlockedCommits,
     /// A commit without locks that has missed its deadline is called aborted without an entry.
     UnloggedLateAborts,
+    /// A request is served although a restore has replaced the data to which it is bound.
+    IgnoreBounds,
     /// Writers do not wait for read leases.
     IgnoreReadLeases,
     /// A new leader does not lock the keys with read leases.

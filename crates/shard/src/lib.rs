@@ -35,6 +35,7 @@ mod replay;
 mod replica;
 mod replicas;
 mod requests;
+mod restore_rule;
 mod room;
 mod runtime;
 mod shard;

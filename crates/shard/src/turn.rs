@@ -21,6 +21,7 @@ use crate::{
         messages::PeerMessage,
         range_messages::{RangeEnvelope, RangeMessage},
     },
+    restore_rule::RestoreRule,
     state::Scratch,
 };
 
@@ -162,8 +163,14 @@ pub(crate) struct RequestOrigin {
     pub(crate) request_id: u64,
     /// When a turn first found the request, on the monotonic clock.
     pub(crate) since_us: u64,
-    /// See [`Request::is_restore`].
-    pub(crate) is_restore: bool,
+    pub(crate) restores: RestoreRule,
+}
+
+impl RequestOrigin {
+    pub(crate) fn of(request: &Request, connection: ConnectionId, since_us: u64) -> Self {
+        let restores = RestoreRule::of(request);
+        Self { connection, request_id: request.request_id, since_us, restores }
+    }
 }
 
 /// How far a request has come. A rejected one is the `Err` of a `Result`.

@@ -396,6 +396,15 @@ impl LockTable {
         }
     }
 
+    /// Does that for all transactions.
+    pub fn release_all(&mut self) {
+        let mut gone = VecDeque::new();
+        for txn in sorted(self.owners.iter().filter(|(_, owner)| owner.prepared.is_none())) {
+            self.remove(txn, &mut gone);
+        }
+        self.wake(gone);
+    }
+
     /// Releases all locks of a transaction, also if it is prepared.
     pub fn resolve(&mut self, txn: TxnId) {
         let mut gone = VecDeque::new();

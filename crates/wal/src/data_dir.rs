@@ -462,9 +462,16 @@ mod tests {
     fn directory_keeps_its_format_until_another_is_set() {
         let path = tempfile::tempdir().unwrap();
         let identity = path.path().join(IDENTITY);
-        for (version, is_read) in
-            [(6, false), (7, true), (8, true), (9, true), (10, true), (11, true), (12, false)]
-        {
+        for (version, is_read) in [
+            (6, false),
+            (7, true),
+            (8, true),
+            (9, true),
+            (10, true),
+            (11, true),
+            (12, true),
+            (13, false),
+        ] {
             let text = format!("format_version = {version}\ncluster_id = 1\nnode = 0\nshards = 1");
             fs::write(&identity, text).unwrap();
             let found = || Identity::read(&identity).unwrap().unwrap().format_version;

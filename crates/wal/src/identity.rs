@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::data_dir_error::{DataDirError, failed};
 
 /// The newest format of a data directory that this build reads.
-pub const NEWEST_FORMAT: u32 = 11;
+pub const NEWEST_FORMAT: u32 = 12;
 
 /// The format of a directory until [`DataDir::set_format`] is called.
 const FIRST_FORMAT: u32 = 9;

@@ -82,6 +82,12 @@ pub const VERSIONS: &[VersionInfo] = &[
             "SQL, and grants of its databases",
         ],
     },
+    VersionInfo {
+        version: ClusterVersion::BOUND_REQUESTS,
+        data_format: 12,
+        oldest_client: ClusterVersion::OLDEST,
+        brings: &["a restore ends the sessions of SQL, and the renewals of leases"],
+    },
 ];
 
 impl ClusterVersion {
@@ -134,6 +140,9 @@ impl ClusterVersion {
 
     /// System keys may hold invitations of nodes, and the progress of scheduled backups.
     pub const OPERATOR_RECORDS: Self = Self(21);
+
+    /// A request may be bound to the data of a timestamp, which a later restore replaces.
+    pub const BOUND_REQUESTS: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

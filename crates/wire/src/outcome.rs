@@ -385,6 +385,7 @@ mod tests {
             Rejection::NotYet,
             Rejection::Damaged,
             Rejection::Restoring,
+            Rejection::Restored,
             Rejection::NotConfigured,
         ];
         let token = LockToken { range: RangeId(3), term: 7, number: 4 };

@@ -152,6 +152,9 @@ pub enum Rejection {
     /// rows. Not retryable until a restore has ended.
     #[error("a restore has begun and not ended: wait for it, or repeat it with `--replace`")]
     Restoring,
+    /// The request is bound to data that a restore has replaced. Not retryable.
+    #[error("a restore has replaced the data")]
+    Restored,
 }
 
 impl Rejection {
@@ -198,6 +201,7 @@ impl Rejection {
             | Self::NotConfigured
             | Self::NotPermitted
             | Self::Restoring
+            | Self::Restored
             | Self::InvalidChange => false,
         }
     }
@@ -234,6 +238,7 @@ impl Rejection {
             Self::NotConfigured => "not_configured",
             Self::NotPermitted => "not_permitted",
             Self::Restoring => "restoring",
+            Self::Restored => "restored",
         }
     }
 
@@ -322,6 +327,7 @@ impl Encode for Rejection {
             Self::Damaged => out.put_u8(26),
             Self::NotConfigured => out.put_u8(27),
             Self::Restoring => out.put_u8(28),
+            Self::Restored => out.put_u8(31),
             Self::CommitSize { parts, bytes } => {
                 out.put_u8(17);
                 out.put_u32_le(parts);
@@ -362,6 +368,7 @@ impl Decode for Rejection {
             26 => Self::Damaged,
             27 => Self::NotConfigured,
             28 => Self::Restoring,
+            31 => Self::Restored,
             29 => Self::OutOfResources,
             25 => Self::LockHeld,
             tag => return Err(WireError::UnknownTag { what: "rejection", tag }),

@@ -82,7 +82,7 @@ impl Pgbench {
         callers: usize,
     ) -> Result<Self, Failure> {
         let (store, mut sessions, mut script) = (
-            Rc::new(Store::new(db, Default::default(), Default::default())),
+            Rc::new(Store::connect(db, Default::default(), Default::default()).await?),
             Vec::new(),
             Vec::new(),
         );

@@ -42,6 +42,19 @@ impl InternalClient<'_> {
         Client { makes_room: true, ..self.0.clone() }
     }
 
+    /// Returns a client whose reads and commits fail with [`ClientError::Restored`] once a restore
+    /// has ended after a timestamp, at which the caller has read or written. Before cluster version
+    /// 22, they go on.
+    pub fn bound_to(self, bound_ts: Timestamp) -> Client {
+        let earliest_ts = self.0.bound_ts.map_or(bound_ts, |own_ts| own_ts.min(bound_ts));
+        Client { bound_ts: Some(earliest_ts), ..self.0.clone() }
+    }
+
+    /// Returns true if the database runs in this process, and so has no users.
+    pub fn is_embedded(self) -> bool {
+        self.0.transport.is_in_process()
+    }
+
     /// Returns the state that the clones share. It does not keep the client open.
     pub fn state(self) -> std::sync::Arc<crate::ClientState> {
         self.0.state.clone()

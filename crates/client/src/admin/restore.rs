@@ -1,6 +1,6 @@
 //! Keeps other clients from the data while all of it is replaced.
 
-use std::{mem, time::Instant};
+use std::{mem, sync::OnceLock, time::Instant};
 
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
@@ -24,6 +24,8 @@ const MAX_ROUNDS: u32 = 16;
 pub struct Restore {
     client: Client,
     begun: RestoreMark,
+    /// A repeated end has the same timestamp: some ranges may serve since the first one.
+    ended_ts: OnceLock<Timestamp>,
 }
 
 impl Client {
@@ -48,7 +50,7 @@ impl Client {
     pub async fn prepare_restore(&self) -> Result<Restore, ClientError> {
         let client = Self { is_restore: true, ..self.clone() };
         let begun = RestoreMark { begun_ts: client.present_ts().await?, ended_ts: None };
-        Ok(Restore { client, begun })
+        Ok(Restore { client, begun, ended_ts: OnceLock::new() })
     }
 
     /// Returns a timestamp that has passed, and is not below that of any acknowledged commit.
@@ -65,7 +67,7 @@ impl Restore {
         &self.client
     }
 
-    /// Makes all ranges refuse other clients.
+    /// Makes all ranges refuse other clients, and takes the locks of their transactions.
     ///
     /// # Errors
     ///
@@ -79,14 +81,17 @@ impl Restore {
     }
 
     /// Makes all ranges serve other clients again. Their reads at earlier timestamps fail with
-    /// [`ClientError::SnapshotTooOld`].
+    /// [`ClientError::SnapshotTooOld`]. It waits up to 2 s for earlier read leases to end.
     ///
     /// # Errors
     ///
-    /// As for [`Restore::begin`]: some ranges may still refuse clients.
+    /// As for [`Restore::begin`]: some ranges may still refuse clients. Repeat the call, without
+    /// another write before it.
     pub async fn end(&self) -> Result<(), ClientError> {
-        let ended_ts = Some(self.client.present_ts().await?);
-        self.mark(RestoreMark { ended_ts, ..self.begun }).await
+        let present_ts = self.client.present_ts().await?;
+        let ended_ts = *self.ended_ts.get_or_init(|| present_ts);
+        self.client.state.note_restore(ended_ts);
+        self.mark(RestoreMark { ended_ts: Some(ended_ts), ..self.begun }).await
     }
 
     /// Marks all keys. Children inherit a mark, and a merge keeps the higher one, so the keys of

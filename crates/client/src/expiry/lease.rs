@@ -34,7 +34,7 @@ const DRIFT_PARTS: u32 = 100;
 
 impl Client {
     /// Grants a lease, and renews it in the background until the [`Lease`] is dropped. When it
-    /// ends, the database deletes the keys that are attached to it.
+    /// ends, the database deletes the keys that are attached to it. A restore ends the renewals.
     ///
     /// # Errors
     ///
@@ -53,8 +53,10 @@ impl Client {
     /// ```
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, ClientError> {
         let sent = Instant::now();
-        let id = self.grant_lease(ttl).await?;
-        let renewing = Some(self.with_timeout(RENEWAL_TIMEOUT.min(id.ttl())));
+        let (id, granted) = self.grant(ttl).await?;
+        // A restore may bring back keys that the holder has deleted, and would never delete again.
+        let bound = self.internal().bound_to(granted.commit_ts);
+        let renewing = Some(bound.with_timeout(RENEWAL_TIMEOUT.min(id.ttl())));
         let state = Mutex::new(State { renewing, valid_until: valid_until(id, sent) });
         let holder = Arc::new(Holder { id, state, ended: Event::new() });
         let lease = Lease { client: self.clone(), holder: holder.clone() };
@@ -85,6 +87,10 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn grant_lease(&self, ttl: Duration) -> Result<LeaseId, ClientError> {
+        self.grant(ttl).await.map(|(id, _)| id)
+    }
+
+    async fn grant(&self, ttl: Duration) -> Result<(LeaseId, Committed), ClientError> {
         let mut random = [0; 12];
         getrandom::fill(&mut random).map_err(|error| ClientError::NoEntropy(error.to_string()))?;
         let id = LeaseId::new(random, ttl).ok_or_else(|| {
@@ -94,8 +100,8 @@ impl Client {
             ClientError::InvalidExpiry(reason)
         })?;
         self.require_expiry().await?;
-        self.put(RecordKey::Lease(id).to_bytes(), Bytes::from_static(LEASE_LIVE)).await?;
-        Ok(id)
+        let key = RecordKey::Lease(id).to_bytes();
+        Ok((id, self.put(key, Bytes::from_static(LEASE_LIVE)).await?))
     }
 
     /// Restarts the time of a lease. [`Client::grant_lease`] has an example.
@@ -196,8 +202,8 @@ impl Lease {
     }
 
     /// Waits until a renewal finds that the lease has ended. Also resolves once it can never be
-    /// renewed again, because the database is closed or refuses the user. Does not resolve while
-    /// the database is unreachable: see [`Lease::valid_until`].
+    /// renewed again, because the database is closed, was restored, or refuses the user. Does not
+    /// resolve while the database is unreachable: see [`Lease::valid_until`].
     pub async fn ended(&self) {
         loop {
             let notified = self.holder.ended.listen();
@@ -233,8 +239,8 @@ impl Drop for Lease {
             return;
         }
         self.client.state.renewals.remove(self.id());
-        if let Some(client) = self.holder.end() {
-            client.send(client.commit_call(revocation(self.id())));
+        if self.holder.end().is_some() {
+            self.client.send(self.client.commit_call(revocation(self.id())));
         }
     }
 }
@@ -286,6 +292,7 @@ fn is_final(error: &ClientError) -> bool {
     match error {
         ClientError::ConditionFailed { .. }
         | ClientError::Closed
+        | ClientError::Restored
         | ClientError::Stopped { .. }
         | ClientError::Rejected(Rejection::NotPermitted) => true,
         ClientError::LoginRefused { .. } => !error.is_retryable(),

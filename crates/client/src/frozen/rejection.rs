@@ -151,7 +151,7 @@ impl Rejection {
             wire::Rejection::Damaged => Self::Damaged,
             wire::Rejection::NotConfigured => Self::NotConfigured,
             wire::Rejection::NotPermitted => Self::NotPermitted,
-            wire::Rejection::Restoring => Self::Restoring,
+            wire::Rejection::Restoring | wire::Rejection::Restored => Self::Restoring,
         }
     }
 

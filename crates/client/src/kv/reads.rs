@@ -89,7 +89,7 @@ impl Client {
 
     async fn get_as(&self, key: &[u8], mode: ReadMode) -> Result<Option<Versioned>, ClientError> {
         check_key(key).map_err(ClientError::rejected)?;
-        if let Some(outcome) = self.transport.get(key, ReadKind::Latest) {
+        if let Some(outcome) = self.unless_restored(self.transport.get(key, ReadKind::Latest)) {
             return Versioned::of(self.seen(outcome));
         }
         let key = Bytes::copy_from_slice(key);

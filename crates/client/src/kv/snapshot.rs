@@ -271,7 +271,7 @@ impl Snapshot {
                     self.client.transport.keep_versions(at_ts);
                     None
                 }
-                _ => immediate(kind),
+                _ => self.client.unless_restored(immediate(kind)),
             };
             let answer = match found {
                 Some(outcome) => Ok(self.client.seen(outcome)),

@@ -18,6 +18,7 @@ use std::{
 use bytes::BytesMut;
 use palisade_access::{PolicyError, PolicyReply};
 use palisade_base::Signal;
+use palisade_clock::Timestamp;
 use palisade_map::Endpoint;
 use palisade_wire::{
     ChangeFeedRefusal, ClusterVersion, Encode, FrameDecoder, FrameKind, Messages, NodeVersions,
@@ -95,8 +96,11 @@ impl Connection {
         let version = self.node_version.get().unwrap_or(ClusterVersion::NEWEST);
         let mut restricted;
         let request = match (&request.operation, self.is_node_old()) {
-            (operation, _) if version < ClusterVersion::STATED_ROOM && operation.has_hints() => {
-                restricted = request.clone();
+            (operation, _)
+                if version < ClusterVersion::STATED_ROOM && operation.has_hints()
+                    || version < ClusterVersion::BOUND_REQUESTS && request.is_bound() =>
+            {
+                restricted = Request { bound_ts: Timestamp::MAX, ..request.clone() };
                 restricted.operation.restrict_to(version);
                 &restricted
             }

@@ -35,6 +35,8 @@ pub struct ClientState {
     pub(crate) owners: AtomicU64,
     /// The highest timestamp that this client has read or written.
     pub(crate) seen_ts: AtomicU64,
+    /// The end of the last restore by this client or its clones.
+    restored_ts: AtomicU64,
     pub(crate) snapshots: Arc<OpenSnapshots>,
     /// The snapshots that running backups read. They are among `snapshots` too.
     pub(crate) backups: Arc<OpenSnapshots>,
@@ -106,5 +108,15 @@ impl ClientState {
         if seen_ts.to_bits() > self.seen_ts.load(Ordering::Relaxed) {
             self.seen_ts.fetch_max(seen_ts.to_bits(), Ordering::Relaxed);
         }
+    }
+
+    /// Call this before any range learns of that end. Then the lock of a shard in this process
+    /// shows it to each reader of the restored rows.
+    pub(crate) fn note_restore(&self, ended_ts: Timestamp) {
+        self.restored_ts.fetch_max(ended_ts.to_bits(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn restored_ts(&self) -> Timestamp {
+        Timestamp::from_bits(self.restored_ts.load(Ordering::Relaxed))
     }
 }

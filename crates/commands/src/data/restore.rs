@@ -1,8 +1,9 @@
 //! `palisade backup restore`.
 
-use std::{path::PathBuf, time::Instant};
+use std::{collections::BTreeMap, path::PathBuf, time::Instant};
 
 use clap::Args;
+use palisade_access::{Grant, Role};
 use palisade_backup::{
     Dated, EncryptionKey, FeedFileError, PointInTime, Summary, restore, restore_at,
 };
@@ -70,6 +71,7 @@ pub(super) fn run(
     let Arguments { feed, at, replace, database, .. } = arguments;
     interruptible(database.with(Access::Write, async |client| {
         let feeds = announce_feeds(client).await;
+        let grants_before = count_database_grants(client).await;
         let point = PointInTime { backups: files.paths(), feed_files: &feed, at_ts: at };
         let restored = match feed[..] {
             [] => restore(client, files.paths(), keys, replace).await.map_err(Into::into),
@@ -79,6 +81,16 @@ pub(super) fn run(
             FeedFileError::Backup(error) => explain(error, &files, RESTORE_RIGHTS),
             other => files.explain_feed(other),
         })?;
+        let grants = count_database_grants(client).await;
+        for (role, _) in grants_before
+            .iter()
+            .filter(|(role, count)| grants.get(*role).is_some_and(|left| left < count))
+        {
+            print_error(format_args!(
+                "warning: the role {role} had the grant of a database that the backup lacks: see \
+                 `palisade role show {role}`"
+            ));
+        }
         let Summary { at_ts, rows, changes } = summary;
         let (at, took_s) = (Dated(at_ts), start.elapsed().as_secs_f64());
         let mut json = to_json(summary);
@@ -102,4 +114,12 @@ async fn announce_feeds(client: &Client) -> Vec<ChangeFeedInfo> {
         print_error(format_args!("warning: a restore deletes the change feed {feed}"));
     }
     feeds
+}
+
+/// Returns how many grants of each role have the id of a database.
+async fn count_database_grants(client: &Client) -> BTreeMap<String, usize> {
+    // An embedded database has no roles. Other errors fail the restore.
+    let policy = client.internal().policy().await.unwrap_or_default();
+    let count = |role: &Role| role.grants.iter().filter_map(Grant::database_id).count();
+    policy.roles().map(|(name, role)| (name.to_owned(), count(role))).collect()
 }

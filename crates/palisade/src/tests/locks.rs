@@ -194,6 +194,24 @@ fn former_holder_whose_row_is_restored_passes_no_fence() {
     });
 }
 
+#[cfg(feature = "backup")]
+#[test]
+fn lock_that_a_restore_brings_back_ends_although_its_client_lives() {
+    run(async |db| {
+        let contest = Contest::new(&db).await;
+        let short = SharedLease::from(db.lease(Duration::from_secs(2)).await.unwrap());
+        let guard = contest.lock.acquire(short.clone()).await.unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("backup");
+        crate::backup::create(&db, &[], &file, &[]).await.unwrap();
+        guard.release().await.unwrap();
+        crate::backup::restore(&db, &[file], &[], true).await.unwrap();
+        // The same instance would reuse the key of its request.
+        drop(Contest::new(&db).await.acquire().await);
+        assert!(short.valid_until() <= std::time::Instant::now());
+    });
+}
+
 #[test]
 fn waiter_whose_lease_ends_fails_while_the_lock_is_held() {
     run(async |db| {

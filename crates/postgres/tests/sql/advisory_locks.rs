@@ -111,7 +111,7 @@ fn commit_with_an_unknown_outcome_takes_no_effect_after_its_lock_is_freed() {
     let (delays_next, delayed) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(None)));
     let (is_armed, place) = (delays_next.clone(), delayed.clone());
     let (client, database) = intercepted(move |database, command| {
-        if matches!(command.call, Call::Commit { .. }) && is_armed.swap(false, SeqCst) {
+        if matches!(command.call.unbound(), Call::Commit { .. }) && is_armed.swap(false, SeqCst) {
             *place.lock() = Some(command);
             let (after, reason) = (Default::default(), "the link is cut");
             return Err(ClientError::Deadline { after, reason, outcome_unknown: true });

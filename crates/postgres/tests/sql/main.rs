@@ -13,6 +13,7 @@ mod formats;
 mod generator;
 mod large_tables;
 mod protocol;
+mod restores;
 mod rust_api;
 mod storage;
 mod support;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use palisade::{Client, DatabaseBuilder};
+use palisade_access::SqlDatabases;
 use palisade_client::{InProcess, routing::Call};
 use palisade_wire::Outcome;
 use parking_lot::Mutex;
@@ -12,7 +13,9 @@ use crate::support::{Wire, intercepted, server_of};
 /// Returns the client of a database that notes each request, with the number of rows of a scan.
 fn observed(requests: Arc<Mutex<Vec<String>>>) -> Client {
     let (client, _) = intercepted(move |database, command| {
-        let kind = match &command.call {
+        let kind = match command.call.unbound() {
+            // The listener reads this key once a second.
+            Call::Get { key, .. } if *key == SqlDatabases::key() => return database.call(command),
             // The key of a guard ends in the integer 0, which no row here has.
             Call::Get { key, .. } if key.ends_with(&[0x20]) => "guard",
             Call::Get { .. } => "get",

@@ -91,6 +91,7 @@ impl Router {
             | Rejection::CommitSize { .. }
             | Rejection::Damaged
             | Rejection::Restoring
+            | Rejection::Restored
             | Rejection::NotPermitted
                 if may_have_run && pending.call.is_change() =>
             {

@@ -323,7 +323,17 @@ impl Router {
         mem::swap(&mut self.effects, effects);
         match input {
             RouterInput::Start { id, call, deadline_us, timeout_us, is_restore } => {
-                self.start(call, NewCall { id: Some(id), deadline_us, timeout_us, is_restore });
+                let new = |bound_ts| NewCall {
+                    id: Some(id),
+                    deadline_us,
+                    timeout_us,
+                    is_restore,
+                    bound_ts,
+                };
+                match call {
+                    Call::Bound(bound_ts, call) => self.start(*call, new(bound_ts)),
+                    call => self.start(call, new(Timestamp::MAX)),
+                }
             }
             RouterInput::Answer { from, response } => self.answer(from, response),
             RouterInput::Progressed(at) => self.routes.links.progressed(at, now_us),
@@ -429,7 +439,7 @@ impl Router {
 
     /// Sends the first request of a call, and returns its id.
     fn begin(&mut self, call: Call, commit: Option<PendingCommit>, new: NewCall) -> u64 {
-        let NewCall { id, deadline_us, timeout_us, is_restore } = new;
+        let NewCall { id, deadline_us, timeout_us, is_restore, bound_ts } = new;
         let request_id = self.next_request_id();
         let bytes = call.bytes();
         let pending = self.requests.allocate(|| Pending {
@@ -441,6 +451,7 @@ impl Router {
             deadline_us,
             timeout_us,
             is_restore,
+            bound_ts,
             retry_us: None,
             tries: 0,
             tried_range: None,

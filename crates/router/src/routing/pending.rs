@@ -52,6 +52,15 @@ pub(super) struct NewCall {
     pub(super) deadline_us: u64,
     pub(super) timeout_us: u64,
     pub(super) is_restore: bool,
+    pub(super) bound_ts: Timestamp,
+}
+
+impl NewCall {
+    /// Returns a call that the router makes by itself, and that uses no data.
+    pub(super) fn own(now_us: u64, timeout_us: u64) -> Self {
+        let deadline_us = now_us + timeout_us;
+        Self { id: None, deadline_us, timeout_us, is_restore: false, bound_ts: Timestamp::MAX }
+    }
 }
 
 /// Returns the deadline of a call that has made progress at `now_us`, or `None` if its time limit
@@ -71,6 +80,8 @@ pub(super) struct Pending {
     pub(super) timeout_us: u64,
     /// True if the call is a part of a restore.
     pub(super) is_restore: bool,
+    /// See [`Request::bound_ts`].
+    pub(super) bound_ts: Timestamp,
     /// The time of the next try, while the request waits for one.
     pub(super) retry_us: Option<u64>,
     /// Number of tries that have failed.
@@ -158,8 +169,8 @@ impl Pending {
         if let Operation::Scan { kind: ReadKind::NextChange { max_hold_us }, .. } = &mut operation {
             *max_hold_us = (left_us - left_us / 4).min(*max_hold_us);
         }
-        let (may_forward, is_restore) = (self.is_forwarded, self.is_restore);
-        Request { request_id, limit_us, may_forward, is_restore, operation }
+        let Self { is_forwarded: may_forward, is_restore, bound_ts, .. } = *self;
+        Request { request_id, limit_us, may_forward, is_restore, bound_ts, operation }
     }
 
     fn operation(&self, range: Option<RangeId>, sessions: &Sessions) -> Operation {
@@ -227,6 +238,7 @@ impl Pending {
             Call::Policy(request) => Operation::Policy(request.clone()),
             Call::Identity(_) => Operation::Identity,
             Call::Versions => Operation::Versions,
+            Call::Bound(..) => unreachable!("the router has taken the bound"),
         }
     }
 }
@@ -405,6 +417,7 @@ mod tests {
     fn pending(deadline_us: u64) -> Box<Pending> {
         Box::new(Pending {
             is_restore: false,
+            bound_ts: Timestamp::MAX,
             id: Some(CallId(0)),
             call: Call::Topology,
             commit: None,

@@ -94,9 +94,13 @@ impl Router {
             && let Call::Get { mode, .. } | Call::Scan { mode, .. } = &pending.call
             && let (ReadMode::Locked(locks), Some(range)) = (mode, pending.tried_range)
         {
-            let Pending { deadline_us, timeout_us, is_restore, .. } = *pending;
+            let Pending { deadline_us, timeout_us, is_restore, bound_ts, .. } = *pending;
             let release = Call::Release { claim: locks.claim_in(range), range };
-            self.begin(release, None, NewCall { id: None, deadline_us, timeout_us, is_restore });
+            self.begin(
+                release,
+                None,
+                NewCall { id: None, deadline_us, timeout_us, is_restore, bound_ts },
+            );
         }
         self.finish(request_id, Err(RouterError::Aborted));
     }

@@ -127,6 +127,7 @@ impl Routes {
             Call::Commit { .. } | Call::Rollback(_) => None,
             Call::Topology | Call::FetchTopology | Call::Versions => None,
             Call::Identity(_) | Call::Status(_) | Call::Compact { .. } => None,
+            Call::Bound(_, call) => self.range_for(call),
         }
     }
 

@@ -173,8 +173,7 @@ impl Router {
     /// locks, or never have arrived. Ranges in which it is prepared keep them.
     pub(super) fn abandon_commit(&mut self, pending: &Pending) {
         let Call::Commit { locks: Some(locks), .. } = &pending.call else { return };
-        let deadline_us = self.now_us + MAX_IDLE_US;
-        let call = NewCall { id: None, deadline_us, timeout_us: MAX_IDLE_US, is_restore: false };
+        let call = NewCall::own(self.now_us, MAX_IDLE_US);
         self.release_locks(locks, pending.commit.iter().flat_map(|it| it.cut.ranges()), call);
     }
 
@@ -182,9 +181,7 @@ impl Router {
     pub(super) fn keep_locks(&mut self, claims: Vec<LockClaim>) {
         for claim in claims {
             let Some(range) = claim.token.map(|token| token.range) else { continue };
-            let deadline_us = self.now_us + KEEP_LOCKS_US;
-            let call =
-                NewCall { id: None, deadline_us, timeout_us: KEEP_LOCKS_US, is_restore: false };
+            let call = NewCall::own(self.now_us, KEEP_LOCKS_US);
             self.begin(Call::KeepLocks { claim, range }, None, call);
         }
     }

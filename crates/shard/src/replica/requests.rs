@@ -324,10 +324,18 @@ impl Replica {
         if !mark.ended_ts.iter().chain([&mark.begun_ts]).all(|ts| turn.now.wall.has_passed(*ts)) {
             return Err(Rejection::NotYet);
         }
-        self.lead(turn)?;
+        let leading = self.lead(turn)?;
+        if mark.ended_ts.is_some() && leading.has_read_lease_in_restore() {
+            return Err(Rejection::Locked);
+        }
         let served = self.propose(origin, Command::MarkRestore(mark).to_payload(), turn)?;
         if let Some(leader) = &mut self.leader {
             leader.proposed_mark(self.group.last_index());
+        }
+        if mark.ended_ts.is_none()
+            && let Ok(mut leading) = self.lead(turn)
+        {
+            leading.release_all_locks(turn);
         }
         Ok(served)
     }

@@ -11,15 +11,20 @@
 //! - A read is checked when it is answered, because it may have waited for that entry.
 //! - A restore ends in the first range only once it has verified all ranges.
 //! - No other read is answered at a timestamp before the end of the last restore.
+//! - Nothing from before a restore acts on the restored data. Its beginning takes the locks of all
+//!   transactions that are not prepared, its end waits for the read leases, and afterwards a
+//!   request that is bound to earlier data is refused.
 //!
 //! Left out: a commit over several ranges whose voting has begun before the restore may end after
 //! its beginning. The restore then replaces its rows, or fails its verification.
 
 use palisade_clock::Timestamp;
 use palisade_txn::Command;
-use palisade_wire::{PeerAddress, Rejection};
+use palisade_wire::Rejection;
 
 use crate::{
+    TestFault,
+    config::ReplicaConfig,
     group::Group,
     state::Applied,
     turn::{RequestOrigin, Turn},
@@ -43,18 +48,24 @@ pub(super) fn check_restored(
     at_ts: Option<Timestamp>,
     applied: &Applied,
     group: &Group,
-    me: PeerAddress,
+    config: &ReplicaConfig,
     turn: &Turn<'_>,
 ) -> Result<(), Rejection> {
-    if origin.is_restore || is_whole_at(at_ts, applied) {
+    let restored_ts = applied.state.restored_ts();
+    if restored_ts.is_some_and(|ended_ts| origin.restores.is_outdated_by(ended_ts))
+        && !config.planted.is(TestFault::IgnoreBounds)
+    {
+        return Err(Rejection::Restored);
+    }
+    if origin.restores.is_restore() || is_whole_at(at_ts, applied) {
         return Ok(());
     }
-    if applied.state.restored_ts().is_some() {
+    if restored_ts.is_some() {
         return Err(Rejection::Collected);
     }
     // The end may be committed, and not applied here.
     if !group.orders_writes() || !group.is_leased(turn.context()) {
-        let hint = group.leader().filter(|leader| *leader != me);
+        let hint = group.leader().filter(|leader| *leader != config.me);
         return Err(Rejection::NotServing { hint });
     }
     let has_all = applied.index >= group.last_index();

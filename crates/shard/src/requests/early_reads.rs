@@ -128,6 +128,7 @@ mod tests {
     use palisade_wire::RangeId;
 
     use super::*;
+    use crate::restore_rule::RestoreRule;
     use crate::turn::ConnectionId;
 
     #[test]
@@ -136,7 +137,12 @@ mod tests {
         let (mut reads, at_ts) = (EarlyReads::new(1), Timestamp::from_physical_us(900));
         reads.ceiling_ts = Timestamp::from_physical_us(500);
         let connection = ConnectionId(0);
-        let origin = RequestOrigin { connection, request_id: 1, since_us: 0, is_restore: false };
+        let origin = RequestOrigin {
+            connection,
+            request_id: 1,
+            since_us: 0,
+            restores: RestoreRule::UNBOUND,
+        };
         let mut get =
             Operation::Get { range: RangeId(1), key: "k".into(), kind: ReadKind::AsOf(at_ts) };
         assert_eq!(reads.pass(origin, &mut get, false, at(100)), Ok(false));

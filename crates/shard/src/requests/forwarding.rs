@@ -149,8 +149,7 @@ impl Forwarding {
             return None;
         }
         self.last_id += 1;
-        let request = Request::new(self.last_id, operation);
-        let request = Request { is_restore: origin.is_restore, ..request };
+        let request = origin.restores.apply_to(Request::new(self.last_id, operation));
         let until_us = now_us + TIMEOUT_US;
         let pending =
             Pending { origin, range, to, request, received: None, repeat_us: now_us, until_us };
@@ -171,9 +170,8 @@ impl Forwarding {
         request: &Request,
         now_us: u64,
     ) -> Arrival {
-        let Request { request_id, is_restore, .. } = *request;
-        let connection = connection_of(from);
-        let origin = RequestOrigin { connection, request_id, since_us: now_us, is_restore };
+        let origin = RequestOrigin::of(request, connection_of(from), now_us);
+        let request_id = request.request_id;
         let Taken { last, serving } = self.taken.entry(from).or_default();
         if (session, request_id) <= *last {
             let is_serving = serving.contains(&request_id);
@@ -261,13 +259,19 @@ mod tests {
     use palisade_wire::Outcome;
 
     use super::*;
+    use crate::restore_rule::RestoreRule;
 
     fn at(node: u16) -> PeerAddress {
         PeerAddress { node: NodeId(node), shard: ShardId(3) }
     }
 
     fn origin(request_id: u64) -> RequestOrigin {
-        RequestOrigin { connection: ConnectionId(5), request_id, since_us: 0, is_restore: false }
+        RequestOrigin {
+            connection: ConnectionId(5),
+            request_id,
+            since_us: 0,
+            restores: RestoreRule::UNBOUND,
+        }
     }
 
     fn forward_to(

@@ -31,9 +31,9 @@ impl Shard {
         request: &mut Request,
         now: Now,
     ) {
-        let Request { request_id, may_forward, is_restore, ref mut operation, .. } = *request;
-        operation.adapt_to(self.versions().cluster, is_restore);
-        let origin = RequestOrigin { connection, request_id, since_us, is_restore };
+        request.adapt_to(self.versions().cluster);
+        let origin = RequestOrigin::of(request, connection, since_us);
+        let Request { may_forward, ref mut operation, .. } = *request;
         let copy = may_forward.then(|| Box::new(operation.clone()));
         let mut served = self.serve(origin, operation, now);
         if let (Err(Rejection::NotServing { hint: Some(to) }), Some(operation)) = (&served, copy) {
@@ -55,7 +55,7 @@ impl Shard {
             return;
         }
         // The peer may not have known the version yet.
-        request.operation.adapt_to(self.versions().cluster, request.is_restore);
+        request.adapt_to(self.versions().cluster);
         match self.requests.receive_forwarded(from, &request, now) {
             Arrival::New(origin) => self.request(origin, request.operation, now),
             Arrival::Serving => {}

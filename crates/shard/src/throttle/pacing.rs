@@ -249,6 +249,7 @@ mod tests {
 
     use super::*;
     use crate::ConnectionId;
+    use crate::restore_rule::RestoreRule;
 
     fn at(monotonic_us: u64) -> Now {
         Now { monotonic_us, wall: Interval { earliest_us: 0, latest_us: 0 } }
@@ -258,7 +259,8 @@ mod tests {
         let txn = TxnId { session: SessionId(1), sequence: 1 };
         let request = CommitRequest { txn, settled_below: 0, expires_ts: Timestamp::MAX, commit };
         let connection = ConnectionId(1);
-        let origin = RequestOrigin { connection, request_id, since_us: 0, is_restore: false };
+        let origin =
+            RequestOrigin { connection, request_id, since_us: 0, restores: RestoreRule::UNBOUND };
         Paced::Request(origin, Operation::Commit { range: RangeId(1), request, claim: None })
     }
 

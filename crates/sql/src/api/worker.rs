@@ -67,8 +67,10 @@ async fn serve(
     database: &str,
     mut requests: mpsc::UnboundedReceiver<(Request, Reply)>,
 ) {
-    let store = Rc::new(Store::new(&client, Shared::default(), Planted::default()));
-    let session = Session::open(store, database, Settings::new("postgres"), 1).await;
+    let session = match Store::connect(&client, Shared::default(), Planted::default()).await {
+        Ok(store) => Session::open(Rc::new(store), database, Settings::new("postgres"), 1).await,
+        Err(error) => Err(error),
+    };
     let mut worker = session.map(|session| Worker { session, prepared: BTreeMap::new() });
     while let Some((request, mut reply)) = requests.recv().await {
         let answer = match &mut worker {

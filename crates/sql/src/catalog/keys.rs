@@ -13,6 +13,7 @@
 
 use bigdecimal::{BigDecimal, num_bigint::Sign};
 use bytes::{BufMut, Bytes};
+use palisade_access::SqlDatabases;
 use palisade_wire::SQL_PREFIX;
 
 use super::Oid;
@@ -37,7 +38,7 @@ pub(crate) struct Keys(pub(crate) Oid);
 
 impl Keys {
     pub(crate) fn of_databases() -> Bytes {
-        Self(0).prefix(&[]).into()
+        SqlDatabases::key()
     }
 
     pub(crate) fn prefix(self, numbers: &[u32]) -> Vec<u8> {
@@ -169,5 +170,17 @@ fn write_numeric(number: &BigDecimal, out: &mut Vec<u8>) {
     out.push(0);
     if number.sign() == Sign::Minus {
         invert(&mut out[start..]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn grant_of_a_database_has_the_prefix_of_its_keys() {
+        for id in [0, 1, 191, 192, 255, 256, 65_536, Oid::MAX] {
+            assert_eq!(Keys(id).prefix(&[]), SqlDatabases::prefix_of(id));
+        }
     }
 }

@@ -11,5 +11,5 @@ mod system_rows;
 
 pub(crate) use descriptors::*;
 pub(crate) use namespace::Namespace;
-pub(crate) use objects::{Catalog, Databases};
+pub(crate) use objects::Catalog;
 pub(crate) use system_rows::{Progress, SystemRows};

@@ -5,18 +5,8 @@ use std::{
     rc::Rc,
 };
 
-use serde::{Deserialize, Serialize};
-
 use super::{ForeignKey, Object, Oid, keys::Keys, system};
 use crate::types::Value;
-
-/// The one record that lies outside all databases.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Databases {
-    /// Ids are not used again, so the grants of a dropped database cover no other.
-    pub(crate) last_id: Oid,
-    pub(crate) ids: BTreeMap<String, Oid>,
-}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {

@@ -162,7 +162,7 @@ impl Execution<'_> {
     async fn next_value(&self, effects: &mut Effects<'_>, name: &Value) -> Result<Value> {
         let (object, store) = (self.sequence(name)?, self.transaction.borrow().store.clone());
         let sequence = object.sequence().expect("it is one");
-        self.transaction.borrow_mut().rely_on(&[object.guard()], false);
+        self.transaction.borrow_mut().rely_on_sequence(object.guard());
         let (keys, user) = (self.namespace.catalog.keys, &self.namespace.settings.user);
         let next = async { Ok(store.count(keys, sequence.counter, user).await?.0.into()) };
         let count = effects.once((Effect::NextValue, sequence.counter.into()), next).await?;

@@ -152,7 +152,7 @@ impl Execution<'_> {
                 store
                     .databases()
                     .await?
-                    .ids
+                    .ids()
                     .iter()
                     .for_each(|(name, id)| rows.add_database(*id, name));
             }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use palisade_client::{Arithmetic, Client, Commit};
+use palisade_client::{Arithmetic, Client, ClientError, Commit, Timestamp};
 use parking_lot::Mutex;
 
 use crate::error::Result;
@@ -25,7 +25,15 @@ type SharedBlock = Arc<tokio::sync::Mutex<Block>>;
 /// The numbers that a process has reserved. Its threads share them, so that they count without
 /// gaps. Users do not, because the store checks the right to write only in a reservation.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Counters(Arc<Mutex<BTreeMap<(Bytes, String), SharedBlock>>>);
+pub(super) struct Counters(Arc<Mutex<Reserved>>);
+
+#[derive(Debug, Default)]
+struct Reserved {
+    /// No restore has ended between this timestamp and any of the reservations.
+    bound_ts: Option<Timestamp>,
+    /// By their keys and users.
+    blocks: BTreeMap<(Bytes, String), SharedBlock>,
+}
 
 #[derive(Debug, Default)]
 struct Block {
@@ -44,15 +52,36 @@ pub(super) async fn reserve(client: &Client, key: Bytes, count: i64) -> Result<R
 }
 
 impl Counters {
-    /// Returns a number, and a random tag of its block. A restore sets counters back, so only the
-    /// two together never repeat.
-    pub(super) async fn next(&self, client: &Client, key: Bytes, user: &str) -> Result<(i64, u32)> {
+    pub(super) fn bound_ts(&self) -> Option<Timestamp> {
+        self.0.lock().bound_ts
+    }
+
+    /// Forgets all blocks, and changes the bound, unless another thread has changed it first.
+    pub(super) fn rebind(&self, old_ts: Option<Timestamp>, new_ts: Option<Timestamp>) {
+        let mut reserved = self.0.lock();
+        if reserved.bound_ts == old_ts {
+            *reserved = Reserved { bound_ts: new_ts, blocks: BTreeMap::new() };
+        }
+    }
+
+    /// Returns a number for a client with a bound, and a random tag of its block. A restore sets
+    /// counters back, so only the two together never repeat.
+    pub(super) async fn next(
+        &self,
+        client: &Client,
+        bound_ts: Timestamp,
+        key: Bytes,
+        user: &str,
+    ) -> Result<(i64, u32)> {
         let shared = {
-            let mut blocks = self.0.lock();
-            if blocks.len() > MAX_COUNTERS {
-                blocks.clear();
+            let mut reserved = self.0.lock();
+            if reserved.bound_ts != Some(bound_ts) {
+                return Err(ClientError::Restored.into());
             }
-            blocks.entry((key.clone(), user.to_owned())).or_default().clone()
+            if reserved.blocks.len() > MAX_COUNTERS {
+                reserved.blocks.clear();
+            }
+            reserved.blocks.entry((key.clone(), user.to_owned())).or_default().clone()
         };
         let mut block = shared.lock().await;
         if block.left.is_empty() {

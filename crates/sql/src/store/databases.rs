@@ -4,15 +4,16 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
+use palisade_access::SqlDatabases;
 use palisade_base::Planted;
-use palisade_client::{Client, Prefix, Snapshot};
+use palisade_client::{Client, ClientError, Prefix, Rejection, Snapshot, Timestamp};
 use palisade_wire::{ClusterVersion, SQL_PREFIX};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{counters::reserve, lock_queues::LockQueues, shared::Shared};
 use crate::{
-    catalog::{Body, Catalog, Databases, Item, Object, Oid, PUBLIC_SCHEMA, keys::Keys},
-    error::{Result, Retry},
+    catalog::{Body, Catalog, Item, Object, Oid, PUBLIC_SCHEMA, keys::Keys},
+    error::{Error, Result, Retry},
     types::FIRST_OID,
 };
 
@@ -44,9 +45,13 @@ pub enum Fault {
 }
 
 /// A client, with the catalogs that the sessions of one thread share.
+///
+/// The client is bound to the data on which those catalogs and the reserved numbers rest. So after
+/// a restore, each use of the store fails with `57P01`.
 #[derive(Debug)]
 pub struct Store {
     pub(super) client: Client,
+    bound_ts: Timestamp,
     pub(crate) shared: Shared,
     pub(super) lock_queues: LockQueues,
     catalogs: RefCell<BTreeMap<Oid, Rc<Catalog>>>,
@@ -59,9 +64,15 @@ pub(super) fn encode(record: &impl Serialize) -> Bytes {
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     let record = bytes.strip_prefix(&[FORMAT]).and_then(|it| postcard::from_bytes(it).ok());
-    record.ok_or_else(|| {
-        error!(DataCorrupted, "the catalog is damaged, or has the format of another release")
-    })
+    record.ok_or_else(damaged_catalog)
+}
+
+pub(super) fn decode_databases(bytes: &[u8]) -> Result<SqlDatabases> {
+    SqlDatabases::from_bytes(bytes).ok_or_else(damaged_catalog)
+}
+
+fn damaged_catalog() -> Error {
+    error!(DataCorrupted, "the catalog is damaged, or has the format of another release")
 }
 
 pub(super) fn version_bytes(version: u64) -> Bytes {
@@ -71,21 +82,19 @@ pub(super) fn version_bytes(version: u64) -> Bytes {
 /// Reads the list of databases under a lock.
 pub(super) async fn lock_databases(
     tx: &mut palisade_client::Transaction,
-) -> Result<Option<Databases>> {
-    tx.get_for_update(Keys::of_databases()).await?.map(|it| decode(&it)).transpose()
+) -> Result<Option<SqlDatabases>> {
+    tx.get_for_update(Keys::of_databases()).await?.map(|it| decode_databases(&it)).transpose()
 }
 
 pub(super) fn add_database(
     tx: &mut palisade_client::Transaction,
-    mut databases: Databases,
+    mut databases: SqlDatabases,
     name: &str,
 ) -> Result<()> {
-    databases.last_id += 1;
-    if databases.ids.insert(name.to_owned(), databases.last_id).is_some() {
-        fail!(DuplicateDatabase, "database \"{name}\" already exists");
-    }
-    let keys = Keys(databases.last_id);
-    tx.put(Keys::of_databases(), encode(&databases))?;
+    let Some(keys) = databases.add(name).map(Keys) else {
+        fail!(DuplicateDatabase, "database \"{name}\" already exists")
+    };
+    tx.put(Keys::of_databases(), databases.to_bytes())?;
     tx.put(keys.version(), version_bytes(rand::random()))?;
     let mut public = Object::new(PUBLIC_SCHEMA, 0, "public", Body::Schema);
     public.comments.insert(Item::Object(PUBLIC_SCHEMA), "standard public schema".to_owned());
@@ -93,42 +102,64 @@ pub(super) fn add_database(
 }
 
 impl Store {
-    /// Reads nothing yet.
-    pub fn new(client: &Client, shared: Shared, planted: Planted<Fault>) -> Self {
-        Self {
-            client: client.with_timeout(READ_TIMEOUT),
-            shared,
-            lock_queues: LockQueues::default(),
-            catalogs: RefCell::default(),
-            planted,
+    /// Binds a client to the present data. The stores that have the same `shared` state get the
+    /// same bound, until a restore.
+    ///
+    /// # Errors
+    ///
+    /// `57P03` during a restore, `42501` without the right to read the list of databases, and those
+    /// of the store.
+    pub async fn connect(client: &Client, shared: Shared, planted: Planted<Fault>) -> Result<Self> {
+        let unbound = client.with_timeout(READ_TIMEOUT);
+        loop {
+            let bound_ts = shared.counters.bound_ts();
+            let client =
+                bound_ts.map_or_else(|| unbound.clone(), |ts| unbound.internal().bound_to(ts));
+            let snapshot = client.snapshot();
+            match snapshot.get(Keys::of_databases()).await {
+                Ok(_) if let Some(bound_ts) = bound_ts => {
+                    let (lock_queues, catalogs) = Default::default();
+                    return Ok(Self { client, bound_ts, shared, lock_queues, catalogs, planted });
+                }
+                Ok(_) => shared.counters.rebind(None, snapshot.at_ts()),
+                Err(ClientError::Restored) => shared.counters.rebind(bound_ts, None),
+                Err(error @ ClientError::Rejected(Rejection::Restoring)) => {
+                    fail!(CannotConnect, "{error}")
+                }
+                Err(error) => return Err(error.into()),
+            }
         }
     }
 
-    /// Returns its client.
-    pub fn client(&self) -> &Client {
-        &self.client
+    /// Checks that no restore has begun since [`Store::connect`].
+    ///
+    /// # Errors
+    ///
+    /// `57P01` if one has, and those of the store.
+    pub async fn check_data(&self) -> Result<()> {
+        Ok(self.client.get(Keys::of_databases()).await.map(drop)?)
     }
 
-    /// Returns the prefixes of a grant: that of a database, and that of the list of databases.
+    /// Returns the prefix of the keys of a database.
     ///
     /// # Errors
     ///
     /// `3D000` if the database does not exist, and those of the store.
-    pub async fn prefixes(&self, database: &str) -> Result<[Bytes; 2]> {
-        Ok([self.keys(database).await?.prefix(&[]).into(), Keys::of_databases()])
+    pub async fn prefix(&self, database: &str) -> Result<Bytes> {
+        Ok(self.keys(database).await?.prefix(&[]).into())
     }
 
     async fn keys(&self, database: &str) -> Result<Keys> {
-        let id = self.databases().await?.ids.get(database).copied();
+        let id = self.databases().await?.ids().get(database).copied();
         id.map(Keys)
             .ok_or_else(|| error!(UndefinedDatabase, "database \"{database}\" does not exist"))
     }
 
     /// The first use creates the database `postgres`.
-    pub(crate) async fn databases(&self) -> Result<Databases> {
+    pub(crate) async fn databases(&self) -> Result<SqlDatabases> {
         loop {
             if let Some(record) = self.client.get(Keys::of_databases()).await? {
-                return decode(&record.value);
+                return decode_databases(&record.value);
             }
             if self.client.internal().cluster_version().await? < ClusterVersion::SQL {
                 fail!(
@@ -147,7 +178,7 @@ impl Store {
         let mut tx = self.client.begin();
         if lock_databases(&mut tx).await?.is_none() {
             let is_free = tx.scan(Prefix(SQL_PREFIX)).limit(1).all().await?.is_empty();
-            add_database(&mut tx, Databases::default(), "postgres")?;
+            add_database(&mut tx, SqlDatabases::default(), "postgres")?;
             if !is_free {
                 fail!(
                     CannotConnect,
@@ -203,11 +234,7 @@ impl Store {
     }
 
     /// Returns the timestamp below which a read lease shows that a descriptor stays current.
-    pub(crate) async fn leased_until(
-        &self,
-        catalog: &Catalog,
-        id: Oid,
-    ) -> Option<palisade_client::Timestamp> {
+    pub(crate) async fn leased_until(&self, catalog: &Catalog, id: Oid) -> Option<Timestamp> {
         let (value, until_ts) = self.client.internal().read_lease(&catalog.keys.guard(id)).await?;
         (value? == catalog.get(id)?.version.to_be_bytes()[..]).then_some(until_ts)
     }
@@ -241,6 +268,6 @@ impl Store {
     }
 
     pub(crate) async fn count(&self, keys: Keys, counter: Oid, user: &str) -> Result<(i64, u32)> {
-        self.shared.counters.next(&self.client, keys.counter(counter), user).await
+        self.shared.counters.next(&self.client, self.bound_ts, keys.counter(counter), user).await
     }
 }

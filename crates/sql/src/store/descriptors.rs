@@ -122,8 +122,8 @@ impl Transaction {
         }
         let tx = self.locking().await?;
         let mut databases = lock_databases(tx).await?.unwrap_or_default();
-        let Some(id) = databases.ids.remove(name) else { return Ok(false) };
-        tx.put(Keys::of_databases(), encode(&databases))?;
+        let Some(id) = databases.remove(name) else { return Ok(false) };
+        tx.put(Keys::of_databases(), databases.to_bytes())?;
         Ok(tx.clear_span(Prefix(Keys(id).prefix(&[]))).map(|()| true)?)
     }
 }

@@ -10,6 +10,10 @@ impl From<ClientError> for Error {
             (ClientError::Rejected(Rejection::LockHeld), _) => {
                 return error!(LockNotAvailable, "could not obtain lock on row");
             }
+            (ClientError::Restored | ClientError::Rejected(Rejection::Restoring), _) => {
+                let message = "terminating connection because a restore replaces the data";
+                return Self::new(Code::AdminShutdown, message).retried(Retry::AfterRollback);
+            }
             (ClientError::SnapshotTooOld { .. }, _) | (_, ErrorKind::Aborted) => {
                 return Retry::Conflict.into();
             }

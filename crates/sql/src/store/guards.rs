@@ -41,6 +41,10 @@ impl Guards {
         self.unchecked.pop()
     }
 
+    pub(super) fn uncheck(&mut self, id: Oid) {
+        self.checked.retain(|checked| *checked != id);
+    }
+
     pub(super) fn uncheck_all(&mut self) {
         self.unchecked.append(&mut self.checked);
     }

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, ops::Range};
 use bytes::Bytes;
 use palisade_client::{Client, Prefix};
 
-use super::databases::decode;
+use super::databases::{decode, decode_databases};
 use crate::{
-    catalog::{Body, Databases, Object, ROWS, keys::Keys},
+    catalog::{Body, Object, ROWS, keys::Keys},
     error::Result,
 };
 
@@ -28,7 +28,7 @@ pub struct StoredTable {
 pub async fn stored_tables(client: &Client) -> Result<BTreeMap<String, Vec<StoredTable>>> {
     let mut all = BTreeMap::new();
     let Some(record) = client.get(Keys::of_databases()).await? else { return Ok(all) };
-    for (database, id) in decode::<Databases>(&record.value)?.ids {
+    for (database, id) in decode_databases(&record.value)?.ids().clone() {
         let (keys, mut objects) = (Keys(id), BTreeMap::new());
         for row in client.scan(Prefix(keys.version())).all().await?.iter().skip(1) {
             let object: Object = decode(&row.value)?;

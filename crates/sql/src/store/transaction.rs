@@ -155,6 +155,16 @@ impl Transaction {
         matches!(self.access, Access::Blind(_))
     }
 
+    /// Notes a sequence from whose reserved numbers a statement draws. A snapshot has no commit
+    /// that would find a restore since their reservation, so it checks the guard for each
+    /// statement.
+    pub(crate) fn rely_on_sequence(&mut self, guard: Oid) {
+        if matches!(self.access, Access::Snapshot(_)) {
+            self.guards.uncheck(guard);
+        }
+        self.rely_on(&[guard], false);
+    }
+
     /// Notes descriptors that a statement uses. They may be checked after its reads, but before any
     /// of its answer leaves.
     pub(crate) fn rely_on(&mut self, guards: &[Oid], whole_catalog: bool) {

@@ -34,7 +34,14 @@ impl Encode for Request {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.request_id);
         out.put_u32_le(self.limit_us);
-        out.put_u8(u8::from(self.may_forward) | u8::from(self.is_restore) << 1);
+        out.put_u8(
+            u8::from(self.may_forward)
+                | u8::from(self.is_restore) << 1
+                | u8::from(self.is_bound()) << 2,
+        );
+        if self.is_bound() {
+            out.put_u64_le(self.bound_ts.to_bits());
+        }
         match &self.operation {
             Operation::Commit { range, request, claim } => {
                 out.put_u8(if request.commit.has_deadline() { 40 } else { 1 });
@@ -154,10 +161,14 @@ impl Encode for Request {
 impl Decode for Request {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let (request_id, limit_us) = (reader.u64()?, reader.u32()?);
-        let (may_forward, is_restore) = match reader.u8()? {
-            flags @ 0..4 => (flags & 1 != 0, flags & 2 != 0),
+        let (may_forward, is_restore, is_bound) = match reader.u8()? {
+            flags @ 0..8 => (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0),
             tag => return Err(WireError::UnknownTag { what: "flags of a request", tag }),
         };
+        let bound_ts = if is_bound { Timestamp::from_bits(reader.u64()?) } else { Timestamp::MAX };
+        if is_bound && bound_ts == Timestamp::MAX {
+            return Err(WireError::Invalid("a request is bound to no timestamp"));
+        }
         let operation = match reader.u8()? {
             tag @ (1 | 40) => Operation::Commit {
                 range: RangeId(reader.u32()?),
@@ -237,6 +248,6 @@ impl Decode for Request {
             35 => Operation::Identity,
             tag => return Err(WireError::UnknownTag { what: "operation", tag }),
         };
-        Ok(Self { request_id, limit_us, may_forward, is_restore, operation })
+        Ok(Self { request_id, limit_us, may_forward, is_restore, bound_ts, operation })
     }
 }

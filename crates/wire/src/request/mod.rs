@@ -24,6 +24,10 @@ pub struct Request {
     pub may_forward: bool,
     /// True if it is a part of a restore, during which a range refuses other requests.
     pub is_restore: bool,
+    /// Binds a read or a commit to the data of this timestamp: it is refused with
+    /// [`Rejection::Restored`] if a restore has ended later. [`Timestamp::MAX`] binds it to none.
+    /// From version 22 on.
+    pub bound_ts: Timestamp,
     /// The requested operation.
     pub operation: Operation,
 }
@@ -31,7 +35,28 @@ pub struct Request {
 impl Request {
     /// Returns a request without a time limit, which must not be passed on.
     pub fn new(request_id: u64, operation: Operation) -> Self {
-        Self { request_id, limit_us: u32::MAX, may_forward: false, is_restore: false, operation }
+        Self {
+            request_id,
+            limit_us: u32::MAX,
+            may_forward: false,
+            is_restore: false,
+            bound_ts: Timestamp::MAX,
+            operation,
+        }
+    }
+
+    /// Returns true if it is bound to the data of a timestamp.
+    pub fn is_bound(&self) -> bool {
+        self.bound_ts != Timestamp::MAX
+    }
+
+    /// Like [`Operation::adapt_to`]. An earlier version knows no bound requests either.
+    #[inline]
+    pub fn adapt_to(&mut self, version: ClusterVersion) {
+        self.operation.adapt_to(version, self.is_restore);
+        if version < ClusterVersion::BOUND_REQUESTS {
+            self.bound_ts = Timestamp::MAX;
+        }
     }
 }
 
@@ -407,6 +432,7 @@ mod tests {
             limit_us: 1_000_000,
             may_forward: true,
             is_restore: false,
+            bound_ts: Timestamp::MAX,
             operation: Operation::Commit {
                 range: RangeId(3),
                 request: CommitRequest {

@@ -1,5 +1,8 @@
 //! A range during a restore, as scripts. `tests/FAULTS.md` lists them.
 
+use palisade_clock::Timestamp;
+use palisade_replication::Planted;
+use palisade_shard::TestFault;
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{Mode, Operation, Outcome, ReadKind, Rejection, Request, RestoreMark};
 
@@ -7,7 +10,10 @@ use crate::support::{RANGE, SECOND_US, ask, at, holds, move_range, value};
 
 /// Returns a cluster without clients, whose range has a value. Each few entries cause a checkpoint.
 fn cluster(mode: Mode, seed: u64) -> (World, RestoreMark) {
-    let quiet = Parameters::quiet(seed, 4, 1, 1, Some(mode));
+    cluster_with(Parameters::quiet(seed, 4, 1, 1, Some(mode)))
+}
+
+fn cluster_with(quiet: Parameters) -> (World, RestoreMark) {
     let mut world =
         World::new(Parameters { callers: 0, checkpoint_bytes: 300, ..quiet }, Trace::Off);
     world.run_for(2 * SECOND_US);
@@ -140,4 +146,56 @@ fn reads_before_the_end_are_refused_afterwards() {
     assert_eq!(read(ReadKind::AsOf(during_ts)), Some(Outcome::Rejected(Rejection::Collected)));
     let stale = read(ReadKind::Stale { max_us: 60 * SECOND_US, at_least: begun.begun_ts });
     assert!(matches!(stale, Some(Outcome::Value { value: Some(value), .. }) if value[0] == 3));
+}
+
+/// Returns the answers of all nodes to reads and a commit that are bound to a timestamp. The nodes
+/// may pass them on.
+fn bound_answers(world: &mut World, bound_ts: Timestamp) -> Vec<Outcome> {
+    world.await_sequencer(RANGE);
+    world.run_for(SECOND_US);
+    let mut answers = Vec::new();
+    for node in 0..4 {
+        let get = |kind| Operation::Get { range: RANGE, key: world.script_key(RANGE), kind };
+        let reads = [ReadKind::Latest, ReadKind::LatestOfKey, ReadKind::Snapshot].map(get);
+        for operation in reads.into_iter().chain([world.put_operation(RANGE, 99)]) {
+            let request = Request { bound_ts, may_forward: true, ..Request::new(1, operation) };
+            let sent = world.send_request(at(node), request);
+            answers.extend(world.answer(sent, SECOND_US));
+        }
+    }
+    answers.retain(|answer| !matches!(answer, Outcome::Rejected(it) if it.is_retryable()));
+    assert!(answers.len() >= 4, "{answers:?}");
+    answers
+}
+
+/// Returns true if only the requests that are bound to the restored data are served, also after a
+/// loss of power and by new replicas.
+fn keeps_bounds(parameters: Parameters) -> bool {
+    let (mut world, begun) = cluster_with(parameters);
+    let is_served = |answer: &Outcome| !matches!(answer, Outcome::Rejected(_));
+    assert!(bound_answers(&mut world, begun.begun_ts).iter().all(is_served));
+    mark(&mut world, begun);
+    write(&mut world, 2);
+    end(&mut world, begun);
+    let Outcome::Committed { commit_ts, .. } = ask(&mut world, Some(3)) else { panic!() };
+    let faults: [fn(&mut World); 3] =
+        [|_| {}, lose_power, |world| move_range(world, RANGE, &[3], &[])];
+    faults.into_iter().all(|fault| {
+        fault(&mut world);
+        assert!(bound_answers(&mut world, commit_ts).iter().all(is_served));
+        let old = bound_answers(&mut world, begun.begun_ts);
+        old.iter().all(|answer| *answer == Outcome::Rejected(Rejection::Restored))
+    })
+}
+
+#[test]
+fn request_that_is_bound_to_earlier_data_is_refused_after_a_restore() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let quiet = Parameters::quiet(7, 4, 1, 1, Some(mode));
+        assert!(keeps_bounds(quiet.clone()));
+        assert!(!keeps_bounds(Parameters {
+            planted: Planted::new(TestFault::IgnoreBounds),
+            ..quiet
+        }));
+    }
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, ffi::OsString};
 
 use clap::{ArgGroup, Args};
 use palisade::{Bytes, Client, table_prefixes};
-use palisade_access::Grant;
+use palisade_access::{Grant, SqlDatabases};
 use palisade_sql::Store;
 use serde::{Deserialize, Serialize};
 
@@ -47,25 +47,47 @@ pub(super) struct GrantArguments {
 
 impl GrantArguments {
     /// Returns each of the grants once. A login needs to read the list of databases, so that comes
-    /// with each database, and is not revoked with one.
-    pub(super) async fn grants(
-        &self,
-        client: &Client,
-        is_revoked: bool,
-    ) -> Result<BTreeSet<Grant>, Failure> {
-        let mut grants = BTreeSet::from_iter(self.administer.then_some(Grant::Administer));
-        let mut prefixes = self.prefixes()?;
+    /// with each database.
+    pub(super) async fn to_give(&self, client: &Client) -> Result<BTreeSet<Grant>, Failure> {
+        let mut grants = self.without_databases()?;
         for name in &self.database {
-            let store = Store::new(client, Default::default(), Default::default());
-            let [own, list] = store.prefixes(name).await.map_err(failed)?;
-            prefixes.push(own);
-            grants.extend((!is_revoked).then_some(Grant::Read(list)));
-        }
-        for prefix in prefixes {
-            grants.extend(self.read.then(|| Grant::Read(prefix.clone())));
-            grants.extend(self.write.then_some(Grant::Write(prefix)));
+            grants.extend(self.rights_to(prefix_of(client, name).await?));
+            grants.insert(Grant::Read(SqlDatabases::key()));
         }
         Ok(grants)
+    }
+
+    /// Returns the grants that a role is to lose. It may hold one of a database that is absent.
+    pub(super) async fn to_revoke(
+        &self,
+        client: &Client,
+        held: &BTreeSet<Grant>,
+    ) -> Result<BTreeSet<Grant>, Failure> {
+        let mut grants = self.without_databases()?;
+        for name in &self.database {
+            let detached = self.rights_to(SqlDatabases::detached_prefix_of(name));
+            let detached = Vec::from_iter(detached.filter(|grant| held.contains(grant)));
+            match prefix_of(client, name).await {
+                Ok(prefix) => {
+                    let is_wanted = |grant: &Grant| detached.is_empty() || held.contains(grant);
+                    grants.extend(self.rights_to(prefix).filter(is_wanted));
+                }
+                Err(error) if detached.is_empty() => return Err(error),
+                Err(_) => {}
+            }
+            grants.extend(detached);
+        }
+        Ok(grants)
+    }
+
+    fn without_databases(&self) -> Result<BTreeSet<Grant>, Failure> {
+        let of_keys = self.prefixes()?.into_iter().flat_map(|prefix| self.rights_to(prefix));
+        Ok(of_keys.chain(self.administer.then_some(Grant::Administer)).collect())
+    }
+
+    fn rights_to(&self, prefix: Bytes) -> impl Iterator<Item = Grant> + use<> {
+        let read = self.read.then(|| Grant::Read(prefix.clone()));
+        read.into_iter().chain(self.write.then_some(Grant::Write(prefix)))
     }
 
     fn prefixes(&self) -> Result<Vec<Bytes>, Failure> {
@@ -84,6 +106,11 @@ impl GrantArguments {
     }
 }
 
+async fn prefix_of(client: &Client, database: &str) -> Result<Bytes, Failure> {
+    let store = Store::connect(client, Default::default(), Default::default()).await;
+    store.map_err(failed)?.prefix(database).await.map_err(failed)
+}
+
 /// Returns true if two grants give the same right, and share a key if they have any.
 pub(super) fn overlap(one: &Grant, other: &Grant) -> bool {
     match (one, other) {
@@ -97,11 +124,19 @@ pub(super) fn overlap(one: &Grant, other: &Grant) -> bool {
 /// Describes grants in order. Those that together cover a typed table become one line.
 pub(super) fn describe<'a>(grants: impl IntoIterator<Item = &'a Grant>) -> Vec<String> {
     let grants: BTreeSet<_> = grants.into_iter().collect();
-    let lines =
-        grants.iter().map(|it| describe_table(it, &grants).unwrap_or_else(|| it.to_string()));
+    let lines = grants.iter().map(|it| {
+        describe_table(it, &grants)
+            .or_else(|| describe_detached(it))
+            .unwrap_or_else(|| it.to_string())
+    });
     let mut lines: Vec<_> = lines.collect();
     lines.dedup();
     lines
+}
+
+fn describe_detached(grant: &Grant) -> Option<String> {
+    let verb = if matches!(grant, Grant::Read(_)) { "read" } else { "write" };
+    Some(format!("{verb} database {:?} once a restore brings it", grant.detached_name()?))
 }
 
 /// Describes the table of which `grant` covers a part, if `all` covers its other parts.

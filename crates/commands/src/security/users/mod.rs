@@ -2,6 +2,7 @@
 
 mod administrator;
 mod certificates;
+mod databases;
 mod grants;
 mod import;
 mod listing;

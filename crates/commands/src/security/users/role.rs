@@ -73,28 +73,25 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Grant { role, grants } => {
             let change = |grant| PolicyChange::Grant { role: role.clone(), grant };
             admin
-                .change(
-                    grants.grants(&admin.client, false).await?.into_iter().map(change).collect(),
-                )
+                .change(grants.to_give(&admin.client).await?.into_iter().map(change).collect())
                 .await
         }
-        Command::Revoke { role, grants } => {
-            revoke(&admin, &role, &grants.grants(&admin.client, true).await?).await
-        }
+        Command::Revoke { role, grants } => revoke(&admin, &role, &grants).await,
     }
 }
 
 async fn revoke(
     admin: &Administrator,
     role: &str,
-    grants: &BTreeSet<Grant>,
+    arguments: &GrantArguments,
 ) -> Result<(), Failure> {
     // Read first: the caller may be revoking its own right to do so.
     let policy = admin.policy().await?;
+    let held = policy.role(role).map(|it| it.grants.clone()).unwrap_or_default();
+    let grants = &arguments.to_revoke(&admin.client, &held).await?;
     let change = |grant| PolicyChange::Revoke { role: role.to_owned(), grant };
     admin.change(grants.iter().cloned().map(change).collect()).await?;
-    let kept = policy.role(role).into_iter().flat_map(|it| it.grants.difference(grants));
-    for grant in overlapping(kept, grants) {
+    for grant in overlapping(held.difference(grants), grants) {
         print_error(format_args!("warning: the role {role} may still {grant}"));
     }
     for user in listing::holders(&policy, role) {

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use palisade_access::{MAX_POLICY_BYTES, Policy, PolicyChange, Role, User};
+use palisade_access::{Grant, MAX_POLICY_BYTES, Policy, PolicyChange, Role, User};
 use palisade_wire::TokenHash;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -74,6 +74,29 @@ impl SavedPolicy {
             Err(error) => escape(error.to_string().as_bytes()),
         };
         Err(failed(format!("{name} is no file of `palisade user export`: {cause}")))
+    }
+
+    /// Returns all grants, each with the name of its role.
+    pub(super) fn grants(&self) -> Result<Vec<(&str, Grant)>, String> {
+        let mut all = Vec::new();
+        for SavedRole { role, grants } in &self.roles {
+            let grants = grants.parse().map_err(|cause| format!("the role {role:?}: {cause}"))?;
+            all.extend(grants.into_iter().map(|grant| (&**role, grant)));
+        }
+        Ok(all)
+    }
+
+    /// Replaces each grant by another one, or drops it.
+    pub(super) fn replace_grants(
+        &mut self,
+        replace: impl Fn(&Grant) -> Option<Grant>,
+    ) -> Result<(), String> {
+        for role in &mut self.roles {
+            role.grants = JsonGrants::of(&BTreeSet::from_iter(
+                role.grants.parse()?.iter().filter_map(&replace),
+            ));
+        }
+        Ok(())
     }
 
     /// Returns true if a policy has revoked the certificates of a user since this export.

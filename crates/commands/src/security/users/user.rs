@@ -6,8 +6,14 @@ use clap::{Args, Subcommand};
 use palisade_access::PolicyChange;
 
 use super::{
-    administrator::Administrator, certificates, import::import, listing, role::warn_of_other_roles,
-    saved::SavedPolicy, token,
+    administrator::Administrator,
+    certificates,
+    databases::{attach_grants, detach_grants},
+    import::import,
+    listing,
+    role::warn_of_other_roles,
+    saved::SavedPolicy,
+    token,
 };
 use crate::{Failure, connection::Connection, failed, output::Output};
 
@@ -110,9 +116,16 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             listing::identity(&client.internal().whoami().await.map_err(failed)?, output)
         }
         Command::Export { file } => {
-            SavedPolicy::of(&admin().await?.policy().await?).write(&file, output)
+            let admin = admin().await?;
+            let mut saved = SavedPolicy::of(&admin.policy().await?);
+            detach_grants(&mut saved, &admin.client).await?;
+            saved.write(&file, output)
         }
-        Command::Import { file } => import(&SavedPolicy::read(&file)?, &admin().await?).await,
+        Command::Import { file } => {
+            let (mut saved, admin) = (SavedPolicy::read(&file)?, admin().await?);
+            attach_grants(&mut saved, &admin.client).await?;
+            import(&saved, &admin).await
+        }
     }
 }
 

@@ -174,6 +174,12 @@ impl Leading<'_> {
         self.continue_locked(turn);
     }
 
+    /// Releases the locks of all transactions that are not prepared.
+    pub(crate) fn release_all_locks(&mut self, turn: &mut Turn<'_>) {
+        self.sequencer.locks.table.release_all();
+        self.continue_locked(turn);
+    }
+
     /// Restarts the idle time of a transaction, if it holds locks under this claim.
     pub(crate) fn renew_locks(&mut self, claim: LockClaim, now_us: u64) {
         self.sequencer.locks.renew(claim, now_us);

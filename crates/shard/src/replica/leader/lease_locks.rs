@@ -42,6 +42,10 @@ impl LeaseLocks {
         Self { held: BTreeMap::new(), paused: BTreeMap::new(), last_sequence: 0, planted }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.held.is_empty()
+    }
+
     pub(super) fn last_grant(&self, key: &[u8]) -> Option<Grant> {
         self.held.get(key).map(|(_, grant)| *grant)
     }

@@ -38,7 +38,7 @@ impl Leading<'_> {
                 return Err(Rejection::LockHeld);
             }
         }
-        let (locked, priority) = self.enter_read(locking.claim, turn)?;
+        let (locked, priority) = self.enter_read(origin, locking.claim, turn)?;
         let level = Level::Locked(Box::new(Locked { speculates: locking.speculates, ..locked }));
         self.lock_and_read(
             PendingRead::new(origin, read, level),
@@ -76,7 +76,7 @@ impl Leading<'_> {
         }
         let span = span_of(&scan);
         let lock = Some(span).filter(|span| !span.is_empty()).map(|span| (span, strength(locking)));
-        let (locked, priority) = self.enter_read(locking.claim, turn)?;
+        let (locked, priority) = self.enter_read(origin, locking.claim, turn)?;
         let level = Level::Locked(Box::new(Locked { resume, ..locked }));
         let read = PendingRead::new(origin, Read::Span(Box::new(scan)), level);
         self.lock_and_read(read, lock, locking.waits, priority, turn)
@@ -85,10 +85,13 @@ impl Leading<'_> {
     /// Registers the transaction of a read. Returns its locks and its age.
     fn enter_read(
         &mut self,
+        origin: RequestOrigin,
         claim: LockClaim,
         turn: &mut Turn<'_>,
     ) -> Result<(Locked, Priority), Rejection> {
         self.sequencer.check_read_room()?;
+        // The writes of a restore would wait for this lock.
+        self.sequencer.check_commit_restored(origin, turn)?;
         let (owner, fresh_ts) = (claim.owner, turn.hlc.tick(turn.now.wall));
         let grant = self.sequencer.locks.table.enter(claim, fresh_ts, turn.now.monotonic_us)?;
         let locked = Locked { owner, grant, resume: None, speculates: false, unapplied: None };

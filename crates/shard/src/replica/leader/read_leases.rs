@@ -58,6 +58,15 @@ impl Leading<'_> {
         Ok(grant)
     }
 
+    /// Returns true if a restore may be in progress, and a read lease from before may not have
+    /// ended.
+    pub(crate) fn has_read_lease_in_restore(&self) -> bool {
+        let applied = &self.sequencer.applied;
+        let may_be_restoring =
+            applied.state.restored_ts().is_none() || applied.index < self.sequencer.restore_index;
+        may_be_restoring && !self.lease_locks.is_empty()
+    }
+
     /// Takes the locks of the leases in the applied state and in the rest of the log.
     pub(super) fn restore_read_leases(&mut self, turn: &Turn<'_>) {
         let Self { lease_locks, sequencer, .. } = self;

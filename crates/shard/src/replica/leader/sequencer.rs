@@ -213,10 +213,10 @@ impl Sequencer<'_> {
         origin: RequestOrigin,
         turn: &Turn<'_>,
     ) -> Result<(), Rejection> {
-        if self.applied.index < self.restore_index && !origin.is_restore {
+        if self.applied.index < self.restore_index && !origin.restores.is_restore() {
             return Err(Rejection::Overloaded);
         }
-        check_restored(origin, None, self.applied, self.group, self.config.me, turn)
+        check_restored(origin, None, self.applied, self.group, self.config, turn)
     }
 
     /// Refuses a large transaction shortly before the range retires. It would delay that.

@@ -228,7 +228,7 @@ impl ReadContext<'_> {
         turn: &Turn<'_>,
     ) -> Result<(), Rejection> {
         let Member { applied, group, config, .. } = &self.member;
-        check_restored(origin, at_ts, applied, group, config.me, turn)
+        check_restored(origin, at_ts, applied, group, config, turn)
     }
 
     pub(super) fn reply_to_read(

@@ -1,0 +1,86 @@
+//! Keeps each grant of a database of SQL with the database of the same name.
+//!
+//! Users are no part of a backup, and a backup may have other ids for its databases. So a restore
+//! [detaches](SqlDatabases::detach) all such grants before its first write, and attaches them after
+//! its last one. Both steps can be repeated: no grant has an id while the list is being replaced.
+
+use std::time::Duration;
+
+use palisade_access::{Grant, PolicyChange, SqlDatabases};
+use palisade_client::{Client, ClientError, UsersError};
+use palisade_wire::ClusterVersion;
+
+use crate::database::repeat;
+
+/// A node that has not confirmed its policy for 10 s refuses all users.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(11);
+
+/// The changes of one update, about. That is well within its limits.
+const BATCH_CHANGES: usize = 100;
+
+/// A database that has never served SQL has no names for its grants: they were imported for the
+/// backup, and keep their ids.
+pub(crate) async fn detach_grants(client: &Client) -> Result<(), ClientError> {
+    let Some(databases) = read_databases(client).await? else { return Ok(()) };
+    replace_grants(client, |grant| databases.detach(grant)).await
+}
+
+/// Also revokes the grants whose ids no database has, because a later one would get them.
+pub(crate) async fn attach_grants(client: &Client) -> Result<(), ClientError> {
+    let databases = read_databases(client).await?.unwrap_or_default();
+    replace_grants(client, |grant| databases.attach(&databases.detach(grant)?)).await
+}
+
+async fn read_databases(client: &Client) -> Result<Option<SqlDatabases>, ClientError> {
+    let stored = repeat(|| client.get(SqlDatabases::key())).await?;
+    Ok(stored.and_then(|stored| SqlDatabases::from_bytes(&stored.value)))
+}
+
+/// Replaces each grant by another one, or revokes it. Returns once no node admits the old ones.
+async fn replace_grants(
+    client: &Client,
+    replace: impl Fn(&Grant) -> Option<Grant>,
+) -> Result<(), ClientError> {
+    let internal = client.internal();
+    if internal.is_embedded() || repeat(|| internal.cluster_version()).await? < ClusterVersion::SQL
+    {
+        return Ok(());
+    }
+    let step = async || {
+        let (policy, mut changes) = (internal.policy().await?, Vec::new());
+        for (name, role) in policy.roles() {
+            for old in &role.grants {
+                let new = replace(old);
+                if new.as_ref() != Some(old) && changes.len() < BATCH_CHANGES {
+                    changes
+                        .push(PolicyChange::Revoke { role: name.to_owned(), grant: old.clone() });
+                    changes.extend(
+                        new.map(|grant| PolicyChange::Grant { role: name.to_owned(), grant }),
+                    );
+                }
+            }
+        }
+        if changes.is_empty() { Ok(None) } else { internal.change_policy(changes).await.map(Some) }
+    };
+    let mut last_number = None;
+    while let Some(number) = repeat(async || step().await.map_err(of_users)).await? {
+        last_number = Some(number);
+    }
+    if let Some(number) = last_number {
+        internal.wait_for_policy(number, CONFIRMATION_TIMEOUT).await;
+    }
+    Ok(())
+}
+
+fn of_users(error: UsersError) -> ClientError {
+    match error {
+        UsersError::Client(error) => error,
+        error if error.is_outcome_unknown() => {
+            let (after, reason) = (Duration::ZERO, "a change of grants was not answered");
+            ClientError::Deadline { after, reason, outcome_unknown: true }
+        }
+        error => {
+            ClientError::Protocol(format!("the grants of databases can't be changed: {error}"))
+        }
+    }
+}
