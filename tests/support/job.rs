@@ -19,6 +19,10 @@ impl Job {
         Self(command.process_group(0).stdout(Stdio::piped()).spawn().unwrap())
     }
 
+    pub(crate) fn id(&self) -> u32 {
+        self.0.id()
+    }
+
     pub(crate) fn lines(&mut self) -> impl Iterator<Item = String> {
         BufReader::new(self.0.stdout.as_mut().unwrap()).lines().map(Result::unwrap)
     }

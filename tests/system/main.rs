@@ -86,6 +86,7 @@ mod silence;
 mod soak;
 mod sql;
 mod sql_applications;
+mod sql_memory;
 mod sql_sessions;
 mod sql_transfer;
 mod stopped_splits;

@@ -4,9 +4,10 @@
 //! So the commands, which are optimized for size, have a crate of their own.
 
 mod allocator;
+mod arena;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    palisade_commands::run()
+    palisade_commands::run(arena::METER)
 }

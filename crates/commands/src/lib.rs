@@ -43,6 +43,7 @@ use std::{
 };
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+pub use palisade_sql::MemoryMeter;
 use palisade_wire::escape;
 
 const FIRST_STEPS: &str = "\
@@ -192,8 +193,9 @@ impl From<palisade::ClientError> for Failure {
     }
 }
 
-/// Runs the command that the arguments of the process name, and returns its exit status.
-pub fn run() -> ExitCode {
+/// Runs the command that the arguments of the process name, and returns its exit status. A node
+/// measures the memory of SQL with `meter`.
+pub fn run(meter: MemoryMeter) -> ExitCode {
     let root = command_line();
     let words = command_line::reorder(&root, env::args_os());
     let arguments = Arguments::from_arg_matches(&root.get_matches_from(words));
@@ -220,8 +222,8 @@ pub fn run() -> ExitCode {
         Command::Chaos(arguments) => measure::chaos::run(arguments),
         Command::Suite(arguments) => measure::suite::run(&arguments),
         Command::Check(arguments) => measure::check::run(&arguments),
-        Command::Start(arguments) => start::run(&arguments),
-        Command::Join(arguments) => cluster::join::run(&arguments),
+        Command::Start(arguments) => start::run(&arguments, meter),
+        Command::Join(arguments) => cluster::join::run(&arguments, meter),
         Command::Availability(arguments) => cluster::availability::run(&arguments),
         Command::Restore { .. } => Err(usage("to restore a backup, use `palisade backup restore`")),
         Command::Sim(arguments) => measure::sim::run(&arguments),

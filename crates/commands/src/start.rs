@@ -4,6 +4,7 @@ use std::{io::Read, path::PathBuf, process, thread};
 
 use clap::Args;
 use palisade_server::{BeforeDrain, ConfigFile};
+use palisade_sql::MemoryMeter;
 use prometheus_client::registry::Registry;
 use tracing_subscriber::EnvFilter;
 
@@ -22,12 +23,16 @@ pub(crate) struct Arguments {
     pub(crate) json: bool,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    serve(arguments, || {})
+pub(crate) fn run(arguments: &Arguments, meter: MemoryMeter) -> Result<(), Failure> {
+    serve(arguments, meter, || {})
 }
 
 /// Runs a node, and calls `on_start` once it listens.
-pub(crate) fn serve(arguments: &Arguments, on_start: impl FnOnce()) -> Result<(), Failure> {
+pub(crate) fn serve(
+    arguments: &Arguments,
+    meter: MemoryMeter,
+    on_start: impl FnOnce(),
+) -> Result<(), Failure> {
     let (filter, invalid) = match std::env::var("PALISADE_LOG").map(EnvFilter::try_new) {
         Ok(Ok(filter)) => (filter, None),
         other => (EnvFilter::new("info"), other.ok().and_then(Result::err)),
@@ -63,7 +68,7 @@ pub(crate) fn serve(arguments: &Arguments, on_start: impl FnOnce()) -> Result<()
     let (node, shards) = (config.node, config.shards);
     let mut registry = Registry::default();
     let times = palisade_postgres::StatementTimes::default();
-    let start_sql = sql::prepare(&config, &mut registry, times.clone())?;
+    let start_sql = sql::prepare(&config, &mut registry, times.clone(), meter)?;
     let overview = start_sql.is_some().then(|| sql_overview::of(times));
     let started = |started| -> BeforeDrain {
         let listener = start_sql.and_then(|start| {

@@ -92,6 +92,7 @@ impl Connection<'_> {
         let mut ends_cycle = true;
         loop {
             let (tag, body) = self.next_message(ends_cycle).await?;
+            let has_arrived = self.stream.check_taken();
             match tag {
                 b'X' => return Ok(()),
                 b'S' => is_skipping = false,
@@ -104,7 +105,10 @@ impl Connection<'_> {
                 _ => return Err(violation(format!("invalid frontend message type {tag}"))),
             }
             ends_cycle = matches!(tag, b'S' | b'Q' | b'F');
-            let handled = self.handle(tag, &body).await;
+            let handled = match has_arrived {
+                Ok(()) => self.handle(tag, &body).await,
+                refused => refused,
+            };
             if let Some(failure) = self.stream.failure.take() {
                 // The error of a statement also tells what it has committed.
                 let tells_more =

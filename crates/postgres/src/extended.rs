@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, rc::Rc};
 
 use bytes::{Buf, Bytes};
-use palisade_sql::{Code, Error, Portal, Release, Statement};
+use palisade_sql::{Code, Error, Portal, Release, Statement, check_growth};
 
 use crate::{
     replies::{Replies, Signal},
@@ -83,6 +83,7 @@ impl Objects {
                 ),
             ));
         }
+        check_growth(self.bytes + bytes, bytes)?;
         self.bytes += bytes;
         Ok(bytes)
     }

@@ -2,7 +2,7 @@
 
 use std::{io, net, panic, rc::Rc, sync::Arc, thread, time::Duration};
 
-use palisade_sql::{STACK_BYTES, Shared};
+use palisade_sql::{MemoryBudget, STACK_BYTES, Shared};
 use tokio::{
     runtime,
     sync::{mpsc, watch},
@@ -64,6 +64,7 @@ pub fn serve(listener: net::TcpListener, options: Options) -> io::Result<Listene
         let (options, connections, shared) = (options.clone(), connections.clone(), shared.clone());
         let is_stopping = is_stopping.clone();
         let work = move || {
+            options.memory.into_iter().for_each(MemoryBudget::add_thread);
             let worker = Worker::new(options, connections, shared, is_stopping);
             LocalSet::new().block_on(&runtime, work(Rc::new(worker), sockets));
         };

@@ -1,10 +1,12 @@
 //! The metrics of statements.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
-use palisade_sql::{Code, Error};
+use palisade_sql::{Code, Error, MemoryMeter};
 use prometheus_client::{
+    encoding::{EncodeMetric, MetricEncoder},
     metrics::{
+        MetricType,
         counter::Counter,
         family::Family,
         gauge::Gauge,
@@ -65,6 +67,15 @@ impl Metrics {
         metrics
     }
 
+    /// Registers the metrics of the memory. Returns that of its limit, which the caller sets.
+    pub fn register_memory(registry: &mut Registry, meter: MemoryMeter) -> Gauge {
+        let (registry, limit) =
+            (registry.sub_registry_with_prefix("palisade_sql"), Gauge::default());
+        registry.register("memory_bytes", "Memory that the sessions use", UsedMemory(meter));
+        registry.register("memory_limit_bytes", "Memory that they may use", limit.clone());
+        limit
+    }
+
     pub(crate) fn record(&self, tag: &str, duration: Duration) {
         let kind =
             KINDS.iter().position(|it| tag.starts_with(it.0)).expect("the last one fits all");
@@ -73,5 +84,19 @@ impl Metrics {
 
     pub(crate) fn count(&self, error: &Error) {
         self.errors.get_or_create(&[("code", error.code.as_str())]).inc();
+    }
+}
+
+/// A gauge that is measured for each scrape.
+#[derive(Debug)]
+struct UsedMemory(MemoryMeter);
+
+impl EncodeMetric for UsedMemory {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+        encoder.encode_gauge(&((self.0.used_bytes)() as i64))
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Gauge
     }
 }

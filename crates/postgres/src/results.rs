@@ -5,7 +5,7 @@
 
 use std::{cell::Cell, time::Duration};
 
-use palisade_sql::{Code, Error, Header, MAX_COPY_BYTES, Output, Statement, Status};
+use palisade_sql::{Code, Error, Header, MAX_COPY_BYTES, Output, Statement, Status, check_growth};
 use tokio::time::Instant;
 
 use crate::{
@@ -98,7 +98,8 @@ impl Output for Results<'_> {
             _ => {}
         }
         if let Some(rest) = &mut self.progress.rest {
-            self.progress.is_cut |= rest.len() + messages.len() > self.free_bytes;
+            self.progress.is_cut |= rest.len() + messages.len() > self.free_bytes
+                || check_growth(rest.len() + messages.len(), messages.len()).is_err();
             rest.extend(if self.progress.is_cut { &[] } else { messages });
             return Ok(!self.progress.is_cut);
         }
@@ -118,8 +119,10 @@ impl Output for Results<'_> {
     async fn receive(&mut self, data: &mut Vec<u8>) -> Result<bool, Error> {
         loop {
             let (tag, body) = self.stream.take().await?;
+            self.stream.check_taken()?;
             match Request::decode(Some(tag), &body)? {
                 Request::CopyData(part) if data.len() + part.len() <= MAX_COPY_BYTES => {
+                    check_growth(data.len() + part.len(), part.len())?;
                     data.extend(part);
                     return Ok(true);
                 }

@@ -3,7 +3,7 @@
 use std::{io, mem, rc::Rc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
-use palisade_sql::{Code, Error};
+use palisade_sql::{Code, Error, check_growth};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     time::timeout,
@@ -18,6 +18,9 @@ use crate::{
 /// The size of a read, and that from which replies are written without a request for it.
 const BUFFER_BYTES: usize = 16 << 10;
 
+/// A message of this size is read although SQL has used up its memory.
+const SMALL_MESSAGE_BYTES: usize = 256 << 10;
+
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Socket for T {}
@@ -27,6 +30,9 @@ pub(crate) struct Stream {
     input: BytesMut,
     pub(crate) replies: Replies,
     written_bytes: usize,
+    /// Why the next message is empty, and how many of its bytes are still to arrive.
+    refusal: Option<Error>,
+    dropped_bytes: usize,
     pub(crate) max_message_bytes: usize,
     /// Why the connection must end.
     pub(crate) failure: Option<Error>,
@@ -45,6 +51,8 @@ impl Stream {
             input: BytesMut::new(),
             replies: Replies::default(),
             written_bytes: 0,
+            refusal: None,
+            dropped_bytes: 0,
             max_message_bytes: MAX_LOGIN_BYTES,
             failure: None,
             ending,
@@ -105,12 +113,43 @@ impl Stream {
                 cause = self.ending.decided(Urgency::Now) => cause,
                 read = self.socket.read_buf(&mut self.input) => match read {
                     Ok(0) => lost(&io::ErrorKind::UnexpectedEof.into()),
-                    Ok(_) => continue,
+                    Ok(bytes) => {
+                        self.admit_input(bytes);
+                        continue;
+                    }
                     Err(error) => lost(&error),
                 },
             };
             self.fail(failure);
         }
+    }
+
+    /// Takes in the last bytes of the input. A message that finds no memory is replaced by an empty
+    /// one with its tag, and the rest of it is dropped as it arrives.
+    fn admit_input(&mut self, new_bytes: usize) {
+        if self.dropped_bytes > 0 {
+            let (start, dropped) =
+                (self.input.len() - new_bytes, new_bytes.min(self.dropped_bytes));
+            self.input.copy_within(start + dropped.., start);
+            self.input.truncate(self.input.len() - dropped);
+            self.dropped_bytes -= dropped;
+        }
+        // Only a message with a tag can be so large, and the input begins with it.
+        if self.input.len() > SMALL_MESSAGE_BYTES
+            && let [tag, a, b, c, d, ..] = self.input[..]
+            && let length = u32::from_be_bytes([a, b, c, d]) as usize
+            && (self.input.len()..=self.max_message_bytes).contains(&length)
+            && let Err(error) = check_growth(self.input.len(), new_bytes)
+        {
+            self.dropped_bytes = 1 + length - self.input.len();
+            self.input = BytesMut::from(&[tag, 0, 0, 0, 4][..]);
+            self.refusal = Some(error);
+        }
+    }
+
+    /// Fails if the message that was taken last has found no memory.
+    pub(crate) fn check_taken(&mut self) -> Result<(), Error> {
+        self.refusal.take().map_or(Ok(()), Err)
     }
 
     /// Waits for the next message of a transaction that may be idle for so long.

@@ -11,7 +11,7 @@ use std::{
 use palisade_base::Planted;
 use palisade_client::{Client, ClientBuilder, Token};
 use palisade_map::Endpoint;
-use palisade_sql::{Code, Error, Fault, Shared, Store};
+use palisade_sql::{Code, Error, Fault, MemoryBudget, Shared, Store};
 use rustls::ServerConfig;
 use tokio::sync::watch;
 
@@ -53,6 +53,8 @@ pub struct Options {
     pub threads: usize,
     /// The sessions of a user who has logged in with a token, and is no administrator.
     pub connections_per_user: Option<usize>,
+    /// That of all threads. Without one, only each statement has limits.
+    pub memory: Option<MemoryBudget>,
     /// Statements that take longer are logged.
     pub slow_statement: Option<Duration>,
     /// Where it counts.
@@ -71,6 +73,7 @@ impl Options {
             tls: None,
             threads,
             connections_per_user: None,
+            memory: None,
             slow_statement: None,
             metrics,
             times: StatementTimes::default(),

@@ -141,6 +141,8 @@ pub struct StartedNode {
     pub addresses: Vec<Endpoint>,
     /// The certificate of the node.
     pub identity: Option<Identity>,
+    /// The memory for the sessions of SQL, or 0 if it serves none.
+    pub sql_memory_bytes: u64,
 }
 
 /// Ends the other listeners in the process, which still need the shards for that.
@@ -284,7 +286,10 @@ pub fn run(
         let Access { builder, addresses, .. } =
             Access::new(&config, network.own_client_address(ShardId(0)), None);
         let identity = network.tls.as_ref().map(|tls| tls.identity.clone());
-        let before_drain = started(StartedNode { builder, addresses, identity });
+        let shape = shapes.resolved.get().expect("the node serves");
+        let sql_memory_bytes =
+            config.sql.as_ref().map_or(0, |sql| sql.memory_bytes(shape.first_version));
+        let before_drain = started(StartedNode { builder, addresses, identity, sql_memory_bytes });
         health_log::spawn(node, senders.clone());
         let signal = signals.forever().next().and_then(signal_name).unwrap_or("a signal");
         tracing::info!("{signal}: shutting down; another one ends the node at once");

@@ -26,6 +26,7 @@ mod ddl;
 mod executor;
 mod functions;
 mod limits;
+mod memory;
 mod missing;
 mod plan;
 mod scoped_settings;
@@ -37,6 +38,7 @@ mod types;
 
 pub use error::{Code, Error, Field, Report};
 pub use limits::{MAX_COPY_BYTES, STACK_BYTES};
+pub use memory::{MemoryBudget, MemoryMeter, check_growth};
 pub use session::{
     Completion, Description, Header, Output, Portal, Release, Session, Statement, Status,
 };

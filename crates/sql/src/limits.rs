@@ -1,6 +1,6 @@
 //! The limits of a statement.
 
-use crate::error::Result;
+use crate::{error::Result, memory::check_growth};
 
 /// The stack that a thread needs to run any statement within the limits.
 pub const STACK_BYTES: usize = 256 << 20;
@@ -61,7 +61,8 @@ pub(crate) fn check_work(size: usize, other: usize) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn check_memory(bytes: usize) -> Result<()> {
+/// Checks the intermediate results of a statement, which have grown by `more_bytes` to `bytes`.
+pub(crate) fn check_memory(bytes: usize, more_bytes: usize) -> Result<()> {
     if bytes > MAX_MEMORY_BYTES {
         fail!(
             OutOfMemory,
@@ -69,5 +70,5 @@ pub(crate) fn check_memory(bytes: usize) -> Result<()> {
             MAX_MEMORY_BYTES >> 20
         );
     }
-    Ok(())
+    check_growth(bytes, more_bytes)
 }

@@ -11,10 +11,14 @@ use crate::{
     catalog::{Mention, Namespace, Object, Oid},
     error::{Result, unsupported},
     limits::{MAX_RELATIONS, MAX_SLOTS},
+    memory::check_growth,
     plan::{Expr, Plan, Slot},
     syntax::ast::Name,
     types::Type,
 };
+
+/// About the memory of one part of a plan.
+const PART_BYTES: usize = 2 * size_of::<Expr>();
 
 pub(super) struct Binder {
     pub(super) namespace: Namespace,
@@ -41,6 +45,8 @@ pub(super) struct Binder {
     /// Those of `EXECUTE`.
     pub(super) arguments: Vec<Expr>,
     pub(super) depth: Depth,
+    /// About the memory of all parts so far. A view counts for each reference to it.
+    plan_bytes: usize,
     relation_count: usize,
 }
 
@@ -85,6 +91,7 @@ impl Binder {
             volatile_calls: 0,
             may_add_parameters: false,
             depth: Depth::default(),
+            plan_bytes: 0,
             relation_count: 0,
             is_at_top: false,
             keeps_constants: false,
@@ -265,6 +272,8 @@ impl Binder {
 
     /// Binds a part that may contain others.
     pub(super) fn nested<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.plan_bytes += PART_BYTES;
+        check_growth(self.plan_bytes, PART_BYTES)?;
         self.depth.descend()?;
         let bound = bind(self);
         self.depth.ascend();

@@ -12,6 +12,7 @@ use palisade_wire::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS};
 use crate::{
     catalog::{ForeignKey, Namespace, Oid},
     error::{Error, Field, Result},
+    memory::check_growth,
     plan::Target,
     store::Transaction,
     syntax::ast::Lock,
@@ -185,6 +186,7 @@ impl<'a> Batch<'a> {
             );
         }
         self.bytes += key.len() + value_bytes;
+        check_growth(self.bytes, key.len() + value_bytes + size_of::<[Bytes; 3]>())?;
         if self.writes.len() >= MAX_TRANSACTION_PARTS || self.bytes > MAX_TRANSACTION_BYTES {
             fail!(
                 LimitExceeded,

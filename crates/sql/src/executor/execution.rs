@@ -109,7 +109,7 @@ impl Memory<'_> {
     pub(super) fn grow(&mut self, bytes: usize) -> Result<()> {
         self.own += bytes;
         self.total.update(|it| it + bytes);
-        check_memory(self.total.get())
+        check_memory(self.total.get(), bytes)
     }
 
     pub(super) fn hold(&mut self, row: Row) -> Result<Row> {

@@ -10,6 +10,7 @@ use crate::{
     catalog::keys::Keys,
     error::{Error, Result},
     functions::Effect,
+    memory::check_growth,
     store::AdvisoryLocks,
     types::{Row, Value},
 };
@@ -80,6 +81,7 @@ impl Recorded {
             calls.results.push(result.clone());
         }
         calls.used += 1;
+        check_growth(calls.results.len() * size_of::<Value>(), size_of::<Value>())?;
         Ok(result)
     }
 

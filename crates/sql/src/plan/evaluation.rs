@@ -135,8 +135,9 @@ impl<'a> Evaluation<'a> {
         let (mut inner, mut values) = (*self, Vec::with_capacity(expr.operands.len()));
         for operand in &expr.operands {
             let value = inner.value(operand)?;
-            inner.memory_bytes += value.memory_bytes();
-            check_memory(inner.memory_bytes)?;
+            let bytes = value.memory_bytes();
+            inner.memory_bytes += bytes;
+            check_memory(inner.memory_bytes, bytes)?;
             values.push(value);
         }
         Ok(values)

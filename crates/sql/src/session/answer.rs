@@ -8,6 +8,7 @@ use super::statement::{Description, describe};
 use crate::{
     error::{Error, Result, Retry, unsupported},
     executor::SettingChange,
+    memory::check_growth,
     plan::Plan,
     types::{Value, Zone, binary, text},
 };
@@ -184,6 +185,7 @@ impl Collector {
 
 impl Output for Collector {
     async fn send(&mut self, _: Option<Header<'_>>, mut messages: &[u8], _: u64) -> Result<bool> {
+        check_growth(self.bytes() + messages.len(), messages.len())?;
         while let Some(mut length) = messages.get(1..5) {
             self.starts.push(self.messages.len());
             self.messages

@@ -23,6 +23,7 @@ use crate::{
     error::{Error, Result, Retry},
     executor::{SessionValues, check_deferred},
     limits::MAX_RECORD_BYTES,
+    memory::check_growth,
     store::{Store, Transaction},
     types::calendar,
 };
@@ -39,7 +40,7 @@ enum Entry {
 pub(super) struct Block {
     pub(super) transaction: Transaction,
     pub(super) now_us: i64,
-    /// `None` once it has grown too large.
+    /// `None` once it has grown too large, or has found no memory.
     record: Option<Vec<Entry>>,
     record_bytes: usize,
     /// The setting `palisade.read_time` of its statements, once it has one.
@@ -79,7 +80,9 @@ impl Block {
 
     fn note(&mut self, entry: Entry, bytes: usize) {
         self.record_bytes += size_of::<Entry>() + bytes;
-        self.record.take_if(|_| self.record_bytes > MAX_RECORD_BYTES);
+        self.record.take_if(|_| {
+            self.record_bytes > MAX_RECORD_BYTES || check_growth(self.record_bytes, bytes).is_err()
+        });
         if let Some(record) = &mut self.record {
             record.push(entry);
         }

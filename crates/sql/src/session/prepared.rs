@@ -11,6 +11,7 @@ use crate::{
     catalog::Namespace,
     error::Result,
     limits::MAX_SESSION_BYTES,
+    memory::check_growth,
     syntax::ast::{self, TypeName},
 };
 
@@ -25,9 +26,11 @@ impl Session {
             fail!(DuplicateStatement, "prepared statement \"{name}\" already exists");
         }
         let bytes = statement.bytes();
-        if self.prepared.values().map(|it| it.bytes).sum::<usize>() + bytes > MAX_SESSION_BYTES {
+        let all_bytes = self.prepared.values().map(|it| it.bytes).sum::<usize>() + bytes;
+        if all_bytes > MAX_SESSION_BYTES {
             fail!(LimitExceeded, "the session has too many prepared statements");
         }
+        check_growth(all_bytes, bytes)?;
         let catalog = match self.block.as_ref().filter(|it| it.transaction.has_own_catalog()) {
             Some(block) => block.transaction.catalog.clone(),
             None => self.store.current(&self.catalog).await?,

@@ -7,6 +7,7 @@ use crate::{
     catalog::{ForeignKey, Oid},
     error::Result,
     limits::MAX_DEFERRED_BYTES,
+    memory::check_growth,
     syntax::ast::Deferral,
     types::{Row, row_bytes},
 };
@@ -73,7 +74,7 @@ impl Deferred {
         if self.bytes > MAX_DEFERRED_BYTES {
             fail!(LimitExceeded, "deferred checks may take {} MiB", MAX_DEFERRED_BYTES >> 20);
         }
-        Ok(())
+        check_growth(self.bytes, bytes)
     }
 
     pub(crate) fn pending(&self) -> impl Iterator<Item = &KeyCheck> {

@@ -15,12 +15,16 @@ use super::{
 use crate::{
     catalog::{Catalog, Oid},
     error::{Code, Error, Result, Retry},
+    memory::check_growth,
     syntax::ast::Lock,
     types::calendar::UNIX_EPOCH_US,
 };
 
 /// The keys that an insert commits without reading them, at most.
 const MAX_BLIND_WRITES: usize = 256;
+
+/// About the memory that the client takes for a key, beside its bytes.
+const KEY_OVERHEAD_BYTES: usize = 128;
 
 /// A way in which a transaction of one statement takes one round trip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +60,8 @@ pub(crate) struct Transaction {
     pub(super) guards: Guards,
     /// True once it has given up its snapshot, or its locks and its writes.
     has_ended: bool,
+    /// About the memory of its writes.
+    kept_bytes: usize,
     /// True once it has locked the version of the catalog, which makes all guards needless.
     pub(super) has_ddl: bool,
     /// A full database takes a transaction that drops or truncates, unless it also writes rows.
@@ -82,6 +88,7 @@ impl Transaction {
             read_set: ReadSet::default(),
             guards: Guards::default(),
             has_ended: false,
+            kept_bytes: 0,
             has_ddl: false,
             has_dropped: false,
             has_new_rows: false,
@@ -240,6 +247,7 @@ impl Transaction {
         }
         for (at, (key, value)) in writes.enumerate() {
             self.has_new_rows |= value.is_some();
+            self.count_key(key.len() + value.as_ref().map_or(0, Bytes::len))?;
             let tx = self.locking().await?;
             match value {
                 Some(value) => tx.put(key, value)?,
@@ -250,6 +258,12 @@ impl Transaction {
             }
         }
         Ok(None)
+    }
+
+    /// Counts a key that the client keeps until the end of the try, with its value.
+    fn count_key(&mut self, bytes: usize) -> Result<()> {
+        self.kept_bytes += KEY_OVERHEAD_BYTES + bytes;
+        check_growth(self.kept_bytes, KEY_OVERHEAD_BYTES + bytes)
     }
 
     pub(crate) fn savepoint(&mut self) {

@@ -5,6 +5,7 @@ use std::ops::Range;
 use crate::{
     error::{Error, Field, Result, unsupported},
     limits::MAX_TOKENS,
+    memory::check_growth,
     types::text::utf8,
 };
 
@@ -31,8 +32,15 @@ pub(super) fn located(error: Error, text: &str, at: usize) -> Error {
     error.with(Field::Position, text[..at].chars().count() + 1)
 }
 
+/// About how often a statement, its tree and its plan hold each byte of a constant.
+const TEXT_COPIES: usize = 6;
+
+/// About the memory that the parser takes for a token.
+const TREE_BYTES_PER_TOKEN: usize = 100;
+
 /// The last token is [`Kind::End`].
 pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
+    check_growth(TEXT_COPIES * text.len(), TEXT_COPIES * text.len())?;
     let (mut lexer, mut tokens) = (Lexer { rest: text.as_bytes() }, Vec::with_capacity(32));
     while tokens.len() < MAX_TOKENS {
         lexer.skip_space()?;
@@ -40,7 +48,8 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
         let kind = lexer.token().map_err(|error| located(error, text, start))?;
         tokens.push(Token { kind, span: start..text.len() - lexer.rest.len() });
         if start == text.len() {
-            return Ok(tokens);
+            let tree_bytes = tokens.len() * TREE_BYTES_PER_TOKEN;
+            return check_growth(tree_bytes, tree_bytes).map(|()| tokens);
         }
     }
     fail!(LimitExceeded, "a query may have at most {MAX_TOKENS} words, constants and signs")

@@ -10,6 +10,7 @@ use clap::{Args, value_parser};
 use palisade_client::TlsOptions;
 use palisade_map::{Host, MAX_SHARDS};
 use palisade_server::{Config, ConfigFile, Invitation, Welcome};
+use palisade_sql::MemoryMeter;
 use palisade_wire::ClusterSecret;
 use signal_hook::{consts::SIGTERM, low_level::raise};
 
@@ -71,7 +72,7 @@ pub(crate) struct Arguments {
     output: Output,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: &Arguments, meter: MemoryMeter) -> Result<(), Failure> {
     let (file, token) = (arguments.out.join(CONFIG_FILE), arguments.read_token()?);
     if !file.exists() {
         let files = match (&token, &arguments.cluster, &arguments.like, &arguments.host) {
@@ -90,7 +91,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             "{file} belongs to {node}: choose another directory with --out"
         )));
     }
-    arguments.start(file, config)
+    arguments.start(file, config, meter)
 }
 
 impl Arguments {
@@ -184,7 +185,7 @@ impl Arguments {
             .map_err(|error| failed(format!("cannot create {CONFIG_FILE}: {error}")))
     }
 
-    fn start(&self, file: PathBuf, config: Config) -> Result<(), Failure> {
+    fn start(&self, file: PathBuf, config: Config, meter: MemoryMeter) -> Result<(), Failure> {
         let (pending, &Self { then_stop, output, .. }) = (self.out.join(ADMISSION_FILE), self);
         let admission = Admission::read(&pending)
             .map_err(|error| failed(format!("{}: {error}", pending.display())))?;
@@ -202,6 +203,6 @@ impl Arguments {
         };
         let arguments =
             start::Arguments { config: file, stop_with_parent: false, json: output.json };
-        start::serve(&arguments, || drop(thread::spawn(complete)))
+        start::serve(&arguments, meter, || drop(thread::spawn(complete)))
     }
 }
