@@ -75,6 +75,7 @@ fn only_a_valid_token_of_the_cluster_admits_a_node() {
     let (shell, _nodes) = start_cluster("");
     let invite = "palisade node token --host 127.0.0.1 --port $FREE";
     let join = "palisade join $PALISADE_CONNECT - --out new --then-stop";
+    let invitation = r"'\xff\xffpalisade/j/\x00\x03'";
     let late = "palisade join $PALISADE_CONNECT - --out late --data-dir file/data";
     for (line, status, part) in [
         (format!("{invite} --key-file client.key"), 2, "admin key"),
@@ -83,7 +84,13 @@ fn only_a_valid_token_of_the_cluster_admits_a_node() {
         (format!("palisade node token --host 127.0.0.1 --port {}", shell.port), 2, "--replace"),
         (format!("{invite} >a; {invite} >b; cut -c-90 a | {join}"), 2, "copy all"),
         (format!("sed s/[^.]*.end/AAAA.end/ a | {join}"), 1, "not made with the admin key"),
-        ("palisade backup create before; palisade node revoke-token 3".into(), 0, "is revoked"),
+        (
+            format!("palisade get -e {invitation} --raw >sealed; palisade backup create before"),
+            0,
+            "",
+        ),
+        ("palisade node revoke-token 3".into(), 0, "is revoked"),
+        (format!("palisade put -e {invitation} --key-file client.key <sealed"), 1, "not permitted"),
         (format!("palisade backup restore before; {join} <a"), 1, "used or revoked"),
         (format!("{invite}; palisade node revoke-token 3"), 1, "admits n5"),
         // The start fails, and the token is revoked before the next one.
@@ -95,6 +102,12 @@ fn only_a_valid_token_of_the_cluster_admits_a_node() {
             format!("mkdir new; touch new/join.json new/cluster.secret; {join} <b"),
             0,
             "n4 is part of the cluster",
+        ),
+        (
+            "until grep -h '\"request\":\"join\"' data-*/audit.log | grep n4; do sleep 0.1; done"
+                .into(),
+            0,
+            "secret",
         ),
     ] {
         shell.expect(&line, status, part);

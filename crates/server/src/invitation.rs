@@ -10,7 +10,7 @@
 //!
 //! Invariants:
 //! - Only the admin key makes a ticket. A writer of all keys can neither forge an invitation nor
-//!   read one.
+//!   read one, and only an administrator can write one back.
 //! - A ticket is refused once it has expired, its invitation is erased, or its node was added.
 
 use std::time::{Duration, SystemTime};

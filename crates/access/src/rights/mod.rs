@@ -13,8 +13,8 @@ mod system_keys;
 
 use bytes::Bytes;
 use palisade_wire::{
-    ChangeFeedRequest, ChangeFeedStep, Commit, Locking, Operation, Protection, ReadKind, Request,
-    ScanRequest, Span, is_system_key,
+    ChangeFeedRequest, ChangeFeedStep, Commit, INVITATION_PREFIX, Locking, Operation, Protection,
+    ReadKind, Request, ScanRequest, Span, is_system_key,
 };
 
 pub use denial::{Denial, request_kind};
@@ -137,6 +137,10 @@ impl Rights {
         let may_end_leases = self.write.is_all() || !self.read.is_all();
         for write in &commit.writes {
             self.check_write(&write.key)?;
+            // The old value of an invitation would undo its revocation.
+            if !self.administers && write.key.starts_with(INVITATION_PREFIX) {
+                return Err(Denial::Administer);
+            }
             require(may_end_leases || !ends_lease(write), || Denial::Write(write.key.clone()))?;
         }
         // A change of a deadline reveals nothing of its row.

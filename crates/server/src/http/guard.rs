@@ -11,7 +11,7 @@ use std::{
 
 use hyper::StatusCode;
 use palisade_tls::{Identity, TlsError};
-use palisade_wire::{LoginRefusal, TokenHash};
+use palisade_wire::{LoginRefusal, NodeId, TokenHash};
 
 use super::{exchange::Answer, shards::Shards};
 use crate::{
@@ -141,6 +141,13 @@ impl Guard {
             let event = Event::ConnectionRefused { reason: "tls", detail: error.to_string() };
             self.audit.record(Origin::http(caller.address), None, event);
         }
+    }
+
+    /// Records that a new node gets the secret and the settings of the cluster.
+    pub(super) fn record_join(&self, caller: Caller, node: NodeId) {
+        let detail = format!("the token of {node} gets the settings and the secret of the cluster");
+        let event = Event::Change { request: "join", detail, outcome: "done" };
+        self.audit.record(Origin::http(caller.address), None, event);
     }
 
     pub(super) fn refuse_join(&self, caller: Caller, message: &'static str) -> Answer {

@@ -76,6 +76,7 @@ impl Routes {
         match self.invitations.redeem(ticket).await {
             Ok((node, welcome)) => {
                 tracing::info!("{} has used the token of {node}", caller.address);
+                self.guard.record_join(caller, node);
                 Ok(Answer::ok("text/plain", welcome))
             }
             Err(JoinError::Refused(message)) => Err(self.guard.refuse_join(caller, message)),
