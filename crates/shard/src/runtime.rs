@@ -388,9 +388,11 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
     }
 
     /// Returns how many bytes commits may write until the next tick, while they outrun the creation
-    /// of segments. A write for which a full disk has no segment would end the shard.
+    /// of segments. A write for which a full disk has no segment would end the shard. And without
+    /// room for one rewrite of the state, no delete could release any part of a full disk.
     fn allowance_bytes(&self) -> Option<u64> {
-        let bytes = self.log.allocated_bytes()?.saturating_sub(self.backlog_bytes);
+        let kept_bytes = self.backlog_bytes + self.shard.state_size().total_bytes;
+        let bytes = self.log.allocated_bytes()?.saturating_sub(kept_bytes);
         let spare_bytes = bytes.saturating_sub(self.shard.log_reserve().turn_bytes());
         (bytes < LOG_AHEAD_BYTES).then_some(spare_bytes / SEGMENT_TICKS)
     }

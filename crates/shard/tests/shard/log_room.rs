@@ -109,12 +109,26 @@ fn full_disk_takes_deletes_and_then_writes_in_what_they_release() {
 #[test]
 fn commits_stay_within_the_files_that_exist() {
     let mut alone = Alone::new();
-    let files_end = alone.end() + (512 << 10);
+    let files_end = alone.end() + (1 << 20);
     alone.runtime.log_mut().files_end = Some(files_end);
     let written = (0..1_000).take_while(|key| is_committed(&alone.put(*key, 1))).count();
     assert!(written > 50 && alone.end() < files_end, "{written} were written");
     alone.runtime.log_mut().files_end = None;
     assert!(is_committed(&alone.put(0, 1)));
+}
+
+/// Without that room, no delete could release anything if the disk were full by then.
+#[test]
+fn commits_leave_room_for_a_rewrite_in_the_files_that_exist() {
+    for files_kib in [512, 1_024, 2_048] {
+        let mut alone = Alone::new();
+        let files_end = alone.end() + (files_kib << 10);
+        alone.runtime.log_mut().files_end = Some(files_end);
+        let written = (0..1_000).take_while(|key| is_committed(&alone.put(*key, 1))).count();
+        let (left_bytes, state_bytes) =
+            (files_end.saturating_sub(alone.end()), alone.state_bytes());
+        assert!(written > 20 && left_bytes >= state_bytes, "{left_bytes} for {state_bytes}");
+    }
 }
 
 /// The disk becomes full before the log has the files that it has reserved.
