@@ -208,7 +208,7 @@ fn lock_that_a_restore_brings_back_ends_although_its_client_lives() {
         crate::backup::restore(&db, &[file], &[], true).await.unwrap();
         // The same instance would reuse the key of its request.
         drop(Contest::new(&db).await.acquire().await);
-        assert!(short.valid_until() <= std::time::Instant::now());
+        short.ended().await;
     });
 }
 
