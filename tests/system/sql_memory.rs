@@ -31,10 +31,8 @@ impl Node {
             echo 'memory_limit_bytes = \"{LIMIT_MIB}MiB\"' >>node-0.toml"
         ));
         let job = Job::start(&mut shell.command("exec palisade start --config node-0.toml 2>log"));
-        shell.run(&format!(
-            "for _ in $(seq 100); do palisade put a 1 --connect 127.0.0.1:{port} && exit; sleep 0.1; done
-            cat log; false"
-        ));
+        let put = format!("palisade put a 1 --connect 127.0.0.1:{port}");
+        shell.wait_for(&format!("{put} || {{ cat log; false; }}"));
         Self { shell, job }
     }
 
@@ -107,7 +105,8 @@ fn sessions_together_stay_within_the_budget_and_small_statements_go_on() {
         );
         assert!(node.peak_mib() - idle_mib < LIMIT_MIB + SLACK_MIB, "{} MiB", node.peak_mib());
         // All of it was returned.
-        let sort = "SELECT count(*) FROM (SELECT repeat(i::text, 100) FROM generate_series(1, 60000) i ORDER BY 1) s";
+        let sort = "SELECT count(*) FROM \
+            (SELECT repeat(i::text, 100) FROM generate_series(1, 60000) i ORDER BY 1) s";
         assert_eq!(ask(&small, sort).await, "60000");
     });
 }

@@ -53,7 +53,7 @@ fn user_has_a_limit_on_its_sessions_and_an_administrator_has_none() {
     node.stop(Signal::TERM);
     shell.run("sed -i 's/^connections_per_user = 800/connections_per_user = 2/' node-0.toml");
     let _node = Job::start(&mut shell.command("exec palisade start --config node-0.toml 2>log"));
-    shell.run("for _ in $(seq 100); do palisade user list && exit; sleep 0.1; done; false");
+    shell.wait_for("palisade user list");
     run(async {
         let mut sessions = Vec::new();
         while sessions.len() < 2 {

@@ -98,7 +98,8 @@ fn every_value_of_every_type_comes_back_in_each_format() {
     for format in ["csv --plain", "tsv --plain", "jsonl", "json-array"] {
         for (from, to, texts) in [("t", "u", &*texts), ("one", "two", "c0")] {
             shell.run(&format!(
-                "palisade export --table {from} --format {format} >rows; palisade import rows --table {to}"
+                "palisade export --table {from} --format {format} >rows; \
+                 palisade import rows --table {to}"
             ));
             let [all, copied] = [from, to].map(|table| format!("SELECT {texts} FROM {table}"));
             let difference =

@@ -52,7 +52,9 @@ pub(crate) async fn log_in(stream: &mut Stream, worker: &Worker) -> Result<Optio
     };
     tokio::select! {
         login = steps => login,
-        () = displaced => Err(Error::new(Code::TooManyConnections, "too many clients are logging in")),
+        () = displaced => {
+            Err(Error::new(Code::TooManyConnections, "too many clients are logging in"))
+        }
     }
 }
 

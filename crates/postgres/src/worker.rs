@@ -53,7 +53,7 @@ pub struct Options {
     pub threads: usize,
     /// The sessions of a user who has logged in with a token, and is no administrator.
     pub connections_per_user: Option<usize>,
-    /// That of all threads. Without one, only each statement has limits.
+    /// The budget that all threads share. Without one, only the limits of each statement apply.
     pub memory: Option<MemoryBudget>,
     /// Statements that take longer are logged.
     pub slow_statement: Option<Duration>,

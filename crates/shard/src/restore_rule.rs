@@ -4,7 +4,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::Request;
 
 /// The fields [`Request::is_restore`] and [`Request::bound_ts`] in one word, because each pending
-/// request has a copy. It is the bound, and no data is bound to zero.
+/// request has a copy. Zero marks a request of a restore, and any other value is the bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RestoreRule(Timestamp);
 

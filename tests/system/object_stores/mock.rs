@@ -175,7 +175,8 @@ fn serve(stream: impl Read + Write, answer: &mut dyn FnMut(Request) -> Reply) ->
     let Reply { status, body } = answer(request);
     let length = body.len();
     let head = format!(
-        "HTTP/1.1 {status} X\r\netag: \"1\"\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n"
+        "HTTP/1.1 {status} X\r\netag: \"1\"\r\nconnection: close\r\n\
+         content-length: {length}\r\n\r\n"
     );
     stream.get_mut().write_all(&[head.as_bytes(), &body].concat())?;
     stream.get_mut().flush()

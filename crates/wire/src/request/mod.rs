@@ -50,7 +50,7 @@ impl Request {
         self.bound_ts != Timestamp::MAX
     }
 
-    /// Like [`Operation::adapt_to`]. An earlier version knows no bound requests either.
+    /// Calls [`Operation::adapt_to`], and removes the bound for a cluster version below 22.
     #[inline]
     pub fn adapt_to(&mut self, version: ClusterVersion) {
         self.operation.adapt_to(version, self.is_restore);

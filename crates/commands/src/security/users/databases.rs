@@ -54,7 +54,8 @@ pub(super) async fn attach_grants(saved: &mut SavedPolicy, client: &Client) -> R
             grant.detached_name().filter(|name| !databases.ids().contains_key(*name))
         {
             warnings.push(format!(
-                "the database {name:?} is absent. The role {role:?} gets it when a restore brings it"
+                "the database {name:?} is absent. The role {role:?} gets it when a restore \
+                 brings it"
             ));
         } else if let Some(id) = grant.database_id() {
             let meaning =

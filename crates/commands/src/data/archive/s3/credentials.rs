@@ -204,8 +204,8 @@ impl Source {
         } else if has(&["role_arn", "sso_session", "sso_start_url"]) {
             // Its keys, or a later source, would be another identity than the one that it means.
             Err(format!(
-                "the profile {0:?} needs a login of its own. Use one with `credential_process = aws \
-                 configure export-credentials --profile {0}`",
+                "the profile {0:?} needs a login of its own. Use one with `credential_process = \
+                 aws configure export-credentials --profile {0}`",
                 profile.name
             ))
         } else if has(&["aws_access_key_id", "credential_process"]) {

@@ -39,7 +39,7 @@ const OLD_CREDENTIALS: &[&str] = &[
     "TokenRefreshRequired",
 ];
 
-/// Those of the services of Alibaba, Tencent, Huawei and Volcengine.
+/// The codes with which Alibaba, Tencent, Huawei and Volcengine refuse a bucket in the path.
 const BUCKET_IN_PATH: &[&str] = &[
     "SecondLevelDomainForbidden",
     "PathStyleDomainForbidden",
