@@ -11,8 +11,7 @@ use palisade_router::Call;
 use palisade_wire::{CommitProtocol, Outcome, SessionId, TxnId};
 
 use crate::{
-    ClientBuilder, ClientError, ClientOptions, ClientState, InProcess,
-    entropy::fresh_session,
+    ClientBuilder, ClientError, ClientOptions, ClientState, InProcess, Simulation,
     in_process::Command,
     results::ClientStats,
     state::open_snapshots::OpenSnapshot,
@@ -83,7 +82,7 @@ impl Client {
     ) -> Result<Self, ClientError> {
         let ClientOptions { timeout, commit_protocol, .. } = builder.options;
         let commit_protocol = commit_protocol.internal();
-        let lock_session = fresh_session()?;
+        let lock_session = SessionId(u64::from_le_bytes(state.environment.random()?));
         let transport = Transport::new(target);
         let (is_restore, makes_room) = (false, false);
         Ok(Self {
@@ -226,9 +225,15 @@ impl Client {
         outcome
     }
 
+    /// Returns the monotonic time.
+    #[inline]
+    pub(crate) fn now(&self) -> Instant {
+        self.state.environment.now()
+    }
+
     /// Returns the deadline of a call that starts now.
     pub(crate) fn deadline(&self) -> Instant {
-        deadline_after(self.timeout)
+        deadline_after(self.now(), self.timeout)
     }
 
     /// Names the next try of a transaction.
@@ -265,10 +270,18 @@ impl ClientBuilder {
     ) -> Result<Client, ClientError> {
         Client::new(Target::InProcess(database), state, self)
     }
+
+    /// Returns a client of a simulated cluster. No part of the public API.
+    #[doc(hidden)]
+    #[expect(clippy::missing_panics_doc, reason = "a simulation has entropy")]
+    pub fn simulated(&self, simulation: Arc<dyn Simulation>) -> Client {
+        let state = Arc::new(ClientState::simulated(simulation.clone()));
+        Client::new(Target::Simulated(simulation), state, self).expect("a simulation has entropy")
+    }
 }
 
-fn deadline_after(timeout: Duration) -> Instant {
-    Instant::now() + timeout.min(MAX_TIMEOUT)
+fn deadline_after(now: Instant, timeout: Duration) -> Instant {
+    now + timeout.min(MAX_TIMEOUT)
 }
 
 #[cfg(test)]
@@ -277,6 +290,7 @@ mod tests {
 
     #[test]
     fn deadline_does_not_overflow_at_maximum_timeout() {
-        assert!(deadline_after(Duration::MAX) > Instant::now() + MAX_TIMEOUT / 2);
+        let now = Instant::now();
+        assert!(deadline_after(now, Duration::MAX) > now + MAX_TIMEOUT / 2);
     }
 }

@@ -50,6 +50,7 @@ mod client;
 #[cfg(feature = "remote")]
 mod connect;
 mod entropy;
+mod environment;
 mod error;
 mod error_kind;
 mod expiry;
@@ -90,6 +91,8 @@ pub use bytes::Bytes;
 pub use client::Client;
 #[doc(hidden)]
 pub use entropy::fresh_session;
+#[doc(hidden)]
+pub use environment::{SimulatedCall, Simulation};
 pub use error::{Cause, ClientError};
 pub use error_kind::ErrorKind;
 pub use expiry::lease::Lease;

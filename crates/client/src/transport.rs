@@ -1,5 +1,5 @@
-//! How the calls of a client reach the database: through connections that a driver keeps, or into a
-//! database in this process.
+//! How the calls of a client reach the database: through connections that a driver keeps, into a
+//! database in this process, or into a simulated cluster.
 
 use std::{
     cell::Cell,
@@ -17,7 +17,9 @@ use palisade_wire::{Outcome, ReadKind};
 
 #[cfg(feature = "remote")]
 use crate::remote::handle::{Remote, RemoteCall};
-use crate::{ClientError, InProcess, fork::Creator, in_process::Command};
+use crate::{
+    ClientError, InProcess, SimulatedCall, Simulation, fork::Creator, in_process::Command,
+};
 
 /// Reaches a database from the process that has created it. A forked child's calls do nothing.
 #[derive(Clone, Debug)]
@@ -31,6 +33,7 @@ pub(crate) enum Target {
     #[cfg(feature = "remote")]
     Remote(Remote),
     InProcess(Arc<dyn InProcess>),
+    Simulated(Arc<dyn Simulation>),
 }
 
 /// A call that was started. It does not hold the command: each enclosing `async fn` would keep its
@@ -40,6 +43,7 @@ pub(crate) enum StartedCall {
     #[cfg(feature = "remote")]
     Remote(RemoteCall),
     Submitted(Submission<Result<Outcome, ClientError>>),
+    Simulated(SimulatedCall),
     Done(Ready<Result<Outcome, ClientError>>),
 }
 
@@ -51,6 +55,7 @@ impl Future for StartedCall {
             #[cfg(feature = "remote")]
             Self::Remote(call) => Pin::new(call).poll(cx),
             Self::Submitted(call) => Pin::new(call).poll(cx),
+            Self::Simulated(call) => call.as_mut().poll(cx),
             Self::Done(result) => Pin::new(result).poll(cx),
         }
     }
@@ -63,7 +68,7 @@ impl StartedCall {
         match self {
             #[cfg(feature = "remote")]
             Self::Remote(call) => matches!(call, RemoteCall::Delayed(_)),
-            Self::Submitted(_) | Self::Done(_) => false,
+            Self::Submitted(_) | Self::Simulated(_) | Self::Done(_) => false,
         }
     }
 }
@@ -79,12 +84,12 @@ impl Transport {
         Self { target, creator: Creator::this_process() }
     }
 
-    /// Returns the handle of the driver, or `None` for a database in this process.
+    /// Returns the handle of the driver, or `None` if there is no real cluster.
     #[cfg(feature = "remote")]
     pub(crate) fn remote(&self) -> Option<&Remote> {
         match self.target()? {
             Target::Remote(remote) => Some(remote),
-            Target::InProcess(_) => None,
+            Target::InProcess(_) | Target::Simulated(_) => None,
         }
     }
 
@@ -107,6 +112,7 @@ impl Transport {
             #[cfg(feature = "remote")]
             Target::Remote(_) => Ok(()),
             Target::InProcess(database) => database.close(),
+            Target::Simulated(_) => Ok(()),
         }
     }
 
@@ -127,6 +133,7 @@ impl Transport {
                 StartedCall::Done(ready(database.call(command)))
             }
             Target::InProcess(database) => StartedCall::Submitted(database.submit(command)),
+            Target::Simulated(simulation) => StartedCall::Simulated(simulation.start(command)),
         }
     }
 
@@ -140,6 +147,7 @@ impl Transport {
                 let _restored = Blocking::forbid();
                 drop(database.submit(command));
             }
+            Target::Simulated(simulation) => drop(simulation.start(command)),
         }
     }
 
@@ -148,6 +156,7 @@ impl Transport {
         match self.target()? {
             #[cfg(feature = "remote")]
             Target::Remote(_) => None,
+            Target::Simulated(_) => None,
             Target::InProcess(database) => {
                 let restored = Blocking::forbid();
                 database.get(key, kind, restored.0)
@@ -160,6 +169,7 @@ impl Transport {
         match self.target()? {
             #[cfg(feature = "remote")]
             Target::Remote(_) => None,
+            Target::Simulated(_) => None,
             Target::InProcess(database) => {
                 let restored = Blocking::forbid();
                 database.page(span, kind, restored.0)
@@ -174,6 +184,7 @@ impl Transport {
         match target {
             #[cfg(feature = "remote")]
             Target::Remote(_) => {}
+            Target::Simulated(_) => {}
             Target::InProcess(database) => database.keep_versions(at_ts),
         }
     }
@@ -184,6 +195,7 @@ impl Transport {
         match target {
             #[cfg(feature = "remote")]
             Target::Remote(remote) => remote.snapshot_opened(),
+            Target::Simulated(simulation) => simulation.snapshot_opened(),
             // Every version is kept for one second, and the next renewal comes sooner.
             Target::InProcess(_) => {}
         }

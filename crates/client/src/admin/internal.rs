@@ -1,5 +1,7 @@
 //! The calls for the program, the backups and the tools, which are no part of the public API.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
@@ -7,7 +9,7 @@ use palisade_map::{Change, Goal, NodeAddress, Topology};
 use palisade_router::Call;
 use palisade_wire::{ClusterVersion, NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
-use crate::{Client, ClientError, admin::goals, error::unexpected};
+use crate::{Client, ClientError, Simulation, admin::goals, error::unexpected};
 
 /// The administrative calls of a [`Client`], with the types of `palisade-wire` and
 /// `palisade-map`. Those change with each release, so this is no part of the public API.
@@ -56,8 +58,13 @@ impl InternalClient<'_> {
     }
 
     /// Returns the state that the clones share. It does not keep the client open.
-    pub fn state(self) -> std::sync::Arc<crate::ClientState> {
+    pub fn state(self) -> Arc<crate::ClientState> {
         self.0.state.clone()
+    }
+
+    /// Returns the simulation in which the client runs, or `None` on a real machine.
+    pub fn simulation(self) -> Option<Arc<dyn Simulation>> {
+        self.0.state.environment.simulation().cloned()
     }
 
     /// Counts a use of a key. If the client has a read lease on it, returns its value, and the
@@ -74,7 +81,7 @@ impl InternalClient<'_> {
 
     /// Keeps the read lease in the answer to a request that the caller has made itself.
     pub fn add_read_lease(self, key: &[u8], answer: &Outcome) {
-        let (cache, now) = (&self.0.state.read_leases, std::time::Instant::now());
+        let (cache, now) = (&self.0.state.read_leases, self.0.now());
         cache.count_use(key, now);
         cache.insert(key, answer, now);
     }

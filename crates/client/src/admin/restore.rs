@@ -1,6 +1,6 @@
 //! Keeps other clients from the data while all of it is replaced.
 
-use std::{mem, sync::OnceLock, time::Instant};
+use std::{mem, sync::OnceLock};
 
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
@@ -98,7 +98,7 @@ impl Restore {
     /// a marked range stay marked.
     async fn mark(&self, mark: RestoreMark) -> Result<(), ClientError> {
         let mut unmarked = vec![(Vec::new(), None::<Vec<u8>>)];
-        let begun_at = Instant::now();
+        let begun_at = self.client.now();
         for _ in 0..MAX_ROUNDS {
             let map = self.client.internal().topology().await?.ranges;
             let mut ranges = Vec::new();
@@ -117,7 +117,8 @@ impl Restore {
             }
         }
         let reason = "the ranges keep changing: pause that with `palisade range auto off`";
-        Err(ClientError::Deadline { after: begun_at.elapsed(), reason, outcome_unknown: true })
+        let after = self.client.now() - begun_at;
+        Err(ClientError::Deadline { after, reason, outcome_unknown: true })
     }
 
     /// Marks a range. Returns false if it is retired; the client knows its children then.

@@ -1,6 +1,6 @@
 //! Sets, removes and reads the expiry of a key.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use palisade_router::{Call, has_expiries};
 use palisade_wire::{
@@ -131,7 +131,7 @@ impl Client {
     /// second while that has no deadlines.
     pub(crate) async fn require_expiry(&self) -> Result<(), ClientError> {
         let is_recent = self.state.expiry_version.lock().is_some_and(|(version, asked)| {
-            version > ClusterVersion::OLDEST && asked.elapsed() < Duration::from_secs(1)
+            version > ClusterVersion::OLDEST && self.now() - asked < Duration::from_secs(1)
         });
         if !is_recent {
             self.learn_version().await?;
@@ -150,7 +150,7 @@ impl Client {
             Outcome::Versions(versions) => versions.cluster.max(self.known_version()),
             other => return Err(unexpected(&other)),
         };
-        *self.state.expiry_version.lock() = Some((version, Instant::now()));
+        *self.state.expiry_version.lock() = Some((version, self.now()));
         Ok(())
     }
 

@@ -8,7 +8,6 @@ use std::{
 use bytes::Bytes;
 use event_listener::Event;
 use futures_lite::future::{or, pending};
-use futures_timer::Delay;
 use futures_util::{FutureExt, future::BoxFuture};
 use palisade_router::Call;
 use palisade_wire::{
@@ -18,7 +17,7 @@ use palisade_wire::{
 use parking_lot::Mutex;
 
 use super::records::{renewal, revocation};
-use crate::{Client, ClientError, Committed, Rejection};
+use crate::{Client, ClientError, Committed, Rejection, environment::Environment};
 
 /// The time limit of a renewal in the background, unless the time to live is shorter.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -52,16 +51,17 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, ClientError> {
-        let sent = Instant::now();
+        let sent = self.now();
         let (id, granted) = self.grant(ttl).await?;
         // A restore may bring back keys that the holder has deleted, and would never delete again.
         let bound = self.internal().bound_to(granted.commit_ts);
         let renewing = Some(bound.with_timeout(RENEWAL_TIMEOUT.min(id.ttl())));
         let state = Mutex::new(State { renewing, valid_until: valid_until(id, sent) });
-        let holder = Arc::new(Holder { id, state, ended: Event::new() });
+        let environment = self.state.environment.clone();
+        let holder = Arc::new(Holder { id, environment, state, ended: Event::new() });
         let lease = Lease { client: self.clone(), holder: holder.clone() };
         let renew = Arc::new(move || holder.clone().renew());
-        self.state.renewals.add(id, renew, sent)?;
+        self.state.renewals.add(id, renew, sent, &self.state.environment)?;
         Ok(lease)
     }
 
@@ -91,9 +91,7 @@ impl Client {
     }
 
     async fn grant(&self, ttl: Duration) -> Result<(LeaseId, Committed), ClientError> {
-        let mut random = [0; 12];
-        getrandom::fill(&mut random).map_err(|error| ClientError::NoEntropy(error.to_string()))?;
-        let id = LeaseId::new(random, ttl).ok_or_else(|| {
+        let id = LeaseId::new(self.state.environment.random()?, ttl).ok_or_else(|| {
             let days = MAX_LEASE_TTL.as_secs() / (24 * 3_600);
             let reason =
                 format!("a lease lasts from {MIN_LEASE_TTL:?} to {days} days, not {ttl:?}");
@@ -131,10 +129,12 @@ impl Client {
         }
         let (key, [mut pause, longest]) = (RecordKey::Lease(lease).to_bytes(), REVOCATION_PAUSES);
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
+            let left = deadline.saturating_duration_since(self.now());
             match self.with_timeout(left).get(&key).await {
                 Ok(None) => return Ok(()),
-                Ok(Some(_)) if !left.is_zero() => Delay::new(pause.min(left)).await,
+                Ok(Some(_)) if !left.is_zero() => {
+                    self.state.environment.sleep(pause.min(left)).await
+                }
                 Ok(Some(_)) | Err(ClientError::Deadline { .. }) => break,
                 Err(error) => return Err(error),
             }
@@ -169,6 +169,7 @@ pub struct Lease {
 #[derive(Debug)]
 struct Holder {
     id: LeaseId,
+    environment: Environment,
     state: Mutex<State>,
     ended: Event,
 }
@@ -248,7 +249,7 @@ impl Drop for Lease {
 impl Holder {
     /// Sends a renewal. If that fails, the future returns when to try again.
     fn renew(self: Arc<Self>) -> BoxFuture<'static, Option<Instant>> {
-        let sent = Instant::now();
+        let sent = self.environment.now();
         let start = |client: &Client| {
             client.start_call(client.commit_call(client.renewal(self.id)), Duration::ZERO)
         };
@@ -275,7 +276,7 @@ impl Holder {
     /// Ends the renewals. Returns their client, unless they had ended before.
     fn end(&self) -> Option<Client> {
         let mut state = self.state.lock();
-        state.valid_until = state.valid_until.min(Instant::now());
+        state.valid_until = state.valid_until.min(self.environment.now());
         let client = state.renewing.take();
         drop(state);
         self.ended.notify(usize::MAX);

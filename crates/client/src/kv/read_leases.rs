@@ -59,7 +59,7 @@ impl Client {
         key: &Bytes,
         deadline: Option<Instant>,
     ) -> Option<ReadLease> {
-        let (cache, now) = (&self.state.read_leases, Instant::now());
+        let (cache, now) = (&self.state.read_leases, self.now());
         let (lease, is_due) = cache.count_use(key, now);
         if !is_due {
             return lease;
@@ -71,7 +71,7 @@ impl Client {
         if let Some(answer) = Box::pin(client.request_read_lease(key)).await {
             cache.insert(key, &answer, now);
         }
-        cache.get(key, Instant::now())
+        cache.get(key, self.now())
     }
 
     async fn request_read_lease(&self, key: &Bytes) -> Option<Outcome> {

@@ -18,6 +18,7 @@ use palisade_router::RouterInput;
 use palisade_wire::{ClusterVersion, Protection};
 use parking_lot::Mutex;
 
+use crate::{Simulation, environment::Environment};
 use open_snapshots::OpenSnapshots;
 use open_transactions::OpenTransactions;
 use read_lease_cache::ReadLeaseCache;
@@ -27,6 +28,7 @@ use renewals::Renewals;
 /// and open transactions.
 #[derive(Debug, Default)]
 pub struct ClientState {
+    pub(crate) environment: Environment,
     /// Number of requests that were sent again. The driver counts them.
     pub(crate) retries: AtomicU64,
     /// Number of transactions that were run again.
@@ -50,6 +52,10 @@ pub struct ClientState {
 }
 
 impl ClientState {
+    pub(crate) fn simulated(simulation: Arc<dyn Simulation>) -> Self {
+        Self { environment: Environment::simulated(simulation), ..Self::default() }
+    }
+
     /// Returns what the router must renew about once a second: the versions of the open snapshots,
     /// and the locks of open transactions. Shards keep both for at least four seconds.
     ///
@@ -59,13 +65,14 @@ impl ClientState {
     /// assert_eq!(palisade_client::ClientState::default().renewals().count(), 0);
     /// ```
     pub fn renewals(&self) -> impl Iterator<Item = RouterInput> {
-        let claims = self.transactions.renew(Instant::now());
+        let claims = self.transactions.renew(self.environment.now());
         let locks = (!claims.is_empty()).then_some(RouterInput::KeepLocks(claims));
         self.versions().chain(locks)
     }
 
     /// Returns the renewals of the open snapshots and backups.
-    pub(crate) fn versions(&self) -> impl Iterator<Item = RouterInput> {
+    #[doc(hidden)]
+    pub fn versions(&self) -> impl Iterator<Item = RouterInput> {
         let (named, between) = self.snapshots.to_protect();
         let backups = self.backups.spaced().into_iter().map(|at_ts| Protection::Backup { at_ts });
         let protections = between.into_iter().chain(backups).map(RouterInput::Protect);

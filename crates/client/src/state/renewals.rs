@@ -1,11 +1,13 @@
 //! Renews the leases of a client, on one thread that runs while there are any.
 //!
 //! The thread depends on no executor of the program, so a task that blocks delays no renewal. A
-//! renewal does not wait for the one before, which may be stuck at a former leader.
+//! renewal does not wait for the one before, which may be stuck at a former leader. In a
+//! simulation, a task takes the place of the thread.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    future::poll_fn,
     sync::Arc,
     task::{Context, Poll, Waker},
     thread,
@@ -14,10 +16,10 @@ use std::{
 
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use palisade_wire::LeaseId;
-use parking::{Parker, Unparker};
+use parking::Parker;
 use parking_lot::Mutex;
 
-use crate::ClientError;
+use crate::{ClientError, Simulation, environment::Environment};
 
 /// How long the thread waits for a new lease before it ends.
 const LINGER: Duration = Duration::from_secs(1);
@@ -36,7 +38,7 @@ struct Timetable {
     /// The same times in their order.
     due: BTreeSet<(Instant, LeaseId)>,
     /// `None` while no thread runs.
-    thread: Option<Unparker>,
+    thread: Option<Waker>,
 }
 
 impl Renewals {
@@ -45,18 +47,17 @@ impl Renewals {
     /// # Errors
     ///
     /// [`ClientError::NoResources`] if the thread can't start.
-    pub(crate) fn add(&self, id: LeaseId, renew: Renew, sent: Instant) -> Result<(), ClientError> {
+    pub(crate) fn add(
+        &self,
+        id: LeaseId,
+        renew: Renew,
+        sent: Instant,
+        environment: &Environment,
+    ) -> Result<(), ClientError> {
         let mut timetable = self.0.lock();
         match &timetable.thread {
-            Some(thread) => drop(thread.unpark()),
-            None => {
-                let ((parker, unparker), shared) = (parking::pair(), self.0.clone());
-                thread::Builder::new()
-                    .name("palisade-leases".to_owned())
-                    .spawn(move || renew_until_idle(&shared, &parker))
-                    .map_err(|error| ClientError::NoResources(error.to_string()))?;
-                timetable.thread = Some(unparker);
-            }
+            Some(thread) => thread.wake_by_ref(),
+            None => timetable.thread = Some(Renewer::new(self.0.clone()).start(environment)?),
         }
         timetable.insert(id, renew, next_after(id, sent));
         Ok(())
@@ -67,7 +68,7 @@ impl Renewals {
         let mut timetable = self.0.lock();
         timetable.remove(id);
         if let Some(thread) = timetable.thread.as_ref().filter(|_| timetable.leases.is_empty()) {
-            thread.unpark();
+            thread.wake_by_ref();
         }
     }
 }
@@ -91,6 +92,10 @@ impl Timetable {
         }
     }
 
+    fn next_due(&self) -> Option<Instant> {
+        self.due.first().map(|(due, _)| *due)
+    }
+
     /// Returns a lease whose renewal is due, and plans the next one.
     fn take_due(&mut self, now: Instant) -> Option<(LeaseId, Renew)> {
         let (_, id) = *self.due.first().filter(|(due, _)| *due <= now)?;
@@ -104,28 +109,70 @@ fn next_after(lease: LeaseId, sent: Instant) -> Instant {
     sent + lease.ttl() / 3
 }
 
-fn renew_until_idle(timetable: &Mutex<Timetable>, parker: &Parker) {
-    let (waker, mut pending) = (Waker::from(parker.unparker()), FuturesUnordered::new());
-    let take_due = |now| timetable.lock().take_due(now);
-    let mut was_woken = true;
-    loop {
-        let now = Instant::now();
-        while let Some((id, renew)) = take_due(now) {
+/// Starts the renewals that are due, and follows those in flight.
+struct Renewer {
+    timetable: Arc<Mutex<Timetable>>,
+    /// Each yields its lease, and when to try again if it has failed.
+    pending: FuturesUnordered<BoxFuture<'static, (LeaseId, Option<Instant>)>>,
+}
+
+impl Renewer {
+    fn new(timetable: Arc<Mutex<Timetable>>) -> Self {
+        Self { timetable, pending: FuturesUnordered::new() }
+    }
+
+    /// Starts its thread or its task, and returns the waker of that.
+    fn start(self, environment: &Environment) -> Result<Waker, ClientError> {
+        if let Some(simulation) = environment.simulation() {
+            return Ok(simulation.spawn(Box::pin(self.run_task(simulation.clone()))));
+        }
+        let (parker, unparker) = parking::pair();
+        thread::Builder::new()
+            .name("palisade-leases".to_owned())
+            .spawn(move || self.run_thread(&parker))
+            .map_err(|error| ClientError::NoResources(error.to_string()))?;
+        Ok(unparker.into())
+    }
+
+    /// Runs until there has been no lease for [`LINGER`].
+    fn run_thread(mut self, parker: &Parker) {
+        let (waker, mut was_woken) = (Waker::from(parker.unparker()), true);
+        loop {
+            self.step(Instant::now(), &mut Context::from_waker(&waker));
+            let mut timetable = self.timetable.lock();
+            if timetable.leases.is_empty() && !was_woken {
+                timetable.thread = None;
+                return;
+            }
+            let next = timetable.next_due();
+            drop(timetable);
+            was_woken = parker.park_deadline(next.unwrap_or_else(|| Instant::now() + LINGER));
+        }
+    }
+
+    /// Runs until the simulation drops it.
+    fn run_task(mut self, simulation: Arc<dyn Simulation>) -> impl Future<Output = ()> {
+        poll_fn(move |cx| {
+            self.step(simulation.now(), cx);
+            if let Some(next) = self.timetable.lock().next_due() {
+                simulation.wake_at(next, cx.waker().clone());
+            }
+            Poll::Pending
+        })
+    }
+
+    fn step(&mut self, now: Instant, cx: &mut Context<'_>) {
+        // A renewal takes other locks, so this one is released first.
+        let take_due = || self.timetable.lock().take_due(now);
+        while let Some((id, renew)) = take_due() {
             let renewal = renew();
-            pending.push(async move { (id, renewal.await) });
+            self.pending.push(Box::pin(async move { (id, renewal.await) }));
         }
-        let mut context = Context::from_waker(&waker);
-        while let Poll::Ready(Some((id, retry))) = pending.poll_next_unpin(&mut context) {
-            retry.into_iter().for_each(|latest| timetable.lock().advance(id, latest));
+        while let Poll::Ready(Some((id, retry))) = self.pending.poll_next_unpin(cx) {
+            if let Some(latest) = retry {
+                self.timetable.lock().advance(id, latest);
+            }
         }
-        let mut locked = timetable.lock();
-        if locked.leases.is_empty() && !was_woken {
-            locked.thread = None;
-            return;
-        }
-        let next = locked.due.first().map(|(due, _)| *due);
-        drop(locked);
-        was_woken = parker.park_deadline(next.unwrap_or_else(|| Instant::now() + LINGER));
     }
 }
 

@@ -3,7 +3,7 @@
 //! Invariant: a transaction commits only at a timestamp at which each leased key has the value that
 //! was read. Its commit has the end of the leases as its deadline, or it locks the keys first.
 
-use std::{mem, time::Instant};
+use std::mem;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
@@ -91,7 +91,7 @@ impl Transaction {
         if commit.is_empty() && !self.locks.is_any() || Chunking::default().is_large(commit) {
             return None;
         }
-        let now = Instant::now();
+        let now = self.client.now();
         self.leased.iter().try_fold(Timestamp::MAX, |first_ts, (key, value)| {
             let lease = self.client.state.read_leases.get(key, now)?;
             // A write of the key waits until the lease has ended.

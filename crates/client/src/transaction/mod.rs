@@ -569,7 +569,7 @@ impl Transaction {
         if self.is_aborted {
             return Err(ClientError::Aborted);
         }
-        if Instant::now() >= self.deadline {
+        if self.client.now() >= self.deadline {
             let (after, reason) = (self.timeout, TIME_USED_UP);
             return Err(ClientError::Deadline { after, reason, outcome_unknown: false });
         }
@@ -701,7 +701,7 @@ impl Transaction {
             && Chunking::default().is_large(&commit)
         {
             // Its progress moves its deadline, but no commit lives for longer than this.
-            let last = Instant::now() + Duration::from_micros(MAX_LIFETIME_US);
+            let last = self.client.now() + Duration::from_micros(MAX_LIFETIME_US);
             self.client.state.transactions.extend(self.locks.owner, last);
         }
         // While the outcome is the cluster's, `drop` must not release these locks. Its rollback of

@@ -3,10 +3,7 @@
 //! The range of the first read usually sets the age. The client sets it from its own clock if the
 //! age is needed before that answer. Any age is safe: a wrong clock only affects fairness.
 
-use std::{
-    sync::atomic::Ordering,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::{sync::atomic::Ordering, time::UNIX_EPOCH};
 
 use palisade_clock::Timestamp;
 
@@ -65,7 +62,8 @@ impl Transaction {
     pub(super) fn fix_start_ts(&mut self) -> Timestamp {
         let state = &self.client.state;
         *self.locks.start_ts.get_or_insert_with(|| {
-            let own_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            let own_time =
+                state.environment.system_time().duration_since(UNIX_EPOCH).unwrap_or_default();
             let own_us = u64::try_from(own_time.as_micros()).unwrap_or(u64::MAX);
             let seen_ts = Timestamp::from_bits(state.seen_ts.load(Ordering::Relaxed));
             state.transactions.next_start_ts(Timestamp::ZERO.saturating_add_us(own_us).max(seen_ts))

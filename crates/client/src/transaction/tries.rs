@@ -271,7 +271,7 @@ impl Tries {
         if transaction.speculation == Speculation::Forbidden {
             self.speculation = Speculation::Forbidden;
         }
-        if Instant::now() < self.deadline {
+        if self.client.now() < self.deadline {
             self.client.count_rerun();
             return Ok(());
         }
