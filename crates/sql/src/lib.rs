@@ -10,10 +10,10 @@
 //!   current at its timestamp.
 //! - All that a client has received of it is what its last try has produced.
 //! - No clause is ignored. What is not supported fails with `0A000`.
+//! - A session gets its time and its randomness from its client, so the simulator can run it.
 //!
 //! Left out: the protocol, which is `palisade-postgres`. Except for [`api`], these types are
 //! internal, and change with each release. See `docs/design/sql.md`.
-#![allow(clippy::disallowed_methods, reason = "a session reads the clock, like any client")]
 
 #[macro_use]
 mod error;
@@ -23,6 +23,7 @@ mod binder;
 mod catalog;
 mod copy;
 mod ddl;
+mod environment;
 mod executor;
 mod functions;
 mod limits;

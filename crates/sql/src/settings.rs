@@ -3,10 +3,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use crate::{
+    environment::Environment,
     error::{Result, unsupported},
     missing::{self, Missing},
     types::{
-        Clock, Type, Zone, calendar, datetime,
+        Clock, Type, Zone, datetime,
         text::{self, parse_bool},
     },
 };
@@ -102,6 +103,8 @@ pub struct Settings {
     pub(crate) path: Vec<String>,
     /// The past time at which transactions read.
     pub(crate) read_time_us: Option<i64>,
+    /// The clock from which a relative time counts.
+    pub(crate) environment: Environment,
 }
 
 fn definition(name: &str) -> Result<(&str, &'static str, Values)> {
@@ -134,6 +137,7 @@ impl Settings {
             user: user.to_owned(),
             zone: Zone::UTC,
             read_time_us: None,
+            environment: Environment::default(),
             path: vec![user.to_owned(), "public".to_owned()],
         }
     }
@@ -238,7 +242,7 @@ impl Settings {
 
     /// Parses a timestamp, or a negative interval such as `-90 s`.
     fn parse_past(&self, text: &str) -> Result<i64> {
-        let clock = Clock { zone: self.zone.clone(), now_us: calendar::now_us() };
+        let clock = Clock { zone: self.zone.clone(), now_us: self.environment.timestamp_us() };
         let time_us = if text.starts_with('-') {
             i128::from(clock.now_us)
                 + text::parse(text, Type::Interval, &clock)?.interval().total_us()

@@ -10,11 +10,23 @@ use super::{
 };
 use crate::{
     catalog::{Namespace, Object, Oid, ROWS, Sequence},
+    environment::Environment,
     error::{Code, Result},
     functions::Effect,
     syntax::ast::ObjectKind,
-    types::{Value, calendar},
+    types::Value,
 };
+
+/// Returns a UUID of version 4.
+fn random_uuid(environment: &Environment) -> Value {
+    let random = environment.random_u128() & !(0xf << 76 | 3 << 62);
+    (random | 4 << 76 | 2 << 62).to_be_bytes()[..].into()
+}
+
+async fn sleep(environment: &Environment, seconds: f64) -> Result<Value> {
+    environment.sleep(Duration::try_from_secs_f64(seconds.min(1e9)).unwrap_or_default()).await;
+    Ok("".into())
+}
 
 impl Execution<'_> {
     pub(super) async fn effect(&self, effect: Effect, arguments: &[Value]) -> Result<Value> {
@@ -22,33 +34,19 @@ impl Execution<'_> {
             return Ok(Value::Null);
         }
         let (effects, key) = (&mut *self.effects.borrow_mut(), (effect, 0));
+        let environment = &self.environment;
         let undefined = |name| error!(WrongState, "{name} is not yet defined in this session");
         match effect {
-            Effect::Random => effects.once(key, async { Ok(rand::random::<f64>().into()) }).await,
-            Effect::Uuid => {
-                effects
-                    .once(key, async {
-                        Ok((rand::random::<u128>() & !(0xf << 76 | 3 << 62) | 4 << 76 | 2 << 62)
-                            .to_be_bytes()[..]
-                            .into())
-                    })
-                    .await
+            Effect::Random => {
+                effects.once(key, async { Ok(environment.random_fraction().into()) }).await
             }
-            Effect::Clock => effects.once(key, async { Ok(calendar::now_us().into()) }).await,
+            Effect::Uuid => effects.once(key, async { Ok(random_uuid(environment)) }).await,
+            Effect::Clock => {
+                effects.once(key, async { Ok(environment.timestamp_us().into()) }).await
+            }
             Effect::StatementTime => Ok(self.inputs.started_us.into()),
             Effect::ProcessId => Ok(effects.session.process_id.into()),
-            Effect::Sleep => {
-                effects
-                    .once(key, async {
-                        tokio::time::sleep(
-                            Duration::try_from_secs_f64(arguments[0].float().min(1e9))
-                                .unwrap_or_default(),
-                        )
-                        .await;
-                        Ok("".into())
-                    })
-                    .await
-            }
+            Effect::Sleep => effects.once(key, sleep(environment, arguments[0].float())).await,
             Effect::Size { of_own, of_indexes } => {
                 effects.once(key, self.size(arguments[0].int() as Oid, of_own, of_indexes)).await
             }

@@ -18,6 +18,7 @@ use super::session_values::Effects;
 use crate::{
     catalog::{Namespace, Oid},
     copy::CopyData,
+    environment::Environment,
     error::Result,
     limits::check_memory,
     plan::{Node, Plan, Slot},
@@ -57,6 +58,7 @@ pub(crate) struct Execution<'a> {
     pub(crate) namespace: &'a Namespace,
     pub(crate) transaction: RefCell<&'a mut Transaction>,
     pub(crate) effects: RefCell<Effects<'a>>,
+    pub(super) environment: Environment,
     pub(super) inputs: Inputs,
     pub(super) slots: RefCell<Row>,
     pub(super) caches: RefCell<Caches>,
@@ -139,6 +141,7 @@ impl<'a> Execution<'a> {
         let (caches, has_row, memory_bytes, steps, slice_end) = Default::default();
         let slots = vec![Value::Null; plan.is_used.len()].into();
         Self {
+            environment: transaction.store.environment.clone(),
             plan,
             namespace,
             transaction: transaction.into(),
@@ -169,10 +172,10 @@ impl<'a> Execution<'a> {
     pub(super) async fn step(&self) {
         self.steps.update(|it| it.wrapping_add(1));
         if self.steps.get().is_multiple_of(32)
-            && self.slice_end.get().is_none_or(|end| end < Instant::now())
+            && self.slice_end.get().is_none_or(|end| end < self.environment.now())
         {
             tokio::task::yield_now().await;
-            self.slice_end.set(Some(Instant::now() + TIME_SLICE));
+            self.slice_end.set(Some(self.environment.now() + TIME_SLICE));
         }
     }
 

@@ -25,7 +25,6 @@ use crate::{
     limits::MAX_RECORD_BYTES,
     memory::check_growth,
     store::{Store, Transaction},
-    types::calendar,
 };
 
 /// The time from the first failed try of a statement until the last one begins.
@@ -62,7 +61,7 @@ impl Block {
         let transaction = Transaction::new(store.clone(), store.cached(known), None);
         Self {
             transaction,
-            now_us: calendar::now_us(),
+            now_us: store.environment.timestamp_us(),
             record: Some(Vec::new()),
             record_bytes: 0,
             read_time_us: None,
@@ -112,7 +111,8 @@ impl Block {
     fn retry(&mut self, error: Error, deadline: &mut Option<Instant>) -> Result<()> {
         let Some(reason) = error.retry else { return Err(error) };
         self.abandon(reason);
-        let is_late = *deadline.get_or_insert_with(|| Instant::now() + RETRY_TIME) < Instant::now();
+        let now = self.transaction.store.environment.now();
+        let is_late = *deadline.get_or_insert(now + RETRY_TIME) < now;
         if reason == Retry::AfterRollback || is_late { Err(error) } else { Ok(()) }
     }
 

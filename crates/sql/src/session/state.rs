@@ -25,7 +25,7 @@ use crate::{
     settings::Settings,
     store::{Store, Transaction},
     syntax::ast,
-    types::{Type, calendar},
+    types::Type,
 };
 
 /// Whether a session is in a transaction block. Each value is its byte in the protocol.
@@ -102,9 +102,10 @@ impl Session {
     pub async fn open(
         store: Rc<Store>,
         database: &str,
-        settings: Settings,
+        mut settings: Settings,
         process_id: u32,
     ) -> Result<Self> {
+        settings.environment = store.environment.clone();
         let (catalog, defaults) = (store.open(database).await?, Rc::new(settings));
         let (settings, values) = (
             ScopedSettings::new(defaults.clone()),
@@ -190,8 +191,11 @@ impl Session {
                 .map_err(|it| of_time(it, &self.settings.present))?;
             own = Some(past.catalog);
         }
-        let (mut is_current, now_us) =
-            (own.is_some(), self.block.as_ref().map_or_else(calendar::now_us, |it| it.now_us));
+        let mut is_current = own.is_some();
+        let now_us = match &self.block {
+            Some(block) => block.now_us,
+            None => self.store.environment.timestamp_us(),
+        };
         let mut namespace = Namespace::new(
             own.unwrap_or_else(|| self.store.cached(&self.catalog)),
             self.settings.present.clone(),
@@ -235,7 +239,7 @@ impl Session {
     ) -> Result<Completion> {
         self.admit(&portal.statement)?;
         if !portal.statement.is_exit() {
-            self.values.locks.check()?;
+            self.values.locks.check(&self.store)?;
         }
         self.release_locks().await;
         let (mut stop, is_lone) = (pin!(stop), is_last && self.is_between_transactions());
@@ -288,7 +292,7 @@ impl Session {
             portal,
             settings: self.settings.present.clone(),
             lasting_settings: self.settings.lasting.clone(),
-            started_us: calendar::now_us(),
+            started_us: self.store.environment.timestamp_us(),
             copy_data,
             recorded: Recorded::default(),
             seen: Seen::default(),

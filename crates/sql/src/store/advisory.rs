@@ -7,14 +7,14 @@ use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_client::Lease;
 use palisade_wire::LEASE_LIVE;
-use tokio::{sync::OwnedMutexGuard, time::timeout_at};
+use tokio::sync::OwnedMutexGuard;
 
 use super::{
     claim::{Claim, StoredQueue, TTL, is_fresh},
@@ -60,7 +60,8 @@ impl Held {
     /// another claim may use that.
     async fn release(mut self, stored: StoredQueue<'_>) -> Result<Option<Lease>> {
         let is_awaited = Arc::strong_count(OwnedMutexGuard::mutex(&self.turn)) > 1;
-        let is_recent = self.claim().granted_at.is_some_and(|at| at.elapsed() < HANDOVER_TIME);
+        let now = stored.environment.now();
+        let is_recent = self.claim().granted_at.is_some_and(|at| now - at < HANDOVER_TIME);
         let is_passed_on = is_awaited && is_recent && self.open_commits == 0;
         let Some(Claim { lease, granted_at }) = self.turn.take_if(|_| !is_passed_on) else {
             return Ok(None);
@@ -96,7 +97,7 @@ impl AdvisoryLocks {
         waits: bool,
         is_of_session: bool,
     ) -> Result<bool> {
-        let stored = StoredQueue { client: &store.client, key };
+        let stored = stored_queue(store, key);
         loop {
             let state = |it: &mut Held| (it.claim().lease.id(), it.claim().granted_at.is_some());
             let claim = self.held.borrow_mut().get_mut(key).map(state);
@@ -111,7 +112,7 @@ impl AdvisoryLocks {
         }
         let mut all = self.held.borrow_mut();
         let held = all.get_mut(key).expect("it is held");
-        held.claim().granted_at.get_or_insert_with(Instant::now);
+        held.claim().granted_at.get_or_insert_with(|| store.environment.now());
         held.count += u64::from(is_of_session);
         held.is_of_transaction |= !is_of_session;
         Ok(true)
@@ -133,7 +134,7 @@ impl AdvisoryLocks {
             let queue = store.lock_queues.of(stored.key);
             let turn = if waits { Ok(queue.lock_owned().await) } else { queue.try_lock_owned() };
             let Ok(mut turn) = turn else { return Ok(false) };
-            turn.take_if(|it| !is_fresh(&it.lease));
+            turn.take_if(|it| !is_fresh(&it.lease, store.environment.now()));
             if turn.is_none() {
                 let mut spare = self.spare.take();
                 *turn = stored.append(waits, &mut spare).await?;
@@ -173,23 +174,24 @@ impl AdvisoryLocks {
     async fn release_unused(&self, store: &Store) {
         let unused =
             Vec::from_iter(self.held.borrow_mut().extract_if(.., |_, held| !held.is_needed()));
-        let deadline = (Instant::now() + TTL).into();
+        let deadline = store.environment.now() + TTL;
         for (key, held) in unused {
-            let stored = StoredQueue { client: &store.client, key: &key };
-            if let Ok(Ok(Some(lease))) = timeout_at(deadline, held.release(stored)).await {
+            let stored = stored_queue(store, &key);
+            let released = store.environment.timeout_at(deadline, held.release(stored)).await;
+            if let Some(Ok(Some(lease))) = released {
                 self.spare.replace(Some(lease));
             }
         }
     }
 
     /// Fails once if another session may have got one of the locks.
-    pub(crate) fn check(&self) -> Result<()> {
-        self.remove_lost(|claim| claim.lease.valid_until() < Instant::now())
+    pub(crate) fn check(&self, store: &Store) -> Result<()> {
+        self.remove_lost(|claim| claim.lease.valid_until() < store.environment.now())
     }
 
     /// Also fails if the transaction has gone on after such an error, from a savepoint.
-    pub(super) fn check_transaction(&self) -> Result<()> {
-        self.check()?;
+    pub(super) fn check_transaction(&self, store: &Store) -> Result<()> {
+        self.check(store)?;
         if self.has_lost.get() { Err(lost_lock()) } else { Ok(()) }
     }
 
@@ -229,6 +231,10 @@ impl AdvisoryLocks {
         }
         result
     }
+}
+
+fn stored_queue<'a>(store: &'a Store, key: &'a Bytes) -> StoredQueue<'a> {
+    StoredQueue { client: &store.client, environment: &store.environment, key }
 }
 
 fn lost_lock() -> Error {

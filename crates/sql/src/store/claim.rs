@@ -10,7 +10,7 @@ use bytes::Bytes;
 use palisade_client::{Client, ClientError, Commit, Expected, Lease};
 use palisade_wire::{LEASE_LIVE, LeaseId, RecordKey};
 
-use crate::error::Result;
+use crate::{environment::Environment, error::Result};
 
 /// The time after which the locks of a dead node are free.
 pub(super) const TTL: Duration = Duration::from_secs(15);
@@ -32,14 +32,15 @@ impl Claim {
 }
 
 /// Returns true if the renewals of a lease are on time.
-pub(super) fn is_fresh(lease: &Lease) -> bool {
-    lease.valid_until() > Instant::now() + TTL / 2
+pub(super) fn is_fresh(lease: &Lease, now: Instant) -> bool {
+    lease.valid_until() > now + TTL / 2
 }
 
 /// The key of one lock.
 #[derive(Clone, Copy)]
 pub(super) struct StoredQueue<'a> {
     pub(super) client: &'a Client,
+    pub(super) environment: &'a Environment,
     pub(super) key: &'a Bytes,
 }
 
@@ -57,13 +58,14 @@ impl StoredQueue<'_> {
         // Most locks are free, which the commit checks without a read.
         let (mut stored, mut live) = if waits { Default::default() } else { self.read().await? };
         while waits || live.is_empty() {
-            let lease = match spare.take().filter(is_fresh) {
+            let lease = match spare.take().filter(|lease| is_fresh(lease, self.environment.now())) {
                 Some(lease) => lease,
                 None => self.client.lease(TTL).await?,
             };
             live.push(lease.id());
             if self.replace(stored, &live).await? {
-                return Ok(Some(Claim { lease, granted_at: (live.len() == 1).then(Instant::now) }));
+                let granted_at = (live.len() == 1).then(|| self.environment.now());
+                return Ok(Some(Claim { lease, granted_at }));
             }
             *spare = Some(lease);
             (stored, live) = self.read().await?;
@@ -73,10 +75,11 @@ impl StoredQueue<'_> {
 
     /// Waits until a lease is first. Returns false if it has lost its place.
     pub(super) async fn wait(self, own: LeaseId) -> Result<bool> {
-        let (began, [shortest, longest]) = (Instant::now(), PAUSES);
+        let (began, [shortest, longest]) = (self.environment.now(), PAUSES);
         loop {
             // The pauses add at most an eighth to a long wait.
-            tokio::time::sleep((began.elapsed() / 8).clamp(shortest, longest)).await;
+            let waited = self.environment.now() - began;
+            self.environment.sleep((waited / 8).clamp(shortest, longest)).await;
             if let place @ (None | Some(0)) = self.read().await?.1.iter().position(|it| *it == own)
             {
                 return Ok(place.is_some());

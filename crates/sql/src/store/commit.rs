@@ -22,7 +22,7 @@ impl Transaction {
     /// Commits the try, under the advisory locks of its session.
     pub(crate) async fn commit(&mut self, locks: &AdvisoryLocks) -> Result<()> {
         assert!(!self.has_ended(), "a try that has ended has lost its writes");
-        locks.check_transaction()?;
+        locks.check_transaction(&self.store)?;
         if matches!(self.access, Access::Snapshot(_)) {
             return Ok(());
         }

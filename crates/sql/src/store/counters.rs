@@ -11,7 +11,7 @@ use bytes::Bytes;
 use palisade_client::{Arithmetic, Client, ClientError, Commit, Timestamp};
 use parking_lot::Mutex;
 
-use crate::error::Result;
+use crate::{environment::Environment, error::Result};
 
 /// A block is twice as large as the one before, if that has lasted for less than this.
 const SHORT_TIME: Duration = Duration::from_millis(100);
@@ -69,6 +69,7 @@ impl Counters {
     pub(super) async fn next(
         &self,
         client: &Client,
+        environment: &Environment,
         bound_ts: Timestamp,
         key: Bytes,
         user: &str,
@@ -85,13 +86,13 @@ impl Counters {
         };
         let mut block = shared.lock().await;
         if block.left.is_empty() {
-            let is_busy = block.reserved_at.is_some_and(|it| it.elapsed() < SHORT_TIME);
+            let is_busy = block.reserved_at.is_some_and(|at| environment.now() - at < SHORT_TIME);
             let size = if is_busy { MAX_BLOCK.min(2 * block.size) } else { 1.max(block.size / 2) };
             *block = Block {
                 left: reserve(client, key, size).await?,
                 size,
-                reserved_at: Some(Instant::now()),
-                tag: rand::random(),
+                reserved_at: Some(environment.now()),
+                tag: environment.random_u64() as u32,
             };
         }
         Ok((block.left.next().expect("it is not empty"), block.tag))

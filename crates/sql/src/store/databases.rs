@@ -13,6 +13,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{counters::reserve, lock_queues::LockQueues, shared::Shared};
 use crate::{
     catalog::{Body, Catalog, Item, Object, Oid, PUBLIC_SCHEMA, keys::Keys},
+    environment::Environment,
     error::{Error, Result, Retry},
     types::FIRST_OID,
 };
@@ -42,6 +43,8 @@ pub enum Fault {
     UncheckedParent,
     /// An online build indexes rows without locking them.
     UnlockedBuild,
+    /// A session goes on after a restore.
+    UnboundSession,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.
@@ -51,6 +54,7 @@ pub enum Fault {
 #[derive(Debug)]
 pub struct Store {
     pub(super) client: Client,
+    pub(crate) environment: Environment,
     bound_ts: Timestamp,
     pub(crate) shared: Shared,
     pub(super) lock_queues: LockQueues,
@@ -90,12 +94,13 @@ pub(super) fn add_database(
     tx: &mut palisade_client::Transaction,
     mut databases: SqlDatabases,
     name: &str,
+    version: u64,
 ) -> Result<()> {
     let Some(keys) = databases.add(name).map(Keys) else {
         fail!(DuplicateDatabase, "database \"{name}\" already exists")
     };
     tx.put(Keys::of_databases(), databases.to_bytes())?;
-    tx.put(keys.version(), version_bytes(rand::random()))?;
+    tx.put(keys.version(), version_bytes(version))?;
     let mut public = Object::new(PUBLIC_SCHEMA, 0, "public", Body::Schema);
     public.comments.insert(Item::Object(PUBLIC_SCHEMA), "standard public schema".to_owned());
     Ok(tx.put(keys.descriptor(PUBLIC_SCHEMA), encode(&public))?)
@@ -113,13 +118,22 @@ impl Store {
         let unbound = client.with_timeout(READ_TIMEOUT);
         loop {
             let bound_ts = shared.counters.bound_ts();
-            let client =
-                bound_ts.map_or_else(|| unbound.clone(), |ts| unbound.internal().bound_to(ts));
+            let client = match bound_ts.filter(|_| !planted.is(Fault::UnboundSession)) {
+                Some(bound_ts) => unbound.internal().bound_to(bound_ts),
+                None => unbound.clone(),
+            };
             let snapshot = client.snapshot();
             match snapshot.get(Keys::of_databases()).await {
                 Ok(_) if let Some(bound_ts) = bound_ts => {
-                    let (lock_queues, catalogs) = Default::default();
-                    return Ok(Self { client, bound_ts, shared, lock_queues, catalogs, planted });
+                    return Ok(Self {
+                        environment: Environment::of(&client),
+                        client,
+                        bound_ts,
+                        shared,
+                        lock_queues: LockQueues::default(),
+                        catalogs: RefCell::default(),
+                        planted,
+                    });
                 }
                 Ok(_) => shared.counters.rebind(None, snapshot.at_ts()),
                 Err(ClientError::Restored) => shared.counters.rebind(bound_ts, None),
@@ -178,7 +192,8 @@ impl Store {
         let mut tx = self.client.begin();
         if lock_databases(&mut tx).await?.is_none() {
             let is_free = tx.scan(Prefix(SQL_PREFIX)).limit(1).all().await?.is_empty();
-            add_database(&mut tx, SqlDatabases::default(), "postgres")?;
+            let version = self.environment.random_u64();
+            add_database(&mut tx, SqlDatabases::default(), "postgres", version)?;
             if !is_free {
                 fail!(
                     CannotConnect,
@@ -268,6 +283,7 @@ impl Store {
     }
 
     pub(crate) async fn count(&self, keys: Keys, counter: Oid, user: &str) -> Result<(i64, u32)> {
-        self.shared.counters.next(&self.client, self.bound_ts, keys.counter(counter), user).await
+        let Self { client, environment, bound_ts, .. } = self;
+        self.shared.counters.next(client, environment, *bound_ts, keys.counter(counter), user).await
     }
 }

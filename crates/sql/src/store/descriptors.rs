@@ -29,7 +29,7 @@ impl Transaction {
     /// Stores or deletes a descriptor, once no other transaction relies on it.
     async fn replace(&mut self, id: Oid, object: Option<Object>) -> Result<()> {
         assert!(self.has_ddl, "the catalog is locked before it changes");
-        let (keys, version) = (self.catalog.keys, rand::random());
+        let (keys, version) = (self.catalog.keys, self.store.environment.random_u64());
         let (tx, object) = (self.locking().await?, object.map(|it| Object { version, ..it }));
         tx.get_for_update(keys.guard(id)).await?;
         tx.put(keys.version(), version_bytes(version))?;
@@ -110,9 +110,10 @@ impl Transaction {
     }
 
     pub(crate) async fn create_database(&mut self, name: &str) -> Result<()> {
+        let version = self.store.environment.random_u64();
         let tx = self.locking().await?;
         let databases = lock_databases(tx).await?.unwrap_or_default();
-        add_database(tx, databases, name)
+        add_database(tx, databases, name, version)
     }
 
     /// Returns false if it does not exist.

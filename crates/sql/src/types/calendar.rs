@@ -43,10 +43,6 @@ pub(crate) fn is_finite(time: i64) -> bool {
     time != i64::MIN && time != i64::MAX
 }
 
-pub(crate) fn now_us() -> i64 {
-    jiff::Timestamp::now().as_microsecond() + UNIX_EPOCH_US
-}
-
 /// Checks the range of a date. `None` stands for an overflow.
 pub(crate) fn date(days: Option<i64>) -> Result<i64> {
     days.filter(|days| (FIRST_DAY..2_145_031_949).contains(days))
