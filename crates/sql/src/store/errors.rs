@@ -17,7 +17,10 @@ impl From<ClientError> for Error {
             (ClientError::SnapshotTooOld { .. }, _) | (_, ErrorKind::Aborted) => {
                 return Retry::Conflict.into();
             }
-            (_, ErrorKind::Unavailable) => Code::InsufficientResources,
+            // The commit of a transaction does not come here. This one has reserved numbers or has
+            // claimed an advisory lock, so it may be repeated, and another try finds the cause.
+            (ClientError::Rejected(_), ErrorKind::UnknownOutcome) => return Retry::Conflict.into(),
+            (_, ErrorKind::Unavailable | ErrorKind::UnknownOutcome) => Code::InsufficientResources,
             (_, ErrorKind::PermissionDenied) => Code::InsufficientPrivilege,
             (_, ErrorKind::StorageFull) => Code::DiskFull,
             (_, ErrorKind::InvalidData) => Code::DataCorrupted,
