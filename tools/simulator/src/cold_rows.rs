@@ -39,7 +39,8 @@ impl ColdRows {
 
     /// Puts a new row or deletes an old one, in a run with splits. No write is sent again.
     pub(crate) fn act(&mut self, world: &mut World) {
-        if !world.parameters.splits {
+        // A restore in a run with SQL would delete the rows.
+        if !world.parameters.splits || world.parameters.runs_sql {
             return;
         }
         self.take_answers(world);

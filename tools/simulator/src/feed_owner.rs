@@ -29,7 +29,9 @@ pub(crate) struct FeedOwner {
 impl FeedOwner {
     pub(crate) fn new(parameters: &Parameters) -> Self {
         let mut random = stream(parameters.seed, "feed owner");
-        let has_feed = !parameters.faults.is_empty() && random.u8(0..4) == 0;
+        // A restore in a run with SQL would end the feed.
+        let may_have_feed = !parameters.faults.is_empty() && !parameters.runs_sql;
+        let has_feed = may_have_feed && random.u8(0..4) == 0;
         let next_us = if has_feed { 0 } else { u64::MAX };
         Self { random, next_us, feed: None, asked: Vec::new(), held: BTreeMap::new() }
     }

@@ -12,6 +12,7 @@
 //! every shard: see `invariants`, one per file. The histories of the clients are checked at the
 //! end.
 //!
+//! With [`Parameters::draw_sql`], production's sessions of SQL take the place of the callers.
 //! [`simulate_storage`] runs one shard with more rows, and compares each answer with a model.
 //! [`simulate_time`] runs the clocks of a cluster without its shards.
 //!
@@ -53,6 +54,8 @@ mod simulated_log;
 mod simulated_tables;
 mod snapshot_reads;
 mod splitter;
+mod sql;
+mod sql_ending;
 mod storage;
 mod time;
 mod trace;
@@ -72,6 +75,7 @@ pub use plan_counts::PlanCounts;
 pub use planted::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault};
 pub use progress::Links;
 pub use run::{Failure, Summary, explain, simulate};
+pub use sql::SqlCounts;
 pub use storage::{StorageSummary, simulate_storage};
 pub use time::simulate_time;
 pub use trace::Trace;

@@ -148,6 +148,8 @@ pub struct Parameters {
     pub splits: bool,
     /// Keys and leases expire. Needs one client more than nodes, and no callers.
     pub expires: bool,
+    /// Sessions of SQL run on the nodes. Needs two clients a node and one more, and no callers.
+    pub runs_sql: bool,
     /// An operator sets the number of replicas, for the cluster and for spans.
     pub resizes: bool,
     /// True if an administrator changes users and roles. Otherwise only shard 0 of a node follows
@@ -257,6 +259,8 @@ pub struct Parameters {
     pub router_fault: Planted<RouterFault>,
     /// A rule that the reapers break on purpose.
     pub reaper_fault: Planted<ReaperFault>,
+    /// A rule that SQL breaks on purpose.
+    pub sql_fault: Planted<palisade_sql::Fault>,
     /// Fault: recovery truncates a log at the first damage instead of refusing it.
     pub trust_damage: bool,
     /// Fault: the oldest segments of a long log are released even if they are needed.
@@ -474,6 +478,8 @@ impl Parameters {
             router_fault: Planted::default(),
             expires: false,
             reaper_fault: Planted::default(),
+            runs_sql: false,
+            sql_fault: Planted::default(),
             trust_damage: false,
             cut_early: false,
             monotonic_first: false,
@@ -753,6 +759,9 @@ impl fmt::Display for Parameters {
         }
         if let Some(fault) = self.reaper_fault.get() {
             write!(f, "\nplanted in the reapers: {fault:?}")?;
+        }
+        if let Some(fault) = self.sql_fault.get() {
+            write!(f, "\nplanted in SQL: {fault:?}")?;
         }
         let Self { planted, trust_damage, cut_early, clock_lie_us, monotonic_first, .. } = self;
         let planted = planted.get();

@@ -14,6 +14,7 @@ use palisade_control::PlannerFault;
 use palisade_replication::{Planted, ProtocolFault};
 use palisade_router::{ReaperFault, RouterFault};
 use palisade_shard::{Compression, StorageFault, TableFormat, TestFault, TxnFault};
+use palisade_sql::Fault as SqlFault;
 use palisade_wire::{ClusterVersion, Mode};
 
 use crate::{
@@ -84,6 +85,7 @@ impl PlantedFault {
 const ORDER: &str = "commits are ordered";
 
 const LEASES: &str = "a lease excludes later leaders";
+const SQL_ORDER: &str = "SQL has a strictly serial order";
 const TRANSACTIONS: &str = "transactions are strictly";
 
 fn protocol(parameters: &mut Parameters, fault: ProtocolFault) {
@@ -93,6 +95,11 @@ fn protocol(parameters: &mut Parameters, fault: ProtocolFault) {
 fn reaper(parameters: &mut Parameters, fault: ReaperFault) {
     *parameters = Parameters::draw_expiry(parameters.seed);
     parameters.reaper_fault = Planted::new(fault);
+}
+
+fn sql(parameters: &mut Parameters, fault: SqlFault) {
+    *parameters = Parameters::draw_sql(parameters.seed);
+    parameters.sql_fault = Planted::new(fault);
 }
 
 fn deadlines(parameters: &mut Parameters, fault: TestFault) {
@@ -522,6 +529,19 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("ignore-voted-deadlines", "reads expire", 3, |p| {
         deadlines(p, TestFault::Txn(TxnFault::IgnoreVotedDeadlines));
+    }),
+    fault("sql-guard-checked-early", "", 0, |p| sql(p, SqlFault::GuardCheckedEarly)),
+    fault("sql-ignored-settings", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredSettings)),
+    fault("sql-unfenced-commit", "advisory lock", 0, |p| sql(p, SqlFault::UnfencedCommit)),
+    fault("sql-unchecked-guard", "", 0, |p| sql(p, SqlFault::UncheckedGuard)),
+    fault("sql-ignored-digest", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredDigest)),
+    fault("sql-write-without-replay", SQL_ORDER, 0, |p| sql(p, SqlFault::WriteWithoutReplay)),
+    fault("sql-unchecked-parent", "constraints", 0, |p| sql(p, SqlFault::UncheckedParent)),
+    fault("sql-unlocked-build", "", 0, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-unbound-session", SQL_ORDER, 0, |p| sql(p, SqlFault::UnboundSession)),
+    fault("sql-lock-never-expires", "SQL works again", 0, |p| {
+        *p = Parameters::draw_sql(p.seed);
+        p.reaper_fault = Planted::new(ReaperFault::NoScan);
     }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
     // Responses are lost, and calls run out of time before a retry learns their outcome.

@@ -13,7 +13,7 @@ use palisade_wire::{
 };
 
 use crate::{
-    CommitCounts, Parameters, PlanCounts, Trace, Violation, World,
+    CommitCounts, Parameters, PlanCounts, SqlCounts, Trace, Violation, World,
     clients::{ClientSend, put},
     expiry_ending::await_expiry,
     faults::Faults,
@@ -22,6 +22,7 @@ use crate::{
     node::Node,
     panics::catch_panic,
     progress,
+    sql_ending::await_sql,
     upgrade::Administrator,
     world::FIRST_OWN_CONNECTION,
 };
@@ -52,7 +53,8 @@ pub struct Summary {
     pub events: u64,
     /// Virtual time of the run, in microseconds.
     pub simulated_us: u64,
-    /// Number of client operations that ended. With expiry, each commit counts as one.
+    /// Number of client operations that ended. With expiry, each commit counts as one. With
+    /// SQL, each statement does.
     pub operations: u64,
     /// Number of crashes of nodes.
     pub crashes: u64,
@@ -64,6 +66,8 @@ pub struct Summary {
     pub commits: CommitCounts,
     /// Number of keys that have expired.
     pub expired_keys: u64,
+    /// What the sessions of SQL have done.
+    pub sql: SqlCounts,
 }
 
 /// A run with a violation, or with a panic.
@@ -89,18 +93,21 @@ pub fn simulate(parameters: &Parameters, trace: Trace) -> Result<Summary, Box<Fa
     let mut world = World::new(parameters.clone(), trace);
     let violation = match catch_panic(|| run(&mut world)) {
         Ok(()) => {
+            let sql = world.sql.as_ref().map(|load| load.counts()).unwrap_or_default();
             return Ok(Summary {
                 seed: parameters.seed,
                 hash: world.record.hash(),
                 events: world.record.events,
                 simulated_us: world.now_us,
                 operations: world.clients.operations()
-                    + world.expiry.as_ref().map_or(0, |load| load.commits()),
+                    + world.expiry.as_ref().map_or(0, |load| load.commits())
+                    + sql.statements,
                 crashes: world.crashes,
                 elections: world.invariants.elections(),
                 plans: world.plan_counts(),
                 commits: world.commit_counts(),
                 expired_keys: world.expiry.as_ref().map_or(0, |load| load.expired()),
+                sql,
             });
         }
         Err(violation) => violation,
@@ -122,6 +129,11 @@ fn run(world: &mut World) -> Result<(), Violation> {
     let parameters = world.parameters.clone();
     let mut faults = Faults::new(&parameters);
     faults.inject(world);
+    if parameters.runs_sql {
+        // This comes first, because the probes of `heal` write among the keys of SQL.
+        end_faults(world, &mut faults);
+        await_sql(world)?;
+    }
     heal(world, &mut faults)?;
     await_expiry(world)?;
     await_policy(world)?;
@@ -217,8 +229,7 @@ fn check_retention(world: &World) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Ends the faults. Within a time bound, everything that can work must work again.
-pub(crate) fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violation> {
+fn end_faults(world: &mut World, faults: &mut Faults) {
     world.network.calm();
     faults.make_sure(world, u64::MAX);
     faults.data_limits.lift(world);
@@ -234,6 +245,11 @@ pub(crate) fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violati
             world.start(node);
         }
     }
+}
+
+/// Ends the faults. Within a time bound, everything that can work must work again.
+pub(crate) fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violation> {
+    end_faults(world, faults);
     // The planner may make dozens of moves in turn, and each takes about 15 round trips.
     let moves_us = 500 * world.parameters.round_trip_us;
     let deadline_us = world.now_us + world.parameters.heal_us + moves_us;

@@ -73,6 +73,9 @@ impl Splitter {
         if let Some(load) = &world.expiry {
             return Some(load.draw_split_key(&mut self.random));
         }
+        if let Some(load) = &world.sql {
+            return load.draw_split_key(&mut self.random);
+        }
         let used = self.random.choice(world.clients.all_keys())?;
         Some(match self.random.u8(0..4) {
             0 => draw_cold_key(world, &mut self.random).into(),

@@ -38,6 +38,7 @@ use crate::{
     node::{Node, StoppedTurn},
     parameters::{FaultKind, Parameters, stream},
     plan_counts::PlanCounter,
+    sql::SqlLoad,
     trace::Record,
     turn_cost,
 };
@@ -64,6 +65,8 @@ pub struct World {
     pub(crate) invariants: Invariants,
     /// `None` in a run without expiry.
     pub(crate) expiry: Option<Box<ExpiryLoad>>,
+    /// `None` in a run without SQL.
+    pub(crate) sql: Option<Box<SqlLoad>>,
     pub(crate) record: Record,
     pub(crate) violation: Option<Violation>,
     /// The range map with which the cluster was created.
@@ -138,7 +141,7 @@ enum Event {
     Request { to: PeerAddress, connection: ConnectionId, request: Box<Request> },
     Reply { connection: ConnectionId, response: Box<Response> },
     WakeClients,
-    Expiry,
+    Load,
     Connect { client: usize, to: PeerAddress },
     Broken { connection: ConnectionId },
     Crash { node: usize, life: u32 },
@@ -165,6 +168,7 @@ impl World {
             clients: Clients::new(&parameters, &ranges),
             invariants: Invariants::new(&parameters),
             expiry: parameters.expires.then(|| Box::new(ExpiryLoad::new(&parameters))),
+            sql: parameters.runs_sql.then(|| Box::new(SqlLoad::new(&parameters))),
             record: Record::new(trace),
             violation: None,
             ranges,
@@ -195,8 +199,8 @@ impl World {
             world.start(node);
         }
         world.connect_clients();
-        if world.expiry.is_some() {
-            world.schedule(0, Event::Expiry);
+        if world.expiry.is_some() || world.sql.is_some() {
+            world.schedule(0, Event::Load);
         }
         world
     }
@@ -265,7 +269,7 @@ impl World {
                 self.client_wake_us = u64::MAX;
                 self.with_clients(Clients::act);
             }
-            Event::Expiry => self.step_expiry(),
+            Event::Load => self.step_load(),
             Event::Connect { client, to } => self.connect(client, to),
             Event::Broken { connection } => {
                 if self.is_awake(connection, || Event::Broken { connection }) {
@@ -579,7 +583,7 @@ impl World {
         for (connection, response) in replies {
             self.record.line(now_us, || format!("{from} answers {connection:?}: {response:?}"));
             let response = Box::new(through_codec(&response));
-            match self.network.client_delay_us(from.node, ClientLink::Replies) {
+            match self.client_delay_us(connection, from.node, ClientLink::Replies) {
                 Some(us) => self.schedule(now_us + us, Event::Reply { connection, response }),
                 None => self.break_later(connection),
             }

@@ -11,8 +11,8 @@ use std::{
 use clap::{ArgGroup, Args};
 use palisade_replication::Planted;
 use palisade_simulator::{
-    Failure, Parameters, PlanCounts, StorageSummary, Summary, Trace, Violation, explain, simulate,
-    simulate_storage, simulate_time,
+    Failure, Parameters, PlanCounts, SqlCounts, StorageSummary, Summary, Trace, Violation, explain,
+    simulate, simulate_storage, simulate_time,
 };
 use serde_json::{Value, json};
 
@@ -45,6 +45,9 @@ pub(crate) struct Arguments {
     /// Run a cluster in which keys and leases expire for each of the seeds instead
     #[arg(long, conflicts_with_all = ["storage", "time", "splits"])]
     expiry: bool,
+    /// Run a cluster with sessions of SQL, changes of the schema and restores for each of the seeds
+    #[arg(long, conflicts_with_all = ["storage", "time", "splits", "expiry"])]
+    sql: bool,
     /// First of the seeds that `--seeds` runs
     #[arg(long, value_name = "S", default_value_t = 0, requires = "seeds")]
     first: u64,
@@ -64,6 +67,7 @@ impl Arguments {
         match self {
             Self { splits: true, .. } => Parameters::draw_splits(seed),
             Self { expiry: true, .. } => Parameters::draw_expiry(seed),
+            Self { sql: true, .. } => Parameters::draw_sql(seed),
             _ => Parameters::draw(seed),
         }
     }
@@ -118,7 +122,7 @@ fn run_one(seed: u64, arguments: &Arguments) -> Result<Value, CommandFailure> {
     output.step(describe(&summary))?;
     let mut total = Total::default();
     total.add(&summary);
-    Ok(total.to_json())
+    total.report(arguments)
 }
 
 /// Runs seeds on all cores until one fails. Returns the results of the others, in any order.
@@ -195,7 +199,7 @@ fn run_many(first: u64, count: u64, arguments: &Arguments) -> Result<Value, Comm
         total.plans,
         total.hash
     ))?;
-    Ok(total.to_json())
+    total.report(arguments)
 }
 
 #[derive(Default)]
@@ -206,11 +210,35 @@ struct Total {
     crashes: u64,
     elections: u64,
     plans: PlanCounts,
+    sql: SqlCounts,
     /// Wrapping sum of the hashes of all runs, so that their order does not matter.
     hash: u64,
 }
 
 impl Total {
+    /// Prints the counts of runs with SQL, and returns all counts.
+    fn report(&self, arguments: &Arguments) -> Result<Value, CommandFailure> {
+        let mut json = self.to_json();
+        if !arguments.sql {
+            return Ok(json);
+        }
+        let SqlCounts { statements, replays, unknown_outcomes, schema_changes, audits, restores } =
+            self.sql;
+        arguments.output.step(format_args!(
+            "{statements} statements, {replays} replays, {unknown_outcomes} unknown outcomes, \
+             {schema_changes} schema changes, {audits} audits, {restores} restores"
+        ))?;
+        json["sql"] = json!({
+            "statements": statements,
+            "replays": replays,
+            "unknown_outcomes": unknown_outcomes,
+            "schema_changes": schema_changes,
+            "audits": audits,
+            "restores": restores,
+        });
+        Ok(json)
+    }
+
     fn to_json(&self) -> Value {
         json!({
             "simulated_us": self.simulated_us,
@@ -232,6 +260,7 @@ impl Total {
         self.crashes += summary.crashes;
         self.elections += summary.elections;
         self.plans += summary.plans;
+        self.sql += summary.sql;
         self.hash = self.hash.wrapping_add(summary.hash);
     }
 }
@@ -259,6 +288,7 @@ fn explain_failure(failure: &Failure, arguments: &Arguments) -> CommandFailure {
     let flag = match arguments {
         Arguments { splits: true, .. } => " --splits",
         Arguments { expiry: true, .. } => " --expiry",
+        Arguments { sql: true, .. } => " --sql",
         _ => "",
     };
     CommandFailure::Failed(format!(

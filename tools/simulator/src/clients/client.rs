@@ -1,6 +1,6 @@
 //! A client: the router of production, and the connections that the simulated network gives it.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, mem};
 
 use palisade_map::{NodeAddress, RangeMap, Topology};
 use palisade_router::{Chunking, Router, RouterConfig, RouterEffect, RouterInput};
@@ -45,6 +45,8 @@ pub(super) struct Client {
     suspended_us: (u64, u64),
     /// By how much earlier suspensions have put its clock back.
     lost_us: u64,
+    /// Until this time, it reaches no node.
+    pub(super) cut_off_until_us: u64,
 }
 
 impl Client {
@@ -80,7 +82,14 @@ impl Client {
             strays: true,
             suspended_us: (0, 0),
             lost_us: 0,
+            cut_off_until_us: 0,
         }
+    }
+
+    /// Replaces the router by one without calls, which has the same range map.
+    pub(super) fn restart(&mut self, parameters: &Parameters, random: &mut fastrand::Rng) {
+        let restarted = Self::new(parameters, &self.router.topology().ranges, random);
+        *self = Self { connections: mem::take(&mut self.connections), ..restarted };
     }
 
     /// Sets which of the next commits the router stages.

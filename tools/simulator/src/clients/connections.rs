@@ -5,7 +5,7 @@ use palisade_shard::ConnectionId;
 use palisade_wire::{NodeId, PeerAddress};
 
 use super::{ClientSend, Clients};
-use crate::Violation;
+use crate::{Parameters, Violation};
 
 impl Clients {
     /// Opens the connection of a client to a shard.
@@ -41,6 +41,27 @@ impl Clients {
         self.clients[client].connections.remove(&to);
         self.step(client, RouterInput::Disconnected(to), now_us, out)?;
         Ok(Some((client, to)))
+    }
+
+    /// Starts a client again after a crash: its calls are forgotten, and its connections close.
+    pub(crate) fn restart(&mut self, client: usize, parameters: &Parameters) {
+        self.clients[client].restart(parameters, &mut self.random);
+        self.traffic.closing.extend(self.clients[client].connections.values());
+    }
+
+    /// Makes all messages from and to a client get lost, until a time.
+    pub(crate) fn cut_off(&mut self, client: usize, until_us: u64) {
+        self.clients[client].cut_off_until_us = until_us;
+    }
+
+    pub(crate) fn is_cut_off(&self, client: usize, now_us: u64) -> bool {
+        now_us < self.clients[client].cut_off_until_us
+    }
+
+    /// Returns true if the client of an open connection is cut off.
+    pub(crate) fn is_cut(&self, connection: ConnectionId, now_us: u64) -> bool {
+        let client = self.traffic.connections.get(&connection);
+        client.is_some_and(|(client, _)| self.is_cut_off(*client, now_us))
     }
 
     /// Returns the connections that the clients closed since the last call.

@@ -5,7 +5,7 @@
 mod holders;
 mod parameters;
 mod racer;
-mod reapers;
+pub(crate) mod reapers;
 pub(crate) mod stage;
 mod writer;
 

@@ -14,7 +14,7 @@ const LOOK_US: u64 = 200_000;
 const TINY_SCHEDULE_BYTES: usize = 700;
 
 #[derive(Debug)]
-pub(super) struct Reapers {
+pub(crate) struct Reapers {
     running: BTreeMap<usize, Running>,
     has_tiny_schedules: bool,
     /// The last node always runs a reaper, so that two compete.
@@ -31,13 +31,13 @@ struct Running {
 }
 
 impl Reapers {
-    pub(super) fn new(parameters: &Parameters, random: &mut fastrand::Rng) -> Self {
+    pub(crate) fn new(parameters: &Parameters, random: &mut fastrand::Rng) -> Self {
         assert!(parameters.clients > parameters.nodes.into(), "each node needs a client");
         let (has_tiny_schedules, has_rival) = (random.u8(0..4) == 0, random.u8(0..4) == 0);
         Self { running: BTreeMap::new(), has_tiny_schedules, has_rival }
     }
 
-    pub(super) fn act(&mut self, stage: &mut Stage<'_>) {
+    pub(crate) fn act(&mut self, stage: &mut Stage<'_>) {
         self.running
             .retain(|node, it| stage.nodes[*node].running && stage.nodes[*node].life == it.life);
         for node in 0..stage.nodes.len() {

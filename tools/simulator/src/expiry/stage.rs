@@ -1,6 +1,6 @@
 //! The parts of a world that the load uses in one step.
 
-use palisade_router::{Call, CallId};
+use palisade_router::{Call, CallId, RouterInput};
 use palisade_wire::ClusterVersion;
 
 use crate::{
@@ -30,5 +30,12 @@ impl Stage<'_> {
         let started =
             self.clients.start_direct((client, call, timeout_us), self.now_us, self.sends);
         started.map_err(|violation| self.violation.get_or_insert(violation)).ok()
+    }
+
+    /// Passes an input to the router of a client.
+    pub(crate) fn input(&mut self, client: usize, input: RouterInput) {
+        if let Err(violation) = self.clients.input_direct(client, input, self.now_us, self.sends) {
+            self.violation.get_or_insert(violation);
+        }
     }
 }

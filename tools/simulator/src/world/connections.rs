@@ -1,7 +1,7 @@
 //! The connections of the clients: when they open and break, and what they carry.
 
 use palisade_shard::ConnectionId;
-use palisade_wire::PeerAddress;
+use palisade_wire::{NodeId, PeerAddress};
 
 use super::{Event, World, through_codec};
 use crate::{
@@ -43,21 +43,29 @@ impl World {
         acted.map_err(|violation| self.violation.get_or_insert(violation)).ok()
     }
 
-    /// Lets the writer, the holders of leases and the reapers act.
-    pub(super) fn step_expiry(&mut self) {
-        let Self { parameters, now_us, nodes, clients, violation, expiry: Some(load), .. } = self
-        else {
-            return;
-        };
+    /// Lets the load of a run with expiry or with SQL act.
+    pub(super) fn step_load(&mut self) {
+        let Self { parameters, now_us, nodes, clients, violation, expiry, sql, record, .. } = self;
         let mut sends = Vec::new();
         let mut stage =
             Stage { parameters, now_us: *now_us, nodes, clients, sends: &mut sends, violation };
-        let acted = load.act(&mut stage);
+        let acted = match (expiry, sql) {
+            (Some(load), _) => load.act(&mut stage),
+            (_, Some(load)) => {
+                let acted = load.act(&mut stage);
+                for line in load.take_lines() {
+                    record.mix(crc32fast::hash(line.as_bytes()).into());
+                    record.line(*now_us, || line);
+                }
+                acted
+            }
+            (None, None) => return,
+        };
         self.with_clients(|_, _, out| {
             *out = sends;
             acted
         });
-        self.schedule(self.now_us + STEP_US, Event::Expiry);
+        self.schedule(self.now_us + STEP_US, Event::Load);
     }
 
     /// Makes a read that needs no turn at a shard that has ended one.
@@ -94,7 +102,8 @@ impl World {
     pub(super) fn connect(&mut self, client: usize, to: PeerAddress) {
         let node = &self.nodes[usize::from(to.node.0)];
         let answers = node.running && node.paused_until_us <= self.now_us;
-        if answers && self.network.can_connect(to.node) {
+        let is_cut_off = self.clients.is_cut_off(client, self.now_us);
+        if answers && !is_cut_off && self.network.can_connect(to.node) {
             let opened = self.with_clients(|clients, now_us, sends| {
                 clients.connect(now_us, (client, to), sends)
             });
@@ -129,12 +138,25 @@ impl World {
         }
     }
 
+    /// Returns the delay of a message between a client and a node, or `None` if it is lost.
+    pub(super) fn client_delay_us(
+        &mut self,
+        connection: ConnectionId,
+        node: NodeId,
+        link: ClientLink,
+    ) -> Option<u64> {
+        if self.clients.is_cut(connection, self.now_us) {
+            return None;
+        }
+        self.network.client_delay_us(node, link)
+    }
+
     /// Sends requests of clients, the operator, probes or scripts.
     pub(crate) fn send_requests(&mut self, sends: Vec<ClientSend>) {
         for ClientSend { to, connection, request, breaks } in sends {
             self.record.line(self.now_us, || format!("{connection:?} asks {to}: {request:?}"));
             let request = Box::new(through_codec(&request));
-            match self.network.client_delay_us(to.node, ClientLink::Requests) {
+            match self.client_delay_us(connection, to.node, ClientLink::Requests) {
                 Some(us) => {
                     self.schedule(self.now_us + us, Event::Request { to, connection, request });
                 }

@@ -39,6 +39,7 @@ mod scale;
 mod sizes;
 mod speculative_reads;
 mod splits;
+mod sql;
 mod stalls;
 mod storage;
 mod support;

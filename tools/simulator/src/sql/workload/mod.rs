@@ -1,0 +1,27 @@
+//! The clients of SQL, and the checks of what they see.
+//!
+//! | table | written by | shows |
+//! | --- | --- | --- |
+//! | `lists` | transactions of all forms, which append unique elements | the serial order |
+//! | `parents`, `children` | inserts, updates and deletes that race | constraints and sequences |
+//! | `tickets` | holders of an advisory lock | mutual exclusion |
+//!
+//! Other sessions change the indexes, the columns and the constraints of these tables meanwhile.
+
+mod audit;
+mod connection;
+mod families;
+mod history;
+mod lists;
+mod operator;
+mod schema;
+mod sessions;
+mod state;
+mod thread;
+mod tickets;
+
+pub(super) use operator::run_operator;
+pub(super) use sessions::{Role, run_sessions};
+pub use state::SqlCounts;
+pub(super) use state::Workload;
+pub(super) use thread::Thread;

@@ -1,0 +1,87 @@
+//! The tables of the workload, and changes of them that keep its statements valid.
+//!
+//! Each change can be repeated, and keeps all rows and all constraints.
+
+use super::connection::{Connection, Result};
+
+/// The rows of `lists` that never change lie above all keys and elements of the others.
+pub(super) const FIRST_FILLER_KEY: u64 = 1_000_000;
+
+const CREATE_LISTS: &str = "CREATE TABLE IF NOT EXISTS lists \
+    (k int PRIMARY KEY, v text NOT NULL, last int NOT NULL, bucket int NOT NULL)";
+
+const TABLES: [&str; 4] = [
+    CREATE_LISTS,
+    "CREATE TABLE IF NOT EXISTS parents (id int PRIMARY KEY)",
+    "CREATE TABLE IF NOT EXISTS children (id serial PRIMARY KEY, \
+        parent int NOT NULL CONSTRAINT children_parent REFERENCES parents, \
+        tag int NOT NULL CONSTRAINT children_tag UNIQUE)",
+    "CREATE TABLE IF NOT EXISTS tickets (id int PRIMARY KEY, number int NOT NULL)",
+];
+
+const DROP_FOREIGN_KEY: &str = "ALTER TABLE children DROP CONSTRAINT children_parent";
+
+/// The statements of each change form one transaction.
+const CHANGES: &[&[&str]] = &[
+    &["CREATE INDEX IF NOT EXISTS lists_bucket ON lists (bucket)"],
+    &["CREATE INDEX CONCURRENTLY IF NOT EXISTS lists_bucket ON lists (bucket)"],
+    &["CREATE UNIQUE INDEX CONCURRENTLY IF NOT EXISTS lists_last ON lists (last)"],
+    &["DROP INDEX IF EXISTS lists_last", "CREATE UNIQUE INDEX lists_last ON lists (last)"],
+    &["DROP INDEX IF EXISTS lists_bucket"],
+    &["DROP INDEX IF EXISTS lists_last"],
+    &["ALTER TABLE lists ADD COLUMN IF NOT EXISTS extra int NOT NULL DEFAULT 7"],
+    &["ALTER TABLE lists DROP COLUMN IF EXISTS extra"],
+    &["ALTER TABLE lists ALTER COLUMN last TYPE bigint"],
+    &[
+        "ALTER TABLE lists RENAME TO old_lists",
+        CREATE_LISTS,
+        "INSERT INTO lists SELECT k, v, last, bucket FROM old_lists",
+        "DROP TABLE old_lists",
+    ],
+    &[
+        DROP_FOREIGN_KEY,
+        "ALTER TABLE children ADD CONSTRAINT children_parent FOREIGN KEY (parent) \
+            REFERENCES parents ON DELETE CASCADE",
+    ],
+    &[
+        DROP_FOREIGN_KEY,
+        "ALTER TABLE children ADD CONSTRAINT children_parent FOREIGN KEY (parent) \
+            REFERENCES parents DEFERRABLE INITIALLY DEFERRED",
+    ],
+    &[
+        "ALTER TABLE children DROP CONSTRAINT children_tag",
+        "ALTER TABLE children ADD CONSTRAINT children_tag UNIQUE (tag)",
+    ],
+];
+
+pub(super) async fn create_tables(connection: &mut Connection) -> Result<()> {
+    run_as_transaction(connection, &TABLES).await?;
+    let text = "INSERT INTO lists SELECT k, k, k, k FROM generate_series($1::int, $2::int) AS k \
+        ON CONFLICT DO NOTHING";
+    let last_key = FIRST_FILLER_KEY + connection.workload.filler_rows - 1;
+    connection.run(text, &[&FIRST_FILLER_KEY, &last_key]).await.map(drop)
+}
+
+/// Makes a random change.
+pub(super) async fn change(connection: &mut Connection) -> Result<()> {
+    let statements = connection.random.choice(CHANGES).expect("there are some");
+    run_as_transaction(connection, statements).await?;
+    connection.workload.count(|counts| counts.schema_changes += 1);
+    Ok(())
+}
+
+async fn run_as_transaction(connection: &mut Connection, statements: &[&str]) -> Result<()> {
+    if let [lone] = statements {
+        return connection.run(lone, &[]).await.map(drop);
+    }
+    connection.run("BEGIN", &[]).await?;
+    let result = run_all(connection, statements).await;
+    connection.end_block(result).await
+}
+
+async fn run_all(connection: &mut Connection, statements: &[&str]) -> Result<()> {
+    for statement in statements {
+        connection.run(statement, &[]).await?;
+    }
+    Ok(())
+}

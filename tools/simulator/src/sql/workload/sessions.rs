@@ -1,0 +1,90 @@
+//! The clients at the nodes. Each logs in, works for a while in its role, and logs in again.
+
+use palisade_sql::Code;
+
+use super::{
+    audit,
+    connection::{Connection, Result},
+    families, lists, schema,
+    thread::Thread,
+    tickets,
+};
+
+/// The interval at which a client looks whether the next epoch has begun.
+const EPOCH_LOOK_US: u64 = 10_000;
+
+/// The most transactions of one session.
+const MAX_TRANSACTIONS: u32 = 100;
+
+/// The average pause between a change of the schema and its audit, and before the next change.
+const SCHEMA_PAUSE_US: u64 = 120_000;
+
+/// The average pause between two tickets.
+const TICKET_PAUSE_US: u64 = 100_000;
+
+/// What a client does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Lists,
+    Families,
+    Tickets,
+    /// Changes the schema, and audits the tables.
+    Schema,
+}
+
+/// Runs one session after the other, until the faults end.
+pub(crate) async fn run_sessions(thread: Thread, role: Role, mut random: fastrand::Rng) {
+    while thread.has_time_left() {
+        let Some(mut connection) = log_in(&thread, random.fork()).await else { continue };
+        for _ in 0..random.u32(1..MAX_TRANSACTIONS) {
+            let is_over = match role.act(&mut connection).await {
+                Ok(()) => false,
+                Err(_) if role == Role::Tickets => true,
+                // A listener ends the session. It must also be harmless until then.
+                Err(error) => error.code == Code::AdminShutdown && random.bool(),
+            };
+            if is_over || !thread.has_time_left() {
+                break;
+            }
+        }
+        connection.close().await;
+    }
+}
+
+/// Returns `None` after a pause if the login fails, or if it overlaps a restore. The history would
+/// not know the epoch of such a session.
+pub(super) async fn log_in(thread: &Thread, random: fastrand::Rng) -> Option<Connection> {
+    let present_epoch = || thread.workload.history.borrow().epoch();
+    let epoch = present_epoch();
+    let connection = Connection::open(thread, epoch.unwrap_or_default(), random).await?;
+    if epoch.is_some() && epoch == present_epoch() {
+        return Some(connection);
+    }
+    thread.machine.sleep_us(EPOCH_LOOK_US).await;
+    None
+}
+
+impl Role {
+    async fn act(self, connection: &mut Connection) -> Result<()> {
+        match self {
+            Self::Lists => {
+                connection.think(connection.workload.think_us).await;
+                lists::run_transaction(connection).await
+            }
+            Self::Families => {
+                connection.think(connection.workload.think_us).await;
+                families::run_transaction(connection).await
+            }
+            Self::Tickets => {
+                connection.think(TICKET_PAUSE_US).await;
+                tickets::issue(connection).await
+            }
+            Self::Schema => {
+                connection.think(SCHEMA_PAUSE_US).await;
+                schema::change(connection).await?;
+                connection.think(SCHEMA_PAUSE_US).await;
+                audit::run(connection).await
+            }
+        }
+    }
+}
