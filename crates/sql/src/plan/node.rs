@@ -193,24 +193,30 @@ impl Node {
 
     /// Returns the slots that it sets, in order.
     pub(crate) fn outputs(&self) -> Vec<Slot> {
-        let mut slots: Vec<_> = match self {
+        let mut slots = Vec::new();
+        self.add_outputs(&mut slots);
+        slots.sort_unstable();
+        slots
+    }
+
+    /// All nodes add to one list. A list for each would take cubic time in a chain of joins.
+    fn add_outputs(&self, outputs: &mut Vec<Slot>) {
+        match self {
             Self::Values { slots, .. }
             | Self::System(_, slots, _)
             | Self::Copy(slots)
             | Self::Cte(_, slots)
-            | Self::Set { slots, .. } => return slots.clone().collect(),
-            Self::Scan(scan) => return (scan.slots.start..scan.key_slot() + 2).collect(),
+            | Self::Set { slots, .. } => return outputs.extend(slots.clone()),
+            Self::Scan(scan) => return outputs.extend(scan.slots.start..scan.key_slot() + 2),
             Self::Functions { calls, ordinality } => {
-                calls.iter().map(|it| it.0).chain([*ordinality]).collect()
+                outputs.extend(calls.iter().map(|it| it.0).chain([*ordinality]));
             }
-            Self::Project(_, exprs) => exprs.iter().map(|it| it.0).collect(),
-            Self::Window(_, window) => window.calls.iter().map(|it| it.slot).collect(),
-            Self::Aggregate { calls, .. } => calls.iter().map(|it| it.slot).collect(),
-            _ => Vec::new(),
-        };
-        slots.extend(self.inputs().iter().flat_map(Self::outputs));
-        slots.sort_unstable();
-        slots
+            Self::Project(_, exprs) => outputs.extend(exprs.iter().map(|it| it.0)),
+            Self::Window(_, window) => outputs.extend(window.calls.iter().map(|it| it.slot)),
+            Self::Aggregate { calls, .. } => outputs.extend(calls.iter().map(|it| it.slot)),
+            _ => {}
+        }
+        self.inputs().iter().for_each(|input| input.add_outputs(outputs));
     }
 
     /// Returns true if it is lateral to a node that sets one of these slots.
