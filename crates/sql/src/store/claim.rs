@@ -10,7 +10,10 @@ use bytes::Bytes;
 use palisade_client::{Client, ClientError, Commit, Expected, Lease};
 use palisade_wire::{LEASE_LIVE, LeaseId, RecordKey};
 
-use crate::{environment::Environment, error::Result};
+use crate::{
+    environment::Environment,
+    error::{Result, Retry},
+};
 
 /// The time after which the locks of a dead node are free.
 pub(super) const TTL: Duration = Duration::from_secs(15);
@@ -63,7 +66,15 @@ impl StoredQueue<'_> {
                 None => self.client.lease(TTL).await?,
             };
             live.push(lease.id());
-            if self.replace(stored, &live).await? {
+            let replaced = self.replace(stored, &live).await;
+            if let Err(error) = &replaced
+                && error.retry == Some(Retry::Conflict)
+            {
+                // The next try must not find this claim, which may have been stored.
+                lease.revoke().await?;
+                return Err(Retry::Conflict.into());
+            }
+            if replaced? {
                 let granted_at = (live.len() == 1).then(|| self.environment.now());
                 return Ok(Some(Claim { lease, granted_at }));
             }

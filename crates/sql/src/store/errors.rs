@@ -20,7 +20,9 @@ impl From<ClientError> for Error {
             // The commit of a transaction does not come here. This one has reserved numbers or has
             // claimed an advisory lock, so it may be repeated, and another try finds the cause.
             (ClientError::Rejected(_), ErrorKind::UnknownOutcome) => return Retry::Conflict.into(),
-            (_, ErrorKind::Unavailable | ErrorKind::UnknownOutcome) => Code::InsufficientResources,
+            (ClientError::Deadline { .. }, _) | (_, ErrorKind::Unavailable) => {
+                Code::InsufficientResources
+            }
             (_, ErrorKind::PermissionDenied) => Code::InsufficientPrivilege,
             (_, ErrorKind::StorageFull) => Code::DiskFull,
             (_, ErrorKind::InvalidData) => Code::DataCorrupted,
@@ -44,5 +46,22 @@ pub(super) fn of_commit(error: ClientError) -> Error {
             _,
         ) => Error::new(Code::SerializationFailure, error.to_string()).retried(Retry::Conflict),
         _ => error.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn unknown_outcome_of_a_reservation_is_retryable_unless_the_client_has_ended() {
+        let code = |error: ClientError| Error::from(error).code;
+        let late =
+            ClientError::Deadline { after: Duration::ZERO, reason: "", outcome_unknown: true };
+        assert_eq!(code(late), Code::InsufficientResources);
+        assert_eq!(code(ClientError::Rejected(Rejection::Unknown)), Code::SerializationFailure);
+        assert_eq!(code(ClientError::Closed), Code::System);
     }
 }
