@@ -533,12 +533,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-guard-checked-early", "", 0, |p| sql(p, SqlFault::GuardCheckedEarly)),
     fault("sql-ignored-settings", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredSettings)),
     fault("sql-unfenced-commit", "advisory lock", 0, |p| sql(p, SqlFault::UnfencedCommit)),
-    fault("sql-unchecked-guard", "", 0, |p| sql(p, SqlFault::UncheckedGuard)),
+    fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 0, |p| sql(p, SqlFault::WriteWithoutReplay)),
     fault("sql-unchecked-parent", "constraints", 0, |p| sql(p, SqlFault::UncheckedParent)),
     fault("sql-unlocked-build", "", 0, |p| sql(p, SqlFault::UnlockedBuild)),
-    fault("sql-unbound-session", SQL_ORDER, 0, |p| sql(p, SqlFault::UnboundSession)),
+    fault("sql-repeated-commit", SQL_ORDER, 0, |p| sql(p, SqlFault::RepeatedCommit)),
+    fault("sql-unbound-session", "after a restore", 0, |p| sql(p, SqlFault::UnboundSession)),
     fault("sql-lock-never-expires", "SQL works again", 0, |p| {
         *p = Parameters::draw_sql(p.seed);
         p.reaper_fault = Planted::new(ReaperFault::NoScan);

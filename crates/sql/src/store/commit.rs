@@ -16,7 +16,7 @@ use super::{
     errors::of_commit,
     transaction::{Access, Transaction},
 };
-use crate::error::{Code, Result};
+use crate::error::{Code, Result, Retry};
 
 impl Transaction {
     /// Commits the try, under the advisory locks of its session.
@@ -43,6 +43,8 @@ impl Transaction {
         };
         if !committed.as_ref().is_err_and(|error| error.code == Code::CompletionUnknown) {
             locks.end_commit();
+        } else if self.store.planted.is(Fault::RepeatedCommit) {
+            return Err(Retry::Conflict.into());
         }
         if committed.is_ok() && self.has_ddl {
             self.store.cache(self.catalog.clone());

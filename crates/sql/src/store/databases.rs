@@ -45,6 +45,8 @@ pub enum Fault {
     UnlockedBuild,
     /// A session goes on after a restore.
     UnboundSession,
+    /// A transaction runs again if the outcome of its commit is unknown.
+    RepeatedCommit,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.

@@ -1,6 +1,6 @@
 //! A client: the router of production, and the connections that the simulated network gives it.
 
-use std::{collections::BTreeMap, fmt, mem};
+use std::{collections::BTreeMap, fmt, mem, ops::Range};
 
 use palisade_map::{NodeAddress, RangeMap, Topology};
 use palisade_router::{Chunking, Router, RouterConfig, RouterEffect, RouterInput};
@@ -45,8 +45,8 @@ pub(super) struct Client {
     suspended_us: (u64, u64),
     /// By how much earlier suspensions have put its clock back.
     lost_us: u64,
-    /// Until this time, it reaches no node.
-    pub(super) cut_off_until_us: u64,
+    /// During this time, it reaches no node.
+    pub(super) cut_off_us: Range<u64>,
 }
 
 impl Client {
@@ -82,7 +82,7 @@ impl Client {
             strays: true,
             suspended_us: (0, 0),
             lost_us: 0,
-            cut_off_until_us: 0,
+            cut_off_us: 0..0,
         }
     }
 

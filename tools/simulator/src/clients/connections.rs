@@ -1,5 +1,7 @@
 //! The connections of clients to shards: how they open and close.
 
+use std::ops::Range;
+
 use palisade_router::RouterInput;
 use palisade_shard::ConnectionId;
 use palisade_wire::{NodeId, PeerAddress};
@@ -49,13 +51,13 @@ impl Clients {
         self.traffic.closing.extend(self.clients[client].connections.values());
     }
 
-    /// Makes all messages from and to a client get lost, until a time.
-    pub(crate) fn cut_off(&mut self, client: usize, until_us: u64) {
-        self.clients[client].cut_off_until_us = until_us;
+    /// Makes all messages from and to a client get lost for a time.
+    pub(crate) fn cut_off(&mut self, client: usize, during_us: Range<u64>) {
+        self.clients[client].cut_off_us = during_us;
     }
 
     pub(crate) fn is_cut_off(&self, client: usize, now_us: u64) -> bool {
-        now_us < self.clients[client].cut_off_until_us
+        self.clients[client].cut_off_us.contains(&now_us)
     }
 
     /// Returns true if the client of an open connection is cut off.

@@ -10,14 +10,16 @@ fn run(seed: u64) -> Summary {
 #[test]
 fn sql_holds_under_faults_schema_changes_and_restores() {
     let (mut counts, mut crashes, mut splits) = (SqlCounts::default(), 0, 0);
-    for summary in (0..8).map(run) {
+    for summary in (0..10).map(run) {
         counts += summary.sql;
         crashes += summary.crashes;
         splits += summary.plans.splits;
     }
-    let SqlCounts { statements, replays, schema_changes, audits, restores, .. } = counts;
+    let SqlCounts { statements, replays, unknown_outcomes, schema_changes, audits, restores } =
+        counts;
     assert!(statements > 2_000 && replays > 50 && schema_changes > 20 && audits > 20, "{counts:?}");
-    assert!(restores > 0 && crashes > 0 && splits > 0, "{restores}, {crashes}, {splits}");
+    assert!(restores > 0 && unknown_outcomes > 0, "{counts:?}");
+    assert!(crashes > 0 && splits > 0, "{crashes} crashes, {splits} splits");
 }
 
 /// The hash covers each statement with its answer.

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     fmt, mem,
+    ops::Range,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -45,8 +46,8 @@ pub(super) struct Requests {
     pub(super) calls: Vec<(Command, Reply)>,
     pub(super) tasks: Vec<(BoxFuture<'static, ()>, Arc<Readiness>)>,
     pub(super) has_opened_snapshot: bool,
-    /// The time until which the process is to reach no node.
-    pub(super) cut_off_until_us: Option<u64>,
+    /// The time during which the process is to reach no node.
+    pub(super) cut_off_us: Option<Range<u64>>,
 }
 
 /// Whether a task was woken since it was last polled.
@@ -93,10 +94,9 @@ impl Machine {
         simulation.sleep_until(self.now() + Duration::from_micros(duration_us)).await;
     }
 
-    /// Cuts the process off from all nodes, before its next call leaves.
-    pub(crate) fn cut_off_for(&self, duration_us: u64) {
-        let mut state = self.state.lock();
-        state.requests.cut_off_until_us = Some(state.now_us + duration_us);
+    /// Cuts the process off from all nodes. A cut that begins now precedes its next call.
+    pub(crate) fn cut_off(&self, during_us: Range<u64>) {
+        self.state.lock().requests.cut_off_us = Some(during_us);
     }
 
     /// Sets the time, and wakes the tasks whose timers are due.

@@ -123,8 +123,8 @@ impl Process {
     }
 
     fn serve(&mut self, requests: Requests, stage: &mut Stage<'_>) {
-        if let Some(until_us) = requests.cut_off_until_us {
-            stage.clients.cut_off(self.router, until_us);
+        if let Some(during_us) = requests.cut_off_us {
+            stage.clients.cut_off(self.router, during_us);
         }
         for (future, readiness) in requests.tasks {
             self.tasks.push(Task { future, readiness, is_background: true });

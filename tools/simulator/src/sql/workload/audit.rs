@@ -2,75 +2,120 @@
 
 use std::collections::BTreeSet;
 
+use palisade_history::Step;
+
 use super::{
-    connection::{Connection, Result},
-    lists::{Block, all_keys, reads},
-    schema::FIRST_FILLER_KEY,
+    connection::{Answer, Connection, Result},
+    families::reads_of_lasting_children,
+    lists::{all_keys, reads},
+    recording::Block,
+    schema::FIRST_LASTING,
+    tickets::TICKETS_KEY,
 };
+use crate::Violation;
 
 const INDEXES: &str = "each index agrees with its table";
-const KEPT_ROWS: &str = "the rows that no statement changes stay";
+const LASTING_ROWS: &str = "the rows that no statement changes stay";
 const CONSTRAINTS: &str = "the constraints of SQL hold";
 const EXCLUSION: &str = "an advisory lock excludes the commits of other holders";
 
-/// Queries that find all rows of their table, each through another index if that exists.
-const LISTS_BY_INDEX: [&str; 2] = [
-    "SELECT k FROM lists WHERE last >= 0 ORDER BY last",
-    "SELECT k FROM lists WHERE bucket >= 0 ORDER BY bucket",
-];
-const CHILDREN_BY_INDEX: &str = "SELECT id FROM children WHERE tag >= 0 ORDER BY tag";
-
-struct Finding {
-    invariant: &'static str,
-    detail: String,
+/// The answers of one audit.
+struct Tables {
+    /// The columns `k`, `v`, `last` and `bucket`.
+    lists: Answer,
+    /// The columns `id`, `parent` and `tag`.
+    children: Answer,
+    parents: Answer,
+    /// The columns `id` and `number`.
+    tickets: Answer,
+    /// These have the primary key and one column, in the order of that column's index.
+    lists_by_last: Answer,
+    lists_by_bucket: Answer,
+    children_by_tag: Answer,
 }
 
-/// Its read of all lists joins the history.
+/// Its reads join the history.
 pub(super) async fn run(connection: &mut Connection) -> Result<()> {
     let mut block = Block::begin(connection, "BEGIN READ ONLY").await?;
-    let result = find_violations(&mut block).await;
+    let result = Tables::read(block.connection).await;
+    if let Ok(tables) = &result {
+        block.steps = tables.steps(block.connection);
+    }
     // Only the answers of a transaction that commits must belong together.
-    for Finding { invariant, detail } in block.end(result).await? {
+    let tables = block.end(result).await?;
+    if let Err(Violation { invariant, detail }) = tables.check(connection.workload.filler_rows) {
         connection.workload.report(invariant, detail);
     }
     connection.workload.count(|counts| counts.audits += 1);
     Ok(())
 }
 
-async fn find_violations(block: &mut Block<'_>) -> Result<Vec<Finding>> {
-    let connection = &mut *block.connection;
-    let lists = connection.run("SELECT k, v FROM lists ORDER BY k", &[]).await?;
-    block.steps = reads(all_keys(connection), &lists);
-    let children = connection.run("SELECT id, parent, tag FROM children ORDER BY id", &[]).await?;
-    let parents = connection.run("SELECT id FROM parents", &[]).await?.numbers(0);
-    let tickets = connection.run("SELECT number FROM tickets", &[]).await?.numbers(0);
+impl Tables {
+    async fn read(connection: &mut Connection) -> Result<Self> {
+        // The casts keep the prepared statements valid when the type of a column changes.
+        let mut query = async |text| connection.run(text, &[]).await;
+        Ok(Self {
+            lists: query("SELECT k, v, last::bigint, bucket FROM lists ORDER BY k").await?,
+            children: query("SELECT id, parent, tag FROM children ORDER BY id").await?,
+            parents: query("SELECT id FROM parents").await?,
+            tickets: query("SELECT id, number FROM tickets ORDER BY number").await?,
+            // A planted fault shows that these use the indexes, as far as those exist.
+            lists_by_last: query(
+                "SELECT k, last::bigint AS n FROM lists WHERE last >= 0 ORDER BY last",
+            )
+            .await?,
+            lists_by_bucket: query("SELECT k, bucket FROM lists WHERE bucket >= 0 ORDER BY bucket")
+                .await?,
+            children_by_tag: query("SELECT id, tag FROM children WHERE tag >= 0 ORDER BY tag")
+                .await?,
+        })
+    }
 
-    let mut findings = Vec::new();
-    let mut report = |invariant, detail| findings.push(Finding { invariant, detail });
-    connection.run("SET LOCAL enable_seqscan = off", &[]).await?;
-    let of_lists = LISTS_BY_INDEX.map(|query| (query, &lists));
-    for (query, table) in of_lists.into_iter().chain([(CHILDREN_BY_INDEX, &children)]) {
-        let (mut found, expected) =
-            (connection.run(query, &[]).await?.numbers(0), table.numbers(0));
-        found.sort_unstable();
-        if found != expected {
-            report(INDEXES, format!("`{query}` finds {found:?}, and the table has {expected:?}"));
+    fn steps(&self, connection: &Connection) -> Vec<Step> {
+        let changing_rows = self.lists.numbers(0).partition_point(|key| *key < FIRST_LASTING);
+        let mut steps = reads(all_keys(connection), &self.lists.rows[..changing_rows]);
+        steps.extend(reads_of_lasting_children(connection, &self.children.numbers(2)));
+        steps.push(Step::Read { key: TICKETS_KEY, list: self.tickets.numbers(0) });
+        steps
+    }
+
+    fn check(&self, filler_rows: u64) -> std::result::Result<(), Violation> {
+        let violation = |invariant, detail| Err(Violation { invariant, detail });
+        let indexes = [
+            (&self.lists_by_last, &self.lists, 2),
+            (&self.lists_by_bucket, &self.lists, 3),
+            (&self.children_by_tag, &self.children, 2),
+        ];
+        for (index, table, column) in indexes {
+            let (found, expected) = (keys_with(index, 1), keys_with(table, column));
+            // An entry with an old value puts its row in the wrong place.
+            if found != expected || !index.numbers(1).is_sorted() {
+                return violation(INDEXES, format!("it has {:?} for {expected:?}", index.rows));
+            }
         }
+        let found = self.lists.numbers(0).into_iter().filter(|key| *key >= FIRST_LASTING).count();
+        if found as u64 != filler_rows {
+            return violation(LASTING_ROWS, format!("`lists` has {found} of {filler_rows}"));
+        }
+        let parents = self.parents.numbers(0);
+        if let Some(id) = self.children.numbers(1).iter().find(|id| !parents.contains(id)) {
+            return violation(CONSTRAINTS, format!("the parent {id} of a child does not exist"));
+        }
+        if let Some(tag) = first_repeated(self.children.numbers(2)) {
+            return violation(CONSTRAINTS, format!("two children have the tag {tag}"));
+        }
+        if let Some(number) = first_repeated(self.tickets.numbers(1)) {
+            return violation(EXCLUSION, format!("two tickets have the number {number}"));
+        }
+        Ok(())
     }
-    let filler_rows = lists.numbers(0).into_iter().filter(|key| *key >= FIRST_FILLER_KEY).count();
-    if filler_rows as u64 != connection.workload.filler_rows {
-        report(KEPT_ROWS, format!("`lists` has {filler_rows} of them"));
-    }
-    if let Some(missing) = children.numbers(1).iter().find(|parent| !parents.contains(parent)) {
-        report(CONSTRAINTS, format!("the parent {missing} of a child does not exist"));
-    }
-    if let Some(tag) = first_repeated(children.numbers(2)) {
-        report(CONSTRAINTS, format!("two children have the tag {tag}"));
-    }
-    if let Some(number) = first_repeated(tickets) {
-        report(EXCLUSION, format!("two tickets have the number {number}"));
-    }
-    Ok(findings)
+}
+
+/// Returns the first column and another one of each row, in the order of the first.
+fn keys_with(answer: &Answer, column: usize) -> Vec<(u64, u64)> {
+    let mut pairs = Vec::from_iter(answer.numbers(0).into_iter().zip(answer.numbers(column)));
+    pairs.sort_unstable();
+    pairs
 }
 
 fn first_repeated(numbers: Vec<u64>) -> Option<u64> {

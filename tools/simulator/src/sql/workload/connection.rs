@@ -11,7 +11,7 @@ use std::{
 
 use bytes::{Buf, Bytes};
 use futures_util::future::{Either, select};
-use palisade_sql::{Code, Error, Field, Header, Output, Portal, Session, Statement};
+use palisade_sql::{Code, Error, Field, Header, Output, Portal, Session, Statement, Status};
 
 use super::{state::Workload, thread::Thread};
 use crate::sql::host::Machine;
@@ -27,6 +27,15 @@ const MAX_CANCEL_US: u64 = 20_000;
 
 /// The longest time for which a client delays the data of `COPY`.
 const MAX_COPY_DELAY_US: u64 = 200_000;
+
+/// One commit in this many is cut off for longer than its time limit, in the runs that have such
+/// cuts. The cut begins within [`MAX_CUT_DELAY_US`], so the commit may take effect.
+const CUT_COMMITS: u8 = 64;
+const CUT_US: u64 = 10_500_000;
+const MAX_CUT_DELAY_US: u64 = 2_000;
+
+/// The time for which a client pauses before it fetches further rows of a portal.
+const FETCH_PAUSE_US: u64 = 2_000;
 
 /// The pause after a login that has failed.
 const LOGIN_PAUSE_US: u64 = 50_000;
@@ -123,6 +132,9 @@ impl Connection {
 
     /// Commits the block if its statements have succeeded, and otherwise rolls it back.
     pub(super) async fn end_block<T>(&mut self, result: Result<T>) -> Result<T> {
+        if result.is_ok() {
+            self.maybe_cut_commit();
+        }
         if mem::take(&mut self.is_pipelining) {
             // An error has rolled it back.
             let value = result?;
@@ -135,6 +147,18 @@ impl Connection {
             self.run("ROLLBACK", &[]).await.expect("a rollback needs no other node");
         }
         result
+    }
+
+    fn maybe_cut_commit(&mut self) {
+        let (cuts_left, now_us) = (&self.workload.cut_commits_left, self.machine.now_us());
+        if cuts_left.get() > 0
+            && now_us < self.workload.end_us
+            && self.random.u8(..CUT_COMMITS) == 0
+        {
+            cuts_left.update(|cuts| cuts - 1);
+            let from_us = now_us + self.random.u64(..MAX_CUT_DELAY_US);
+            self.machine.cut_off(from_us..from_us + CUT_US);
+        }
     }
 
     /// Runs one statement, and the `Sync` after it unless that is delayed.
@@ -174,10 +198,14 @@ impl Connection {
         copy_data: Option<String>,
     ) -> Result<Answer> {
         let portal = self.bind(text, arguments).await?;
+        // The `Sync` after a lone statement would close its portal.
+        let may_suspend = self.is_pipelining || self.session.status() == Status::InBlock;
+        let suspends = may_suspend && self.random.u8(0..8) == 0;
         let mut client = Receiver {
             machine: self.machine.clone(),
             copy_data,
             copy_delay_us: self.random.u64(0..MAX_COPY_DELAY_US),
+            rows_per_fetch: if suspends { self.random.u64(1..=3) } else { u64::MAX },
             rows: Vec::new(),
         };
         let (stop, is_last) = (self.interruption(), !self.is_pipelining);
@@ -253,14 +281,13 @@ fn check_error(workload: &Workload, request: &str, error: &Error) {
             workload.count(|counts| counts.unknown_outcomes += 1);
             true
         }
+        Code::DiskFull => workload.has_full_disks,
+        Code::AdminShutdown | Code::CannotConnect => workload.history.borrow().has_had_restore(),
         Code::ForeignKeyViolation
         | Code::SerializationFailure
         | Code::InsufficientResources
-        | Code::DiskFull
         | Code::LockNotAvailable
-        | Code::Canceled
-        | Code::AdminShutdown
-        | Code::CannotConnect => true,
+        | Code::Canceled => true,
         _ => false,
     };
     if !is_expected {
@@ -274,21 +301,31 @@ struct Receiver {
     machine: Arc<Machine>,
     copy_data: Option<String>,
     copy_delay_us: u64,
+    rows_per_fetch: u64,
     rows: Vec<Vec<String>>,
 }
 
 impl Output for Receiver {
+    fn wanted_rows(&self) -> u64 {
+        // An audit would take too long in small fetches.
+        if self.rows.len() < 8 { self.rows_per_fetch } else { u64::MAX }
+    }
+
     async fn send(
         &mut self,
         _: Option<Header<'_>>,
         mut messages: &[u8],
         rows: u64,
     ) -> Result<bool> {
+        let is_suspended = rows == self.wanted_rows();
         for _ in 0..rows {
             assert_eq!(messages.get_u8(), b'D', "each message is a `DataRow`");
             let _length = messages.get_u32();
             let fields = (0..messages.get_u16()).map(|_| take_field(&mut messages));
             self.rows.push(fields.collect());
+        }
+        if is_suspended {
+            self.machine.sleep_us(FETCH_PAUSE_US).await;
         }
         Ok(true)
     }

@@ -22,6 +22,8 @@ use crate::Violation;
 
 const SERIAL_ORDER: &str = "SQL has a strictly serial order";
 
+const RESTORE_ENDS_SESSIONS: &str = "no session reads or writes after a restore";
+
 /// The process of the made-up transactions.
 const OPERATOR: u32 = u32::MAX;
 
@@ -43,6 +45,7 @@ pub(super) struct Entry {
 struct Epoch {
     /// `None` for the first epoch.
     restored: Option<Backup>,
+    start_us: u64,
     transactions: Vec<Transaction>,
 }
 
@@ -60,9 +63,14 @@ impl History {
         self.is_open.then(|| self.epochs.len() - 1)
     }
 
+    /// Returns true once a restore may have begun.
+    pub(super) fn has_had_restore(&self) -> bool {
+        !self.epochs.is_empty() && self.epoch() != Some(0)
+    }
+
     /// Begins an epoch, with empty lists or with those of a backup.
-    pub(super) fn begin_epoch(&mut self, restored: Option<Backup>) {
-        self.epochs.push(Epoch { restored, transactions: Vec::new() });
+    pub(super) fn begin_epoch(&mut self, restored: Option<Backup>, start_us: u64) {
+        self.epochs.push(Epoch { restored, start_us, transactions: Vec::new() });
         self.is_open = true;
     }
 
@@ -108,9 +116,10 @@ impl History {
     }
 
     pub(super) fn check(&self) -> Result<(), Violation> {
+        self.check_ends_of_epochs()?;
         let mut epochs = self.epochs.clone();
         // A later epoch adds the read of its backup to an earlier one.
-        while let Some(Epoch { restored, mut transactions }) = epochs.pop() {
+        while let Some(Epoch { restored, mut transactions, .. }) = epochs.pop() {
             if let Some(backup) = restored {
                 let lists = inherited_lists(&transactions);
                 transactions.push(restore_of(&lists));
@@ -120,6 +129,22 @@ impl History {
                 invariant: SERIAL_ORDER,
                 detail: format!("after {} restores: {violation}", epochs.len()),
             })?;
+        }
+        Ok(())
+    }
+
+    /// A session that goes on with the old data would fit into the order of its own epoch.
+    fn check_ends_of_epochs(&self) -> Result<(), Violation> {
+        for (epoch, next) in self.epochs.iter().zip(self.epochs.iter().skip(1)) {
+            let is_late = |transaction: &&Transaction| {
+                transaction.outcome == Completion::Ok
+                    && !transaction.steps.is_empty()
+                    && transaction.start_ns > next.start_us * 1_000
+            };
+            if let Some(late) = epoch.transactions.iter().find(is_late) {
+                let detail = format!("a restore has ended at {} us: {late}", next.start_us);
+                return Err(Violation { invariant: RESTORE_ENDS_SESSIONS, detail });
+            }
         }
         Ok(())
     }
@@ -175,10 +200,10 @@ mod tests {
             let entry = history.add(history.epoch().unwrap(), 1, at_us, vec![step]);
             history.complete(entry, Completion::Ok, at_us + 1);
         };
-        history.begin_epoch(None);
+        history.begin_epoch(None, 0);
         commit(&mut history, 10, Step::Append { key: 0, element: 1 });
         commit(&mut history, 30, Step::Append { key: 0, element: 2 });
-        history.begin_epoch(Some(Backup { epoch: 0, during_us: 20..25 }));
+        history.begin_epoch(Some(Backup { epoch: 0, during_us: 20..25 }), 40);
         commit(&mut history, 50, Step::Append { key: 0, element: 3 });
         commit(&mut history, 60, Step::Read { key: 0, list: list.to_vec() });
         history.check()

@@ -6,10 +6,12 @@
 
 use std::{collections::BTreeMap, fmt::Write, ops::RangeInclusive};
 
-use palisade_history::{Completion, Step};
-use palisade_sql::Code;
+use palisade_history::Step;
 
-use super::connection::{Answer, Connection, Result};
+use super::{
+    connection::{Answer, Connection, Result},
+    recording::{Block, run_lone},
+};
 
 /// The keys in use at one time.
 const ACTIVE_KEYS: u32 = 6;
@@ -56,7 +58,7 @@ pub(super) async fn run_transaction(connection: &mut Connection) -> Result<()> {
     match connection.random.u8(0..6) {
         0 | 1 => {
             let operation = Operation::draw(connection);
-            run_lone(connection, &operation).await
+            run_lone_operation(connection, &operation).await
         }
         2 => {
             let mut block = Block::begin_implicitly(connection);
@@ -74,26 +76,12 @@ pub(super) async fn run_transaction(connection: &mut Connection) -> Result<()> {
 /// Appends to a list, in a statement that only a fault can make fail.
 pub(super) async fn append(connection: &mut Connection) -> Result<()> {
     let upsert = Operation::Upsert(Append::draw(connection));
-    run_lone(connection, &upsert).await
+    run_lone_operation(connection, &upsert).await
 }
 
-async fn run_lone(connection: &mut Connection, operation: &Operation) -> Result<()> {
-    let (workload, start_us) = (connection.workload.clone(), connection.machine.now_us());
+async fn run_lone_operation(connection: &mut Connection, operation: &Operation) -> Result<()> {
     let appends = operation.appends().iter().copied().map(Step::from).collect();
-    let entry =
-        workload.history.borrow_mut().add(connection.epoch, connection.id, start_us, appends);
-    let result = operation.run(connection).await;
-    let mut history = workload.history.borrow_mut();
-    let steps = history.complete(entry, completion(&result), connection.machine.now_us());
-    result.map(|seen| *steps = seen)
-}
-
-fn completion<T>(result: &Result<T>) -> Completion {
-    match result {
-        Ok(_) => Completion::Ok,
-        Err(error) if error.code == Code::CompletionUnknown => Completion::Info,
-        Err(_) => Completion::Fail,
-    }
+    run_lone(connection, appends, async |connection| operation.run(connection).await).await
 }
 
 /// Returns the lowest key in use.
@@ -117,13 +105,13 @@ fn draw_keys(connection: &mut Connection) -> RangeInclusive<u32> {
 }
 
 /// Returns a read of each of the keys, given the rows `(k, v)` of those that exist.
-pub(super) fn reads(keys: RangeInclusive<u32>, answer: &Answer) -> Vec<Step> {
+pub(super) fn reads(keys: RangeInclusive<u32>, rows: &[Vec<String>]) -> Vec<Step> {
     let mut lists = BTreeMap::new();
-    for row in &answer.rows {
+    for row in rows {
         let key: u32 = row[0].parse().expect("a key is a number");
         let elements = row[1].split(',').map(|it| it.parse().expect("an element is a number"));
         let is_new = lists.insert(key, Vec::from_iter(elements)).is_none();
-        assert!(is_new, "the row {key} comes twice in {answer:?}");
+        assert!(is_new && keys.contains(&key), "a query for {keys:?} returns {rows:?}");
     }
     keys.map(|key| Step::Read { key, list: lists.remove(&key).unwrap_or_default() }).collect()
 }
@@ -189,20 +177,23 @@ impl Operation {
         Ok(match self {
             &Self::Get(key) => {
                 let text = "SELECT k, v FROM lists WHERE k = $1";
-                reads(key..=key, &connection.run(text, &[&key]).await?)
+                reads(key..=key, &connection.run(text, &[&key]).await?.rows)
             }
             &Self::GetForUpdate(key) => {
                 let text = "SELECT k, v FROM lists WHERE k = $1 FOR UPDATE";
-                reads(key..=key, &connection.run(text, &[&key]).await?)
+                reads(key..=key, &connection.run(text, &[&key]).await?.rows)
             }
             Self::Scan(keys) => {
                 let text = "SELECT k, v FROM lists WHERE k BETWEEN $1 AND $2";
-                reads(keys.clone(), &connection.run(text, &[keys.start(), keys.end()]).await?)
+                reads(keys.clone(), &connection.run(text, &[keys.start(), keys.end()]).await?.rows)
             }
             Self::ScanBucket(bucket) => {
                 let (text, first) =
                     ("SELECT k, v FROM lists WHERE bucket = $1", bucket * KEYS_PER_BUCKET);
-                reads(first..=first + KEYS_PER_BUCKET - 1, &connection.run(text, &[bucket]).await?)
+                reads(
+                    first..=first + KEYS_PER_BUCKET - 1,
+                    &connection.run(text, &[bucket]).await?.rows,
+                )
             }
             &Self::Insert(append) => {
                 let text = "INSERT INTO lists (k, v, last, bucket) VALUES ($1, $2, $3, $4)";
@@ -218,11 +209,11 @@ impl Operation {
                 appends.iter().flat_map(|append| append.as_first()).collect()
             }
             &Self::Update(append @ Append { key, element }) => {
-                let text = "UPDATE lists SET v = v || ',' || $2, last = $3 WHERE k = $1";
-                match &*connection.run(text, &[&key, &element, &element]).await?.tag {
-                    "UPDATE 0" => vec![Step::Read { key, list: Vec::new() }],
-                    _ => vec![append.into()],
-                }
+                let text = "UPDATE lists SET v = v || ',' || $2, last = $3 WHERE k = $1 \
+                    RETURNING k, v";
+                let rows = connection.run(text, &[&key, &element, &element]).await?.rows;
+                let appended = (!rows.is_empty()).then(|| append.into());
+                appended.into_iter().chain(reads(key..=key, &rows)).collect()
             }
             &Self::Upsert(append) => {
                 let text = "INSERT INTO lists (k, v, last, bucket) VALUES ($1, $2, $3, $4) \
@@ -235,40 +226,7 @@ impl Operation {
     }
 }
 
-/// A transaction of several statements, with the steps that its client has seen.
-pub(super) struct Block<'a> {
-    pub(super) connection: &'a mut Connection,
-    pub(super) steps: Vec<Step>,
-    start_us: u64,
-}
-
-impl<'a> Block<'a> {
-    pub(super) async fn begin(connection: &'a mut Connection, text: &str) -> Result<Self> {
-        let start_us = connection.machine.now_us();
-        connection.run(text, &[]).await?;
-        Ok(Self { connection, steps: Vec::new(), start_us })
-    }
-
-    fn begin_implicitly(connection: &'a mut Connection) -> Self {
-        connection.begin_pipeline();
-        Self { start_us: connection.machine.now_us(), connection, steps: Vec::new() }
-    }
-
-    /// Commits if the statements have succeeded, and adds the transaction to the history.
-    pub(super) async fn end<T>(self, result: Result<T>) -> Result<T> {
-        let Self { connection, steps, start_us } = self;
-        let workload = connection.workload.clone();
-        let entry =
-            workload.history.borrow_mut().add(connection.epoch, connection.id, start_us, steps);
-        let result = connection.end_block(result).await;
-        workload.history.borrow_mut().complete(
-            entry,
-            completion(&result),
-            connection.machine.now_us(),
-        );
-        result
-    }
-
+impl Block<'_> {
     async fn run_random_parts(&mut self) -> Result<()> {
         if self.connection.random.u8(0..16) == 0 {
             self.connection.run("SELECT pg_advisory_xact_lock($1)", &[&ADVISORY_LOCK]).await?;
@@ -301,7 +259,7 @@ impl<'a> Block<'a> {
     async fn append_through_client(&mut self) -> Result<()> {
         let append @ Append { key, element } = Append::draw(self.connection);
         let answer = self.connection.run("SELECT k, v FROM lists WHERE k = $1", &[&key]).await?;
-        self.steps.extend(reads(key..=key, &answer));
+        self.steps.extend(reads(key..=key, &answer.rows));
         let Some(row) = answer.rows.first() else { return Ok(()) };
         self.connection.think(self.connection.workload.think_us).await;
         let text = "UPDATE lists SET v = $2, last = $3 WHERE k = $1";
@@ -336,7 +294,7 @@ impl<'a> Block<'a> {
         self.run_random_operation().await?;
         answer.rows.extend(self.connection.run("FETCH ALL FROM c", &[]).await?.rows);
         self.connection.run("CLOSE c", &[]).await?;
-        self.steps.splice(declared_at..declared_at, reads(keys, &answer));
+        self.steps.splice(declared_at..declared_at, reads(keys, &answer.rows));
         Ok(())
     }
 

@@ -14,6 +14,7 @@ mod families;
 mod history;
 mod lists;
 mod operator;
+mod recording;
 mod schema;
 mod sessions;
 mod state;

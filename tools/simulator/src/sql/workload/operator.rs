@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use palisade_backup::{create, restore};
+use palisade_backup::{BackupError, create, restore};
 
 use super::{
     audit,
@@ -12,9 +12,12 @@ use super::{
     history::Backup,
     lists, schema,
     sessions::log_in,
+    state::Workload,
     thread::Thread,
     tickets,
 };
+
+const EXPECTED_ERRORS: &str = "backups and restores fail only because of a fault";
 
 /// The pause before a backup or a restore is repeated.
 const RETRY_PAUSE_US: u64 = 100_000;
@@ -27,7 +30,7 @@ const SETTLING_US: u64 = 500_000;
 
 pub(crate) async fn run_operator(thread: Thread, mut random: fastrand::Rng) {
     while !create_tables(&thread, random.fork()).await {}
-    thread.workload.history.borrow_mut().begin_epoch(None);
+    thread.workload.history.borrow_mut().begin_epoch(None, thread.machine.now_us());
     if random.u8(0..3) == 0 {
         run_restores(&thread, &mut random).await;
     }
@@ -86,7 +89,7 @@ async fn back_up(thread: &Thread, path: &Path) -> Backup {
                 workload.trace(format!("the operator has made a backup: {summary:?}"));
                 return Backup { epoch, during_us: start_us..machine.now_us() };
             }
-            Err(error) => workload.trace(format!("the backup fails: {error}")),
+            Err(error) => check_error(workload, "the backup", &error),
         }
         machine.sleep_us(RETRY_PAUSE_US).await;
     }
@@ -97,10 +100,19 @@ async fn restore_from(thread: &Thread, path: &Path, backup: &Backup) {
     workload.trace(format!("the operator restores {backup:?}"));
     workload.history.borrow_mut().end_epoch();
     while let Err(error) = restore(client, &[path.to_owned()], &[], true).await {
-        workload.trace(format!("the restore fails: {error}"));
+        check_error(workload, "the restore", &error);
         machine.sleep_us(RETRY_PAUSE_US).await;
     }
     workload.trace("the restore has ended".to_owned());
-    workload.history.borrow_mut().begin_epoch(Some(backup.clone()));
+    workload.history.borrow_mut().begin_epoch(Some(backup.clone()), machine.now_us());
     workload.count(|counts| counts.restores += 1);
+}
+
+/// Records an error. Another try would erase the evidence of any that is not the cluster's.
+fn check_error(workload: &Workload, action: &str, error: &BackupError) {
+    let detail = format!("{action} fails: {error}");
+    if !matches!(error, BackupError::Client(_)) {
+        workload.report(EXPECTED_ERRORS, detail.clone());
+    }
+    workload.trace(detail);
 }

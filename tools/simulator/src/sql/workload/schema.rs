@@ -4,8 +4,8 @@
 
 use super::connection::{Connection, Result};
 
-/// The rows of `lists` that never change lie above all keys and elements of the others.
-pub(super) const FIRST_FILLER_KEY: u64 = 1_000_000;
+/// Rows that never change have their keys or their tags from here on, above those of all others.
+pub(super) const FIRST_LASTING: u64 = 1_000_000;
 
 const CREATE_LISTS: &str = "CREATE TABLE IF NOT EXISTS lists \
     (k int PRIMARY KEY, v text NOT NULL, last int NOT NULL, bucket int NOT NULL)";
@@ -39,6 +39,20 @@ const CHANGES: &[&[&str]] = &[
         "DROP TABLE old_lists",
     ],
     &[
+        "CREATE TABLE saved (k int, v text, last int, bucket int)",
+        "INSERT INTO saved SELECT k, v, last, bucket FROM lists",
+        "TRUNCATE lists",
+        "INSERT INTO lists (k, v, last, bucket) SELECT * FROM saved",
+        "DROP TABLE saved",
+    ],
+    &[
+        "SAVEPOINT s",
+        "DROP TABLE lists",
+        "TRUNCATE children",
+        "ROLLBACK TO s",
+        "CREATE INDEX IF NOT EXISTS lists_bucket ON lists (bucket)",
+    ],
+    &[
         DROP_FOREIGN_KEY,
         "ALTER TABLE children ADD CONSTRAINT children_parent FOREIGN KEY (parent) \
             REFERENCES parents ON DELETE CASCADE",
@@ -56,10 +70,13 @@ const CHANGES: &[&[&str]] = &[
 
 pub(super) async fn create_tables(connection: &mut Connection) -> Result<()> {
     run_as_transaction(connection, &TABLES).await?;
+    connection
+        .run("INSERT INTO parents VALUES ($1) ON CONFLICT DO NOTHING", &[&FIRST_LASTING])
+        .await?;
     let text = "INSERT INTO lists SELECT k, k, k, k FROM generate_series($1::int, $2::int) AS k \
         ON CONFLICT DO NOTHING";
-    let last_key = FIRST_FILLER_KEY + connection.workload.filler_rows - 1;
-    connection.run(text, &[&FIRST_FILLER_KEY, &last_key]).await.map(drop)
+    let last_key = FIRST_LASTING + connection.workload.filler_rows - 1;
+    connection.run(text, &[&FIRST_LASTING, &last_key]).await.map(drop)
 }
 
 /// Makes a random change.

@@ -9,7 +9,7 @@ use palisade_replication::Planted;
 use palisade_sql::Fault;
 
 use super::history::History;
-use crate::{Parameters, Violation, parameters::stream};
+use crate::{FaultKind, Parameters, Violation, parameters::stream};
 
 /// What the sessions of a run have achieved. A test checks with these that its runs are not idle.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,6 +48,12 @@ pub(crate) struct Workload {
     /// several batches, and that a copy of the table is a large commit.
     pub(super) filler_rows: u64,
     pub(super) planted: Planted<Fault>,
+    /// True if the run has the fault of a full disk.
+    pub(super) has_full_disks: bool,
+    /// How many more commits may be cut off until their outcome is unknown.
+    pub(super) cut_commits_left: Cell<u8>,
+    /// The tags of the children that no statement changes, as far as their inserts have begun.
+    pub(super) lasting_tags: RefCell<Vec<u64>>,
     pub(super) history: RefCell<History>,
     last_number: Cell<u64>,
     counts: RefCell<SqlCounts>,
@@ -57,11 +63,15 @@ pub(crate) struct Workload {
 
 impl Workload {
     pub(crate) fn new(parameters: &Parameters) -> Self {
+        let mut random = stream(parameters.seed, "sql workload");
         Self {
             end_us: parameters.fault_us,
             think_us: parameters.think_us,
-            filler_rows: if stream(parameters.seed, "filler").u8(0..16) == 0 { 1_100 } else { 2 },
+            filler_rows: if random.u8(0..16) == 0 { 1_100 } else { 2 },
             planted: parameters.sql_fault,
+            has_full_disks: parameters.faults.contains(&FaultKind::FullDisk),
+            cut_commits_left: Cell::new(if random.u8(0..3) == 0 { 2 } else { 0 }),
+            lasting_tags: RefCell::default(),
             history: RefCell::default(),
             last_number: Cell::new(0),
             counts: RefCell::default(),

@@ -1,27 +1,67 @@
 //! Sessions that number tickets under an advisory lock.
 //!
 //! The read of the last number and the insert of the next one are transactions of their own, so
-//! only the lock keeps two tickets from having the same number.
+//! only the lock keeps two tickets from having the same number. In the history, the ids of the
+//! tickets form one list, in the order of their numbers.
 
-use super::connection::{Connection, Result};
+use palisade_history::Step;
+
+use super::{
+    connection::{Connection, Result},
+    recording::{Block, run_lone},
+};
+
+const FREE_LOCK: &str = "a session gets an advisory lock that no other one uses";
+
+/// The key of the tickets in the history.
+pub(super) const TICKETS_KEY: u32 = u32::MAX;
 
 const LOCK: u32 = 1;
+
+/// Each lock from this one on is used once.
+const FIRST_PRIVATE_LOCK: u64 = 1_000;
 
 /// A cut that outlasts the lease of a lock, and the takeover by another session.
 const LONG_CUT_US: u64 = 18_000_000;
 
 /// One insert in this many is cut off, as far as the run has the time for that.
-const CUT_INSERTS: u8 = 24;
+const CUT_INSERTS: u8 = 12;
 
 /// Issues one ticket. After an error, the session may still have the lock, and must end.
 pub(super) async fn issue(connection: &mut Connection) -> Result<()> {
     connection.run("SELECT pg_advisory_lock($1)", &[&LOCK]).await?;
     let last = connection.run("SELECT coalesce(max(number), 0) FROM tickets", &[]).await?;
-    let (id, number) = (connection.workload.unique_number(), last.numbers(0)[0] + 1);
-    let has_time = connection.machine.now_us() + LONG_CUT_US < connection.workload.end_us;
-    if has_time && connection.random.u8(..CUT_INSERTS) == 0 {
-        connection.machine.cut_off_for(LONG_CUT_US);
+    insert(connection, last.numbers(0)[0] + 1).await?;
+    connection.run("SELECT pg_advisory_unlock($1)", &[&LOCK]).await?;
+    if connection.random.u8(0..4) == 0 { try_free_lock(connection).await } else { Ok(()) }
+}
+
+/// A lone insert checks the lock in its commit, and a block before it.
+async fn insert(connection: &mut Connection, number: u64) -> Result<()> {
+    let id = connection.workload.history.borrow_mut().new_element();
+    let steps = vec![Step::Append { key: TICKETS_KEY, element: id }];
+    let statement = async |connection: &mut Connection| {
+        let now_us = connection.machine.now_us();
+        if now_us + LONG_CUT_US < connection.workload.end_us
+            && connection.random.u8(..CUT_INSERTS) == 0
+        {
+            connection.machine.cut_off(now_us..now_us + LONG_CUT_US);
+        }
+        connection.run("INSERT INTO tickets VALUES ($1, $2)", &[&id, &number]).await?;
+        Ok(steps.clone())
+    };
+    if connection.random.u8(0..4) > 0 {
+        return run_lone(connection, steps.clone(), statement).await;
     }
-    connection.run("INSERT INTO tickets VALUES ($1, $2)", &[&id, &number]).await?;
-    connection.run("SELECT pg_advisory_unlock($1)", &[&LOCK]).await.map(drop)
+    let mut block = Block::begin(connection, "BEGIN").await?;
+    let result = statement(block.connection).await.map(|steps| block.steps = steps);
+    block.end(result).await
+}
+
+async fn try_free_lock(connection: &mut Connection) -> Result<()> {
+    let lock = FIRST_PRIVATE_LOCK + connection.workload.unique_number();
+    if connection.run("SELECT pg_try_advisory_xact_lock($1)", &[&lock]).await?.rows != [["t"]] {
+        connection.workload.report(FREE_LOCK, format!("session {} does not", connection.id));
+    }
+    Ok(())
 }
