@@ -169,6 +169,34 @@ fn grant_stays_with_the_name_of_its_database_over_restores() {
     });
 }
 
+const DAMAGE_THE_LIST: &str = r"palisade put -e '\xff\xffpalisade/s/\x20' damage";
+
+#[test]
+fn restore_replaces_a_damaged_list_of_databases_and_passes_no_grant_on() {
+    let (shell, _node) = Shell::with_secure_node();
+    let root = add_user(&shell, "root", "admin");
+    run(async {
+        shell.run("palisade backup create empty");
+        create_databases(&shell, &root, &["payroll", "shop"]).await;
+        shell.run("palisade backup create swapped; palisade backup restore empty --replace");
+        create_databases(&shell, &root, &["shop", "payroll"]).await;
+        shell.run(GRANT_SHOP);
+        let web = add_user(&shell, "web", "shop");
+        shell.run(&format!("palisade user export users; {DAMAGE_THE_LIST}"));
+        shell.expect("palisade user export others", 1, "is damaged");
+        shell.run("palisade backup create damaged");
+        let restored = shell.command("palisade backup restore swapped --replace").output().unwrap();
+        assert_eq!(reach(&shell, &web).await, ["42501", "42501"]);
+        assert!(String::from_utf8_lossy(&restored.stderr).contains("databases is damaged"));
+
+        shell.run("palisade role grant shop --read --database shop");
+        shell.expect("palisade backup restore damaged --replace", 0, "backup's list");
+        shell.expect("palisade user import users", 1, "is damaged");
+        shell.run("palisade backup restore swapped --replace");
+        assert_eq!(reach(&shell, &web).await, ["shop", "42501"]);
+    });
+}
+
 #[test]
 fn imported_grant_reaches_the_database_with_its_name() {
     let [(old, _first), (new, _second), (restored, _third)] =

@@ -10,7 +10,10 @@ use palisade_access::{Grant, PolicyChange, SqlDatabases};
 use palisade_client::{Client, ClientError, UsersError};
 use palisade_wire::ClusterVersion;
 
-use crate::database::repeat;
+use crate::{
+    database::repeat,
+    sql_databases::{DatabasesError, read_databases},
+};
 
 /// A node that has not confirmed its policy for 10 s refuses all users.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(11);
@@ -21,19 +24,24 @@ const BATCH_CHANGES: usize = 100;
 /// A database that has never served SQL has no names for its grants: they were imported for the
 /// backup, and keep their ids.
 pub(crate) async fn detach_grants(client: &Client) -> Result<(), ClientError> {
-    let Some(databases) = read_databases(client).await? else { return Ok(()) };
+    let Some(databases) = known_databases(client).await? else { return Ok(()) };
     replace_grants(client, |grant| databases.detach(grant)).await
 }
 
 /// Also revokes the grants whose ids no database has, because a later one would get them.
 pub(crate) async fn attach_grants(client: &Client) -> Result<(), ClientError> {
-    let databases = read_databases(client).await?.unwrap_or_default();
+    let databases = known_databases(client).await?.unwrap_or_default();
     replace_grants(client, |grant| databases.attach(&databases.detach(grant)?)).await
 }
 
-async fn read_databases(client: &Client) -> Result<Option<SqlDatabases>, ClientError> {
-    let stored = repeat(|| client.get(SqlDatabases::key())).await?;
-    Ok(stored.and_then(|stored| SqlDatabases::from_bytes(&stored.value)))
+/// A restore is the way out of a damaged list, and a backup with one still has other data. So such
+/// a list counts as one that knows no id: the grants with ids are revoked, and none is attached.
+async fn known_databases(client: &Client) -> Result<Option<SqlDatabases>, ClientError> {
+    match read_databases(client).await {
+        Ok(databases) => Ok(databases),
+        Err(DatabasesError::Damaged) => Ok(Some(SqlDatabases::default())),
+        Err(DatabasesError::Client(error)) => Err(error),
+    }
 }
 
 /// Replaces each grant by another one, or revokes it. Returns once no node admits the old ones.

@@ -56,6 +56,7 @@ mod feed;
 mod file;
 mod grants;
 mod restore;
+mod sql_databases;
 mod state;
 
 use std::{io, path::PathBuf};
@@ -71,6 +72,8 @@ pub use feed::FeedLines;
 pub use feed::{FeedFile, FeedFileError, PointInTime, restore_at, verify_at};
 pub use palisade_encryption::EncryptionKey;
 pub use restore::{restore, verify};
+#[doc(hidden)]
+pub use sql_databases::{DatabasesError, read_databases};
 
 /// What a backup holds, or what was restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

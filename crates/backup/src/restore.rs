@@ -56,7 +56,8 @@ pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary
 /// an error or a crash: repeat the call with `replaces`. Rows that are there already are not
 /// written again. Keys keep their expiries, and each time to live starts again. All change feeds of
 /// the database are deleted. Its open transactions, sessions of SQL and renewals of leases end, and
-/// each grant of a database of SQL passes to the restored one with the same name.
+/// each grant of a database of SQL passes to the restored one with the same name. If the list of
+/// those databases is damaged, their grants are revoked instead.
 ///
 /// # Errors
 ///

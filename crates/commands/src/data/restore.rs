@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, path::PathBuf, time::Instant};
 use clap::Args;
 use palisade_access::{Grant, Role};
 use palisade_backup::{
-    Dated, EncryptionKey, FeedFileError, PointInTime, Summary, restore, restore_at,
+    DatabasesError, Dated, EncryptionKey, FeedFileError, PointInTime, Summary, read_databases,
+    restore, restore_at,
 };
 use palisade_client::{ChangeFeedInfo, Client, Timestamp};
 
@@ -71,6 +72,11 @@ pub(super) fn run(
     let Arguments { feed, at, replace, database, .. } = arguments;
     interruptible(database.with(Access::Write, async |client| {
         let feeds = announce_feeds(client).await;
+        if replace && has_damaged_databases(client).await {
+            print_error(format_args!(
+                "warning: the list of SQL databases is damaged, so a restore revokes their grants"
+            ));
+        }
         let grants_before = count_database_grants(client).await;
         let point = PointInTime { backups: files.paths(), feed_files: &feed, at_ts: at };
         let restored = match feed[..] {
@@ -81,16 +87,7 @@ pub(super) fn run(
             FeedFileError::Backup(error) => explain(error, &files, RESTORE_RIGHTS),
             other => files.explain_feed(other),
         })?;
-        let grants = count_database_grants(client).await;
-        for (role, _) in grants_before
-            .iter()
-            .filter(|(role, count)| grants.get(*role).is_some_and(|left| left < count))
-        {
-            print_error(format_args!(
-                "warning: the role {role} had the grant of a database that the backup lacks: see \
-                 `palisade role show {role}`"
-            ));
-        }
+        warn_of_lost_grants(client, &grants_before).await;
         let Summary { at_ts, rows, changes } = summary;
         let (at, took_s) = (Dated(at_ts), start.elapsed().as_secs_f64());
         let mut json = to_json(summary);
@@ -114,6 +111,29 @@ async fn announce_feeds(client: &Client) -> Vec<ChangeFeedInfo> {
         print_error(format_args!("warning: a restore deletes the change feed {feed}"));
     }
     feeds
+}
+
+async fn has_damaged_databases(client: &Client) -> bool {
+    // Other errors fail the restore.
+    matches!(read_databases(client).await, Err(DatabasesError::Damaged))
+}
+
+/// Names each role that reaches fewer databases than before the restore.
+async fn warn_of_lost_grants(client: &Client, before: &BTreeMap<String, usize>) {
+    if has_damaged_databases(client).await {
+        print_error(format_args!(
+            "warning: the backup's list of SQL databases is damaged: restore another one for SQL"
+        ));
+    }
+    let after = count_database_grants(client).await;
+    for (role, count) in before {
+        if after.get(role).is_some_and(|left| left < count) {
+            print_error(format_args!(
+                "warning: the role {role} had the grant of a database, and now lacks it: see \
+                 `palisade role show {role}`"
+            ));
+        }
+    }
 }
 
 /// Returns how many grants of each role have the id of a database.

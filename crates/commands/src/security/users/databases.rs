@@ -3,8 +3,9 @@
 //! The file has them [detached](SqlDatabases::detach), so they reach the databases with the same
 //! names in any cluster. A file of release 4 has their ids.
 
-use palisade::{Client, ClientError, ErrorKind};
+use palisade::{Client, ErrorKind};
 use palisade_access::SqlDatabases;
+use palisade_backup::{DatabasesError, read_databases};
 
 use super::saved::SavedPolicy;
 use crate::{Failure, failed, output::print_error};
@@ -15,8 +16,8 @@ pub(super) async fn detach_grants(saved: &mut SavedPolicy, client: &Client) -> R
         return Ok(());
     }
     let databases = match read_databases(client).await {
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => None,
-        other => other?,
+        Err(DatabasesError::Client(error)) if error.kind() == ErrorKind::PermissionDenied => None,
+        other => other.map_err(failed)?,
     };
     let Some(databases) = databases else {
         print_error(format_args!(
@@ -36,7 +37,7 @@ pub(super) async fn attach_grants(saved: &mut SavedPolicy, client: &Client) -> R
         return Ok(());
     }
     let databases = match read_databases(client).await {
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+        Err(DatabasesError::Client(error)) if error.kind() == ErrorKind::PermissionDenied => {
             if grants.iter().any(|(_, grant)| grant.detached_name().is_some()) {
                 return Err(failed(
                     "nothing was imported: the file has grants of databases, so the import also \
@@ -45,7 +46,7 @@ pub(super) async fn attach_grants(saved: &mut SavedPolicy, client: &Client) -> R
             }
             None
         }
-        other => other?,
+        other => other.map_err(failed)?,
     };
     let databases = databases.unwrap_or_else(SqlDatabases::initial);
     let mut warnings = Vec::new();
@@ -70,9 +71,4 @@ pub(super) async fn attach_grants(saved: &mut SavedPolicy, client: &Client) -> R
     warnings.dedup();
     warnings.iter().for_each(|warning| print_error(format_args!("warning: {warning}")));
     saved.replace_grants(|grant| databases.attach(grant)).map_err(failed)
-}
-
-async fn read_databases(client: &Client) -> Result<Option<SqlDatabases>, ClientError> {
-    let stored = client.get(SqlDatabases::key()).await?;
-    Ok(stored.and_then(|stored| SqlDatabases::from_bytes(&stored.value)))
 }
