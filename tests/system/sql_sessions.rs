@@ -171,6 +171,23 @@ fn grant_stays_with_the_name_of_its_database_over_restores() {
 
 const DAMAGE_THE_LIST: &str = r"palisade put -e '\xff\xffpalisade/s/\x20' damage";
 
+/// The role has two grants of `shop`: one waits for a restore, and one gives access.
+#[test]
+fn revoke_fails_if_it_cannot_read_the_list_of_databases() {
+    let (shell, _node) = Shell::with_secure_node();
+    let root = add_user(&shell, "root", "admin");
+    run(async {
+        shell.run("palisade backup create empty");
+        create_databases(&shell, &root, &["shop"]).await;
+        shell.run(&format!("{GRANT_SHOP}; palisade backup restore empty --replace"));
+        create_databases(&shell, &root, &["shop"]).await;
+        shell.run("palisade role grant shop --read --write --database shop");
+        shell.expect("palisade role revoke shop --read --database none", 1, "does not exist");
+        shell.run(DAMAGE_THE_LIST);
+        shell.expect("palisade role revoke shop --read --database shop", 1, "is damaged");
+    });
+}
+
 #[test]
 fn restore_replaces_a_damaged_list_of_databases_and_passes_no_grant_on() {
     let (shell, _node) = Shell::with_secure_node();

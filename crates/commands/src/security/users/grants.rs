@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, ffi::OsString};
 use clap::{ArgGroup, Args};
 use palisade::{Bytes, Client, table_prefixes};
 use palisade_access::{Grant, SqlDatabases};
+use palisade_backup::read_databases;
 use palisade_sql::Store;
 use serde::{Deserialize, Serialize};
 
@@ -67,13 +68,15 @@ impl GrantArguments {
         for name in &self.database {
             let detached = self.rights_to(SqlDatabases::detached_prefix_of(name));
             let detached = Vec::from_iter(detached.filter(|grant| held.contains(grant)));
-            match prefix_of(client, name).await {
-                Ok(prefix) => {
+            match existing_prefix_of(client, name).await? {
+                Some(prefix) => {
                     let is_wanted = |grant: &Grant| detached.is_empty() || held.contains(grant);
                     grants.extend(self.rights_to(prefix).filter(is_wanted));
                 }
-                Err(error) if detached.is_empty() => return Err(error),
-                Err(_) => {}
+                None if detached.is_empty() => {
+                    return Err(failed(format!("database \"{name}\" does not exist")));
+                }
+                None => {}
             }
             grants.extend(detached);
         }
@@ -106,9 +109,18 @@ impl GrantArguments {
     }
 }
 
+/// Like a login, it creates the database `postgres` at the first use of SQL. The user who gets the
+/// grant may lack the right to do that.
 async fn prefix_of(client: &Client, database: &str) -> Result<Bytes, Failure> {
     let store = Store::connect(client, Default::default(), Default::default()).await;
     store.map_err(failed)?.prefix(database).await.map_err(failed)
+}
+
+/// Returns `None` if the database does not exist.
+async fn existing_prefix_of(client: &Client, database: &str) -> Result<Option<Bytes>, Failure> {
+    let databases = read_databases(client).await.map_err(failed)?;
+    let databases = databases.unwrap_or_else(SqlDatabases::initial);
+    Ok(databases.ids().get(database).copied().map(SqlDatabases::prefix_of))
 }
 
 /// Returns true if two grants give the same right, and share a key if they have any.
