@@ -4,7 +4,7 @@
 //! - [`ConnectionEvent::Opened`] alternates with [`ConnectionEvent::Closed`] or
 //!   [`Connection::close`], and answers come only between them.
 //! - A connection accepts requests only while it is open. When it breaks, the requests that it has
-//!   accepted but not written are dropped.
+//!   accepted are dropped, also those that still wait in the kernel.
 //!
 //! Left out: the routing of requests, and what to do when a connection breaks.
 
@@ -194,8 +194,8 @@ impl Connection {
         report: impl Fn(ConnectionEvent<'_>),
     ) -> Option<Opened> {
         self.node_version.set(Some(opened.node_version()));
-        let Opened { stream, mut decoder, round_trip_us, is_tunnel, .. } = opened;
-        let (mut reader, writer) = split(stream);
+        let Opened { mut stream, mut decoder, round_trip_us, is_tunnel, .. } = opened;
+        let (mut reader, writer) = split(&mut stream);
         self.buffer.borrow_mut().clear();
         self.frame.take();
         self.is_open.set(true);
@@ -214,6 +214,8 @@ impl Connection {
             () = self.write_out(writer, &report) => None,
             direct = direct, if is_tunnel => Some(direct),
         };
+        // The router repeats or ends the requests without an answer, so none should arrive later.
+        stream.reset_on_close();
         if self.is_open.replace(false) {
             report(ConnectionEvent::Closed);
         }
@@ -287,10 +289,17 @@ fn decode_answers(
 
 #[cfg(test)]
 mod tests {
-    use futures_lite::future::{block_on, poll_once};
+    use std::io::ErrorKind;
+
+    use futures_lite::future::{block_on, pending, poll_once};
     use palisade_clock::Timestamp;
-    use palisade_wire::{Frame, LoginRefusal, MapQuery, Protection, Refusal, write_frame};
-    use tokio::io::BufWriter;
+    use palisade_wire::{
+        Frame, LoginRefusal, MapQuery, NodeId, Protection, Refusal, ShardId, write_frame,
+    };
+    use tokio::{
+        io::{AsyncReadExt, BufWriter},
+        net::TcpListener,
+    };
 
     use super::*;
 
@@ -348,6 +357,25 @@ mod tests {
         let mut stream = BufWriter::new(Vec::new());
         block_on(poll_once(connection.write_out(&mut stream, |_| {})));
         assert_eq!(frames_in(&stream.into_inner()).len(), 1);
+    }
+
+    #[tokio::test]
+    async fn only_a_connection_that_is_given_up_is_reset() {
+        let at = PeerAddress { node: NodeId(0), shard: ShardId(0) };
+        for expected in [Err(ErrorKind::ConnectionReset), Ok(0)] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let opened = Opened::without_handshake(listener.local_addr().unwrap(), at).await;
+            let (mut node, _) = listener.accept().await.unwrap();
+            let connection = Connection::default();
+            let give_up = |_: ConnectionEvent<'_>| {
+                if expected.is_err() {
+                    connection.close();
+                }
+            };
+            // A client that ends drops this future.
+            poll_once(connection.serve(at, opened, pending(), give_up)).await;
+            assert_eq!(node.read(&mut [0]).await.map_err(|error| error.kind()), expected);
+        }
     }
 
     #[test]

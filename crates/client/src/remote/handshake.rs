@@ -33,6 +33,14 @@ pub(crate) struct Opened {
 }
 
 impl Opened {
+    /// Returns a connection to a listener that plays the shard `at`.
+    #[cfg(test)]
+    pub(super) async fn without_handshake(address: SocketAddr, at: PeerAddress) -> Self {
+        let (stream, decoder) = (connect(address).await.unwrap(), FrameDecoder::default());
+        let welcome = Welcome { cluster_id: 1, at, nonce: [0; NONCE_BYTES], proof: None };
+        Self { stream, address, decoder, round_trip_us: 0, is_tunnel: false, welcome }
+    }
+
     /// Returns the newest version that the node's program knows.
     pub(crate) fn node_version(&self) -> ClusterVersion {
         Offer::of(&self.welcome.nonce).version
@@ -136,7 +144,11 @@ async fn log_in(
     Ok(Opened { stream, address, decoder, round_trip_us, is_tunnel: false, welcome })
 }
 
-async fn send(stream: &mut impl Stream, kind: FrameKind, message: &impl Encode) -> io::Result<()> {
+async fn send(
+    stream: &mut Box<dyn Stream>,
+    kind: FrameKind,
+    message: &impl Encode,
+) -> io::Result<()> {
     let mut out = BytesMut::new();
     write_frame(&mut out, kind, |out| message.encode(out));
     stream.write_all(&out).await?;
@@ -145,7 +157,7 @@ async fn send(stream: &mut impl Stream, kind: FrameKind, message: &impl Encode) 
 
 /// Returns the next frame of a stream, unless it is a refusal.
 async fn read_frame(
-    stream: &mut impl Stream,
+    stream: &mut Box<dyn Stream>,
     decoder: &mut FrameDecoder,
 ) -> Result<Frame, ConnectError> {
     loop {

@@ -10,7 +10,7 @@ use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader},
     net::TcpStream,
 };
-use tokio_rustls::TlsConnector;
+use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::connect_error::ConnectError;
 
@@ -28,9 +28,26 @@ const KEEPALIVE_PROBES: u32 = 3;
 const USER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Both directions of a connection. Written bytes may stay in a buffer until a flush.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin {
+    /// Makes its drop discard the bytes that the other side has not acknowledged. The kernel would
+    /// otherwise deliver them once a cut link heals, and an old request would take locks for a
+    /// transaction that has ended.
+    fn reset_on_close(&self);
+}
 
-impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Stream for T {}
+impl Stream for TcpStream {
+    fn reset_on_close(&self) {
+        // After a failure, the socket is closed in the usual way.
+        _ = SockRef::from(self).set_linger(Some(Duration::ZERO));
+    }
+}
+
+impl Stream for TlsStream<BufReader<Box<dyn Stream>>> {
+    fn reset_on_close(&self) {
+        let (buffered, _) = self.get_ref();
+        buffered.get_ref().reset_on_close();
+    }
+}
 
 /// Opens a socket on which small frames leave at once, and which ends if the other side vanishes.
 pub(crate) async fn connect(address: SocketAddr) -> io::Result<Box<dyn Stream>> {
@@ -73,6 +90,10 @@ mod tests {
 
     use super::*;
     use crate::TlsFailure;
+
+    impl Stream for tokio::io::DuplexStream {
+        fn reset_on_close(&self) {}
+    }
 
     /// Returns a server with any certificate. A node does not start with a bad one.
     fn server(issued: &Issued, client: &ClientTls) -> TlsAcceptor {

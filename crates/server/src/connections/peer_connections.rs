@@ -28,7 +28,7 @@ use crate::{
         handshake::{Gate, Handshake},
         outbound::Outbound,
         refusals::{ConnectionError, Side},
-        sockets::prepare_for_peer,
+        sockets::{prepare_for_peer, reset_on_close},
         tls_handshake::until_outdated,
     },
     reactor::{Connection, sleep, spawn},
@@ -124,6 +124,10 @@ async fn send_messages(dialed: Dialed, outbound: &Outbound) {
         Ok(())
     };
     drop(until_outdated(certificate, sending).await);
+    let is_given_up = outbound.is_closed() && !outbound.has_ended();
+    if is_given_up {
+        reset_on_close(&connection);
+    }
     outbound.close();
 }
 
@@ -281,5 +285,30 @@ async fn receive_messages(
             executor.inbox.push(Input::Peer { from, message: messages.take()? });
         }
         executor.inbox.wait_for_messages().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind;
+
+    use futures_lite::future::zip;
+
+    use super::*;
+    use crate::reactor::tests::{connected_pair, end_of, on_each_executor};
+
+    #[test]
+    fn only_a_connection_that_is_given_up_is_reset() {
+        on_each_executor(|| async {
+            let [close, end]: [fn(&Outbound); 2] = [Outbound::close, Outbound::end];
+            for (finish, expected) in [(close, Err(ErrorKind::ConnectionReset)), (end, Ok(()))] {
+                let ((connection, peer), outbound) = (connected_pair().await, Outbound::default());
+                let (decoder, version) = (FrameDecoder::default(), ClusterVersion::NEWEST);
+                let dialed =
+                    Dialed { connection, decoder, certificate: None, version, proof: None };
+                zip(send_messages(dialed, &outbound), async { finish(&outbound) }).await;
+                assert_eq!(end_of(peer).await, expected);
+            }
+        });
     }
 }

@@ -32,7 +32,7 @@ use crate::{
     net::{
         handshake::{Gate, Handshake, timeout},
         refusals::{ConnectionError, Side},
-        sockets::prepare,
+        sockets::{prepare, reset_on_close},
         tls_handshake::sniff,
     },
     reactor::{Connection, Reader, Writer},
@@ -56,7 +56,7 @@ pub(crate) async fn relay(
             None => open(executor, gate, &mut client, to, &mut decoder).await,
         }
     };
-    let mut target = match opening.or(timeout(OPEN_TIMEOUT)).await {
+    let target = match opening.or(timeout(OPEN_TIMEOUT)).await {
         Ok(target) => target,
         // The target has logged and counted it.
         Err(ConnectionError::Refused(refusal)) => {
@@ -67,9 +67,24 @@ pub(crate) async fn relay(
         Err(ConnectionError::TimedOut) => return Err(ConnectionError::Closed),
         Err(error) => return Err(error),
     };
-    let Connection { reader, writer, .. } = client.connection;
-    let requests = copy(mem::take(client.decoder.buffer()), reader, &mut target.writer);
-    requests.or(copy(mem::take(decoder.buffer()), &mut target.reader, writer)).await
+    let (requests, answers) = (mem::take(client.decoder.buffer()), mem::take(decoder.buffer()));
+    copy_both_ways(client.connection, requests, target, answers).await
+}
+
+/// Relays the `requests` and `answers` that were read ahead, and then all further bytes.
+async fn copy_both_ways(
+    client: &mut Connection,
+    requests: BytesMut,
+    mut target: Connection,
+    answers: BytesMut,
+) -> Result<Infallible, ConnectionError> {
+    let requests = copy(requests, &mut client.reader, &mut target.writer);
+    let Err(error) = requests.or(copy(answers, &mut target.reader, &mut client.writer)).await;
+    // A client resets a connection that it gives up.
+    if !matches!(error, ConnectionError::Closed) {
+        reset_on_close(&target);
+    }
+    Err(error)
 }
 
 /// Passes the client's hello to the target, and the welcome back.
@@ -135,5 +150,30 @@ async fn copy(
         bytes.clear();
         // Neither call waits while both sides are fast. Turns must go on.
         yield_now().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind;
+
+    use super::*;
+    use crate::reactor::tests::{connected_pair, end_of, on_each_executor};
+
+    #[test]
+    fn target_learns_whether_the_client_has_reset_its_connection() {
+        on_each_executor(|| async {
+            for expected in [Err(ErrorKind::ConnectionReset), Ok(())] {
+                let (client, mut from_client) = connected_pair().await;
+                let (to_target, target) = connected_pair().await;
+                if expected.is_err() {
+                    reset_on_close(&client);
+                }
+                drop(client);
+                let [requests, answers] = Default::default();
+                drop(copy_both_ways(&mut from_client, requests, to_target, answers).await);
+                assert_eq!(end_of(target).await, expected);
+            }
+        });
     }
 }

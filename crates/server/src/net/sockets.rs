@@ -36,6 +36,14 @@ pub(crate) fn prepare_for_peer(stream: &impl AsRawFd) -> io::Result<()> {
     socket2_current::SockRef::from(&duplicate(stream)?).set_tcp_notsent_lowat(UNSENT_BYTES)
 }
 
+/// Makes the close of a socket discard the bytes that the other side has not acknowledged. The
+/// kernel would otherwise deliver them once a cut link heals, and an old request would take locks
+/// for a transaction that has ended.
+pub(crate) fn reset_on_close(stream: &impl AsRawFd) {
+    // After a failure, the socket is closed in the usual way.
+    _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
+}
+
 /// Returns another descriptor of the same socket.
 fn duplicate(stream: &impl AsRawFd) -> io::Result<TcpStream> {
     Ok(SockRef::from(stream).try_clone()?.into())

@@ -102,6 +102,13 @@ pub(crate) async fn connected_pair() -> (Connection, Connection) {
     (dialed.unwrap(), accepted.unwrap())
 }
 
+/// Reads until a connection ends. Returns the error, unless it was closed in good order.
+pub(crate) async fn end_of(mut connection: Connection) -> Result<(), io::ErrorKind> {
+    let mut received = BytesMut::new();
+    while connection.reader.read(&mut received).await.map_err(|error| error.kind())? > 0 {}
+    Ok(())
+}
+
 /// Returns both ends of a connection with TLS.
 async fn tls_pair() -> (Connection, Connection) {
     let authority = Authority::create("test", Validity::days(1)).unwrap();
