@@ -41,6 +41,9 @@ const LEASE: u8 = 1;
 const KEPT: u8 = 2;
 const REMOVED: u8 = 3;
 
+/// Ends the random bytes in the id of a [prompt](LeaseId::is_prompt) lease.
+const PROMPT_MARKER: [u8; 4] = [0x9d, 0x3b, 0xe4, 0x71];
+
 /// Names a lease. It has 96 random bits and the lease's time to live, and prints as 32 hexadecimal
 /// digits.
 ///
@@ -57,6 +60,20 @@ impl LeaseId {
         let ttl = Some(ttl).filter(|ttl| (MIN_LEASE_TTL..=MAX_LEASE_TTL).contains(ttl))?;
         let ttl_ms = u32::try_from(ttl.as_nanos().div_ceil(1_000_000)).ok()?;
         Self::from_bytes(&[&random[..], &ttl_ms.to_be_bytes()].concat())
+    }
+
+    /// Returns the id of a [prompt](LeaseId::is_prompt) lease, which keeps 64 of the random bits.
+    #[doc(hidden)]
+    pub fn into_prompt(mut self) -> Self {
+        self.0[8..12].copy_from_slice(&PROMPT_MARKER);
+        self
+    }
+
+    /// Returns true if the holder renews the lease after each third of its time to live, and
+    /// repeats a failed renewal at once. It then needs less than the time to live after an outage.
+    #[doc(hidden)]
+    pub fn is_prompt(self) -> bool {
+        self.0[8..12] == PROMPT_MARKER
     }
 
     /// Returns the id with these bytes, or `None` if they are no id.

@@ -17,7 +17,7 @@ use palisade_wire::{
 use parking_lot::Mutex;
 
 use super::records::{renewal, revocation};
-use crate::{Client, ClientError, Committed, Rejection, environment::Environment};
+use crate::{Client, ClientError, Committed, InternalClient, Rejection, environment::Environment};
 
 /// The time limit of a renewal in the background, unless the time to live is shorter.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,8 +51,13 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, ClientError> {
+        self.hold(new_id(&self.state.environment, ttl)?).await
+    }
+
+    /// Grants a lease, and starts its renewals.
+    async fn hold(&self, id: LeaseId) -> Result<Lease, ClientError> {
         let sent = self.now();
-        let (id, granted) = self.grant(ttl).await?;
+        let granted = self.grant(id).await?;
         // A restore may bring back keys that the holder has deleted, and would never delete again.
         let bound = self.internal().bound_to(granted.commit_ts);
         let renewing = Some(bound.with_timeout(RENEWAL_TIMEOUT.min(id.ttl())));
@@ -87,19 +92,14 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn grant_lease(&self, ttl: Duration) -> Result<LeaseId, ClientError> {
-        self.grant(ttl).await.map(|(id, _)| id)
+        let id = new_id(&self.state.environment, ttl)?;
+        self.grant(id).await.map(|_| id)
     }
 
-    async fn grant(&self, ttl: Duration) -> Result<(LeaseId, Committed), ClientError> {
-        let id = LeaseId::new(self.state.environment.random()?, ttl).ok_or_else(|| {
-            let days = MAX_LEASE_TTL.as_secs() / (24 * 3_600);
-            let reason =
-                format!("a lease lasts from {MIN_LEASE_TTL:?} to {days} days, not {ttl:?}");
-            ClientError::InvalidExpiry(reason)
-        })?;
+    async fn grant(&self, id: LeaseId) -> Result<Committed, ClientError> {
         self.require_expiry().await?;
         let key = RecordKey::Lease(id).to_bytes();
-        Ok((id, self.put(key, Bytes::from_static(LEASE_LIVE)).await?))
+        self.put(key, Bytes::from_static(LEASE_LIVE)).await
     }
 
     /// Restarts the time of a lease. [`Client::grant_lease`] has an example.
@@ -150,6 +150,18 @@ impl Client {
 
     fn commit_call(&self, commit: wire::Commit) -> Call {
         Call::Commit { commit, locks: None, protocol: self.commit_protocol }
+    }
+}
+
+impl InternalClient<'_> {
+    /// Like [`Client::lease`], for a [prompt](LeaseId::is_prompt) lease: an outage extends it by
+    /// less than its time to live.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::lease`].
+    pub async fn prompt_lease(self, ttl: Duration) -> Result<Lease, ClientError> {
+        self.0.hold(new_id(&self.0.state.environment, ttl)?.into_prompt()).await
     }
 }
 
@@ -282,6 +294,14 @@ impl Holder {
         self.ended.notify(usize::MAX);
         client
     }
+}
+
+fn new_id(environment: &Environment, ttl: Duration) -> Result<LeaseId, ClientError> {
+    LeaseId::new(environment.random()?, ttl).ok_or_else(|| {
+        let days = MAX_LEASE_TTL.as_secs() / (24 * 3_600);
+        let reason = format!("a lease lasts from {MIN_LEASE_TTL:?} to {days} days, not {ttl:?}");
+        ClientError::InvalidExpiry(reason)
+    })
 }
 
 fn valid_until(lease: LeaseId, sent: Instant) -> Instant {

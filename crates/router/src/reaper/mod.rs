@@ -45,7 +45,8 @@ use crate::{
 use attachment_job::{AttachmentJob, Purpose};
 use calls::{Answer, Calls};
 use key_job::KeyJob;
-use records::{Kind, Records, ttl_us};
+use outages::{ttl_us, whole_grace_us};
+use records::{Kind, Records};
 use schedule::{Entry, Queue, SCHEDULE_BYTES};
 
 pub use fault::ReaperFault;
@@ -324,7 +325,7 @@ impl Reaper {
                         self.records.postpone(Kind::Lease, &key, entry, 0);
                     }
                     // What has made the mark fail may have kept the holder from renewing, too.
-                    _ => self.records.postpone(Kind::Lease, &key, entry, ttl_us(lease)),
+                    _ => self.records.postpone(Kind::Lease, &key, entry, whole_grace_us(lease)),
                 }
                 (Vec::new(), true)
             }
@@ -340,7 +341,7 @@ impl Reaper {
     fn mark_unless_renewed(&mut self, lease: LeaseId, entry: Entry, read: Answer) -> Option<Call> {
         let key = RecordKey::Lease(lease).to_bytes();
         let Ok(renewal) = calls::value_of(read) else {
-            self.records.postpone(Kind::Lease, &key, entry, ttl_us(lease));
+            self.records.postpone(Kind::Lease, &key, entry, whole_grace_us(lease));
             return None;
         };
         let renewed_ts = renewal.map(|(renewed_ts, _)| renewed_ts);

@@ -10,7 +10,7 @@ use palisade_wire::{
 use super::{
     calls::{self, Answer, BATCH_BYTES, BATCH_KEYS, Failed, page_of},
     fault::ReaperFault,
-    outages::Outages,
+    outages::{Outages, ttl_us},
     schedule::{Entry, Queue, Schedule},
     sweeps::Sweeps,
 };
@@ -261,7 +261,7 @@ impl Records {
         loop {
             let (key, entry) = self.leases.take_due(Queue::Main, now_ts)?;
             let Some(RecordKey::Lease(lease)) = RecordKey::parse(&key) else { continue };
-            let grace_us = self.outages.grace_us(ttl_us(lease));
+            let grace_us = self.outages.grace_us(lease);
             if entry.has_ended || grace_us == 0 || self.planted.is(ReaperFault::NoGrace) {
                 return Some((lease, entry));
             }
@@ -332,8 +332,4 @@ impl Records {
         let failures = entry.failures.saturating_add(1);
         self.of_mut(kind).insert(key, Entry { due_ts, failures, ..entry });
     }
-}
-
-pub(super) fn ttl_us(lease: LeaseId) -> u64 {
-    u64::try_from(lease.ttl().as_micros()).unwrap_or(u64::MAX)
 }

@@ -78,6 +78,18 @@ fn renewed_lease_is_not_due() {
     assert_eq!(reaper.records.of(Kind::Lease).first_due_ts(), Some(ts(NOW_US + 10_000_000)));
 }
 
+/// The holder has died long before this reaper began.
+#[test]
+fn new_reaper_gives_a_prompt_lease_less_than_its_time_to_live() {
+    let ordinary = LeaseId::new([7; 12], Duration::from_secs(15)).unwrap();
+    for (lease, grace_us) in [(ordinary, 15_000_000), (ordinary.into_prompt(), 7_000_000)] {
+        let records = [(RecordKey::Lease(lease), Bytes::from_static(LEASE_LIVE), 1)];
+        let (Reaper { mut records, .. }, _) = scanned(&records);
+        assert!(records.take_due_lease().is_none());
+        assert_eq!(records.of(Kind::Lease).first_due_ts(), Some(ts(NOW_US + grace_us)));
+    }
+}
+
 /// A full disk refuses them for as long as the expired keys stay.
 #[test]
 fn failed_migration_holds_up_no_scan() {

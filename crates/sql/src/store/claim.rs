@@ -15,7 +15,7 @@ use crate::{
     error::{Result, Retry},
 };
 
-/// The time after which the locks of a dead node are free.
+/// The time after which the locks of a dead node are free, unless an outage extends it.
 pub(super) const TTL: Duration = Duration::from_secs(15);
 
 /// The shortest and the longest pause of a claim that waits.
@@ -63,7 +63,7 @@ impl StoredQueue<'_> {
         while waits || live.is_empty() {
             let lease = match spare.take().filter(|lease| is_fresh(lease, self.environment.now())) {
                 Some(lease) => lease,
-                None => self.client.lease(TTL).await?,
+                None => self.client.internal().prompt_lease(TTL).await?,
             };
             live.push(lease.id());
             let replaced = self.replace(stored, &live).await;
