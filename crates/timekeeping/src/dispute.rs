@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | the timekeeper withdraws its time, because most nodes accuse it | the timekeeper's |
 //! | it withdraws for another contradiction, and a third node contradicts it | the timekeeper's |
+//! | another node takes its role, and a third node contradicts it | the timekeeper's |
 //! | it answers with a new estimate, which agrees with this node's | the timekeeper's |
 //! | a third node contradicts the estimate too | this node's |
 //! | none of these happens in time | this node's, by assumption |
@@ -31,6 +32,8 @@ pub(crate) struct Dispute {
     /// True once the timekeeper has withdrawn its time because of a single peer's. It does so
     /// without a lease, as after a long step of its oscillator.
     has_withdrawn: bool,
+    /// True once another node is the timekeeper. The accused one then counts no accusations.
+    is_deposed: bool,
     /// True once a third node has contradicted the timekeeper.
     is_seconded: bool,
     /// True once the timekeeper has replaced the disputed time by that of this node.
@@ -41,8 +44,8 @@ pub(crate) struct Dispute {
 impl Dispute {
     pub(crate) fn new(keeper: NodeId, claimed: Estimate, now_ns: u64, round_trip_us: u64) -> Self {
         let until_ns = now_ns + DECISION_NS + 4 * round_trip_us * 1_000;
-        let [has_withdrawn, is_seconded, is_corrected] = [false; 3];
-        Self { keeper, claimed, has_withdrawn, is_seconded, is_corrected, until_ns }
+        let [has_withdrawn, is_deposed, is_seconded, is_corrected] = [false; 4];
+        Self { keeper, claimed, has_withdrawn, is_deposed, is_seconded, is_corrected, until_ns }
     }
 
     /// Takes in another answer of the timekeeper, and whether it overlaps the estimate.
@@ -57,13 +60,18 @@ impl Dispute {
         self.is_seconded |= accused == self.keeper;
     }
 
+    /// Takes in which node is the timekeeper of the latest term.
+    pub(crate) fn hear_of_lease(&mut self, holder: NodeId) {
+        self.is_deposed = holder != self.keeper;
+    }
+
     /// Takes in a third node's answer that overlaps the estimate. A wide one overlaps both sides.
     pub(crate) fn hear_agreement(&mut self, answered: &Estimate) {
         self.is_seconded |= self.claimed.narrowed_by(answered).is_none();
     }
 
     pub(crate) fn is_keeper_wrong(&self) -> bool {
-        self.has_withdrawn && self.is_seconded || self.is_corrected
+        (self.has_withdrawn || self.is_deposed) && self.is_seconded || self.is_corrected
     }
 
     pub(crate) fn has_timed_out(&self, now_ns: u64) -> bool {
@@ -99,6 +107,17 @@ mod tests {
         dispute.hear_agreement(&between(15_000, 90_000));
         assert!(!dispute.is_keeper_wrong());
         dispute.hear_agreement(&between(80_000, 90_000));
+        assert!(dispute.is_keeper_wrong());
+    }
+
+    /// The next timekeeper may be this node, and have the broken clock.
+    #[test]
+    fn only_a_third_node_decides_against_a_deposed_timekeeper() {
+        let claimed = Estimate::new(0, Bounds::exactly(10_000), Planted::default());
+        let mut dispute = Dispute::new(NodeId(0), claimed, 0, 0);
+        dispute.hear_of_lease(NodeId(1));
+        assert!(!dispute.is_keeper_wrong());
+        dispute.hear_accusation(NodeId(2), NodeId(0));
         assert!(dispute.is_keeper_wrong());
     }
 }

@@ -421,6 +421,9 @@ impl NodeClock {
         if self.keeper.is_none_or(|known| known.term <= term) {
             self.keeper = Some(Keeper { node, term, heard_ns: self.now_ns() });
             self.tenure.take_if(|(_, lease)| lease.term < term);
+            if let Some(dispute) = &mut self.dispute {
+                dispute.hear_of_lease(node);
+            }
         }
     }
 

@@ -84,7 +84,7 @@ impl CommitWait {
         let is_late =
             |Reverse(it): &Reverse<Waiting>| it.since_us + MAX_TIMELESS_US <= now.monotonic_us;
         if now.wall == Interval::UNKNOWN && self.waiting.peek().is_some_and(is_late) {
-            self.give_up(|_| true);
+            self.give_up_all();
         }
         let mut released_bytes = 0;
         while released_bytes < TURN_BYTES
@@ -130,6 +130,11 @@ impl CommitWait {
             });
         }
         self.ceiling_ts = Some(ceiling_ts);
+    }
+
+    /// Replaces all waiting replies by a rejection.
+    pub(crate) fn give_up_all(&mut self) {
+        self.give_up(|_| true);
     }
 
     /// Replaces some of the waiting replies by a rejection, so that their clients ask again.

@@ -272,6 +272,11 @@ impl Requests {
             .collect()
     }
 
+    /// Replaces the replies in their commit wait by rejections, so that their clients ask again.
+    pub(crate) fn give_up_commit_waits(&mut self) {
+        self.commit_wait.give_up_all();
+    }
+
     /// Returns the time for the commit wait: `now`, unless `HalfCommitWait` is injected.
     fn commit_wait_now(&self, now: Now) -> Now {
         if !self.planted.is(TestFault::HalfCommitWait) {

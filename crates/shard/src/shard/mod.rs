@@ -248,6 +248,10 @@ impl Shard {
         }
         self.inputs.ticked = true;
         self.clock.record_bound(now);
+        if self.clock.is_broken() {
+            // The node has no time for seconds, and the next leaders know the outcomes.
+            self.requests.give_up_commit_waits();
+        }
         self.throttle.watch_memory(&self.replicas, &self.disk, self.config.recent_us(), now);
         self.throttle.watch_sstable_file(&self.replicas, &self.disk, now);
         let disk_waits_since_us = self.throttle.disk_waits_since_us(&self.outbox);

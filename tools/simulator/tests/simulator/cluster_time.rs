@@ -175,6 +175,50 @@ fn machine_that_loses_time_takes_out_its_node_alone() {
     }
 }
 
+/// Stops a machine with its clocks, as a live migration does.
+fn stall(world: &mut World, node: usize, duration_us: u64) {
+    world.pause(node, duration_us);
+    world.lose_time(node, duration_us);
+}
+
+/// The puts are so dense that some are in their commit wait when the node loses its time.
+#[test]
+fn timekeeper_that_loses_time_holds_no_put_for_longer_than_a_failover() {
+    let mut world = cluster(3);
+    put(&mut world, 1);
+    let (keeper, leader) = (timekeeper(&mut world), world.await_leader(RANGE));
+    assert_eq!(leader, at(keeper as u16));
+    stall(&mut world, keeper, 150_000);
+    let mut puts = Vec::new();
+    for _ in 0..1_000 {
+        let operation = world.put_operation(RANGE, 2);
+        puts.push(world.send(leader, operation));
+        world.run_for(100);
+    }
+    world.run_for(SECOND_US / 4);
+    assert!(puts.into_iter().all(|put| world.answer(put, 0).is_some()));
+    assert_ne!(world.await_leader(RANGE), leader);
+    put(&mut world, 3);
+}
+
+/// The stalls end around the election of the next timekeeper.
+#[test]
+fn timekeeper_that_loses_time_and_its_lease_takes_out_its_node_alone() {
+    for nodes in [3, 5] {
+        for stall_us in (200_000..350_000).step_by(5_000) {
+            let mut world = cluster(nodes);
+            put(&mut world, 1);
+            let keeper = timekeeper(&mut world);
+            stall(&mut world, keeper, stall_us);
+            world.run_for(SECOND_US / 4);
+            let problems = Vec::from_iter((0..nodes.into()).map(|node| problem(&world, node)));
+            let mut expected = vec![None; nodes.into()];
+            expected[keeper] = Some(ClockProblem::Broken);
+            assert_eq!(problems, expected, "after a stall of {stall_us} us");
+        }
+    }
+}
+
 #[test]
 fn idle_cluster_writes_no_ceiling() {
     let mut world = cluster(3);
