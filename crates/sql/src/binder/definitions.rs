@@ -91,9 +91,12 @@ impl Binder {
     }
 
     pub(super) fn mention(&mut self, name: &Name, id: Oid, is_known_by_name: bool) {
-        if let Parts::Noted(_, mentions) = &mut self.parts
-            && !name.bytes.is_empty()
-        {
+        let mentions = match (&mut self.parts, &mut self.restatement) {
+            (Parts::Noted(_, mentions), _) => mentions,
+            (_, Some(restatement)) => &mut restatement.edits.mentions,
+            _ => return,
+        };
+        if !name.bytes.is_empty() {
             mentions.push(Mention {
                 bytes: name.bytes.clone(),
                 id,

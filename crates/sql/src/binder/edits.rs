@@ -1,8 +1,12 @@
 //! The edits of a view's text that a [restatement](super::restatement) collects.
 
-use std::{ops::Range, rc::Rc};
+use std::{collections::BTreeSet, ops::Range, rc::Rc};
 
-use crate::{catalog::Namespace, syntax::ast::Place};
+use crate::{
+    catalog::{Mention, Namespace},
+    plan::Slot,
+    syntax::ast::Place,
+};
 
 /// A new text for some bytes of a definition.
 #[derive(Clone)]
@@ -14,12 +18,14 @@ pub(crate) struct Edit {
 /// The edits of a view's text, by their purposes.
 #[derive(Default)]
 pub(crate) struct Edits {
+    /// The names of relations and types. Those that release 4 has stored are incomplete.
+    pub(crate) mentions: Vec<Mention>,
     /// The present spellings of labels, of the names of relations in strings, and of times.
     pub(crate) literals: Vec<Edit>,
     /// The columns that each `*` has stood for, and the names of columns without their schemas.
     pub(crate) columns: Vec<Edit>,
-    /// The columns that a primary key in `GROUP BY` determines, as further keys. A subquery in the
-    /// place of the table needs them, because it has no primary key.
+    /// The columns that a primary key in `GROUP BY` determines, as further keys. A dump creates
+    /// the view before that primary key, and a subquery in the place of the table has none.
     pub(crate) groups: Vec<Edit>,
 }
 
@@ -30,5 +36,7 @@ pub(super) struct Restatement {
     pub(super) text: String,
     /// The strings in the text. Each is known by its address until it gets its type.
     pub(super) literals: Vec<(Rc<str>, Place)>,
+    /// The further keys whose type has no equality. They are grouped as text, and cast back.
+    pub(super) grouped_as_text: BTreeSet<Slot>,
     pub(super) edits: Edits,
 }

@@ -52,8 +52,9 @@ impl Binder {
             }
             ast::Expr::Default => fail!(Syntax, "DEFAULT is not allowed in this context"),
             ast::Expr::Column(parts, place) => {
-                self.restate_column(parts, place);
-                self.column(parts)
+                let column = self.column(parts)?;
+                self.restate_column(parts, place, &column);
+                Ok(column)
             }
             ast::Expr::Star(..) => unsupported("a whole row as a value"),
             ast::Expr::Operator(name, operands) => match &operands[..] {

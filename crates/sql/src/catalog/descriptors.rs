@@ -145,7 +145,7 @@ pub(crate) struct Definition {
     /// The columns and labels that it uses, by object and by position or rank, with their names in
     /// the text. It sees no others, so it keeps its meaning when they are renamed or added.
     pub(crate) parts: Vec<((Oid, usize), String)>,
-    /// The places of the names of relations and types in the text.
+    /// The places of the names of relations and types in the text. Only release 4 reads them.
     pub(crate) mentions: Vec<Mention>,
     pub(crate) zone: String,
     pub(crate) created_us: i64,

@@ -1,7 +1,8 @@
 //! `pg_get_viewdef`: the text of a view, as a statement that has the same meaning today.
 //!
 //! It tries ever larger edits of the stored text, and binds each result to check that it uses the
-//! same columns and labels.
+//! same columns and labels. If none does, it returns a text that fails, so that one view neither
+//! stops a dump nor is restored with another meaning.
 
 use std::collections::BTreeSet;
 
@@ -9,15 +10,19 @@ use super::descriptions::columns;
 use crate::{
     binder::{Edit, Edits, define_view, edits_of_view},
     catalog::{Body, Definition, Mention, Namespace, Object, Oid},
-    error::{Result, unsupported},
+    error::{Code, Result},
     syntax::quote_identifier,
     types::Value,
 };
 
+/// The name of a relation that does not exist. The error of a restore shows it.
+const OUTDATED: &str = "\"the names in this view are outdated: create it again\"";
+
 /// How much of a text is replaced.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Extent {
-    /// The names of relations and types, and the literals whose meaning may change.
+    /// The names of relations and types, the literals whose meaning may change, and each `GROUP BY`
+    /// of a primary key.
     Names,
     /// Also each `*`, which would include new columns.
     Columns,
@@ -35,23 +40,43 @@ pub(super) fn of_view(namespace: &Namespace, arguments: &[Value]) -> Result<Valu
     else {
         return Ok(Value::Null);
     };
-    let edits = edits_of_view(namespace, query)?;
+    let text = equivalent_text(namespace, view, query)?
+        .unwrap_or_else(|| format!("SELECT * FROM {OUTDATED}, ({}) v", query.text));
+    Ok(format!(" {text};").into())
+}
+
+fn equivalent_text(
+    namespace: &Namespace,
+    view: &Object,
+    query: &Definition,
+) -> Result<Option<String>> {
+    let Some(edits) = if_valid(edits_of_view(namespace, query))? else { return Ok(None) };
     let least = if has_renamed_column(namespace, query) { Extent::Tables } else { Extent::Names };
     for extent in [Extent::Names, Extent::Columns, Extent::Tables] {
         if extent < least {
             continue;
         }
         let mut text = edited(namespace, query, &edits, extent);
-        let Ok((new_query, new_columns)) = define_view(namespace, &text) else { continue };
+        let Some((new_query, new_columns)) = if_valid(define_view(namespace, &text))? else {
+            continue;
+        };
         if used_parts(&new_query) != used_parts(query) {
             continue;
         }
         if new_columns.iter().zip(&view.columns).any(|(new, old)| new.name != old.name) {
             text = format!("SELECT * FROM ({text}) v ({})", columns(view, 0..new_columns.len()));
         }
-        return Ok(format!(" {text};").into());
+        return Ok(Some(text));
     }
-    unsupported(format_args!("the text of view {} under the present names", view.name))
+    Ok(None)
+}
+
+/// Returns `None` if the binder has refused a text. A lack of memory says nothing about the text.
+fn if_valid<T>(bound: Result<T>) -> Result<Option<T>> {
+    match bound {
+        Err(error) if error.code == Code::OutOfMemory => Err(error),
+        bound => Ok(bound.ok()),
+    }
 }
 
 fn used_parts(query: &Definition) -> BTreeSet<(Oid, usize)> {
@@ -67,16 +92,13 @@ fn has_renamed_column(namespace: &Namespace, query: &Definition) -> bool {
 }
 
 fn edited(namespace: &Namespace, query: &Definition, edits: &Edits, extent: Extent) -> String {
-    let mut all = edits.literals.clone();
-    all.extend(query.mentions.iter().map(|mention| Edit {
+    let mut all = [&edits.literals[..], &edits.groups].concat();
+    all.extend(edits.mentions.iter().map(|mention| Edit {
         bytes: mention.bytes.clone(),
         text: mentioned(namespace, query, mention, extent),
     }));
     if extent >= Extent::Columns {
         all.extend_from_slice(&edits.columns);
-    }
-    if extent >= Extent::Tables {
-        all.extend_from_slice(&edits.groups);
     }
     // The binder reads some parts twice, such as a window that two calls name.
     all.sort_by_key(|edit| edit.bytes.start);
