@@ -33,18 +33,25 @@ impl Shell {
 
     /// Starts a single node with TLS in a new shell, whose commands have the admin key.
     pub(crate) fn with_secure_node() -> (Self, Job) {
+        let (shell, [node]) = Self::with_secure_nodes();
+        (shell, node)
+    }
+
+    /// Like [`Shell::with_secure_node`]. All nodes append to the file `log`.
+    pub(crate) fn with_secure_nodes<const NODES: usize>() -> (Self, [Job; NODES]) {
         let variables =
             vec![("PALISADE_CA_FILE", "ca.crt".into()), ("PALISADE_KEY_FILE", "admin.key".into())];
         let shell = Self { variables, ..Self::new() };
-        shell.run(&format!(
-            "palisade init --tls --hosts 127.0.0.1 --shards 1 --port {}",
-            shell.port
-        ));
-        let node = Job::start(&mut shell.command("exec palisade start --config node-0.toml 2>log"));
+        let (hosts, port) = (["127.0.0.1"; NODES].join(","), shell.port);
+        shell.run(&format!("palisade init --tls --hosts {hosts} --shards 1 --port {port}"));
+        let nodes = std::array::from_fn(|node| {
+            let start = format!("exec palisade start --config node-{node}.toml 2>>log");
+            Job::start(&mut shell.command(&start))
+        });
         shell.run(
             "for _ in $(seq 20); do palisade user list && exit; sleep 0.1; done; cat log; false",
         );
-        (shell, node)
+        (shell, nodes)
     }
 
     pub(crate) fn file(&self, name: &str) -> PathBuf {

@@ -1,6 +1,6 @@
 //! The sessions of SQL on real nodes: their limits, and their ends.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use rustix::process::Signal;
@@ -166,6 +166,24 @@ fn grant_stays_with_the_name_of_its_database_over_restores() {
         shell.run("palisade role revoke shop --read --write --database shop");
         restore("swapped");
         assert_eq!(reach(&shell, &web).await, ["42501", "42501"]);
+    });
+}
+
+/// The node may run, and admit the old grant until its policy expires after 10 s. The test relies on
+/// time only in the direction in which load can't make it fail.
+#[test]
+fn restore_outwaits_the_old_grants_of_a_node_that_it_does_not_reach() {
+    let (shell, [_first, _second, third]) = Shell::with_secure_nodes();
+    let root = add_user(&shell, "root", "admin");
+    run(async {
+        create_databases(&shell, &root, &["shop", "payroll"]).await;
+        shell.run(&format!("palisade backup create both; {GRANT_SHOP}"));
+        let web = add_user(&shell, "web", "shop");
+        drop(third);
+        let start = Instant::now();
+        shell.run("palisade backup restore both --replace");
+        assert!(start.elapsed() > Duration::from_secs(10));
+        assert_eq!(reach(&shell, &web).await, ["shop", "42501"]);
     });
 }
 

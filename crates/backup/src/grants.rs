@@ -22,16 +22,23 @@ const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(11);
 const BATCH_CHANGES: usize = 100;
 
 /// A database that has never served SQL has no names for its grants: they were imported for the
-/// backup, and keep their ids.
+/// backup, and keep their ids. Returns once no node admits the old grants.
 pub(crate) async fn detach_grants(client: &Client) -> Result<(), ClientError> {
     let Some(databases) = known_databases(client).await? else { return Ok(()) };
-    replace_grants(client, |grant| databases.detach(grant)).await
+    if let Some(number) = replace_grants(client, |grant| databases.detach(grant)).await? {
+        client.internal().outwait_older_policies(number, CONFIRMATION_TIMEOUT).await;
+    }
+    Ok(())
 }
 
 /// Also revokes the grants whose ids no database has, because a later one would get them.
 pub(crate) async fn attach_grants(client: &Client) -> Result<(), ClientError> {
     let databases = known_databases(client).await?.unwrap_or_default();
-    replace_grants(client, |grant| databases.attach(&databases.detach(grant)?)).await
+    let attach = |grant: &Grant| databases.attach(&databases.detach(grant)?);
+    if let Some(number) = replace_grants(client, attach).await? {
+        client.internal().wait_for_policy(number, CONFIRMATION_TIMEOUT).await;
+    }
+    Ok(())
 }
 
 /// A restore is the way out of a damaged list, and a backup with one still has other data. So such
@@ -44,15 +51,16 @@ async fn known_databases(client: &Client) -> Result<Option<SqlDatabases>, Client
     }
 }
 
-/// Replaces each grant by another one, or revokes it. Returns once no node admits the old ones.
+/// Replaces each grant by another one, or revokes it. Returns the number of the resulting policy
+/// if it has changed a grant, or if an interrupted restore may just have detached one.
 async fn replace_grants(
     client: &Client,
     replace: impl Fn(&Grant) -> Option<Grant>,
-) -> Result<(), ClientError> {
+) -> Result<Option<u64>, ClientError> {
     let internal = client.internal();
     if internal.is_embedded() || repeat(|| internal.cluster_version()).await? < ClusterVersion::SQL
     {
-        return Ok(());
+        return Ok(None);
     }
     let step = async || {
         let (policy, mut changes) = (internal.policy().await?, Vec::new());
@@ -74,10 +82,12 @@ async fn replace_grants(
     while let Some(number) = repeat(async || step().await.map_err(of_users)).await? {
         last_number = Some(number);
     }
-    if let Some(number) = last_number {
-        internal.wait_for_policy(number, CONFIRMATION_TIMEOUT).await;
+    if last_number.is_some() {
+        return Ok(last_number);
     }
-    Ok(())
+    let policy = repeat(async || internal.policy().await.map_err(of_users)).await?;
+    let mut grants = policy.roles().flat_map(|(_, role)| &role.grants);
+    Ok(grants.any(|grant| grant.detached_name().is_some()).then(|| policy.number()))
 }
 
 fn of_users(error: UsersError) -> ClientError {

@@ -98,6 +98,15 @@ impl InternalClient<'_> {
             .contains(&false)
     }
 
+    /// Returns once no shard enforces a policy before `number`. A shard that this client does not
+    /// reach may still run, so it then waits for the `lifetime` of a policy that is not confirmed.
+    pub async fn outwait_older_policies(self, number: u64, lifetime: Duration) {
+        let start = Instant::now();
+        if !self.wait_for_policy(number, lifetime).await {
+            Delay::new(lifetime.saturating_sub(start.elapsed())).await;
+        }
+    }
+
     async fn wait_for_policy_at(self, at: PeerAddress, number: u64, limit: Duration) -> bool {
         let start = Instant::now();
         while let Some(left) = limit.checked_sub(start.elapsed())
