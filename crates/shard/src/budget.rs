@@ -63,7 +63,13 @@ impl Budget<'_> {
     }
 
     /// Takes the bytes for installing a chunk. Returns false if the chunk must wait.
-    pub(crate) fn take_install(&mut self, bytes: i64) -> bool {
-        self.log_room.accepts_values(self.log_reserve) && self.installs.take(bytes)
+    pub(crate) fn take_install(&mut self, bytes: i64, makes_room: bool) -> bool {
+        let (room, reserve) = (self.log_room, self.log_reserve);
+        let has_room = room.accepts_values(reserve);
+        // A full shard grants no allowance, and may stay full until these deletes are installed.
+        if makes_room && !(has_room && self.growth == Growth::Accepted) {
+            return room.accepts_peers(reserve) || room.accepts_full_group(reserve);
+        }
+        has_room && self.installs.take(bytes)
     }
 }

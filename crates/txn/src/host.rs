@@ -161,6 +161,8 @@ pub enum Admission<'a> {
     Install {
         /// The size of its keys and values.
         bytes: u32,
+        /// True if the transaction [makes room](Commit::makes_room).
+        makes_room: bool,
     },
 }
 

@@ -31,7 +31,7 @@ pub struct CommitRequest {
     pub commit: Commit,
 }
 
-/// The size of the largest commit with values that a full database takes, in bytes.
+/// Limit on the values that a full database takes in one commit, with their keys, in bytes.
 const MAX_EXEMPT_BYTES: usize = 64 * 1024;
 
 /// Writes that take effect together or not at all, and their conditions.
@@ -50,7 +50,8 @@ pub struct Commit {
     /// True if the answer is to have the computed integers. From version 20 on.
     pub wants_results: bool,
     /// True if its purpose is to remove data, so that a full database takes its few values: see
-    /// [`Commit::needs_room`]. From version 21 on.
+    /// [`Commit::needs_room`]. The chunks and the parts of a large commit have it if the whole
+    /// commit needs no room. From version 21 on.
     pub makes_room: bool,
     /// True if its writer keeps the deadlines in the rows equal to their records of expiry. Only
     /// such a commit has writes with a [`Deadline`]. From version 21 on.
@@ -105,6 +106,17 @@ pub struct Write {
 }
 
 impl Write {
+    /// Returns true if it writes a value. Of the changes of deadlines only migrations count,
+    /// because they may rewrite all rows.
+    #[inline]
+    fn has_value(&self) -> bool {
+        match self.value {
+            NewValue::Deleted => false,
+            NewValue::Unchanged(change) => change.is_migration(),
+            _ => true,
+        }
+    }
+
     /// Checks a transaction that consists of this write, as [`Commit::check_transaction`] does.
     ///
     /// # Errors
@@ -398,22 +410,21 @@ impl Commit {
         self.deleted_spans[..before].last().is_some_and(|span| span.holds(key))
     }
 
-    /// Returns true if the commit writes a value. Deletes write none, unless they are staged. Of
-    /// the changes of deadlines only migrations count, because they may rewrite all rows.
+    /// Returns true if the commit writes a value, or has chunks that may do so.
     pub fn writes_values(&self) -> bool {
-        let has_value = |write: &Write| match write.value {
-            NewValue::Deleted => false,
-            NewValue::Unchanged(change) => change.is_migration(),
-            _ => true,
-        };
-        self.is_staged() || self.writes.iter().any(has_value)
+        self.is_staged() || self.writes.iter().any(Write::has_value)
     }
 
-    /// Returns true if a full database refuses it: it writes values, and is no small step of a
-    /// removal.
+    /// Returns true if a full database refuses it: it writes values, unless these are few and it
+    /// [makes room](Commit::makes_room).
     pub fn needs_room(&self) -> bool {
-        let is_exempt = || !self.is_staged() && self.bytes() <= MAX_EXEMPT_BYTES;
-        self.writes_values() && !(self.makes_room && is_exempt())
+        self.writes_values() && !(self.makes_room && self.has_few_values())
+    }
+
+    #[cold]
+    fn has_few_values(&self) -> bool {
+        let values = self.writes.iter().filter(|write| write.has_value());
+        values.map(Write::bytes).sum::<usize>() <= MAX_EXEMPT_BYTES
     }
 
     /// Returns true if it has a [deadline](Commit::deadline_ts).

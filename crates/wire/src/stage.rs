@@ -32,6 +32,12 @@ impl StageRequest {
         }
     }
 
+    /// Returns true if it belongs to a commit that [needs no room](Commit::needs_room), so that a
+    /// full database takes it.
+    pub fn is_removal(&self) -> bool {
+        self.writes.makes_room && !self.writes.needs_room()
+    }
+
     /// Checks the sizes and the order of the writes.
     ///
     /// # Errors

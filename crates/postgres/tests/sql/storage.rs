@@ -88,9 +88,21 @@ fn full_database_refuses_rows_and_takes_all_removals() {
     wire.ask(
         "CREATE TABLE c (t int REFERENCES t ON DELETE CASCADE); INSERT INTO c VALUES (1), (2)",
     );
-    let mut answers = (0..500)
-        .map(|id| wire.ask(&format!("INSERT INTO large VALUES ({id}, repeat('x', 500000))")));
-    assert_eq!(answers.find(|it| it != "INSERT 0 1").unwrap(), "53100");
+    wire.ask("CREATE TABLE p (id int PRIMARY KEY, name text UNIQUE)");
+    wire.ask("CREATE TABLE q (id int PRIMARY KEY REFERENCES p ON DELETE CASCADE)");
+    wire.ask("INSERT INTO p SELECT i, repeat('n', 99) || i FROM generate_series(1, 4000) i");
+    wire.ask("INSERT INTO q SELECT id FROM p; CREATE TABLE d (); CREATE TABLE e ()");
+    wire.ask("CREATE SCHEMA many");
+    let create = |number| format!("CREATE TABLE many.t{number} (id int PRIMARY KEY);");
+    wire.ask(&String::from_iter((0..600).map(create)));
+    let mut ids = 0..2_000;
+    let mut fill = move || {
+        let insert =
+            |id| wire.ask(&format!("INSERT INTO large VALUES ({id}, repeat('x', 100000))"));
+        assert_eq!(ids.by_ref().map(insert).find(|it| it != "INSERT 0 1").unwrap(), "53100");
+    };
+    fill();
+    let mut wire = Wire::connect(server_of(&client, Default::default()), "postgres");
     for (statement, answer) in [
         ("TRUNCATE t, c; INSERT INTO t VALUES (3, 3)", "53100"),
         ("CREATE TABLE u ()", "53100"),
@@ -99,12 +111,19 @@ fn full_database_refuses_rows_and_takes_all_removals() {
         ("TABLE c", "2"),
         ("CREATE INDEX CONCURRENTLY ON c (t)", "53100"),
         ("SELECT pg_advisory_lock(1)", "53100"),
+        ("UPDATE p SET name = NULL", "53100"),
+        ("DELETE FROM p WHERE id <= 2000", "DELETE 2000"),
+        ("DELETE FROM p WHERE id <= 2330; DROP TABLE d", "DROP TABLE"),
+        ("DELETE FROM p; DROP TABLE e", "DROP TABLE"),
+        ("SELECT count(*) FROM q", "0"),
+        ("DROP SCHEMA many CASCADE", "DROP SCHEMA"),
         ("DROP TABLE c", "DROP TABLE"),
         ("DROP INDEX i", "DROP INDEX"),
         ("TRUNCATE t RESTART IDENTITY", "TRUNCATE TABLE"),
         ("DROP DATABASE other", "DROP DATABASE"),
         ("DROP TABLE large", "DROP TABLE"),
     ] {
+        fill();
         assert_eq!(wire.ask(statement), answer, "{statement}");
     }
 }

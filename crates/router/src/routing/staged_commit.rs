@@ -140,6 +140,8 @@ impl StagedCommit {
         start_ts: Timestamp,
     ) -> Self {
         commit.sort_writes();
+        // A range can't see this from its part, which lists no writes.
+        commit.makes_room = !commit.needs_room();
         let (bytes, writes) = (commit.bytes(), mem::take(&mut commit.writes));
         let (parts, unsent, is_sent, requests) = Default::default();
         Self {
@@ -225,6 +227,7 @@ impl StagedCommit {
         let part = self.parts.get_mut(&range).expect("it has a part");
         let (mut writes, later_bytes) = part.take_chunk(&self.writes, chunking);
         writes.knows_deadlines = self.spans.knows_deadlines;
+        writes.makes_room = self.spans.makes_room;
         let request = StageRequest { txn, expires_ts, number: part.chunks, writes, later_bytes };
         part.chunks += 1;
         self.unsent.pop_front_if(|_| part.unsent.is_empty());

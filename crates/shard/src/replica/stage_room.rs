@@ -7,6 +7,7 @@ use palisade_wire::{Rejection, StageRequest};
 
 use super::{Replica, checkpoint::with_headers};
 use crate::{
+    budget::Budget,
     room::{log_room::Growth, usage::StateSize},
     turn::Turn,
 };
@@ -30,10 +31,17 @@ impl Replica {
         if request.later_bytes > 0 && !turn.budget.log_room.has_room_for(value) {
             return Err(Rejection::value_size(value_bytes));
         }
+        if turn.budget.growth == Growth::Refused && !request.is_removal() {
+            return Err(Rejection::StateTooLarge);
+        }
         let rows_bytes = Chunk::rows_bytes_of(&request.writes) + u64::from(request.later_bytes);
         let room =
             turn.budget.install_room.with_chunk(rows_bytes, self.engine().tables().manifest_slots);
-        let growth = room.growth(turn.budget.log_room, turn.disk);
+        let mut growth = room.growth(turn.budget.log_room, turn.disk);
+        if request.is_removal() {
+            let Budget { install_room, log_room, log_reserve, .. } = turn.budget;
+            growth = growth.min(install_room.growth_by_deletes(rows_bytes, log_room, log_reserve));
+        }
         if growth == Growth::Accepted {
             return Ok(());
         }

@@ -3,6 +3,7 @@
 //!
 //! While a shard stores chunks, it accepts values, chunks and large commits only if all its dirty
 //! data and the rows of all chunks fit the SSTable file, or else the log. That room is allocated.
+//! Chunks of deletes may also use the room that the log keeps for deletes.
 //!
 //! Slots may be half empty, so dirty data counts twice in the file. The rows of a chunk in an
 //! SSTable count once, because installing it frees its slots. With 100 MiB of chunks in slots of
@@ -12,6 +13,7 @@ use palisade_storage::Disk;
 
 use super::{
     log_room::{Growth, LogRoom},
+    thresholds::LogReserve,
     usage::{Demand, StateSize},
 };
 
@@ -59,6 +61,23 @@ impl InstallRoom {
         if self.fits_file(disk) || log.can_hold(installed) {
             Growth::Accepted
         } else if self.is_busy || disk.awaits_log() || log.has_room_for(installed) {
+            Growth::Later
+        } else {
+            Growth::Refused
+        }
+    }
+
+    /// Returns [`Growth::Accepted`] if the log can take a chunk of deletes and install all chunks,
+    /// and then still rewrite the whole state.
+    pub(crate) fn growth_by_deletes(
+        &self,
+        rows_bytes: u64,
+        log: &LogRoom,
+        reserve: LogReserve,
+    ) -> Growth {
+        if log.accepts_peers_after(self.demand.install_bytes + rows_bytes, reserve) {
+            Growth::Accepted
+        } else if self.is_busy || log.gains_by_rewrite(reserve) {
             Growth::Later
         } else {
             Growth::Refused

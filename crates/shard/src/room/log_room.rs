@@ -107,9 +107,9 @@ pub enum Growth {
 /// of one kind and of all later kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Removal {
-    /// A commit with values that [makes room](Commit::makes_room).
+    /// A commit with values, or a chunk, that [makes room](Commit::makes_room).
     Step,
-    /// Deletes of keys.
+    /// Deletes of keys, also those that are staged already.
     Keys,
     /// Deletes of spans, which free more than they take.
     Spans,
@@ -119,6 +119,7 @@ impl Removal {
     /// Returns the kind of a commit that needs no room.
     pub(crate) fn of(commit: &Commit) -> Self {
         match commit.deleted_spans() {
+            _ if commit.is_staged() => Self::Keys,
             _ if commit.writes_values() => Self::Step,
             [] => Self::Keys,
             _ => Self::Spans,
@@ -384,7 +385,8 @@ impl LogRoom {
 
     /// Returns true if a log that only deletes can help has room for a commit.
     fn accepts_delete(self, commit: &Commit, reserve: LogReserve) -> bool {
-        let deletes = !commit.writes.is_empty() || !commit.deleted_spans().is_empty();
+        let deletes =
+            !commit.writes.is_empty() || !commit.deleted_spans().is_empty() || commit.is_staged();
         deletes
             && !commit.needs_room()
             && Removal::of(commit) >= self.first_removal(reserve)
@@ -408,6 +410,12 @@ impl LogRoom {
     /// Returns true if writes that peers request are accepted.
     pub(crate) fn accepts_peers(self, reserve: LogReserve) -> bool {
         self.room_bytes >= reserve.peer_bytes()
+    }
+
+    /// Returns true if they still are after the state has grown by `bytes`. Each byte is appended
+    /// once, and counts twice for its rewrite.
+    pub(crate) fn accepts_peers_after(self, bytes: u64, reserve: LogReserve) -> bool {
+        self.room_bytes >= reserve.peer_bytes() + 3 * bytes
     }
 
     /// Returns true if the entries of peers are accepted that a failover needs.

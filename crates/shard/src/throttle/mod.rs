@@ -201,10 +201,8 @@ impl Throttle {
         operation: &mut Operation,
         now: Now,
     ) -> Result<bool, Rejection> {
-        if let Operation::Commit { request, .. } | Operation::CommitDistributed { request, .. } =
-            &operation
-            && self.is_refused(&request.commit)
-        {
+        // The leader refuses it for good, so it must not wait for room.
+        if self.growth == Growth::Refused && needs_room(operation) {
             return Ok(true);
         }
         if !self.log.room.accepts(operation, self.reserve) {
@@ -358,6 +356,17 @@ impl Throttle {
             let is_stuck = self.stuck.contains(&range);
             is_stuck || replica.is_some_and(|it| it.is_recovering() || it.is_damaged())
         })
+    }
+}
+
+/// Returns true for a commit or a chunk that a full shard refuses.
+fn needs_room(operation: &Operation) -> bool {
+    match operation {
+        Operation::Commit { request, .. } | Operation::CommitDistributed { request, .. } => {
+            request.commit.needs_room()
+        }
+        Operation::Stage { request, .. } => !request.is_removal(),
+        _ => false,
     }
 }
 

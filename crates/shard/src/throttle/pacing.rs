@@ -5,7 +5,8 @@
 //!
 //! Invariants:
 //! - Each part of a commit over several ranges is paced once, by the shard that proposes it.
-//! - Deletes never wait behind values: they have their own allowance and queue.
+//! - Deletes never wait behind values: they have their own allowance and queue, which the chunks
+//!   of large deletes share.
 //! - Values never wait behind the chunks of large transactions, for the same reason.
 //! - A vote does not overtake its waiting commit. The coordinator would abort the transaction.
 
@@ -122,11 +123,14 @@ impl Pacing {
 
     /// Decides about a write at once, or queues it and returns `None`.
     pub(crate) fn pass(&mut self, mut write: Paced, now: Now) -> Option<Verdict> {
-        let is_chunk = matches!(write, Paced::Request(_, Operation::Stage { .. }));
+        let has_staged_values = matches!(
+            &write,
+            Paced::Request(_, Operation::Stage { request, .. }) if !request.is_removal()
+        );
         let Some(commit) = write.commit_mut().filter(|commit| !commit.is_empty()) else {
             return Some(Verdict::Admitted(write));
         };
-        let queue = if is_chunk {
+        let queue = if has_staged_values {
             &mut self.chunks
         } else if commit.needs_room() {
             &mut self.values

@@ -10,7 +10,7 @@ use palisade_wire::{
 };
 
 use crate::support::{
-    alone::{Alone, LIMIT_BYTES, TABLE_BYTES, VALUE_BYTES, is_committed, scaled},
+    alone::{Alone, LIMIT_BYTES, TABLE_BYTES, VALUE_BYTES, is_committed, retry, scaled},
     memory_tables::MemoryTables,
 };
 
@@ -29,12 +29,18 @@ struct Large {
     range: RangeId,
     txn: TxnId,
     chunks: u16,
+    makes_room: bool,
 }
 
 impl Large {
     fn new(range: u32, session: u64) -> Self {
         let txn = TxnId { session: SessionId(100 + session), sequence: 1 };
-        Self { range: RangeId(range), txn, chunks: 0 }
+        Self { range: RangeId(range), txn, chunks: 0, makes_room: false }
+    }
+
+    /// Returns a commit in range 1 that only deletes.
+    fn removal() -> Self {
+        Self { makes_room: true, ..Self::new(1, 1) }
     }
 
     fn rows(&self, keys: Range<u64>, value_bytes: usize) -> Commit {
@@ -47,10 +53,11 @@ impl Large {
     fn stage(
         &mut self,
         alone: &mut Alone,
-        writes: Commit,
+        mut writes: Commit,
         later_bytes: u32,
     ) -> Result<(), Rejection> {
-        let Self { range, txn, chunks: number } = *self;
+        let Self { range, txn, chunks: number, makes_room } = *self;
+        writes.makes_room = makes_room;
         let request = StageRequest { txn, expires_ts: expires_ts(), number, writes, later_bytes };
         ask(alone, &Operation::Stage { range, request }).inspect(|()| self.chunks += 1)
     }
@@ -63,10 +70,19 @@ impl Large {
         })
     }
 
+    /// Stages further chunks that delete 100 keys each.
+    fn stage_deletes(&mut self, alone: &mut Alone, chunks: u16) -> Result<(), Rejection> {
+        (0..chunks).try_for_each(|_| {
+            let first = 100 * u64::from(self.chunks);
+            let delete = |commit: Commit, key| commit.delete(format!("key {key:08}"));
+            self.stage(alone, (first..first + 100).fold(Commit::new(), delete), 0)
+        })
+    }
+
     fn commit(&self, alone: &mut Alone) -> Result<(), Rejection> {
-        let Self { range, txn, chunks } = *self;
+        let Self { range, txn, chunks, makes_room } = *self;
         let mut commit = Commit::new();
-        commit.staged_chunks = chunks;
+        (commit.staged_chunks, commit.makes_room) = (chunks, makes_room);
         let operation = Operation::CommitDistributed {
             range,
             request: CommitRequest { txn, settled_below: 0, expires_ts: expires_ts(), commit },
@@ -176,6 +192,47 @@ fn puts_leave_the_room_of_an_install() {
     alone.run_for(20 * SECOND_US);
     assert_eq!(stored_chunks(&alone), 0);
     assert!(is_committed(&alone.put(0, 8)));
+}
+
+/// Returns a shard at its data limit, and one on a full disk. Both refuse values.
+fn full_shards() -> [Alone; 2] {
+    let mut at_limit = shard(MemoryTables::new(40), SMALL_LOG_BYTES);
+    let mut on_full_disk = shard(MemoryTables::new(40), LIMIT_BYTES);
+    fill_disk(&mut on_full_disk, SMALL_LOG_BYTES);
+    for alone in [&mut at_limit, &mut on_full_disk] {
+        let mut key = 0;
+        while (0..20).any(|_| is_committed(&alone.put(key, 1))) {
+            key += 1;
+        }
+    }
+    [at_limit, on_full_disk]
+}
+
+#[test]
+fn full_shard_takes_a_large_commit_of_deletes() {
+    for mut alone in full_shards() {
+        let mut removal = Large::removal();
+        removal.stage_deletes(&mut alone, 5).unwrap();
+        removal.commit(&mut alone).unwrap();
+        alone.run_for(5 * SECOND_US);
+        assert_eq!((stored_chunks(&alone), alone.get(499)), (0, None));
+        assert!(is_committed(&alone.put(0, 1)));
+    }
+}
+
+#[test]
+fn chunks_of_deletes_leave_the_room_for_their_install_and_for_checkpoints() {
+    for mut alone in full_shards() {
+        let mut removal = Large::removal();
+        removal.stage_deletes(&mut alone, 1_000).unwrap_err();
+        assert!(removal.chunks >= 5, "{} chunks", removal.chunks);
+        let mut alone = alone.restart();
+        retry(|| alone.delete(0));
+        removal.commit(&mut alone).unwrap();
+        alone.run_for(5 * SECOND_US);
+        assert_eq!(stored_chunks(&alone), 0);
+        assert!(is_committed(&alone.restart().put(0, 1)));
+    }
 }
 
 /// Without a file all chunks are dirty. A row without a value is much larger than its write.

@@ -50,14 +50,16 @@ impl Participant {
         proposed: Installed,
         host: &mut impl Host,
     ) -> Option<()> {
-        let unapplied = host.view().prepared.get(txn)?.steps_left(proposed.commit_ts);
+        let part = host.view().prepared.get(txn)?;
+        let unapplied = part.steps_left(proposed.commit_ts);
+        let makes_room = part.prepare.writes.makes_room;
         let window = MAX_WINDOW.min(LEAST_WINDOW + host.view().round_trip_us / STEP_US);
         for step in proposed.steps..unapplied.end {
             let bytes = host.view().prepared.get(txn)?.chunk_of(step)?.written_bytes;
             if u64::from(step) >= u64::from(unapplied.start) + window {
                 return None;
             }
-            host.admit(Admission::Install { bytes }).ok()?;
+            host.admit(Admission::Install { bytes, makes_room }).ok()?;
             self.propose_install(txn, proposed.commit_ts, step, host)?;
         }
         Some(())

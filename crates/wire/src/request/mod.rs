@@ -299,6 +299,7 @@ impl Operation {
                 request.commit.makes_room
             }
             Self::Prepare { part, .. } => part.commit.makes_room,
+            Self::Stage { request, .. } => request.writes.makes_room,
             Self::Get { kind, .. } | Self::Scan { kind, .. } => {
                 matches!(kind, ReadKind::Locking(it) if it.speculates)
             }
@@ -317,6 +318,7 @@ impl Operation {
                 participants.iter_mut().for_each(|part| part.commit.makes_room = false);
             }
             Self::Prepare { part, .. } => part.commit.makes_room = false,
+            Self::Stage { request, .. } => request.writes.makes_room = false,
             Self::Get { kind: ReadKind::Locking(locking), .. }
             | Self::Scan { kind: ReadKind::Locking(locking), .. } => locking.speculates = false,
             _ => {}

@@ -4,7 +4,11 @@
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{ClusterVersion, Commit, Mode, Operation, Outcome, Prefix, Rejection};
 
-use crate::support::{RANGE, SECOND_US, ask, holds, value};
+use crate::support::{
+    RANGE, SECOND_US, ask,
+    client::{Client, TINY_CHUNKS},
+    holds, value,
+};
 
 const RESERVE_BYTES: u64 = 1 << 20;
 
@@ -131,6 +135,8 @@ fn group_at_its_data_limit_refuses_values_and_can_be_emptied() {
         let mut step = Commit::new().put(key(0), "");
         step.makes_room = true;
         assert!(succeeds(&mut world, &step), "{mode}");
+        let staged = (0..9).fold(Commit::new(), |deletes, row| deletes.delete(key(5_000 + row)));
+        Client::connect(&mut world, TINY_CHUNKS).commit(&mut world, staged);
         // These rows are in SSTables, and no write asks for their slots.
         let deletes = (0..150).fold(Commit::new(), |deletes, row| deletes.delete(key(row)));
         assert!(succeeds(&mut world, &deletes), "{mode}");

@@ -14,6 +14,7 @@ use palisade_wire::{
 use super::Leading;
 use crate::{
     TestFault,
+    room::log_room::Removal,
     state::settled,
     turn::{RequestOrigin, Served, Turn},
 };
@@ -151,7 +152,11 @@ impl Leading<'_> {
         sequencer.check_outcome_room(request.txn, 0, turn)?;
         sequencer.check_commit_restored(origin, turn)?;
         sequencer.check_not_retiring()?;
-        sequencer.check_growth(turn)?;
+        if request.is_removal() {
+            sequencer.check_removal(Removal::Step, turn)?;
+        } else {
+            sequencer.check_growth(turn)?;
+        }
         sequencer.expiry_pacing.admit(&request.writes, turn.now)?;
         sequencer.proposals.check_room()?;
         let has_outline = turn.version >= ClusterVersion::KEY_OUTLINES

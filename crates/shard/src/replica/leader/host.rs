@@ -97,7 +97,9 @@ impl Host for LeaderHost<'_, '_, '_> {
             Admission::Outcome { txn, undecided } => {
                 sequencer.check_outcome_room(txn, undecided, turn)
             }
-            Admission::Install { bytes } => sequencer.admit_install(bytes, turn),
+            Admission::Install { bytes, makes_room } => {
+                sequencer.admit_install(bytes, makes_room, turn)
+            }
         }
     }
 

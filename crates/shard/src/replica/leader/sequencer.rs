@@ -190,8 +190,14 @@ impl Sequencer<'_> {
         if commit.needs_room() {
             return self.check_growth(turn);
         }
+        self.check_removal(Removal::of(commit), turn)
+    }
+
+    /// Returns an error if a quorum of the group has no room for a kind of removal.
+    #[inline]
+    pub(super) fn check_removal(&self, kind: Removal, turn: &Turn<'_>) -> Result<(), Rejection> {
         let first = turn.budget.full_shards.intake_of(self.group, turn.peers).removal;
-        (Removal::of(commit) >= first).then_some(()).ok_or(Rejection::LogFull)
+        (kind >= first).then_some(()).ok_or(Rejection::LogFull)
     }
 
     /// Returns an error if the state may not grow, here or in a quorum of the group.
@@ -228,10 +234,11 @@ impl Sequencer<'_> {
     pub(super) fn admit_install(
         &mut self,
         bytes: u32,
+        makes_room: bool,
         turn: &mut Turn<'_>,
     ) -> Result<(), Rejection> {
         // With poisoned keys, no checkpoint makes room, and their delete waits for these locks.
-        if !self.applied.poisoned.is_empty() || turn.budget.take_install(bytes.into()) {
+        if !self.applied.poisoned.is_empty() || turn.budget.take_install(bytes.into(), makes_room) {
             return Ok(());
         }
         self.checkpoints.request_for_kept_changes(&mut self.applied.engine, turn.disk);
