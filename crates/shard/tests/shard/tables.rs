@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_shard::{FetchedRows, IDLE_US, ReadNow, ShardConfig};
+use palisade_shard::{FetchedRows, IDLE_US, ReadNow, ShardConfig, ShardLog};
 use palisade_wire::{Arithmetic, Commit, Expected, Outcome, Rejection};
 
 use crate::support::{
@@ -477,6 +477,32 @@ fn deleted_span_makes_room_in_full_file() {
         alone = alone.restart();
         assert!(alone.get(0).is_some() && alone.get(again).is_none());
         assert_eq!(alone.get(keys - 1).is_some(), round < 2);
+    }
+}
+
+/// The log has too little room for a checkpoint of the rows that the full file has left in it.
+#[test]
+fn deleted_rows_take_no_room_in_the_log_of_a_full_disk() {
+    for (restarts, deletes_span) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut alone = Alone::create(scaled(1), Some(MemoryTables::new(40)), 2 << 20);
+        let mut keys = 0;
+        while (0..20).any(|_| is_committed(&alone.put(keys, 1))) {
+            keys += 1;
+        }
+        alone.run_for(5_000_000);
+        let log = alone.runtime.log_mut();
+        log.capacity_bytes = log.space().end - log.space().first + (320 << 10);
+        if restarts {
+            alone = alone.restart();
+        }
+        let key = |number| format!("key {number:08}");
+        let deletes = match deletes_span {
+            true => Commit::new().delete_span(key(keys / 2)..key(keys)),
+            false => (keys / 2..keys).map(key).fold(Commit::new(), Commit::delete),
+        };
+        retry(|| alone.commit(deletes.clone()));
+        alone.run_for(5_000_000);
+        assert!(is_committed(&alone.put(0, 1)), "restart: {restarts}, span: {deletes_span}");
     }
 }
 

@@ -28,7 +28,7 @@ impl Memtable {
 
     /// Returns the keys that have changed since the last call, and begins a new list.
     pub fn take_changes(&mut self) -> ChangedKeys {
-        self.changes.take()
+        self.changes.take(self.range_tombstones.are_unswept())
     }
 
     /// Adds keys back to the list that were taken: their rows were not written to SSTables.
@@ -163,6 +163,39 @@ mod tests {
             memtable.write(&[key], Some("1".into()));
         }
         memtable
+    }
+
+    /// A flush reads the changed rows and puts them back, also in the middle of a sweep.
+    #[test]
+    fn changed_size_covers_the_values_that_deletes_have_left() {
+        let (mut random, mut memtable) = (fastrand::Rng::with_seed(5), Memtable::new());
+        let mut values = BTreeMap::new();
+        memtable.begin_tables();
+        for us in 1..20_000 {
+            memtable.begin(ts(us));
+            let key = random.u8(0..40);
+            match random.u8(0..20) {
+                0 => {
+                    memtable.delete_span_at(ts(us), (vec![key].into(), Some(vec![key + 9].into())));
+                    values.retain(|other, _| !(key..key + 9).contains(other));
+                }
+                1 | 2 => {
+                    let mut taken = memtable.take_changes();
+                    rows(&memtable, &mut taken, ts(us));
+                    memtable.put_back(taken);
+                }
+                3..8 => {
+                    memtable.write(&[key], None);
+                    values.remove(&key);
+                }
+                _ => {
+                    memtable.write(&[key], Some(vec![0; 1_000].into()));
+                    values.insert(key, 1_000);
+                }
+            }
+            memtable.collect(ts(us), random.usize(0..6));
+            assert!(memtable.changed().bytes >= values.values().sum(), "at {us}");
+        }
     }
 
     #[test]

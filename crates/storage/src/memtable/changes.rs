@@ -32,6 +32,11 @@ pub struct ChangedKeys {
     read_size: ChangedSize,
     is_read: bool,
     has_skipped: bool,
+    /// True if a range tombstone was unswept when these keys were taken. The size of the rows that
+    /// are read then lacks values that are still in their slots.
+    may_hide_values: bool,
+    /// True if `size` includes the value that each key in `sorted` had when it was taken.
+    counts_put_back_values: bool,
 }
 
 /// The size of the rows that have changed. It counts a key again that was deleted, collected and
@@ -64,10 +69,10 @@ impl Default for Changes {
 
 impl Changes {
     /// Returns the keys that have changed since the last call, and begins a new generation.
-    pub(crate) fn take(&mut self) -> ChangedKeys {
+    pub(crate) fn take(&mut self, may_hide_values: bool) -> ChangedKeys {
         let generation = self.generation;
         self.generation += 1;
-        ChangedKeys { generation, ..std::mem::take(&mut self.changed) }
+        ChangedKeys { generation, may_hide_values, ..std::mem::take(&mut self.changed) }
     }
 
     /// Records the delete of a span. Returns the generation that it belongs to.
@@ -95,10 +100,32 @@ impl Changes {
         }
         *slot = self.generation;
         self.changed.add(key, value_bytes);
+        if value.is_none() {
+            self.changed.forget_put_back_value(key, before_bytes);
+        }
+    }
+
+    /// Records that the sweep of a range tombstone removes a value of `value_bytes` bytes. `slot`
+    /// is the generation in which the key was added last.
+    pub(crate) fn sweep(&mut self, slot: Generation, key: &[u8], value_bytes: usize) {
+        if slot == self.generation {
+            self.changed.size.bytes -= value_bytes as u64;
+        } else {
+            self.changed.forget_put_back_value(key, value_bytes);
+        }
     }
 }
 
 impl ChangedKeys {
+    /// Lowers the size by a deleted value, if a flush has put its key back. A full log may have no
+    /// room for the next flush otherwise.
+    #[inline(never)]
+    fn forget_put_back_value(&mut self, key: &[u8], value_bytes: usize) {
+        if self.counts_put_back_values && self.sorted.contains(key) {
+            self.size.bytes -= value_bytes as u64;
+        }
+    }
+
     #[inline(never)]
     fn add(&mut self, key: &[u8], value_bytes: u64) {
         self.size.keys += 1;
@@ -237,6 +264,7 @@ impl ChangedKeys {
         taken.lowest().into_iter().for_each(|key| self.lower_to(key));
         self.blind_keys += taken.blind_keys;
         self.sorted = taken.sorted;
+        self.counts_put_back_values = !taken.may_hide_values;
         self.range_tombstones.append(&mut taken.range_tombstones);
         while let Some(key) = taken.unsorted.pop_front() {
             self.unsorted.push(key);

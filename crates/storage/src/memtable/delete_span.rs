@@ -82,10 +82,11 @@ impl Memtable {
     /// the last one. The delete is no change that SSTables must have: they know the span.
     pub(super) fn delete_hidden(&mut self, id: SlotId) {
         let (key, (ts, value)) = (&self.slots[id].key, &self.slots[id].newest);
-        if value.is_some()
+        if let Some(value) = value
             && let Some(deleted_ts) = self.range_tombstones.last_delete(key, Timestamp::MAX)
             && deleted_ts > *ts
         {
+            self.changes.sweep(self.slots[id].changed_in, key, value.len());
             let is_written = self.is_written(&self.slots[id]);
             self.replace(id, (deleted_ts, None));
             if is_written {
