@@ -39,6 +39,8 @@ pub(crate) struct Throttle {
     log: LogCounters,
     reserve: LogReserve,
     memory: MemoryLimits,
+    /// The size of a slot of the SSTable file.
+    slot_bytes: u64,
     /// Groups with entries at the beginning of the log that are not applied.
     stuck: BTreeSet<RangeId>,
     /// The groups that pin the beginning of the log while that is to be released.
@@ -66,6 +68,7 @@ impl Throttle {
             log: LogCounters::default(),
             reserve: LogReserve(config.log_reserve_bytes),
             memory: MemoryLimits::new(config.memory_bytes, config.checkpoint_bytes),
+            slot_bytes: config.tables.table_bytes as u64,
             stuck: BTreeSet::new(),
             pinning: BTreeSet::new(),
             growth: Growth::Accepted,
@@ -151,7 +154,7 @@ impl Throttle {
         {
             return Growth::Refused;
         }
-        if self.kept_changes_fill_memory(replicas, disk) {
+        if self.has_many_kept_changes(replicas, disk) {
             return Growth::Refused;
         }
         if room.has_room_for(replicas.state_size()) {

@@ -39,9 +39,11 @@ const MIN_MEMORY_BYTES: u64 = 64 << 20;
 /// much memory has slowed its commits to a tenth by then.
 const DROPPING_STEPS: u64 = 4;
 
-/// Values are refused once a full file has left this many steps of rows in the log. One largest
-/// value is allowed on top, because it may not fit a small file that is half empty.
+/// Values are refused once a full file has left this many steps of rows in the log, or this part of
+/// its own size. One largest value is allowed on top, because it may not fit a small file that is
+/// half empty.
 const KEPT_STEPS: u64 = 4;
+const KEPT_FILE_PART: u64 = 8;
 
 impl Throttle {
     /// Returns how many bytes commits may write until the next tick.
@@ -79,14 +81,17 @@ impl Throttle {
         has_backlog && is_writing(replicas, disk) || self.awaits_eviction
     }
 
-    /// Returns true if a full file has left so many rows in the log that they fill the memory. A
-    /// stall would not end, because no checkpoint lets them be evicted.
-    pub(super) fn kept_changes_fill_memory(&self, replicas: &Replicas, disk: &Disk) -> bool {
-        let most_bytes = KEPT_STEPS * self.step_bytes() + MAX_VALUE_BYTES as u64;
+    /// Returns true if a full file has left too many rows in the log, for the memory or for the
+    /// data limit. A stall would not end, because no checkpoint lets them be evicted.
+    pub(super) fn has_many_kept_changes(&self, replicas: &Replicas, disk: &Disk) -> bool {
+        if !replicas.have_kept_changes() || disk.max_slots() == 0 {
+            return false;
+        }
+        let file_bytes = u64::from(disk.max_slots()) * self.slot_bytes;
+        let most_bytes = (KEPT_STEPS * self.step_bytes()).min(file_bytes / KEPT_FILE_PART)
+            + MAX_VALUE_BYTES as u64;
         let keeping = replicas.values().filter(|it| it.engine().status().has_kept_changes);
-        replicas.have_kept_changes()
-            && replicas.state_size().total_bytes > most_bytes
-            && disk.max_slots() > 0
+        replicas.state_size().total_bytes > most_bytes
             && keeping.map(|it| it.log_share(disk).lasting_bytes).sum::<u64>() > most_bytes
     }
 

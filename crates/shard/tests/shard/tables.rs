@@ -7,7 +7,7 @@ use palisade_shard::{FetchedRows, IDLE_US, ReadNow, ShardConfig, ShardLog};
 use palisade_wire::{Arithmetic, Commit, Expected, Outcome, Rejection};
 
 use crate::support::{
-    alone::{Alone, LIMIT_BYTES, TABLE_BYTES, VALUE_BYTES, is_committed, retry, scaled},
+    alone::{Alone, LIMIT_BYTES, TABLE_BYTES, VALUE_BYTES, full_size, is_committed, retry, scaled},
     memory_tables::MemoryTables,
 };
 
@@ -504,6 +504,18 @@ fn deleted_rows_take_no_room_in_the_log_of_a_full_disk() {
         alone.run_for(5_000_000);
         assert!(is_committed(&alone.put(0, 1)), "restart: {restarts}, span: {deletes_span}");
     }
+}
+
+/// The log and the memory could keep 250 MiB of rows.
+#[test]
+fn values_are_refused_soon_after_the_data_limit() {
+    const FILE_BYTES: u64 = 64 << 20;
+    let config = ShardConfig { memory_bytes: 1 << 30, ..full_size(1) };
+    let mut alone = Alone::create(config, Some(MemoryTables::new(64)), 8 << 30);
+    let put = |key| Commit::new().put(format!("key {key:08}"), vec![7; 200_000]);
+    let refusal = Outcome::Rejected(Rejection::StateTooLarge);
+    let rows = (0..).take_while(|key| alone.commit(put(*key)) != refusal).count() as u64;
+    assert!((FILE_BYTES..FILE_BYTES * 3 / 2).contains(&(rows * 200_000)), "{rows} rows");
 }
 
 #[test]
