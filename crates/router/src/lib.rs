@@ -27,6 +27,7 @@ pub use error::RouterError;
 pub use reaper::{REAPER_TIMEOUT, Reaper, ReaperFault};
 pub use routing::{
     Chunking, FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterFault, RouterInput,
+    is_lack_of_room,
 };
 pub use watch_event::{DataChange, WatchEvent};
 pub use watch_loop::WatchLoop;

@@ -79,6 +79,7 @@ use wide_scans::WideScans;
 use windows::{WindowKey, Windows};
 
 pub use fault::RouterFault;
+pub use retries::is_lack_of_room;
 pub use staged_commit::Chunking;
 pub use windows::FIRST_WINDOW;
 
@@ -615,7 +616,9 @@ impl Router {
         self.end_slow_scans();
         for request_id in self.requests.late(self.now_us) {
             if let Some(pending) = self.requests.get_mut(request_id) {
-                if pending.at.is_some_and(|at| self.routes.links.has_answered(at, pending.sent_us))
+                if pending.is_late_by_last_try(self.now_us)
+                    && let Some(at) = pending.at
+                    && self.routes.links.has_answered(at, pending.sent_us)
                 {
                     pending.reason = reason_of_wait(&pending.call).unwrap_or(pending.reason);
                 }

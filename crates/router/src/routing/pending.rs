@@ -147,6 +147,12 @@ impl Pending {
             && parts.any(|part| !part.conditions.is_empty())
     }
 
+    /// Returns true if the last try explains a missed deadline. Otherwise earlier tries have taken
+    /// most of the time, as in a write stall, where a shard holds each for a second and rejects it.
+    pub(super) fn is_late_by_last_try(&self, now_us: u64) -> bool {
+        self.tries == 0 || now_us.saturating_sub(self.sent_us) > self.timeout_us / 2
+    }
+
     /// Returns the error of the call, once its deadline has passed.
     pub(super) fn late(&self) -> RouterError {
         let (after, reason) = (Duration::from_micros(self.timeout_us), self.reason);

@@ -69,7 +69,7 @@ pub(super) fn reason(rejection: Rejection) -> &'static str {
         Rejection::TooManyOutcomes => "the range remembers the outcomes of too many commits",
         Rejection::Locked => "others hold the locks",
         Rejection::Installing => "a large commit is still writing the keys",
-        Rejection::LogFull => "the shard's log is full",
+        Rejection::LogFull => "the shard's log is full, or its checkpoints lag behind the writes",
         Rejection::OutOfResources => "the database's process has run out of open files or memory",
         Rejection::ClockUncertain => "the node has no trusted time: `palisade status` shows why",
         Rejection::Draining => "the node is shutting down",
@@ -80,12 +80,18 @@ pub(super) fn reason(rejection: Rejection) -> &'static str {
     }
 }
 
+/// Returns true if the reason of a [deadline](crate::RouterError::Deadline) is that a shard has no
+/// room for writes.
+pub fn is_lack_of_room(deadline_reason: &str) -> bool {
+    [Rejection::LogFull, Rejection::OutOfResources].map(reason).contains(&deadline_reason)
+}
+
 /// Returns what a call waits for at a shard that answers other requests meanwhile.
 pub(super) fn reason_of_wait(call: &Call) -> Option<&'static str> {
     Some(match call {
         Call::Get { mode: ReadMode::Locked(_), .. }
         | Call::Scan { mode: ReadMode::Locked(_), .. } => "another transaction holds the lock",
-        Call::Commit { .. } => "the commit waits for a lock, or for the replicas of its ranges",
+        Call::Commit { .. } => "the commit waits for a lock, for replicas, or for a checkpoint",
         Call::Get { .. } | Call::Scan { .. } => "the read waits for an earlier commit",
         _ => return None,
     })

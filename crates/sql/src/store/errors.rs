@@ -1,6 +1,6 @@
 //! The errors of the client as those of SQL.
 
-use palisade_client::{ClientError, ErrorKind, Rejection};
+use palisade_client::{ClientError, ErrorKind, Rejection, routing::is_lack_of_room};
 
 use crate::error::{Code, Error, Retry};
 
@@ -39,6 +39,7 @@ pub(super) fn of_commit(error: ClientError) -> Error {
         (_, ErrorKind::UnknownOutcome) => {
             error!(CompletionUnknown, "the transaction may have committed: {error}")
         }
+        (ClientError::Deadline { reason, .. }, _) if is_lack_of_room(reason) => error.into(),
         (
             ClientError::ConditionFailed { .. }
             | ClientError::LeaseEnded { .. }

@@ -268,7 +268,7 @@ fn deadline_error_states_whether_outcome_is_unknown() {
     assert_eq!(cluster.expire(), deadline(silent, true));
     // A rejection states that the try had no effect.
     let causes = [
-        (Rejection::LogFull, "the shard's log is full", false),
+        (Rejection::LogFull, reason(Rejection::LogFull), false),
         (Rejection::Locked, "others hold the locks", false),
         (Rejection::Unknown, "the answer to a try was lost, or is still to come", true),
     ];
@@ -281,7 +281,24 @@ fn deadline_error_states_whether_outcome_is_unknown() {
     // A later try without an answer may take effect.
     let (_, request) = sent(cluster.start(put(KEY)));
     cluster.retried(request.request_id, Rejection::LogFull);
-    assert_eq!(cluster.expire(), deadline("the shard's log is full", true));
+    assert_eq!(cluster.expire(), deadline(reason(Rejection::LogFull), true));
+}
+
+#[test]
+fn commit_that_waits_again_after_a_refusal_blames_no_lock() {
+    for rejection in [Rejection::LogFull, Rejection::OutOfResources, Rejection::Overloaded] {
+        let mut cluster = Cluster::new(Mode::Raft);
+        let (_, request) = sent(cluster.start(put(KEY)));
+        let start_us = cluster.now_us;
+        cluster.now_us += SECOND_US * 3 / 4;
+        cluster.retried(request.request_id, rejection);
+        // The shard answers another request meanwhile.
+        cluster.now_us += 1;
+        let (_, other) = sent(cluster.start(put(KEY)));
+        cluster.answer(other.request_id, committed());
+        cluster.now_us = start_us;
+        assert_eq!(cluster.expire(), deadline(reason(rejection), true));
+    }
 }
 
 #[test]
