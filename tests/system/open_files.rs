@@ -232,6 +232,19 @@ fn node_with_a_mapped_log_logs_the_lack_of_files_and_continues() {
     continue_after_a_lack_of_files(LogBackend::Mapped, "Too many open files");
 }
 
+/// Node 0 leads a new cluster. A try is repeated if a sync has waited for a file first.
+#[test]
+fn lack_of_files_at_the_followers_is_not_called_a_full_log() {
+    run(eventually(async || {
+        let options = ClusterOptions { nodes: 3, shards: 1, ..options_with(LogBackend::Mapped) };
+        let mut cluster = Cluster::start(options).unwrap();
+        let db = cluster.wait_until_serving().await.unwrap();
+        let _shortages = [1, 2].map(|node| Shortage::begin(cluster.process_id(node).unwrap()));
+        let error = Writer::default().put_until_error(&db).await.to_string();
+        if error.contains("open files") { Ok(()) } else { Err(error) }
+    }));
+}
+
 fn continue_after_a_lack_of_files(backend: LogBackend, logged: &str) {
     run(async {
         let alone = ClusterOptions { nodes: 1, shards: 1, ..options_with(backend) };

@@ -99,8 +99,6 @@ pub(crate) struct Metrics {
     pub(crate) node_lapses: Vec<Lapse>,
     /// Why the log could not grow.
     pub(crate) log_failure: Option<String>,
-    /// True if the cause is a resource of the process.
-    pub(crate) lacks_resources: bool,
     /// Commands applied.
     pub(crate) applied: u64,
     /// The units of work that applying them has taken.

@@ -144,6 +144,9 @@ impl ClusterVersion {
     /// A request may be bound to the data of a timestamp, which a later restore replaces.
     pub const BOUND_REQUESTS: Self = Self(22);
 
+    /// A heartbeat may state that a shard lacks files or memory.
+    pub const STATED_RESOURCES: Self = Self(22);
+
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;
 

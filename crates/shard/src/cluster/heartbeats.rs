@@ -2,7 +2,7 @@
 
 use palisade_clock::Now;
 use palisade_replication::{Heartbeat, Revocation};
-use palisade_wire::{ClusterVersion, Mode, NodeId, NodeVersions, PeerAddress, RangeId};
+use palisade_wire::{Mode, NodeId, NodeVersions, PeerAddress, RangeId};
 
 use super::{Cluster, courier::has_detour, leaderships::Decider, siblings::may_lack_peers};
 use crate::{
@@ -37,8 +37,7 @@ impl Cluster {
         }
         let leaderships =
             self.announced_leaderships(Decider::Peer, replicas, throttle, outbox, now);
-        let states_room = self.versions().cluster >= ClusterVersion::STATED_ROOM;
-        let intake = if states_room { throttle.intake() } else { Intake::ALL };
+        let intake = throttle.stated_intake(self.versions().cluster);
         throttle.full_shards_mut().record(self.me, intake);
         for (to, heartbeat) in due {
             let (incarnation, registered) = self.registration.introduction(to);

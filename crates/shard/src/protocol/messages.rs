@@ -351,9 +351,18 @@ const INTAKE: u8 = 20;
 /// The tag of several [`PeerBody::Envelopes`].
 const BUNDLE: u8 = 21;
 
+/// The kinds of growth, by their numbers in an [`Intake`].
+const GROWTHS: [Growth; 4] =
+    [Growth::Accepted, Growth::Later, Growth::Refused, Growth::OutOfResources];
+
+fn encode_intake(Intake { growth, removal }: Intake, out: &mut BytesMut) {
+    let number = GROWTHS.iter().position(|kind| *kind == growth).expect("all kinds are listed");
+    out.put_slice(&[INTAKE, number as u8, removal as u8]);
+}
+
 /// Decodes the fields of an [`Intake`], and the tag after them.
 fn decode_intake(reader: &mut Reader) -> Result<(Intake, u8), WireError> {
-    let growth = [Growth::Accepted, Growth::Later, Growth::Refused].get(usize::from(reader.u8()?));
+    let growth = GROWTHS.get(usize::from(reader.u8()?));
     let removal = [Removal::Step, Removal::Keys, Removal::Spans].get(usize::from(reader.u8()?));
     let intake = growth.zip(removal).map(|(&growth, &removal)| Intake { growth, removal });
     let (intake, tag) = (intake.filter(|intake| *intake != Intake::ALL), reader.u8()?);
@@ -382,7 +391,7 @@ impl Encode for PeerMessage {
             }
             PeerBody::Hello(hello) => {
                 if hello.intake != Intake::ALL {
-                    out.put_slice(&[INTAKE, hello.intake.growth as u8, hello.intake.removal as u8]);
+                    encode_intake(hello.intake, out);
                 }
                 out.put_u8(if hello.marks.is_some() { MARKED_HELLO } else { 3 });
                 out.put_u32_le(hello.shape_checksum);

@@ -99,6 +99,9 @@ pub enum Growth {
     Accepted,
     /// Not until checkpoints or pending commits have made the state smaller.
     Later,
+    /// Not until the process has the files and the memory for another segment. Only heartbeats
+    /// state this, from cluster version 22 on.
+    OutOfResources,
     /// The state is too large, and no checkpoint can move it to tables.
     Refused,
 }

@@ -23,14 +23,14 @@ impl Shard {
     pub(crate) fn record_log_failure(&mut self, failure: Option<&WalError>) {
         if failure.is_some() || self.throttle.intake().growth == Growth::Accepted {
             self.metrics.log_failure = failure.map(ToString::to_string);
-            self.metrics.lacks_resources = failure.is_some_and(WalError::is_out_of_resources);
+            self.throttle.set_lacks_resources(failure.is_some_and(WalError::is_out_of_resources));
         }
     }
 
     /// Replaces the refusals for a full log, if it only lacks a resource of the process.
     #[inline]
     pub(super) fn name_lacking_resources(&mut self) {
-        if self.metrics.lacks_resources {
+        if self.throttle.lacks_resources() {
             let outcomes =
                 self.effects.replies.iter_mut().map(|(_, response)| &mut response.outcome);
             let refusals = outcomes.filter(|it| **it == Outcome::Rejected(Rejection::LogFull));
@@ -54,7 +54,9 @@ impl Shard {
         let refusal = match (self.throttle.intake().growth, &self.metrics.log_failure) {
             (Growth::Accepted, _) => None,
             (Growth::Refused, _) => Some("its data has reached its limit, or fills the disk"),
-            (Growth::Later, failure) => Some(failure.as_deref().unwrap_or("its log is full")),
+            (Growth::Later | Growth::OutOfResources, failure) => {
+                Some(failure.as_deref().unwrap_or("its log is full"))
+            }
         };
         let refusal = refusal.map(|cause| Duty::Writes.lapse(format!("takes no values: {cause}")));
         let own = [stall, in_doubt, refusal].into_iter().flatten();

@@ -11,7 +11,7 @@ use palisade_clock::Now;
 use palisade_replication::Peers;
 use palisade_storage::{AwaitedProgress, Disk};
 use palisade_txn::{PrepareRequest, TxnMessage};
-use palisade_wire::{Commit, Operation, RangeId, Rejection};
+use palisade_wire::{ClusterVersion, Commit, Operation, RangeId, Rejection};
 
 use crate::{
     config::{LogCounters, ShardConfig},
@@ -47,6 +47,8 @@ pub(crate) struct Throttle {
     pinning: BTreeSet<RangeId>,
     /// Whether commits may write values.
     growth: Growth,
+    /// True if the log can prepare no segment, because the process lacks files or memory.
+    lacks_resources: bool,
     full_shards: FullShards,
     install_room: InstallRoom,
     /// Whether values fit beside that room. It lowers no allowance, because installs need one.
@@ -72,6 +74,7 @@ impl Throttle {
             stuck: BTreeSet::new(),
             pinning: BTreeSet::new(),
             growth: Growth::Accepted,
+            lacks_resources: false,
             full_shards: FullShards::new(config.at),
             install_room: InstallRoom::new(config.tables.table_bytes as u64),
             growth_beside_installs: Growth::Accepted,
@@ -99,8 +102,31 @@ impl Throttle {
         self.growth.max(self.growth_beside_installs)
     }
 
-    /// Returns what the heartbeats state. A shard that only waits for a checkpoint takes the
-    /// entries of its leaders meanwhile.
+    pub(crate) fn lacks_resources(&self) -> bool {
+        self.lacks_resources
+    }
+
+    pub(crate) fn set_lacks_resources(&mut self, lacks_resources: bool) {
+        self.lacks_resources = lacks_resources;
+    }
+
+    /// Returns what the heartbeats state at a cluster version.
+    pub(crate) fn stated_intake(&self, version: ClusterVersion) -> Intake {
+        if version < ClusterVersion::STATED_ROOM {
+            return Intake::ALL;
+        }
+        let mut intake = self.intake();
+        if intake.growth == Growth::Later
+            && self.lacks_resources
+            && version >= ClusterVersion::STATED_RESOURCES
+        {
+            intake.growth = Growth::OutOfResources;
+        }
+        intake
+    }
+
+    /// Returns the commits that this shard has room for. A shard that only waits for a checkpoint
+    /// takes the entries of its leaders meanwhile.
     pub(crate) fn intake(&self) -> Intake {
         let growth = match self.growth {
             Growth::Refused => Growth::Refused,

@@ -50,7 +50,7 @@ impl Throttle {
     pub(super) fn allowances(&self, replicas: &Replicas, disk: &Disk) -> Allowances {
         let (room, reserve) = (self.log.room, self.reserve);
         let by_growth = match self.growth {
-            Growth::Later => Some(0),
+            Growth::Later | Growth::OutOfResources => Some(0),
             Growth::Accepted if disk.max_slots() > 0 => {
                 room.growth_allowance_bytes(replicas.state_size(), reserve)
             }

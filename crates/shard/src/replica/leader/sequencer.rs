@@ -209,6 +209,7 @@ impl Sequencer<'_> {
         {
             Growth::Accepted => Ok(()),
             Growth::Later => Err(Rejection::LogFull),
+            Growth::OutOfResources => Err(Rejection::OutOfResources),
             Growth::Refused => Err(Rejection::StateTooLarge),
         }
     }
