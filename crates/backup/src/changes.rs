@@ -39,19 +39,22 @@ pub(crate) struct Changes<'a> {
     next_to: Option<(Bytes, Bytes)>,
     /// Number of rows of `to` so far.
     pub(crate) rows: u64,
+    /// True if `from` has the key of the last change.
+    pub(crate) has_replaced: bool,
 }
 
 impl<'a> Changes<'a> {
     pub(crate) async fn new(mut from: Source<'a>, mut to: Source<'a>) -> Result<Self, BackupError> {
         let (next_from, next_to) = (from.next().await?, to.next().await?);
         let rows = u64::from(next_to.is_some());
-        Ok(Self { from, to, next_from, next_to, rows })
+        Ok(Self { from, to, next_from, next_to, rows, has_replaced: false })
     }
 
     /// Returns the next change that makes `to` out of `from`, or `None` after the last one.
     pub(crate) async fn next(&mut self) -> Result<Option<Change>, BackupError> {
         loop {
             let (from, to) = (self.next_from.take(), self.next_to.take());
+            self.has_replaced = true;
             match (from, to) {
                 (None, None) => return Ok(None),
                 (Some((key, _)), to) if to.as_ref().is_none_or(|(other, _)| key < *other) => {
@@ -69,7 +72,7 @@ impl<'a> Changes<'a> {
                                 continue;
                             }
                         }
-                        from => self.next_from = from,
+                        from => (self.next_from, self.has_replaced) = (from, false),
                     }
                     return Ok(Some(Change::Put { key, value }));
                 }

@@ -1,14 +1,18 @@
 //! The rows of a database, and writes to it. Both outlast a failover.
 
-use std::ops::Bound;
+use std::{ops::Bound, time::Duration};
 
 use bytes::Bytes;
+use futures_timer::Delay;
 use palisade_client::{Client, ClientError, Commit, Rejection, Row, Rows, Snapshot};
 
 use crate::change::Change;
 
 /// How often a call is tried, each time for as long as the client's time limit.
 const TRIES: u32 = 20;
+
+/// The pause before a write is repeated that a full database has refused.
+const ROOM_PAUSE: Duration = Duration::from_millis(100);
 
 /// Reads all rows in the order of their keys, including those of system keys.
 pub(crate) struct DatabaseRows {
@@ -87,8 +91,14 @@ pub(crate) async fn repeat<T, F: Future<Output = Result<T, ClientError>>>(
     call().await
 }
 
-/// Writes rows. Repeating a write has no other effect, because no other client writes.
-pub(crate) async fn write(client: &Client, changes: Vec<Change>) -> Result<(), ClientError> {
+/// Writes rows, and returns their number. Waits up to `room_wait` while the database is full.
+/// Repeating a write has no other effect, because no other client writes.
+pub(crate) async fn write(
+    client: &Client,
+    changes: Vec<Change>,
+    mut room_wait: Duration,
+) -> Result<u64, ClientError> {
+    let rows = changes.len() as u64;
     let mut left = vec![changes];
     let mut tries = 1;
     while let Some(mut changes) = left.pop() {
@@ -103,6 +113,11 @@ pub(crate) async fn write(client: &Client, changes: Vec<Change>) -> Result<(), C
                 left.push(changes.split_off(changes.len() / 2));
                 left.push(changes);
             }
+            Err(ClientError::Rejected(Rejection::StateTooLarge)) if !room_wait.is_zero() => {
+                Delay::new(ROOM_PAUSE).await;
+                room_wait = room_wait.saturating_sub(ROOM_PAUSE);
+                left.push(changes);
+            }
             Err(error) if error.is_retryable() && tries < TRIES => {
                 tries += 1;
                 left.push(changes);
@@ -110,5 +125,5 @@ pub(crate) async fn write(client: &Client, changes: Vec<Change>) -> Result<(), C
             Err(error) => return Err(error),
         }
     }
-    Ok(())
+    Ok(rows)
 }

@@ -14,9 +14,9 @@ use crate::database::{DatabaseRows, repeat};
 /// Records whose keys are read at once. Each key may have a large value.
 const READ_ROWS: usize = 32;
 
-/// Limits on the records of one commit.
+/// Limits on the records of one commit. A full database takes one of this size.
 const COMMIT_ROWS: usize = 200;
-const COMMIT_BYTES: usize = 128 << 10;
+const COMMIT_BYTES: usize = 32 << 10;
 
 /// Reads the rows of a snapshot, without its stale expiries and the renewals of leases.
 pub(crate) struct CurrentRows {
@@ -86,6 +86,8 @@ pub(crate) async fn suspend_expiries(client: &Client) -> Result<(), ClientError>
 /// Writes all expiries again, so that none is older than its key. Their times to live restart in
 /// the order of the keys, so no index entry expires before its row.
 pub(crate) async fn restart_expiries(client: &Client) -> Result<(), ClientError> {
+    // This adds no row, and must not fail if the backup fills the database.
+    let client = &client.internal().making_room();
     let mut records = Records::new(client);
     while let Some(batch) = records.next_batch().await? {
         repeat(|| client.internal().restart_expiries(&batch)).await?;

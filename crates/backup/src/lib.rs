@@ -55,6 +55,7 @@ mod expiries;
 mod feed;
 mod file;
 mod grants;
+mod replace;
 mod restore;
 mod sql_databases;
 mod state;

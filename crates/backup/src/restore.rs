@@ -1,27 +1,20 @@
 //! Restores a backup, and verifies one.
 
-use std::{mem, path::PathBuf};
+use std::path::PathBuf;
 
-use futures_util::stream::{FuturesUnordered, StreamExt};
-use palisade_client::{Client, MAX_COMMIT_BYTES};
+use palisade_client::Client;
 use palisade_encryption::EncryptionKey;
 use palisade_wire::SQL_PREFIX;
 
 use crate::{
     BackupError, Summary,
     changes::{Changes, Source},
-    database::{DatabaseRows, repeat, write},
+    database::{DatabaseRows, repeat},
     expiries::{restart_expiries, suspend_expiries},
     grants::{attach_grants, detach_grants},
+    replace::replace_rows,
     state::State,
 };
-
-/// Limits of one commit. Its rows are usually neighbours, in one range.
-const COMMIT_ROWS: usize = 256;
-const COMMIT_BYTES: usize = 256 * 1024;
-
-/// Commits that are in progress at once.
-const COMMITS: usize = 32;
 
 /// Reads a backup, and those before it, the first one first. Returns what the last one holds.
 /// Each file must be encrypted with one of the `keys`, or not at all if there are none.
@@ -59,6 +52,8 @@ pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary
 /// each grant of a database of SQL passes to the restored one with the same name. If the list of
 /// those databases is damaged, their grants are revoked instead.
 ///
+/// If the database is full, the rows that differ from the backup are deleted to make room.
+///
 /// # Errors
 ///
 /// - Those of [`verify`]. Nothing was changed.
@@ -95,7 +90,7 @@ pub async fn restore(
     }
     detach_grants(client).await?;
     suspend_expiries(client).await?;
-    let changes = write_changes(client, &mut State::open(paths, keys)?).await?;
+    let changes = replace_rows(client, paths, keys).await?;
     let mut state = State::open(paths, keys)?;
     let rows = Source::Database(Box::new(DatabaseRows::present(client)));
     let mut left = Changes::new(rows, Source::Backup(&mut state)).await?;
@@ -116,34 +111,4 @@ async fn has_rows(client: &Client) -> Result<bool, BackupError> {
         }
     }
     Ok(false)
-}
-
-/// Writes what the backup has and the database lacks, or has otherwise. Returns how many rows.
-async fn write_changes(client: &Client, state: &mut State) -> Result<u64, BackupError> {
-    let rows = Source::Database(Box::new(DatabaseRows::present(client)));
-    let mut changes = Changes::new(rows, Source::Backup(state)).await?;
-    let mut writes = FuturesUnordered::new();
-    let (mut batch, mut batch_bytes, mut written) = (Vec::new(), 0, 0);
-    while let Some(change) = changes.next().await? {
-        let is_full = batch.len() == COMMIT_ROWS || batch_bytes + change.bytes() > COMMIT_BYTES;
-        if is_full && !batch.is_empty() {
-            writes.push(write(client, mem::take(&mut batch)));
-            batch_bytes = 0;
-        }
-        if writes.len() >= COMMITS {
-            writes.next().await.transpose()?;
-        }
-        if change.bytes() > MAX_COMMIT_BYTES {
-            // As many large values would exceed the client's limit on pending bytes.
-            while writes.next().await.transpose()?.is_some() {}
-        }
-        written += 1;
-        batch_bytes += change.bytes();
-        batch.push(change);
-    }
-    if !batch.is_empty() {
-        writes.push(write(client, batch));
-    }
-    while writes.next().await.transpose()?.is_some() {}
-    Ok(written)
 }

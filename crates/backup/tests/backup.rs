@@ -24,7 +24,7 @@ use palisade_backup::{
 use palisade_client::{
     Client, ClientError, ClientOptions, ClientState, Command, InProcess, Rejection, Timestamp,
 };
-use palisade_embedded::{Database, StorageOptions};
+use palisade_embedded::{Database, RetentionOptions, ShardOptions, StorageOptions};
 use palisade_router::{RouterInput, ScanSpan};
 use palisade_sync::Submission;
 use palisade_wire::{INVITATION_PREFIX, Outcome, Protection, ReadKind};
@@ -390,5 +390,46 @@ fn restore_keeps_current_expiries_and_revives_no_stale_ones() {
             restored.with_timeout(hour).revoke_lease(lease).await.unwrap();
             assert_eq!(restored.get("leased").await.unwrap(), None);
         }
+    });
+}
+
+/// Writes values of 100 kB under a prefix until the database refuses one.
+async fn fill(client: &Client, prefix: &str, byte: u8) {
+    for row in 0.. {
+        if let Err(error) = client.put(format!("{prefix}/{row:03}"), vec![byte; 100_000]).await {
+            return assert_eq!(error, ClientError::Rejected(Rejection::StateTooLarge));
+        }
+    }
+}
+
+#[test]
+fn restore_makes_room_in_a_full_database() {
+    block_on(async {
+        let dir = tempfile::tempdir().unwrap();
+        let (data, backup) = (dir.path().join("data"), [dir.path().join("backup")]);
+        let (state, shards) = (Arc::new(ClientState::default()), ShardOptions::default());
+        let storage =
+            StorageOptions { log_limit_bytes: 0, data_limit_bytes: 1 << 20, ..Default::default() };
+        let retention = RetentionOptions::of(&storage);
+        let database = Database::open(Some(&data), &storage, retention, shards, &state).unwrap();
+        let client = client_of(Arc::new(database), &state);
+        client.put_expiring("session", "Ann", Duration::from_secs(3_600)).await.unwrap();
+        for row in 0..10 {
+            client.put(format!("photo/{row:03}"), vec![1; 100_000]).await.unwrap();
+        }
+        create(&client, &[], &backup[0], &[]).await.unwrap();
+        let rows = content(&client).await;
+        // The rows to delete follow those to write, or have the same keys.
+        for prefix in ["video", "photo"] {
+            client.delete("photo/000").await.unwrap();
+            fill(&client, prefix, 2).await;
+            restore(&client, &backup, &[], true).await.unwrap();
+            assert!(content(&client).await == rows, "{prefix}");
+        }
+        // The backup itself leaves no room.
+        fill(&client, "video", 2).await;
+        let full = [dir.path().join("full")];
+        create(&client, &[], &full[0], &[]).await.unwrap();
+        assert_eq!(restore(&client, &full, &[], true).await.unwrap().changes, 0);
     });
 }

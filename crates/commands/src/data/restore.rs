@@ -8,7 +8,7 @@ use palisade_backup::{
     DatabasesError, Dated, EncryptionKey, FeedFileError, PointInTime, Summary, read_databases,
     restore, restore_at,
 };
-use palisade_client::{ChangeFeedInfo, Client, Timestamp};
+use palisade_client::{ChangeFeedInfo, Client, ErrorKind, Timestamp};
 
 use super::{
     archive::{Contents, Place, S3Options},
@@ -18,6 +18,7 @@ use super::{
 use crate::{
     Failure,
     database::{Access, Database},
+    failed,
     file_argument::no_stream,
     interruptible,
     output::{Output, print_error},
@@ -25,6 +26,8 @@ use crate::{
 };
 
 const RESTORE_RIGHTS: &str = "a restore needs the admin key or the role admin";
+const NO_ROOM: &str = "the backup does not fit, and the database refuses clients until a restore \
+    has ended: raise `data_limit_bytes` or make room on the disk, and repeat it with --replace";
 const FEEDS_ADVICE: &str = "warning: the change feeds are deleted. Unless the backup is from a \
     schedule that still runs, run `palisade feed create`, take a new backup, and read the feed \
     into a new file";
@@ -84,6 +87,9 @@ pub(super) fn run(
             _ => restore_at(client, point, keys, replace).await,
         };
         let summary = restored.map_err(|error| match error {
+            FeedFileError::Backup(error) if error.kind() == ErrorKind::StorageFull => {
+                failed(NO_ROOM)
+            }
             FeedFileError::Backup(error) => explain(error, &files, RESTORE_RIGHTS),
             other => files.explain_feed(other),
         })?;

@@ -367,7 +367,10 @@ impl LogRoom {
             }
             // Feeds release disk space. The replica checks the room for those that need an entry.
             Operation::ChangeFeed { .. } => true,
+            Operation::Stage { request, .. } if request.is_removal() => self.accepts_peers(reserve),
             Operation::Discard { .. } => self.accepts_peers(reserve),
+            // A restore may have to delete rows before it writes any.
+            Operation::MarkRestore { .. } => self.accepts_peers(reserve),
             // A user that has filled the log must still be revocable, and its ranges can move.
             Operation::Policy(_) | Operation::Control(_) | Operation::Transfer { .. } => {
                 self.accepts_peers(reserve)
