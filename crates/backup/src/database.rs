@@ -3,7 +3,6 @@
 use std::{ops::Bound, time::Duration};
 
 use bytes::Bytes;
-use futures_timer::Delay;
 use palisade_client::{Client, ClientError, Commit, Rejection, Row, Rows, Snapshot};
 
 use crate::change::Change;
@@ -114,7 +113,7 @@ pub(crate) async fn write(
                 left.push(changes);
             }
             Err(ClientError::Rejected(Rejection::StateTooLarge)) if !room_wait.is_zero() => {
-                Delay::new(ROOM_PAUSE).await;
+                client.internal().sleep(ROOM_PAUSE).await;
                 room_wait = room_wait.saturating_sub(ROOM_PAUSE);
                 left.push(changes);
             }

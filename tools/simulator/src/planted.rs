@@ -269,7 +269,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.has_uneven_timing, p.loss, p.delay_us) = (true, 2_000, 15_000);
     }),
     fault("forget-votes", "", 2, |p| plant(p, TestFault::ForgetVotes)),
-    fault("forget-outcomes", "", 2, |p| plant(p, TestFault::ForgetOutcomes)),
+    fault("forget-outcomes", "", 29, |p| plant(p, TestFault::ForgetOutcomes)),
     // The node that loses its logs must hold what another one missed.
     fault("trust-empty-log", "", 34, |p| {
         plant(p, TestFault::TrustEmptyLog);
@@ -530,17 +530,17 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-voted-deadlines", "reads expire", 3, |p| {
         deadlines(p, TestFault::Txn(TxnFault::IgnoreVotedDeadlines));
     }),
-    fault("sql-guard-checked-early", "", 0, |p| sql(p, SqlFault::GuardCheckedEarly)),
+    fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
     fault("sql-ignored-settings", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredSettings)),
-    fault("sql-unfenced-commit", "advisory lock", 0, |p| sql(p, SqlFault::UnfencedCommit)),
-    fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
+    fault("sql-unfenced-commit", "advisory lock", 78, |p| sql(p, SqlFault::UnfencedCommit)),
+    fault("sql-unchecked-guard", "each index", 1, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 0, |p| sql(p, SqlFault::WriteWithoutReplay)),
     fault("sql-unchecked-parent", "constraints", 0, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 0, |p| sql(p, SqlFault::UnlockedBuild)),
-    fault("sql-repeated-commit", SQL_ORDER, 0, |p| sql(p, SqlFault::RepeatedCommit)),
-    fault("sql-unbound-session", "after a restore", 0, |p| sql(p, SqlFault::UnboundSession)),
-    fault("sql-lock-never-expires", "SQL works again", 0, |p| {
+    fault("sql-unlocked-build", "", 37, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-repeated-commit", SQL_ORDER, 2, |p| sql(p, SqlFault::RepeatedCommit)),
+    fault("sql-unbound-session", "after a restore", 4, |p| sql(p, SqlFault::UnboundSession)),
+    fault("sql-lock-never-expires", "SQL works again", 4, |p| {
         *p = Parameters::draw_sql(p.seed);
         p.reaper_fault = Planted::new(ReaperFault::NoScan);
     }),
@@ -563,7 +563,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 75, |p| {
+    fault("unconfirmed-aborts", "", 273, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);

@@ -1,6 +1,6 @@
 //! The calls for the program, the backups and the tools, which are no part of the public API.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -65,6 +65,11 @@ impl InternalClient<'_> {
     /// Returns the simulation in which the client runs, or `None` on a real machine.
     pub fn simulation(self) -> Option<Arc<dyn Simulation>> {
         self.0.state.environment.simulation().cloned()
+    }
+
+    /// Waits by the client's clock, which in a simulation is not the machine's.
+    pub async fn sleep(self, duration: Duration) {
+        self.0.state.environment.sleep(duration).await;
     }
 
     /// Counts a use of a key. If the client has a read lease on it, returns its value, and the
