@@ -137,8 +137,8 @@ pub enum BackupError {
     /// changed. Not retryable.
     #[error("the database is not empty: its rows would be replaced")]
     NotEmpty,
-    /// The restored database differs from the backup, because a commit was in progress at the
-    /// beginning, or another restore is. Retryable: restore it again, and permit to replace rows.
+    /// The restored database differs from the backup, because another restore is in progress.
+    /// Retryable: restore it again, and permit to replace rows.
     #[error("{key:?} differs from the backup after the restore: others write to the database")]
     Differs {
         /// The first key that differs.

@@ -16,6 +16,10 @@ use crate::{
     state::State,
 };
 
+/// The scans that it takes to see a commit over several ranges which was prepared before the
+/// restore began. The first one waits for its decision, but may read at an earlier timestamp.
+const ROUNDS: usize = 2;
+
 /// Reads a backup, and those before it, the first one first. Returns what the last one holds.
 /// Each file must be encrypted with one of the `keys`, or not at all if there are none.
 ///
@@ -59,7 +63,7 @@ pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary
 /// - Those of [`verify`]. Nothing was changed.
 /// - [`BackupError::NotEmpty`]. No row was changed. If the first row came just as the restore
 ///   began, the sessions and the leases have ended.
-/// - [`BackupError::Differs`] if a commit was in progress, or another restore is.
+/// - [`BackupError::Differs`] if another restore is in progress.
 /// - [`BackupError::Client`] if the database does not answer, or refuses a write. A cluster with a
 ///   secret needs an administrator who may read and write all keys.
 ///
@@ -84,23 +88,39 @@ pub async fn restore(
     let restore = client.prepare_restore().await?;
     let client = restore.client();
     repeat(|| restore.begin()).await?;
-    if !replaces && has_rows(client).await? {
-        repeat(|| restore.end()).await?;
-        return Err(BackupError::NotEmpty);
+    for _ in 0..ROUNDS {
+        if !replaces && has_rows(client).await? {
+            repeat(|| restore.end()).await?;
+            return Err(BackupError::NotEmpty);
+        }
     }
     detach_grants(client).await?;
     suspend_expiries(client).await?;
-    let changes = replace_rows(client, paths, keys).await?;
-    let mut state = State::open(paths, keys)?;
-    let rows = Source::Database(Box::new(DatabaseRows::present(client)));
-    let mut left = Changes::new(rows, Source::Backup(&mut state)).await?;
-    if let Some(change) = left.next().await? {
-        return Err(BackupError::Differs { key: change.key().clone() });
-    }
+    let changes = replace_and_compare(client, paths, keys).await?;
     attach_grants(client).await?;
     restart_expiries(client).await?;
     repeat(|| restore.end()).await?;
     Ok(Summary { changes, ..found })
+}
+
+/// Replaces the rows until they equal the backup's. Returns how many were written or deleted.
+async fn replace_and_compare(
+    client: &Client,
+    paths: &[PathBuf],
+    keys: &[EncryptionKey],
+) -> Result<u64, BackupError> {
+    let (mut changes, mut round) = (0, 1);
+    loop {
+        changes += replace_rows(client, paths, keys).await?;
+        let mut state = State::open(paths, keys)?;
+        let rows = Source::Database(Box::new(DatabaseRows::present(client)));
+        let mut left = Changes::new(rows, Source::Backup(&mut state)).await?;
+        match left.next().await? {
+            None => return Ok(changes),
+            Some(_) if round < ROUNDS => round += 1,
+            Some(change) => return Err(BackupError::Differs { key: change.key().clone() }),
+        }
+    }
 }
 
 /// Returns true if the database has keys, or the rows of SQL, which a scan of all keys hides.

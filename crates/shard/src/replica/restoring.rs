@@ -16,7 +16,7 @@
 //!   request that is bound to earlier data is refused.
 //!
 //! Left out: a commit over several ranges whose voting has begun before the restore may end after
-//! its beginning. The restore then replaces its rows, or fails its verification.
+//! its beginning. The restore's first scan waits for it, and the next one sees its rows.
 
 use palisade_clock::Timestamp;
 use palisade_txn::Command;
