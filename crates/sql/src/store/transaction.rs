@@ -288,9 +288,10 @@ impl Transaction {
 
     /// Returns the error of a statement, or a conflict if that may stem from a lost lock. This ends
     /// the try, unless it has a savepoint: its commit then confirms the error like any answer.
+    /// A report of damage is always confirmed first, because an operator would act on it.
     pub(crate) async fn confirm(&mut self, error: Error) -> Error {
         if error.is_repeatable()
-            && self.savepoints.is_empty()
+            && (self.savepoints.is_empty() || error.code == Code::DataCorrupted)
             && let Access::Locking(mut tx) = self.take_access()
             && let Err(failure) = tx.confirm_reads().await.map_err(of_commit)
             && (failure.retry == Some(Retry::Conflict) || failure.code == Code::CompletionUnknown)
