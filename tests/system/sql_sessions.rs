@@ -169,8 +169,8 @@ fn grant_stays_with_the_name_of_its_database_over_restores() {
     });
 }
 
-/// The node may run, and admit the old grant until its policy expires after 10 s. The test relies on
-/// time only in the direction in which load can't make it fail.
+/// The node may run, and admit the old grant until its policy expires after 10 s. The test relies
+/// on time only in the direction in which load can't make it fail.
 #[test]
 fn restore_outwaits_the_old_grants_of_a_node_that_it_does_not_reach() {
     let (shell, [_first, _second, third]) = Shell::with_secure_nodes();

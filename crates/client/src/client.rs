@@ -273,7 +273,6 @@ impl ClientBuilder {
 
     /// Returns a client of a simulated cluster. No part of the public API.
     #[doc(hidden)]
-    #[expect(clippy::missing_panics_doc, reason = "a simulation has entropy")]
     pub fn simulated(&self, simulation: Arc<dyn Simulation>) -> Client {
         let state = Arc::new(ClientState::simulated(simulation.clone()));
         Client::new(Target::Simulated(simulation), state, self).expect("a simulation has entropy")

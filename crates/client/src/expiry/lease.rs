@@ -133,7 +133,7 @@ impl Client {
             match self.with_timeout(left).get(&key).await {
                 Ok(None) => return Ok(()),
                 Ok(Some(_)) if !left.is_zero() => {
-                    self.state.environment.sleep(pause.min(left)).await
+                    self.state.environment.sleep(pause.min(left)).await;
                 }
                 Ok(Some(_)) | Err(ClientError::Deadline { .. }) => break,
                 Err(error) => return Err(error),
