@@ -5,6 +5,7 @@
 //! Each cluster version adds the use of its new messages and records to this test.
 #![allow(clippy::print_stdout, reason = "reports its progress")]
 
+mod descriptors;
 mod sql_clients;
 
 use std::{

@@ -4,7 +4,7 @@ use std::{rc::Rc, sync::Arc, time::Duration};
 
 use palisade_access::Grant;
 use palisade_client::{Client, Token, UsersError};
-use palisade_sql::{Code, Error, Session, Settings};
+use palisade_sql::{Code, Error, Session, Settings, default_settings};
 use tokio::{sync::watch, time::timeout};
 use tokio_rustls::TlsAcceptor;
 
@@ -137,7 +137,7 @@ async fn start(
             ));
         }
     };
-    let mut settings = Settings::new(user);
+    let mut settings = default_settings(user);
     for &(name, value) in parameters {
         match name {
             "user" | "database" => {}

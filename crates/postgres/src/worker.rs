@@ -11,7 +11,7 @@ use std::{
 use palisade_base::Planted;
 use palisade_client::{Client, ClientBuilder, Token};
 use palisade_map::Endpoint;
-use palisade_sql::{Code, Error, Fault, MemoryBudget, Shared, Store};
+use palisade_sql::{Code, Error, Fault, MemoryBudget, Shared, Store, of_client};
 use rustls::ServerConfig;
 use tokio::sync::watch;
 
@@ -125,14 +125,14 @@ impl Worker {
             Source::Cluster { builder, addresses, .. } => {
                 let builder =
                     token.cloned().into_iter().fold((**builder).clone(), ClientBuilder::token);
-                builder.connect_local_to(addresses.clone()).await.map_err(
-                    |error| match Error::from(error) {
+                builder.connect_local_to(addresses.clone()).await.map_err(|error| {
+                    match of_client(error) {
                         error if error.code == Code::InsufficientPrivilege => {
                             Error::new(Code::InvalidPassword, "password authentication failed")
                         }
                         error => Error::new(Code::CannotConnect, &error.message),
-                    },
-                )
+                    }
+                })
             }
         }
     }

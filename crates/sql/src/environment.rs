@@ -9,12 +9,25 @@ use std::{
 
 use futures_util::future::{Either, select};
 use palisade_client::{Client, Simulation};
-
-use crate::types::calendar::UNIX_EPOCH_US;
+use palisade_sql_plan::settings::{Settings, WallClock};
+use palisade_sql_values::time::calendar::UNIX_EPOCH_US;
 
 /// The clocks, timers and random numbers of a session. The default is those of the machine.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Environment(Option<Arc<dyn Simulation>>);
+
+/// Returns the settings of a new session, with the clock of the machine.
+pub fn default_settings(user: &str) -> Settings {
+    let mut settings = Settings::new(user);
+    settings.clock = Some(Arc::new(Environment::default()));
+    settings
+}
+
+impl WallClock for Environment {
+    fn timestamp_us(&self) -> i64 {
+        Self::timestamp_us(self)
+    }
+}
 
 impl Environment {
     /// Returns the environment in which a client runs.

@@ -1,8 +1,8 @@
 //! The SQL of PostgreSQL 15, as a client of the store. Shards know nothing of tables.
 //!
 //! ```text
-//! text ── syntax ── binder ── plan ── executor, ddl ── store ── a client of Palisade
-//!                   session: transaction blocks, and their replay
+//! text ── palisade-sql-plan ── executor, ddl ── store ── a client of Palisade
+//!         session: transaction blocks, and their replay
 //! ```
 //!
 //! Invariants:
@@ -16,33 +16,25 @@
 //! internal, and change with each release. See `docs/design/sql.md`.
 
 #[macro_use]
-mod error;
+extern crate palisade_sql_values;
 
 pub mod api;
-mod binder;
-mod catalog;
-mod copy;
 mod ddl;
 mod environment;
 mod executor;
-mod functions;
-mod limits;
-mod memory;
-mod missing;
-mod plan;
 mod scoped_settings;
 mod session;
-mod settings;
 mod store;
-mod syntax;
-mod types;
 
-pub use error::{Code, Error, Field, Report};
-pub use limits::{MAX_COPY_BYTES, STACK_BYTES};
-pub use memory::{MemoryBudget, MemoryMeter, check_growth};
+pub use environment::default_settings;
+pub use palisade_sql_plan::settings::Settings;
+pub use palisade_sql_values::{
+    error::{Code, Error, Field, Report},
+    limits::{MAX_COPY_BYTES, STACK_BYTES},
+    memory::{MemoryBudget, MemoryMeter, check_growth},
+    types::utf8,
+};
 pub use session::{
     Completion, Description, Header, Output, Portal, Release, Session, Statement, Status,
 };
-pub use settings::Settings;
-pub use store::{Fault, Shared, Store, StoredTable, stored_tables};
-pub use types::text::utf8;
+pub use store::{Fault, Shared, Store, StoredTable, of_client, stored_tables};

@@ -2,7 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::{error::Result, settings::Settings};
+use palisade_sql_plan::settings::Settings;
+use palisade_sql_values::error::Result;
 
 #[derive(Clone, Debug)]
 pub(crate) struct ScopedSettings {

@@ -86,7 +86,10 @@ pub const VERSIONS: &[VersionInfo] = &[
         version: ClusterVersion::BOUND_REQUESTS,
         data_format: 12,
         oldest_client: ClusterVersion::OLDEST,
-        brings: &["a restore ends the sessions of SQL, and the renewals of leases"],
+        brings: &[
+            "a restore ends the sessions of SQL, and the renewals of leases",
+            "SQL stores the types and options that release 4 lacks",
+        ],
     },
 ];
 
@@ -146,6 +149,9 @@ impl ClusterVersion {
 
     /// A heartbeat may state that a shard lacks files or memory.
     pub const STATED_RESOURCES: Self = Self(22);
+
+    /// SQL may store descriptors with tagged fields, and values that release 4 can't read.
+    pub const TAGGED_DESCRIPTORS: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

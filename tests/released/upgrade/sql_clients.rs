@@ -138,7 +138,7 @@ impl SqlClients {
 }
 
 /// Connects to a node, and waits for it if it restarts.
-async fn open(address: SocketAddr, database: &str) -> Client {
+pub(super) async fn open(address: SocketAddr, database: &str) -> Client {
     eventually(async || connect(address, database).await.map_err(|error| format!("{error:?}")))
         .await
 }

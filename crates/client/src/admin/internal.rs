@@ -84,6 +84,14 @@ impl InternalClient<'_> {
         Ok(self.0.known_version())
     }
 
+    /// Returns true if the cluster has reached a version. Until it has, each call asks for that.
+    pub async fn has_version(self, version: ClusterVersion) -> Result<bool, ClientError> {
+        if self.0.known_version() < version {
+            self.0.request_version().await?;
+        }
+        Ok(self.0.known_version() >= version)
+    }
+
     /// Keeps the read lease in the answer to a request that the caller has made itself.
     pub fn add_read_lease(self, key: &[u8], answer: &Outcome) {
         let (cache, now) = (&self.0.state.read_leases, self.0.now());

@@ -142,9 +142,11 @@ impl Client {
 
     /// Asks a cluster for its version, unless that is known to have deadlines.
     pub(crate) async fn learn_version(&self) -> Result<(), ClientError> {
-        if self.has_deadlines() {
-            return Ok(());
-        }
+        if self.has_deadlines() { Ok(()) } else { self.request_version().await }
+    }
+
+    /// Asks a cluster for its version.
+    pub(crate) async fn request_version(&self) -> Result<(), ClientError> {
         // Boxed, so that the futures of all other commits stay small.
         let version = match Box::pin(self.call(Call::Versions)).await? {
             Outcome::Versions(versions) => versions.cluster.max(self.known_version()),

@@ -51,7 +51,7 @@ fn sample(port: u16) -> String {
     SAMPLE_SEEDS.map(line).collect()
 }
 
-const TRANSCRIPTS: [&str; 9] = [
+const TRANSCRIPTS: &[&str] = &[
     "sessions",
     "values",
     "queries",
@@ -61,6 +61,8 @@ const TRANSCRIPTS: [&str; 9] = [
     "windows",
     "foreign_keys",
     "alterations",
+    "records",
+    "indexes",
 ];
 
 #[test]

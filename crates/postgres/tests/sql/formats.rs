@@ -48,3 +48,44 @@ fn stored_tables_keep_their_bytes_and_their_meaning() {
     }
     assert_eq!(wires[1].ask("SELECT count(*) FROM v"), "3");
 }
+
+/// Returns the first byte of each descriptor, and the value of each guard.
+fn formats_and_guards(client: &palisade::Client) -> (Vec<u8>, Vec<bytes::Bytes>) {
+    let rows =
+        palisade_client::block_on(client.scan(Prefix(b"\xff\xffpalisade/s/!")).all()).unwrap();
+    let (descriptors, others): (Vec<_>, Vec<_>) =
+        rows.into_iter().partition(|row| row.key.starts_with(b"\xff\xffpalisade/s/! !"));
+    let guards = others.into_iter().filter(|row| row.key.ends_with(b" ") && row.value.len() == 8);
+    let guards = guards.filter(|row| !row.key.starts_with(b"\xff\xffpalisade/s/! "));
+    (
+        descriptors[1..].iter().map(|row| row.value[0]).collect(),
+        guards.map(|row| row.value).collect(),
+    )
+}
+
+#[test]
+fn database_changes_its_format_with_the_first_new_feature_and_for_good() {
+    let (port, client) = server_with(Default::default());
+    let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    assert_eq!(wire.ask(SCRIPT), "INSERT 0 1");
+    let before = other.answer("TABLE v");
+    let (formats, old_guards) = formats_and_guards(&client);
+    assert_eq!((formats, old_guards.len()), (vec![2; 5], 4));
+
+    let new_feature = "CREATE INDEX ON t (c) INCLUDE (d)";
+    wire.ask(&format!(
+        "BEGIN; SAVEPOINT s; {new_feature}; ROLLBACK TO s; COMMENT ON VIEW v IS 'v'"
+    ));
+    assert_eq!(wire.ask("COMMIT"), "COMMIT");
+    wire.ask(&format!("BEGIN; {new_feature}; ROLLBACK"));
+    assert_eq!(formats_and_guards(&client).0, [2; 5]);
+
+    assert_eq!(wire.ask(new_feature), "CREATE INDEX");
+    let (formats, guards) = formats_and_guards(&client);
+    assert_eq!(formats, [3; 6]);
+    assert!(guards.iter().all(|guard| !old_guards.contains(guard)));
+    assert_eq!(other.answer("TABLE v"), before);
+
+    assert_eq!(other.ask("DROP SCHEMA public CASCADE; CREATE SCHEMA public"), "CREATE SCHEMA");
+    assert_eq!(formats_and_guards(&client).0, [3; 2]);
+}

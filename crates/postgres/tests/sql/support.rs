@@ -159,6 +159,8 @@ impl Wire {
                     text(rest.split_off(..rest.iter().position(|it| *it == 0).unwrap()).unwrap());
                 let mut fields = &rest.split_off(..19).unwrap()[7..];
                 match (fields.get_u32(), fields.get_i16(), fields.get_i32()) {
+                    // Each server has its own ids for the types of users.
+                    (16_384.., ..) => format!("{name}:user"),
                     (oid, _, -1) => format!("{name}:{oid}"),
                     (oid, _, modifier) => format!("{name}:{oid}({modifier})"),
                 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::error::Field;
+use palisade_sql_values::error::Field;
 
 /// The failure of a statement or of a conversion.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -2,8 +2,9 @@
 
 use std::{any::type_name, sync::Arc};
 
+use palisade_sql_values::types::Type;
+
 use super::{error::Error, values::FromSql};
-use crate::types::Type;
 
 /// A row of a result. The [module](super) has an example.
 #[derive(Clone, Debug)]

@@ -1,6 +1,6 @@
 //! Rust's types as parameters and columns. They travel in the text format.
 
-use crate::types::{Category, Type};
+use palisade_sql_values::types::{Category, Type};
 
 /// A parameter: `bool`, `i16`, `i32`, `i64`, `f32`, `f64`, a string, bytes, or an `Option` of one.
 ///

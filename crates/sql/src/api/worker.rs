@@ -11,6 +11,12 @@ use std::{
 
 use palisade_base::Planted;
 use palisade_client::Client;
+use palisade_sql_plan::settings::Settings;
+use palisade_sql_values::{
+    error::{Error, Result, unsupported},
+    limits::{MAX_SESSION_BYTES, STACK_BYTES},
+    types::{Type, utf8},
+};
 use tokio::{
     runtime,
     sync::{mpsc, oneshot},
@@ -19,12 +25,8 @@ use tokio::{
 
 use super::{row::Row, values::Kind};
 use crate::{
-    error::{Error, Result, unsupported},
-    limits::{MAX_SESSION_BYTES, STACK_BYTES},
     session::{Collector, Portal, Release, Session, Statement},
-    settings::Settings,
     store::{Shared, Store},
-    types::{Type, text::utf8},
 };
 
 type Parameters = Vec<Option<(Kind, String)>>;

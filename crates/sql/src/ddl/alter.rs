@@ -2,13 +2,14 @@
 
 use std::{collections::BTreeSet, slice};
 
-use super::{constraints::check_name, definer::Definer};
-use crate::{
+use palisade_sql_plan::{
     binder::{Role, define},
     catalog::{Item, Object, Oid},
-    error::{Code, Result, unsupported},
     syntax::ast::{Alteration, ColumnChange, Name, ObjectKind, Part, Rule, TableChange},
 };
+use palisade_sql_values::error::{Code, Result, unsupported};
+
+use super::{constraints::check_name, definer::Definer};
 
 /// Removals come first, and foreign keys last, as in PostgreSQL.
 fn pass(action: &Alteration) -> u8 {

@@ -1,21 +1,23 @@
 //! New and changed columns.
 
-use super::definer::Definer;
-use crate::{
+use palisade_sql_plan::{
     binder::{Role, bind_definition, define, show_definition},
-    catalog::{Column, Definition, Item, KeyValue, Object, Oid, rows::write_column},
-    error::{Field, Result, unsupported},
-    limits::MAX_COLUMNS,
+    catalog::{Column, Definition, Item, KeyValue, Object, Oid, PartId},
     plan::Evaluation,
-    syntax::{
-        ast::{
-            ColumnChange, ColumnDefinition, ColumnValue, Constraint, Identity, ObjectKind,
-            SequenceOptions, TypeName,
-        },
-        quote_identifier, quote_literal,
+    syntax::ast::{
+        ColumnChange, ColumnDefinition, ColumnValue, Constraint, Identity, ObjectKind,
+        SequenceOptions, TypeName,
     },
-    types::{Category, Modifier, Type, cast},
 };
+use palisade_sql_values::{
+    error::{Field, Result, unsupported},
+    keywords::{quote_identifier, quote_literal},
+    limits::MAX_COLUMNS,
+    rows::write_column,
+    types::{Category, Modifier, Type, is_relabeling},
+};
+
+use super::definer::Definer;
 
 pub(super) fn check_columns(columns: &[Column]) -> Result<()> {
     if columns.len() > MAX_COLUMNS {
@@ -28,7 +30,7 @@ pub(super) fn check_columns(columns: &[Column]) -> Result<()> {
         if columns[..at].iter().any(|it| it.name == *name) {
             fail!(DuplicateColumn, "column \"{name}\" specified more than once");
         }
-        if matches!(ty, Type::Unknown | Type::Void | Type::Record | Type::Anyarray) {
+        if matches!(ty.scalar().category(), Category::Unknown | Category::Pseudo) {
             fail!(InvalidTableDefinition, "column \"{name}\" has pseudo-type {ty}");
         }
     }
@@ -55,12 +57,18 @@ fn is_widening(old: &Column, new: &Column) -> bool {
         (Some(_), Some(_)) => new.ty == Type::Varchar && old.modifier.0 <= new.modifier.0,
         _ => false,
     };
-    old.ty != Type::Name && cast::is_relabeling(old.ty, new.ty) && has_room
+    old.ty != Type::Name && is_relabeling(old.ty, new.ty) && has_room
 }
 
 impl Definer<'_, '_> {
     fn column_type(&self, name: &TypeName) -> Result<(Type, Modifier)> {
         let (ty, modifier) = self.outer.data_type(name)?;
+        if ty.descriptor().is_some() && !matches!(ty, Type::Enum(_)) {
+            return unsupported(format_args!(
+                "a column of type {}",
+                self.outer.type_name(ty, None)
+            ));
+        }
         if ty.scalar().is_oid_alias()
             || matches!(
                 ty.scalar(),
@@ -141,7 +149,14 @@ impl Definer<'_, '_> {
             |it| it.name.clone(),
         );
         self.is_free(table.schema, &name, false)?;
-        let sequence = self.create_sequence(table.schema, &name, options, Some((id, at))).await?;
+        let sequence = self
+            .create_sequence(
+                table.schema,
+                &name,
+                options,
+                Some(PartId { object: id, position: at }),
+            )
+            .await?;
         let name = self.namespace().qualified_name(sequence).expect("it was created");
         let default = self.default_of(&table, at, &format!("nextval({})", quote_literal(&name)))?;
         self.update(id, |it| {
@@ -178,7 +193,7 @@ impl Definer<'_, '_> {
                 if missing.is_empty() && !column.is_nullable {
                     self.refuse_nulls(&table, at).await?;
                 }
-                self.update(id, |it| it.columns[at].missing = missing).await?;
+                self.update(id, |it| it.columns[at].missing = missing.into()).await?;
             }
         }
         self.add_constraints(id, constraints, true).await
@@ -284,7 +299,7 @@ impl Definer<'_, '_> {
         let rewrites =
             has_expressions || using.is_some() || !is_widening(&old.columns[at], &new.columns[at]);
         if rewrites {
-            new.columns[at].missing.clear();
+            new.columns[at].missing = Box::default();
         }
         let ty = new.columns[at].ty;
         self.transaction.put_object(new).await?;
@@ -327,7 +342,7 @@ impl Definer<'_, '_> {
                 *predicate = self.index_expression(&typed, &text, Role::Condition)?.0;
             }
             for key in &mut index.keys {
-                if let KeyValue::Expression(definition, ..) = &key.value
+                if let KeyValue::Expression { definition, .. } = &key.value
                     && let Some(text) = text_of(definition, Role::Key)?
                 {
                     key.value = self.key_value(&typed, &text)?;

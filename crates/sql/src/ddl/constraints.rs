@@ -2,14 +2,17 @@
 
 use std::rc::Rc;
 
-use super::definer::Definer;
-use crate::{
+use palisade_sql_plan::{
     binder::{Role, define, show_definition},
-    catalog::{Check, ForeignKey, Index, IndexKey, IndexKind, KeyValue, Object, Oid},
-    error::{Field, Result, unsupported},
-    syntax::ast::{Constraint, Deferral, Name, Reference, ReferentialAction, Rule},
-    types::{Type, cast},
+    catalog::{Check, ForeignKey, Index, IndexKey, IndexKind, Object, Oid},
+    syntax::ast::{Constraint, Deferral, IndexOptions, Name, Reference, ReferentialAction, Rule},
 };
+use palisade_sql_values::{
+    error::{Field, Result, unsupported},
+    types::{Type, is_implicit},
+};
+
+use super::definer::Definer;
 
 fn positions(table: &Object, names: &[String]) -> Result<Vec<usize>> {
     names.iter().map(|name| table.column(name)).collect()
@@ -51,9 +54,9 @@ impl Definer<'_, '_> {
                 Rule::Foreign(reference) => {
                     self.add_foreign_key(&table, name, reference, is_valid).await?
                 }
-                Rule::Key { is_primary, columns } => {
-                    self.add_key(&table, name, *is_primary, &positions(&table, columns)?, has_rows)
-                        .await?;
+                Rule::Key { is_primary, columns, options } => {
+                    let columns = positions(&table, columns)?;
+                    self.add_key(&table, name, *is_primary, &columns, options, has_rows).await?;
                     continue;
                 }
             };
@@ -70,6 +73,7 @@ impl Definer<'_, '_> {
         name: Option<&str>,
         is_primary: bool,
         columns: &[usize],
+        options: &IndexOptions,
         has_rows: bool,
     ) -> Result<()> {
         if columns.iter().enumerate().any(|(at, it)| columns[..at].contains(it)) {
@@ -78,18 +82,18 @@ impl Definer<'_, '_> {
         if is_primary && table.primary_key().is_some() {
             fail!(InvalidTableDefinition, "table \"{}\" has a primary key already", table.name);
         }
-        let is_same = |index: &Index| index.columns().eq(columns.iter().copied());
+        let included = positions(table, &options.included)?;
+        let is_same = |index: &Index| {
+            index.columns().eq(columns.iter().copied())
+                && index.included == included
+                && index.has_equal_nulls == options.has_equal_nulls
+        };
         if !has_rows && !is_primary && name.is_none() && table.indexes.iter().any(is_same) {
             return Ok(());
         }
-        let key = |at: &usize| IndexKey {
-            value: KeyValue::Column(*at),
-            direction: Default::default(),
-            operator_class: None,
-        };
+        let keys = columns.iter().copied().map(IndexKey::of_column).collect();
         let kind = if is_primary { IndexKind::PrimaryKey } else { IndexKind::UniqueConstraint };
-        let mut index =
-            self.new_index(table, name, kind, columns.iter().map(key).collect()).await?;
+        let mut index = self.new_index(table, name, kind, keys, options).await?;
         index.is_valid = !has_rows || !self.is_built_online(table, is_primary).await?;
         self.add_index(table, index, has_rows).await
     }
@@ -187,7 +191,7 @@ impl Definer<'_, '_> {
                 }
                 (from, to) if from == to || from.is_integer() && to.is_integer() => {}
                 (Type::Text | Type::Varchar, Type::Text | Type::Varchar) => {}
-                (from, to) if cast::is_implicit(from, to) => {
+                (from, to) if is_implicit(from, to) => {
                     return unsupported(format_args!("a foreign key from {from} to {to}"));
                 }
                 (from, to) => {

@@ -1,12 +1,13 @@
 //! New schemas, tables and views.
 
-use super::{columns::check_columns, definer::Definer};
-use crate::{
+use palisade_sql_plan::{
     binder::define_view,
     catalog::{Body, Column, Item, Object},
-    error::{Result, unsupported},
     syntax::ast::{ColumnDefinition, Constraint, Name, ObjectKind},
 };
+use palisade_sql_values::error::{Result, unsupported};
+
+use super::{columns::check_columns, definer::Definer};
 
 impl Definer<'_, '_> {
     pub(super) async fn create_schema(&mut self, name: &str, may_exist: bool) -> Result<()> {
@@ -63,7 +64,7 @@ impl Definer<'_, '_> {
                     fail!(InvalidTableDefinition, "cannot drop or change columns of a view");
                 }
                 let users = catalog.with_dependents(&[Item::Object(id)], true);
-                if definition.relations.iter().any(|it| users.contains(&Item::Object(it.1))) {
+                if definition.relations.iter().any(|it| users.contains(&Item::Object(it.id))) {
                     return unsupported("a view that uses itself");
                 }
                 id

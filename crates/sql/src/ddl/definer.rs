@@ -3,15 +3,19 @@
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
-
-use crate::{
+use palisade_sql_plan::{
     binder::bind_rewrite,
     catalog::{INFORMATION_SCHEMA, Namespace, Object, Oid, SYSTEM_SCHEMA},
+    syntax::ast::{BuildPhase, BuildStep, Ddl, Name, ObjectKind},
+};
+use palisade_sql_values::{
     error::{Code, Error, Result},
+    types::truncate_name,
+};
+
+use crate::{
     executor::{Effects, Nested},
     store::Transaction,
-    syntax::ast::{BuildPhase, BuildStep, Ddl, Name, ObjectKind},
-    types::text,
 };
 
 pub(crate) struct Definer<'a, 'e> {
@@ -252,7 +256,7 @@ impl Definer<'_, '_> {
                 let name =
                     Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty()).chain([&*label]))
                         .join("_");
-                if text::name(&name) == name {
+                if truncate_name(&name) == name {
                     return name;
                 }
                 let longer = &mut parts[usize::from(parts[0].len() <= parts[1].len())];

@@ -2,14 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::definer::Definer;
-use crate::{
+use palisade_sql_plan::{
     binder::bind_over_keys,
     catalog::{Catalog, Column, Item, Object, Oid},
-    error::Result,
     syntax::ast::{Name, ObjectKind},
+};
+use palisade_sql_values::{
+    error::Result,
     types::{Modifier, Type},
 };
+
+use super::definer::Definer;
 
 /// Returns the object that an item is or belongs to.
 fn holder(catalog: &Catalog, item: Item) -> Option<&Object> {

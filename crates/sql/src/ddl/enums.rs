@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::definer::Definer;
-use crate::{
+use palisade_sql_plan::{
     catalog::{Body, Item, Object, Oid},
-    error::Result,
     syntax::ast::Name,
-    types::text,
 };
+use palisade_sql_values::{error::Result, types::truncate_name};
+
+use super::definer::Definer;
 
 /// The distance between the ranks of new labels. So 18 labels fit between two, in the worst order.
 const RANK_STEP: u32 = 1 << 18;
@@ -21,7 +21,7 @@ fn rank_of(labels: &Labels, label: &str) -> Result<u32> {
 }
 
 fn check_new(labels: &Labels, label: &str) -> Result<()> {
-    if text::name(label) != label {
+    if truncate_name(label) != label {
         fail!(InvalidName, "an enum label must have at most 63 bytes");
     }
     if labels.values().any(|it| it == label) {

@@ -6,17 +6,18 @@
 use std::rc::Rc;
 
 use palisade_client::MAX_PAGE_ROWS;
+use palisade_sql_plan::{
+    binder::{Role, bind_target, define},
+    catalog::{Definition, Index, IndexKey, IndexKind, Item, KeyValue, Object, Oid, ROWS},
+    plan::Expr,
+    syntax::ast::{BuildPhase, BuildStep, IndexDefinition, IndexOptions, Lock, WaitPolicy},
+};
+use palisade_sql_values::{error::Result, types::Value};
 
 use super::definer::Definer;
 use crate::{
-    binder::{Role, bind_target, define},
-    catalog::{Definition, Index, IndexKey, IndexKind, Item, KeyValue, Object, Oid, ROWS},
-    error::Result,
     executor::Batch,
-    plan::Expr,
     store::{Cursor, Fault},
-    syntax::ast::{BuildPhase, BuildStep, IndexDefinition, Lock, WaitPolicy},
-    types::Value,
 };
 
 const MAX_INDEX_COLUMNS: usize = 32;
@@ -57,7 +58,7 @@ impl Definer<'_, '_> {
         let predicate =
             index.predicate.as_ref().map(|it| self.index_expression(&table, it, Role::Condition));
         let kind = if index.is_unique { IndexKind::Unique } else { IndexKind::Plain };
-        let new = self.new_index(&table, index.name.as_deref(), kind, keys).await?;
+        let new = self.new_index(&table, index.name.as_deref(), kind, keys, &index.options).await?;
         let is_online =
             index.is_concurrent && self.may_continue || self.is_built_online(&table, false).await?;
         self.add_index(
@@ -87,7 +88,7 @@ impl Definer<'_, '_> {
         Ok(bound
             .as_slot()
             .filter(|at| table.columns[*at].ty == bound.ty)
-            .map_or(KeyValue::Expression(definition, name, bound.ty), KeyValue::Column))
+            .map_or(KeyValue::Expression { definition, name, ty: bound.ty }, KeyValue::Column))
     }
 
     pub(super) async fn new_index(
@@ -96,12 +97,16 @@ impl Definer<'_, '_> {
         name: Option<&str>,
         kind: IndexKind,
         keys: Vec<IndexKey>,
+        options: &IndexOptions,
     ) -> Result<Index> {
-        if keys.len() > MAX_INDEX_COLUMNS {
+        if keys.len() + options.included.len() > MAX_INDEX_COLUMNS {
             fail!(TooManyColumns, "cannot use more than {MAX_INDEX_COLUMNS} columns in an index");
         }
         keys.iter().try_for_each(|it| it.check(table))?;
-        let names = Vec::from_iter(keys.iter().map(|it| it.described(table).name));
+        let included =
+            options.included.iter().map(|name| table.column(name)).collect::<Result<_>>()?;
+        let key_names = keys.iter().map(|key| key.described(table).name);
+        let names: Vec<_> = key_names.chain(options.included.iter().cloned()).collect();
         let numbered = names.iter().enumerate().map(|(at, name)| {
             match names[..at].iter().filter(|it| *it == name).count() {
                 0 => name.clone(),
@@ -124,6 +129,8 @@ impl Definer<'_, '_> {
             keys,
             predicate: None,
             is_valid: true,
+            included,
+            has_equal_nulls: options.has_equal_nulls,
         })
     }
 

@@ -1,16 +1,19 @@
 //! New and changed sequences.
 
-use super::definer::Definer;
-use crate::{
-    catalog::{Body, Object, Oid, Sequence},
-    error::{Result, unsupported},
-    store::Transaction,
+use palisade_sql_plan::{
+    catalog::{Body, Object, Oid, PartId, Sequence},
     syntax::ast::SequenceOptions,
+};
+use palisade_sql_values::{
+    error::{Result, unsupported},
     types::Type,
 };
 
+use super::definer::Definer;
+use crate::store::Transaction;
+
 fn greatest(ty: Type) -> i64 {
-    i64::MAX >> (64 - 8 * ty.bytes())
+    i64::MAX >> (64 - 8 * ty.layout().bytes)
 }
 
 /// Applies options to a sequence. A new one takes the defaults for the others.
@@ -54,10 +57,12 @@ impl Definer<'_, '_> {
         &self,
         schema: Oid,
         options: &SequenceOptions,
-        present: Option<(Oid, usize)>,
-    ) -> Result<Option<(Oid, usize)>> {
+        present: Option<PartId>,
+    ) -> Result<Option<PartId>> {
         let Some(named) = &options.owner else { return Ok(present) };
-        if present.is_some_and(|(table, at)| self.object(table).columns[at].identity.is_some()) {
+        if present.is_some_and(|owner| {
+            self.object(owner.object).columns[owner.position].identity.is_some()
+        }) {
             return unsupported("another owner for the sequence of an identity");
         }
         let Some((table, column)) = named else { return Ok(None) };
@@ -65,7 +70,7 @@ impl Definer<'_, '_> {
         if table.schema != schema {
             fail!(WrongState, "sequence must be in same schema as table it is linked to");
         }
-        Ok(Some((table.id, table.column(column)?)))
+        Ok(Some(PartId { object: table.id, position: table.column(column)? }))
     }
 
     /// `column` is the serial or identity column that it is made for.
@@ -74,9 +79,9 @@ impl Definer<'_, '_> {
         schema: Oid,
         name: &str,
         options: &SequenceOptions,
-        column: Option<(Oid, usize)>,
+        column: Option<PartId>,
     ) -> Result<Oid> {
-        let of_column = column.map(|(table, at)| self.object(table).columns[at].ty);
+        let of_column = column.map(|owner| self.object(owner.object).columns[owner.position].ty);
         let ty = of_column.or(self.sequence_type(options)?).unwrap_or(Type::Int8);
         let (id, owner) = (self.new_id().await?, column.or(self.owner(schema, options, None)?));
         let usual = Sequence {

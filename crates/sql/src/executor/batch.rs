@@ -7,17 +7,19 @@ use std::{
 
 use bytes::Bytes;
 use palisade_client::MAX_KEY_BYTES;
-use palisade_wire::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS};
-
-use crate::{
+use palisade_sql_plan::{
     catalog::{ForeignKey, Namespace, Oid},
+    plan::Target,
+    syntax::ast::Lock,
+};
+use palisade_sql_values::{
     error::{Error, Field, Result},
     memory::check_growth,
-    plan::Target,
-    store::Transaction,
-    syntax::ast::Lock,
-    types::{Row, Value, text},
+    types::{Row, Value},
 };
+use palisade_wire::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS};
+
+use crate::store::Transaction;
 
 /// A change of a row that a foreign key must follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -199,12 +201,12 @@ impl<'a> Batch<'a> {
     }
 
     fn duplicate(&self, at: usize, row: &[Value]) -> Error {
-        let (table, zone) = (&self.target.table.object, &self.namespace.clock.zone);
+        let (table, style) = (&self.target.table.object, &self.namespace.style);
         let (index, values) = (&table.indexes[at], self.target.indexed(at, row, self.namespace));
         let columns =
             index.keys.iter().map(|it| it.described(table)).zip(values.iter().flatten().flatten());
         let (names, values): (Vec<_>, Vec<_>) =
-            columns.map(|(it, value)| (it.name, text::format(value, it.ty, zone))).unzip();
+            columns.map(|(it, value)| (it.name, it.ty.describe(value, style))).unzip();
         error!(UniqueViolation, "duplicate key value violates unique constraint \"{}\"", index.name)
             .with(
                 Field::Detail,

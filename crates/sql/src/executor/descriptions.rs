@@ -1,16 +1,12 @@
 //! The functions that show definitions, such as `pg_get_expr`. They need the binder.
 
-use crate::{
+use palisade_sql_plan::{
     binder::{Role, bind_definition, show_definition},
-    catalog::{Definition, ForeignKey, IndexKey, Namespace, Object, Oid},
-    error::Result,
+    catalog::{Definition, ForeignKey, Index, IndexKey, Namespace, Object, Oid},
     plan::Kind,
-    syntax::{
-        ast::{Deferral, Form, ReferentialAction},
-        quote_identifier,
-    },
-    types::Value,
+    syntax::ast::{Deferral, Form, ReferentialAction},
 };
+use palisade_sql_values::{error::Result, keywords::quote_identifier, types::Value};
 
 struct Describer<'a> {
     namespace: &'a Namespace,
@@ -21,6 +17,17 @@ struct Describer<'a> {
 pub(super) fn columns(table: &Object, positions: impl IntoIterator<Item = usize>) -> String {
     Vec::from_iter(positions.into_iter().map(|at| quote_identifier(&table.columns[at].name)))
         .join(", ")
+}
+
+fn included(table: &Object, index: &Index) -> String {
+    if index.included.is_empty() {
+        return String::new();
+    }
+    format!(" INCLUDE ({})", columns(table, index.included.iter().copied()))
+}
+
+fn nulls(index: &Index) -> &'static str {
+    if index.has_equal_nulls { " NULLS NOT DISTINCT" } else { "" }
 }
 
 impl<'a> Describer<'a> {
@@ -41,11 +48,7 @@ impl<'a> Describer<'a> {
             bind_definition(self.namespace, self.table, definition, Role::Key)?,
         );
         Ok(match bound.kind {
-            Kind::Call(it)
-                if it.result == bound.ty && it.function.name.starts_with(char::is_alphabetic) =>
-            {
-                text
-            }
+            Kind::Call(it) if it.result == bound.ty && it.symbol().is_none() => text,
             Kind::Form(Form::Coalesce | Form::NullIf | Form::Greatest | Form::Least) => text,
             _ => format!("({text})"),
         })
@@ -107,11 +110,10 @@ pub(super) fn index(namespace: &Namespace, arguments: &[Value]) -> Result<Value>
     };
     let describer = Describer::new(namespace, table, arguments.get(2));
     if let Some(at) = arguments.get(1).and_then(|it| (it.int() as usize).checked_sub(1)) {
-        return index
-            .keys
-            .get(at)
-            .map_or(Ok(String::new()), |it| describer.key(it))
-            .map(Value::from);
+        let Some(key) = index.keys.get(at) else {
+            return Ok(columns(table, index.included.get(at - index.keys.len()).copied()).into());
+        };
+        return describer.key(key).map(Value::from);
     }
     let keys = index.keys.iter().map(|key| {
         let class = key.operator_class.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
@@ -125,6 +127,8 @@ pub(super) fn index(namespace: &Namespace, arguments: &[Value]) -> Result<Value>
         on(namespace, table.id).expect("it is in the catalog"),
         keys.collect::<Result<Vec<_>>>()?.join(", ")
     );
+    text += &included(table, index);
+    text += nulls(index);
     if let Some(predicate) = &index.predicate {
         text += &format!(" WHERE {}", describer.show(predicate, Role::Condition)?);
     }
@@ -138,7 +142,8 @@ pub(super) fn constraint(namespace: &Namespace, arguments: &[Value]) -> Result<V
     let suffix = |is_valid| if is_valid { "" } else { " NOT VALID" };
     Ok(if let Some(index) = table.index(id) {
         let kind = if index.is_primary() { "PRIMARY KEY" } else { "UNIQUE" };
-        format!("{kind} ({})", columns(table, index.columns())).into()
+        let keys = columns(table, index.columns());
+        format!("{kind}{} ({keys}){}", nulls(index), included(table, index)).into()
     } else if let Some(check) = table.checks.iter().find(|it| it.id == id) {
         format!(
             "CHECK ({}){}",

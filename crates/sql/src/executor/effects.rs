@@ -2,20 +2,23 @@
 
 use std::{rc::Rc, time::Duration};
 
+use palisade_sql_plan::{
+    catalog::{Namespace, Object, Oid, ROWS, Sequence},
+    syntax::ast::ObjectKind,
+};
+use palisade_sql_values::{
+    error::{Code, Result},
+    functions::Effect,
+    types::Value,
+};
+
 use super::{
     descriptions,
     execution::Execution,
     session_values::{Effects, SettingChange},
     view_text,
 };
-use crate::{
-    catalog::{Namespace, Object, Oid, ROWS, Sequence},
-    environment::Environment,
-    error::{Code, Result},
-    functions::Effect,
-    syntax::ast::ObjectKind,
-    types::Value,
-};
+use crate::environment::Environment;
 
 /// Returns a UUID of version 4.
 fn random_uuid(environment: &Environment) -> Value {

@@ -1,15 +1,17 @@
 //! Evaluates expressions with their subqueries and volatile functions.
 
 use futures_util::future::LocalBoxFuture;
-
-use super::execution::{Demand, Execution};
-use crate::{
-    error::Result,
-    functions::{Body, Call, Callee},
+use palisade_sql_plan::{
     plan::{Evaluation, Expr, Kind, Stop, Subquery, has_null},
     syntax::ast::SubqueryKind,
+};
+use palisade_sql_values::{
+    error::Result,
+    functions::{Body, Call, Callee},
     types::{Row, Value},
 };
+
+use super::execution::{Demand, Execution};
 
 impl Execution<'_> {
     pub(crate) fn eval(&self, expr: &Expr) -> impl Future<Output = Result<Value>> {
@@ -67,7 +69,7 @@ impl Execution<'_> {
     }
 
     pub(super) fn call<'x>(&'x self, callee: &'x Callee, arguments: &'x [Value]) -> Call<'x> {
-        Call { arguments, types: &callee.types, result: callee.result, namespace: self.namespace }
+        callee.call(arguments, self.namespace)
     }
 
     fn await_part<'a>(

@@ -13,17 +13,21 @@ use std::{
 
 use bytes::Bytes;
 use hashbrown::HashMap;
+use palisade_sql_plan::{
+    catalog::{Namespace, Oid},
+    copy::CopyData,
+    plan::{Node, Plan, Slot},
+};
+use palisade_sql_values::{
+    error::Result,
+    limits::check_memory,
+    types::{Row, Value, row_bytes},
+};
 
 use super::session_values::Effects;
 use crate::{
-    catalog::{Namespace, Oid},
-    copy::CopyData,
     environment::Environment,
-    error::Result,
-    limits::check_memory,
-    plan::{Node, Plan, Slot},
     store::{Pair, Transaction},
-    types::{Row, Value, row_bytes},
 };
 
 /// The time after which a statement lets the other connections of its thread run.

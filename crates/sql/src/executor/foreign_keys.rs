@@ -11,6 +11,16 @@ use std::{
 
 use futures_util::future::LocalBoxFuture;
 use palisade_client::MAX_KEY_BYTES;
+use palisade_sql_plan::{
+    catalog::{ForeignKey, Namespace, Object, Oid, rows::Table},
+    settings::Settings,
+    syntax::ast::ReferentialAction,
+};
+use palisade_sql_values::{
+    error::{Error, Field, Result, unsupported},
+    keywords::quote_identifier,
+    types::{Row, Type, Value},
+};
 
 use super::{
     batch::{KeyEvent, KeyEvents},
@@ -19,13 +29,8 @@ use super::{
     session_values::{Effects, SessionValues, StatementSettings},
 };
 use crate::{
-    catalog::{ForeignKey, Namespace, Object, Oid, rows::Table},
-    error::{Error, Field, Result, unsupported},
     scoped_settings::ScopedSettings,
-    settings::Settings,
     store::{Fault, KeyCheck, Transaction},
-    syntax::{ast::ReferentialAction, quote_identifier},
-    types::{Row, Type, Value, text},
 };
 
 /// The parents that one round trip locks, at most.
@@ -109,11 +114,11 @@ impl Link {
             let message = format!("insert or update on table \"{child}\" {violates}");
             (&self.child, &self.key.columns, message, format!("not present in table \"{parent}\""))
         };
-        let (columns, zone) =
-            (columns.iter().map(|at| &table.columns[*at]), &self.namespace.clock.zone);
+        let (columns, style) =
+            (columns.iter().map(|at| &table.columns[*at]), &self.namespace.style);
         let names = Vec::from_iter(columns.clone().map(|it| &*it.name)).join(", ");
         let values =
-            Vec::from_iter(columns.zip(values).map(|(it, value)| text::format(value, it.ty, zone)));
+            Vec::from_iter(columns.zip(values).map(|(it, value)| it.ty.describe(value, style)));
         error!(ForeignKeyViolation, "{message}")
             .with(Field::Detail, format_args!("Key ({names})=({}) is {reason}.", values.join(", ")))
             .with(Field::Table, child)

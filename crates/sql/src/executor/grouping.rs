@@ -3,16 +3,16 @@
 use std::{cmp::Ordering, collections::BTreeSet};
 
 use hashbrown::HashMap;
+use palisade_sql_plan::plan::{AggregateCall, Node, Slot};
+use palisade_sql_values::{
+    error::Result,
+    functions::Accumulator,
+    types::{Row, Value, row_bytes},
+};
 
 use super::{
     execution::{Demand, Execution, Memory},
     sort::compare,
-};
-use crate::{
-    error::Result,
-    functions::Accumulator,
-    plan::{AggregateCall, Node, Slot},
-    types::{Row, Value, row_bytes},
 };
 
 /// One call in one group.

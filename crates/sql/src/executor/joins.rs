@@ -3,14 +3,16 @@
 use std::iter::repeat;
 
 use hashbrown::HashMap;
-
-use super::execution::{Demand, Execution};
-use crate::{
-    error::Result,
+use palisade_sql_plan::{
     plan::{Expr, Join, Node, Scan, Slot},
     syntax::ast::JoinKind,
+};
+use palisade_sql_values::{
+    error::Result,
     types::{Row, Value, row_bytes},
 };
+
+use super::execution::{Demand, Execution};
 
 /// The outer rows whose lookups share a round trip, at most, and their size.
 const MAX_BATCH_ROWS: usize = 256;

@@ -1,18 +1,17 @@
 //! Statements that DDL and foreign keys run as a part of their own statement.
 
+use palisade_sql_plan::{binder::bind_over_keys, catalog::Namespace, plan::Plan};
+use palisade_sql_values::{
+    error::Result,
+    types::{Row, Type},
+};
+
 use super::{
     batch::{Batch, KeyEvents},
     execution::{Execution, Inputs},
     session_values::Effects,
 };
-use crate::{
-    binder::bind_over_keys,
-    catalog::Namespace,
-    error::Result,
-    plan::Plan,
-    store::Transaction,
-    types::{Row, Type},
-};
+use crate::store::Transaction;
 
 pub(crate) struct Nested<'a> {
     pub(super) namespace: Namespace,
@@ -36,7 +35,7 @@ impl<'a> Nested<'a> {
     fn execution<'x>(&'x mut self, plan: &'x Plan) -> Result<Execution<'x>> {
         self.transaction.rely_on(&plan.guards, plan.reads_catalog);
         plan.failure.clone().map_or(Ok(()), Err)?;
-        let inputs = Inputs { started_us: self.namespace.clock.now_us, ..Inputs::default() };
+        let inputs = Inputs { started_us: self.namespace.now_us, ..Inputs::default() };
         Ok(Execution::new(plan, &self.namespace, self.transaction, self.effects.nested(), inputs))
     }
 

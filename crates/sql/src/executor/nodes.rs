@@ -3,15 +3,17 @@
 use std::{iter::repeat, mem, ops::Range, rc::Rc};
 
 use hashbrown::{HashMap, HashSet};
-
-use super::execution::{Demand, Execution, Generator, Rows};
-use crate::{
-    error::Result,
-    functions::{Body, Values},
+use palisade_sql_plan::{
     plan::{Expr, Kind, Node, Slot},
     syntax::ast::SetOperator,
+};
+use palisade_sql_values::{
+    error::Result,
+    functions::{Body, Values},
     types::{Row, Value},
 };
+
+use super::execution::{Demand, Execution, Generator, Rows};
 
 impl Execution<'_> {
     pub(crate) fn open<'x>(&'x self, node: &'x Node, demand: Demand) -> Rows<'x> {

@@ -4,13 +4,11 @@
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
+use palisade_sql_plan::plan::{Node, Scan};
+use palisade_sql_values::error::Result;
 
 use super::execution::Execution;
-use crate::{
-    error::Result,
-    plan::{Node, Scan},
-    store::Pair,
-};
+use crate::store::Pair;
 
 /// A scan with some of its keys.
 pub(super) type Lookup<'x> = (&'x Scan, Vec<Bytes>);

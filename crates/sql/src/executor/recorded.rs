@@ -6,14 +6,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    catalog::keys::Keys,
+use palisade_sql_plan::catalog::keys::Keys;
+use palisade_sql_values::{
     error::{Error, Result},
     functions::Effect,
     memory::check_growth,
-    store::AdvisoryLocks,
     types::{Row, Value},
 };
+
+use crate::store::AdvisoryLocks;
 
 /// The results that are kept of one function and object. A later try gets other values beyond
 /// these, and then other answers.

@@ -4,20 +4,18 @@ use std::{ops::Range, vec};
 
 use bytes::Bytes;
 use palisade_client::{ClientError, MAX_PAGE_ROWS, Rejection};
+use palisade_sql_plan::{
+    catalog::{Index, Object, SystemRows},
+    plan::{Expr, Node, Scan, Slot},
+    syntax::ast::WaitPolicy,
+};
+use palisade_sql_values::{
+    error::{Field, Result},
+    types::{Coercion, Type, Value, fit, utf8},
+};
 
 use super::execution::{Demand, Execution, Grouped};
-use crate::{
-    catalog::{Index, Object, SystemRows},
-    error::{Field, Result},
-    plan::{Expr, Node, Scan, Slot},
-    store::Pair,
-    syntax::ast::WaitPolicy,
-    types::{
-        Type, Value,
-        cast::{self, Coercion},
-        text,
-    },
-};
+use crate::store::{Pair, of_client};
 
 impl Execution<'_> {
     pub(super) async fn scan(&self, scan: &Scan, demand: Demand) -> Result<()> {
@@ -131,7 +129,7 @@ impl Execution<'_> {
                 {
                     Ok(Some(value)) if value == stored[1].bytes() => {}
                     Ok(_) | Err(ClientError::Rejected(Rejection::LockHeld)) => continue 'rows,
-                    Err(error) => return Err(error.into()),
+                    Err(error) => return Err(of_client(error)),
                 }
             }
             self.emit().await;
@@ -192,10 +190,10 @@ impl Execution<'_> {
                     fail!(BadCopyFormat, "missing data for column \"{}\"", column.name);
                 }
                 for ((field, column), slot) in fields.iter().zip(columns).zip(slots.clone()) {
-                    let text = field.as_deref().map(text::utf8).transpose()?.into();
+                    let text = field.as_deref().map(utf8).transpose()?.into();
                     self.set(
                         [slot],
-                        [cast::fit(
+                        [fit(
                             self.namespace.cast(&text, Type::Unknown, column.ty)?,
                             column.ty,
                             column.modifier,

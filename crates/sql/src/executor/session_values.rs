@@ -2,14 +2,13 @@
 
 use std::{collections::BTreeMap, rc::Rc};
 
+use palisade_sql_plan::catalog::{Body, Object, Oid, Sequence};
+use palisade_sql_values::{error::Result, functions::Effect, types::Value};
+
 use super::recorded::Recorded;
 use crate::{
-    catalog::{Body, Object, Oid, Sequence},
-    error::Result,
-    functions::Effect,
     scoped_settings::ScopedSettings,
     store::{AdvisoryLocks, Transaction},
-    types::Value,
 };
 
 /// The part of a session that no rollback changes.

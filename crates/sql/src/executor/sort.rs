@@ -2,14 +2,17 @@
 
 use std::cmp::Ordering;
 
-use super::execution::{Demand, Execution};
-use crate::{
-    catalog::keys::write_value,
-    error::Result,
+use palisade_sql_plan::{
     plan::{Node, SortKey},
     syntax::ast::Direction,
+};
+use palisade_sql_values::{
+    error::Result,
+    rows::write_key,
     types::{Value, row_bytes},
 };
+
+use super::execution::{Demand, Execution};
 
 pub(super) fn compare(a: &Value, b: &Value, direction: Direction) -> Ordering {
     let is_reversed = if a.is_null() || b.is_null() {
@@ -46,7 +49,7 @@ impl<'a> Sorter<'a> {
         key.clear();
         for &(at, direction) in self.keys {
             if key.len() < size_of::<Abbreviation>() {
-                write_value(&self.values[start + at], direction, key);
+                write_key(&self.values[start + at], direction, key);
             }
         }
         key.resize(size_of::<Abbreviation>(), 0);

@@ -4,19 +4,19 @@ use std::slice;
 
 use bytes::Bytes;
 use palisade_client::MAX_KEY_BYTES;
-
-use super::execution::{Execution, Memory};
-use crate::{
-    catalog::{
-        Index, ROWS,
-        keys::{NULL_FIRST, NULL_LAST, write_value},
-    },
+use palisade_sql_plan::{
+    catalog::{Index, ROWS},
+    plan::{Restriction, Scan, Span},
+};
+use palisade_sql_values::{
     error::Result,
     functions::like_prefix,
-    plan::{Restriction, Scan, Span},
-    store::Cursor,
+    rows::{NULL_FIRST, NULL_LAST, write_key},
     types::Value,
 };
+
+use super::execution::{Execution, Memory};
+use crate::store::Cursor;
 
 impl Execution<'_> {
     /// Returns the keys of a lookup, in the order of the scan.
@@ -70,7 +70,7 @@ impl Execution<'_> {
                 prefixes.push(prefixes[0].clone());
             }
             for (prefix, value) in prefixes.iter_mut().zip(values.cycle()) {
-                write_value(value, key.direction, prefix);
+                write_key(value, key.direction, prefix);
                 memory.grow(value.memory_bytes())?;
             }
         }
@@ -84,7 +84,7 @@ impl Execution<'_> {
         let direction = || index.keys[span.equal.len()].direction;
         let encode = |value: &Value| {
             let mut bytes = Vec::new();
-            write_value(value, direction(), &mut bytes);
+            write_key(value, direction(), &mut bytes);
             bytes.truncate(MAX_KEY_BYTES);
             bytes
         };

@@ -6,14 +6,17 @@
 
 use std::collections::BTreeSet;
 
-use super::descriptions::columns;
-use crate::{
+use palisade_sql_plan::{
     binder::{Edit, Edits, define_view, edits_of_view},
-    catalog::{Body, Definition, Mention, Namespace, Object, Oid},
+    catalog::{Body, Definition, Mention, NamedPart, Namespace, Object, Oid, PartId},
+};
+use palisade_sql_values::{
     error::{Code, Result},
-    syntax::quote_identifier,
+    keywords::quote_identifier,
     types::Value,
 };
+
+use super::descriptions::columns;
 
 /// The name of a relation that does not exist. The error of a restore shows it.
 const OUTDATED: &str = "\"the names in this view are outdated: create it again\"";
@@ -79,14 +82,15 @@ fn if_valid<T>(bound: Result<T>) -> Result<Option<T>> {
     }
 }
 
-fn used_parts(query: &Definition) -> BTreeSet<(Oid, usize)> {
-    query.parts.iter().map(|(part, _)| *part).collect()
+fn used_parts(query: &Definition) -> BTreeSet<PartId> {
+    query.parts.iter().map(|part| part.id).collect()
 }
 
 /// Two columns may have swapped their names, which [`used_parts`] would not show.
 fn has_renamed_column(namespace: &Namespace, query: &Definition) -> bool {
-    query.parts.iter().any(|((id, at), old_name)| {
-        let column = namespace.catalog.get(*id).and_then(|object| object.columns.get(*at));
+    query.parts.iter().any(|NamedPart { id, name: old_name }| {
+        let object = namespace.catalog.get(id.object);
+        let column = object.and_then(|object| object.columns.get(id.position));
         column.is_some_and(|column| column.name != *old_name)
     })
 }
@@ -122,9 +126,10 @@ fn mentioned(
     let mut text = namespace.shortest_name(mention.id).expect("it is in the catalog");
     let is_replaced = extent == Extent::Tables && !object.is_system() && !object.columns.is_empty();
     if is_replaced {
-        let own = BTreeSet::from_iter(query.parts.iter().filter(|((id, _), _)| *id == mention.id));
-        let list = own.iter().map(|((_, at), name)| {
-            format!("{} AS {}", columns(object, [*at]), quote_identifier(name))
+        let own =
+            BTreeSet::from_iter(query.parts.iter().filter(|part| part.id.object == mention.id));
+        let list = own.iter().map(|NamedPart { id, name }| {
+            format!("{} AS {}", columns(object, [id.position]), quote_identifier(name))
         });
         text = format!("(SELECT {} FROM {text})", Vec::from_iter(list).join(", "));
     }

@@ -2,16 +2,19 @@
 
 use std::{cmp::Ordering, mem, ops::Range};
 
+use palisade_sql_plan::{
+    plan::{Expr, Node, Slot, Window, WindowCall},
+    syntax::ast::{Edge, FrameUnit},
+};
+use palisade_sql_values::{
+    error::Result,
+    functions::{Accumulator, Body, Position},
+    types::{Row, Value},
+};
+
 use super::{
     execution::{Demand, Execution, Memory},
     sort::compare,
-};
-use crate::{
-    error::Result,
-    functions::{Accumulator, Body, Position},
-    plan::{Expr, Node, Slot, Window, WindowCall},
-    syntax::ast::{Edge, FrameUnit},
-    types::{Row, Value},
 };
 
 struct Partition<'a> {

@@ -4,18 +4,21 @@ use bytes::{BufMut, Bytes};
 use futures_util::future::LocalBoxFuture;
 use hashbrown::HashMap;
 use palisade_client::MAX_KEY_BYTES;
+use palisade_sql_plan::{
+    catalog::{ROWS, rows::Table},
+    plan::{Action, OnConflict, Write},
+    syntax::ast::Lock,
+};
+use palisade_sql_values::{
+    error::{Field, Result},
+    integer_encoding::write_integer,
+    types::{Row, Value},
+};
 
 use super::{
     batch::Batch,
     execution::{Demand, Execution, Memory},
     nested::Nested,
-};
-use crate::{
-    catalog::{ROWS, keys::write_integer, rows::Table},
-    error::{Field, Result},
-    plan::{Action, OnConflict, Write},
-    syntax::ast::Lock,
-    types::{Row, Value},
 };
 
 /// The proposed rows of `ON CONFLICT` whose keys share a round trip, at most.

@@ -3,15 +3,16 @@
 use std::hash::{DefaultHasher, Hasher};
 
 use bytes::{Buf, BufMut};
+use palisade_sql_plan::{catalog::Column, plan::Plan};
+use palisade_sql_values::{
+    error::{Error, Result, Retry, unsupported},
+    functions::Typed,
+    memory::check_growth,
+    types::{Style, Value, write_with_length},
+};
 
 use super::statement::{Description, describe};
-use crate::{
-    error::{Error, Result, Retry, unsupported},
-    executor::SettingChange,
-    memory::check_growth,
-    plan::Plan,
-    types::{Value, Zone, binary, text},
-};
+use crate::executor::SettingChange;
 
 /// What precedes the rows of an answer.
 #[derive(Debug)]
@@ -85,45 +86,63 @@ pub(super) struct Held {
     pub(super) rows: u64,
 }
 
+/// Writes the body of a message `DataRow`.
+fn write_row(
+    row: &[Value],
+    columns: &[Column],
+    binary_columns: &[bool],
+    style: &Style,
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    out.put_u16(row.len() as u16);
+    for (position, (value, column)) in row.iter().zip(columns).enumerate() {
+        if binary_columns.get(position) == Some(&true) {
+            write_with_length(value, out, |out| column.ty.write_binary(value, out));
+        } else {
+            write_with_length(value, out, |out| column.ty.write_text(value, style, out))
+                .transpose()?;
+        }
+    }
+    Ok(())
+}
+
 impl Held {
     pub(super) fn push(
         &mut self,
         row: &[Value],
         plan: &Plan,
         binary_columns: &[bool],
-        zone: &Zone,
-    ) {
+        style: &Style,
+    ) -> Result<()> {
         self.push_message(plan, |out| match &plan.copy {
-            Some((format, columns)) => format.write_line(
-                row.iter()
-                    .zip(columns)
-                    .map(|(value, column)| Some(text::format(value.non_null()?, column.ty, zone))),
+            Some((format, columns)) => {
+                let typed =
+                    row.iter().zip(columns).map(|(value, column)| Typed { value, ty: column.ty });
+                format.write_line(typed.map(|field| field.text(style)), out)
+            }
+            None => write_row(
+                row,
+                plan.columns.as_deref().unwrap_or_default(),
+                binary_columns,
+                style,
                 out,
             ),
-            None => {
-                out.put_u16(row.len() as u16);
-                for (at, (value, column)) in
-                    row.iter().zip(plan.columns.iter().flatten()).enumerate()
-                {
-                    binary::with_length(value, out, |out| {
-                        if binary_columns.get(at) == Some(&true) {
-                            binary::write(value, column.ty, out);
-                        } else {
-                            text::write(value, column.ty, zone, out);
-                        }
-                    });
-                }
-            }
-        });
+        })
     }
 
-    pub(super) fn push_message(&mut self, plan: &Plan, write: impl FnOnce(&mut Vec<u8>)) {
+    /// Adds nothing if `write` fails.
+    pub(super) fn push_message(
+        &mut self,
+        plan: &Plan,
+        write: impl FnOnce(&mut Vec<u8>) -> Result<()>,
+    ) -> Result<()> {
         let start = self.messages.len() + 1;
         self.messages.extend([if plan.copy.is_some() { b'd' } else { b'D' }, 0, 0, 0, 0]);
-        write(&mut self.messages);
+        write(&mut self.messages).inspect_err(|_| self.messages.truncate(start - 1))?;
         let length = (self.messages.len() - start) as u32;
         self.messages[start..start + 4].copy_from_slice(&length.to_be_bytes());
         self.rows += 1;
+        Ok(())
     }
 
     pub(super) fn clear(&mut self) {

@@ -2,18 +2,19 @@
 
 use std::{future::pending, mem, pin::pin, rc::Rc};
 
+use palisade_sql_plan::{
+    catalog::Progress,
+    copy::{CopyData, LineFinder},
+    plan::Action,
+    syntax::ast::{self, BuildPhase, BuildStep, Ddl},
+};
+use palisade_sql_values::error::{Code, Field, Result};
+
 use super::{
     answer::Output,
     block::until,
     state::{Completion, Session, Stop},
     statement::{Portal, Statement},
-};
-use crate::{
-    catalog::Progress,
-    copy::{CopyData, LineFinder},
-    error::{Code, Field, Result},
-    plan::Action,
-    syntax::ast::{self, BuildPhase, BuildStep, Ddl},
 };
 
 /// A batch of `COPY` also ends at this size.

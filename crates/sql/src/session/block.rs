@@ -10,8 +10,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::LocalBoxFuture;
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
+use palisade_sql_plan::catalog::Catalog;
+use palisade_sql_values::{
+    error::{Error, Result, Retry},
+    limits::MAX_RECORD_BYTES,
+    memory::check_growth,
+};
 
 use super::{
     answer::Output,
@@ -19,11 +24,7 @@ use super::{
     step::{Context, Outcome, Step},
 };
 use crate::{
-    catalog::Catalog,
-    error::{Error, Result, Retry},
     executor::{SessionValues, check_deferred},
-    limits::MAX_RECORD_BYTES,
-    memory::check_growth,
     store::{Store, Transaction},
 };
 

@@ -1,15 +1,16 @@
 //! The statements about a session and its transaction.
 
+use palisade_sql_plan::{
+    catalog::Namespace,
+    syntax::ast::{Control, CursorOptions},
+};
+use palisade_sql_values::error::{Error, Result};
+
 use super::{
     cursors::Cursor,
     state::{Completion, Release, Session, Status, Stop},
     statement::Portal,
     step::Outcome,
-};
-use crate::{
-    catalog::Namespace,
-    error::{Error, Result},
-    syntax::ast::{Control, CursorOptions},
 };
 
 const MAX_SAVEPOINTS: usize = 100_000;

@@ -2,18 +2,21 @@
 
 use std::{collections::BTreeMap, rc::Rc};
 
+use palisade_sql_plan::{
+    catalog::{Column, Namespace},
+    plan::Plan,
+    syntax::ast::{CursorOptions, Movement},
+};
+use palisade_sql_values::{
+    error::Result,
+    limits::MAX_SESSION_BYTES,
+    types::{Row, Type},
+};
+
 use super::{
     answer::{Collector, Held, Output, Seen},
     statement::Portal,
     step::HELD_BYTES,
-};
-use crate::{
-    catalog::{Column, Namespace},
-    error::Result,
-    limits::MAX_SESSION_BYTES,
-    plan::Plan,
-    syntax::ast::{CursorOptions, Movement},
-    types::{Row, Type},
 };
 
 #[derive(Default)]
@@ -125,8 +128,10 @@ impl Cursor {
 
     fn push(&self, row: usize, binary_columns: &[bool], held: &mut Held) -> Result<()> {
         if binary_columns.is_empty() {
-            held.push_message(&self.plan, |out| out.extend(&self.rows.message(row)[5..]));
-            return Ok(());
+            return held.push_message(&self.plan, |out| {
+                out.extend(&self.rows.message(row)[5..]);
+                Ok(())
+            });
         }
         let fields = self.rows.fields(row).zip(self.plan.columns.iter().flatten());
         let values = fields
@@ -135,8 +140,7 @@ impl Cursor {
             &values.collect::<Result<Row>>()?,
             &self.plan,
             binary_columns,
-            &self.namespace.clock.zone,
-        );
-        Ok(())
+            &self.namespace.style,
+        )
     }
 }

@@ -2,17 +2,16 @@
 
 use std::rc::Rc;
 
+use palisade_sql_plan::{
+    binder::Prepared,
+    catalog::Namespace,
+    syntax::ast::{self, TypeName},
+};
+use palisade_sql_values::{error::Result, limits::MAX_SESSION_BYTES, memory::check_growth};
+
 use super::{
     state::{Completion, Session},
     statement::{Portal, Statement},
-};
-use crate::{
-    binder::Prepared,
-    catalog::Namespace,
-    error::Result,
-    limits::MAX_SESSION_BYTES,
-    memory::check_growth,
-    syntax::ast::{self, TypeName},
 };
 
 impl Session {

@@ -5,7 +5,18 @@ use std::{
     mem,
     pin::{Pin, pin},
     rc::Rc,
+    sync::Arc,
 };
+
+use palisade_sql_plan::{
+    binder::Prepared,
+    catalog::{Catalog, Namespace},
+    copy::CopyData,
+    plan::Plan,
+    settings::Settings,
+    syntax::ast,
+};
+use palisade_sql_values::error::{Error, Result, Retry};
 
 use super::{
     answer::{Output, Seen},
@@ -15,17 +26,9 @@ use super::{
     step::{Outcome, Step, of_time},
 };
 use crate::{
-    binder::Prepared,
-    catalog::{Catalog, Namespace},
-    copy::CopyData,
-    error::{Error, Result, Retry},
     executor::{Recorded, SessionValues},
-    plan::Plan,
     scoped_settings::ScopedSettings,
-    settings::Settings,
     store::{Store, Transaction},
-    syntax::ast,
-    types::Type,
 };
 
 /// Whether a session is in a transaction block. Each value is its byte in the protocol.
@@ -105,7 +108,7 @@ impl Session {
         mut settings: Settings,
         process_id: u32,
     ) -> Result<Self> {
-        settings.environment = store.environment.clone();
+        settings.clock = Some(Arc::new(store.environment.clone()));
         let (catalog, defaults) = (store.open(database).await?, Rc::new(settings));
         let (settings, values) = (
             ScopedSettings::new(defaults.clone()),
@@ -171,10 +174,6 @@ impl Session {
     /// A name or a type is wrong, or the store has failed.
     pub async fn prepare(&mut self, statement: &mut Statement, type_oids: &[u32]) -> Result<()> {
         self.admit(statement)?;
-        let types: Vec<_> = type_oids
-            .iter()
-            .map(|oid| if *oid == 0 { Ok(Type::Unknown) } else { Type::try_from(*oid) })
-            .collect::<Result<_>>()?;
         if !statement.is_exit()
             && let Some(block) = &mut self.block
         {
@@ -202,7 +201,7 @@ impl Session {
             now_us,
         );
         statement.executed = self.executed(statement).ok().flatten();
-        let mut bound = statement.bind(Some(&types), &namespace);
+        let mut bound = statement.bind_with_oids(type_oids, &namespace);
         if let Ok(plan) = &bound
             && !is_current
         {
@@ -216,7 +215,7 @@ impl Session {
             && current.version != namespace.catalog.version
         {
             namespace.catalog = current;
-            bound = statement.bind(Some(&types), &namespace);
+            bound = statement.bind_with_oids(type_oids, &namespace);
         }
         if let ast::Statement::Fetch(name, _, true) = &*statement.syntax {
             bound = Ok(Plan { columns: self.cursors.columns(name).cloned(), ..Plan::default() });

@@ -6,17 +6,18 @@ use std::{
 };
 
 use bytes::Bytes;
-
-use crate::{
+use palisade_sql_plan::{
     binder::{Prepared, bind},
     catalog::{Column, Namespace},
-    error::{Field, Result},
     plan::Plan,
     syntax::{
         ast::{self, Control, Ddl},
         normalized, parse,
     },
-    types::{Row, Type, Value, binary, text},
+};
+use palisade_sql_values::{
+    error::{Field, Result},
+    types::{Row, Type, Value, utf8},
 };
 
 /// One statement of a text.
@@ -51,7 +52,7 @@ pub(super) fn describe(columns: &[Column]) -> Vec<Description<'_>> {
         .map(|it| Description {
             name: &it.name,
             type_oid: it.ty.oid(),
-            bytes: it.ty.bytes(),
+            bytes: it.ty.layout().bytes,
             modifier: it.modifier.0,
         })
         .collect()
@@ -99,6 +100,13 @@ impl Statement {
 
     pub(super) fn bind(&self, parameters: Option<&[Type]>, namespace: &Namespace) -> Result<Plan> {
         bind(&self.syntax, self.executed.as_deref(), parameters, namespace)
+    }
+
+    /// Binds it with the types of parameters that a client has given. The OID 0 gives none.
+    pub(super) fn bind_with_oids(&self, oids: &[u32], namespace: &Namespace) -> Result<Plan> {
+        let ty =
+            |oid: &u32| if *oid == 0 { Ok(Type::Unknown) } else { namespace.type_with_oid(*oid) };
+        self.bind(Some(&oids.iter().map(ty).collect::<Result<Vec<_>>>()?), namespace)
     }
 
     /// Returns its text.
@@ -203,13 +211,8 @@ impl Portal {
             .zip(types)
             .map(|((bytes, is_binary), &ty)| match bytes {
                 None => Ok(Value::Null),
-                Some(bytes) if !is_binary || matches!(ty, Type::Enum(_)) => {
-                    namespace.cast(&text::utf8(bytes)?.into(), Type::Unknown, ty)
-                }
-                Some(bytes) if ty.is_oid_alias() => {
-                    namespace.cast(&binary::parse(bytes, Type::Oid)?, Type::Oid, ty)
-                }
-                Some(bytes) => binary::parse(bytes, ty),
+                Some(bytes) if *is_binary => ty.parse_binary(bytes, namespace),
+                Some(bytes) => ty.parse_text(utf8(bytes)?, namespace),
             })
             .collect()
     }

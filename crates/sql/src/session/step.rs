@@ -6,26 +6,30 @@ use std::{
 };
 
 use bytes::Bytes;
+use palisade_sql_plan::{
+    catalog::Namespace,
+    copy::CopyData,
+    plan::{Action, Plan},
+    settings::Settings,
+    syntax::ast::{BuildStep, Ddl, Statement},
+};
+use palisade_sql_values::{
+    error::{Error, Result, Retry},
+    types::Value,
+};
 
 use super::{
     answer::{Held, Output, Replayed, Seen, SideEffects},
     statement::Portal,
 };
 use crate::{
-    catalog::Namespace,
-    copy::CopyData,
     ddl::Definer,
-    error::{Error, Result, Retry},
     executor::{
         Demand, Effects, Execution, Inputs, Recorded, SessionValues, StatementSettings,
         check_deferred,
     },
-    plan::{Action, Plan},
     scoped_settings::ScopedSettings,
-    settings::Settings,
     store::{Fault, Shortcut, Transaction},
-    syntax::ast::{BuildStep, Ddl, Statement},
-    types::Value,
 };
 
 /// The output that is held back, so that another try can replace it.
@@ -101,8 +105,8 @@ impl<O: Output> Sink<'_, O> {
             row,
             execution.plan,
             &self.portal.binary_columns,
-            &execution.namespace.clock.zone,
-        );
+            &execution.namespace.style,
+        )?;
         self.pass(execution).await
     }
 
@@ -147,8 +151,8 @@ impl<O: Output> Sink<'_, O> {
             execution.plan.copy.as_ref().filter(|it| it.0.has_header && !execution.plan.is_write())
         {
             self.held.push_message(execution.plan, |out| {
-                format.write_line(columns.iter().map(|it| Some(it.name.as_str().into())), out);
-            });
+                format.write_line(columns.iter().map(|it| Ok(Some(it.name.as_str().into()))), out)
+            })?;
             if !self.pass(execution).await? {
                 return Ok(None);
             }

@@ -13,14 +13,15 @@ use std::{
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_client::Lease;
+use palisade_sql_values::error::{Error, Result};
 use palisade_wire::LEASE_LIVE;
 use tokio::sync::OwnedMutexGuard;
 
 use super::{
     claim::{Claim, StoredQueue, TTL, is_fresh},
     databases::Store,
+    errors::of_client,
 };
-use crate::error::{Error, Result};
 
 /// An older claim is not passed on, so that the sessions of other stores get the lock too.
 const HANDOVER_TIME: Duration = Duration::from_millis(100);
@@ -69,7 +70,7 @@ impl Held {
         let id = lease.id();
         if self.open_commits > 0 {
             // That commit must not follow those of the next holder.
-            lease.revoke().await?;
+            lease.revoke().await.map_err(of_client)?;
             return stored.withdraw(id).await.map(|()| None);
         }
         stored.withdraw(id).await?;

@@ -8,12 +8,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use palisade_client::{Client, ClientError, Commit, Expected, Lease};
+use palisade_sql_values::error::{Result, Retry};
 use palisade_wire::{LEASE_LIVE, LeaseId, RecordKey};
 
-use crate::{
-    environment::Environment,
-    error::{Result, Retry},
-};
+use super::errors::of_client;
+use crate::environment::Environment;
 
 /// The time after which the locks of a dead node are free, unless an outage extends it.
 pub(super) const TTL: Duration = Duration::from_secs(15);
@@ -63,7 +62,7 @@ impl StoredQueue<'_> {
         while waits || live.is_empty() {
             let lease = match spare.take().filter(|lease| is_fresh(lease, self.environment.now())) {
                 Some(lease) => lease,
-                None => self.client.internal().prompt_lease(TTL).await?,
+                None => self.client.internal().prompt_lease(TTL).await.map_err(of_client)?,
             };
             live.push(lease.id());
             let replaced = self.replace(stored, &live).await;
@@ -71,7 +70,7 @@ impl StoredQueue<'_> {
                 && error.retry == Some(Retry::Conflict)
             {
                 // The next try must not find this claim, which may have been stored.
-                lease.revoke().await?;
+                lease.revoke().await.map_err(of_client)?;
                 return Err(Retry::Conflict.into());
             }
             if replaced? {
@@ -109,10 +108,12 @@ impl StoredQueue<'_> {
 
     /// Returns the value of the key, and the live leases in it.
     async fn read(self) -> Result<(Option<Bytes>, Vec<LeaseId>)> {
-        let Some(stored) = self.client.get(self.key).await? else { return Ok(Default::default()) };
+        let Some(stored) = self.client.get(self.key).await.map_err(of_client)? else {
+            return Ok(Default::default());
+        };
         let ids = stored.value.chunks(size_of::<LeaseId>()).filter_map(LeaseId::from_bytes);
         let keys = ids.clone().map(|id| RecordKey::Lease(id).to_bytes());
-        let records = ids.zip(self.client.get_many(keys).await?);
+        let records = ids.zip(self.client.get_many(keys).await.map_err(of_client)?);
         let live = records.filter_map(|(id, it)| (it?.value == LEASE_LIVE).then_some(id)).collect();
         Ok((Some(stored.value), live))
     }
@@ -128,7 +129,7 @@ impl StoredQueue<'_> {
         match self.client.commit(commit).await {
             Ok(_) => Ok(true),
             Err(ClientError::ConditionFailed { .. }) => Ok(false),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(of_client(error)),
         }
     }
 }

@@ -8,6 +8,7 @@
 
 use bytes::Bytes;
 use palisade_client::{ClientOptions, Commit, Expected};
+use palisade_sql_values::error::{Code, Result, Retry};
 use palisade_wire::LEASE_LIVE;
 
 use super::{
@@ -16,7 +17,6 @@ use super::{
     errors::of_commit,
     transaction::{Access, Transaction},
 };
-use crate::error::{Code, Result, Retry};
 
 impl Transaction {
     /// Commits the try, under the advisory locks of its session.

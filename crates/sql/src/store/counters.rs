@@ -9,9 +9,11 @@ use std::{
 
 use bytes::Bytes;
 use palisade_client::{Arithmetic, Client, ClientError, Commit, Timestamp};
+use palisade_sql_values::error::Result;
 use parking_lot::Mutex;
 
-use crate::{environment::Environment, error::Result};
+use super::errors::of_client;
+use crate::environment::Environment;
 
 /// A block is twice as large as the one before, if that has lasted for less than this.
 const SHORT_TIME: Duration = Duration::from_millis(100);
@@ -45,8 +47,10 @@ struct Block {
 
 /// Returns the next numbers of a counter. Its first one is 1.
 pub(super) async fn reserve(client: &Client, key: Bytes, count: i64) -> Result<Range<i64>> {
-    let results =
-        client.commit_returning(Commit::new().compute(key.clone(), Arithmetic::Add(count))).await?;
+    let results = client
+        .commit_returning(Commit::new().compute(key.clone(), Arithmetic::Add(count)))
+        .await
+        .map_err(of_client)?;
     let end = results.get(key).expect("the commit has computed it").saturating_add(1);
     Ok(end - count..end)
 }
@@ -77,7 +81,7 @@ impl Counters {
         let shared = {
             let mut reserved = self.0.lock();
             if reserved.bound_ts != Some(bound_ts) {
-                return Err(ClientError::Restored.into());
+                return Err(of_client(ClientError::Restored));
             }
             if reserved.blocks.len() > MAX_COUNTERS {
                 reserved.blocks.clear();

@@ -7,19 +7,19 @@ use futures_util::future::LocalBoxFuture;
 use palisade_access::SqlDatabases;
 use palisade_base::Planted;
 use palisade_client::{Client, ClientError, Prefix, Rejection, Snapshot, Timestamp};
-use palisade_wire::{ClusterVersion, SQL_PREFIX};
-use serde::{Serialize, de::DeserializeOwned};
-
-use super::{counters::reserve, lock_queues::LockQueues, shared::Shared};
-use crate::{
-    catalog::{Body, Catalog, Item, Object, Oid, PUBLIC_SCHEMA, keys::Keys},
-    environment::Environment,
-    error::{Error, Result, Retry},
-    types::FIRST_OID,
+use palisade_sql_plan::catalog::{
+    Body, Catalog, Item, Object, Oid, PUBLIC_SCHEMA,
+    keys::Keys,
+    stored::{Format, decode},
 };
+use palisade_sql_values::{
+    error::{Error, Field, Result, Retry},
+    types::{FIRST_OID, LAST_OID},
+};
+use palisade_wire::{ClusterVersion, SQL_PREFIX};
 
-/// The first byte of each stored record.
-const FORMAT: u8 = 2;
+use super::{counters::reserve, errors::of_client, lock_queues::LockQueues, shared::Shared};
+use crate::environment::Environment;
 
 /// The time for which a read waits for a lock, or for a range that is unavailable.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -64,15 +64,6 @@ pub struct Store {
     pub(crate) planted: Planted<Fault>,
 }
 
-pub(super) fn encode(record: &impl Serialize) -> Bytes {
-    postcard::to_extend(record, vec![FORMAT]).expect("a record always encodes").into()
-}
-
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    let record = bytes.strip_prefix(&[FORMAT]).and_then(|it| postcard::from_bytes(it).ok());
-    record.ok_or_else(damaged_catalog)
-}
-
 pub(super) fn decode_databases(bytes: &[u8]) -> Result<SqlDatabases> {
     SqlDatabases::from_bytes(bytes).ok_or_else(damaged_catalog)
 }
@@ -89,7 +80,11 @@ pub(super) fn version_bytes(version: u64) -> Bytes {
 pub(super) async fn lock_databases(
     tx: &mut palisade_client::Transaction,
 ) -> Result<Option<SqlDatabases>> {
-    tx.get_for_update(Keys::of_databases()).await?.map(|it| decode_databases(&it)).transpose()
+    tx.get_for_update(SqlDatabases::key())
+        .await
+        .map_err(of_client)?
+        .map(|it| decode_databases(&it))
+        .transpose()
 }
 
 pub(super) fn add_database(
@@ -101,11 +96,12 @@ pub(super) fn add_database(
     let Some(keys) = databases.add(name).map(Keys) else {
         fail!(DuplicateDatabase, "database \"{name}\" already exists")
     };
-    tx.put(Keys::of_databases(), databases.to_bytes())?;
-    tx.put(keys.version(), version_bytes(version))?;
+    tx.put(SqlDatabases::key(), databases.to_bytes()).map_err(of_client)?;
+    tx.put(keys.version(), version_bytes(version)).map_err(of_client)?;
     let mut public = Object::new(PUBLIC_SCHEMA, 0, "public", Body::Schema);
     public.comments.insert(Item::Object(PUBLIC_SCHEMA), "standard public schema".to_owned());
-    Ok(tx.put(keys.descriptor(PUBLIC_SCHEMA), encode(&public))?)
+    let descriptor = Format::Release4.encode(&public).expect("a schema has no new feature");
+    tx.put(keys.descriptor(PUBLIC_SCHEMA), descriptor).map_err(of_client)
 }
 
 impl Store {
@@ -125,7 +121,7 @@ impl Store {
                 None => unbound.clone(),
             };
             let snapshot = client.snapshot();
-            match snapshot.get(Keys::of_databases()).await {
+            match snapshot.get(SqlDatabases::key()).await {
                 Ok(_) if let Some(bound_ts) = bound_ts => {
                     return Ok(Self {
                         environment: Environment::of(&client),
@@ -142,7 +138,7 @@ impl Store {
                 Err(error @ ClientError::Rejected(Rejection::Restoring)) => {
                     fail!(CannotConnect, "{error}")
                 }
-                Err(error) => return Err(error.into()),
+                Err(error) => return Err(of_client(error)),
             }
         }
     }
@@ -153,7 +149,22 @@ impl Store {
     ///
     /// `57P01` if one has, and those of the store.
     pub async fn check_data(&self) -> Result<()> {
-        Ok(self.client.get(Keys::of_databases()).await.map(drop)?)
+        self.client.get(SqlDatabases::key()).await.map(drop).map_err(of_client)
+    }
+
+    /// Checks that the cluster may store a feature that the nodes of release 4 can't read.
+    pub(super) async fn check_finalized(&self, feature: &str) -> Result<()> {
+        if !self
+            .client
+            .internal()
+            .has_version(ClusterVersion::TAGGED_DESCRIPTORS)
+            .await
+            .map_err(of_client)?
+        {
+            let error = error!(NotSupported, "{feature} needs all nodes upgraded");
+            return Err(error.with(Field::Hint, "Run `palisade upgrade finalize`."));
+        }
+        Ok(())
     }
 
     /// Returns the prefix of the keys of a database.
@@ -174,10 +185,12 @@ impl Store {
     /// The first use creates the database `postgres`.
     pub(crate) async fn databases(&self) -> Result<SqlDatabases> {
         loop {
-            if let Some(record) = self.client.get(Keys::of_databases()).await? {
+            if let Some(record) = self.client.get(SqlDatabases::key()).await.map_err(of_client)? {
                 return decode_databases(&record.value);
             }
-            if self.client.internal().cluster_version().await? < ClusterVersion::SQL {
+            if self.client.internal().cluster_version().await.map_err(of_client)?
+                < ClusterVersion::SQL
+            {
                 fail!(
                     CannotConnect,
                     "SQL needs all nodes upgraded: run `palisade upgrade finalize`"
@@ -193,7 +206,8 @@ impl Store {
     async fn initialize(&self) -> Result<()> {
         let mut tx = self.client.begin();
         if lock_databases(&mut tx).await?.is_none() {
-            let is_free = tx.scan(Prefix(SQL_PREFIX)).limit(1).all().await?.is_empty();
+            let is_free =
+                tx.scan(Prefix(SQL_PREFIX)).limit(1).all().await.map_err(of_client)?.is_empty();
             let version = self.environment.random_u64();
             add_database(&mut tx, SqlDatabases::default(), "postgres", version)?;
             if !is_free {
@@ -203,7 +217,7 @@ impl Store {
                 );
             }
         }
-        Ok(tx.commit().await.map(drop)?)
+        tx.commit().await.map(drop).map_err(of_client)
     }
 
     pub(crate) async fn open(&self, database: &str) -> Result<Rc<Catalog>> {
@@ -221,7 +235,7 @@ impl Store {
 
     /// Returns the present catalog of the same database.
     pub(crate) async fn current(&self, known: &Rc<Catalog>) -> Result<Rc<Catalog>> {
-        let version = self.client.get(known.keys.version()).await?;
+        let version = self.client.get(known.keys.version()).await.map_err(of_client)?;
         let cached = self.cached(known);
         if version.is_some_and(|it| it.value == version_bytes(cached.version)) {
             return Ok(cached);
@@ -237,14 +251,18 @@ impl Store {
     ) -> LocalBoxFuture<'a, Result<Rc<Catalog>>> {
         Box::pin(async move {
             let keys = known.keys;
-            let rows = snapshot.scan(Prefix(keys.version())).all().await?;
+            let rows = snapshot.scan(Prefix(keys.version())).all().await.map_err(of_client)?;
             let Some(version) = rows.first().and_then(|it| <[u8; 8]>::try_from(&it.value[..]).ok())
             else {
                 fail!(UndefinedDatabase, "database \"{}\" does not exist", known.database)
             };
             let mut catalog = Catalog::new(&known.database, keys, u64::from_be_bytes(version));
             for row in &rows[1..] {
-                catalog.insert(decode(&row.value)?);
+                if row.key == keys.format() {
+                    catalog.format = Format::of(&row.value)?;
+                } else {
+                    catalog.insert(decode(&row.value)?);
+                }
             }
             Ok(Rc::new(catalog))
         })
@@ -261,7 +279,7 @@ impl Store {
         let (mut scan, mut count, mut bytes) = (self.client.scan(Prefix(prefix)), 0, 0);
         while count <= most[0]
             && bytes <= most[1]
-            && let Some(rows) = scan.next_page().await?
+            && let Some(rows) = scan.next_page().await.map_err(of_client)?
         {
             count += rows.len();
             bytes += rows.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
@@ -274,18 +292,31 @@ impl Store {
         // `TRUNCATE` may need one, also in a full database.
         let number =
             reserve(&self.client.internal().making_room(), keys.counter(0), 1).await?.start;
-        Oid::try_from(number.saturating_add(i64::from(FIRST_OID) - 1))
-            .map_err(|_| error!(LimitExceeded, "the database has used up its object ids"))
+        let id = Oid::try_from(number.saturating_add(i64::from(FIRST_OID) - 1)).ok();
+        id.filter(|id| *id <= LAST_OID)
+            .ok_or_else(|| error!(LimitExceeded, "the database has used up its object ids"))
     }
 
     /// Returns the last number of a counter that any process has reserved.
     pub(crate) async fn reserved(&self, keys: Keys, counter: Oid) -> Result<i64> {
-        let stored = self.client.get(keys.counter(counter)).await?;
+        let stored = self.client.get(keys.counter(counter)).await.map_err(of_client)?;
         Ok(stored.and_then(|it| it.value.first_chunk().copied()).map_or(0, i64::from_be_bytes))
     }
 
     pub(crate) async fn count(&self, keys: Keys, counter: Oid, user: &str) -> Result<(i64, u32)> {
         let Self { client, environment, bound_ts, .. } = self;
         self.shared.counters.next(client, environment, *bound_ts, keys.counter(counter), user).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn grant_of_a_database_has_the_prefix_of_its_keys() {
+        for id in [0, 1, 191, 192, 255, 256, 65_536, Oid::MAX] {
+            assert_eq!(Keys(id).prefix(&[]), SqlDatabases::prefix_of(id));
+        }
     }
 }

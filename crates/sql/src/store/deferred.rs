@@ -3,12 +3,14 @@
 //! Both lists only grow, so a savepoint is their lengths. A check is done once a later
 //! `SET CONSTRAINTS` has made its key immediate.
 
-use crate::{
+use palisade_sql_plan::{
     catalog::{ForeignKey, Oid},
+    syntax::ast::Deferral,
+};
+use palisade_sql_values::{
     error::Result,
     limits::MAX_DEFERRED_BYTES,
     memory::check_growth,
-    syntax::ast::Deferral,
     types::{Row, row_bytes},
 };
 

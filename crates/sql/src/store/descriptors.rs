@@ -2,23 +2,30 @@
 
 use std::{collections::BTreeSet, rc::Rc};
 
+use bytes::Bytes;
+use palisade_access::SqlDatabases;
 use palisade_client::Prefix;
+use palisade_sql_plan::catalog::{
+    Object, Oid,
+    keys::Keys,
+    stored::{Format, NewFeature},
+};
+use palisade_sql_values::error::{Result, Retry};
 
 use super::{
-    databases::{add_database, encode, lock_databases, version_bytes},
+    databases::{add_database, lock_databases, version_bytes},
+    errors::of_client,
     guards::Guards,
     transaction::Transaction,
-};
-use crate::{
-    catalog::{Object, Oid, keys::Keys},
-    error::{Result, Retry},
 };
 
 impl Transaction {
     /// Makes the whole catalog current until the transaction ends.
     pub(crate) async fn lock_catalog(&mut self) -> Result<()> {
         let (key, version) = (self.catalog.keys.version(), version_bytes(self.catalog.version));
-        if !self.has_ddl && self.locking().await?.get_for_update(key).await? != Some(version) {
+        if !self.has_ddl
+            && self.locking().await?.get_for_update(key).await.map_err(of_client)? != Some(version)
+        {
             return Err(Retry::StaleCatalog.into());
         }
         self.has_ddl = true;
@@ -30,17 +37,22 @@ impl Transaction {
     async fn replace(&mut self, id: Oid, object: Option<Object>) -> Result<()> {
         assert!(self.has_ddl, "the catalog is locked before it changes");
         let (keys, version) = (self.catalog.keys, self.store.environment.random_u64());
-        let (tx, object) = (self.locking().await?, object.map(|it| Object { version, ..it }));
-        tx.get_for_update(keys.guard(id)).await?;
-        tx.put(keys.version(), version_bytes(version))?;
-        match &object {
-            Some(object) => {
-                tx.put(keys.descriptor(id), encode(object))?;
-                tx.put(keys.guard(id), version_bytes(version))?;
+        let object = object.map(|object| Object { version, ..object });
+        let descriptor = match &object {
+            Some(object) => Some(self.encode(object).await?),
+            None => None,
+        };
+        let tx = self.locking().await?;
+        tx.get_for_update(keys.guard(id)).await.map_err(of_client)?;
+        tx.put(keys.version(), version_bytes(version)).map_err(of_client)?;
+        match descriptor {
+            Some(descriptor) => {
+                tx.put(keys.descriptor(id), descriptor).map_err(of_client)?;
+                tx.put(keys.guard(id), version_bytes(version)).map_err(of_client)?;
             }
             None => {
-                tx.delete(keys.descriptor(id))?;
-                tx.delete(keys.guard(id))?;
+                tx.delete(keys.descriptor(id)).map_err(of_client)?;
+                tx.delete(keys.guard(id)).map_err(of_client)?;
             }
         }
         let catalog = Rc::make_mut(&mut self.catalog);
@@ -48,6 +60,32 @@ impl Transaction {
         match object {
             Some(object) => catalog.insert(object),
             None => catalog.remove(id),
+        }
+        Ok(())
+    }
+
+    /// Returns the bytes of a descriptor. The first one that needs the tagged format changes the
+    /// format of the whole catalog.
+    async fn encode(&mut self, object: &Object) -> Result<Bytes> {
+        loop {
+            match self.catalog.format.encode(object) {
+                Ok(descriptor) => return Ok(descriptor),
+                Err(feature) => Box::pin(self.change_to_tagged_format(feature)).await?,
+            }
+        }
+    }
+
+    /// Stores all descriptors again. That replaces all guards, so a program of release 4 has to read
+    /// the catalog before it uses any object, also in an open session. It then fails.
+    async fn change_to_tagged_format(&mut self, NewFeature(feature): NewFeature) -> Result<()> {
+        assert_eq!(self.catalog.format, Format::Release4, "the tagged format holds all features");
+        self.store.check_finalized(feature).await?;
+        let key = self.catalog.keys.format();
+        self.locking().await?.put(key, vec![Format::Tagged as u8]).map_err(of_client)?;
+        Rc::make_mut(&mut self.catalog).format = Format::Tagged;
+        let before = self.catalog.clone();
+        for object in before.objects().filter(|object| !object.is_system()) {
+            self.replace(object.id, Some((**object).clone())).await?;
         }
         Ok(())
     }
@@ -93,20 +131,20 @@ impl Transaction {
         // it.
         let key = object.sequence().is_none().then(|| self.catalog.keys.counter(object.id));
         let tx = self.locking().await?;
-        Ok(key.into_iter().try_for_each(|key| tx.delete(key))?)
+        key.into_iter().try_for_each(|key| tx.delete(key)).map_err(of_client)
     }
 
     /// Deletes the rows of a table, or the entries of an index, with this number.
     pub(crate) async fn clear_index(&mut self, table: Oid, number: u32) -> Result<()> {
         let prefix = self.catalog.keys.prefix(&[table, number]);
-        Ok(self.locking().await?.clear_span(Prefix(prefix))?)
+        self.locking().await?.clear_span(Prefix(prefix)).map_err(of_client)
     }
 
     /// Deletes the rows of a table, and all their entries.
     pub(crate) async fn clear_table(&mut self, table: Oid) -> Result<()> {
         let span =
             self.catalog.keys.prefix(&[table, 1])..self.catalog.keys.prefix(&[table, u32::MAX]);
-        Ok(self.locking().await?.clear_span(span)?)
+        self.locking().await?.clear_span(span).map_err(of_client)
     }
 
     pub(crate) async fn create_database(&mut self, name: &str) -> Result<()> {
@@ -124,7 +162,7 @@ impl Transaction {
         let tx = self.locking().await?;
         let mut databases = lock_databases(tx).await?.unwrap_or_default();
         let Some(id) = databases.remove(name) else { return Ok(false) };
-        tx.put(Keys::of_databases(), databases.to_bytes())?;
-        Ok(tx.clear_span(Prefix(Keys(id).prefix(&[]))).map(|()| true)?)
+        tx.put(SqlDatabases::key(), databases.to_bytes()).map_err(of_client)?;
+        tx.clear_span(Prefix(Keys(id).prefix(&[]))).map(|()| true).map_err(of_client)
     }
 }

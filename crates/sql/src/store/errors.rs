@@ -1,36 +1,34 @@
 //! The errors of the client as those of SQL.
 
 use palisade_client::{ClientError, ErrorKind, Rejection, routing::is_lack_of_room};
+use palisade_sql_values::error::{Code, Error, Retry};
 
-use crate::error::{Code, Error, Retry};
-
-impl From<ClientError> for Error {
-    fn from(error: ClientError) -> Self {
-        let code = match (&error, error.kind()) {
-            (ClientError::Rejected(Rejection::LockHeld), _) => {
-                return error!(LockNotAvailable, "could not obtain lock on row");
-            }
-            (ClientError::Restored | ClientError::Rejected(Rejection::Restoring), _) => {
-                let message = "terminating connection because a restore replaces the data";
-                return Self::new(Code::AdminShutdown, message).retried(Retry::AfterRollback);
-            }
-            (ClientError::SnapshotTooOld { .. }, _) | (_, ErrorKind::Aborted) => {
-                return Retry::Conflict.into();
-            }
-            // The commit of a transaction does not come here. This one has reserved numbers or has
-            // claimed an advisory lock, so it may be repeated, and another try finds the cause.
-            (ClientError::Rejected(_), ErrorKind::UnknownOutcome) => return Retry::Conflict.into(),
-            (ClientError::Deadline { .. }, _) | (_, ErrorKind::Unavailable) => {
-                Code::InsufficientResources
-            }
-            (_, ErrorKind::PermissionDenied) => Code::InsufficientPrivilege,
-            (_, ErrorKind::StorageFull) => Code::DiskFull,
-            (_, ErrorKind::InvalidData) => Code::DataCorrupted,
-            (_, ErrorKind::InvalidInput) => Code::LimitExceeded,
-            _ => Code::System,
-        };
-        Self::new(code, error.to_string()).retried(Retry::AfterRollback)
-    }
+/// Converts the error of a call to the store, other than the commit that ends a transaction.
+pub fn of_client(error: ClientError) -> Error {
+    let code = match (&error, error.kind()) {
+        (ClientError::Rejected(Rejection::LockHeld), _) => {
+            return error!(LockNotAvailable, "could not obtain lock on row");
+        }
+        (ClientError::Restored | ClientError::Rejected(Rejection::Restoring), _) => {
+            let message = "terminating connection because a restore replaces the data";
+            return Error::new(Code::AdminShutdown, message).retried(Retry::AfterRollback);
+        }
+        (ClientError::SnapshotTooOld { .. }, _) | (_, ErrorKind::Aborted) => {
+            return Retry::Conflict.into();
+        }
+        // The commit of a transaction does not come here. This one has reserved numbers or has
+        // claimed an advisory lock, so it may be repeated, and another try finds the cause.
+        (ClientError::Rejected(_), ErrorKind::UnknownOutcome) => return Retry::Conflict.into(),
+        (ClientError::Deadline { .. }, _) | (_, ErrorKind::Unavailable) => {
+            Code::InsufficientResources
+        }
+        (_, ErrorKind::PermissionDenied) => Code::InsufficientPrivilege,
+        (_, ErrorKind::StorageFull) => Code::DiskFull,
+        (_, ErrorKind::InvalidData) => Code::DataCorrupted,
+        (_, ErrorKind::InvalidInput) => Code::LimitExceeded,
+        _ => Code::System,
+    };
+    Error::new(code, error.to_string()).retried(Retry::AfterRollback)
 }
 
 /// Converts the error of the commit that ends a transaction.
@@ -39,14 +37,14 @@ pub(super) fn of_commit(error: ClientError) -> Error {
         (_, ErrorKind::UnknownOutcome) => {
             error!(CompletionUnknown, "the transaction may have committed: {error}")
         }
-        (ClientError::Deadline { reason, .. }, _) if is_lack_of_room(reason) => error.into(),
+        (ClientError::Deadline { reason, .. }, _) if is_lack_of_room(reason) => of_client(error),
         (
             ClientError::ConditionFailed { .. }
             | ClientError::LeaseEnded { .. }
             | ClientError::Deadline { .. },
             _,
         ) => Error::new(Code::SerializationFailure, error.to_string()).retried(Retry::Conflict),
-        _ => error.into(),
+        _ => of_client(error),
     }
 }
 
@@ -58,7 +56,7 @@ mod tests {
 
     #[test]
     fn unknown_outcome_of_a_reservation_is_retryable_unless_the_client_has_ended() {
-        let code = |error: ClientError| Error::from(error).code;
+        let code = |error: ClientError| of_client(error).code;
         let late =
             ClientError::Deadline { after: Duration::ZERO, reason: "", outcome_unknown: true };
         assert_eq!(code(late), Code::InsufficientResources);

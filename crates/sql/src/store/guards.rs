@@ -4,7 +4,7 @@
 //! descriptor was current at its timestamp, which says nothing about a later commit. So each change
 //! of the [access](super::transaction::Access) makes all guards unchecked again.
 
-use crate::catalog::Oid;
+use palisade_sql_plan::catalog::Oid;
 
 /// Stands for the version of the whole catalog among the guards.
 pub(super) const WHOLE_CATALOG: Oid = 0;

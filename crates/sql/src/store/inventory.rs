@@ -3,13 +3,12 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use bytes::Bytes;
+use palisade_access::SqlDatabases;
 use palisade_client::{Client, Prefix};
+use palisade_sql_plan::catalog::{Body, ROWS, keys::Keys, stored::decode};
+use palisade_sql_values::error::Result;
 
-use super::databases::{decode, decode_databases};
-use crate::{
-    catalog::{Body, Object, ROWS, keys::Keys},
-    error::Result,
-};
+use super::{databases::decode_databases, errors::of_client};
 
 /// The place of a table.
 #[derive(Debug)]
@@ -27,11 +26,14 @@ pub struct StoredTable {
 /// Those of the store, or a descriptor is damaged.
 pub async fn stored_tables(client: &Client) -> Result<BTreeMap<String, Vec<StoredTable>>> {
     let mut all = BTreeMap::new();
-    let Some(record) = client.get(Keys::of_databases()).await? else { return Ok(all) };
+    let Some(record) = client.get(SqlDatabases::key()).await.map_err(of_client)? else {
+        return Ok(all);
+    };
     for (database, id) in decode_databases(&record.value)?.ids().clone() {
         let (keys, mut objects) = (Keys(id), BTreeMap::new());
-        for row in client.scan(Prefix(keys.version())).all().await?.iter().skip(1) {
-            let object: Object = decode(&row.value)?;
+        let rows = client.scan(Prefix(keys.version())).all().await.map_err(of_client)?;
+        for row in rows.iter().filter(|row| row.key > keys.format()) {
+            let object = decode(&row.value)?;
             objects.insert(object.id, object);
         }
         let tables =

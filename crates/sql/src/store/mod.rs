@@ -18,6 +18,7 @@ mod transaction;
 pub(crate) use advisory::AdvisoryLocks;
 pub use databases::{Fault, Store};
 pub(crate) use deferred::KeyCheck;
+pub use errors::of_client;
 pub use inventory::{StoredTable, stored_tables};
 pub(crate) use reads::{Cursor, Pair};
 pub use shared::Shared;

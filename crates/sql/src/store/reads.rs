@@ -5,15 +5,14 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use bytes::Bytes;
 use futures_util::future::try_join;
 use palisade_client::{MAX_KEY_BYTES, Prefix};
+use palisade_sql_plan::syntax::ast::{Lock, WaitPolicy};
+use palisade_sql_values::error::{Error, Result, Retry};
 use palisade_wire::KeySpan;
 
 use super::{
+    errors::of_client,
     guards::WHOLE_CATALOG,
     transaction::{Access, ReadSet, Shortcut, Transaction},
-};
-use crate::{
-    error::{Error, Result, Retry},
-    syntax::ast::{Lock, WaitPolicy},
 };
 
 /// The reads of a snapshot that are noted, at most. After more, its first write needs a replay.
@@ -121,7 +120,12 @@ impl Transaction {
             }
             (Access::Snapshot(snapshot), ..) => {
                 let values = Vec::from_iter(
-                    snapshot.get_many(keys).await?.into_iter().map(|it| Some(it?.value)),
+                    snapshot
+                        .get_many(keys)
+                        .await
+                        .map_err(of_client)?
+                        .into_iter()
+                        .map(|it| Some(it?.value)),
                 );
                 if self.read_set.has_room(keys.len()) {
                     self.read_set.keys.extend(keys.iter().cloned().zip(values.iter().map(digest)));
@@ -135,18 +139,25 @@ impl Transaction {
                     .iter()
                     .find(|id| **id != WHOLE_CATALOG)
                     .map(|id| self.catalog.keys.guard(*id));
-                Ok(self.locking().await?.get_guarded(guard.as_ref(), keys, is_exclusive).await?)
+                self.locking()
+                    .await?
+                    .get_guarded(guard.as_ref(), keys, is_exclusive)
+                    .await
+                    .map_err(of_client)
             }
             _ => {
                 let (tx, mut values) = (self.locking().await?, Vec::new());
                 for key in keys {
                     values.push(match policy {
-                        WaitPolicy::NoWait => tx.try_get_for_update(key.clone()).await?,
+                        WaitPolicy::NoWait => {
+                            tx.try_get_for_update(key.clone()).await.map_err(of_client)?
+                        }
                         _ => tx
                             .scan(key.clone()..=key.clone())
                             .without_locks()
                             .all()
-                            .await?
+                            .await
+                            .map_err(of_client)?
                             .pop()
                             .map(|it| it.1),
                     });
@@ -165,7 +176,7 @@ impl Transaction {
         if exclusive.is_empty() {
             return self.get_many(&shared, None).await;
         }
-        Ok(self.locking().await?.get_many_mixed(shared, exclusive).await?)
+        self.locking().await?.get_many_mixed(shared, exclusive).await.map_err(of_client)
     }
 
     /// Reads the only key of a transaction, together with its only guard. The guard was current
@@ -173,21 +184,23 @@ impl Transaction {
     async fn read_alone(&mut self, key: &Bytes) -> Result<Option<Bytes>> {
         let client = &self.store.client;
         let Some(id) = self.guards.take_last() else {
-            return Ok(client.get(key).await?.map(|it| it.value));
+            return Ok(client.get(key).await.map_err(of_client)?.map(|it| it.value));
         };
         let (guard, version) = self.guard(id);
         let is_current = async || {
-            if client.get(&guard).await?.is_some_and(|it| it.value == version) {
+            if client.get(&guard).await.map_err(of_client)?.is_some_and(|it| it.value == version) {
                 Ok(())
             } else {
                 Err(Error::from(Retry::StaleCatalog))
             }
         };
         let (until_ts, row) = match self.store.leased_until(&self.catalog, id).await {
-            Some(until_ts) => (until_ts, client.get(key).await?),
+            Some(until_ts) => (until_ts, client.get(key).await.map_err(of_client)?),
             None => (
                 client.session_token().next(),
-                try_join(async { Ok(client.get(key).await?) }, is_current()).await?.0,
+                try_join(async { Ok(client.get(key).await.map_err(of_client)?) }, is_current())
+                    .await?
+                    .0,
             ),
         };
         if row.as_ref().is_none_or(|it| it.version_ts >= until_ts) {
@@ -215,7 +228,12 @@ impl Transaction {
             let mut scan = if cursor.is_backward { scan.backward() } else { scan };
             (
                 Vec::from_iter(
-                    scan.next_page().await?.into_iter().flatten().map(|it| (it.key, it.value)),
+                    scan.next_page()
+                        .await
+                        .map_err(of_client)?
+                        .into_iter()
+                        .flatten()
+                        .map(|it| (it.key, it.value)),
                 ),
                 scan.has_ended(),
             )
@@ -226,7 +244,7 @@ impl Transaction {
             let scan = if is_exclusive { scan.for_update() } else { scan };
             let mut scan =
                 if policy == WaitPolicy::SkipLocked { scan.without_locks() } else { scan };
-            (scan.next_page().await?.unwrap_or_default(), scan.has_ended())
+            (scan.next_page().await.map_err(of_client)?.unwrap_or_default(), scan.has_ended())
         };
         let passed = cursor.advance(rows.last().filter(|_| !has_ended).map(|it| &it.0));
         if matches!(self.access, Access::Snapshot(_)) && self.read_set.has_room(1) {

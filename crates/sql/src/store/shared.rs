@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use palisade_sql_plan::catalog::{Oid, Progress};
 use parking_lot::Mutex;
 
 use super::counters::Counters;
-use crate::catalog::{Oid, Progress};
 
 /// The reserved numbers and the long statements of a process. Clones share them.
 #[derive(Clone, Debug, Default)]

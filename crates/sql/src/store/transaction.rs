@@ -5,19 +5,21 @@ use std::{mem, rc::Rc, time::Duration};
 
 use bytes::Bytes;
 use palisade_client::{Commit, Expected, Savepoint, Snapshot, Timestamp, TransactionPriority};
+use palisade_sql_plan::{
+    catalog::{Catalog, Oid},
+    syntax::ast::Lock,
+};
+use palisade_sql_values::{
+    error::{Code, Error, Result, Retry},
+    memory::check_growth,
+    time::calendar::UNIX_EPOCH_US,
+};
 
 use super::{
     databases::{Fault, READ_TIMEOUT, Store, version_bytes},
     deferred::{Deferred, Mark},
-    errors::of_commit,
+    errors::{of_client, of_commit},
     guards::{Guards, WHOLE_CATALOG},
-};
-use crate::{
-    catalog::{Catalog, Oid},
-    error::{Code, Error, Result, Retry},
-    memory::check_growth,
-    syntax::ast::Lock,
-    types::calendar::UNIX_EPOCH_US,
 };
 
 /// The keys that an insert commits without reading them, at most.
@@ -118,7 +120,7 @@ impl Transaction {
     /// Makes the transactions that lock rows of a table wait for this one.
     pub(crate) async fn lock_table(&mut self, id: Oid) -> Result<()> {
         let (guard, version) = self.guard(id);
-        let found = self.locking().await?.get_for_update(guard).await?;
+        let found = self.locking().await?.get_for_update(guard).await.map_err(of_client)?;
         if found == Some(version) { Ok(()) } else { Err(Retry::StaleCatalog.into()) }
     }
 
@@ -200,9 +202,9 @@ impl Transaction {
             let found = match &mut self.access {
                 Access::Blind(_) => return Err(Retry::Conflict.into()),
                 Access::Locking(_) if id == WHOLE_CATALOG => {
-                    self.store.client.get(key).await?.map(|it| it.value)
+                    self.store.client.get(key).await.map_err(of_client)?.map(|it| it.value)
                 }
-                Access::Locking(tx) => tx.get_leased(key).await?,
+                Access::Locking(tx) => tx.get_leased(key).await.map_err(of_client)?,
                 Access::Snapshot(snapshot) => match snapshot.at_ts() {
                     Some(at_ts)
                         if id != WHOLE_CATALOG
@@ -210,7 +212,7 @@ impl Transaction {
                     {
                         Some(version.clone())
                     }
-                    _ => snapshot.get(key).await?.map(|it| it.value),
+                    _ => snapshot.get(key).await.map_err(of_client)?.map(|it| it.value),
                 },
             };
             if found != Some(version) {
@@ -250,8 +252,8 @@ impl Transaction {
             self.count_key(key.len() + value.as_ref().map_or(0, Bytes::len))?;
             let tx = self.locking().await?;
             match value {
-                Some(value) => tx.put(key, value)?,
-                None => tx.delete(key)?,
+                Some(value) => tx.put(key, value).map_err(of_client)?,
+                None => tx.delete(key).map_err(of_client)?,
             }
             if at % 4096 == 4095 {
                 tokio::task::yield_now().await;

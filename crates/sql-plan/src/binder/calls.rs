@@ -1,0 +1,249 @@
+//! Calls of operators, functions and aggregates.
+
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    functions::{Aggregate, Body, Callee, Column, Effect, Function, Notation, resolve},
+    types::{Modifier, Type},
+};
+
+use super::{scope::Clause, state::Binder};
+use crate::{
+    catalog::{INFORMATION_SCHEMA, SYSTEM_SCHEMA},
+    functions,
+    missing::{self, Missing},
+    plan::{AggregateCall, Expr, Kind},
+    syntax::ast,
+};
+
+/// Returns the one function or operator that fits some types of arguments.
+pub(super) fn callee(name: &str, types: &[Type], notation: Notation) -> Result<Callee> {
+    let (candidates, missing, word) = match notation {
+        Notation::Function => (functions::named(name), Missing::Function, "function"),
+        Notation::Operator => (functions::with_symbol(name), Missing::Operator, "operator"),
+    };
+    let call = |types: &[Type]| {
+        let names: Vec<_> = types.iter().map(Type::to_string).collect();
+        format!("{word} {name}({})", names.join(", "))
+    };
+    if candidates.is_empty() {
+        missing::check(missing, name)?;
+    }
+    let mut found = resolve(candidates.iter().copied(), types, notation);
+    match found.pop() {
+        None => fail!(UndefinedFunction, "{} does not exist", call(types)),
+        Some(_) if !found.is_empty() => fail!(AmbiguousFunction, "{} is not unique", call(types)),
+        Some(callee) if matches!(callee.function.body, Body::Unsupported) => {
+            unsupported(format_args!("the {}", call(&callee.types)))
+        }
+        Some(callee) => Ok(callee),
+    }
+}
+
+impl Binder {
+    /// Chooses a function, converts the arguments to its parameters, and adds the defaults.
+    pub(super) fn apply(
+        &mut self,
+        name: &str,
+        mut arguments: Vec<Expr>,
+        notation: Notation,
+    ) -> Result<(Callee, Vec<Expr>)> {
+        // An earlier call may have found the type of a parameter, as in `$1 BETWEEN a AND b`.
+        for argument in arguments.iter_mut().filter(|argument| argument.ty == Type::Unknown) {
+            if let Kind::Parameter(number) = argument.kind {
+                argument.ty = self.plan.parameters[number];
+            }
+        }
+        let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
+        let callee = callee(name, &types, notation)?;
+        for parameter in callee.function.parameters.iter().skip(arguments.len()) {
+            arguments.push(Expr::constant(parameter.default, Type::Unknown));
+        }
+        let mut converted = Vec::with_capacity(arguments.len());
+        for (argument, &ty) in arguments.into_iter().zip(&callee.types) {
+            converted.push(self.convert(argument, ty)?);
+        }
+        self.plan.reads_catalog |= callee.function.reads_catalog;
+        Ok((callee, converted))
+    }
+
+    pub(super) fn operator(&mut self, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
+        let (callee, operands) = self.apply(symbol, operands, Notation::Operator)?;
+        Ok(self.call_of(callee, operands))
+    }
+
+    pub(super) fn function(&mut self, name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+        let (callee, arguments) = self.apply(name, arguments, Notation::Function)?;
+        Ok(self.call_of(callee, arguments))
+    }
+
+    fn call_of(&mut self, callee: Callee, operands: Vec<Expr>) -> Expr {
+        let modifier = match callee.function.columns {
+            columns @ [_, _, ..] => self.shape(Column::fields(columns, &callee.types)),
+            _ => Modifier::NONE,
+        };
+        Expr { ty: callee.result, kind: Kind::Call(callee), operands, modifier }
+    }
+
+    pub(super) fn call(&mut self, syntax: &ast::Call) -> Result<Expr> {
+        let name = &*syntax.name.name;
+        let candidates = functions::named(name);
+        self.check_schema(&syntax.name, candidates)?;
+        if let Some(window) = &syntax.window {
+            return self.window_call(syntax, window);
+        }
+        if candidates.iter().any(|function| matches!(function.body, Body::Aggregate(_))) {
+            return self.aggregate(syntax);
+        }
+        let earlier_sets = self.scope().sets.len();
+        let mut arguments = self.exprs(&syntax.arguments)?;
+        let (bound, body) = match Type::named(name) {
+            // The name of a type casts to it.
+            Some(ty) if candidates.is_empty() && arguments.len() == 1 => {
+                (self.explicit(arguments.remove(0), (ty, Modifier::NONE))?, None)
+            }
+            _ => {
+                let (callee, arguments) = self.apply(name, arguments, Notation::Function)?;
+                let body = callee.function.body;
+                (self.call_of(callee, arguments), Some(body))
+            }
+        };
+        if syntax.has_star
+            || syntax.is_distinct
+            || !syntax.order.is_empty()
+            || syntax.filter.is_some()
+        {
+            fail!(WrongObjectType, "{name} is not an aggregate function");
+        }
+        match body {
+            Some(Body::Effect(effect)) => self.note_effect(effect),
+            Some(Body::Window(_)) => {
+                fail!(WrongObjectType, "window function {name} requires an OVER clause")
+            }
+            Some(Body::Set(_)) if self.scope().sets.len() > earlier_sets => {
+                return unsupported("a set as an argument of a set-returning function");
+            }
+            Some(Body::Set(_)) => return self.add_set(bound),
+            _ => {}
+        }
+        Ok(bound)
+    }
+
+    /// Checks that the functions with a name lie in the schema that the call names.
+    fn check_schema(&self, name: &ast::Name, candidates: &[&Function]) -> Result<()> {
+        let is_in_information_schema =
+            candidates.iter().any(|function| function.is_in_information_schema);
+        let own_schema = if is_in_information_schema { INFORMATION_SCHEMA } else { SYSTEM_SCHEMA };
+        if self.namespace.schema_of(name)?.unwrap_or(SYSTEM_SCHEMA) != own_schema {
+            fail!(UndefinedFunction, "function {name} does not exist");
+        }
+        Ok(())
+    }
+
+    fn note_effect(&mut self, effect: Effect) {
+        self.volatile_calls += 1;
+        match effect {
+            Effect::NextValue | Effect::SetValue => self.plan.needs_locks = true,
+            Effect::Lock { .. } => self.plan.locks_in_order = true,
+            _ => {}
+        }
+    }
+
+    /// Adds a call that returns a set to its query, and returns the slot of its rows.
+    fn add_set(&mut self, call: Expr) -> Result<Expr> {
+        let clause = self.scope().clause;
+        if !matches!(clause, Clause::Select | Clause::OrderBy | Clause::GroupBy | Clause::From) {
+            fail!(NotSupported, "set-returning functions are not allowed in {clause}");
+        }
+        let (ty, modifier) = (call.ty, call.modifier);
+        if let Some((slot, _)) = self.scope().sets.iter().find(|(_, known)| *known == call) {
+            return Ok(Expr::slot(*slot, ty, modifier));
+        }
+        let slot = self.new_slots(1).start;
+        self.scope().sets.push((slot, call));
+        Ok(Expr::slot(slot, ty, modifier))
+    }
+
+    fn aggregate(&mut self, syntax: &ast::Call) -> Result<Expr> {
+        let (callee, inputs) = self.aggregate_inputs(syntax)?;
+        let filter = match &syntax.filter {
+            Some(filter) => {
+                Some(Expr::test(ast::Form::And, self.conditions(Some(filter), Clause::Filter)?))
+            }
+            None => None,
+        };
+        self.check_place_of_aggregate(inputs.iter().chain(&filter))?;
+        let Body::Aggregate(aggregate) = callee.function.body else {
+            unreachable!("all functions of a name have one kind")
+        };
+        let call = AggregateCall {
+            slot: self.next_slot(),
+            aggregate,
+            callee,
+            inputs,
+            order: syntax.order.iter().map(|(_, direction)| *direction).collect(),
+            is_distinct: syntax.is_distinct,
+            filter,
+        };
+        let ty = call.callee.result;
+        if let Some(known) = self.scope().aggregates.iter().find(|known| known.can_serve(&call)) {
+            return Ok(Expr::slot(known.slot, ty, Modifier::NONE));
+        }
+        let slot = self.new_slots(1).start;
+        self.scope().aggregates.push(call);
+        Ok(Expr::slot(slot, ty, Modifier::NONE))
+    }
+
+    /// Returns the function of an aggregate, with its arguments and then the keys of its `ORDER BY`.
+    fn aggregate_inputs(&mut self, syntax: &ast::Call) -> Result<(Callee, Vec<Expr>)> {
+        let (arguments, keys) = self.in_clause(Clause::Aggregate, |binder| {
+            let arguments = binder.exprs(&syntax.arguments)?;
+            let keys = syntax.order.iter().map(|(key, _)| binder.expr(key));
+            Ok((arguments, keys.collect::<Result<Vec<_>>>()?))
+        })?;
+        let has_other_keys = keys.iter().any(|key| !arguments.contains(key));
+        let (mut callee, mut inputs) =
+            self.apply(&syntax.name.name, arguments, Notation::Function)?;
+        // `count` takes any type, so its argument may still have none.
+        if let ([input], Body::Aggregate(Aggregate::Count)) =
+            (&mut inputs[..], callee.function.body)
+        {
+            *input = self.known(input.clone())?;
+            callee.types[0] = input.ty;
+        }
+        if inputs.is_empty() && !syntax.has_star {
+            fail!(
+                WrongObjectType,
+                "count(*) must be used to call a parameterless aggregate function"
+            );
+        }
+        if syntax.is_distinct && has_other_keys {
+            fail!(
+                InvalidColumnReference,
+                "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list"
+            );
+        }
+        for key in keys {
+            key.ty.check_comparable()?;
+            inputs.push(self.known(key)?);
+        }
+        if syntax.is_distinct {
+            inputs.iter().try_for_each(|input| input.ty.check_comparable())?;
+        }
+        Ok((callee, inputs))
+    }
+
+    fn check_place_of_aggregate<'e>(
+        &mut self,
+        inputs: impl Iterator<Item = &'e Expr>,
+    ) -> Result<()> {
+        let (first_slot, clause) = (self.scope().first_slot, self.scope().clause);
+        let slots: Vec<_> = inputs.flat_map(Expr::slots).collect();
+        if !slots.is_empty() && slots.iter().all(|slot| *slot < first_slot) {
+            return unsupported("an aggregate over an enclosing query");
+        }
+        if !matches!(clause, Clause::Select | Clause::Having | Clause::OrderBy | Clause::Window) {
+            fail!(Grouping, "aggregate functions are not allowed in {clause}");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,263 @@
+//! The expressions and queries that descriptors store as text.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
+
+use palisade_sql_values::{
+    error::{Code, Result},
+    rows::Stored,
+    types::{Type, Value},
+};
+
+use super::{
+    expressions::column_name,
+    queries::Rows,
+    scope::{Clause, Relation, Scope},
+    state::{Binder, Candidate, Parts},
+};
+use crate::{
+    catalog::{
+        Column, Definition, Mention, NamedObject, NamedPart, Namespace, Object, Oid, PartId,
+    },
+    plan::{Deparser, Expr},
+    settings::Settings,
+    syntax::{
+        ast::{Lock, Name},
+        parse,
+    },
+};
+
+/// The use of an expression in its table.
+#[derive(Clone, Copy)]
+pub enum Role<'a> {
+    /// The default of a column, or the value of a generated one.
+    Value(&'a Column),
+    /// A check, or the predicate of an index.
+    Condition,
+    /// A key of an index.
+    Key,
+}
+
+impl Binder {
+    /// Binds a definition as it was meant when it was made.
+    pub(super) fn stored<T>(
+        &mut self,
+        definition: &Definition,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let mut settings = Settings::new(&self.namespace.settings.user);
+        settings.set("timezone", &definition.zone)?;
+        let names = definition.parts.iter().map(|part| (part.id, part.name.clone())).collect();
+        let outer = (
+            mem::replace(&mut self.scopes, vec![Scope::default()]),
+            mem::take(&mut self.ctes),
+            mem::replace(&mut self.relations, definition.relations.clone()),
+            mem::replace(&mut self.parts, Parts::Stored(names)),
+            mem::replace(&mut self.namespace.style, settings.style),
+            mem::replace(&mut self.namespace.now_us, definition.created_us),
+        );
+        // Its places are those of the outer text.
+        let restatement = self.restatement.take();
+        let bound = bind(self);
+        self.restatement = restatement;
+        (
+            self.scopes,
+            self.ctes,
+            self.relations,
+            self.parts,
+            self.namespace.style,
+            self.namespace.now_us,
+        ) = outer;
+        bound
+    }
+
+    /// Gives the relation of a table or a view the columns that the text knows. `is_positional`
+    /// states that the text renames them by their positions.
+    pub(super) fn name_columns(
+        &mut self,
+        object: &Object,
+        relation: &mut Relation,
+        is_positional: bool,
+    ) {
+        let has_own_columns = !object.is_system() && object.sequence().is_none();
+        let mut parts =
+            object.live_columns().map(|(position, _)| PartId { object: object.id, position });
+        match &mut self.parts {
+            Parts::Noted { candidates, .. } if has_own_columns => {
+                for (id, (name, expr)) in parts.zip(&relation.columns) {
+                    let part = NamedPart { id, name: name.clone() };
+                    candidates
+                        .push(Candidate { part, slot: expr.as_slot().filter(|_| !is_positional) });
+                }
+            }
+            Parts::Stored(names) if has_own_columns => relation.columns.retain_mut(|column| {
+                parts
+                    .next()
+                    .and_then(|it| names.get(&it))
+                    .inspect(|it| column.0.clone_from(it))
+                    .is_some()
+            }),
+            _ => {}
+        }
+    }
+
+    pub(super) fn mention(&mut self, name: &Name, id: Oid, is_known_by_name: bool) {
+        let mentions = match (&mut self.parts, &mut self.restatement) {
+            (Parts::Noted { mentions, .. }, _) => mentions,
+            (_, Some(restatement)) => &mut restatement.edits.mentions,
+            _ => return,
+        };
+        if !name.bytes.is_empty() {
+            mentions.push(Mention {
+                bytes: name.bytes.clone(),
+                id,
+                known_as: is_known_by_name.then(|| name.name.clone()),
+            });
+        }
+    }
+
+    /// Returns the value of an enum that the text means by a label.
+    pub(super) fn label(&mut self, id: Oid, label: &str) -> Result<Value> {
+        if let Parts::Stored(names) = &self.parts
+            && let Some((part, _)) =
+                names.iter().find(|(part, name)| part.object == id && *name == label)
+        {
+            let value = Stored::enum_value(&*self.namespace.catalog, id, part.position as u32);
+            return Ok(value.expect("labels stay"));
+        }
+        let value = self.namespace.cast(&label.into(), Type::Unknown, Type::Enum(id))?;
+        if let Parts::Noted { candidates, .. } = &mut self.parts {
+            let id = PartId { object: id, position: value.int() as usize };
+            candidates
+                .push(Candidate { part: NamedPart { id, name: label.to_owned() }, slot: None });
+        }
+        Ok(value)
+    }
+
+    pub(super) fn view(&mut self, definition: &Definition, lock: Option<Lock>) -> Result<Rows> {
+        self.stored(definition, |it| it.query(&parse(&definition.text, |it| it.query())?, lock))
+    }
+
+    /// A generated column is NULL until its row is complete.
+    pub(super) fn default(&mut self, column: &Column) -> Result<Expr> {
+        match column.default.as_ref().filter(|_| !column.is_generated) {
+            Some(default) => {
+                self.stored(default, |it| it.in_role(&default.text, Role::Value(column)))
+            }
+            None => {
+                Ok(Expr { modifier: column.modifier, ..Expr::constant(Value::Null, column.ty) })
+            }
+        }
+    }
+
+    pub(super) fn in_role(&mut self, text: &str, role: Role<'_>) -> Result<Expr> {
+        let expr =
+            self.in_clause(Clause::Definition, |it| it.expr(&parse(text, |it| it.expr())?))?;
+        match role {
+            // PostgreSQL does not show the casts of the assignment.
+            Role::Value(_) if self.keeps_constants && expr.ty != Type::Unknown => Ok(expr),
+            Role::Value(column) if self.keeps_constants => self.convert(expr, column.ty),
+            Role::Value(column) => self.assign(expr, column),
+            Role::Condition => self.argument(expr, Type::Bool, "a condition"),
+            Role::Key => self.known(expr),
+        }
+    }
+
+    /// Binds an expression over the first slots. The first relation of the text is the table.
+    fn in_table(&mut self, table: &Object, text: &str, role: Role<'_>) -> Result<Expr> {
+        let mut relation = Relation::of_table(table, self.new_slots(table.columns.len()).start);
+        relation.name = Some(self.relations[0].name.name.clone());
+        self.name_columns(table, &mut relation, false);
+        self.scope().add(relation)?;
+        self.in_role(text, role)
+    }
+
+    fn defining(namespace: &Namespace) -> Self {
+        let mut binder = Self::new(namespace);
+        binder.parts = Parts::Noted { candidates: Vec::new(), mentions: Vec::new() };
+        binder
+    }
+
+    fn into_definition(self, text: &str) -> Result<Definition> {
+        let Parts::Noted { candidates, mut mentions } = self.parts else {
+            unreachable!("it was defining")
+        };
+        mentions.sort_by_key(|it| it.bytes.start);
+        mentions.dedup_by_key(|it| it.bytes.start);
+        let first_uses = BTreeMap::from_iter(
+            self.references.iter().enumerate().rev().map(|(at, slot)| (slot, at)),
+        );
+        // The parts are stored in the order of their first uses, in which the catalog shows them.
+        let uses = candidates.into_iter().filter_map(|Candidate { part, slot }| {
+            Some((slot.map_or(Some(0), |slot| first_uses.get(&slot).copied())?, part))
+        });
+        let mut seen = BTreeSet::new();
+        let ordered = BTreeSet::from_iter(uses).into_iter().map(|(_, part)| part);
+        Ok(Definition {
+            mentions,
+            text: text.to_owned(),
+            relations: self.relations,
+            parts: ordered.filter(|part| seen.insert(part.id)).collect(),
+            zone: self.namespace.settings.get("timezone")?.1.to_owned(),
+            created_us: self.namespace.now_us,
+        })
+    }
+}
+
+/// Checks a new expression of a table. Also returns it bound, and the name of its column.
+pub fn define(
+    namespace: &Namespace,
+    table: &Object,
+    text: &str,
+    role: Role<'_>,
+) -> Result<(Definition, Expr, String)> {
+    let mut binder = Binder::defining(namespace);
+    let schema = namespace.catalog.name(table.schema).map(str::to_owned);
+    let name = Name { schema, ..table.name.as_str().into() };
+    binder.relations.push(NamedObject { name, id: table.id });
+    let expr = match role {
+        Role::Value(column) if !column.is_generated => {
+            binder.in_role(text, role).map_err(|error| match error.code {
+                Code::UndefinedColumn => error!(NotSupported, "cannot use a column in a DEFAULT"),
+                _ => error,
+            })
+        }
+        _ => binder.in_table(table, text, role),
+    }?;
+    let name = column_name(&parse(text, |it| it.expr())?).replace("?column?", "expr");
+    Ok((binder.into_definition(text)?, expr, name))
+}
+
+/// The slots of the result are the positions of the table's columns.
+pub fn bind_definition(
+    namespace: &Namespace,
+    table: &Object,
+    definition: &Definition,
+    role: Role<'_>,
+) -> Result<Expr> {
+    Binder::new(namespace).stored(definition, |it| it.in_table(table, &definition.text, role))
+}
+
+/// Returns an expression with the present names.
+pub fn show_definition(
+    namespace: &Namespace,
+    table: &Object,
+    (definition, role): (&Definition, Role<'_>),
+    is_pretty: bool,
+) -> Result<String> {
+    let (mut binder, mut deparser) = (Binder::new(namespace), Deparser::new(namespace, is_pretty));
+    binder.keeps_constants = true;
+    deparser.add_table(table, 0);
+    Ok(deparser.show(&binder.stored(definition, |it| it.in_table(table, &definition.text, role))?))
+}
+
+/// Checks the query of a new view, and also returns its columns.
+pub fn define_view(namespace: &Namespace, text: &str) -> Result<(Definition, Vec<Column>)> {
+    let mut binder = Binder::defining(namespace);
+    let rows = binder.query(&parse(text, |it| it.query())?, None)?;
+    let (rows, _) = binder.store_all(rows, 0)?;
+    let columns = rows.columns.iter().map(|(name, it)| Column::new(name, it.ty, it.modifier));
+    Ok((binder.into_definition(text)?, columns.collect()))
+}

@@ -1,0 +1,500 @@
+//! Expressions other than calls and subqueries.
+
+use std::rc::Rc;
+
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    functions::common_type,
+    limits::MAX_COLUMNS,
+    types::{Category, Coercion, Modifier, Type, Value, is_implicit},
+};
+
+use super::{
+    scope::{Clause, Named},
+    state::Binder,
+};
+use crate::{
+    plan::{Expr, Kind},
+    syntax::ast::{self, Form, SubqueryKind, TypeName},
+};
+
+impl Binder {
+    pub(super) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        self.nested(|binder| binder.expr_by_kind(expr))
+    }
+
+    fn expr_by_kind(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        match expr {
+            ast::Expr::Null => Ok(Expr::constant(Value::Null, Type::Unknown)),
+            ast::Expr::Bool(truth) => Ok(Expr::constant(*truth, Type::Bool)),
+            ast::Expr::String(text, place) => {
+                let text = Rc::from(&**text);
+                self.note_literal(&text, place);
+                Ok(Expr::constant(Value::Text(text), Type::Unknown))
+            }
+            ast::Expr::Number(digits) => Ok(match digits.parse::<i64>() {
+                Ok(number) => Expr::constant(
+                    number,
+                    if i32::try_from(number).is_ok() { Type::Int4 } else { Type::Int8 },
+                ),
+                Err(_) => Expr::constant(
+                    Type::Numeric.parse_text(digits, &self.namespace)?,
+                    Type::Numeric,
+                ),
+            }),
+            ast::Expr::Parameter(at) if let Some(argument) = self.arguments.get(*at) => {
+                Ok(argument.clone())
+            }
+            ast::Expr::Parameter(at) => {
+                if !self.may_add_parameters {
+                    fail!(UndefinedParameter, "there is no parameter ${}", at + 1);
+                }
+                self.plan.parameters.resize(self.plan.parameters.len().max(at + 1), Type::Unknown);
+                Ok(Expr::new(Kind::Parameter(*at), Vec::new(), self.plan.parameters[*at]))
+            }
+            ast::Expr::Default => fail!(Syntax, "DEFAULT is not allowed in this context"),
+            ast::Expr::Column(parts, place) => {
+                let column = self.column(parts)?;
+                self.restate_column(parts, place, &column);
+                Ok(column)
+            }
+            ast::Expr::Star(table, _) => self.whole_row(table),
+            ast::Expr::Field(row, name) => self.field(row, name),
+            ast::Expr::Fields(_) => unsupported("row expansion via \"*\" in this place"),
+            ast::Expr::Operator(name, operands) => match &operands[..] {
+                [ast::Expr::Form(Form::Row, left), ast::Expr::Form(Form::Row, right)] => {
+                    self.compare_rows(name, left, right)
+                }
+                _ => self.exprs(operands).and_then(|operands| self.operator(name, operands)),
+            },
+            ast::Expr::Call(call) => self.call(call),
+            ast::Expr::Cast(operand, ty) => self.cast(operand, ty),
+            ast::Expr::Form(form, operands) => self.form(*form, operands),
+            ast::Expr::Quantified { operator, is_all, operands } => {
+                self.quantified(operator, *is_all, operands)
+            }
+            ast::Expr::Subquery(kind, query) => self.subquery(*kind, query).map(|it| it.1),
+        }
+    }
+
+    pub(super) fn exprs(&mut self, exprs: &[ast::Expr]) -> Result<Vec<Expr>> {
+        exprs.iter().map(|it| self.expr(it)).collect()
+    }
+
+    /// Returns the conjuncts of an optional clause.
+    pub(super) fn conditions(
+        &mut self,
+        expr: Option<&ast::Expr>,
+        clause: Clause,
+    ) -> Result<Vec<Expr>> {
+        let Some(expr) = expr else { return Ok(Vec::new()) };
+        let bound = self.in_clause(clause, |it| it.expr(expr))?;
+        Ok(self.argument(bound, Type::Bool, clause.name())?.conjuncts())
+    }
+
+    /// Binds the list of `SELECT` or `RETURNING`.
+    pub(super) fn targets(&mut self, targets: &[ast::Target]) -> Result<Vec<Named>> {
+        let mut columns = Vec::new();
+        for (expr, alias) in targets {
+            match expr {
+                ast::Expr::Star(table, place) => {
+                    columns.extend(self.star(table)?);
+                    self.restate_star(table, place)?;
+                }
+                ast::Expr::Fields(row) => columns.extend(self.all_fields(row)?),
+                _ => {
+                    let (name, bound) = self.named(expr)?;
+                    columns.push((
+                        alias.clone().or(name).unwrap_or_else(|| weak_name(expr).to_owned()),
+                        bound,
+                    ));
+                }
+            }
+            if columns.len() > MAX_COLUMNS {
+                fail!(TooManyColumns, "target lists can have at most {MAX_COLUMNS} entries");
+            }
+        }
+        Ok(columns)
+    }
+
+    fn named(&mut self, expr: &ast::Expr) -> Result<(Option<String>, Expr)> {
+        match expr {
+            ast::Expr::Subquery(SubqueryKind::Scalar, query) => {
+                self.subquery(SubqueryKind::Scalar, query).map(|(name, bound)| (Some(name), bound))
+            }
+            _ => Ok((own_name(expr).map(str::to_owned), self.expr(expr)?)),
+        }
+    }
+
+    /// Resolves a type, and makes the plan rely on its descriptor.
+    fn data_type(&mut self, syntax: &TypeName) -> Result<(Type, Modifier)> {
+        // The enum of a stored definition may have another name by now.
+        let known = self.relations.iter().find(|known| known.name == syntax.name);
+        let known = known.and_then(|known| self.namespace.catalog.get(known.id)?.as_type());
+        let (ty, modifier) = match known {
+            Some(ty @ Type::Enum(_)) if syntax.is_array => (ty.array()?, Modifier::NONE),
+            Some(ty @ Type::Enum(_)) => (ty, Modifier::NONE),
+            _ => self.namespace.data_type(syntax)?,
+        };
+        if let Type::Composite(_) = ty.scalar() {
+            self.check_whole_row()?;
+            // Its fields may have further types of users.
+            self.plan.reads_catalog = true;
+        }
+        if let Some(id) = ty.descriptor() {
+            self.mention(&syntax.name, id, false);
+            self.object(&syntax.name)?;
+        }
+        Ok((ty, modifier))
+    }
+
+    fn array(&self, elements: Vec<Expr>, ty: Type) -> Expr {
+        match elements.iter().map(|it| it.as_constant().cloned()).collect::<Option<Value>>() {
+            Some(constant) if !self.keeps_constants => Expr::constant(constant, ty),
+            _ => Expr::new(Kind::Form(Form::Array), elements, ty),
+        }
+    }
+
+    fn cast(&mut self, operand: &ast::Expr, name: &TypeName) -> Result<Expr> {
+        let to @ (ty, _) = self.data_type(name)?;
+        let operand = match operand {
+            ast::Expr::Form(Form::Array, elements) if ty.is_array() => {
+                let elements = self
+                    .exprs(elements)?
+                    .into_iter()
+                    .map(|it| self.explicit(it, (ty.scalar(), Modifier::NONE)))
+                    .collect::<Result<_>>()?;
+                self.array(elements, ty)
+            }
+            ast::Expr::Form(Form::Row, values) if let Type::Composite(_) = ty => {
+                self.row_of_type(values, ty)?
+            }
+            _ => self.expr(operand)?,
+        };
+        self.explicit(operand, to)
+    }
+
+    pub(super) fn explicit(&mut self, expr: Expr, to: (Type, Modifier)) -> Result<Expr> {
+        let from = expr.ty;
+        if matches!(to.0, Type::Unknown | Type::Void) {
+            return unsupported(format_args!("a cast to {}", to.0));
+        }
+        if from.scalar() == Type::Record && matches!(to.0.scalar(), Type::Composite(_)) {
+            return unsupported("a cast of a record that is not written as ROW");
+        }
+        self.coerce(expr, to, Coercion::Explicit)?
+            .ok_or_else(|| error!(CannotCoerce, "cannot cast type {from} to {}", to.0))
+    }
+
+    fn form(&mut self, form: Form, operands: &[ast::Expr]) -> Result<Expr> {
+        if let Some(bound) = self.form_of_rows(form, operands)? {
+            return Ok(bound);
+        }
+        let construct = format!("{form:?}").to_uppercase();
+        let mut operands = self.exprs(operands)?;
+        match form {
+            Form::And | Form::Or | Form::Not | Form::Is(_) => Ok(Expr::test(
+                form,
+                operands
+                    .into_iter()
+                    .map(|it| self.argument(it, Type::Bool, &construct))
+                    .collect::<Result<_>>()?,
+            )),
+            Form::IsNull | Form::IsNotNull => Ok(Expr::test(form, operands)),
+            Form::IsDistinct => Ok(Expr::test(form, self.operator("=", operands)?.operands)),
+            Form::NullIf => {
+                let own = operands[0].ty;
+                let operands = self.operator("=", operands)?.operands;
+                let (ty, modifier) = (operands[0].ty, operands[0].modifier);
+                // PostgreSQL compares these types without a cast, so the result keeps its type.
+                let is_kept =
+                    (own.is_integer() && ty.is_integer()) || own.category() == Category::Datetime;
+                let expr = Expr { ty, modifier, kind: Kind::Form(form), operands };
+                self.convert(expr, if is_kept { own } else { ty })
+            }
+            Form::Between { is_symmetric } => {
+                self.with_subject(operands.remove(0), |it, subject| {
+                    let mut between = |low: &Expr, high: &Expr| {
+                        Ok(Expr::test(
+                            Form::And,
+                            vec![
+                                it.operator(">=", vec![subject.clone(), low.clone()])?,
+                                it.operator("<=", vec![subject.clone(), high.clone()])?,
+                            ],
+                        ))
+                    };
+                    if !is_symmetric {
+                        return between(&operands[0], &operands[1]);
+                    }
+                    if operands.iter().any(|it| it.any(&mut |it| it.kind == Kind::Form(Form::Or))) {
+                        return unsupported("BETWEEN SYMMETRIC with conditions in its bounds");
+                    }
+                    Ok(Expr::test(
+                        Form::Or,
+                        vec![
+                            between(&operands[0], &operands[1])?,
+                            between(&operands[1], &operands[0])?,
+                        ],
+                    ))
+                })
+            }
+            Form::In => self.in_list(operands),
+            Form::Case { has_subject: false } => self.case(operands, None),
+            Form::Case { has_subject: true } => {
+                let subject = self.known(operands.remove(0))?;
+                self.with_subject(subject, |it, subject| it.case(operands, Some(subject)))
+            }
+            Form::Coalesce | Form::Greatest | Form::Least => {
+                let (ty, modifier) = self.unify(operands.iter_mut().collect(), &construct)?;
+                if form != Form::Coalesce {
+                    ty.check_comparable()?;
+                }
+                Ok(Expr { kind: Kind::Form(form), operands, ty, modifier })
+            }
+            Form::Array if operands.is_empty() => {
+                fail!(IndeterminateType, "cannot determine type of empty array")
+            }
+            Form::Array => {
+                let (ty, modifier) = self.unify(operands.iter_mut().collect(), &construct)?;
+                Ok(Expr { modifier, ..self.array(operands, ty.array()?) })
+            }
+            Form::Subscript | Form::Slice => self.subscript(form, operands),
+            Form::Collate => match self.known(operands.remove(0))? {
+                text if text.ty.scalar().category() == Category::String => Ok(text),
+                other => {
+                    fail!(DatatypeMismatch, "collations are not supported by type {}", other.ty)
+                }
+            },
+            Form::Row => unreachable!("it is a form of rows"),
+        }
+    }
+
+    /// Binds a row, or a form that compares written rows field by field.
+    fn form_of_rows(&mut self, form: Form, operands: &[ast::Expr]) -> Result<Option<Expr>> {
+        if form == Form::Row {
+            return self.row(operands).map(Some);
+        }
+        let rows = operands.iter().map(|operand| match operand {
+            ast::Expr::Form(Form::Row, values) => Some(values),
+            _ => None,
+        });
+        let Some(rows) = rows.collect::<Option<Vec<_>>>() else { return Ok(None) };
+        let tests: Result<_> = match (form, &rows[..]) {
+            (Form::In, [left, others @ ..]) => {
+                others.iter().map(|right| self.compare_rows("=", left, right)).collect()
+            }
+            (Form::IsDistinct, [left, right]) => {
+                let pairs = self.pairs(left, right)?.into_iter();
+                pairs
+                    .map(|pair| Ok(Expr::test(form, self.operator("=", pair.into())?.operands)))
+                    .collect()
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(Expr::test(Form::Or, tests?)))
+    }
+
+    /// Returns the values of two written rows, field by field.
+    fn pairs(&mut self, left: &[ast::Expr], right: &[ast::Expr]) -> Result<Vec<[Expr; 2]>> {
+        let (left, right) = (self.row_values(left)?, self.row_values(right)?);
+        if left.len() != right.len() {
+            fail!(Syntax, "unequal number of entries in row expressions");
+        }
+        Ok(left.into_iter().zip(right).map(<[_; 2]>::from).collect())
+    }
+
+    /// Builds an expression that names another one several times, and evaluates it once.
+    fn with_subject(
+        &mut self,
+        subject: Expr,
+        build: impl FnOnce(&mut Self, &Expr) -> Result<Expr>,
+    ) -> Result<Expr> {
+        if subject.operands.is_empty() && !matches!(subject.kind, Kind::Call(_) | Kind::Subquery(_))
+        {
+            return build(self, &subject);
+        }
+        let body = build(self, &Expr::new(Kind::Subject, Vec::new(), subject.ty))?;
+        Ok(Expr {
+            kind: Kind::Let,
+            ty: body.ty,
+            modifier: body.modifier,
+            operands: vec![subject, body],
+        })
+    }
+
+    fn in_list(&mut self, mut operands: Vec<Expr>) -> Result<Expr> {
+        let ty = common_type(operands.iter().map(|it| it.ty), "IN")
+            .ok()
+            .filter(|ty| ty.array().is_ok() && operands.iter().all(|it| is_implicit(it.ty, *ty)));
+        let left = operands.remove(0);
+        match ty {
+            Some(ty) if operands.len() > 1 && !operands.iter().any(|it| it.uses(|_| true)) => {
+                let elements =
+                    operands.into_iter().map(|it| self.convert(it, ty)).collect::<Result<_>>()?;
+                self.compare_with_array("=", false, left, self.array(elements, ty.array()?))
+            }
+            _ => self.with_subject(left, |it, left| {
+                let mut tests: Vec<_> = operands
+                    .into_iter()
+                    .map(|right| it.operator("=", vec![left.clone(), right]))
+                    .collect::<Result<_>>()?;
+                Ok(if tests.len() == 1 { tests.remove(0) } else { Expr::test(Form::Or, tests) })
+            }),
+        }
+    }
+
+    fn case(&mut self, operands: Vec<Expr>, subject: Option<&Expr>) -> Result<Expr> {
+        let (last, mut bound) = (operands.len() - 1, Vec::new());
+        for (at, operand) in operands.into_iter().enumerate() {
+            bound.push(match subject {
+                _ if at % 2 == 1 || at == last => operand,
+                Some(subject) => self.operator("=", vec![subject.clone(), operand])?,
+                None => self.argument(operand, Type::Bool, "CASE/WHEN")?,
+            });
+        }
+        // PostgreSQL looks at the type of `ELSE` first.
+        let (branches, otherwise) = bound.split_at_mut(last);
+        let (ty, modifier) = self.unify(
+            otherwise.iter_mut().chain(branches.iter_mut().skip(1).step_by(2)).collect(),
+            "CASE",
+        )?;
+        Ok(Expr {
+            kind: Kind::Form(Form::Case { has_subject: false }),
+            operands: bound,
+            ty,
+            modifier,
+        })
+    }
+
+    fn subscript(&mut self, form: Form, mut operands: Vec<Expr>) -> Result<Expr> {
+        let array = operands.remove(0);
+        if (array.ty, form) == (Type::Jsonb, Form::Subscript) {
+            let key = self.known(operands.remove(0))?;
+            if !matches!(key.ty, Type::Int2 | Type::Int4) && key.ty.category() != Category::String {
+                fail!(DatatypeMismatch, "subscript type {} is not supported", key.ty);
+            }
+            let key = self.convert(key, Type::Text)?;
+            return self.function("jsonb_extract_path", vec![array, key]);
+        }
+        if (array.ty, form) == (Type::Name, Form::Subscript) {
+            let position = self.argument(operands.remove(0), Type::Int4, "a subscript")?;
+            return Ok(Expr::new(Kind::Form(form), vec![array, position], Type::Char));
+        }
+        if matches!(array.kind, Kind::Form(Form::Subscript | Form::Slice)) {
+            return unsupported("a second subscript");
+        }
+        let ty = match (array.ty, form) {
+            (Type::Array(_), Form::Slice) => array.ty,
+            (Type::Name, _) | (Type::Int2vector | Type::Oidvector, Form::Slice) => {
+                return unsupported(format_args!("this subscript of type {}", array.ty));
+            }
+            (ty, _) => ty.element().ok_or_else(|| {
+                error!(
+                    DatatypeMismatch,
+                    "cannot subscript type {ty} because it does not support subscripting"
+                )
+            })?,
+        };
+        let (modifier, numbers) = (
+            array.modifier,
+            operands.into_iter().map(|it| self.argument(it, Type::Int4, "a subscript")),
+        );
+        Ok(Expr {
+            kind: Kind::Form(form),
+            operands: [Ok(array)].into_iter().chain(numbers).collect::<Result<_>>()?,
+            ty,
+            modifier,
+        })
+    }
+
+    /// `(a, b) < (c, d)` becomes `a <= c AND CASE WHEN a = c THEN b < d ELSE a < c END`.
+    /// Its first part lets the planner use an index.
+    fn compare_rows(
+        &mut self,
+        name: &str,
+        left: &[ast::Expr],
+        right: &[ast::Expr],
+    ) -> Result<Expr> {
+        let pairs = self.pairs(left, right)?;
+        if pairs.is_empty() {
+            return unsupported("a comparison of rows without fields");
+        }
+        if pairs.iter().flatten().any(|it| {
+            it.is_volatile() || it.any(&mut |it| it.ty == Type::Bool && !it.operands.is_empty())
+        }) {
+            return unsupported("a condition or a volatile function in a row");
+        }
+        let mut all = |name| {
+            pairs.iter().map(|pair| self.operator(name, pair.to_vec())).collect::<Result<Vec<_>>>()
+        };
+        Ok(match name {
+            "=" => Expr::test(Form::And, all(name)?),
+            "<>" => Expr::test(Form::Or, all(name)?),
+            "<" | "<=" | ">" | ">=" => {
+                let differs = all("=")?.into_iter().map(|equal| {
+                    Expr::test(Form::Not, vec![Expr::test(Form::Is(Some(true)), vec![equal])])
+                });
+                let mut branches = Vec::from_iter(differs.zip(all(name)?).flat_map(<[_; 2]>::from));
+                branches.remove(branches.len() - 2);
+                Expr::test(
+                    Form::And,
+                    vec![
+                        all(if name.starts_with('<') { "<=" } else { ">=" })?.swap_remove(0),
+                        Expr::test(Form::Case { has_subject: false }, branches),
+                    ],
+                )
+            }
+            _ => return unsupported(format_args!("the operator {name} for rows")),
+        })
+    }
+}
+
+pub(super) fn column_name(expr: &ast::Expr) -> &str {
+    own_name(expr).unwrap_or_else(|| weak_name(expr))
+}
+
+/// Returns the name that a result column gets, also through a cast.
+fn own_name(expr: &ast::Expr) -> Option<&str> {
+    Some(match expr {
+        ast::Expr::Column(parts, _) => parts.last()?,
+        ast::Expr::Call(call) => &call.name.name,
+        ast::Expr::Field(_, name) => name,
+        ast::Expr::Form(Form::Row, _) => "row",
+        ast::Expr::Cast(operand, _) => own_name(operand)?,
+        ast::Expr::Subquery(SubqueryKind::Exists, _) => "exists",
+        ast::Expr::Subquery(SubqueryKind::Array, _) | ast::Expr::Form(Form::Array, _) => "array",
+        ast::Expr::Subquery(SubqueryKind::Scalar, query) => first_name(query)?,
+        ast::Expr::Form(Form::Subscript | Form::Slice | Form::Collate, operands) => {
+            own_name(&operands[0])?
+        }
+        ast::Expr::Form(Form::Case { .. }, operands) => own_name(operands.last()?)?,
+        ast::Expr::Form(Form::Coalesce, _) => "coalesce",
+        ast::Expr::Form(Form::NullIf, _) => "nullif",
+        ast::Expr::Form(Form::Greatest, _) => "greatest",
+        ast::Expr::Form(Form::Least, _) => "least",
+        _ => return None,
+    })
+}
+
+fn first_name(query: &ast::Query) -> Option<&str> {
+    match &query.body {
+        ast::Body::Select(select) => select
+            .targets
+            .first()
+            .map(|(expr, alias)| alias.as_deref().unwrap_or_else(|| column_name(expr))),
+        ast::Body::Write(_) => None,
+        ast::Body::Values(_) => Some("column1"),
+        ast::Body::Set { sides, .. } => first_name(&sides[0]),
+    }
+}
+
+fn weak_name(expr: &ast::Expr) -> &str {
+    match expr {
+        ast::Expr::Cast(_, ty) => &ty.name.name,
+        ast::Expr::Form(Form::Case { .. }, _) => "case",
+        ast::Expr::Form(Form::Subscript | Form::Slice | Form::Collate, operands) => {
+            weak_name(&operands[0])
+        }
+        _ => "?column?",
+    }
+}

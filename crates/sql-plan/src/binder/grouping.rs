@@ -1,0 +1,126 @@
+//! `GROUP BY`.
+
+use palisade_sql_values::error::Result;
+
+use super::{
+    scope::{Clause, Named},
+    state::Binder,
+};
+use crate::{
+    plan::{Expr, Kind, Node, Slot, Window},
+    syntax::ast,
+};
+
+/// What the expressions above an aggregation may read.
+struct Groups {
+    keys: Vec<(Slot, Expr)>,
+    first_slot: Slot,
+    readable: Vec<Slot>,
+}
+
+impl Groups {
+    /// Replaces each key by its slot. Returns a slot that differs within a group.
+    fn rewrite(&self, expr: &mut Expr) -> Result<(), Slot> {
+        if let Some((slot, _)) = self.keys.iter().find(|it| it.1 == *expr) {
+            (expr.kind, expr.operands) = (Kind::Slot(*slot), Vec::new());
+            return Ok(());
+        }
+        match expr.as_slot() {
+            Some(slot) if slot >= self.first_slot && !self.readable.contains(&slot) => Err(slot),
+            _ => expr.operands.iter_mut().try_for_each(|it| self.rewrite(it)),
+        }
+    }
+}
+
+impl Binder {
+    pub(super) fn group_keys(
+        &mut self,
+        select: &ast::Select,
+        columns: &[Named],
+    ) -> Result<Vec<Expr>> {
+        select
+            .groups
+            .iter()
+            .map(|key| {
+                let is_input = match key {
+                    ast::Expr::Column(parts, _) => self.scope().find(&parts[0])?.is_some(),
+                    _ => false,
+                };
+                let named = if is_input {
+                    None
+                } else {
+                    Self::result_column(key, (columns, &select.targets), "GROUP BY")?
+                };
+                let key = named.map_or_else(
+                    || self.in_clause(Clause::GroupBy, |it| it.expr(key)),
+                    |at| Ok(columns[at].1.clone()),
+                )?;
+                if self.scope().aggregates.iter().any(|it| key.uses(|slot| slot == it.slot)) {
+                    fail!(Grouping, "aggregate functions are not allowed in GROUP BY");
+                }
+                if self.scope().window_slots().any(|it| key.uses(|slot| slot == it)) {
+                    fail!(Windowing, "window functions are not allowed in GROUP BY");
+                }
+                key.ty.check_comparable().map(|()| key)
+            })
+            .collect()
+    }
+
+    pub(super) fn group(
+        &mut self,
+        input: Node,
+        keys: Vec<Expr>,
+        having: Vec<Expr>,
+        columns: &mut [Named],
+    ) -> Result<Node> {
+        let early = self
+            .scope()
+            .sets
+            .extract_if(.., |(set, _)| keys.iter().any(|key| key.uses(|it| it == *set)))
+            .collect();
+        let (input, first_slot, mut stored) =
+            (self.expand(input, early), self.scope().first_slot, Vec::new());
+        let slots: Vec<_> = keys
+            .iter()
+            .map(|key| self.store(&mut key.clone(), first_slot, &mut stored))
+            .collect::<Result<_>>()?;
+        let scope = self.scope();
+        let calls = std::mem::take(&mut scope.aggregates);
+        let determined = scope
+            .relations
+            .iter()
+            .filter(|relation| relation.has_key_in(&slots))
+            .flat_map(|it| &it.columns)
+            .filter_map(|it| it.1.as_slot());
+        let readable = determined
+            .chain(calls.iter().map(|it| it.slot))
+            .chain(scope.sets.iter().map(|it| it.0))
+            .chain(scope.window_slots())
+            .collect();
+        let keys =
+            slots.iter().copied().zip(keys).filter(|it| it.1.as_constant().is_none()).collect();
+        let groups = Groups { keys, first_slot, readable };
+        let mut having = Expr::test(ast::Form::And, having);
+        let rewritten = columns
+            .iter_mut()
+            .map(|it| &mut it.1)
+            .chain([&mut having])
+            .chain(scope.windows.iter_mut().flat_map(Window::exprs_mut))
+            .chain(scope.sets.iter_mut().flat_map(|it| &mut it.1.operands))
+            .try_for_each(|it| groups.rewrite(it));
+        if let Err(slot) = rewritten {
+            let found = scope
+                .relations
+                .iter()
+                .flat_map(|it| &it.columns)
+                .find(|it| it.1.as_slot() == Some(slot));
+            fail!(
+                Grouping,
+                "column \"{}\" must appear in the GROUP BY clause or in an aggregate",
+                found.map_or("?column?", |it| &it.0)
+            );
+        }
+        Ok(Node::Aggregate { input: Box::new(input.project(stored)), keys: slots, calls }
+            .filter(having.conjuncts()))
+    }
+}

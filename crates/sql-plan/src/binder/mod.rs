@@ -1,0 +1,26 @@
+//! Resolves the names and the types of a statement, and builds its plan.
+
+mod calls;
+mod coercion;
+mod definitions;
+mod depth;
+mod edits;
+mod expressions;
+mod from;
+mod grouping;
+mod queries;
+mod records;
+mod restatement;
+mod scope;
+mod state;
+mod statements;
+mod subqueries;
+mod tables;
+mod windows;
+mod writes;
+
+pub use definitions::{Role, bind_definition, define, define_view, show_definition};
+pub use edits::{Edit, Edits};
+pub use restatement::edits_of_view;
+pub use statements::{Prepared, bind, bind_over_keys};
+pub use tables::{bind_rewrite, bind_target};

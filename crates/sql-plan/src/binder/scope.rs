@@ -1,0 +1,201 @@
+//! The relations and columns of one query.
+
+use std::{fmt, rc::Rc};
+
+use palisade_sql_values::{error::Result, types::Type};
+
+use crate::{
+    catalog::{Index, Object, Oid},
+    plan::{AggregateCall, Expr, Slot, Window},
+    syntax::ast,
+};
+
+/// A column with its name.
+pub(super) type Named = (String, Expr);
+
+/// The place of an expression, which decides what it may contain.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Clause {
+    /// Between the clauses.
+    #[default]
+    None,
+    Select,
+    From,
+    FunctionArguments,
+    JoinCondition,
+    Where,
+    GroupBy,
+    Having,
+    OrderBy,
+    Limit,
+    Offset,
+    Values,
+    Update,
+    OnConflict,
+    Returning,
+    Execute,
+    Aggregate,
+    Filter,
+    Window,
+    Frame,
+    Definition,
+}
+
+impl Clause {
+    /// Returns its name in messages.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::None => "this place",
+            Self::Select => "SELECT",
+            Self::From => "FROM",
+            Self::FunctionArguments => "functions in FROM",
+            Self::JoinCondition => "JOIN conditions",
+            Self::Where => "WHERE",
+            Self::GroupBy => "GROUP BY",
+            Self::Having => "HAVING",
+            Self::OrderBy => "ORDER BY",
+            Self::Limit => "LIMIT",
+            Self::Offset => "OFFSET",
+            Self::Values => "VALUES",
+            Self::Update => "UPDATE",
+            Self::OnConflict => "ON CONFLICT",
+            Self::Returning => "RETURNING",
+            Self::Execute => "EXECUTE",
+            Self::Aggregate => "aggregate function calls",
+            Self::Filter => "FILTER",
+            Self::Window => "window functions",
+            Self::Frame => "a window frame",
+            Self::Definition => "the definition of a table",
+        }
+    }
+}
+
+impl fmt::Display for Clause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Relation {
+    /// A join has none.
+    pub(super) name: Option<String>,
+    /// That of a table without an alias.
+    pub(super) schema: Option<Oid>,
+    pub(super) columns: Vec<Named>,
+    /// True if a join with `USING` has replaced it, so that its columns must be qualified.
+    pub(super) is_joined: bool,
+    /// True if an outer join may fill it with NULLs.
+    pub(super) is_nullable: bool,
+    /// True for a function that returns no rows, so that its name stands for its only column.
+    pub(super) is_scalar: bool,
+    /// The type of its whole row, unless that is `record`.
+    pub(super) row_type: Option<Type>,
+    /// A column that `*` leaves out.
+    pub(super) hidden: Option<Named>,
+    /// The slots of its primary key.
+    pub(super) key: Vec<Slot>,
+}
+
+#[derive(Default)]
+pub(super) struct Scope {
+    pub(super) relations: Vec<Relation>,
+    /// The number of first relations that can't be named at present.
+    pub(super) hidden: usize,
+    /// Lower slots belong to enclosing queries.
+    pub(super) first_slot: Slot,
+    pub(super) clause: Clause,
+    pub(super) aggregates: Vec<AggregateCall>,
+    pub(super) windows: Vec<Window>,
+    pub(super) named_windows: Vec<(String, Rc<ast::Window>)>,
+    /// The calls of functions that return sets.
+    pub(super) sets: Vec<(Slot, Expr)>,
+    /// The key slots of the scans with `SKIP LOCKED`.
+    pub(super) skipped: Vec<Slot>,
+}
+
+impl Relation {
+    pub(super) fn of_table(table: &Object, first_slot: Slot) -> Self {
+        let columns = table
+            .live_columns()
+            .map(|(at, it)| (it.name.clone(), Expr::slot(first_slot + at, it.ty, it.modifier)));
+        let key = table
+            .primary_key()
+            .filter(|it| it.is_valid)
+            .into_iter()
+            .flat_map(Index::columns)
+            .map(|at| first_slot + at);
+        Self {
+            name: Some(table.name.clone()),
+            schema: Some(table.schema),
+            columns: columns.collect(),
+            key: key.collect(),
+            row_type: table.as_type(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns true if some slots include its primary key, and so determine all its columns.
+    pub(super) fn has_key_in(&self, slots: &[Slot]) -> bool {
+        !self.key.is_empty() && self.key.iter().all(|slot| slots.contains(slot))
+    }
+}
+
+impl Scope {
+    pub(super) fn visible(&self) -> &[Relation] {
+        &self.relations[self.hidden..]
+    }
+
+    pub(super) fn window_slots(&self) -> impl Iterator<Item = Slot> {
+        self.windows.iter().flat_map(|it| &it.calls).map(|it| it.slot)
+    }
+
+    pub(super) fn columns(&self) -> impl Iterator<Item = &Named> {
+        unqualified(self.visible())
+    }
+
+    pub(super) fn find(&self, name: &str) -> Result<Option<&Named>> {
+        find(self.columns().chain(self.visible().iter().flat_map(|it| &it.hidden)), name)
+    }
+
+    pub(super) fn add(&mut self, relation: Relation) -> Result<()> {
+        let collides = |it: &Relation| {
+            it.name == relation.name && it.schema.zip(relation.schema).is_none_or(|(a, b)| a == b)
+        };
+        if let Some(name) = relation.name.as_ref().filter(|_| self.relations.iter().any(collides)) {
+            fail!(DuplicateAlias, "table name \"{name}\" specified more than once");
+        }
+        self.relations.push(relation);
+        Ok(())
+    }
+}
+
+/// Returns the columns that `*` stands for.
+pub(super) fn unqualified(relations: &[Relation]) -> impl Iterator<Item = &Named> {
+    relations.iter().filter(|it| !it.is_joined).flat_map(|it| &it.columns)
+}
+
+pub(super) fn find<'a>(
+    columns: impl IntoIterator<Item = &'a Named>,
+    name: &str,
+) -> Result<Option<&'a Named>> {
+    let mut found = columns.into_iter().filter(|it| it.0 == name);
+    match (found.next(), found.next()) {
+        (first, None) => Ok(first),
+        _ => fail!(AmbiguousColumn, "column reference \"{name}\" is ambiguous"),
+    }
+}
+
+/// Gives the first columns other names.
+pub(super) fn rename(columns: &mut [Named], names: &[String], table: &str) -> Result<()> {
+    if names.len() > columns.len() {
+        fail!(
+            InvalidColumnReference,
+            "\"{table}\" has {} columns available but {} columns specified",
+            columns.len(),
+            names.len()
+        );
+    }
+    columns.iter_mut().zip(names).for_each(|(column, name)| column.0.clone_from(name));
+    Ok(())
+}

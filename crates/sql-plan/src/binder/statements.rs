@@ -1,0 +1,200 @@
+//! Whole statements.
+
+use std::rc::Rc;
+
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    types::{Modifier, Type},
+};
+
+use super::{
+    queries::Rows,
+    scope::{Clause, Named},
+    state::Binder,
+};
+use crate::{
+    catalog::{Column, Namespace},
+    copy::CopyFormat,
+    plan::{Action, Cte, Expr, Node, Plan, explain, finish},
+    syntax::{
+        ast::{self, Alias, Ddl, Statement},
+        parse,
+    },
+};
+
+/// An argument of `EXECUTE` is copied for each use of its parameter.
+const MAX_ARGUMENT_NODES: usize = 16;
+
+/// A statement from `PREPARE`, with the types of its parameters.
+#[derive(Debug)]
+pub struct Prepared {
+    /// The query or the write.
+    pub syntax: Rc<Statement>,
+    /// One for each parameter.
+    pub types: Vec<Type>,
+    /// About the memory that it takes.
+    pub bytes: usize,
+}
+
+/// `parameters` are the types that are known, or `None` where a statement may have no parameters.
+/// `executed` is the statement that an `EXECUTE` names.
+pub fn bind(
+    statement: &Statement,
+    executed: Option<&Prepared>,
+    parameters: Option<&[Type]>,
+    namespace: &Namespace,
+) -> Result<Plan> {
+    let mut binder = Binder::new(namespace);
+    (binder.may_add_parameters, binder.plan.parameters) =
+        (parameters.is_some(), parameters.unwrap_or_default().to_vec());
+    binder.is_at_top = !matches!(statement, Statement::Declare { .. });
+    binder.plan.action = match (statement, executed) {
+        (Statement::Execute(_, arguments), Some(prepared)) => {
+            binder.execute(prepared, arguments)?
+        }
+        _ => binder.statement(statement)?,
+    };
+    if let Some(at) = binder.plan.parameters.iter().position(|ty| *ty == Type::Unknown) {
+        fail!(IndeterminateType, "could not determine data type of parameter ${}", at + 1);
+    }
+    binder.plan.reads_catalog |= binder
+        .plan
+        .parameters
+        .iter()
+        .any(|ty| ty.scalar().is_oid_alias() || ty.descriptor().is_some());
+    if !matches!(statement, Statement::Explain(_)) {
+        finish(&mut binder.plan, namespace);
+    }
+    Ok(binder.plan)
+}
+
+/// Binds a statement of the system itself. It may read `keys`, with the columns `k0`, `k1` and so
+/// on, whose rows the executor supplies as those of the first query of `WITH`.
+pub fn bind_over_keys(text: &str, types: &[Type], namespace: &Namespace) -> Result<Plan> {
+    let (mut binder, alias) =
+        (Binder::new(namespace), Alias { name: "keys".to_owned(), columns: Vec::new() });
+    let columns = types
+        .iter()
+        .zip(0..)
+        .map(|(ty, at)| (format!("k{at}"), Expr::slot(at, *ty, Modifier::NONE)));
+    binder.name_cte(&alias, Cte::default(), columns.collect(), Vec::new())?;
+    binder.plan.action = binder.statement(&parse(text, |it| it.statements())?[0].0)?;
+    finish(&mut binder.plan, namespace);
+    Ok(binder.plan)
+}
+
+impl Binder {
+    fn statement(&mut self, statement: &Statement) -> Result<Action> {
+        Ok(match statement {
+            Statement::Query(query) | Statement::Declare { query, .. } => {
+                let rows = self.query(query, None)?;
+                Action::Rows(rows.node, self.result(rows.columns)?)
+            }
+            Statement::Write(syntax) => {
+                let (mut write, returning) = self.write(syntax)?;
+                if !syntax.returning.is_empty() {
+                    write.returning = self.result(returning)?;
+                }
+                Action::Write(Box::new(write))
+            }
+            Statement::CopyFrom { table, columns, options } => {
+                let table = self.target(table)?;
+                let mut listed = Self::listed(&table, columns)?;
+                listed.retain(|at| !table.columns[*at].is_generated);
+                if listed.len() < columns.len() {
+                    fail!(InvalidColumnReference, "generated columns cannot be used in COPY");
+                }
+                let (slots, copied) = (
+                    self.new_slots(listed.len()),
+                    Vec::from_iter(listed.iter().map(|at| table.columns[*at].clone())),
+                );
+                let columns = copied
+                    .iter()
+                    .zip(slots.clone())
+                    .map(|(it, slot)| (String::new(), Expr::slot(slot, it.ty, it.modifier)))
+                    .collect();
+                self.plan.copy = Some((CopyFormat::new(options)?, copied));
+                Action::Write(Box::new(self.insert(
+                    &table,
+                    Rows { node: Node::Copy(slots), columns },
+                    &listed,
+                )?))
+            }
+            Statement::CopyTo(query, table, options) => {
+                let mut rows = self.query(query, None)?;
+                if let Some(name) = table {
+                    let (_, table) = self.object(name)?;
+                    rows.columns.retain(|it| {
+                        !table.column(&it.0).is_ok_and(|at| table.columns[at].is_generated)
+                    });
+                }
+                let exprs = self.result(rows.columns)?;
+                self.plan.copy = Some(CopyFormat::new(options)?).zip(self.plan.columns.take());
+                Action::Rows(rows.node, exprs)
+            }
+            Statement::Explain(explained) => {
+                self.plan.action = self.statement(explained)?;
+                finish(&mut self.plan, &self.namespace);
+                let rows = explain(&self.plan, &self.namespace)
+                    .into_iter()
+                    .map(|line| vec![Expr::constant(line, Type::Text)])
+                    .collect();
+                self.plan.cte_writes.clear();
+                let slots = self.new_slots(1);
+                (self.plan.needs_locks, self.plan.scans) = (false, 0);
+                let column = Expr::slot(slots.start, Type::Text, Modifier::NONE);
+                Action::Rows(
+                    Node::Values { rows, slots },
+                    self.result(vec![("QUERY PLAN".to_owned(), column)])?,
+                )
+            }
+            Statement::Show(name) => {
+                let title = self.namespace.settings.get(name)?.0.to_owned();
+                let value =
+                    self.function("current_setting", vec![Expr::constant(&**name, Type::Text)])?;
+                Action::Rows(Node::default(), self.result(vec![(title, value)])?)
+            }
+            Statement::Ddl(_, ddl) => {
+                self.plan.needs_locks = !matches!(
+                    **ddl,
+                    Ddl::SetConstraints { .. } | Ddl::Lock { is_exclusive: false, .. }
+                );
+                Action::Ddl(ddl.clone())
+            }
+            Statement::Prepare { .. }
+            | Statement::Execute(..)
+            | Statement::Fetch(..)
+            | Statement::Control(..) => Action::Nothing,
+        })
+    }
+
+    /// The arguments take the places of the parameters.
+    fn execute(&mut self, prepared: &Prepared, arguments: &[ast::Expr]) -> Result<Action> {
+        if arguments.len() != prepared.types.len() {
+            fail!(Syntax, "wrong number of parameters for prepared statement");
+        }
+        let arguments = self.in_clause(Clause::Execute, |it| it.exprs(arguments))?;
+        if arguments.iter().any(|it| it.is_volatile() || it.size() > MAX_ARGUMENT_NODES)
+            || !self.plan.subqueries.is_empty()
+        {
+            return unsupported("a volatile or large argument of EXECUTE, or a subquery in one,");
+        }
+        let typed = arguments
+            .into_iter()
+            .zip(&prepared.types)
+            .map(|(it, ty)| self.argument(it, *ty, "EXECUTE"));
+        self.arguments = typed.collect::<Result<_>>()?;
+        self.statement(&prepared.syntax)
+    }
+
+    fn result(&mut self, columns: Vec<Named>) -> Result<Vec<Expr>> {
+        let (described, exprs) = columns
+            .into_iter()
+            .map(|(name, expr)| {
+                self.known(expr).map(|it| (Column::new(&name, it.ty, it.modifier), it))
+            })
+            .collect::<Result<_>>()?;
+        self.plan.columns = Some(described);
+        Ok(exprs)
+    }
+}

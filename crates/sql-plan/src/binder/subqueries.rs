@@ -1,0 +1,142 @@
+//! Subqueries in expressions, and `ANY` and `ALL`.
+
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    functions::{Callee, Notation},
+    types::{Modifier, Type, Value},
+};
+
+use super::{calls::callee, queries::Rows, scope::Clause, state::Binder};
+use crate::{
+    plan::{Expr, Kind, Slot, Subquery},
+    syntax::ast::{self, Form, SubqueryKind},
+};
+
+fn comparison(name: &str, left: Type, right: Type) -> Result<Callee> {
+    let operator = callee(name, &[left, right], Notation::Operator)?;
+    if operator.result != Type::Bool {
+        fail!(WrongObjectType, "ANY and ALL require an operator that yields boolean");
+    }
+    Ok(operator)
+}
+
+impl Binder {
+    /// Binds a subquery whose columns all have known types, and returns the outer slots that it
+    /// reads.
+    fn nested_query(&mut self, query: &ast::Query) -> Result<(Rows, Vec<Slot>)> {
+        let clause = self.scope().clause;
+        if clause == Clause::Definition {
+            fail!(NotSupported, "cannot use subquery in {clause}");
+        }
+        let (mut rows, needs) = self.with_needs(|it| it.query(query, None))?;
+        for (_, column) in &mut rows.columns {
+            *column = self.known(column.clone())?;
+        }
+        Ok((rows, needs))
+    }
+
+    fn add_subquery(&mut self, subquery: Subquery, needs: &[Slot], ty: Type) -> Expr {
+        self.plan.subqueries.push(subquery);
+        Expr::new(
+            Kind::Subquery(self.plan.subqueries.len() - 1),
+            needs.iter().map(|it| Expr::slot(*it, Type::Void, Modifier::NONE)).collect(),
+            ty,
+        )
+    }
+
+    /// Also returns the name of its first column.
+    pub(super) fn subquery(
+        &mut self,
+        kind: SubqueryKind,
+        query: &ast::Query,
+    ) -> Result<(String, Expr)> {
+        let (Rows { node, columns }, needs) = self.nested_query(query)?;
+        let (mut names, mut columns): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
+        let (ty, modifier) = match (kind, &columns[..]) {
+            (SubqueryKind::Exists, _) => {
+                columns.clear();
+                (Type::Bool, Modifier::NONE)
+            }
+            (SubqueryKind::Scalar, [column]) => (column.ty, column.modifier),
+            (_, [column]) => (column.ty.array()?, column.modifier),
+            _ => fail!(Syntax, "subquery must return only one column"),
+        };
+        Ok((
+            names.pop().unwrap_or_default(),
+            Expr { modifier, ..self.add_subquery(Subquery { kind, node, columns }, &needs, ty) },
+        ))
+    }
+
+    pub(super) fn quantified(
+        &mut self,
+        name: &str,
+        is_all: bool,
+        [left, right]: &[ast::Expr; 2],
+    ) -> Result<Expr> {
+        let ast::Expr::Subquery(kind @ SubqueryKind::Set, query) = right else {
+            let (left, right) = (self.expr(left)?, self.expr(right)?);
+            return self.compare_with_array(name, is_all, left, right);
+        };
+        let (Rows { node, columns }, needs) = self.nested_query(query)?;
+        let fields = match left {
+            ast::Expr::Form(Form::Row, fields) => self.exprs(fields)?,
+            _ => vec![self.expr(left)?],
+        };
+        if fields.len() != columns.len() {
+            fail!(
+                Syntax,
+                "subquery has too {} columns",
+                if fields.len() < columns.len() { "many" } else { "few" }
+            );
+        }
+        let (mut operator, mut sides) = (None, [Vec::new(), Vec::new()]);
+        for (field, (_, column)) in fields.into_iter().zip(columns) {
+            let types = &operator.insert(comparison(name, field.ty, column.ty)?).types;
+            sides[0].push(self.convert(field, types[0])?);
+            sides[1].push(self.convert(column, types[1])?);
+        }
+        let (operator, [mut fields, columns]) = (operator.expect("a row has a field"), sides);
+        let right = self.add_subquery(Subquery { kind: *kind, node, columns }, &needs, Type::Void);
+        match (fields.len(), name, is_all) {
+            (1, ..) => Ok(Expr::new(
+                Kind::Quantified { operator, is_all, is_sorted: true },
+                vec![fields.remove(0), right],
+                Type::Bool,
+            )),
+            (_, "=", false) => Ok(Expr::test(
+                Form::In,
+                vec![Expr::new(Kind::Form(Form::Array), fields, Type::Void), right],
+            )),
+            _ => unsupported("this comparison of a row with a subquery"),
+        }
+    }
+
+    pub(super) fn compare_with_array(
+        &mut self,
+        name: &str,
+        is_all: bool,
+        left: Expr,
+        array: Expr,
+    ) -> Result<Expr> {
+        let Some(element) = array.ty.element().or((array.ty == Type::Unknown).then_some(array.ty))
+        else {
+            fail!(WrongObjectType, "op ANY/ALL (array) requires array on right side")
+        };
+        let operator = comparison(name, left.ty, element)?;
+        let (left, mut array) = (
+            self.convert(left, operator.types[0])?,
+            self.convert(array, operator.types[1].array()?)?,
+        );
+        let is_sorted = matches!(array.kind, Kind::Constant(_, Value::Array(_)));
+        if let Kind::Constant(_, Value::Array(elements)) = &mut array.kind
+            && !self.keeps_constants
+        {
+            std::rc::Rc::make_mut(elements).sort();
+        }
+        Ok(Expr::new(
+            Kind::Quantified { operator, is_all, is_sorted },
+            vec![left, array],
+            Type::Bool,
+        ))
+    }
+}

@@ -1,0 +1,286 @@
+//! `INSERT`, `UPDATE`, `DELETE` and `COPY FROM`.
+
+use std::{ops::Range, rc::Rc};
+
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    types::Value,
+};
+
+use super::{
+    queries::Rows,
+    scope::{Clause, Named, Relation},
+    state::Binder,
+    tables::{bind_indexes, bind_target},
+};
+use crate::{
+    catalog::{Column, Object},
+    plan::{Cte, Expr, Node, OnConflict, Slot, Write},
+    syntax::ast::{self, Identity, Lock, Name, ObjectKind},
+};
+
+impl Binder {
+    pub(super) fn target(&mut self, name: &Name) -> Result<Rc<Object>> {
+        let (id, object) = self.object(name)?;
+        if object.kind() == ObjectKind::View {
+            return unsupported("a write to a view");
+        }
+        self.plan.needs_locks = true;
+        self.namespace.object(id, ObjectKind::Table)
+    }
+
+    pub(super) fn cte_write(&mut self, alias: &ast::Alias, syntax: &ast::Write) -> Result<()> {
+        let (mut write, mut columns) = self.in_scope(|it| it.write(syntax))?;
+        for (_, column) in &mut columns {
+            *column = self.known(column.clone())?;
+            write.returning.push(column.clone());
+        }
+        self.plan.cte_writes.push((self.plan.ctes.len(), write));
+        self.name_cte(alias, Cte::default(), columns, Vec::new())
+    }
+
+    /// Also returns the columns of `RETURNING`.
+    pub(super) fn write(&mut self, syntax: &ast::Write) -> Result<(Write, Vec<Named>)> {
+        self.with(&syntax.with)?;
+        let table = self.target(&syntax.table)?;
+        let relation = |first_slot| match Relation::of_table(&table, first_slot) {
+            relation if syntax.alias.is_none() => relation,
+            relation => Relation { name: syntax.alias.clone(), schema: None, ..relation },
+        };
+        let write = match &syntax.action {
+            ast::Action::Insert(insert) => {
+                let (rows, listed) = self.inserted(&table, insert)?;
+                let mut write = self.insert(&table, rows, &listed)?;
+                self.scope().add(relation(write.slots.start))?;
+                write.on_conflict = insert
+                    .on_conflict
+                    .as_ref()
+                    .map(|it| self.on_conflict(&table, it, &write.slots))
+                    .transpose()?;
+                write
+            }
+            ast::Action::Change { assignments, from, filter } => {
+                let slots = self.next_slot()..self.next_slot() + table.columns.len();
+                let scan = self.scan(table.clone(), Some(Lock::EXCLUSIVE))?;
+                self.plan.is_used[slots.start..=slots.end].fill(true);
+                self.scope().add(relation(slots.start))?;
+                let source = self
+                    .from(Some(scan), from, &[], None)?
+                    .filter(self.conditions(filter.as_ref(), Clause::Where)?);
+                let new_row = self.assignments(&table, assignments, &slots)?;
+                Write { has_old_rows: true, ..self.write_of(&table, source, slots, new_row)? }
+            }
+        };
+        Ok((write, self.in_clause(Clause::Returning, |it| it.targets(&syntax.returning))?))
+    }
+
+    pub(super) fn write_of(
+        &self,
+        table: &Rc<Object>,
+        source: Node,
+        slots: Range<Slot>,
+        new_row: Option<Vec<Expr>>,
+    ) -> Result<Write> {
+        Ok(Write {
+            target: bind_target(&self.namespace, table)?,
+            source,
+            slots,
+            has_old_rows: false,
+            new_row,
+            on_conflict: None,
+            returning: Vec::new(),
+        })
+    }
+
+    /// Returns the positions of some columns, or of all.
+    pub(super) fn listed(table: &Object, names: &[String]) -> Result<Vec<usize>> {
+        if names.is_empty() {
+            return Ok(table.live_columns().map(|it| it.0).collect());
+        }
+        let position = |(at, name): (usize, &String)| {
+            if names[..at].contains(name) {
+                fail!(DuplicateColumn, "column \"{name}\" specified more than once")
+            } else {
+                table.column(name)
+            }
+        };
+        names.iter().enumerate().map(position).collect()
+    }
+
+    /// Returns the rows of an `INSERT`, and the columns that they are for.
+    fn inserted(&mut self, table: &Object, insert: &ast::Insert) -> Result<(Rows, Vec<usize>)> {
+        let (mut listed, query) = (Self::listed(table, &insert.columns)?, &insert.rows);
+        let mut fit = |count: usize| {
+            if count > listed.len() {
+                fail!(Syntax, "INSERT has more expressions than target columns");
+            }
+            if count < insert.columns.len() {
+                fail!(Syntax, "INSERT has more target columns than expressions");
+            }
+            listed.truncate(count);
+            Ok(listed.iter().map(|at| &table.columns[*at]).collect::<Vec<_>>())
+        };
+        let is_plain = query.with.queries.is_empty()
+            && query.order.is_empty()
+            && query.limit.is_none()
+            && query.offset.is_none()
+            && query.locks.is_empty();
+        let rows = if let (ast::Body::Values(rows), true) = (&query.body, is_plain) {
+            if rows.iter().any(|row| row.len() != rows[0].len()) {
+                fail!(Syntax, "VALUES lists must all be the same length");
+            }
+            let columns = fit(rows[0].len())?;
+            let mut rows: Vec<Vec<_>> = rows
+                .iter()
+                .map(|row| {
+                    row.iter()
+                        .zip(&columns)
+                        .map(|(value, column)| {
+                            self.value(value, column, insert.overrides_identity, Clause::Values)
+                        })
+                        .collect()
+                })
+                .collect::<Result<_>>()?;
+            match rows.len() {
+                // Its values and the defaults are evaluated in the order of the table.
+                1 => Rows {
+                    node: Node::default(),
+                    columns: rows.remove(0).into_iter().map(|it| (String::new(), it)).collect(),
+                },
+                _ => self.values(rows)?,
+            }
+        } else {
+            let rows = self.query(query, None)?;
+            fit(rows.columns.len())?
+                .into_iter()
+                .try_for_each(|column| check_identity(column, insert.overrides_identity))?;
+            rows
+        };
+        Ok((rows, listed))
+    }
+
+    fn value(
+        &mut self,
+        value: &ast::Expr,
+        column: &Column,
+        overrides_identity: bool,
+        clause: Clause,
+    ) -> Result<Expr> {
+        if let ast::Expr::Default = value {
+            return self.default(column);
+        }
+        let bound = self.in_clause(clause, |it| it.expr(value))?;
+        check_identity(column, overrides_identity).and_then(|()| self.assign(bound, column))
+    }
+
+    /// Inserts rows that have the listed columns. The others get their defaults.
+    pub(super) fn insert(
+        &mut self,
+        table: &Rc<Object>,
+        rows: Rows,
+        listed: &[usize],
+    ) -> Result<Write> {
+        let new_row = table
+            .columns
+            .iter()
+            .enumerate()
+            .map(|(at, column)| match listed.iter().position(|it| *it == at) {
+                Some(given) => self.assign(rows.columns[given].1.clone(), column),
+                None => self.default(column),
+            })
+            .collect::<Result<_>>()?;
+        let slots = self.new_slots(table.columns.len());
+        self.write_of(table, rows.node, slots, Some(new_row))
+    }
+
+    /// Returns the updated row, unless there are no assignments.
+    fn assignments(
+        &mut self,
+        table: &Object,
+        assignments: &ast::Assignments,
+        slots: &Range<Slot>,
+    ) -> Result<Option<Vec<Expr>>> {
+        let mut row: Vec<_> = table
+            .columns
+            .iter()
+            .zip(slots.clone())
+            .map(|(it, slot)| {
+                if it.is_dropped {
+                    Expr::constant(Value::Null, it.ty)
+                } else {
+                    Expr::slot(slot, it.ty, it.modifier)
+                }
+            })
+            .collect();
+        for (number, (name, value)) in assignments.iter().enumerate() {
+            if assignments[..number].iter().any(|it| it.0 == *name) {
+                fail!(Syntax, "multiple assignments to same column \"{name}\"");
+            }
+            let at = table.column(name)?;
+            row[at] = self.value(value, &table.columns[at], false, Clause::Update)?;
+        }
+        Ok(Some(row).filter(|_| !assignments.is_empty()))
+    }
+
+    fn on_conflict(
+        &mut self,
+        table: &Object,
+        clause: &ast::OnConflict,
+        slots: &Range<Slot>,
+    ) -> Result<OnConflict> {
+        let columns = self.in_clause(Clause::OnConflict, |it| it.exprs(&clause.keys))?;
+        let predicate = self.conditions(clause.predicate.as_ref(), Clause::OnConflict)?;
+        let bound = bind_indexes(&self.namespace, table, slots.start)?;
+        let has_all = |all: &[Expr], some: &[Expr]| some.iter().all(|it| all.contains(it));
+        let arbiters = Vec::from_iter((0..bound.len()).filter(|at| {
+            let (index, bound) = (&table.indexes[*at], &bound[*at]);
+            let fits = has_all(&columns, &bound.keys)
+                && has_all(&bound.keys, &columns)
+                && bound.covers(&Vec::from_iter(&predicate));
+            index.is_valid
+                && match &clause.constraint {
+                    Some(name) => index.is_constraint() && index.name == *name,
+                    None => index.is_unique() && (columns.is_empty() || fits),
+                }
+        }));
+        match &clause.constraint {
+            Some(name) if arbiters.is_empty() => fail!(
+                UndefinedObject,
+                "constraint \"{name}\" for table \"{}\" does not exist",
+                table.name
+            ),
+            None if columns.is_empty() && !clause.assignments.is_empty() => fail!(
+                Syntax,
+                "ON CONFLICT DO UPDATE requires inference specification or constraint name"
+            ),
+            None if arbiters.is_empty() && !columns.is_empty() => fail!(
+                InvalidColumnReference,
+                "there is no unique or exclusion constraint matching the ON CONFLICT specification"
+            ),
+            _ => {}
+        }
+        let excluded = self.new_slots(table.columns.len());
+        self.scope().add(Relation {
+            name: Some("excluded".to_owned()),
+            schema: None,
+            ..Relation::of_table(table, excluded.start)
+        })?;
+        let (new_row, filter) = (
+            self.assignments(table, &clause.assignments, slots)?,
+            self.conditions(clause.filter.as_ref(), Clause::Where)?,
+        );
+        self.scope().relations.pop();
+        Ok(OnConflict { arbiters, excluded, new_row, filter })
+    }
+}
+
+fn check_identity(column: &Column, is_overridden: bool) -> Result<()> {
+    if column.identity == Some(Identity::Always) && !is_overridden || column.is_generated {
+        fail!(
+            GeneratedAlways,
+            "column \"{}\" is generated, and can only be set to DEFAULT",
+            column.name
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,201 @@
+//! Resolves names by the search path.
+
+use std::rc::Rc;
+
+use palisade_sql_values::{
+    error::{Code, Result, unsupported},
+    keywords::quote_identifier,
+    types::{FIRST_OID, LAST_OID, Modifier, Style, Type, Value, cast},
+};
+
+use super::{Catalog, Object, Oid, SYSTEM_SCHEMA};
+use crate::{
+    missing::{self, Missing},
+    settings::Settings,
+    syntax::{
+        ast::{Name, ObjectKind, TypeName},
+        parse,
+    },
+};
+
+/// All that the meaning of a statement's text depends on.
+#[derive(Clone, Debug)]
+pub struct Namespace {
+    /// The objects that names can stand for.
+    pub catalog: Rc<Catalog>,
+    /// Those of the session.
+    pub settings: Rc<Settings>,
+    /// That of the settings, or that of a stored definition while it is bound.
+    pub style: Style,
+    /// The beginning of the transaction, or the time of a stored definition while it is bound.
+    pub now_us: i64,
+}
+
+impl Namespace {
+    /// Returns the namespace of a transaction that has begun at `now_us`.
+    pub fn new(catalog: Rc<Catalog>, settings: Rc<Settings>, now_us: i64) -> Self {
+        Self { catalog, style: settings.style.clone(), settings, now_us }
+    }
+
+    /// Returns true if a text has the same plan in both.
+    pub fn means_the_same(&self, other: &Self) -> bool {
+        let (own, others) = (&self.settings, &other.settings);
+        self.catalog.version == other.catalog.version
+            && (Rc::ptr_eq(own, others) || own.path == others.path && own.style == others.style)
+    }
+
+    /// Returns the schemas of the search path that exist. `pg_catalog` is implicit at its front,
+    /// unless the path names it.
+    pub fn path(&self, with_implicit: bool) -> impl Iterator<Item = Oid> {
+        let path = &self.settings.path;
+        let has_implicit = with_implicit && path.iter().all(|name| name != "pg_catalog");
+        let named = path.iter().filter_map(|name| self.catalog.schema(name));
+        has_implicit.then_some(SYSTEM_SCHEMA).into_iter().chain(named)
+    }
+
+    /// Returns the id of a schema, or `3F000`.
+    pub fn schema(&self, name: &str) -> Result<Oid> {
+        match self.catalog.schema(name) {
+            Some(id) => Ok(id),
+            None if name == "pg_temp" => unsupported(name),
+            None => fail!(UndefinedSchema, "schema \"{name}\" does not exist"),
+        }
+    }
+
+    /// Returns the schema with which a name is qualified.
+    pub fn schema_of(&self, name: &Name) -> Result<Option<Oid>> {
+        if name.database.as_ref().is_some_and(|database| *database != self.catalog.database) {
+            return unsupported("a reference to another database");
+        }
+        name.schema.as_deref().map(|schema| self.schema(schema)).transpose()
+    }
+
+    /// Returns true if a name can stand for an object of `pg_catalog`.
+    pub fn is_builtin(&self, name: &Name) -> Result<bool> {
+        Ok(self.schema_of(name)?.is_none_or(|id| id == SYSTEM_SCHEMA))
+    }
+
+    /// Returns the object or the index that a name stands for, if there is one.
+    pub fn find(&self, name: &Name) -> Result<Option<Oid>> {
+        let find = |schema| self.catalog.find(schema, &name.name);
+        let found = match self.schema_of(name) {
+            Err(error) if error.code == Code::UndefinedSchema => return Ok(None),
+            schema => schema?.map_or_else(|| self.path(true).find_map(find), find),
+        };
+        if found.is_none() && name.schema.as_deref() == Some("information_schema") {
+            return unsupported(format_args!("the relation {name}"));
+        }
+        if found.is_none() && self.is_builtin(name)? {
+            missing::check(Missing::Relation, &name.name)?;
+        }
+        Ok(found)
+    }
+
+    /// Like [`Namespace::find`], but fails with `42P01` if there is none.
+    pub fn relation(&self, name: &Name) -> Result<Oid> {
+        self.find(name)?.ok_or_else(|| error!(UndefinedTable, "relation \"{name}\" does not exist"))
+    }
+
+    /// Returns an object of a kind that users may change, or the table of such an index.
+    pub fn object(&self, id: Oid, kind: ObjectKind) -> Result<Rc<Object>> {
+        let Some((object, name)) = self.catalog.get(id).zip(self.catalog.name(id)) else {
+            fail!(UndefinedTable, "relation with OID {id} does not exist")
+        };
+        let actual_kind = if object.id == id { object.kind() } else { ObjectKind::Index };
+        if kind != actual_kind {
+            fail!(WrongObjectType, "\"{name}\" is no {kind}");
+        }
+        if object.is_system() {
+            fail!(InsufficientPrivilege, "permission denied: \"{name}\" is a system catalog");
+        }
+        Ok(object.clone())
+    }
+
+    /// Returns a table that users may change.
+    pub fn table(&self, name: &Name) -> Result<Rc<Object>> {
+        self.object(self.relation(name)?, ObjectKind::Table)
+    }
+
+    /// Returns whether the name of an object needs no schema, or `None` if it does not exist.
+    pub fn is_visible(&self, id: Oid) -> Option<bool> {
+        let name = self.catalog.name(id)?;
+        Some(self.path(true).find_map(|schema| self.catalog.find(schema, name)) == Some(id))
+    }
+
+    /// Returns the name of an object with its schema, as it is written in a statement.
+    pub fn qualified_name(&self, id: Oid) -> Option<String> {
+        let parts = [self.catalog.name(self.catalog.get(id)?.schema)?, self.catalog.name(id)?];
+        Some(parts.map(quote_identifier).join("."))
+    }
+
+    /// Like [`Namespace::qualified_name`], but without a schema that is not needed.
+    pub fn shortest_name(&self, id: Oid) -> Option<String> {
+        if self.is_visible(id)? {
+            self.catalog.name(id).map(quote_identifier)
+        } else {
+            self.qualified_name(id)
+        }
+    }
+
+    /// Returns the type that a name stands for, with its modifier.
+    pub fn data_type(&self, syntax: &TypeName) -> Result<(Type, Modifier)> {
+        let scalar = self.named_type(&syntax.name)?;
+        let ty = if syntax.is_array { scalar.array()? } else { scalar };
+        Ok((ty, scalar.modifier(&syntax.modifiers)?))
+    }
+
+    fn named_type(&self, name: &Name) -> Result<Type> {
+        if let Some(ty) = Type::named(&name.name)
+            && self.is_builtin(name)?
+        {
+            return Ok(ty);
+        }
+        let found = self.find(name)?.and_then(|id| self.catalog.get(id).filter(|it| it.id == id));
+        match found {
+            Some(object) if let Some(ty) = object.as_type() => Ok(ty),
+            Some(object) if object.is_system() => unsupported(format_args!("the type {name}")),
+            _ => {
+                self.schema_of(name)?;
+                missing::check(Missing::Type, name.name.trim_start_matches('_'))?;
+                fail!(UndefinedObject, "type \"{name}\" does not exist")
+            }
+        }
+    }
+
+    /// Returns the type with an OID.
+    pub fn type_with_oid(&self, oid: Oid) -> Result<Type> {
+        let of_object = |id| self.catalog.get(id).filter(|object| object.id == id)?.as_type();
+        let found = match oid {
+            ..FIRST_OID => Type::builtin(oid),
+            _ => of_object(oid).or_else(|| of_object(oid.checked_sub(LAST_OID)?)?.array_if_any()),
+        };
+        match found {
+            Some(ty) => Ok(ty),
+            None if oid < FIRST_OID => unsupported(format_args!("the type with OID {oid}")),
+            None => fail!(UndefinedObject, "type with OID {oid} does not exist"),
+        }
+    }
+
+    /// Returns the name of a type in SQL. Without a modifier, that is the name in messages.
+    pub fn type_name(&self, ty: Type, modifier: Option<Modifier>) -> String {
+        match (ty.descriptor(), modifier) {
+            (Some(id), _) => {
+                let name = self.shortest_name(id).unwrap_or_else(|| "???".to_owned());
+                if ty.is_array() { name + "[]" } else { name }
+            }
+            (None, Some(modifier)) => ty.format(modifier),
+            (None, None) => ty.to_string(),
+        }
+    }
+
+    /// Casts a value.
+    pub fn cast(&self, value: &Value, from: Type, to: Type) -> Result<Value> {
+        cast(value, from, to, self)
+    }
+
+    /// Parses a name that may have a schema, as it is written in a string.
+    pub fn parse_name(text: &str) -> Result<Name> {
+        parse(text, |parser| parser.any_name())
+            .map_err(|_| error!(InvalidName, "invalid name syntax"))
+    }
+}

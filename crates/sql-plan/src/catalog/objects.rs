@@ -1,0 +1,134 @@
+//! All objects of a database at one version.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
+
+use palisade_sql_values::{rows::Stored, types::Value};
+
+use super::{ForeignKey, Object, Oid, keys::Keys, stored::Format, system};
+
+/// The "schema" in which the schemas have their names.
+const ROOT: Oid = 0;
+
+/// All objects of a database at one version. A clone shares the descriptors.
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    /// The name of the database.
+    pub database: String,
+    /// The keys of the database.
+    pub keys: Keys,
+    /// Random, and replaced by each change.
+    pub version: u64,
+    /// The format in which all its descriptors are stored.
+    pub format: Format,
+    /// The id of an index leads to its table.
+    objects: BTreeMap<Oid, Rc<Object>>,
+    /// The ids by schema and name.
+    ids: BTreeMap<Oid, BTreeMap<Rc<str>, Oid>>,
+    /// The parent and the child of each foreign key.
+    references: BTreeSet<(Oid, Oid)>,
+    /// The table of each constraint.
+    constraints: BTreeMap<Oid, Oid>,
+}
+
+impl Catalog {
+    /// Returns a catalog that has only the objects of the system.
+    pub fn new(database: &str, keys: Keys, version: u64) -> Self {
+        thread_local!(static SYSTEM: Catalog = Catalog::of_system());
+        Self { database: database.to_owned(), keys, version, ..SYSTEM.with(Self::clone) }
+    }
+
+    fn of_system() -> Self {
+        let mut catalog = Self::default();
+        for object in system::objects() {
+            catalog.insert(object);
+        }
+        catalog
+    }
+
+    /// Returns an object, or the table of an index.
+    pub fn get(&self, id: Oid) -> Option<&Rc<Object>> {
+        self.objects.get(&id)
+    }
+
+    /// Returns the name of an object or an index.
+    pub fn name(&self, id: Oid) -> Option<&str> {
+        self.get(id)?.names().find(|(known, _)| *known == id).map(|(_, name)| name)
+    }
+
+    /// Returns the object or the index with a name in a schema.
+    pub fn find(&self, schema: Oid, name: &str) -> Option<Oid> {
+        self.ids.get(&schema)?.get(name).copied()
+    }
+
+    /// Returns the schema with a name.
+    pub fn schema(&self, name: &str) -> Option<Oid> {
+        self.find(ROOT, name)
+    }
+
+    /// Returns the relations with a name in all schemas.
+    pub fn namesakes(&self, name: &str) -> impl Iterator<Item = Oid> {
+        self.ids.range(ROOT + 1..).filter_map(move |(_, ids)| ids.get(name).copied())
+    }
+
+    /// Returns each object once, in the order of the ids.
+    pub fn objects(&self) -> impl Iterator<Item = &Rc<Object>> {
+        self.objects.iter().filter(|(id, object)| **id == object.id).map(|(_, object)| object)
+    }
+
+    /// Returns the table that has a constraint.
+    pub fn table_of_constraint(&self, id: Oid) -> Option<&Rc<Object>> {
+        self.get(*self.constraints.get(&id)?)
+    }
+
+    /// Returns a foreign key, with its table.
+    pub fn foreign_key(&self, id: Oid) -> Option<(&Rc<Object>, &ForeignKey)> {
+        let table = self.table_of_constraint(id)?;
+        Some((table, table.foreign_keys.iter().find(|key| key.id == id)?))
+    }
+
+    /// Returns the foreign keys that refer to a table, each with its own table.
+    pub fn references_to(&self, parent: Oid) -> impl Iterator<Item = (&Rc<Object>, &ForeignKey)> {
+        let references = self.references.range((parent, 0)..=(parent, Oid::MAX));
+        references.flat_map(move |(_, child)| {
+            let child = &self.objects[child];
+            let keys = child.foreign_keys.iter().filter(move |key| key.parent == parent);
+            keys.map(move |key| (child, key))
+        })
+    }
+
+    /// Adds an object, or replaces it.
+    pub fn insert(&mut self, object: Object) {
+        self.remove(object.id);
+        let object = Rc::new(object);
+        self.references.extend(object.foreign_keys.iter().map(|key| (key.parent, object.id)));
+        self.constraints.extend(object.constraints().map(|(id, _)| (id, object.id)));
+        for (id, name) in object.names() {
+            self.objects.insert(id, object.clone());
+            self.ids.entry(object.schema).or_default().insert(name.into(), id);
+        }
+    }
+
+    /// Removes an object with its parts, if it exists.
+    pub fn remove(&mut self, id: Oid) {
+        let Some(object) = self.objects.remove(&id) else { return };
+        for key in &object.foreign_keys {
+            self.references.remove(&(key.parent, id));
+        }
+        for (constraint, _) in object.constraints() {
+            self.constraints.remove(&constraint);
+        }
+        for (part, name) in object.names() {
+            self.objects.remove(&part);
+            self.ids.entry(object.schema).or_default().remove(name);
+        }
+    }
+}
+
+impl Stored for Catalog {
+    fn enum_value(&self, id: Oid, rank: u32) -> Option<Value> {
+        Some(Value::Named(rank, self.get(id)?.labels()?.get(&rank)?.as_str().into()))
+    }
+}

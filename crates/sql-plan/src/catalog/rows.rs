@@ -1,0 +1,147 @@
+//! Rows and index entries as keys and values.
+//!
+//! A value has the number of columns, a bit for each column that it holds, and those columns. It
+//! holds neither NULLs nor the columns that can be read from the key. Later columns take their
+//! value from the descriptor.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use palisade_sql_values::{
+    error::{Field, Result},
+    integer_encoding::{read_integer, write_integer},
+    rows::{is_kept_by_key, read_column, read_key, write_column, write_key},
+    types::Value,
+};
+use palisade_wire::SQL_PREFIX;
+
+use super::{Catalog, Index, Object, ROWS};
+
+/// A table, with the encoding of its rows.
+#[derive(Clone, Debug)]
+pub struct Table {
+    /// Its descriptor.
+    pub object: Rc<Object>,
+    /// It has the id of the database, and the labels of enums.
+    pub catalog: Rc<Catalog>,
+}
+
+impl Table {
+    /// Returns the beginning of the keys of an index.
+    pub fn prefix(&self, index_number: u32) -> Vec<u8> {
+        self.catalog.keys.prefix(&[self.object.id, index_number])
+    }
+
+    /// Returns the part of a row's key behind the numbers of the database, the table and the index.
+    pub fn row_key<'a>(&self, key: &'a [u8]) -> &'a [u8] {
+        let mut rest = &key[SQL_PREFIX.len()..];
+        for _ in 0..3 {
+            read_integer(&mut rest);
+        }
+        rest
+    }
+
+    /// Returns the whole key for a [row key](Table::row_key).
+    pub fn key_of_row(&self, row_key: &[u8]) -> Bytes {
+        let mut key = self.prefix(ROWS);
+        key.extend(row_key);
+        key.into()
+    }
+
+    /// Returns the key in an index for the values of a row, and true if no other row may have it.
+    pub fn entry<'a>(
+        &self,
+        index: &Index,
+        values: impl IntoIterator<Item = &'a Value>,
+        row_key: &[u8],
+    ) -> (Bytes, bool) {
+        let (mut key, mut is_unique) = (self.prefix(index.number), index.is_unique());
+        for (part, value) in index.keys.iter().zip(values) {
+            write_key(value, part.direction, &mut key);
+            is_unique &= !value.is_null() || index.has_equal_nulls;
+        }
+        if !is_unique {
+            key.extend(row_key);
+        }
+        (key.into(), is_unique)
+    }
+
+    /// Fails with `23502` if a row has a NULL in a column that may have none.
+    pub fn check_nulls(&self, row: &[Value]) -> Result<()> {
+        let Object { name, columns, .. } = &*self.object;
+        let mut values = columns.iter().zip(row);
+        let violated = values.find(|(column, value)| !column.is_nullable && value.is_null());
+        let Some((column, _)) = violated else { return Ok(()) };
+        let error = error!(
+            NotNullViolation,
+            "null value in column \"{}\" of relation \"{name}\" violates not-null constraint",
+            column.name
+        );
+        Err(error.with(Field::Table, name).with(Field::Column, &column.name))
+    }
+
+    /// Returns the first columns of the primary key, as long as the key loses nothing of them.
+    fn columns_in_key(&self) -> impl Iterator<Item = usize> {
+        let columns = self.object.clustered_index().into_iter().flat_map(Index::columns);
+        columns.take_while(|position| is_kept_by_key(self.object.columns[*position].ty))
+    }
+
+    /// Returns the stored value of a row.
+    pub fn encode(&self, row: &[Value]) -> Bytes {
+        let mut out = Vec::with_capacity(64);
+        write_integer(row.len() as i64, &mut out);
+        let bits = out.len();
+        out.resize(bits + row.len().div_ceil(8), 0);
+        for (position, (value, column)) in row.iter().zip(&self.object.columns).enumerate() {
+            if value.is_null() || self.columns_in_key().any(|in_key| in_key == position) {
+                continue;
+            }
+            out[bits + position / 8] |= 1 << (position % 8);
+            write_column(value, column.ty, &mut out);
+        }
+        out.into()
+    }
+
+    /// Sets the wanted columns of `row`, and may set others. Fails with `XX001` for damaged bytes.
+    pub fn decode(
+        &self,
+        (key, value): (&[u8], &[u8]),
+        is_wanted: impl Fn(usize) -> bool,
+        row: &mut [Value],
+    ) -> Result<()> {
+        let decoded =
+            self.decode_value(value, is_wanted, row).and_then(|()| self.decode_key(key, row));
+        decoded.ok_or_else(|| {
+            error!(DataCorrupted, "a row of \"{}\" does not match its columns", self.object.name)
+        })
+    }
+
+    fn decode_value(
+        &self,
+        mut value: &[u8],
+        is_wanted: impl Fn(usize) -> bool,
+        row: &mut [Value],
+    ) -> Option<()> {
+        let count = usize::try_from(read_integer(&mut value)?).ok()?;
+        let bits = value.split_off(..count.div_ceil(8))?;
+        for (position, (slot, column)) in row.iter_mut().zip(&self.object.columns).enumerate() {
+            let read = |bytes| read_column(bytes, column.ty, is_wanted(position), &*self.catalog);
+            *slot = if position < count && bits[position / 8] >> (position % 8) & 1 == 1 {
+                read(&mut value)?
+            } else if position >= count && !column.missing.is_empty() {
+                read_column(&mut &column.missing[..], column.ty, true, &*self.catalog)?
+            } else {
+                Value::Null
+            };
+        }
+        value.is_empty().then_some(())
+    }
+
+    fn decode_key(&self, key: &[u8], row: &mut [Value]) -> Option<()> {
+        let mut key = self.row_key(key);
+        for position in self.columns_in_key() {
+            row[position] = read_key(&mut key, self.object.columns[position].ty)?;
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,167 @@
+//! Expressions with types.
+
+use std::rc::Rc;
+
+use palisade_sql_values::{
+    functions::{Body, Callee},
+    types::{Coercion, Field, Modifier, Type, Value, Volatility, cast_volatility},
+};
+
+use crate::syntax::ast::Form;
+
+pub type Slot = usize;
+
+#[derive(Clone, Debug)]
+pub struct Expr {
+    pub kind: Kind,
+    pub operands: Vec<Expr>,
+    pub ty: Type,
+    pub modifier: Modifier,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Kind {
+    Constant(Type, Value),
+    Slot(Slot),
+    Parameter(usize),
+    Call(Callee),
+    Cast {
+        from: Type,
+        to: Type,
+    },
+    /// Applies the modifier of a type.
+    Fit(Type, Modifier, Coercion),
+    Form(Form),
+    /// Makes a row of its operands.
+    Row(Rc<[Field]>),
+    /// Selects a field of a row.
+    Field {
+        position: usize,
+        field: Rc<Field>,
+    },
+    /// Evaluates the second operand, in which [`Kind::Subject`] has the value of the first one.
+    Let,
+    Subject,
+    /// Compares a value with the elements of an array, which may be known to be in order.
+    Quantified {
+        operator: Callee,
+        is_all: bool,
+        is_sorted: bool,
+    },
+    /// Its number in the plan. The operands are the outer slots that it reads.
+    Subquery(usize),
+}
+
+impl Kind {
+    /// Returns what its result depends on, beyond its operands.
+    pub(super) fn volatility(&self) -> Volatility {
+        match self {
+            Self::Call(callee) | Self::Quantified { operator: callee, .. } => callee.volatility(),
+            Self::Cast { from, to } => cast_volatility(*from, *to),
+            _ => Volatility::Immutable,
+        }
+    }
+}
+
+/// A cast that changes no value changes only `ty`, and does not count.
+impl PartialEq for Expr {
+    fn eq(&self, other: &Self) -> bool {
+        let constants = self.as_constant().zip(other.as_constant());
+        self.kind == other.kind
+            && self.operands == other.operands
+            && constants.is_none_or(|(a, b)| a.is_identical(b))
+    }
+}
+
+impl Expr {
+    pub fn new(kind: Kind, operands: Vec<Self>, ty: Type) -> Self {
+        Self { kind, operands, ty, modifier: Modifier::NONE }
+    }
+
+    pub(crate) fn constant(value: impl Into<Value>, ty: Type) -> Self {
+        Self::new(Kind::Constant(ty, value.into()), Vec::new(), ty)
+    }
+
+    pub fn slot(slot: Slot, ty: Type, modifier: Modifier) -> Self {
+        Self { kind: Kind::Slot(slot), operands: Vec::new(), ty, modifier }
+    }
+
+    pub fn test(form: Form, operands: Vec<Self>) -> Self {
+        Self::new(Kind::Form(form), operands, Type::Bool)
+    }
+
+    pub fn as_slot(&self) -> Option<Slot> {
+        if let Kind::Slot(slot) = self.kind { Some(slot) } else { None }
+    }
+
+    pub fn as_constant(&self) -> Option<&Value> {
+        if let Kind::Constant(_, value) = &self.kind { Some(value) } else { None }
+    }
+
+    /// Returns the name and the sides of a call with two operands.
+    pub(crate) fn as_binary(&self) -> Option<(&str, [&Self; 2])> {
+        match (&self.kind, &self.operands[..]) {
+            (Kind::Call(callee), [left, right]) => Some((callee.name(), [left, right])),
+            _ => None,
+        }
+    }
+
+    pub fn any(&self, holds: &mut impl FnMut(&Self) -> bool) -> bool {
+        holds(self) || self.operands.iter().any(|it| it.any(holds))
+    }
+
+    pub fn uses(&self, is_meant: impl Fn(Slot) -> bool) -> bool {
+        self.any(&mut |it| it.as_slot().is_some_and(&is_meant))
+    }
+
+    pub fn slots(&self) -> Vec<Slot> {
+        let mut slots = Vec::new();
+        self.any(&mut |it| {
+            slots.extend(it.as_slot());
+            false
+        });
+        slots
+    }
+
+    pub fn is_volatile(&self) -> bool {
+        self.any(&mut |it| match &it.kind {
+            Kind::Call(callee) => matches!(callee.function.body, Body::Effect(_)),
+            _ => false,
+        })
+    }
+
+    /// Returns true if its value depends only on its slots: not on the time, the zone or a name.
+    pub fn is_immutable(&self) -> bool {
+        !self.any(&mut |part| part.kind.volatility() != Volatility::Immutable)
+    }
+
+    pub(crate) fn shift_slots(&mut self, distance: usize) {
+        if let Kind::Slot(slot) = &mut self.kind {
+            *slot += distance;
+        }
+        self.operands.iter_mut().for_each(|it| it.shift_slots(distance));
+    }
+
+    /// Returns the number of its nodes.
+    pub fn size(&self) -> usize {
+        1 + self.operands.iter().map(Self::size).sum::<usize>()
+    }
+
+    /// Returns the operands of nested `AND`s, or of nested `OR`s.
+    pub(super) fn flattened(&self, form: Form) -> Vec<&Self> {
+        if self.kind == Kind::Form(form) {
+            self.operands.iter().flat_map(|it| it.flattened(form)).collect()
+        } else {
+            vec![self]
+        }
+    }
+
+    /// Returns the conditions that must all hold.
+    pub(crate) fn conjuncts(self) -> Vec<Self> {
+        if self.kind == Kind::Form(Form::And) {
+            self.operands.into_iter().flat_map(Self::conjuncts).collect()
+        } else {
+            vec![self]
+        }
+    }
+}

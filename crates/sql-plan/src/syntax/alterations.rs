@@ -1,0 +1,123 @@
+//! `ALTER`.
+
+use palisade_sql_values::error::{Result, unsupported};
+
+use super::{Parser, ast::*};
+
+impl Parser<'_> {
+    pub(super) fn alter(&mut self, kind: ObjectKind) -> Result<Ddl> {
+        let (may_be_absent, name) = (self.eat("if exists"), self.table_name()?);
+        if self.after("owner to", Self::label)?.is_some() {
+            let is_needed =
+                !may_be_absent && !matches!(kind, ObjectKind::Database | ObjectKind::Schema);
+            return Ok(Ddl::Hint(Vec::from_iter(is_needed.then_some(name))));
+        }
+        let actions = match kind {
+            ObjectKind::Table
+                if self.peek() != "rename" && [self.peek(), self.ahead(1)] != ["set", "schema"] =>
+            {
+                self.list(|it| it.table_change().map(Alteration::Table))?
+            }
+            ObjectKind::Database => return unsupported("ALTER DATABASE"),
+            _ => vec![self.alteration(kind)?],
+        };
+        Ok(Ddl::Alter { kind, name, may_be_absent, actions })
+    }
+
+    fn other_action<T>(&mut self, kind: impl std::fmt::Display) -> Result<T> {
+        unsupported(format!("alter {kind} {} {}", self.label()?, self.peek()).to_uppercase())
+    }
+
+    fn alteration(&mut self, kind: ObjectKind) -> Result<Alteration> {
+        Ok(match kind {
+            _ if self.eat("rename to") => Alteration::Rename(self.identifier()?),
+            ObjectKind::Schema | ObjectKind::Index => return self.other_action(kind),
+            _ if self.eat("set schema") => Alteration::SetSchema(self.identifier()?),
+            ObjectKind::Type if self.eat("rename value") => Alteration::RenameLabel(
+                self.literal()?,
+                self.expect("to").and_then(|()| self.literal())?,
+            ),
+            ObjectKind::Type if self.eat("add value") => {
+                let (may_exist, label) = (self.eat("if not exists"), self.literal()?);
+                let is_after = self.choose(&[("before", false), ("after", true)]);
+                let neighbour = is_after.map(|_| self.literal()).transpose()?.zip(is_after);
+                Alteration::AddLabel { label, may_exist, neighbour }
+            }
+            ObjectKind::Table | ObjectKind::View if self.eat("rename") => {
+                let part = self.part_kind()(self.identifier()?);
+                Alteration::RenamePart(part, self.expect("to").and_then(|()| self.identifier())?)
+            }
+            ObjectKind::Sequence if self.peek() != "set" && !self.is_at_end() => {
+                Alteration::Sequence(self.sequence_options()?)
+            }
+            _ => return self.other_action(kind),
+        })
+    }
+
+    fn part_kind(&mut self) -> fn(String) -> Part {
+        if !self.eat("column") && self.eat("constraint") { Part::Constraint } else { Part::Column }
+    }
+
+    fn table_change(&mut self) -> Result<TableChange> {
+        self.refuse("ALTER TABLE", &["add exclude"])?;
+        Ok(if self.eat("add") {
+            if !self.eat("column") && !self.is_at_identifier() {
+                return self.table_constraint().map(TableChange::AddConstraint);
+            }
+            let (may_exist, mut constraints) = (self.eat("if not exists"), Vec::new());
+            TableChange::AddColumn {
+                column: self.column(&mut constraints)?.into(),
+                may_exist,
+                constraints,
+            }
+        } else if self.eat("drop") {
+            let (part, may_be_absent) = (self.part_kind(), self.eat("if exists"));
+            TableChange::Drop {
+                part: part(self.identifier()?),
+                may_be_absent,
+                cascades: self.cascades(),
+            }
+        } else if self.eat("validate constraint") {
+            TableChange::ValidateConstraint(self.identifier()?)
+        } else if self.eat("alter constraint") {
+            TableChange::SetDeferral(self.identifier()?, self.deferral()?)
+        } else if self.eat("alter column") || self.eat("alter") {
+            TableChange::Column(self.identifier()?, self.column_change()?)
+        } else {
+            return self.other_action("table");
+        })
+    }
+
+    fn column_change(&mut self) -> Result<ColumnChange> {
+        Ok(match (self.peek(), self.ahead(1)) {
+            _ if self.eat("type") || self.eat("set data type") => {
+                let (name, collation) =
+                    (self.type_name()?, self.after("collate", Self::collation)?);
+                ColumnChange::Type { name, collation, using: self.after("using", Self::expr_text)? }
+            }
+            _ if self.eat("set default") => ColumnChange::Default(Some(self.expr_text()?)),
+            _ if self.eat("drop default") => ColumnChange::Default(None),
+            _ if self.eat("set not null") => ColumnChange::Nullable(false),
+            _ if self.eat("drop not null") => ColumnChange::Nullable(true),
+            _ if self.eat("add generated") => {
+                self.identity().map(|it| ColumnChange::AddIdentity(it.0, it.1))?
+            }
+            _ if self.eat("drop identity") => {
+                ColumnChange::DropIdentity { may_be_absent: self.eat("if exists") }
+            }
+            ("set" | "restart", next)
+                if !matches!(next, "statistics" | "storage" | "compression" | "(") =>
+            {
+                let (mut identity, mut options) = (None, SequenceOptions::default());
+                while self.eat("set") || self.peek() == "restart" {
+                    if !self.sequence_option(&mut options)? {
+                        identity =
+                            Some(self.expect("generated").and_then(|()| self.identity_kind())?);
+                    }
+                }
+                ColumnChange::SetIdentity(identity, options)
+            }
+            _ => return self.other_action("column"),
+        })
+    }
+}

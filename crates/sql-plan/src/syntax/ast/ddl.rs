@@ -1,0 +1,289 @@
+//! The statements that define objects. Their expressions are texts, as they are stored.
+
+use std::fmt;
+
+use super::names::{Direction, Name, TypeName};
+
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a statement has one")]
+pub enum Ddl {
+    CreateDatabase(String),
+    CreateSchema {
+        name: String,
+        may_exist: bool,
+    },
+    CreateTable {
+        name: Name,
+        may_exist: bool,
+        columns: Vec<ColumnDefinition>,
+        constraints: Vec<Constraint>,
+    },
+    CreateView {
+        name: Name,
+        replaces: bool,
+        columns: Vec<String>,
+        query: String,
+    },
+    CreateIndex(IndexDefinition),
+    CreateSequence {
+        name: Name,
+        may_exist: bool,
+        options: SequenceOptions,
+    },
+    CreateEnum {
+        name: Name,
+        labels: Vec<String>,
+    },
+    Alter {
+        kind: ObjectKind,
+        name: Name,
+        may_be_absent: bool,
+        actions: Vec<Alteration>,
+    },
+    Comment {
+        kind: ObjectKind,
+        name: Name,
+        part: Option<Part>,
+        text: String,
+    },
+    Drop {
+        kind: ObjectKind,
+        names: Vec<Name>,
+        may_be_absent: bool,
+        cascades: bool,
+    },
+    Truncate {
+        tables: Vec<Name>,
+        restarts_identity: bool,
+        cascades: bool,
+    },
+    Lock {
+        tables: Vec<Name>,
+        is_exclusive: bool,
+    },
+    /// A later transaction of an online build. No text stands for it.
+    Build(BuildStep),
+    /// `ALL` has no names.
+    SetConstraints {
+        names: Vec<Name>,
+        is_deferred: bool,
+    },
+    /// `VACUUM`, `ANALYZE` or `OWNER TO`, with the relations that must exist.
+    Hint(Vec<Name>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ObjectKind {
+    Database,
+    Schema,
+    Table,
+    View,
+    Index,
+    Sequence,
+    Type,
+}
+
+impl fmt::Display for ObjectKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct BuildStep {
+    pub table: u32,
+    pub index: u32,
+    pub phase: BuildPhase,
+    /// The rows that earlier steps have read.
+    pub rows: usize,
+}
+
+#[derive(Clone, Debug)]
+pub enum BuildPhase {
+    /// Adds the entries of some rows: the first ones, or those after a key.
+    Fill(Option<Vec<u8>>),
+    Publish,
+    Abandon,
+}
+
+/// A part of a table.
+#[derive(Debug)]
+pub enum Part {
+    Column(String),
+    Constraint(String),
+}
+
+#[derive(Debug)]
+pub enum Alteration {
+    Rename(String),
+    SetSchema(String),
+    RenamePart(Part, String),
+    Table(TableChange),
+    Sequence(SequenceOptions),
+    /// The neighbour has true if the new label comes after it.
+    AddLabel {
+        label: String,
+        may_exist: bool,
+        neighbour: Option<(String, bool)>,
+    },
+    RenameLabel(String, String),
+}
+
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a statement has a few")]
+pub enum TableChange {
+    Drop { part: Part, may_be_absent: bool, cascades: bool },
+    AddColumn { column: Box<ColumnDefinition>, may_exist: bool, constraints: Vec<Constraint> },
+    Column(String, ColumnChange),
+    AddConstraint(Constraint),
+    ValidateConstraint(String),
+    SetDeferral(String, Deferral),
+}
+
+#[derive(Debug)]
+pub enum ColumnChange {
+    /// With the expression of `USING`.
+    Type {
+        name: TypeName,
+        collation: Option<u32>,
+        using: Option<String>,
+    },
+    Default(Option<String>),
+    Nullable(bool),
+    AddIdentity(Identity, SequenceOptions),
+    SetIdentity(Option<Identity>, SequenceOptions),
+    DropIdentity {
+        may_be_absent: bool,
+    },
+}
+
+#[derive(Debug)]
+pub struct ColumnDefinition {
+    pub name: String,
+    pub ty: TypeName,
+    pub is_nullable: Option<bool>,
+    pub value: Option<ColumnValue>,
+    pub collation: Option<u32>,
+}
+
+#[derive(Debug)]
+pub enum ColumnValue {
+    Default(String),
+    Generated(String),
+    Identity(Identity, Box<SequenceOptions>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Identity {
+    Always,
+    ByDefault,
+}
+
+#[derive(Debug)]
+pub struct IndexDefinition {
+    pub name: Option<String>,
+    pub may_exist: bool,
+    pub table: Name,
+    pub is_unique: bool,
+    pub is_concurrent: bool,
+    pub keys: Vec<KeyDefinition>,
+    pub options: IndexOptions,
+    pub predicate: Option<String>,
+}
+
+/// What an index and a key of a table may both state.
+#[derive(Debug, Default)]
+pub struct IndexOptions {
+    /// The columns of `INCLUDE`.
+    pub included: Vec<String>,
+    /// True for `NULLS NOT DISTINCT`.
+    pub has_equal_nulls: bool,
+}
+
+#[derive(Debug)]
+pub struct KeyDefinition {
+    pub text: String,
+    pub operator_class: Option<String>,
+    pub direction: Direction,
+}
+
+#[derive(Debug)]
+pub struct Constraint {
+    pub name: Option<String>,
+    pub rule: Rule,
+    /// False for `NOT VALID`.
+    pub is_valid: bool,
+}
+
+#[derive(Debug)]
+pub enum Rule {
+    Key { is_primary: bool, columns: Vec<String>, options: IndexOptions },
+    Check(String),
+    Foreign(Reference),
+}
+
+#[derive(Debug)]
+pub struct Reference {
+    pub columns: Vec<String>,
+    pub parent: Name,
+    /// Empty for the primary key.
+    pub parent_columns: Vec<String>,
+    pub options: ReferenceOptions,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReferenceOptions {
+    pub is_full_match: bool,
+    pub on_update: ReferentialAction,
+    pub on_delete: ReferentialAction,
+    pub deferral: Deferral,
+}
+
+/// Each value is its letter in `pg_constraint`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[repr(u8)]
+pub enum ReferentialAction {
+    #[default]
+    NoAction = b'a',
+    Restrict = b'r',
+    Cascade = b'c',
+    SetNull = b'n',
+    SetDefault = b'd',
+}
+
+impl ReferentialAction {
+    pub const ALL: [(&str, Self); 5] = [
+        ("no action", Self::NoAction),
+        ("restrict", Self::Restrict),
+        ("cascade", Self::Cascade),
+        ("set null", Self::SetNull),
+        ("set default", Self::SetDefault),
+    ];
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Deferral {
+    #[default]
+    NotDeferrable,
+    InitiallyImmediate,
+    InitiallyDeferred,
+}
+
+/// An inner `None` stands for the default: `NO MINVALUE`, a plain `RESTART`, or `OWNED BY NONE`.
+#[derive(Debug, Default)]
+pub struct SequenceOptions {
+    pub name: Option<Name>,
+    pub ty: Option<TypeName>,
+    pub start: Option<i64>,
+    pub increment: Option<i64>,
+    pub cache: Option<i64>,
+    pub min: Option<Option<i64>>,
+    pub max: Option<Option<i64>>,
+    pub restart: Option<Option<i64>>,
+    pub cycles: Option<bool>,
+    pub owner: Option<Option<(Name, String)>>,
+}
+
+/// The collations with their OIDs. All are the order of bytes.
+pub(crate) const COLLATIONS: [(&str, u32); 4] =
+    [("default", 100), ("C", 950), ("POSIX", 951), ("ucs_basic", 12340)];

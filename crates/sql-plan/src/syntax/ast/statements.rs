@@ -1,0 +1,365 @@
+//! Expressions, queries and whole statements.
+
+use std::rc::Rc;
+
+use super::{
+    ddl::Ddl,
+    names::{Direction, Name, Place, TypeName},
+};
+
+#[derive(Debug, PartialEq)]
+pub enum Expr {
+    Null,
+    Bool(bool),
+    Number(String),
+    String(String, Place),
+    /// `$1` has the index 0.
+    Parameter(usize),
+    Default,
+    Column(Vec<String>, Place),
+    /// `*`, with the parts before it. In `TABLE t`, it has the place of the keyword.
+    Star(Vec<String>, Place),
+    /// `(row).name`.
+    Field(Box<Expr>, String),
+    /// `(row).*`.
+    Fields(Box<Expr>),
+    Operator(String, Vec<Expr>),
+    Call(Box<Call>),
+    Cast(Box<Expr>, Box<TypeName>),
+    Form(Form, Vec<Expr>),
+    /// `ANY` or `ALL`, over an array or a [`SubqueryKind::Set`].
+    Quantified {
+        operator: String,
+        is_all: bool,
+        operands: Box<[Expr; 2]>,
+    },
+    Subquery(SubqueryKind, Box<Query>),
+}
+
+/// An expression with a syntax of its own. Its operands are in the order of the text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    And,
+    Or,
+    Not,
+    IsNull,
+    IsNotNull,
+    /// `IS TRUE`, `IS FALSE` or `IS UNKNOWN`.
+    Is(Option<bool>),
+    IsDistinct,
+    Between {
+        is_symmetric: bool,
+    },
+    In,
+    /// The last operand is that of `ELSE`.
+    Case {
+        has_subject: bool,
+    },
+    Coalesce,
+    NullIf,
+    Greatest,
+    Least,
+    Array,
+    Row,
+    Subscript,
+    Slice,
+    /// A collation that is the order of bytes.
+    Collate,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SubqueryKind {
+    Scalar,
+    Exists,
+    Array,
+    /// The rows for `IN`, `ANY` or `ALL`.
+    Set,
+}
+
+#[derive(Debug, PartialEq)]
+pub struct Call {
+    pub name: Name,
+    pub arguments: Vec<Expr>,
+    pub has_star: bool,
+    pub is_distinct: bool,
+    pub order: Vec<(Expr, Direction)>,
+    pub filter: Option<Expr>,
+    pub window: Option<Window>,
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub struct Window {
+    /// The named window that it continues.
+    pub base: Option<String>,
+    /// True for `OVER name`, which also takes the frame of that window.
+    pub is_reference: bool,
+    pub partition: Vec<Expr>,
+    pub order: Vec<(Expr, Direction)>,
+    pub frame: Option<(FrameUnit, [FrameBound; 2])>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameUnit {
+    Rows,
+    Groups,
+    Range,
+}
+
+/// With the offset of `PRECEDING` or `FOLLOWING`.
+pub type FrameBound = (Edge, Option<Expr>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Edge {
+    First,
+    Preceding,
+    Current,
+    Following,
+    Last,
+}
+
+impl Call {
+    pub fn new(name: Name, arguments: Vec<Expr>) -> Self {
+        Self {
+            name,
+            arguments,
+            has_star: false,
+            is_distinct: false,
+            order: Vec::new(),
+            filter: None,
+            window: None,
+        }
+    }
+}
+
+#[derive(Debug, PartialEq)]
+pub struct Query {
+    pub with: With,
+    pub body: Body,
+    pub order: Vec<(Expr, Direction)>,
+    pub limit: Option<Expr>,
+    pub offset: Option<Expr>,
+    /// The locking clauses, each with the tables after `OF`.
+    pub locks: Vec<(Lock, Vec<String>)>,
+}
+
+impl From<Body> for Query {
+    fn from(body: Body) -> Self {
+        let (with, order, limit, offset, locks) = Default::default();
+        Self { with, body, order, limit, offset, locks }
+    }
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub struct With {
+    pub is_recursive: bool,
+    pub queries: Vec<(Alias, Query)>,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Body {
+    Select(Box<Select>),
+    Values(Vec<Vec<Expr>>),
+    /// Only in `WITH`.
+    Write(Box<Write>),
+    Set {
+        operator: SetOperator,
+        is_all: bool,
+        sides: Box<[Query; 2]>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SetOperator {
+    Union,
+    Intersect,
+    Except,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lock {
+    pub is_exclusive: bool,
+    pub policy: WaitPolicy,
+}
+
+impl Lock {
+    pub const EXCLUSIVE: Self = Self { is_exclusive: true, policy: WaitPolicy::Wait };
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WaitPolicy {
+    #[default]
+    Wait,
+    SkipLocked,
+    NoWait,
+}
+
+/// A column of a result, with the name after `AS`.
+pub type Target = (Expr, Option<String>);
+
+#[derive(Debug, Default, PartialEq)]
+pub struct Select {
+    pub is_distinct: bool,
+    pub distinct_on: Vec<Expr>,
+    pub targets: Vec<Target>,
+    pub from: Vec<FromItem>,
+    pub filter: Option<Expr>,
+    pub groups: Vec<Expr>,
+    /// That of the last token of `GROUP BY`.
+    pub end_of_groups: Place,
+    pub having: Option<Expr>,
+    pub windows: Vec<(String, Rc<Window>)>,
+}
+
+#[derive(Debug, PartialEq)]
+pub struct Alias {
+    pub name: String,
+    pub columns: Vec<String>,
+}
+
+#[derive(Debug, PartialEq)]
+pub struct FromItem {
+    pub source: Source,
+    pub alias: Option<Alias>,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Source {
+    Relation(Name),
+    Query { query: Box<Query>, is_lateral: bool },
+    Function { call: Expr, has_ordinality: bool },
+    Join { kind: JoinKind, sides: Box<[FromItem; 2]>, condition: JoinCondition },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinKind {
+    Inner,
+    Left,
+    Right,
+    Full,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum JoinCondition {
+    On(Expr),
+    /// A cross join has no columns.
+    Using(Vec<String>),
+    Natural,
+}
+
+/// An `INSERT`, `UPDATE` or `DELETE`.
+#[derive(Debug, PartialEq)]
+pub struct Write {
+    pub with: With,
+    pub table: Name,
+    pub alias: Option<String>,
+    pub action: Action,
+    pub returning: Vec<Target>,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Action {
+    Insert(Box<Insert>),
+    /// A delete has no assignments.
+    Change {
+        assignments: Assignments,
+        from: Vec<FromItem>,
+        filter: Option<Expr>,
+    },
+}
+
+pub type Assignments = Vec<(String, Expr)>;
+
+#[derive(Debug, PartialEq)]
+pub struct Insert {
+    pub columns: Vec<String>,
+    pub overrides_identity: bool,
+    pub rows: Query,
+    pub on_conflict: Option<OnConflict>,
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub struct OnConflict {
+    /// The keys of an index, and a condition that implies its predicate.
+    pub keys: Vec<Expr>,
+    pub predicate: Option<Expr>,
+    pub constraint: Option<String>,
+    /// `DO NOTHING` has none.
+    pub assignments: Assignments,
+    pub filter: Option<Expr>,
+}
+
+/// Names with optional values.
+pub type Options = Vec<(String, Option<String>)>;
+
+#[derive(Debug)]
+pub enum Statement {
+    Query(Box<Query>),
+    Write(Box<Write>),
+    CopyFrom {
+        table: Name,
+        columns: Vec<String>,
+        options: Options,
+    },
+    /// With the table, if the query stands for all of it.
+    CopyTo(Box<Query>, Option<Name>, Options),
+    Explain(Box<Statement>),
+    Show(String),
+    Prepare {
+        name: String,
+        types: Vec<TypeName>,
+        statement: Rc<Statement>,
+    },
+    Execute(String, Vec<Expr>),
+    Declare {
+        name: String,
+        options: CursorOptions,
+        query: Box<Query>,
+    },
+    /// `FETCH`, or `MOVE` with false.
+    Fetch(String, Movement, bool),
+    /// With its command tag.
+    Ddl(String, Rc<Ddl>),
+    Control(&'static str, Control),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct CursorOptions {
+    pub may_scroll: bool,
+    pub is_held: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Movement {
+    /// Returns so many rows, backward if it is negative.
+    Rows(i64),
+    /// These return one row.
+    Relative(i64),
+    Absolute(i64),
+}
+
+/// A statement about the session or its transaction.
+#[derive(Debug)]
+pub enum Control {
+    /// The modes of a transaction are settings.
+    Begin(Options),
+    End {
+        commits: bool,
+        is_chained: bool,
+    },
+    Savepoint(String),
+    Release(String),
+    RollbackTo(String),
+    /// A setting without a value gets its default.
+    Set {
+        settings: Options,
+        is_local: bool,
+    },
+    ResetAll,
+    /// Drops a prepared statement, or all.
+    Deallocate(Option<String>),
+    /// Closes a portal, or all.
+    Close(Option<String>),
+    DiscardAll,
+    /// An empty text, or `UNLISTEN`.
+    Nothing,
+}

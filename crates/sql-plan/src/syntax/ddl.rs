@@ -1,0 +1,261 @@
+//! The statements that create, change and drop objects.
+
+use std::rc::Rc;
+
+use palisade_sql_values::error::{Result, unsupported};
+
+use super::{Parser, ast::*};
+
+const KINDS: [(&str, ObjectKind); 7] = [
+    ("type", ObjectKind::Type),
+    ("database", ObjectKind::Database),
+    ("schema", ObjectKind::Schema),
+    ("table", ObjectKind::Table),
+    ("view", ObjectKind::View),
+    ("index", ObjectKind::Index),
+    ("sequence", ObjectKind::Sequence),
+];
+
+/// The first words of the other kinds of objects.
+const OTHER_KINDS: &str = "access aggregate cast collation constraint conversion default domain \
+    event extension foreign function global group language large local materialized operator \
+    owned policy procedure publication recursive role routine rule server statistics \
+    subscription system tablespace temp temporary text transform trigger unlogged user";
+
+impl Parser<'_> {
+    pub(super) fn ddl(&mut self) -> Result<Statement> {
+        let (tag, ddl) = match self.next() {
+            "truncate" => ("truncate table".to_owned(), self.truncate()?),
+            "vacuum" => ("vacuum".to_owned(), self.maintenance()?),
+            "analyze" | "analyse" => ("analyze".to_owned(), self.maintenance()?),
+            "comment" => ("comment".to_owned(), self.comment()?),
+            "lock" => ("lock table".to_owned(), self.lock()?),
+            "set" => ("set constraints".to_owned(), self.set_constraints()?),
+            verb => {
+                let replaces = verb == "create" && self.eat("or replace");
+                let is_unique = verb == "create" && self.ahead(1) == "index" && self.eat("unique");
+                let kind = self.object_kind(verb)?;
+                if replaces && kind != ObjectKind::View {
+                    return self.unexpected();
+                }
+                // Dropping an index takes no longer than other DDL.
+                _ = (verb, kind) == ("drop", ObjectKind::Index) && self.eat("concurrently");
+                let ddl = match (verb, kind) {
+                    ("alter", _) => self.alter(kind)?,
+                    ("drop", _) => Ddl::Drop {
+                        kind,
+                        may_be_absent: self.eat("if exists"),
+                        names: self.list(Self::name)?,
+                        cascades: self.cascades(),
+                    },
+                    (_, ObjectKind::Database) => self.create_database()?,
+                    (_, ObjectKind::Schema) => Ddl::CreateSchema {
+                        may_exist: self.eat("if not exists"),
+                        name: self.identifier()?,
+                    },
+                    (_, ObjectKind::Type) => self.create_enum()?,
+                    (_, ObjectKind::Table) => self.create_table()?,
+                    (_, ObjectKind::View) => self.create_view(replaces)?,
+                    (_, ObjectKind::Index) => self.create_index(is_unique)?,
+                    (_, ObjectKind::Sequence) => Ddl::CreateSequence {
+                        may_exist: self.eat("if not exists"),
+                        name: self.name()?,
+                        options: self.sequence_options()?,
+                    },
+                };
+                (format!("{verb} {kind}"), ddl)
+            }
+        };
+        let tag = tag.to_uppercase();
+        self.refuse(&tag, &["with", "using", "nulls"])?;
+        Ok(Statement::Ddl(tag, Rc::new(ddl)))
+    }
+
+    fn object_kind(&mut self, verb: &str) -> Result<ObjectKind> {
+        if OTHER_KINDS.split(' ').any(|word| word == self.peek()) {
+            return unsupported(format!("{verb} {}", self.peek()).to_uppercase());
+        }
+        self.one_of(&KINDS)
+    }
+
+    fn comment(&mut self) -> Result<Ddl> {
+        self.expect("on")?;
+        self.refuse("COMMENT", &["database"])?;
+        let (kind, name, part) =
+            if let Some((table, column)) = self.after("column", Self::table_and_column)? {
+                (ObjectKind::Table, table, Some(Part::Column(column)))
+            } else if let Some(name) = self.after("constraint", Self::identifier)? {
+                self.expect("on")?;
+                (ObjectKind::Table, self.name()?, Some(Part::Constraint(name)))
+            } else {
+                (self.object_kind("comment on")?, self.name()?, None)
+            };
+        self.expect("is")?;
+        let text = if self.eat("null") { String::new() } else { self.literal()? };
+        Ok(Ddl::Comment { kind, name, part, text })
+    }
+
+    fn table_and_column(&mut self) -> Result<(Name, String)> {
+        let mut parts = self.dotted()?;
+        let Some(column) = parts.pop().filter(|_| !parts.is_empty()) else {
+            fail!(Syntax, "column name must be qualified")
+        };
+        Ok((Self::name_of(parts)?, column))
+    }
+
+    fn set_constraints(&mut self) -> Result<Ddl> {
+        self.expect("constraints")?;
+        let names = if self.eat("all") { Vec::new() } else { self.list(Self::name)? };
+        Ok(Ddl::SetConstraints {
+            names,
+            is_deferred: self.one_of(&[("deferred", true), ("immediate", false)])?,
+        })
+    }
+
+    /// The modes that conflict with writes are exclusive.
+    fn lock(&mut self) -> Result<Ddl> {
+        self.eat("table");
+        let tables = self.list(Self::table_name)?;
+        let weak = ["access share", "row share", "row exclusive"].map(|it| (it, false));
+        let strong = [
+            "share update exclusive",
+            "share row exclusive",
+            "share",
+            "exclusive",
+            "access exclusive",
+        ];
+        let mode = |it: &mut Self| {
+            let is_exclusive = it.one_of(&[&weak[..], &strong.map(|it| (it, true))].concat())?;
+            it.expect("mode").map(|()| is_exclusive)
+        };
+        let is_exclusive = self.after("in", mode)?.unwrap_or(true);
+        self.refuse("LOCK", &["nowait"]).map(|()| Ddl::Lock { tables, is_exclusive })
+    }
+
+    fn create_enum(&mut self) -> Result<Ddl> {
+        let name = self.name()?;
+        if !self.eat("as enum") {
+            return unsupported("a type other than an enum");
+        }
+        Ok(Ddl::CreateEnum {
+            name,
+            labels: if self.eat("( )") { Vec::new() } else { self.tuple(Self::literal)? },
+        })
+    }
+
+    pub(super) fn cascades(&mut self) -> bool {
+        !self.eat("restrict") && self.eat("cascade")
+    }
+
+    fn truncate(&mut self) -> Result<Ddl> {
+        self.eat("table");
+        let tables = self.list(Self::table_name)?;
+        let restarts_identity = !self.eat("continue identity") && self.eat("restart identity");
+        Ok(Ddl::Truncate { tables, restarts_identity, cascades: self.cascades() })
+    }
+
+    fn maintenance(&mut self) -> Result<Ddl> {
+        if self.peek() == "(" {
+            self.tuple(Self::option)?;
+        }
+        while ["full", "freeze", "verbose", "analyze"].iter().any(|word| self.eat(word)) {}
+        let table = |it: &mut Self| it.name().and_then(|name| it.optional_columns().map(|_| name));
+        Ok(Ddl::Hint(if self.is_at_end() { Vec::new() } else { self.list(table)? }))
+    }
+
+    fn create_database(&mut self) -> Result<Ddl> {
+        let name = self.identifier()?;
+        self.eat("with");
+        while !self.is_at_end() {
+            let (option, value) = self.option()?;
+            match (&*option, &*value.unwrap_or_default().to_lowercase()) {
+                ("owner", _)
+                | ("template", "template0" | "template1")
+                | ("encoding", "utf8" | "utf-8")
+                | ("locale" | "lc_collate" | "lc_ctype", "c" | "posix")
+                | ("locale_provider", "libc") => {}
+                (_, value) => return unsupported(format_args!("a database with {option} {value}")),
+            }
+        }
+        Ok(Ddl::CreateDatabase(name))
+    }
+
+    fn create_view(&mut self, replaces: bool) -> Result<Ddl> {
+        let (name, columns) = (self.name()?, self.optional_columns()?);
+        self.refuse("CREATE VIEW", &["with"])?;
+        self.expect("as")?;
+        Ok(Ddl::CreateView { name, replaces, columns, query: self.with_text(Self::query)?.1 })
+    }
+
+    fn create_index(&mut self, is_unique: bool) -> Result<Ddl> {
+        let is_concurrent = self.eat("concurrently");
+        let may_exist = self.eat("if not exists");
+        let name = (may_exist || self.peek() != "on").then(|| self.identifier()).transpose()?;
+        self.expect("on")?;
+        let table = self.table_name()?;
+        if let Some(method) = self.after("using", Self::identifier)?.filter(|it| it != "btree") {
+            return unsupported(format_args!("the index method {method}"));
+        }
+        let keys = self.tuple(|it| {
+            let text = it.with_text(Self::primary)?.1;
+            it.after("collate", Self::collation)?;
+            let has_class = it.is_at_identifier() && it.peek() != "nulls";
+            let operator_class = has_class.then(|| it.identifier()).transpose()?;
+            Ok(KeyDefinition { text, operator_class, direction: it.direction() })
+        })?;
+        let options =
+            IndexOptions { included: self.included()?, has_equal_nulls: self.has_equal_nulls() };
+        self.storage_hints()?;
+        let predicate = self.after("where", Self::expr_text)?;
+        Ok(Ddl::CreateIndex(IndexDefinition {
+            name,
+            may_exist,
+            table,
+            is_unique,
+            is_concurrent,
+            keys,
+            options,
+            predicate,
+        }))
+    }
+
+    pub(super) fn sequence_options(&mut self) -> Result<SequenceOptions> {
+        let mut options = SequenceOptions::default();
+        while self.sequence_option(&mut options)? {}
+        Ok(options)
+    }
+
+    /// Returns false if no option comes next.
+    pub(super) fn sequence_option(&mut self, options: &mut SequenceOptions) -> Result<bool> {
+        let number = |it: &mut Self| {
+            _ = it.eat("with") || it.eat("by");
+            it.number()
+        };
+        let is_repeated = match self.peek() {
+            _ if self.eat("as") => options.ty.replace(self.type_name()?).is_some(),
+            _ if self.eat("sequence name") => options.name.replace(self.name()?).is_some(),
+            _ if self.eat("start") => options.start.replace(number(self)?).is_some(),
+            _ if self.eat("increment") => options.increment.replace(number(self)?).is_some(),
+            _ if self.eat("cache") => options.cache.replace(self.number()?).is_some(),
+            _ if self.eat("minvalue") => options.min.replace(Some(self.number()?)).is_some(),
+            _ if self.eat("maxvalue") => options.max.replace(Some(self.number()?)).is_some(),
+            _ if self.eat("no minvalue") => options.min.replace(None).is_some(),
+            _ if self.eat("no maxvalue") => options.max.replace(None).is_some(),
+            word if self.eat("cycle") || self.eat("no cycle") => {
+                options.cycles.replace(word != "no").is_some()
+            }
+            _ if self.eat("owned by none") => options.owner.replace(None).is_some(),
+            _ if self.eat("owned by") => {
+                options.owner.replace(Some(self.table_and_column()?)).is_some()
+            }
+            _ if self.eat("restart") => {
+                options.restart.replace(self.attempt(|it| Ok(number(it).ok()))?).is_some()
+            }
+            _ => return Ok(false),
+        };
+        if is_repeated {
+            fail!(Syntax, "conflicting or redundant options");
+        }
+        Ok(true)
+    }
+}

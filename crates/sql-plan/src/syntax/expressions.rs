@@ -1,0 +1,419 @@
+//! Expressions, by precedence climbing.
+
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    keywords::{Usable, usable},
+};
+
+use super::{
+    Parser,
+    ast::{Call, Expr, Form, Name, Place, SubqueryKind},
+    lexer::Kind,
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Precedence {
+    None,
+    Or,
+    And,
+    Not,
+    Is,
+    Comparison,
+    Pattern,
+    Other,
+    Sum,
+    Product,
+    Power,
+    Zone,
+    Collate,
+    Sign,
+    Cast,
+}
+
+fn call(name: &str, arguments: Vec<Expr>) -> Expr {
+    Expr::Call(Box::new(Call::new(name.into(), arguments)))
+}
+
+fn negated_if(is_negated: bool, expr: Expr) -> Expr {
+    if is_negated { Expr::Form(Form::Not, vec![expr]) } else { expr }
+}
+
+impl Parser<'_> {
+    pub fn expr(&mut self) -> Result<Expr> {
+        self.above(Precedence::None)
+    }
+
+    pub(super) fn expr_text(&mut self) -> Result<String> {
+        Ok(self.with_text(Self::expr)?.1)
+    }
+
+    /// Parses an expression whose operators all bind more tightly than `least`.
+    pub(super) fn above(&mut self, least: Precedence) -> Result<Expr> {
+        self.nested(|it| {
+            let mut left = it.prefixed()?;
+            while it.precedence() > least {
+                it.deepen()?;
+                left = it.infix(left)?;
+            }
+            Ok(left)
+        })
+    }
+
+    fn precedence(&self) -> Precedence {
+        match (self.peek(), self.ahead(1)) {
+            ("or", _) => Precedence::Or,
+            ("and", _) => Precedence::And,
+            ("is" | "isnull" | "notnull", _) => Precedence::Is,
+            ("=" | "<" | ">" | "<=" | ">=" | "<>" | "!=", _) => Precedence::Comparison,
+            ("not", word) | (word, _)
+                if matches!(word, "between" | "in" | "like" | "ilike" | "similar" | "overlaps") =>
+            {
+                Precedence::Pattern
+            }
+            ("+" | "-", _) => Precedence::Sum,
+            ("*" | "/" | "%", _) => Precedence::Product,
+            ("^", _) => Precedence::Power,
+            ("at", "time") => Precedence::Zone,
+            ("collate", _) => Precedence::Collate,
+            ("::", _) => Precedence::Cast,
+            ("operator", "(") => Precedence::Other,
+            _ if *self.kind() == Kind::Operator => Precedence::Other,
+            _ => Precedence::None,
+        }
+    }
+
+    fn operator(&mut self) -> Result<String> {
+        let is_qualified = self.eat("operator ( pg_catalog .") || self.eat("operator (");
+        if *self.kind() != Kind::Operator {
+            return self.unexpected();
+        }
+        let name = match self.next() {
+            "!=" => "<>",
+            name => name,
+        };
+        if is_qualified {
+            self.expect(")")?;
+        }
+        Ok(name.to_owned())
+    }
+
+    fn prefixed(&mut self) -> Result<Expr> {
+        if self.eat("not") {
+            return Ok(negated_if(true, self.above(Precedence::Not)?));
+        }
+        let least = match self.precedence() {
+            Precedence::Sum => Precedence::Sign,
+            Precedence::Other => Precedence::Other,
+            _ => return self.primary(),
+        };
+        Ok(match (self.operator()?, self.above(least)?) {
+            // The type of a constant depends on its sign.
+            (sign, Expr::Number(digits)) if sign == "-" => {
+                Expr::Number(digits.strip_prefix('-').map_or_else(|| sign + &digits, str::to_owned))
+            }
+            (name, operand) => Expr::Operator(name, vec![operand]),
+        })
+    }
+
+    fn infix(&mut self, left: Expr) -> Result<Expr> {
+        let precedence = self.precedence();
+        Ok(match precedence {
+            Precedence::Or | Precedence::And => {
+                let (word, mut operands) = (self.peek(), vec![left]);
+                while self.eat(word) {
+                    operands.push(self.above(precedence)?);
+                }
+                Expr::Form(if word == "or" { Form::Or } else { Form::And }, operands)
+            }
+            Precedence::Is => self.test(left)?,
+            Precedence::Pattern => self.pattern(left)?,
+            Precedence::Zone => {
+                self.expect("at time zone")?;
+                call("timezone", vec![self.above(precedence)?, left])
+            }
+            Precedence::Collate => {
+                self.after("collate", Self::collation)?;
+                Expr::Form(Form::Collate, vec![left])
+            }
+            Precedence::Cast => {
+                self.next();
+                Expr::Cast(Box::new(left), Box::new(self.type_name()?))
+            }
+            _ => {
+                let operator = self.operator()?;
+                self.right_side(left, operator, precedence)?
+            }
+        })
+    }
+
+    fn right_side(&mut self, left: Expr, operator: String, precedence: Precedence) -> Result<Expr> {
+        if let Some(is_all) = self.choose(&[("any", false), ("some", false), ("all", true)]) {
+            let right = if self.is_at_subquery() {
+                self.subquery(SubqueryKind::Set)?
+            } else {
+                self.parenthesized(Self::expr)?
+            };
+            return Ok(Expr::Quantified { operator, is_all, operands: Box::new([left, right]) });
+        }
+        let mut right = self.above(precedence)?;
+        if precedence == Precedence::Pattern && self.eat("escape") {
+            right = call("like_escape", vec![right, self.above(precedence)?]);
+        }
+        if precedence <= Precedence::Pattern && self.precedence() == precedence {
+            return self.unexpected();
+        }
+        Ok(Expr::Operator(operator, vec![left, right]))
+    }
+
+    fn test(&mut self, left: Expr) -> Result<Expr> {
+        let (null, not_null) = (Form::IsNull, Form::IsNotNull);
+        if let Some(form) = self.choose(&[
+            ("is null", null),
+            ("isnull", null),
+            ("is not null", not_null),
+            ("notnull", not_null),
+        ]) {
+            return Ok(Expr::Form(form, vec![left]));
+        }
+        self.next();
+        let is_negated = self.eat("not");
+        self.refuse("IS", &["document", "normalized", "nfc", "nfd", "nfkc", "nfkd"])?;
+        let test =
+            match self.choose(&[("true", Some(true)), ("false", Some(false)), ("unknown", None)]) {
+                Some(truth) => Expr::Form(Form::Is(truth), vec![left]),
+                None => {
+                    self.expect("distinct from")?;
+                    Expr::Form(Form::IsDistinct, vec![left, self.above(Precedence::Is)?])
+                }
+            };
+        Ok(negated_if(is_negated, test))
+    }
+
+    fn pattern(&mut self, left: Expr) -> Result<Expr> {
+        let is_negated = self.eat("not");
+        if let Some(name) = self.choose(&[("like", "~~"), ("ilike", "~~*")]) {
+            return self.right_side(
+                left,
+                [if is_negated { "!" } else { "" }, name].concat(),
+                Precedence::Pattern,
+            );
+        }
+        let test = if self.eat("between") {
+            let is_symmetric = !self.eat("asymmetric") && self.eat("symmetric");
+            let low = self.above(Precedence::Not)?;
+            self.expect("and")?;
+            Expr::Form(
+                Form::Between { is_symmetric },
+                vec![left, low, self.above(Precedence::Pattern)?],
+            )
+        } else if self.expect("in").map(|()| self.is_at_subquery())? {
+            let operands = Box::new([left, self.subquery(SubqueryKind::Set)?]);
+            Expr::Quantified { operator: "=".to_owned(), is_all: false, operands }
+        } else {
+            Expr::Form(Form::In, [left].into_iter().chain(self.tuple(Self::expr)?).collect())
+        };
+        Ok(negated_if(is_negated, test))
+    }
+
+    fn subquery(&mut self, kind: SubqueryKind) -> Result<Expr> {
+        Ok(Expr::Subquery(kind, Box::new(self.parenthesized(Self::query)?)))
+    }
+
+    pub(super) fn primary(&mut self) -> Result<Expr> {
+        if let Some(text) = self.string() {
+            return Ok(Expr::String(text, self.place_of_last(1)));
+        }
+        let base = match self.kind() {
+            Kind::Number => return Ok(Expr::Number(self.next().to_owned())),
+            Kind::Parameter => {
+                let name = self.next();
+                let Ok(number @ 1..=65_535) = name[1..].parse::<usize>() else {
+                    fail!(UndefinedParameter, "there is no parameter {name}")
+                };
+                Expr::Parameter(number - 1)
+            }
+            Kind::Word | Kind::QuotedName(_) => return self.word(),
+            _ if self.is_at_subquery() => self.subquery(SubqueryKind::Scalar)?,
+            _ => match <[_; 1]>::try_from(self.tuple(Self::expr)?) {
+                Ok([inner]) => inner,
+                Err(fields) => Expr::Form(Form::Row, fields),
+            },
+        };
+        self.subscripted(base)
+    }
+
+    /// Parses the subscripts and the names of fields that follow an expression.
+    fn subscripted(&mut self, mut expr: Expr) -> Result<Expr> {
+        loop {
+            expr = if self.eat("[") {
+                self.subscript(expr)?
+            } else if self.eat(". *") {
+                return Ok(Expr::Fields(Box::new(expr)));
+            } else if self.eat(".") {
+                Expr::Field(Box::new(expr), self.label()?)
+            } else {
+                return Ok(expr);
+            };
+            self.deepen()?;
+        }
+    }
+
+    /// Parses a subscript or a slice from behind its `[` on.
+    fn subscript(&mut self, array: Expr) -> Result<Expr> {
+        let bound = |parser: &mut Self, end, default: i32| {
+            if parser.peek() == end { Ok(Expr::Number(default.to_string())) } else { parser.expr() }
+        };
+        let lower = bound(self, ":", i32::MIN)?;
+        let subscripted = match self.after(":", |parser| bound(parser, "]", i32::MAX))? {
+            Some(upper) => Expr::Form(Form::Slice, vec![array, lower, upper]),
+            None => Expr::Form(Form::Subscript, vec![array, lower]),
+        };
+        self.expect("]")?;
+        Ok(subscripted)
+    }
+
+    fn word(&mut self) -> Result<Expr> {
+        let usable = usable(self.peek());
+        if (usable != Usable::Always || self.peek() == "double")
+            && let Some(expr) = self.attempt(Self::keyword)?
+        {
+            return Ok(expr);
+        }
+        if usable == Usable::Never || usable == Usable::AsFunction && self.ahead(1) != "(" {
+            return self.unexpected();
+        }
+        let parts = self.dotted()?;
+        let place = self.place_of_last(2 * parts.len() - 1);
+        if self.peek() == "(" {
+            self.call(Call::new(Self::name_of(parts)?, Vec::new()))
+        } else if let Some(text) = self.string() {
+            let name = if parts == ["n"] { "bpchar".into() } else { Self::name_of(parts)? };
+            let literal = Expr::String(text, self.place_of_last(1));
+            Ok(Self::cast_to(literal, Name { bytes: place.0, ..name }, Vec::new()))
+        } else if self.eat(". *") {
+            let place = self.place_of_last(2 * parts.len() + 1);
+            Ok(Expr::Star(parts, place))
+        } else {
+            self.subscripted(Expr::Column(parts, place))
+        }
+    }
+
+    fn call(&mut self, mut call: Call) -> Result<Expr> {
+        call.has_star = self.eat("( * )");
+        if !call.has_star && !self.eat("( )") {
+            self.next();
+            call.is_distinct = !self.eat("all") && self.eat("distinct");
+            call.arguments = self.list(Self::expr)?;
+            call.order = self.order_by()?;
+            self.expect(")")?;
+        }
+        if self.eat("filter ( where") {
+            call.filter = Some(self.expr()?);
+            self.expect(")")?;
+        }
+        call.window = self.after("over", Self::window)?;
+        Ok(Expr::Call(Box::new(call)))
+    }
+
+    /// Parses an expression that begins with a keyword, if one comes next.
+    fn keyword(&mut self) -> Result<Option<Expr>> {
+        if let Some(constant) = self.attempt(Self::standard_constant)? {
+            return Ok(Some(constant));
+        }
+        let word = self.next();
+        Ok(Some(match word {
+            "null" => Expr::Null,
+            "true" | "false" => Expr::Bool(word == "true"),
+            "default" => Expr::Default,
+            "case" => self.case()?,
+            "array" if self.peek() == "(" => self.subquery(SubqueryKind::Array)?,
+            "array" if self.eat("[ ]") => Expr::Form(Form::Array, Vec::new()),
+            "array" if self.eat("[ [") => return unsupported("an array with several dimensions"),
+            "array" => {
+                self.expect("[")?;
+                let elements = self.list(Self::expr)?;
+                self.expect("]")?;
+                Expr::Form(Form::Array, elements)
+            }
+            "current_timestamp" | "localtimestamp" | "localtime" if self.peek() == "(" => {
+                let ty = word.strip_prefix("local").unwrap_or("timestamptz");
+                Self::cast_to(call(word, Vec::new()), ty.into(), self.tuple(Self::number)?)
+            }
+            "current_timestamp" | "localtimestamp" | "localtime" | "current_date"
+            | "current_user" | "current_role" | "session_user" | "user" | "current_catalog"
+            | "current_schema"
+                if self.peek() != "(" =>
+            {
+                call(word, Vec::new())
+            }
+            _ if self.peek() != "(" => return Ok(None),
+            "exists" => self.subquery(SubqueryKind::Exists)?,
+            "row" if self.eat("( )") => Expr::Form(Form::Row, Vec::new()),
+            "row" => Expr::Form(Form::Row, self.tuple(Self::expr)?),
+            "coalesce" => Expr::Form(Form::Coalesce, self.tuple(Self::expr)?),
+            "greatest" => Expr::Form(Form::Greatest, self.tuple(Self::expr)?),
+            "least" => Expr::Form(Form::Least, self.tuple(Self::expr)?),
+            "cast" | "nullif" | "extract" | "position" | "substring" | "overlay" | "trim" => {
+                self.parenthesized(|it| it.special_arguments(word))?
+            }
+            _ if matches!(word, "grouping" | "treat") || word.starts_with("xml") => {
+                return unsupported(word.to_uppercase());
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    fn case(&mut self) -> Result<Expr> {
+        let has_subject = self.peek() != "when";
+        let mut operands = Vec::from_iter(has_subject.then(|| self.expr()).transpose()?);
+        while operands.len() < 2 || self.peek() == "when" {
+            for word in ["when", "then"] {
+                self.expect(word)?;
+                operands.push(self.expr()?);
+            }
+        }
+        operands.push(self.after("else", Self::expr)?.unwrap_or(Expr::Null));
+        self.expect("end").map(|()| Expr::Form(Form::Case { has_subject }, operands))
+    }
+
+    /// Parses the arguments of a function that has keywords between them.
+    fn special_arguments(&mut self, name: &str) -> Result<Expr> {
+        let second = |it: &mut Self, word| it.expect(word).and_then(|()| it.expr());
+        Ok(match name {
+            "cast" => {
+                let operand = Box::new(self.expr()?);
+                self.expect("as")?;
+                Expr::Cast(operand, Box::new(self.type_name()?))
+            }
+            "nullif" => Expr::Form(Form::NullIf, vec![self.expr()?, second(self, ",")?]),
+            "extract" => {
+                let field = Expr::String(self.option_value()?, Place::default());
+                call(name, vec![field, second(self, "from")?])
+            }
+            "position" => {
+                let part = self.above(Precedence::Pattern)?;
+                call(name, vec![second(self, "in")?, part])
+            }
+            "trim" => {
+                let name =
+                    self.choose(&[("leading", "ltrim"), ("trailing", "rtrim"), ("both", "btrim")]);
+                self.eat("from");
+                let last = self.list(Self::expr)?;
+                call(
+                    name.unwrap_or("btrim"),
+                    self.list_after("from", Self::expr)?.into_iter().chain(last).collect(),
+                )
+            }
+            _ => {
+                let mut arguments = self.list(Self::expr)?;
+                arguments.extend(self.after("placing", Self::expr)?);
+                let (mut start, count) =
+                    (self.after("from", Self::expr)?, self.after("for", Self::expr)?);
+                if start.is_none() && count.is_some() {
+                    start = self.after("from", Self::expr)?.or(Some(Expr::Number("1".to_owned())));
+                }
+                call(name, arguments.into_iter().chain(start).chain(count).collect())
+            }
+        })
+    }
+}

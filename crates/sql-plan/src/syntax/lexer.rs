@@ -1,0 +1,267 @@
+//! Divides a text into tokens.
+
+use std::ops::Range;
+
+use palisade_sql_values::{
+    error::{Error, Field, Result, unsupported},
+    limits::MAX_TOKENS,
+    memory::check_growth,
+    types::utf8,
+};
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Word,
+    QuotedName(String),
+    String(String),
+    Number,
+    Parameter,
+    Operator,
+    Punctuation,
+    End,
+}
+
+#[derive(Debug)]
+pub(super) struct Token {
+    pub(super) kind: Kind,
+    pub(super) span: Range<usize>,
+}
+
+/// Adds the position of a byte to an error.
+pub(super) fn located(error: Error, text: &str, at: usize) -> Error {
+    error.with(Field::Position, text[..at].chars().count() + 1)
+}
+
+/// About how often a statement, its tree and its plan hold each byte of a constant.
+const TEXT_COPIES: usize = 6;
+
+/// About the memory that the parser takes for a token.
+const TREE_BYTES_PER_TOKEN: usize = 100;
+
+/// The last token is [`Kind::End`].
+pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
+    check_growth(TEXT_COPIES * text.len(), TEXT_COPIES * text.len())?;
+    let (mut lexer, mut tokens) = (Lexer { rest: text.as_bytes() }, Vec::with_capacity(32));
+    while tokens.len() < MAX_TOKENS {
+        lexer.skip_space()?;
+        let start = text.len() - lexer.rest.len();
+        let kind = lexer.token().map_err(|error| located(error, text, start))?;
+        tokens.push(Token { kind, span: start..text.len() - lexer.rest.len() });
+        if start == text.len() {
+            let tree_bytes = tokens.len() * TREE_BYTES_PER_TOKEN;
+            return check_growth(tree_bytes, tree_bytes).map(|()| tokens);
+        }
+    }
+    fail!(LimitExceeded, "a query may have at most {MAX_TOKENS} words, constants and signs")
+}
+
+/// Returns the beginning of a statement without its comments, and with `?` for each constant.
+pub fn normalized(text: &str) -> String {
+    const MAX_BYTES: usize = 1000;
+    let (mut lexer, mut end) = (Lexer { rest: text.as_bytes() }, 0);
+    let mut out = String::with_capacity(text.len().min(MAX_BYTES));
+    while out.len() < MAX_BYTES && lexer.skip_space().is_ok() {
+        let start = text.len() - lexer.rest.len();
+        let Some(kind) = lexer.token().ok().filter(|it| *it != Kind::End) else { break };
+        out.extend((start > end && end > 0).then_some(' '));
+        end = text.len() - lexer.rest.len();
+        if matches!(kind, Kind::Number | Kind::String(_)) {
+            // Signs and the lengths of lists do not tell statements apart.
+            let before =
+                out.strip_suffix('-').filter(|it| it.ends_with([' ', '(', '='])).unwrap_or(&out);
+            out.truncate(before.trim_end().strip_suffix("?,").unwrap_or(before).len());
+            out.push('?');
+        } else {
+            out += &text[start..text.floor_char_boundary(end.min(start + MAX_BYTES))];
+        }
+    }
+    out
+}
+
+struct Lexer<'a> {
+    rest: &'a [u8],
+}
+
+fn is_letter(byte: u8) -> bool {
+    byte.is_ascii_alphabetic() || byte == b'_' || !byte.is_ascii()
+}
+
+fn is_operator(byte: u8) -> bool {
+    b"+-*/<>=~!@#%^&|`?".contains(&byte)
+}
+
+impl<'a> Lexer<'a> {
+    fn take(&mut self, bytes: usize) -> &'a [u8] {
+        self.rest.split_off(..bytes).expect("the caller has seen them")
+    }
+
+    fn take_while(&mut self, holds: impl Fn(u8) -> bool) -> &'a [u8] {
+        self.take(self.rest.iter().take_while(|byte| holds(**byte)).count())
+    }
+
+    fn skip_space(&mut self) -> Result<()> {
+        let mut depth = 0;
+        loop {
+            match self.rest {
+                [b'/', b'*', rest @ ..] => (self.rest, depth) = (rest, depth + 1),
+                [b'*', b'/', rest @ ..] if depth > 0 => (self.rest, depth) = (rest, depth - 1),
+                [byte, rest @ ..] if depth > 0 || byte.is_ascii_whitespace() => self.rest = rest,
+                [b'-', b'-', ..] => _ = self.take_while(|byte| byte != b'\n' && byte != b'\r'),
+                _ if depth > 0 => fail!(Syntax, "unterminated /* comment"),
+                _ => return Ok(()),
+            }
+        }
+    }
+
+    fn token(&mut self) -> Result<Kind> {
+        Ok(match self.rest {
+            [] => Kind::End,
+            [b'\'', ..] => Kind::String(self.quoted(false)?),
+            [b'e' | b'E', b'\'', ..] => {
+                self.take(1);
+                Kind::String(self.quoted(true)?)
+            }
+            [b'b' | b'B' | b'x' | b'X', b'\'', ..] => return unsupported("a bit string"),
+            [b'u' | b'U', b'&', b'\'' | b'"', ..] => return unsupported("the prefix U&"),
+            [b'"', ..] => match self.quoted(false)? {
+                name if name.is_empty() => fail!(Syntax, "zero-length delimited identifier"),
+                name => Kind::QuotedName(name),
+            },
+            [b'$', b'0'..=b'9', ..] => {
+                self.take(1);
+                self.number()?;
+                Kind::Parameter
+            }
+            [b'$', ..] => Kind::String(self.dollar_quoted()?),
+            [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => self.number().map(|()| Kind::Number)?,
+            [first, ..] if is_letter(*first) => {
+                self.take_while(|byte| is_letter(byte) || byte.is_ascii_digit() || byte == b'$');
+                Kind::Word
+            }
+            [first, ..] if is_operator(*first) => match self.operator()? {
+                b"=>" => Kind::Punctuation,
+                _ => Kind::Operator,
+            },
+            [b':', b':' | b'=', rest @ ..] | [_, rest @ ..] => {
+                self.rest = rest;
+                Kind::Punctuation
+            }
+        })
+    }
+
+    fn number(&mut self) -> Result<()> {
+        self.take_while(|byte| byte.is_ascii_digit());
+        if let [b'.', rest @ ..] = self.rest {
+            self.rest = rest;
+            self.take_while(|byte| byte.is_ascii_digit());
+        }
+        if let [b'e' | b'E', b'0'..=b'9', ..] | [b'e' | b'E', b'+' | b'-', b'0'..=b'9', ..] =
+            self.rest
+        {
+            self.take(2);
+            self.take_while(|byte| byte.is_ascii_digit());
+        }
+        if self.rest.first().is_some_and(|byte| is_letter(*byte)) {
+            fail!(Syntax, "trailing junk after numeric literal");
+        }
+        Ok(())
+    }
+
+    /// An operator of standard signs does not end in a sign, so `a=-1` has two.
+    fn operator(&mut self) -> Result<&'a [u8]> {
+        let continues = |at: &usize| match self.rest[*at..] {
+            [] | [b'-', b'-', ..] | [b'/', b'*', ..] => false,
+            [byte, ..] => is_operator(byte),
+        };
+        let Some(length) = (1..64).find(|at| !continues(at)) else {
+            fail!(Syntax, "operator too long")
+        };
+        let is_standard = self.rest[..length].iter().all(|byte| b"+-*/<>=".contains(byte));
+        let signs =
+            self.rest[1..length].iter().rev().take_while(|it| is_standard && b"+-".contains(it));
+        Ok(self.take(length - signs.count()))
+    }
+
+    fn quoted(&mut self, has_escapes: bool) -> Result<String> {
+        let (quote, mut content) = (self.take(1)[0], Vec::new());
+        loop {
+            content
+                .extend(self.take_while(|byte| byte != quote && !(has_escapes && byte == b'\\')));
+            match self.rest {
+                [] | [b'\\'] => fail!(Syntax, "unterminated quoted string"),
+                [b'\\', b'u' | b'U', ..] => {
+                    content.extend(self.unicode_escape()?.to_string().bytes());
+                }
+                [b'\\', rest @ ..] => {
+                    self.rest = rest;
+                    content.push(unescape(&mut self.rest));
+                }
+                [_, next, ..] if *next == quote => content.push(self.take(2)[0]),
+                [_, rest @ ..] => {
+                    // Two strings on different lines are one.
+                    self.rest = rest;
+                    let has_newline =
+                        self.take_while(|it| it.is_ascii_whitespace()).contains(&b'\n');
+                    if quote != b'\'' || !has_newline || self.rest.split_off_first() != Some(&quote)
+                    {
+                        self.rest = rest;
+                        return Ok(utf8(&content)?.to_owned());
+                    }
+                }
+            }
+        }
+    }
+
+    fn unicode_escape(&mut self) -> Result<char> {
+        let mut code = || {
+            let digits = match self.rest.split_off(..2)? {
+                b"\\u" => 4,
+                b"\\U" => 8,
+                _ => return None,
+            };
+            u32::from_str_radix(str::from_utf8(self.rest.split_off(..digits)?).ok()?, 16).ok()
+        };
+        let character = match code() {
+            Some(high @ 0xd800..0xdc00) => {
+                code().and_then(|low| char::decode_utf16([high as u16, low as u16]).next()?.ok())
+            }
+            Some(code) => char::from_u32(code),
+            None => fail!(InvalidEscape, "invalid Unicode escape"),
+        };
+        character.ok_or_else(|| error!(Syntax, "invalid Unicode escape value"))
+    }
+
+    fn dollar_quoted(&mut self) -> Result<String> {
+        let name_bytes =
+            self.rest[1..].iter().take_while(|it| is_letter(**it) || it.is_ascii_digit()).count();
+        if self.rest.get(name_bytes + 1) != Some(&b'$') {
+            fail!(Syntax, "syntax error at or near \"$\"");
+        }
+        let tag = self.take(name_bytes + 2);
+        let Some(length) = self.rest.windows(tag.len()).position(|window| window == tag) else {
+            fail!(Syntax, "unterminated dollar-quoted string")
+        };
+        Ok(utf8(&self.take(length + tag.len())[..length])?.to_owned())
+    }
+}
+
+/// Takes what follows a backslash, which is at least one byte. Returns the byte that it stands for.
+pub(crate) fn unescape(rest: &mut &[u8]) -> u8 {
+    let (digits, radix, most) = match *rest {
+        [b'x', digit, ..] if digit.is_ascii_hexdigit() => (&rest[1..], 16, 2),
+        [b'0'..=b'7', ..] => (*rest, 8, 3),
+        _ => {
+            return match *rest.split_off_first().expect("the caller has seen it") {
+                b'b' => 8,
+                b'f' => 12,
+                b'n' => b'\n',
+                b'r' => b'\r',
+                b't' => b'\t',
+                other => other,
+            };
+        }
+    };
+    let values = digits.iter().take(most).map_while(|digit| char::from(*digit).to_digit(radix));
+    *rest = &digits[values.clone().count()..];
+    values.fold(0, |sum, value| radix * sum + value) as u8
+}

@@ -1,0 +1,18 @@
+//! The grammar of PostgreSQL, as far as it is supported. The tree has no field that is ignored.
+
+mod alterations;
+pub mod ast;
+mod cursors;
+mod ddl;
+mod expressions;
+mod lexer;
+mod parser;
+mod queries;
+mod statements;
+mod tables;
+mod type_names;
+mod windows;
+
+pub use lexer::normalized;
+pub(crate) use lexer::unescape;
+pub use parser::{Parser, parse};

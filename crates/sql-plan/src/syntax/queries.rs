@@ -1,0 +1,361 @@
+//! Queries, and the statements that write rows.
+
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    keywords::needs_as,
+};
+
+use super::{Parser, ast::*, expressions::Precedence, lexer::Kind};
+
+impl Parser<'_> {
+    pub fn query(&mut self) -> Result<Query> {
+        self.nested(|it| it.with().and_then(|with| it.query_after(with)))
+    }
+
+    pub(super) fn query_or_write(&mut self) -> Result<Statement> {
+        let with = self.with()?;
+        Ok(match self.peek() {
+            "insert" | "update" | "delete" => Statement::Write(Box::new(self.write(with)?)),
+            _ => Statement::Query(Box::new(self.query_after(with)?)),
+        })
+    }
+
+    fn with(&mut self) -> Result<With> {
+        if !self.eat("with") {
+            return Ok(With::default());
+        }
+        let is_recursive = self.eat("recursive");
+        let queries = self.list(|it| {
+            let alias = Alias { name: it.identifier()?, columns: it.optional_columns()? };
+            it.expect("as")?;
+            _ = it.eat("materialized") || it.eat("not materialized");
+            match it.parenthesized(|it| it.nested(Self::query_or_write))? {
+                Statement::Write(write) => Ok((alias, Body::Write(write).into())),
+                Statement::Query(query) => Ok((alias, *query)),
+                _ => unreachable!("it is one of these"),
+            }
+        })?;
+        Ok(With { is_recursive, queries })
+    }
+
+    fn query_after(&mut self, with: With) -> Result<Query> {
+        let intersection = |it: &mut Self| {
+            it.set_operations(&[("intersect", SetOperator::Intersect)], Self::simple_query)
+        };
+        let mut query = self.set_operations(
+            &[("union", SetOperator::Union), ("except", SetOperator::Except)],
+            intersection,
+        )?;
+        if query.with.queries.is_empty() {
+            query.with = with;
+        } else if !with.queries.is_empty() {
+            fail!(Syntax, "multiple WITH clauses not allowed");
+        }
+        if query.order.is_empty() {
+            query.order = self.order_by()?;
+        }
+        loop {
+            if query.limit.is_none() && self.eat("limit") {
+                query.limit = Some(if self.eat("all") { Expr::Null } else { self.expr()? });
+            } else if query.limit.is_none() && (self.eat("fetch first") || self.eat("fetch next")) {
+                let has_count = !matches!(self.peek(), "row" | "rows");
+                query.limit = Some(if has_count {
+                    self.above(Precedence::Sign)?
+                } else {
+                    Expr::Number("1".to_owned())
+                });
+                if !self.eat("row") {
+                    self.expect("rows")?;
+                }
+                self.refuse("FETCH", &["with ties"])?;
+                self.expect("only")?;
+            } else if query.offset.is_none() && self.eat("offset") {
+                query.offset = Some(self.expr()?);
+                _ = self.eat("row") || self.eat("rows");
+            } else if let Some(lock) = self.locking_clause()? {
+                query.locks.push(lock);
+            } else {
+                return Ok(query);
+            }
+        }
+    }
+
+    fn locking_clause(&mut self) -> Result<Option<(Lock, Vec<String>)>> {
+        let strengths = [
+            ("for update", true),
+            ("for no key update", true),
+            ("for share", false),
+            ("for key share", false),
+        ];
+        let Some(is_exclusive) = self.choose(&strengths) else { return Ok(None) };
+        let tables = self.list_after("of", Self::identifier)?;
+        let policy =
+            self.choose(&[("nowait", WaitPolicy::NoWait), ("skip locked", WaitPolicy::SkipLocked)]);
+        Ok(Some((Lock { is_exclusive, policy: policy.unwrap_or_default() }, tables)))
+    }
+
+    fn set_operations(
+        &mut self,
+        operators: &[(&str, SetOperator)],
+        side: impl Fn(&mut Self) -> Result<Query>,
+    ) -> Result<Query> {
+        let mut left = side(self)?;
+        while let Some(operator) = self.choose(operators) {
+            self.deepen()?;
+            let is_all = !self.eat("distinct") && self.eat("all");
+            left = Body::Set { operator, is_all, sides: Box::new([left, side(self)?]) }.into();
+        }
+        Ok(left)
+    }
+
+    fn simple_query(&mut self) -> Result<Query> {
+        if self.eat("select") {
+            Ok(Body::Select(Box::new(self.select()?)).into())
+        } else if self.eat("values") {
+            Ok(Body::Values(self.list(|it| it.tuple(Self::expr))?).into())
+        } else if self.eat("table") {
+            let star = Expr::Star(Vec::new(), self.place_of_last(1));
+            Ok(Self::select_from(self.table_name()?, vec![star]))
+        } else {
+            self.parenthesized(Self::query)
+        }
+    }
+
+    /// Selects some columns of a table, or all.
+    pub(super) fn query_of_table(table: Name, columns: Vec<String>) -> Query {
+        let star = columns.is_empty().then_some(Expr::Star(Vec::new(), Place::default()));
+        let named = columns.into_iter().map(|name| Expr::Column(vec![name], Place::default()));
+        Self::select_from(table, named.chain(star).collect())
+    }
+
+    fn select_from(table: Name, exprs: Vec<Expr>) -> Query {
+        let from = vec![FromItem { source: Source::Relation(table), alias: None }];
+        Body::Select(Box::new(Select {
+            targets: exprs.into_iter().map(|expr| (expr, None)).collect(),
+            from,
+            ..Select::default()
+        }))
+        .into()
+    }
+
+    fn select(&mut self) -> Result<Select> {
+        let distinct_on = self.after("distinct on", |it| it.tuple(Self::expr))?.unwrap_or_default();
+        let is_distinct = distinct_on.is_empty() && !self.eat("all") && self.eat("distinct");
+        let has_no_target =
+            !is_distinct && matches!(self.peek(), "" | ";" | ")" | "from" | "where" | "union");
+        let targets = if has_no_target { Vec::new() } else { self.list(Self::target)? };
+        self.refuse("SELECT", &["into"])?;
+        Ok(Select {
+            is_distinct,
+            distinct_on,
+            targets,
+            from: self.list_after("from", Self::joined_item)?,
+            filter: self.after("where", Self::expr)?,
+            groups: self.list_after("group by", |it| {
+                it.refuse(
+                    "GROUP BY",
+                    &["rollup (", "cube (", "grouping sets", "distinct", "all", "( )"],
+                )?;
+                it.expr()
+            })?,
+            end_of_groups: self.place_of_last(1),
+            having: self.after("having", Self::expr)?,
+            windows: self.list_after("window", Self::named_window)?,
+        })
+    }
+
+    fn target(&mut self) -> Result<Target> {
+        if self.eat("*") {
+            return Ok((Expr::Star(Vec::new(), self.place_of_last(1)), None));
+        }
+        let expr = self.expr()?;
+        let has_name = self.eat("as")
+            || matches!(self.kind(), Kind::Word | Kind::QuotedName(_)) && !needs_as(self.peek());
+        Ok((expr, has_name.then(|| self.label()).transpose()?))
+    }
+
+    pub(super) fn order_by(&mut self) -> Result<Vec<(Expr, Direction)>> {
+        self.list_after("order by", |it| Ok((it.expr()?, it.direction())))
+    }
+
+    pub(super) fn direction(&mut self) -> Direction {
+        let is_descending =
+            self.choose(&[("asc", false), ("desc", true), ("using <", false), ("using >", true)])
+                == Some(true);
+        let has_nulls_first =
+            self.choose(&[("nulls first", true), ("nulls last", false)]).unwrap_or(is_descending);
+        Direction { is_descending, has_nulls_first }
+    }
+
+    /// No table has descendants, so `ONLY` always holds.
+    pub(super) fn table_name(&mut self) -> Result<Name> {
+        let only = self.eat("only").then(|| self.place_of_last(1));
+        let mut name = self.name()?;
+        // The text of a view may get a subquery in this place.
+        name.bytes.start = only.map_or(name.bytes.start, |Place(bytes)| bytes.start);
+        Ok(name)
+    }
+
+    fn joined_item(&mut self) -> Result<FromItem> {
+        self.nested(|it| {
+            let mut left = it.simple_item()?;
+            while matches!(
+                it.peek(),
+                "join" | "cross" | "natural" | "inner" | "left" | "right" | "full"
+            ) {
+                it.deepen()?;
+                left = FromItem { source: it.join(left)?, alias: None };
+            }
+            Ok(left)
+        })
+    }
+
+    fn join(&mut self, left: FromItem) -> Result<Source> {
+        let join = |kind, right, condition| Source::Join {
+            kind,
+            sides: Box::new([left, right]),
+            condition,
+        };
+        if self.eat("cross join") {
+            return Ok(join(
+                JoinKind::Inner,
+                self.simple_item()?,
+                JoinCondition::Using(Vec::new()),
+            ));
+        }
+        let is_natural = self.eat("natural");
+        let outer = self.choose(&[
+            ("left", JoinKind::Left),
+            ("right", JoinKind::Right),
+            ("full", JoinKind::Full),
+        ]);
+        self.eat(if outer.is_some() { "outer" } else { "inner" });
+        self.expect("join")?;
+        let right = if is_natural { self.simple_item()? } else { self.joined_item()? };
+        let condition = if is_natural {
+            JoinCondition::Natural
+        } else if self.eat("using") {
+            JoinCondition::Using(self.tuple(Self::identifier)?)
+        } else {
+            self.expect("on")?;
+            JoinCondition::On(self.expr()?)
+        };
+        self.refuse("JOIN", &["as"])?;
+        Ok(join(outer.unwrap_or(JoinKind::Inner), right, condition))
+    }
+
+    fn simple_item(&mut self) -> Result<FromItem> {
+        let is_lateral = self.eat("lateral");
+        self.refuse("FROM", &["rows from"])?;
+        let source = if self.is_at_subquery() {
+            Source::Query { query: Box::new(self.parenthesized(Self::query)?), is_lateral }
+        } else if self.peek() == "(" {
+            match self.parenthesized(Self::joined_item)? {
+                FromItem { source: join @ Source::Join { .. }, alias: None } => join,
+                _ => fail!(Syntax, "syntax error at or near \")\""),
+            }
+        } else if is_lateral || matches!([1, 3].map(|at| self.ahead(at)), ["(", _] | [".", "("]) {
+            Source::Function { call: self.primary()?, has_ordinality: self.eat("with ordinality") }
+        } else {
+            Source::Relation(self.table_name()?)
+        };
+        let alias = if self.eat("as") || self.is_at_identifier() {
+            Some(Alias { name: self.identifier()?, columns: self.optional_columns()? })
+        } else if let Source::Query { .. } = source {
+            fail!(Syntax, "subquery in FROM must have an alias")
+        } else {
+            None
+        };
+        Ok(FromItem { source, alias })
+    }
+
+    fn write(&mut self, with: With) -> Result<Write> {
+        let verb = self.peek();
+        self.expect(match verb {
+            "insert" => "insert into",
+            "delete" => "delete from",
+            _ => verb,
+        })?;
+        let table = self.table_name()?;
+        let has_alias =
+            self.eat("as") || verb != "insert" && self.peek() != "set" && self.is_at_identifier();
+        let alias = has_alias.then(|| self.identifier()).transpose()?;
+        let action = if verb == "insert" {
+            Action::Insert(Box::new(self.insert()?))
+        } else {
+            let (assignments, word) = if verb == "update" {
+                (self.assignments()?, "from")
+            } else {
+                (Vec::new(), "using")
+            };
+            Action::Change {
+                assignments,
+                from: self.list_after(word, Self::joined_item)?,
+                filter: self.after("where", Self::expr)?,
+            }
+        };
+        Ok(Write {
+            with,
+            table,
+            alias,
+            action,
+            returning: self.list_after("returning", Self::target)?,
+        })
+    }
+
+    fn insert(&mut self) -> Result<Insert> {
+        let columns = self.optional_columns()?;
+        self.refuse("INSERT", &["overriding user value"])?;
+        let overrides_identity = self.eat("overriding system value");
+        let rows = if self.eat("default values") {
+            Body::Values(vec![Vec::new()]).into()
+        } else {
+            self.query()?
+        };
+        Ok(Insert {
+            columns,
+            overrides_identity,
+            rows,
+            on_conflict: self.after("on conflict", Self::on_conflict)?,
+        })
+    }
+
+    fn on_conflict(&mut self) -> Result<OnConflict> {
+        let mut clause = OnConflict::default();
+        if self.eat("on constraint") {
+            clause.constraint = Some(self.identifier()?);
+        } else if self.peek() == "(" {
+            clause.keys = self.tuple(Self::primary)?;
+            clause.predicate = self.after("where", Self::expr)?;
+        }
+        if !self.eat("do nothing") {
+            self.expect("do update")?;
+            (clause.assignments, clause.filter) =
+                (self.assignments()?, self.after("where", Self::expr)?);
+        }
+        Ok(clause)
+    }
+
+    fn assignments(&mut self) -> Result<Assignments> {
+        self.expect("set")?;
+        let groups = self.list(|it| {
+            let is_tuple = it.peek() == "(";
+            let columns =
+                if is_tuple { it.tuple(Self::identifier)? } else { vec![it.identifier()?] };
+            if matches!(it.peek(), "[" | ".") {
+                return unsupported("an assignment to a part of a column");
+            }
+            it.expect("=")?;
+            let values = match it.expr()? {
+                value if !is_tuple => vec![value],
+                Expr::Form(Form::Row, values) if values.len() == columns.len() => values,
+                Expr::Form(Form::Row, _) => {
+                    fail!(Syntax, "number of columns does not match number of values")
+                }
+                _ => return unsupported("an assignment of one expression to several columns"),
+            };
+            Ok(columns.into_iter().zip(values))
+        })?;
+        Ok(groups.into_iter().flatten().collect())
+    }
+}

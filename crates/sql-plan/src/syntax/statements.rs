@@ -1,0 +1,228 @@
+//! Lists of statements, and those that neither are queries nor define objects.
+
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    keywords::quote_identifier,
+};
+
+use super::{
+    Parser,
+    ast::{Control, Options, Statement},
+};
+
+const OTHER_STATEMENTS: &str = "call checkpoint cluster do grant import listen load merge notify \
+    reassign refresh reindex revoke security";
+
+impl Parser<'_> {
+    /// Returns each statement with its text.
+    pub fn statements(&mut self) -> Result<Vec<(Statement, String)>> {
+        let mut statements = Vec::new();
+        loop {
+            if !self.is_at_end() {
+                statements.push(self.with_text(|it| it.nested(Self::statement))?);
+            }
+            if !self.eat(";") {
+                return Ok(statements);
+            }
+        }
+    }
+
+    pub(super) fn is_at_end(&self) -> bool {
+        matches!(self.peek(), "" | ";")
+    }
+
+    fn statement(&mut self) -> Result<Statement> {
+        Ok(match self.peek() {
+            "select" | "insert" | "update" | "delete" | "with" | "values" | "table" | "(" => {
+                self.query_or_write()?
+            }
+            "set" if self.ahead(1) == "constraints" => self.ddl()?,
+            "create" | "alter" | "comment" | "lock" | "drop" | "truncate" | "vacuum"
+            | "analyze" | "analyse" => self.ddl()?,
+            "fetch" | "move" => self.fetch()?,
+            _ if self.eat("declare") => self.declare()?,
+            _ if self.eat("prepare") => self.prepare()?,
+            _ if self.eat("execute") => {
+                Statement::Execute(self.identifier()?, self.optional_tuple(Self::expr)?)
+            }
+            _ if self.eat("copy") => self.copy()?,
+            _ if self.eat("show all") => return unsupported("SHOW ALL"),
+            _ if self.eat("show") => Statement::Show(self.setting_name()?),
+            _ if self.eat("explain") => {
+                _ = self.eat("( costs off )") || self.eat("( costs false )");
+                if self.peek() == "(" && !self.is_at_subquery() {
+                    return unsupported("an option of EXPLAIN");
+                }
+                self.refuse("EXPLAIN", &["analyze", "analyse", "verbose"])?;
+                Statement::Explain(Box::new(self.query_or_write()?))
+            }
+            _ => match self.attempt(Self::control)? {
+                Some((tag, control)) => Statement::Control(tag, control),
+                None => return self.unexpected(),
+            },
+        })
+    }
+
+    fn control(&mut self) -> Result<Option<(&'static str, Control)>> {
+        let word = self.next();
+        if matches!(word, "begin" | "commit" | "end" | "rollback" | "abort") {
+            self.refuse("a transaction", &["prepared"])?;
+            _ = self.eat("work") || self.eat("transaction");
+        }
+        let name_or_all =
+            |it: &mut Self| (!it.eat("all") && !it.eat("*")).then(|| it.identifier()).transpose();
+        Ok(Some(match word {
+            "begin" => ("BEGIN", Control::Begin(self.transaction_modes("")?)),
+            "start" if self.eat("transaction") => {
+                ("START TRANSACTION", Control::Begin(self.transaction_modes("")?))
+            }
+            "rollback" if self.eat("to savepoint") || self.eat("to") => {
+                ("ROLLBACK", Control::RollbackTo(self.identifier()?))
+            }
+            "commit" | "end" | "rollback" | "abort" => {
+                let commits = matches!(word, "commit" | "end");
+                let is_chained = !self.eat("and no chain") && self.eat("and chain");
+                (if commits { "COMMIT" } else { "ROLLBACK" }, Control::End { commits, is_chained })
+            }
+            "savepoint" => ("SAVEPOINT", Control::Savepoint(self.identifier()?)),
+            "release" => {
+                self.eat("savepoint");
+                ("RELEASE", Control::Release(self.identifier()?))
+            }
+            "set" => ("SET", self.set()?),
+            "reset" if self.eat("all") => ("RESET", Control::ResetAll),
+            "reset" => (
+                "RESET",
+                Control::Set { settings: vec![(self.setting_name()?, None)], is_local: false },
+            ),
+            "deallocate" => {
+                self.eat("prepare");
+                let name = name_or_all(self)?;
+                (
+                    if name.is_some() { "DEALLOCATE" } else { "DEALLOCATE ALL" },
+                    Control::Deallocate(name),
+                )
+            }
+            "close" => {
+                let name = name_or_all(self)?;
+                (
+                    if name.is_some() { "CLOSE CURSOR" } else { "CLOSE CURSOR ALL" },
+                    Control::Close(name),
+                )
+            }
+            "unlisten" => name_or_all(self).map(|_| ("UNLISTEN", Control::Nothing))?,
+            "discard" if self.eat("all") => ("DISCARD ALL", Control::DiscardAll),
+            "discard" => return unsupported("DISCARD without ALL"),
+            _ if OTHER_STATEMENTS.split(' ').any(|other| other == word) => {
+                return unsupported(word.to_uppercase());
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    /// Returns the settings that the modes stand for.
+    fn transaction_modes(&mut self, prefix: &str) -> Result<Options> {
+        const MODES: [(&str, (&str, &str)); 8] = [
+            ("isolation level serializable", ("isolation", "serializable")),
+            ("isolation level repeatable read", ("isolation", "repeatable read")),
+            ("isolation level read committed", ("isolation", "read committed")),
+            ("isolation level read uncommitted", ("isolation", "read uncommitted")),
+            ("read only", ("read_only", "on")),
+            ("read write", ("read_only", "off")),
+            ("deferrable", ("deferrable", "on")),
+            ("not deferrable", ("deferrable", "off")),
+        ];
+        let mut settings = Vec::new();
+        while !self.is_at_end() {
+            let Some((name, value)) = self.choose(&MODES) else { return self.unexpected() };
+            settings.push((format!("{prefix}transaction_{name}"), Some(value.to_owned())));
+            self.eat(",");
+        }
+        Ok(settings)
+    }
+
+    fn setting_name(&mut self) -> Result<String> {
+        match self.choose(&[
+            ("time zone", "timezone"),
+            ("transaction isolation level", "transaction_isolation"),
+            ("session authorization", "session_authorization"),
+        ]) {
+            Some(name) => Ok(name.to_owned()),
+            None => Ok(self.dotted()?.join(".")),
+        }
+    }
+
+    fn set(&mut self) -> Result<Control> {
+        let is_local = !self.eat("session") && self.eat("local");
+        self.refuse(
+            "SET",
+            &["role", "authorization", "transaction snapshot", "time zone interval"],
+        )?;
+        if let Some(prefix) =
+            self.choose(&[("transaction", ""), ("characteristics as transaction", "default_")])
+        {
+            return Ok(Control::Set { settings: self.transaction_modes(prefix)?, is_local });
+        }
+        let special = self.choose(&[
+            ("time zone", "timezone"),
+            ("schema", "search_path"),
+            ("names", "client_encoding"),
+        ]);
+        let name = special.map_or_else(|| self.setting_name(), |name| Ok(name.to_owned()))?;
+        if special.is_none() && !self.eat("=") {
+            self.expect("to")?;
+        }
+        let value = if self.eat("default") || special.is_some() && self.eat("local") {
+            None
+        } else {
+            let quoted = |value: String| {
+                if name == "search_path" { quote_identifier(&value) } else { value }
+            };
+            Some(self.list(|it| it.option_value().map(quoted))?.join(", "))
+        };
+        Ok(Control::Set { settings: vec![(name, value)], is_local })
+    }
+
+    fn copy(&mut self) -> Result<Statement> {
+        let (whole, query) = if self.peek() == "(" {
+            (None, self.parenthesized(Self::query)?)
+        } else {
+            let (table, columns) = (self.name()?, self.optional_columns()?);
+            if self.eat("from") {
+                return Ok(Statement::CopyFrom { table, columns, options: self.copy_options()? });
+            }
+            (columns.is_empty().then(|| table.clone()), Self::query_of_table(table, columns))
+        };
+        self.expect("to")?;
+        Ok(Statement::CopyTo(Box::new(query), whole, self.copy_options()?))
+    }
+
+    fn copy_options(&mut self) -> Result<Options> {
+        if !self.eat("stdin") && !self.eat("stdout") {
+            fail!(NotSupported, "COPY with a file of the server is not supported: use \\copy");
+        }
+        self.eat("with");
+        let mut options = if self.peek() == "(" { self.tuple(Self::option)? } else { Vec::new() };
+        while !self.is_at_end() {
+            self.refuse("COPY", &["where", "force"])?;
+            let word = self.label()?;
+            self.eat("as");
+            options.push(match &*word {
+                "csv" | "binary" => ("format".to_owned(), Some(word)),
+                _ => (word, self.string()),
+            });
+        }
+        Ok(options)
+    }
+
+    pub(super) fn option(&mut self) -> Result<(String, Option<String>)> {
+        let name = self.dotted()?.join(".");
+        self.eat("=");
+        let value = match self.peek() {
+            "," | ")" => None,
+            "(" | "*" => return unsupported(format_args!("the option {name}")),
+            _ => Some(self.option_value()?),
+        };
+        Ok((name, value))
+    }
+}

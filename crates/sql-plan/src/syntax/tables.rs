@@ -1,0 +1,157 @@
+//! Tables, with their columns and constraints.
+
+use palisade_sql_values::error::{Result, unsupported};
+
+use super::{Parser, ast::*, expressions::Precedence};
+
+impl Parser<'_> {
+    pub(super) fn create_table(&mut self) -> Result<Ddl> {
+        let (may_exist, name) = (self.eat("if not exists"), self.name()?);
+        let (mut columns, mut constraints) = (Vec::new(), Vec::new());
+        self.refuse("CREATE TABLE", &["as"])?;
+        if !self.eat("( )") {
+            self.tuple(|it| {
+                it.refuse("CREATE TABLE", &["like", "exclude using", "exclude ("])?;
+                if it.is_at_identifier() {
+                    columns.push(it.column(&mut constraints)?);
+                } else {
+                    constraints.push(it.table_constraint()?);
+                }
+                Ok(())
+            })?;
+        }
+        self.storage_hints()?;
+        Ok(Ddl::CreateTable { name, may_exist, columns, constraints })
+    }
+
+    pub(super) fn storage_hints(&mut self) -> Result<()> {
+        let options = self.after("with", |it| it.tuple(Self::option))?.unwrap_or_default();
+        match options.iter().find(|(name, _)| name != "fillfactor" && !name.contains("autovacuum_"))
+        {
+            Some((name, _)) => unsupported(format_args!("the storage parameter {name}")),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn column(&mut self, constraints: &mut Vec<Constraint>) -> Result<ColumnDefinition> {
+        let mut collation = None;
+        let (name, ty) = (self.identifier()?, self.type_name()?);
+        let (mut is_nullable, mut value) = (None, None);
+        while !matches!(self.peek(), "," | ")" | ";" | "") {
+            let constraint = self.after("constraint", Self::identifier)?;
+            if let Some(wanted) = self.choose(&[("null", true), ("not null", false)]) {
+                if is_nullable.replace(wanted) == Some(!wanted) {
+                    fail!(Syntax, "conflicting NULL/NOT NULL declarations for column \"{name}\"");
+                }
+            } else if value.is_none() && matches!(self.peek(), "default" | "generated") {
+                value = Some(self.column_value()?);
+            } else if collation.is_none() && self.eat("collate") {
+                collation = Some(self.collation()?);
+            } else {
+                constraints.push(Constraint {
+                    name: constraint,
+                    rule: self.rule(Some(&name))?,
+                    is_valid: true,
+                });
+            }
+        }
+        Ok(ColumnDefinition { name, ty, is_nullable, value, collation })
+    }
+
+    fn column_value(&mut self) -> Result<ColumnValue> {
+        if self.next() == "default" {
+            return Ok(ColumnValue::Default(self.with_text(|it| it.above(Precedence::Is))?.1));
+        }
+        match self.after("always as (", Self::expr_text)? {
+            Some(text) => self.expect(") stored").map(|()| ColumnValue::Generated(text)),
+            None => self
+                .identity()
+                .map(|(identity, options)| ColumnValue::Identity(identity, options.into())),
+        }
+    }
+
+    pub(super) fn identity_kind(&mut self) -> Result<Identity> {
+        self.one_of(&[("always", Identity::Always), ("by default", Identity::ByDefault)])
+    }
+
+    pub(super) fn identity(&mut self) -> Result<(Identity, SequenceOptions)> {
+        let identity = self.identity_kind()?;
+        self.expect("as identity")?;
+        let options = (self.peek() == "(").then(|| self.parenthesized(Self::sequence_options));
+        Ok((identity, options.transpose()?.unwrap_or_default()))
+    }
+
+    pub(super) fn table_constraint(&mut self) -> Result<Constraint> {
+        let (name, rule) = (self.after("constraint", Self::identifier)?, self.rule(None)?);
+        if let Rule::Key { .. } = rule {
+            self.refuse("a key", &["not valid"])?;
+        }
+        Ok(Constraint { name, rule, is_valid: !self.eat("not valid") })
+    }
+
+    /// A constraint of a column has no list of columns.
+    fn rule(&mut self, column: Option<&String>) -> Result<Rule> {
+        let columns = |it: &mut Self| {
+            column.map_or_else(|| it.tuple(Self::identifier), |it| Ok(vec![it.clone()]))
+        };
+        if let Some(text) = self.after("check", |it| it.parenthesized(Self::expr_text))? {
+            return self.refuse("a check", &["no inherit"]).map(|()| Rule::Check(text));
+        }
+        let Some(is_primary) = self.choose(&[("primary key", true), ("unique", false)]) else {
+            if column.is_none() {
+                self.expect("foreign key")?;
+            }
+            return columns(self).and_then(|it| self.reference(it)).map(Rule::Foreign);
+        };
+        let has_equal_nulls = !is_primary && self.has_equal_nulls();
+        self.refuse("a constraint", &["using index"])?;
+        let columns = columns(self)?;
+        let included = if column.is_none() { self.included()? } else { Vec::new() };
+        let options = IndexOptions { included, has_equal_nulls };
+        self.storage_hints()?;
+        match self.deferral()? {
+            Deferral::NotDeferrable => Ok(Rule::Key { is_primary, columns, options }),
+            _ => unsupported("a deferrable unique key"),
+        }
+    }
+
+    pub(super) fn included(&mut self) -> Result<Vec<String>> {
+        Ok(self.after("include", |parser| parser.tuple(Self::identifier))?.unwrap_or_default())
+    }
+
+    pub(super) fn has_equal_nulls(&mut self) -> bool {
+        !self.eat("nulls distinct") && self.eat("nulls not distinct")
+    }
+
+    fn reference(&mut self, columns: Vec<String>) -> Result<Reference> {
+        self.expect("references")?;
+        let (parent, parent_columns) = (self.name()?, self.optional_columns()?);
+        self.refuse("a foreign key", &["match partial"])?;
+        let is_full_match = !self.eat("match simple") && self.eat("match full");
+        let mut actions = [None; 2];
+        while let Some(event) = self.choose(&[("on update", 0), ("on delete", 1)]) {
+            if actions[event].replace(self.one_of(&ReferentialAction::ALL)?).is_some() {
+                return self.unexpected();
+            }
+            if self.peek() == "(" {
+                return unsupported("a list of columns in a referential action");
+            }
+        }
+        let [on_update, on_delete] = actions.map(Option::unwrap_or_default);
+        let options =
+            ReferenceOptions { is_full_match, on_update, on_delete, deferral: self.deferral()? };
+        Ok(Reference { columns, parent, parent_columns, options })
+    }
+
+    pub(super) fn deferral(&mut self) -> Result<Deferral> {
+        let abilities = [("deferrable", true), ("not deferrable", false)];
+        let before = self.choose(&abilities);
+        let is_deferred = !self.eat("initially immediate") && self.eat("initially deferred");
+        Ok(match (before.or_else(|| self.choose(&abilities)), is_deferred) {
+            (Some(false), true) => fail!(Syntax, "INITIALLY DEFERRED needs DEFERRABLE"),
+            (_, true) => Deferral::InitiallyDeferred,
+            (Some(true), false) => Deferral::InitiallyImmediate,
+            (_, false) => Deferral::NotDeferrable,
+        })
+    }
+}

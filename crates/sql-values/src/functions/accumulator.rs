@@ -1,0 +1,156 @@
+//! The state of an aggregate for one group.
+
+use std::mem;
+
+use bigdecimal::{BigDecimal, Zero};
+
+use super::{call::Call, declaration::Aggregate};
+use crate::{
+    decimal,
+    error::Result,
+    limits::check_size,
+    types::{Row, Type, Value, checked_float, utf8},
+};
+
+/// The state of an aggregate for one group. Each [`Aggregate`] uses some of the fields.
+#[derive(Debug, Default)]
+pub struct Accumulator {
+    /// The rows that were not skipped.
+    count: i64,
+    /// The result of a fold, or the sum of other values than integers.
+    value: Value,
+    /// The sum of integers.
+    total: i128,
+    /// For floats, the sum of the squared deviations. Otherwise that of the squares.
+    squares: Value,
+    /// The values that are collected or joined.
+    parts: Row,
+}
+
+impl Accumulator {
+    /// Adds the arguments of a row. Returns the bytes by which the state has grown.
+    pub fn add(&mut self, aggregate: Aggregate, call: &Call<'_>) -> Result<usize> {
+        // `count(*)` has no argument, and counts each row.
+        let value = call.arguments.first().unwrap_or(&Value::Int(0));
+        if value.is_null() && !matches!(aggregate, Aggregate::Collect(_)) {
+            return Ok(0);
+        }
+        self.count += 1;
+        let arguments_bytes = || call.arguments.iter().map(Value::memory_bytes).sum();
+        match aggregate {
+            Aggregate::Count => {}
+            Aggregate::Fold(_) if self.count == 1 => {
+                self.value = value.clone();
+                return Ok(value.memory_bytes());
+            }
+            Aggregate::Fold(fold) => self.value = fold(mem::take(&mut self.value), value),
+            Aggregate::Collect(_) => {
+                self.parts.extend_from_slice(call.arguments);
+                return Ok(arguments_bytes());
+            }
+            Aggregate::Join => {
+                let separator = call.arguments[1].non_null().filter(|_| self.count > 1);
+                self.parts.extend(separator.into_iter().chain([value]).cloned());
+                return Ok(arguments_bytes());
+            }
+            Aggregate::Sum | Aggregate::Average if call.types[0].is_integer() => {
+                self.total += i128::from(value.int());
+            }
+            Aggregate::Sum | Aggregate::Average => {
+                self.value = plus(&self.value, value, call.result)?
+            }
+            Aggregate::Variance { .. } => {
+                self.add_to_variance(&call.cast(0, call.result)?, call.result)?;
+            }
+        }
+        Ok(0)
+    }
+
+    /// Floats follow the algorithm of Youngs and Cramer, as in PostgreSQL.
+    fn add_to_variance(&mut self, value: &Value, ty: Type) -> Result<()> {
+        self.value = plus(&self.value, value, ty)?;
+        let square: Value = if let Value::Float(number) = *value {
+            let count = self.count as f64;
+            let deviation = number * count - self.value.float();
+            (deviation.powi(2) / (count * (count - 1.0)).max(1.0)).into()
+        } else {
+            decimal::multiply(value.numeric(), value.numeric())?.into()
+        };
+        self.squares = plus(&self.squares, &square, ty)?;
+        Ok(())
+    }
+
+    /// Returns the result for the rows so far. The call has no arguments.
+    pub fn finish(&self, aggregate: Aggregate, call: &Call<'_>) -> Result<Value> {
+        match aggregate {
+            Aggregate::Count => Ok(self.count.into()),
+            _ if self.count == 0 => Ok(Value::Null),
+            Aggregate::Fold(_) => Ok(self.value.clone()),
+            Aggregate::Collect(finish) => finish(&Call { arguments: &self.parts, ..*call }),
+            Aggregate::Join => self.joined(call.result),
+            Aggregate::Sum => self.sum(call),
+            Aggregate::Average => self.average(),
+            Aggregate::Variance { is_sample, takes_root } => self.variance(is_sample, takes_root),
+        }
+    }
+
+    fn joined(&self, ty: Type) -> Result<Value> {
+        let parts: Vec<_> = self.parts.iter().map(Value::bytes).collect();
+        check_size(parts.iter().map(|part| part.len()).sum())?;
+        let bytes = parts.concat();
+        Ok(if ty == Type::Text { utf8(&bytes)?.into() } else { bytes.into() })
+    }
+
+    fn sum(&self, call: &Call<'_>) -> Result<Value> {
+        match self.value {
+            Value::Null if call.result == Type::Int8 => call.integer(self.total.try_into().ok()),
+            Value::Null => Ok(BigDecimal::from(self.total).into()),
+            _ => Ok(self.value.clone()),
+        }
+    }
+
+    fn average(&self) -> Result<Value> {
+        Ok(match &self.value {
+            Value::Null => decimal::divide(&self.total.into(), &self.count.into())?.into(),
+            // The addition makes a negative zero positive.
+            Value::Float(sum) => ((sum + 0.0) / self.count as f64).into(),
+            Value::Interval(sum) => sum.scaled(|part| part / self.count as f64)?.into(),
+            sum => decimal::divide(sum.numeric(), &self.count.into())?.into(),
+        })
+    }
+
+    fn variance(&self, is_sample: bool, takes_root: bool) -> Result<Value> {
+        let divisor = self.count - i64::from(is_sample);
+        if divisor == 0 {
+            return Ok(Value::Null);
+        }
+        if let Value::Float(squares) = self.squares {
+            let variance = squares / divisor as f64;
+            return Ok(if takes_root { variance.sqrt() } else { variance }.into());
+        }
+        let (count, sum) = (BigDecimal::from(self.count), self.value.numeric());
+        let numerator =
+            (&count * self.squares.numeric() - sum.square()).with_scale(2 * decimal::scale(sum));
+        if numerator.is_zero() {
+            return Ok(BigDecimal::zero().into());
+        }
+        let variance = decimal::divide(&numerator, &(count * BigDecimal::from(divisor)))?;
+        if !takes_root {
+            return Ok(variance.into());
+        }
+        decimal::square_root(&variance, decimal::scale(&variance)).map(Value::from)
+    }
+}
+
+/// Adds a value to a sum of a type. The sum of no values is NULL.
+fn plus(sum: &Value, value: &Value, ty: Type) -> Result<Value> {
+    Ok(match sum {
+        Value::Null => value.clone(),
+        Value::Float(sum) => {
+            let may_be_infinite = sum.is_infinite() || value.float().is_infinite();
+            checked_float(sum + value.float(), ty, may_be_infinite, true)?.into()
+        }
+        Value::Interval(sum) => sum.plus(value.interval())?.into(),
+        _ => decimal::add(sum.numeric(), value.numeric())?.into(),
+    })
+}

@@ -1,0 +1,134 @@
+//! What the body of a function receives.
+
+use std::{borrow::Cow, ops::Range};
+
+use crate::{
+    error::Result,
+    types::{Context, Row, Style, Type, Value, cast, checked_integer},
+};
+
+/// The rows of a function that returns a set.
+pub type Values = Box<dyn Iterator<Item = Value>>;
+
+/// One call of a function.
+#[derive(Clone, Copy)]
+pub struct Call<'a> {
+    /// With the defaults of those that the text has left out.
+    pub arguments: &'a [Value],
+    /// The type of each argument, also where the parameter is polymorphic.
+    pub types: &'a [Type],
+    /// The type of the result.
+    pub result: Type,
+    /// True if one array has all arguments of a variadic parameter.
+    pub is_packed: bool,
+    /// The session and the catalog.
+    pub context: &'a dyn Context,
+}
+
+impl<'a> Call<'a> {
+    /// Returns the settings of the session.
+    pub fn style(&self) -> &'a Style {
+        self.context.style()
+    }
+
+    /// Returns an argument with its type.
+    pub fn typed(&self, position: usize) -> Typed<'a> {
+        Typed { value: &self.arguments[position], ty: self.types[position] }
+    }
+
+    /// Casts an argument.
+    pub fn cast(&self, position: usize, to: Type) -> Result<Value> {
+        cast(&self.arguments[position], self.types[position], to, self.context)
+    }
+
+    /// Checks that a result fits its integer type. `None` stands for an overflow.
+    #[inline]
+    pub(super) fn integer(&self, number: Option<i64>) -> Result<Value> {
+        checked_integer(number, self.result)
+    }
+}
+
+/// A value with its type.
+#[derive(Clone, Copy, Debug)]
+pub struct Typed<'a> {
+    /// It may be NULL.
+    pub value: &'a Value,
+    /// `unknown` for a constant that no place has given a type.
+    pub ty: Type,
+}
+
+impl<'a> Typed<'a> {
+    /// Returns its text, or `None` for NULL.
+    pub fn text(self, style: &Style) -> Result<Option<Cow<'a, str>>> {
+        self.value.non_null().map(|value| self.ty.format_text(value, style)).transpose()
+    }
+}
+
+/// The arguments of a variadic parameter. They may be NULL.
+#[derive(Clone, Copy)]
+pub struct Rest<'a> {
+    /// In the order of the call.
+    pub values: &'a [Value],
+    /// One for each value, or only the type of the array that has held them.
+    types: &'a [Type],
+    is_packed: bool,
+}
+
+impl<'a> Rest<'a> {
+    /// Returns each value with its type.
+    pub fn typed(self) -> impl Iterator<Item = Typed<'a>> {
+        self.values.iter().enumerate().map(move |(position, value)| {
+            let ty = if self.is_packed { self.types[0].scalar() } else { self.types[position] };
+            Typed { value, ty }
+        })
+    }
+}
+
+/// Hands out the arguments of a call in their order. Only the macro `functions!` uses it.
+pub struct Arguments<'a> {
+    call: &'a Call<'a>,
+    position: usize,
+}
+
+impl<'a> Arguments<'a> {
+    /// Begins at the first argument.
+    #[inline]
+    pub fn of(call: &'a Call<'a>) -> Self {
+        Self { call, position: 0 }
+    }
+
+    /// Takes the next argument.
+    #[inline]
+    pub fn value(&mut self) -> &'a Value {
+        self.position += 1;
+        &self.call.arguments[self.position - 1]
+    }
+
+    /// Takes the next argument, with its type.
+    pub fn typed(&mut self) -> Typed<'a> {
+        self.position += 1;
+        self.call.typed(self.position - 1)
+    }
+
+    /// Takes all that are left.
+    pub fn rest(&mut self) -> Rest<'a> {
+        let Call { arguments, types, is_packed, .. } = *self.call;
+        let left = &arguments[self.position..];
+        let values = if is_packed { left[0].array() } else { left };
+        Rest { values, types: &types[self.position..], is_packed }
+    }
+}
+
+/// The place of a row in its partition, for a window function.
+pub struct Position<'a> {
+    /// Those of each row of the partition.
+    pub arguments: &'a [Row],
+    /// The number of the row, from 0 on.
+    pub row: usize,
+    /// The rows that are equal to it in the order.
+    pub peers: Range<usize>,
+    /// The number of such groups before them.
+    pub group: usize,
+    /// The rows of its frame.
+    pub frame: Range<usize>,
+}

@@ -1,0 +1,212 @@
+//! The functions that read the parts of JSON values.
+
+use super::{
+    call::Call,
+    declaration::{Column, Function},
+};
+use crate::{
+    error::Result,
+    functions,
+    json::{self, Json, Member},
+    limits::check_work,
+    types::{Record, Type, Value},
+};
+
+pub(super) const FUNCTIONS: &[Function] = functions! { |call|
+    Immutable Strict {
+        3947 json_object_field(json: Json, key: Text) -> Json, operator(3962, "->")
+            => member(call, json, key)?;
+        3478 jsonb_object_field(json: Jsonb, key: Text) -> Jsonb, operator(3211, "->")
+            => member(call, json, key)?;
+        3948 json_object_field_text(json: Json, key: Text) -> Text, operator(3963, "->>")
+            => member(call, json, key)?;
+        3214 jsonb_object_field_text(json: Jsonb, key: Text) -> Text, operator(3477, "->>")
+            => member(call, json, key)?;
+        3949 json_array_element(json: Json, index: Int4) -> Json, operator(3964, "->")
+            => element(call, json, index)?;
+        3215 jsonb_array_element(json: Jsonb, index: Int4) -> Jsonb, operator(3212, "->")
+            => element(call, json, index)?;
+        3950 json_array_element_text(json: Json, index: Int4) -> Text, operator(3965, "->>")
+            => element(call, json, index)?;
+        3216 jsonb_array_element_text(json: Jsonb, index: Int4) -> Text, operator(3481, "->>")
+            => element(call, json, index)?;
+        3951 json_extract_path(json: Json, path: [..Text]) -> Json, operator(3966, "#>")
+            => descend(call, json, path.values)?;
+        3217 jsonb_extract_path(json: Jsonb, path: [..Text]) -> Jsonb, operator(3213, "#>")
+            => descend(call, json, path.values)?;
+        3953 json_extract_path_text(json: Json, path: [..Text]) -> Text, operator(3967, "#>>")
+            => descend(call, json, path.values)?;
+        3940 jsonb_extract_path_text(json: Jsonb, path: [..Text]) -> Text, operator(3206, "#>>")
+            => descend(call, json, path.values)?;
+        3968 json_typeof(json: Json) -> Text => Json::open(json)?.kind();
+        3210 jsonb_typeof(json: Jsonb) -> Text => Json::open(json)?.kind();
+        3956 json_array_length(json: Json) -> Int4 => elements(json)?.len();
+        3207 jsonb_array_length(json: Jsonb) -> Int4 => elements(json)?.len();
+
+        4046 jsonb_contains(a: Jsonb, b: Jsonb) -> Bool, operator(3246, "@>")
+            => contains(a, b, true)?;
+        4050 jsonb_contained(a: Jsonb, b: Jsonb) -> Bool, operator(3250, "<@")
+            => contains(b, a, true)?;
+        4047 jsonb_exists(json: Jsonb, key: Text) -> Bool, operator(3247, "?")
+            => has_key(&Json::open(json)?, key);
+        4048 jsonb_exists_any(json: Jsonb, keys: [Text]) -> Bool, operator(3248, "?|")
+            => has_keys(json, keys)?.contains(&true);
+        4049 jsonb_exists_all(json: Jsonb, keys: [Text]) -> Bool, operator(3249, "?&")
+            => !has_keys(json, keys)?.contains(&false);
+    }
+    Immutable Set {
+        3957 json_object_keys(json: Json) -> Text
+            => members(json)?.into_iter().map(|member| member.key).collect::<Vec<_>>();
+        3931 jsonb_object_keys(json: Jsonb) -> Text
+            => members(json)?.into_iter().map(|member| member.key).collect::<Vec<_>>();
+        3955 json_array_elements(json: Json) -> Json, columns(JSON_VALUE)
+            => each_element(call, json)?;
+        3219 jsonb_array_elements(json: Jsonb) -> Jsonb, columns(JSONB_VALUE)
+            => each_element(call, json)?;
+        3969 json_array_elements_text(json: Json) -> Text, columns(TEXT_VALUE)
+            => each_element(call, json)?;
+        3465 jsonb_array_elements_text(json: Jsonb) -> Text, columns(TEXT_VALUE)
+            => each_element(call, json)?;
+        3958 json_each(json: Json) -> Record, columns(JSON_MEMBER)
+            => each_member(json, JSON_MEMBER)?;
+        3208 jsonb_each(json: Jsonb) -> Record, columns(JSONB_MEMBER)
+            => each_member(json, JSONB_MEMBER)?;
+        3959 json_each_text(json: Json) -> Record, columns(TEXT_MEMBER)
+            => each_member(json, TEXT_MEMBER)?;
+        3932 jsonb_each_text(json: Jsonb) -> Record, columns(TEXT_MEMBER)
+            => each_member(json, TEXT_MEMBER)?;
+    }
+};
+
+const KEY: Column = Column::new("key", Type::Text);
+
+const JSON_VALUE: &[Column] = &[Column::new("value", Type::Json)];
+const JSONB_VALUE: &[Column] = &[Column::new("value", Type::Jsonb)];
+const TEXT_VALUE: &[Column] = &[Column::new("value", Type::Text)];
+
+const JSON_MEMBER: &[Column] = &[KEY, JSON_VALUE[0]];
+const JSONB_MEMBER: &[Column] = &[KEY, JSONB_VALUE[0]];
+const TEXT_MEMBER: &[Column] = &[KEY, TEXT_VALUE[0]];
+
+/// Gives a part a type. As `text`, a string loses its quotes, and `null` becomes NULL.
+fn part(text: Option<&str>, ty: Type) -> Result<Value> {
+    let Some(text) = text else { return Ok(Value::Null) };
+    Ok(match ty {
+        Type::Jsonb => Value::Jsonb(text.into()),
+        Type::Text if text == "null" => Value::Null,
+        Type::Text
+            if text.starts_with('"')
+                && let Json::String(text) = Json::open(text)? =>
+        {
+            text.into()
+        }
+        _ => text.into(),
+    })
+}
+
+fn member(call: &Call<'_>, json: &str, key: &str) -> Result<Value> {
+    part(Json::open(json)?.member(key), call.result)
+}
+
+fn element(call: &Call<'_>, json: &str, index: i64) -> Result<Value> {
+    let found = match Json::open(json)? {
+        container @ (Json::Array(_) | Json::Object(_)) => container.element(index),
+        // A scalar `jsonb` is like an array with one element.
+        _ if call.types[0] == Type::Jsonb => Json::position(index, 1).map(|_| json),
+        _ => None,
+    };
+    part(found, call.result)
+}
+
+/// A step of the path is a key, or the text of an index.
+fn descend(call: &Call<'_>, json: &str, path: &[Value]) -> Result<Value> {
+    let mut text = json.trim_ascii();
+    for (depth, step) in path.iter().enumerate() {
+        json::check_depth(depth)?;
+        let Value::Text(step) = step else { return Ok(Value::Null) };
+        let level = Json::open(text)?;
+        match level.member(step).or_else(|| level.element(step.trim_start().parse().ok()?)) {
+            Some(inner) => text = inner,
+            None => return Ok(Value::Null),
+        }
+    }
+    part(Some(text), call.result)
+}
+
+fn elements(json: &str) -> Result<Vec<&str>> {
+    match Json::open(json)? {
+        Json::Array(elements) => Ok(elements),
+        other => fail!(InvalidParameter, "expected a JSON array, and found: {}", other.kind()),
+    }
+}
+
+fn members(json: &str) -> Result<Vec<Member<'_>>> {
+    match Json::open(json)? {
+        Json::Object(members) => Ok(members),
+        other => fail!(InvalidParameter, "expected a JSON object, and found: {}", other.kind()),
+    }
+}
+
+fn each_element(call: &Call<'_>, json: &str) -> Result<Vec<Value>> {
+    elements(json)?.into_iter().map(|element| part(Some(element), call.result)).collect()
+}
+
+fn each_member(json: &str, columns: &[Column]) -> Result<Vec<Record>> {
+    let fields = Column::fields(columns, &[]);
+    let record = |Member { key, value }| {
+        Record::new(fields.clone(), vec![key.into(), part(Some(value), fields[1].ty)?])
+    };
+    members(json)?.into_iter().map(record).collect()
+}
+
+/// Returns true if a text is a key or a string at the first level.
+fn has_key(json: &Json<'_>, key: &str) -> bool {
+    match json {
+        Json::String(text) => text == key,
+        Json::Array(elements) => elements.contains(&&*json::quote(key)),
+        _ => json.member(key).is_some(),
+    }
+}
+
+/// Returns [`has_key`] for each key other than NULL.
+fn has_keys(json: &str, keys: &[Value]) -> Result<Vec<bool>> {
+    check_work(json.len(), keys.len())?;
+    let json = Json::open(json)?;
+    Ok(keys.iter().filter_map(Value::non_null).map(|key| has_key(&json, key.text())).collect())
+}
+
+/// Only at the first level does an array contain a scalar that is one of its elements.
+fn contains(whole: &str, wanted: &str, is_first_level: bool) -> Result<bool> {
+    check_work(whole.len(), wanted.len())?;
+    match (Json::open(whole)?, Json::open(wanted)?) {
+        (object @ Json::Object(_), Json::Object(members)) => {
+            for Member { key, value } in members {
+                if !any_contains(object.member(&key).as_slice(), value)? {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        }
+        (Json::Array(all), Json::Array(some)) => {
+            for element in some {
+                if !any_contains(&all, element)? {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        }
+        (Json::Array(_), Json::Object(_)) => Ok(false),
+        (Json::Array(all), _) if is_first_level => any_contains(&all, wanted),
+        (Json::Number(one), Json::Number(other)) => Ok(json::number(one)? == json::number(other)?),
+        _ => Ok(whole == wanted),
+    }
+}
+
+fn any_contains(parts: &[&str], wanted: &str) -> Result<bool> {
+    for part in parts {
+        if contains(part, wanted, false)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

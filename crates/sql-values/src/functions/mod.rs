@@ -1,0 +1,71 @@
+//! The functions and operators, with one line of a table for each signature.
+//!
+//! A line has PostgreSQL's OID, the name, the typed parameters, the result, and the body:
+//!
+//! ```text
+//! Immutable Strict {
+//!     870 lower(text: Text) -> Text => text.to_ascii_lowercase();
+//!     177 int4pl(a: Int4, b: Int4) -> Int4, operator(551, "+") => call.integer(a.checked_add(b))?;
+//! }
+//! ```
+//!
+//! As in PostgreSQL, an operator is another name of a function. See [`functions!`](crate::functions!)
+//! for the syntax. The functions about the catalog are declared where the catalog is known.
+
+mod accumulator;
+mod aggregates;
+mod arrays;
+mod bytes;
+mod call;
+mod comparisons;
+mod declaration;
+mod effects;
+mod floats;
+mod formatting;
+mod integers;
+mod json_building;
+mod json_changes;
+mod json_reading;
+mod logarithms;
+mod macros;
+mod numerics;
+mod patterns;
+mod regex;
+mod resolution;
+mod strings;
+mod time_fields;
+mod times;
+mod to_char;
+mod windows;
+
+pub use accumulator::Accumulator;
+pub use call::{Arguments, Call, Position, Rest, Typed, Values};
+pub use declaration::{
+    Aggregate, Body, Column, Effect, Function, Operator, Parameter, ParameterType, Scalar,
+};
+pub use patterns::like_prefix;
+pub use resolution::{Callee, Notation, common_type, resolve};
+
+/// The tables of all functions that need no catalog.
+pub const TABLES: &[&[Function]] = &[
+    aggregates::FUNCTIONS,
+    arrays::FUNCTIONS,
+    bytes::FUNCTIONS,
+    comparisons::FUNCTIONS,
+    comparisons::OF_RECORDS,
+    effects::FUNCTIONS,
+    floats::FUNCTIONS,
+    formatting::FUNCTIONS,
+    integers::FUNCTIONS,
+    json_building::FUNCTIONS,
+    json_changes::FUNCTIONS,
+    json_reading::FUNCTIONS,
+    logarithms::FUNCTIONS,
+    numerics::FUNCTIONS,
+    patterns::FUNCTIONS,
+    strings::FUNCTIONS,
+    time_fields::FUNCTIONS,
+    times::FUNCTIONS,
+    to_char::FUNCTIONS,
+    windows::FUNCTIONS,
+];

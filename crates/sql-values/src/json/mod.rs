@@ -1,0 +1,8 @@
+//! JSON as text. Both `json` and `jsonb` are kept that way, and functions open only the levels that
+//! they need.
+
+mod level;
+mod normal;
+
+pub(crate) use level::{Json, Member};
+pub(crate) use normal::{check_depth, check_syntax, number, quote};

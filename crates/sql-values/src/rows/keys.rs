@@ -1,0 +1,153 @@
+//! Values as keys.
+//!
+//! Invariants:
+//! - The bytes of two values of one type have the order of those values.
+//! - Equal values have equal bytes, so the key of a `numeric` lacks its scale.
+//! - The bytes of no value begin with those of another, so keys of several columns keep that order.
+
+use std::fmt;
+
+use bigdecimal::{BigDecimal, num_bigint::Sign};
+use bytes::BufMut;
+
+use crate::{
+    decimal,
+    integer_encoding::{ZERO, read_integer, write_integer},
+    types::{Storage, Type, Value, WithoutCatalog, jsonb_key},
+};
+
+/// The key of a NULL that comes first. Any other value begins with a higher byte.
+pub const NULL_FIRST: u8 = 0x01;
+
+/// The key of a NULL that comes last. Any other value begins with a lower byte.
+pub const NULL_LAST: u8 = 0xfe;
+
+/// Begins a value that is no integer. It lies between the two NULLs, also if it is inverted.
+const START: u8 = ZERO;
+
+/// Ends bytes or a list. It is lower than each continuation.
+const END: u8 = 0;
+
+/// Within bytes, this comes before 0 and before 1, which then become 1 and 2.
+const ESCAPE: u8 = 1;
+
+/// The order of a key in an index or a sort.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Direction {
+    /// True for `DESC`.
+    pub is_descending: bool,
+    /// True for `NULLS FIRST`, which is the default of `DESC`.
+    pub has_nulls_first: bool,
+}
+
+/// Shows the words that differ from the defaults, each after a space.
+impl fmt::Display for Direction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match (self.is_descending, self.has_nulls_first) {
+            (false, false) => "",
+            (false, true) => " NULLS FIRST",
+            (true, true) => " DESC",
+            (true, false) => " DESC NULLS LAST",
+        })
+    }
+}
+
+/// Appends the key of a value.
+pub fn write_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
+    let start = out.len();
+    match value {
+        Value::Null => {
+            return out.push(if direction.has_nulls_first { NULL_FIRST } else { NULL_LAST });
+        }
+        Value::Int(_) | Value::Named(..) => write_integer(value.int(), out),
+        Value::Float(number) => {
+            out.push(START);
+            out.put_u64(Value::ordered_bits(*number));
+        }
+        Value::Numeric(number) => write_numeric(number, out),
+        Value::Text(_) | Value::Bytes(_) => write_bytes(value.bytes(), out),
+        Value::Padded(text) => write_bytes(text.trim_end_matches(' ').as_bytes(), out),
+        Value::Jsonb(text) => write_key(&jsonb_key(text), Direction::default(), out),
+        Value::Interval(interval) => {
+            out.push(START);
+            out.put_i128(interval.total_us() ^ i128::MIN);
+        }
+        Value::Array(elements) => {
+            out.push(START);
+            for element in elements.iter() {
+                write_key(element, Direction::default(), out);
+            }
+            out.push(END);
+        }
+        Value::Record(record) => {
+            out.push(START);
+            for (field, value) in record.entries() {
+                write_integer(field.ty.oid().into(), out);
+                write_key(value, Direction::default(), out);
+            }
+            out.push(END);
+        }
+    }
+    if direction.is_descending {
+        invert(&mut out[start..]);
+    }
+}
+
+/// Returns true if a row leaves out a column of this type that its key has.
+pub fn is_kept_by_key(ty: Type) -> bool {
+    matches!(ty.declaration().storage, Storage::Integer)
+        || matches!(ty, Type::Text | Type::Varchar | Type::Bytea | Type::Uuid)
+}
+
+/// Takes a value from the front of an ascending key. Its type must be [kept](is_kept_by_key).
+/// Returns `None` if the bytes are damaged.
+#[inline]
+pub fn read_key(key: &mut &[u8], ty: Type) -> Option<Value> {
+    match ty.declaration().storage {
+        Storage::Integer => read_integer(key).map(Value::from),
+        _ => ty.parse_binary(&read_bytes(key)?, &WithoutCatalog::DEFAULT).ok(),
+    }
+}
+
+fn invert(bytes: &mut [u8]) {
+    for byte in bytes {
+        *byte = !*byte;
+    }
+}
+
+fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    out.push(START);
+    for &byte in bytes {
+        if byte <= ESCAPE { out.extend([ESCAPE, byte + 1]) } else { out.push(byte) }
+    }
+    out.push(END);
+}
+
+fn read_bytes(key: &mut &[u8]) -> Option<Vec<u8>> {
+    key.split_off_first()?;
+    let mut bytes = Vec::with_capacity(key.len());
+    loop {
+        bytes.push(match *key.split_off_first()? {
+            END => return Some(bytes),
+            ESCAPE => key.split_off_first()?.checked_sub(1)?,
+            byte => byte,
+        });
+    }
+}
+
+/// Writes the sign, the magnitude, and the digits without trailing zeros.
+fn write_numeric(number: &BigDecimal, out: &mut Vec<u8>) {
+    out.push(match number.sign() {
+        Sign::Minus => ZERO - 1,
+        Sign::NoSign => return out.push(ZERO),
+        Sign::Plus => ZERO + 1,
+    });
+    let start = out.len();
+    write_integer(decimal::magnitude(number), out);
+    let (digits, _) = number.as_bigint_and_scale();
+    out.extend(digits.magnitude().to_string().trim_end_matches('0').bytes());
+    out.push(END);
+    if number.sign() == Sign::Minus {
+        invert(&mut out[start..]);
+    }
+}

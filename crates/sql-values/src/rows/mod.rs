@@ -1,0 +1,7 @@
+//! The stored bytes of values, in keys and in rows. They are part of the data format.
+
+mod columns;
+mod keys;
+
+pub use columns::{Stored, read_column, write_column};
+pub use keys::{Direction, NULL_FIRST, NULL_LAST, is_kept_by_key, read_key, write_key};

@@ -1,0 +1,87 @@
+//! All that the meaning of a value depends on, beyond its type.
+
+use std::{any::Any, rc::Rc};
+
+use super::{
+    data_type::{Oid, Type},
+    value::{Field, Value},
+};
+use crate::{
+    error::{Result, unsupported},
+    time::Zone,
+};
+
+/// The settings of a session that change the text of values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Style {
+    /// The setting `TimeZone`.
+    pub zone: Zone,
+}
+
+impl Style {
+    /// The settings of a new session.
+    pub const DEFAULT: Self = Self { zone: Zone::UTC };
+}
+
+/// The session and the catalog in which a value is read or computed.
+///
+/// It is [`Any`], so that the crate which implements it can declare functions over its own type.
+pub trait Context: Any {
+    /// Returns the settings.
+    fn style(&self) -> &Style;
+
+    /// Returns the beginning of the transaction, as a timestamp.
+    fn now_us(&self) -> i64;
+
+    /// Returns the value of an enum with a label, or `22P02`.
+    fn enum_value(&self, id: Oid, label: &str) -> Result<Value>;
+
+    /// Returns the fields of a composite type.
+    fn fields(&self, id: Oid) -> Result<Rc<[Field]>>;
+
+    /// Returns the object that a name stands for in a type such as `regclass`.
+    fn object_id(&self, alias: Type, name: &str) -> Result<Oid>;
+
+    /// Returns the name of such an object, if it exists.
+    fn object_name(&self, alias: Type, id: Oid) -> Result<Option<String>>;
+}
+
+/// A context for the types that need no catalog. The others fail with `0A000`.
+#[derive(Clone, Debug)]
+pub struct WithoutCatalog {
+    /// See [`Context::style`].
+    pub style: Style,
+    /// See [`Context::now_us`].
+    pub now_us: i64,
+}
+
+impl WithoutCatalog {
+    /// For values that depend on no session either, such as those of stored rows.
+    pub const DEFAULT: Self = Self { style: Style::DEFAULT, now_us: 0 };
+}
+
+impl Context for WithoutCatalog {
+    fn style(&self) -> &Style {
+        &self.style
+    }
+
+    fn now_us(&self) -> i64 {
+        self.now_us
+    }
+
+    fn enum_value(&self, _: Oid, _: &str) -> Result<Value> {
+        unsupported("an enum in this place")
+    }
+
+    fn fields(&self, _: Oid) -> Result<Rc<[Field]>> {
+        unsupported("a composite type in this place")
+    }
+
+    fn object_id(&self, alias: Type, _: &str) -> Result<Oid> {
+        unsupported(format_args!("the type {alias} in this place"))
+    }
+
+    fn object_name(&self, alias: Type, _: Oid) -> Result<Option<String>> {
+        unsupported(format_args!("the type {alias} in this place"))
+    }
+}

@@ -1,0 +1,101 @@
+//! A program of release 4 runs its own SQL engine over a cluster that is upgraded. It works in a
+//! database until that gets a descriptor with a new field, and then fails before it writes.
+
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    process::{Child, Command, Stdio},
+};
+
+use palisade_cluster::{Cluster, free_ports};
+use palisade_wire::ClusterVersion;
+use tokio_postgres::{Client, error::SqlState};
+
+use super::sql_clients::{SqlClients, open};
+use super::{present_program, released_options, released_program, released_version, replace};
+use crate::{
+    sql::connect,
+    support::{palisade, run, start_all, text},
+};
+
+const NEW_FEATURE: &str = "CREATE UNIQUE INDEX ON notes (tag) NULLS NOT DISTINCT";
+
+/// `palisade sql` of the release, which ends with this value.
+struct ReleasedEngine {
+    process: Child,
+    address: SocketAddr,
+}
+
+impl ReleasedEngine {
+    fn start(cluster: &Cluster) -> Self {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_ports(1).unwrap()));
+        let nodes: Vec<_> = cluster.addresses().iter().map(ToString::to_string).collect();
+        let mut command = Command::new(released_program());
+        command.args(["sql", "--listen", &address.to_string(), "--connect", &nodes.join(",")]);
+        Self { process: command.stdout(Stdio::null()).spawn().unwrap(), address }
+    }
+}
+
+impl Drop for ReleasedEngine {
+    fn drop(&mut self) {
+        _ = self.process.kill();
+        _ = self.process.wait();
+    }
+}
+
+async fn count(client: &Client, table: &str) -> i64 {
+    client.query_one(&format!("SELECT count(*) FROM {table}"), &[]).await.unwrap().get(0)
+}
+
+#[test]
+#[ignore = "needs the released program"]
+fn released_engine_works_until_a_database_has_a_new_feature() {
+    if released_version() != ClusterVersion::SQL.0 {
+        return;
+    }
+    let mut cluster = Cluster::prepare(released_options()).unwrap();
+    let [node_address, ..] = SqlClients::configure(&mut cluster);
+    start_all(&mut cluster, 3);
+    run(async {
+        cluster.wait_until_serving().await.unwrap();
+        let engine = ReleasedEngine::start(&cluster);
+        let old = open(engine.address, "postgres").await;
+        old.batch_execute("CREATE DATABASE other").await.unwrap();
+        old.batch_execute("CREATE TABLE notes (tag int); CREATE TABLE log (n serial)")
+            .await
+            .unwrap();
+        for node in 0..3 {
+            replace(&mut cluster, node, &present_program()).await;
+        }
+
+        let new = open(node_address, "postgres").await;
+        let early = new.batch_execute(NEW_FEATURE).await.unwrap_err();
+        let early = early.as_db_error().unwrap();
+        assert_eq!(early.message(), "NULLS NOT DISTINCT needs all nodes upgraded");
+        assert!(early.hint().unwrap().contains("palisade upgrade finalize"));
+
+        let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
+        assert!(finalized.status.success(), "{}", text(&finalized));
+        new.batch_execute("CREATE INDEX ON notes (abs(tag)); ALTER TABLE log ADD m int")
+            .await
+            .unwrap();
+        old.batch_execute("INSERT INTO notes VALUES (NULL)").await.unwrap();
+        // Enough uses give the session a read lease on the guard of the table that does not change.
+        let log = old.prepare("INSERT INTO log (m) VALUES (1)").await.unwrap();
+        for _ in 0..300 {
+            old.execute(&log, &[]).await.unwrap();
+        }
+
+        new.batch_execute(NEW_FEATURE).await.unwrap();
+        assert_eq!(
+            old.execute(&log, &[]).await.unwrap_err().code(),
+            Some(&SqlState::DATA_CORRUPTED)
+        );
+        for write in ["INSERT INTO notes VALUES (NULL)", "CREATE TABLE late ()", "DROP TABLE log"] {
+            let error = old.batch_execute(write).await.unwrap_err();
+            assert!(error.as_db_error().unwrap().message().contains("another release"), "{write}");
+        }
+        assert!(connect(engine.address, "postgres").await.is_err());
+        assert_eq!([count(&new, "notes").await, count(&new, "log").await], [1, 300]);
+        open(engine.address, "other").await.batch_execute("CREATE TABLE t ()").await.unwrap();
+    });
+}
