@@ -54,7 +54,7 @@ pub(crate) async fn run(socket: &SharedSocket, worker: &Worker) {
         stream: &mut stream,
         worker,
         registration: &registration,
-        interruption: Interruption { cancellation, ending: ending.clone() },
+        interruption: Interruption::new(cancellation, ending.clone()),
         session: &mut session,
         objects: Objects::default(),
         reported: None,
@@ -141,13 +141,18 @@ impl Connection<'_> {
         let is_idle = is_ready && self.session.status() == Status::Idle;
         let (urgency, limit) =
             (if is_idle { Urgency::WhenIdle } else { Urgency::Now }, self.idle_limit());
+        let session_limit = self.session.settings().timeout("idle_session_timeout");
+        self.interruption.follow_transaction(self.session, false);
         let message = async {
+            if is_idle {
+                self.stream.wait_for_transaction(session_limit).await?;
+            }
             self.stream.wait(limit).await?;
             self.stream.take().await
         };
         tokio::select! {
             biased;
-            cause = self.interruption.ending.decided(urgency) => Err(cause),
+            cause = self.interruption.ended(urgency) => Err(cause),
             message = message => message,
         }
     }
@@ -275,6 +280,7 @@ impl Connection<'_> {
         max_rows: u64,
         is_last: bool,
     ) -> Result<(), Error> {
+        self.interruption.follow_transaction(self.session, true);
         let (since, status) = (Cell::new(Some(Instant::now())), self.session.status());
         let stop = self.interruption.wait(self.statement_timeout(), &since);
         let mut results = Results {

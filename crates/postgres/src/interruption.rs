@@ -2,10 +2,10 @@
 
 use std::{cell::Cell, future::pending, rc::Rc, sync::Arc, time::Duration};
 
-use palisade_sql::{Code, Error};
+use palisade_sql::{Code, Error, Session};
 use tokio::{
     sync::Notify,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep_until, timeout_at},
 };
 
 use crate::ending::{Ending, Urgency};
@@ -13,9 +13,43 @@ use crate::ending::{Ending, Urgency};
 pub(crate) struct Interruption {
     pub(crate) cancellation: Arc<Notify>,
     pub(crate) ending: Rc<Ending>,
+    /// The time at which `transaction_timeout` ends the session.
+    transaction_deadline: Option<Instant>,
 }
 
 impl Interruption {
+    pub(crate) fn new(cancellation: Arc<Notify>, ending: Rc<Ending>) -> Self {
+        Self { cancellation, ending, transaction_deadline: None }
+    }
+
+    /// Starts, keeps or stops the timer of `transaction_timeout`, before a statement or a wait for
+    /// the client. A transaction that gets a limit on its way has that time from then on.
+    pub(crate) fn follow_transaction(&mut self, session: &Session, runs_statement: bool) {
+        let limit = session.settings().timeout("transaction_timeout");
+        self.transaction_deadline = limit.and_then(|limit| {
+            let from_now = Instant::now() + limit;
+            if session.is_between_transactions() {
+                runs_statement.then_some(from_now)
+            } else {
+                self.transaction_deadline.or(Some(from_now))
+            }
+        });
+    }
+
+    /// Waits for an end of the connection that is at least so urgent.
+    pub(crate) async fn ended(&self, least: Urgency) -> Error {
+        let Some(deadline) = self.transaction_deadline else {
+            return self.ending.decided(least).await;
+        };
+        if let Ok(cause) = timeout_at(deadline, self.ending.decided(least)).await {
+            return cause;
+        }
+        let message = "terminating connection due to transaction timeout";
+        let cause = Error::new(Code::TransactionTimeout, message);
+        self.ending.decide(Urgency::Now, cause.clone());
+        cause
+    }
+
     /// Like [`Interruption::wait`], with a timeout that begins at the first poll.
     pub(crate) async fn wait_from_now(&self, timeout: Option<Duration>) -> Error {
         self.wait(timeout, &Cell::new(Some(Instant::now()))).await
@@ -33,7 +67,7 @@ impl Interruption {
         loop {
             tokio::select! {
                 biased;
-                cause = self.ending.decided(Urgency::Now) => return cause,
+                cause = self.ended(Urgency::Now) => return cause,
                 () = self.cancellation.notified() => if since.get().is_some() {
                     return canceled("user request");
                 },

@@ -154,9 +154,27 @@ impl Stream {
 
     /// Waits for the next message of a transaction that may be idle for so long.
     pub(crate) async fn wait(&mut self, limit: Option<Duration>) -> Result<(), Error> {
+        self.wait_or_fail(limit, Code::IdleTimeout, "the transaction was idle for too long").await
+    }
+
+    /// Like [`Stream::wait`], between two transactions.
+    pub(crate) async fn wait_for_transaction(
+        &mut self,
+        limit: Option<Duration>,
+    ) -> Result<(), Error> {
+        let message = "terminating connection due to idle-session timeout";
+        self.wait_or_fail(limit, Code::IdleSessionTimeout, message).await
+    }
+
+    async fn wait_or_fail(
+        &mut self,
+        limit: Option<Duration>,
+        code: Code,
+        message: &str,
+    ) -> Result<(), Error> {
         let Some(limit) = limit else { return Ok(()) };
-        let idle = || Error::new(Code::IdleTimeout, "the transaction was idle for too long");
-        timeout(limit, self.fill(1)).await.unwrap_or_else(|_| Err(self.fail(idle()))).map(drop)
+        let filled = timeout(limit, self.fill(1)).await;
+        filled.unwrap_or_else(|_| Err(self.fail(Error::new(code, message)))).map(drop)
     }
 
     /// Returns the body of a connection's first message.

@@ -3,7 +3,7 @@
 //! ```text
 //! text ── syntax ── binder ── plan
 //!                     │
-//!          catalog, settings, functions
+//!          catalog, settings, functions, system
 //! ```
 //!
 //! Invariants:
@@ -28,3 +28,4 @@ pub mod plan;
 pub mod settings;
 #[expect(missing_docs, reason = "a field that has the name of its clause is not documented")]
 pub mod syntax;
+pub mod system;

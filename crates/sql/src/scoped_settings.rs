@@ -20,11 +20,12 @@ impl ScopedSettings {
     pub(crate) fn set(&mut self, name: &str, value: &str, is_local: bool) -> Result<()> {
         let was_read_only = self.present.is_read_only();
         Rc::make_mut(&mut self.present).set(name, value)?;
-        if name.to_lowercase().starts_with("transaction_") {
+        if Settings::is_of_transaction(name) {
             return Ok(());
         }
         if !is_local {
-            Rc::make_mut(&mut self.lasting).set(name, value)?;
+            // A value such as `-5 s` or `German` depends on the time, or on the former value.
+            Rc::make_mut(&mut self.lasting).set(name, self.present.get(name)?.1)?;
         }
         self.keep_read_only(was_read_only)
     }

@@ -1,6 +1,7 @@
 //! Answers against those of PostgreSQL: rows, columns, command tags and SQLSTATE codes.
 
 use std::{
+    collections::BTreeSet,
     env, fs,
     ops::Range,
     path::{Path, PathBuf},
@@ -63,6 +64,8 @@ const TRANSCRIPTS: &[&str] = &[
     "alterations",
     "records",
     "indexes",
+    "catalogs",
+    "settings",
 ];
 
 #[test]
@@ -89,6 +92,51 @@ fn generated_statements_have_the_recorded_answers() {
     );
 }
 
+/// Returns what a server states about each type, cast, function and operator that Palisade has.
+fn signatures(port: u16) -> String {
+    const CATALOGS: [(&str, &str, &str); 4] = [
+        ("pg_type", "oid", "typname, typlen, typtype, typcategory, typelem, typinput, typsend"),
+        ("pg_cast", "castsource::int8 << 32 | casttarget::int8", "castfunc, castcontext"),
+        ("pg_operator", "oid", "oprname, oprleft, oprright, oprresult, oprcode::oid"),
+        (
+            "pg_proc",
+            "oid",
+            "proname, proargtypes, prorettype, prokind, proretset, provariadic, pronargdefaults",
+        ),
+    ];
+    let (mut own, mut asked) = (Wire::fresh(server(), "own"), Wire::fresh(port, "signatures"));
+    let rows = CATALOGS.map(|(table, key, columns)| {
+        let keys = own.ask(&format!(
+            "SELECT string_agg(({key})::text, ',') FROM {table} WHERE oid < 10000 OR {}",
+            table == "pg_cast"
+        ));
+        let query = format!("SELECT {key}, {columns} FROM {table} WHERE {key} IN ({keys})");
+        asked.answer(&format!("{query} ORDER BY 1")).replace(" ; ", "\n") + "\n"
+    });
+    rows.concat()
+}
+
+#[test]
+fn catalogs_have_the_oids_and_signatures_of_postgresql() {
+    let (own, recorded) =
+        (signatures(server()), fs::read_to_string(data("signatures.txt")).unwrap());
+    let (own, recorded) = (BTreeSet::from_iter(own.lines()), BTreeSet::from_iter(recorded.lines()));
+    let differences = Vec::from_iter(own.symmetric_difference(&recorded));
+    assert!(differences.is_empty() && own.len() > 1000, "{differences:#?}");
+}
+
+#[test]
+fn each_table_and_view_of_the_system_can_be_read() {
+    let mut wire = Wire::fresh(server(), "system");
+    wire.ask(
+        "CREATE TABLE t (a serial PRIMARY KEY, b int CHECK (b > 0)); CREATE VIEW v AS TABLE t",
+    );
+    let names =
+        wire.ask("SELECT string_agg(oid::regclass::text, ' ') FROM pg_class WHERE oid < 16384");
+    let fails = |name: &&str| wire.ask(&format!("SELECT count(*) >= 0 FROM {name}")) != "t";
+    assert_eq!(Vec::from_iter(names.split(' ').filter(fails)), [""; 0]);
+}
+
 #[test]
 fn what_is_not_supported_is_refused() {
     let mut wire = Wire::connect(server(), "postgres");
@@ -106,6 +154,7 @@ fn record() {
     for name in TRANSCRIPTS {
         fs::write(data(name).with_extension("txt"), transcript(postgres(), name)).unwrap();
     }
+    fs::write(data("signatures.txt"), signatures(postgres())).unwrap();
     fs::write(data("sample.txt"), sample(postgres())).unwrap();
 }
 

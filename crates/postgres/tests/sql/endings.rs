@@ -1,6 +1,9 @@
 //! Sessions whose client leaves, or whose listener shuts down.
 
-use std::thread::{self, JoinHandle};
+use std::{
+    thread::{self, JoinHandle},
+    time::Duration,
+};
 
 use palisade::{Client, DatabaseBuilder};
 use palisade_postgres::Listener;
@@ -34,6 +37,28 @@ fn short_statement_is_answered_although_its_client_has_closed_its_side() {
     wire.begin("SELECT count(*) FROM generate_series(1, 1000)");
     wire.socket.get_ref().shutdown(std::net::Shutdown::Write).unwrap();
     assert_eq!(wire.end(), "1000");
+}
+
+#[test]
+fn timeouts_of_a_transaction_and_of_an_idle_session_end_it_and_free_its_locks() {
+    let port = server();
+    let mut other = Wire::connect(port, "postgres");
+    other.ask("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
+    for (statements, code) in [
+        ("BEGIN; DELETE FROM t; SET LOCAL transaction_timeout = 20", "25P04"),
+        ("BEGIN; DELETE FROM t; SET transaction_timeout = 20; SELECT pg_sleep(1e6)", "25P04"),
+        ("SET transaction_timeout = 20; COMMIT; DELETE FROM t RETURNING pg_sleep(1e6)", "25P04"),
+        ("SELECT pg_advisory_lock(1); SET idle_session_timeout = 20", "57P05"),
+    ] {
+        let mut wire = Wire::connect(port, "postgres");
+        wire.begin(statements);
+        assert_eq!(std::iter::from_fn(|| wire.receive()).last().unwrap().1, code);
+        assert_eq!(other.ask("SELECT id FROM t, pg_advisory_xact_lock(1) FOR UPDATE OF t"), "1");
+    }
+    // A session in a transaction is not idle.
+    other.ask("BEGIN; SET LOCAL idle_session_timeout = 1");
+    thread::sleep(Duration::from_millis(50));
+    assert_eq!(other.ask("COMMIT"), "COMMIT");
 }
 
 fn listener() -> (Client, u16, Listener) {

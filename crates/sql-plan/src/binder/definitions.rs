@@ -261,3 +261,13 @@ pub fn define_view(namespace: &Namespace, text: &str) -> Result<(Definition, Vec
     let columns = rows.columns.iter().map(|(name, it)| Column::new(name, it.ty, it.modifier));
     Ok((binder.into_definition(text)?, columns.collect()))
 }
+
+/// Returns the columns of a stored query.
+pub(crate) fn columns_of_view(namespace: &Namespace, query: &Definition) -> Result<Vec<Column>> {
+    let rows = Binder::new(namespace).view(query, None)?;
+    Ok(rows
+        .columns
+        .iter()
+        .map(|(name, value)| Column::new(name, value.ty, value.modifier))
+        .collect())
+}

@@ -19,6 +19,7 @@ mod tables;
 mod windows;
 mod writes;
 
+pub(crate) use definitions::columns_of_view;
 pub use definitions::{Role, bind_definition, define, define_view, show_definition};
 pub use edits::{Edit, Edits};
 pub use restatement::edits_of_view;

@@ -22,6 +22,9 @@ use crate::{
     },
 };
 
+const SHOW_ALL: &str = "SELECT name, pg_catalog.current_setting(name) AS setting, \
+    short_desc AS description FROM pg_catalog.pg_settings";
+
 /// An argument of `EXECUTE` is copied for each use of its parameter.
 const MAX_ARGUMENT_NODES: usize = 16;
 
@@ -148,7 +151,11 @@ impl Binder {
                     self.result(vec![("QUERY PLAN".to_owned(), column)])?,
                 )
             }
-            Statement::Show(name) => {
+            Statement::Show(None) => {
+                let mut statements = parse(SHOW_ALL, |parser| parser.statements())?;
+                self.statement(&statements.remove(0).0)?
+            }
+            Statement::Show(Some(name)) => {
                 let title = self.namespace.settings.get(name)?.0.to_owned();
                 let value =
                     self.function("current_setting", vec![Expr::constant(&**name, Type::Text)])?;

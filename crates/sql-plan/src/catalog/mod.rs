@@ -1,5 +1,6 @@
 //! The objects of a database: their descriptors, their keys and rows, and their names.
 
+pub mod builtin;
 mod dependencies;
 mod descriptors;
 pub mod keys;
@@ -7,10 +8,8 @@ mod namespace;
 mod objects;
 pub mod rows;
 pub mod stored;
-pub mod system;
-mod system_rows;
 
+pub(crate) use dependencies::Dependency;
 pub use descriptors::*;
 pub use namespace::Namespace;
 pub use objects::Catalog;
-pub use system_rows::{Progress, SystemRows};

@@ -1,14 +1,18 @@
 //! Resolves names by the search path.
 
-use std::rc::Rc;
+use std::{any::Any, rc::Rc};
 
 use palisade_sql_values::{
     error::{Code, Result, unsupported},
+    functions::Call,
     keywords::quote_identifier,
     types::{FIRST_OID, LAST_OID, Modifier, Style, Type, Value, cast},
 };
 
-use super::{Catalog, Object, Oid, SYSTEM_SCHEMA};
+use super::{
+    Catalog, Object, Oid, SYSTEM_SCHEMA,
+    builtin::{DATABASE_OWNER, OWNER},
+};
 use crate::{
     missing::{self, Missing},
     settings::Settings,
@@ -35,6 +39,27 @@ impl Namespace {
     /// Returns the namespace of a transaction that has begun at `now_us`.
     pub fn new(catalog: Rc<Catalog>, settings: Rc<Settings>, now_us: i64) -> Self {
         Self { catalog, style: settings.style.clone(), settings, now_us }
+    }
+
+    /// Returns the namespace of the statement that makes a call.
+    pub(crate) fn of<'a>(call: &Call<'a>) -> &'a Self {
+        (call.context as &dyn Any).downcast_ref().expect("a statement runs in a namespace")
+    }
+
+    /// Returns the name of a role.
+    pub fn role_name(&self, role: Oid) -> Option<&str> {
+        match role {
+            OWNER => Some(&self.settings.user),
+            DATABASE_OWNER => Some("pg_database_owner"),
+            _ => None,
+        }
+    }
+
+    /// Returns the id of a role, or `42704`.
+    pub fn role(&self, name: &str) -> Result<Oid> {
+        let found =
+            [OWNER, DATABASE_OWNER].into_iter().find(|role| self.role_name(*role) == Some(name));
+        found.ok_or_else(|| error!(UndefinedObject, "role \"{name}\" does not exist"))
     }
 
     /// Returns true if a text has the same plan in both.
@@ -154,6 +179,7 @@ impl Namespace {
         match found {
             Some(object) if let Some(ty) = object.as_type() => Ok(ty),
             Some(object) if object.is_system() => unsupported(format_args!("the type {name}")),
+            _ if let Some(array) = self.array_with_name(name)? => Ok(array),
             _ => {
                 self.schema_of(name)?;
                 missing::check(Missing::Type, name.name.trim_start_matches('_'))?;
@@ -162,17 +188,29 @@ impl Namespace {
         }
     }
 
-    /// Returns the type with an OID.
+    /// Returns the array of a user's type that has a name in `pg_type`.
+    fn array_with_name(&self, name: &Name) -> Result<Option<Type>> {
+        let Some(element) = name.name.strip_prefix('_') else { return Ok(None) };
+        let element = self.find(&Name { name: element.to_owned(), ..name.clone() })?;
+        Ok(element.and_then(|id| self.known_type(id).ok()??.array_if_any()))
+    }
+
+    /// Returns the type with an OID, or `42704`.
     pub fn type_with_oid(&self, oid: Oid) -> Result<Type> {
+        self.known_type(oid)?
+            .ok_or_else(|| error!(UndefinedObject, "type with OID {oid} does not exist"))
+    }
+
+    /// Returns the type with an OID, if there is one. It fails if PostgreSQL may have one.
+    pub fn known_type(&self, oid: Oid) -> Result<Option<Type>> {
         let of_object = |id| self.catalog.get(id).filter(|object| object.id == id)?.as_type();
-        let found = match oid {
-            ..FIRST_OID => Type::builtin(oid),
-            _ => of_object(oid).or_else(|| of_object(oid.checked_sub(LAST_OID)?)?.array_if_any()),
-        };
-        match found {
-            Some(ty) => Ok(ty),
-            None if oid < FIRST_OID => unsupported(format_args!("the type with OID {oid}")),
-            None => fail!(UndefinedObject, "type with OID {oid} does not exist"),
+        match oid {
+            0 => Ok(None),
+            ..FIRST_OID if let Some(ty) = Type::builtin(oid) => Ok(Some(ty)),
+            ..FIRST_OID => unsupported(format_args!("the type with OID {oid}")),
+            _ => {
+                Ok(of_object(oid).or_else(|| of_object(oid.checked_sub(LAST_OID)?)?.array_if_any()))
+            }
         }
     }
 

@@ -5,12 +5,18 @@ use std::{
     rc::Rc,
 };
 
-use palisade_sql_values::{rows::Stored, types::Value};
+use palisade_sql_values::{
+    rows::Stored,
+    types::{Value, truncate_name},
+};
 
-use super::{ForeignKey, Object, Oid, keys::Keys, stored::Format, system};
+use super::{Body, ForeignKey, Object, Oid, keys::Keys, stored::Format};
 
 /// The "schema" in which the schemas have their names.
 const ROOT: Oid = 0;
+
+/// A name of this many underscores has the greatest length.
+const MAX_UNDERSCORES: usize = 63;
 
 /// All objects of a database at one version. A clone shares the descriptors.
 #[derive(Clone, Debug, Default)]
@@ -34,20 +40,6 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Returns a catalog that has only the objects of the system.
-    pub fn new(database: &str, keys: Keys, version: u64) -> Self {
-        thread_local!(static SYSTEM: Catalog = Catalog::of_system());
-        Self { database: database.to_owned(), keys, version, ..SYSTEM.with(Self::clone) }
-    }
-
-    fn of_system() -> Self {
-        let mut catalog = Self::default();
-        for object in system::objects() {
-            catalog.insert(object);
-        }
-        catalog
-    }
-
     /// Returns an object, or the table of an index.
     pub fn get(&self, id: Oid) -> Option<&Rc<Object>> {
         self.objects.get(&id)
@@ -66,6 +58,24 @@ impl Catalog {
     /// Returns the schema with a name.
     pub fn schema(&self, name: &str) -> Option<Oid> {
         self.find(ROOT, name)
+    }
+
+    /// Returns the name of the schema with an id.
+    pub fn schema_name(&self, id: Oid) -> Option<&str> {
+        self.get(id).filter(|object| object.body == Body::Schema).map(|schema| &*schema.name)
+    }
+
+    /// Returns the name that the array of an object's type has in `pg_type`: that of the object, after
+    /// as many underscores as make it differ from other objects.
+    pub fn array_name(&self, object: &Object) -> String {
+        let mut name = object.name.clone();
+        for _ in 0..MAX_UNDERSCORES {
+            name = truncate_name(&format!("_{name}")).to_owned();
+            if self.find(object.schema, &name).is_none() {
+                break;
+            }
+        }
+        name
     }
 
     /// Returns the relations with a name in all schemas.

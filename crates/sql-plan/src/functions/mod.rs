@@ -1,7 +1,25 @@
-//! All functions by their names: those of `palisade-sql-values`, and those about the catalog.
+//! All functions: those of `palisade-sql-values`, and those about the session and the catalog.
 
+mod information_schema;
+mod privileges;
+mod procedures;
 mod registry;
+mod routines;
+mod session;
 mod system;
 
+use palisade_sql_values::functions::Function;
+pub use procedures::Procedure;
 pub use registry::{all, named, with_symbol};
-pub(crate) use registry::{id_by_name, shortest_name};
+pub use routines::defaults;
+pub(crate) use session::UTF8;
+
+/// The tables of this crate. Some of their functions describe functions, so the registry that lists
+/// them is also below them.
+const TABLES: &[&[Function]] = &[
+    information_schema::FUNCTIONS,
+    privileges::FUNCTIONS,
+    routines::FUNCTIONS,
+    session::FUNCTIONS,
+    system::FUNCTIONS,
+];

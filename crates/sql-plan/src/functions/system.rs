@@ -1,80 +1,69 @@
-//! Functions about the session and the catalog.
-
-use std::any::Any;
+//! Functions about the objects of the catalog.
 
 use palisade_sql_values::{
-    error::{Code, Result, unsupported},
-    functions,
+    error::{Code, Result},
     functions::{Call, Column, Function},
-    keywords::{Usable, needs_as, quote_identifier, usable},
+    keywords::{Usable, needs_as, usable},
     types::{Modifier, Oid, Record, Type, Value},
 };
 
 use crate::{
-    catalog::{
-        Item, Namespace, PartId,
-        system::{DATABASE_OWNER, OWNER},
-    },
+    catalog::{Item, Namespace, PartId},
     missing,
     syntax::ast::ObjectKind,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Stable Strict {
-        89 version() -> Text
-            => concat!("PostgreSQL 15.0 (Palisade ", env!("CARGO_PKG_VERSION"), ")");
-        861 current_database() -> Name => &*namespace(call).catalog.database;
-        0 current_catalog() -> Name, keyword() => &*namespace(call).catalog.database;
-        745 current_user() -> Name, keyword() => user(call);
-        746 session_user() -> Name, keyword() => user(call);
-        0 current_role() -> Name, keyword() => user(call);
-        0 user() -> Name, keyword() => user(call);
-        1402 current_schema() -> Name, reads_catalog() => schemas(namespace(call), false).next();
-        1403 current_schemas(with_implicit: Bool) -> [Name], reads_catalog()
-            => schemas(namespace(call), with_implicit).collect::<Value>();
-        1642 pg_get_userbyid(role: Oid) -> Name => role_name(call, role);
-        1597 pg_encoding_to_char(encoding: Int4) -> Name => encoding_name(encoding)?;
-
         3495 to_regclass(name: Text) -> Regclass, reads_catalog() => object_or_null(call)?;
         3493 to_regtype(name: Text) -> Regtype, reads_catalog() => object_or_null(call)?;
         4086 to_regnamespace(name: Text) -> Regnamespace, reads_catalog() => object_or_null(call)?;
+        4195 to_regcollation(name: Text) -> Regcollation, reads_catalog() => object_or_null(call)?;
+        3492 to_regoper(name: Text) -> Regoper, reads_catalog() => object_or_null(call)?;
+        3476 to_regoperator(name: Text) -> Regoperator, reads_catalog() => object_or_null(call)?;
+        3494 to_regproc(name: Text) -> Regproc, reads_catalog() => object_or_null(call)?;
+        3479 to_regprocedure(name: Text) -> Regprocedure, reads_catalog() => object_or_null(call)?;
+        4093 to_regrole(name: Text) -> Regrole, reads_catalog() => object_or_null(call)?;
+        3815 pg_collation_is_visible(collation: Oid) -> Bool => exists(call, Type::Regcollation)?;
+        2082 pg_operator_is_visible(operator: Oid) -> Bool => exists(call, Type::Regoper)?;
+        2083 pg_opclass_is_visible(class: Oid) -> Bool => true;
+        3829 pg_opfamily_is_visible(family: Oid) -> Bool => true;
+        3778 pg_tablespace_location(tablespace: Oid) -> Text => "";
         2079 pg_table_is_visible(table: Oid) -> Bool, reads_catalog()
-            => namespace(call).is_visible(table);
+            => Namespace::of(call).is_visible(table);
         2080 pg_type_is_visible(id: Oid) -> Bool, reads_catalog()
-            => type_is_visible(namespace(call), id);
-        3815 pg_collation_is_visible(collation: Oid) -> Bool => true;
+            => type_is_visible(Namespace::of(call), id);
         1665 pg_get_serial_sequence(table: Text, column: Text) -> Text, reads_catalog()
-            => serial_sequence(namespace(call), table, column)?;
+            => serial_sequence(Namespace::of(call), table, column)?;
         6121 pg_relation_is_publishable(table: Regclass) -> Bool, reads_catalog()
-            => namespace(call).object(table, ObjectKind::Table).is_ok();
+            => Namespace::of(call).object(table, ObjectKind::Table).is_ok();
 
         1348 obj_description(object: Oid) -> Text, reads_catalog()
-            => object_comment(namespace(call), object, "");
+            => object_comment(Namespace::of(call), object, "");
         1215 obj_description(object: Oid, catalog: Name) -> Text, reads_catalog()
-            => object_comment(namespace(call), object, catalog);
+            => object_comment(Namespace::of(call), object, catalog);
         1216 col_description(table: Oid, number: Int4) -> Text, reads_catalog()
-            => column_comment(namespace(call), table, number);
+            => column_comment(Namespace::of(call), table, number);
 
-        // There are no statistics, triggers, partitions, functions of users, or comments on databases.
-        2165 pg_get_function_result(function: Oid) -> Text => Value::Null;
-        2162 pg_get_function_arguments(function: Oid) -> Text => Value::Null;
-        2081 pg_function_is_visible(function: Oid) -> Bool => Value::Null;
+        // There are no statistics, triggers, partitions, or comments on databases.
         1993 shobj_description(object: Oid, catalog: Name) -> Text => Value::Null;
         6174 pg_get_statisticsobjdef_columns(statistics: Oid) -> Text => Value::Null;
         1662 pg_get_triggerdef(trigger: Oid) -> Text => Value::Null;
         2730 pg_get_triggerdef(trigger: Oid, pretty: Bool) -> Text => Value::Null;
+        2093 pg_conversion_is_visible(object: Oid) -> Bool => Value::Null;
+        3403 pg_statistics_obj_is_visible(object: Oid) -> Bool => Value::Null;
+        3758 pg_ts_config_is_visible(object: Oid) -> Bool => Value::Null;
+        3757 pg_ts_dict_is_visible(object: Oid) -> Bool => Value::Null;
+        3756 pg_ts_parser_is_visible(object: Oid) -> Bool => Value::Null;
+        3768 pg_ts_template_is_visible(object: Oid) -> Bool => Value::Null;
+        3415 pg_get_statisticsobjdef(statistics: Oid) -> Text => Value::Null;
+        3408 pg_get_partition_constraintdef(table: Oid) -> Text => Value::Null;
         3352 pg_get_partkeydef(table: Oid) -> Text => Value::Null;
     }
-    Immutable Strict {
-        3943 acldefault(kind: Char, owner: Oid) -> [Aclitem] => default_rights(call, kind, owner)?;
-    }
-    Volatile Strict {
-        3810 pg_is_in_recovery() -> Bool => false;
-    }
     Stable CalledOnNull {
-        1619 pg_typeof(value: Any) -> Regtype => type_of(namespace(call), value.ty)?;
+        1619 pg_typeof(value: Any) -> Regtype => type_of(Namespace::of(call), value.ty)?;
         1081 format_type(id: Oid, modifier: Int4) -> Text, reads_catalog()
-            => id.map(|id| format_type(namespace(call), id, modifier)).transpose()?;
+            => id.map(|id| format_type(Namespace::of(call), id, modifier)).transpose()?;
     }
     Stable Set {
         1686 pg_get_keywords() -> Record, columns(KEYWORD) => keywords()?;
@@ -99,55 +88,24 @@ const KEYWORD: &[Column] = &[
 const OPTION: &[Column] =
     &[Column::new("option_name", Type::Text), Column::new("option_value", Type::Text)];
 
-/// Returns the namespace of the statement that makes a call.
-fn namespace<'a>(call: &Call<'a>) -> &'a Namespace {
-    (call.context as &dyn Any).downcast_ref().expect("a statement runs in a namespace")
-}
-
-fn user<'a>(call: &Call<'a>) -> &'a str {
-    &namespace(call).settings.user
-}
-
-fn schemas(namespace: &Namespace, with_implicit: bool) -> impl Iterator<Item = &str> {
-    namespace.path(with_implicit).filter_map(|id| namespace.catalog.name(id))
-}
-
-fn role_name(call: &Call<'_>, role: Oid) -> String {
-    match role {
-        OWNER => user(call).to_owned(),
-        DATABASE_OWNER => "pg_database_owner".to_owned(),
-        _ => format!("unknown (OID={role})"),
-    }
-}
-
-fn encoding_name(encoding: i64) -> Result<&'static str> {
-    const UTF8: i64 = 6;
-    if encoding == UTF8 { Ok("UTF8") } else { unsupported("an encoding other than UTF8") }
-}
-
-/// Returns the rights on a new object of a kind, in the letters of `aclitem`.
-fn default_rights(call: &Call<'_>, kind: &str, owner: Oid) -> Result<Value> {
-    let (of_all, of_owner) = match kind {
-        "r" => ("", "arwdDxt"),
-        "s" => ("", "rwU"),
-        "n" => ("", "UC"),
-        "d" => ("Tc", "CTc"),
-        "T" => ("U", "U"),
-        _ => return unsupported(format_args!("the default rights of the kind {kind}")),
-    };
-    let owner = quote_identifier(&role_name(call, owner));
-    let items = [("", of_all), (&owner, of_owner)].into_iter();
-    let granted = items.filter(|(_, rights)| !rights.is_empty());
-    Ok(granted.map(|(role, rights)| format!("{role}={rights}/{owner}")).collect())
-}
-
 /// Casts a name to the type of the result.
 fn object_or_null(call: &Call<'_>) -> Result<Value> {
-    let absent = [Code::UndefinedTable, Code::UndefinedObject, Code::UndefinedSchema];
+    let absent = [
+        Code::UndefinedTable,
+        Code::UndefinedObject,
+        Code::UndefinedSchema,
+        Code::UndefinedFunction,
+        Code::AmbiguousFunction,
+    ];
     match call.cast(0, call.result) {
         Err(error) if absent.contains(&error.code) => Ok(Value::Null),
         found => found,
     }
+}
+
+/// Returns true if the first argument is the OID of a built-in object, which is always visible.
+fn exists(call: &Call<'_>, alias: Type) -> Result<Option<bool>> {
+    Ok(call.context.object_name(alias, call.arguments[0].oid())?.map(|_| true))
 }
 
 fn type_of(namespace: &Namespace, ty: Type) -> Result<Value> {
@@ -164,7 +122,7 @@ fn format_type(namespace: &Namespace, id: Oid, modifier: Option<i64>) -> Result<
         return Ok("-".to_owned());
     }
     let modifier = modifier.map(|modifier| Modifier(modifier as i32));
-    Ok(namespace.type_name(namespace.type_with_oid(id)?, modifier))
+    Ok(namespace.known_type(id)?.map_or("???".to_owned(), |ty| namespace.type_name(ty, modifier)))
 }
 
 fn serial_sequence(namespace: &Namespace, table: &str, column: &str) -> Result<Option<String>> {

@@ -8,6 +8,7 @@ mod expressions;
 mod lexer;
 mod parser;
 mod queries;
+mod settings;
 mod statements;
 mod tables;
 mod type_names;

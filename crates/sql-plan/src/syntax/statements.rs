@@ -1,9 +1,6 @@
 //! Lists of statements, and those that neither are queries nor define objects.
 
-use palisade_sql_values::{
-    error::{Result, unsupported},
-    keywords::quote_identifier,
-};
+use palisade_sql_values::error::{Result, unsupported};
 
 use super::{
     Parser,
@@ -46,7 +43,6 @@ impl Parser<'_> {
                 Statement::Execute(self.identifier()?, self.optional_tuple(Self::expr)?)
             }
             _ if self.eat("copy") => self.copy()?,
-            _ if self.eat("show all") => return unsupported("SHOW ALL"),
             _ if self.eat("show") => Statement::Show(self.setting_name()?),
             _ if self.eat("explain") => {
                 _ = self.eat("( costs off )") || self.eat("( costs false )");
@@ -90,11 +86,7 @@ impl Parser<'_> {
                 ("RELEASE", Control::Release(self.identifier()?))
             }
             "set" => ("SET", self.set()?),
-            "reset" if self.eat("all") => ("RESET", Control::ResetAll),
-            "reset" => (
-                "RESET",
-                Control::Set { settings: vec![(self.setting_name()?, None)], is_local: false },
-            ),
+            "reset" => ("RESET", self.reset()?),
             "deallocate" => {
                 self.eat("prepare");
                 let name = name_or_all(self)?;
@@ -111,76 +103,12 @@ impl Parser<'_> {
                 )
             }
             "unlisten" => name_or_all(self).map(|_| ("UNLISTEN", Control::Nothing))?,
-            "discard" if self.eat("all") => ("DISCARD ALL", Control::DiscardAll),
-            "discard" => return unsupported("DISCARD without ALL"),
+            "discard" => self.discard()?,
             _ if OTHER_STATEMENTS.split(' ').any(|other| other == word) => {
                 return unsupported(word.to_uppercase());
             }
             _ => return Ok(None),
         }))
-    }
-
-    /// Returns the settings that the modes stand for.
-    fn transaction_modes(&mut self, prefix: &str) -> Result<Options> {
-        const MODES: [(&str, (&str, &str)); 8] = [
-            ("isolation level serializable", ("isolation", "serializable")),
-            ("isolation level repeatable read", ("isolation", "repeatable read")),
-            ("isolation level read committed", ("isolation", "read committed")),
-            ("isolation level read uncommitted", ("isolation", "read uncommitted")),
-            ("read only", ("read_only", "on")),
-            ("read write", ("read_only", "off")),
-            ("deferrable", ("deferrable", "on")),
-            ("not deferrable", ("deferrable", "off")),
-        ];
-        let mut settings = Vec::new();
-        while !self.is_at_end() {
-            let Some((name, value)) = self.choose(&MODES) else { return self.unexpected() };
-            settings.push((format!("{prefix}transaction_{name}"), Some(value.to_owned())));
-            self.eat(",");
-        }
-        Ok(settings)
-    }
-
-    fn setting_name(&mut self) -> Result<String> {
-        match self.choose(&[
-            ("time zone", "timezone"),
-            ("transaction isolation level", "transaction_isolation"),
-            ("session authorization", "session_authorization"),
-        ]) {
-            Some(name) => Ok(name.to_owned()),
-            None => Ok(self.dotted()?.join(".")),
-        }
-    }
-
-    fn set(&mut self) -> Result<Control> {
-        let is_local = !self.eat("session") && self.eat("local");
-        self.refuse(
-            "SET",
-            &["role", "authorization", "transaction snapshot", "time zone interval"],
-        )?;
-        if let Some(prefix) =
-            self.choose(&[("transaction", ""), ("characteristics as transaction", "default_")])
-        {
-            return Ok(Control::Set { settings: self.transaction_modes(prefix)?, is_local });
-        }
-        let special = self.choose(&[
-            ("time zone", "timezone"),
-            ("schema", "search_path"),
-            ("names", "client_encoding"),
-        ]);
-        let name = special.map_or_else(|| self.setting_name(), |name| Ok(name.to_owned()))?;
-        if special.is_none() && !self.eat("=") {
-            self.expect("to")?;
-        }
-        let value = if self.eat("default") || special.is_some() && self.eat("local") {
-            None
-        } else {
-            let quoted = |value: String| {
-                if name == "search_path" { quote_identifier(&value) } else { value }
-            };
-            Some(self.list(|it| it.option_value().map(quoted))?.join(", "))
-        };
-        Ok(Control::Set { settings: vec![(name, value)], is_local })
     }
 
     fn copy(&mut self) -> Result<Statement> {

@@ -96,6 +96,13 @@ impl Function {
     }
 }
 
+impl Function {
+    /// Returns true if a call may name its arguments.
+    pub fn has_argument_names(&self) -> bool {
+        self.parameters.iter().any(|parameter| parameter.default.is_some())
+    }
+}
+
 /// A row of `pg_operator`. Its operands are the parameters of its function.
 #[derive(Clone, Copy, Debug)]
 pub struct Operator {
@@ -140,6 +147,22 @@ pub enum ParameterType {
     Compatible,
     /// `anycompatiblearray`.
     CompatibleArray,
+}
+
+impl ParameterType {
+    /// Returns its row of `pg_type`.
+    pub fn in_catalog(self) -> Type {
+        match self {
+            Self::Exact(ty) => ty,
+            Self::Any => Type::Any,
+            Self::AnyElement => Type::Anyelement,
+            Self::AnyArray => Type::Anyarray,
+            Self::AnyNonArray => Type::Anynonarray,
+            Self::AnyEnum => Type::Anyenum,
+            Self::Compatible => Type::Anycompatible,
+            Self::CompatibleArray => Type::Anycompatiblearray,
+        }
+    }
 }
 
 /// An output of a function.
@@ -189,6 +212,13 @@ pub enum Body {
     /// PostgreSQL has this signature, and a call fails with `0A000`. It is declared so that such a
     /// call does not reach another signature by a cast.
     Unsupported,
+}
+
+impl Body {
+    /// Returns true if an argument that is NULL makes the result NULL or empty, without a call.
+    pub fn is_strict(self) -> bool {
+        matches!(self, Self::Strict(_) | Self::Set(_) | Self::Effect(_))
+    }
 }
 
 /// The way in which an aggregate combines its rows. All but `Collect` skip NULLs.

@@ -44,7 +44,9 @@ macro_rules! types {
 types! {
     Bool Bytea Char Name Int8 Int2 Int2vector Int4 Regproc Text Oid Xid Oidvector Json NodeTree
     Float4 Float8 Unknown Aclitem Bpchar Varchar Date Time Timestamp Timestamptz Interval Numeric
-    Regclass Regtype Record Anyarray Void Uuid Jsonb Regnamespace
+    Regprocedure Regoper Regoperator Regclass Regtype Record Cstring Any Anyarray Void Trigger
+    Internal Anyelement Anynonarray Uuid Anyenum Regconfig Regdictionary Jsonb EventTrigger
+    Regnamespace Regrole Regcollation Anycompatible Anycompatiblearray
 }
 
 /// The type of an array's elements.

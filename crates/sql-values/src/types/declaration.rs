@@ -107,6 +107,11 @@ pub struct Layout {
 impl Layout {
     pub(super) const VARIABLE: Self = Self { bytes: -1, alignment: 'i', storage: 'x' };
 
+    /// Returns `pg_type.typbyval`.
+    pub fn is_passed_by_value(self) -> bool {
+        (1..=8).contains(&self.bytes)
+    }
+
     pub(super) const fn fixed(bytes: i16, alignment: char) -> Self {
         Self { bytes, alignment, storage: 'p' }
     }

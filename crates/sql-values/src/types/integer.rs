@@ -70,6 +70,13 @@ pub(super) static INT4: Declaration = Declaration {
         Cast::new(10124, Type::Regnamespace, Assignment, from_oid_bits),
         Cast::new(10048, Type::Regproc, Assignment, from_oid_bits),
         Cast::new(10094, Type::Regtype, Assignment, from_oid_bits),
+        Cast::new(10057, Type::Regprocedure, Assignment, from_oid_bits),
+        Cast::new(10064, Type::Regoper, Assignment, from_oid_bits),
+        Cast::new(10073, Type::Regoperator, Assignment, from_oid_bits),
+        Cast::new(10101, Type::Regconfig, Assignment, from_oid_bits),
+        Cast::new(10108, Type::Regdictionary, Assignment, from_oid_bits),
+        Cast::new(10117, Type::Regrole, Assignment, from_oid_bits),
+        Cast::new(10087, Type::Regcollation, Assignment, from_oid_bits),
     ],
     ..INTEGER
 };
@@ -95,6 +102,13 @@ pub(super) static INT8: Declaration = Declaration {
         Cast::new(10123, Type::Regnamespace, Assignment, from_integer).by(1288, "int8"),
         Cast::new(10047, Type::Regproc, Assignment, from_integer).by(1288, "int8"),
         Cast::new(10093, Type::Regtype, Assignment, from_integer).by(1288, "int8"),
+        Cast::new(10056, Type::Regprocedure, Assignment, from_integer).by(1288, "int8"),
+        Cast::new(10063, Type::Regoper, Assignment, from_integer).by(1288, "int8"),
+        Cast::new(10072, Type::Regoperator, Assignment, from_integer).by(1288, "int8"),
+        Cast::new(10100, Type::Regconfig, Assignment, from_integer).by(1288, "int8"),
+        Cast::new(10107, Type::Regdictionary, Assignment, from_integer).by(1288, "int8"),
+        Cast::new(10116, Type::Regrole, Assignment, from_integer).by(1288, "int8"),
+        Cast::new(10086, Type::Regcollation, Assignment, from_integer).by(1288, "int8"),
     ],
     ..INTEGER
 };

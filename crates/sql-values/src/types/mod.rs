@@ -5,6 +5,7 @@
 //!
 //! To add a type, write its file, and name it in `data_type.rs` and `registry.rs`.
 
+mod alias;
 mod array;
 mod boolean;
 mod bytea;

@@ -31,7 +31,19 @@ pub(super) static VOID: Declaration = Declaration {
     ..Declaration::USUAL
 };
 
-/// Some columns of the catalog have it, and all of those are NULL.
+/// The types that only the signatures of functions name. Some columns of the catalog have the type
+/// `anyarray`, and all of those are NULL.
+const OF_SIGNATURES: Declaration = Declaration { category: Category::Pseudo, ..Declaration::USUAL };
+
+pub(super) static ANY: Declaration = Declaration {
+    oid: 2276,
+    name: "any",
+    sql_name: "\"any\"",
+    layout: Layout::fixed(4, 'i'),
+    routines: routines![2294 any_in, 2295 any_out],
+    ..OF_SIGNATURES
+};
+
 pub(super) static ANYARRAY: Declaration = Declaration {
     oid: 2277,
     name: "anyarray",
@@ -40,6 +52,89 @@ pub(super) static ANYARRAY: Declaration = Declaration {
     routines: routines![
         2296 anyarray_in, 2297 anyarray_out, 2502 anyarray_recv, 2503 anyarray_send
     ],
-    category: Category::Pseudo,
-    ..Declaration::USUAL
+    ..OF_SIGNATURES
+};
+
+pub(super) static ANYCOMPATIBLE: Declaration = Declaration {
+    oid: 5077,
+    name: "anycompatible",
+    sql_name: "anycompatible",
+    layout: Layout::fixed(4, 'i'),
+    routines: routines![5086 anycompatible_in, 5087 anycompatible_out],
+    ..OF_SIGNATURES
+};
+
+pub(super) static ANYCOMPATIBLEARRAY: Declaration = Declaration {
+    oid: 5078,
+    name: "anycompatiblearray",
+    sql_name: "anycompatiblearray",
+    layout: Layout { bytes: -1, alignment: 'd', storage: 'x' },
+    routines: routines![
+        5088 anycompatiblearray_in, 5089 anycompatiblearray_out, 5090 anycompatiblearray_recv, 5091 anycompatiblearray_send
+    ],
+    ..OF_SIGNATURES
+};
+
+pub(super) static ANYELEMENT: Declaration = Declaration {
+    oid: 2283,
+    name: "anyelement",
+    sql_name: "anyelement",
+    layout: Layout::fixed(4, 'i'),
+    routines: routines![2312 anyelement_in, 2313 anyelement_out],
+    ..OF_SIGNATURES
+};
+
+pub(super) static ANYENUM: Declaration = Declaration {
+    oid: 3500,
+    name: "anyenum",
+    sql_name: "anyenum",
+    layout: Layout::fixed(4, 'i'),
+    routines: routines![3504 anyenum_in, 3505 anyenum_out],
+    ..OF_SIGNATURES
+};
+
+pub(super) static ANYNONARRAY: Declaration = Declaration {
+    oid: 2776,
+    name: "anynonarray",
+    sql_name: "anynonarray",
+    layout: Layout::fixed(4, 'i'),
+    routines: routines![2777 anynonarray_in, 2778 anynonarray_out],
+    ..OF_SIGNATURES
+};
+
+pub(super) static CSTRING: Declaration = Declaration {
+    oid: 2275,
+    array_oid: 1263,
+    name: "cstring",
+    sql_name: "cstring",
+    layout: Layout::fixed(-2, 'c'),
+    routines: routines![2292 cstring_in, 2293 cstring_out, 2500 cstring_recv, 2501 cstring_send],
+    ..OF_SIGNATURES
+};
+
+pub(super) static EVENT_TRIGGER: Declaration = Declaration {
+    oid: 3838,
+    name: "event_trigger",
+    sql_name: "event_trigger",
+    layout: Layout::fixed(4, 'i'),
+    routines: routines![3594 event_trigger_in, 3595 event_trigger_out],
+    ..OF_SIGNATURES
+};
+
+pub(super) static INTERNAL: Declaration = Declaration {
+    oid: 2281,
+    name: "internal",
+    sql_name: "internal",
+    layout: Layout::fixed(8, 'd'),
+    routines: routines![2304 internal_in, 2305 internal_out],
+    ..OF_SIGNATURES
+};
+
+pub(super) static TRIGGER: Declaration = Declaration {
+    oid: 2279,
+    name: "trigger",
+    sql_name: "trigger",
+    layout: Layout::fixed(4, 'i'),
+    routines: routines![2300 trigger_in, 2301 trigger_out],
+    ..OF_SIGNATURES
 };

@@ -5,7 +5,7 @@ use std::{borrow::Cow, fmt};
 use bytes::{Buf, BufMut};
 
 use super::{
-    array, boolean, bytea,
+    alias, array, boolean, bytea,
     context::{Context, Style},
     data_type::{LAST_OID, Modifier, Oid, Type},
     date,
@@ -22,21 +22,30 @@ impl Type {
     pub fn declaration(self) -> &'static Declaration {
         match self {
             Self::Aclitem => &string::ACLITEM,
+            Self::Any => &pseudo::ANY,
             Self::Anyarray => &pseudo::ANYARRAY,
+            Self::Anycompatible => &pseudo::ANYCOMPATIBLE,
+            Self::Anycompatiblearray => &pseudo::ANYCOMPATIBLEARRAY,
+            Self::Anyelement => &pseudo::ANYELEMENT,
+            Self::Anyenum => &pseudo::ANYENUM,
+            Self::Anynonarray => &pseudo::ANYNONARRAY,
             Self::Array(_) => &array::ARRAY,
             Self::Bool => &boolean::BOOL,
             Self::Bpchar => &string::BPCHAR,
             Self::Bytea => &bytea::BYTEA,
             Self::Char => &string::CHAR,
             Self::Composite(_) => &record::COMPOSITE,
+            Self::Cstring => &pseudo::CSTRING,
             Self::Date => &date::DATE,
             Self::Enum(_) => &enumeration::ENUM,
+            Self::EventTrigger => &pseudo::EVENT_TRIGGER,
             Self::Float4 => &float::FLOAT4,
             Self::Float8 => &float::FLOAT8,
             Self::Int2 => &integer::INT2,
             Self::Int2vector => &array::INT2VECTOR,
             Self::Int4 => &integer::INT4,
             Self::Int8 => &integer::INT8,
+            Self::Internal => &pseudo::INTERNAL,
             Self::Interval => &interval::INTERVAL,
             Self::Json => &json::JSON,
             Self::Jsonb => &json::JSONB,
@@ -46,14 +55,22 @@ impl Type {
             Self::Oid => &oid::OID,
             Self::Oidvector => &array::OIDVECTOR,
             Self::Record => &record::RECORD,
-            Self::Regclass => &oid::REGCLASS,
-            Self::Regnamespace => &oid::REGNAMESPACE,
-            Self::Regproc => &oid::REGPROC,
-            Self::Regtype => &oid::REGTYPE,
+            Self::Regclass => &alias::REGCLASS,
+            Self::Regcollation => &alias::REGCOLLATION,
+            Self::Regconfig => &alias::REGCONFIG,
+            Self::Regdictionary => &alias::REGDICTIONARY,
+            Self::Regnamespace => &alias::REGNAMESPACE,
+            Self::Regoper => &alias::REGOPER,
+            Self::Regoperator => &alias::REGOPERATOR,
+            Self::Regproc => &alias::REGPROC,
+            Self::Regprocedure => &alias::REGPROCEDURE,
+            Self::Regrole => &alias::REGROLE,
+            Self::Regtype => &alias::REGTYPE,
             Self::Text => &string::TEXT,
             Self::Time => &time::TIME,
             Self::Timestamp => &timestamp::TIMESTAMP,
             Self::Timestamptz => &timestamp::TIMESTAMPTZ,
+            Self::Trigger => &pseudo::TRIGGER,
             Self::Unknown => &pseudo::UNKNOWN,
             Self::Uuid => &uuid::UUID,
             Self::Varchar => &string::VARCHAR,
@@ -150,6 +167,11 @@ impl Type {
     pub fn array(self) -> Result<Self> {
         let array = self.array_if_any().filter(|_| self.element().is_none());
         array.ok_or_else(|| error!(NotSupported, "an array of {self} is not supported"))
+    }
+
+    /// Returns true if numbers may follow its name.
+    pub fn takes_modifier(self) -> bool {
+        self.scalar().declaration().modifier.is_some()
     }
 
     /// Returns the modifier for the numbers behind its name.

@@ -310,6 +310,12 @@ impl From<usize> for Value {
     }
 }
 
+impl From<char> for Value {
+    fn from(character: char) -> Self {
+        character.to_string().into()
+    }
+}
+
 impl From<&Self> for Value {
     fn from(value: &Self) -> Self {
         value.clone()

@@ -3,6 +3,7 @@
 use palisade_sql_plan::{
     binder::{Role, bind_definition, show_definition},
     catalog::{Definition, ForeignKey, Index, IndexKey, Namespace, Object, Oid},
+    functions,
     plan::Kind,
     syntax::ast::{Deferral, Form, ReferentialAction},
 };
@@ -81,6 +82,9 @@ impl<'a> Describer<'a> {
 
 /// A `pg_node_tree` has the id of a table, a kind, and a position within the table.
 pub(super) fn expression(namespace: &Namespace, arguments: &[Value]) -> Result<Value> {
+    if let Some(function) = arguments[0].text().strip_suffix(" arguments 0") {
+        return Ok(function.parse().ok().and_then(functions::defaults).into());
+    }
     let found = || {
         let mut words = arguments[0].text().split(' ');
         let table = namespace.catalog.get(words.next()?.parse().ok()?)?;

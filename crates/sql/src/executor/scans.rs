@@ -5,9 +5,10 @@ use std::{ops::Range, vec};
 use bytes::Bytes;
 use palisade_client::{ClientError, MAX_PAGE_ROWS, Rejection};
 use palisade_sql_plan::{
-    catalog::{Index, Object, SystemRows},
+    catalog::{Index, Object},
     plan::{Expr, Node, Scan, Slot},
     syntax::ast::WaitPolicy,
+    system::{self, Source},
 };
 use palisade_sql_values::{
     error::{Field, Result},
@@ -145,20 +146,16 @@ impl Execution<'_> {
     ) -> Result<()> {
         let (column, store) = (lookup.map(|it| it.0), self.transaction.borrow().store.clone());
         if !self.caches.borrow().system.contains_key(&(table.id, column)) {
-            let (mut rows, mut grouped) = (SystemRows::new(table, self.namespace)?, Grouped::new());
-            if table.name == "pg_database" {
-                store
-                    .databases()
-                    .await?
-                    .ids()
-                    .iter()
-                    .for_each(|(name, id)| rows.add_database(*id, name));
+            let declaration = system::table(table.id).expect("the table is one of the system");
+            let progress = store.shared.progress(self.namespace.catalog.keys.0);
+            let mut source = Source { namespace: self.namespace, databases: Vec::new(), progress };
+            if declaration.lists_databases {
+                source.databases.extend(store.databases().await?.ids().clone());
             }
-            let catalog = &self.namespace.catalog;
-            for (process_id, progress) in store.shared.progress(catalog.keys.0) {
-                rows.add_progress(catalog, process_id, progress);
-            }
-            for row in rows.rows {
+            let mut grouped = Grouped::new();
+            for mut row in (declaration.rows)(&source)? {
+                // The last slot is that of `tableoid`.
+                row.push(table.id.into());
                 grouped.entry(column.map(|at| row[at].clone()).into()).or_default().push(row);
             }
             self.caches.borrow_mut().system.insert((table.id, column), grouped.into());

@@ -3,10 +3,10 @@
 use std::{future::pending, mem, pin::pin, rc::Rc};
 
 use palisade_sql_plan::{
-    catalog::Progress,
     copy::{CopyData, LineFinder},
     plan::Action,
     syntax::ast::{self, BuildPhase, BuildStep, Ddl},
+    system::Progress,
 };
 use palisade_sql_values::error::{Code, Field, Result};
 

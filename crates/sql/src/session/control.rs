@@ -2,7 +2,7 @@
 
 use palisade_sql_plan::{
     catalog::Namespace,
-    syntax::ast::{Control, CursorOptions},
+    syntax::ast::{Control, CursorOptions, Discarded},
 };
 use palisade_sql_values::error::{Error, Result};
 
@@ -96,18 +96,8 @@ impl Session {
                     .iter()
                     .try_for_each(|(name, value)| self.set(name, value.as_deref(), *is_local))?;
             }
-            Control::DiscardAll if !self.is_between_transactions() => {
-                fail!(ActiveTransaction, "DISCARD ALL cannot run inside a transaction block")
-            }
-            Control::ResetAll | Control::DiscardAll => {
-                self.settings.reset_all(self.defaults.clone())?;
-                if let Control::DiscardAll = control {
-                    (self.values.current, self.values.last, self.cursors, self.prepared) =
-                        Default::default();
-                    self.values.locks.unlock(None);
-                    done.release = Some(Release::All);
-                }
-            }
+            Control::ResetAll => self.settings.reset_all(self.defaults.clone())?,
+            Control::Discard(discarded) => done.release = self.discard(*discarded)?,
             Control::Deallocate(Some(name)) if self.prepared.remove(name).is_some() => {}
             Control::Deallocate(name) => {
                 self.prepared.retain(|_, _| name.is_some());
@@ -147,6 +137,25 @@ impl Session {
             depth: Some(self.savepoints.len()),
         };
         self.cursors.add(name, cursor).map(|()| outcome)
+    }
+
+    fn discard(&mut self, discarded: Discarded) -> Result<Option<Release>> {
+        match discarded {
+            Discarded::All if !self.is_between_transactions() => {
+                fail!(ActiveTransaction, "DISCARD ALL cannot run inside a transaction block")
+            }
+            Discarded::All => {
+                self.settings.reset_all(self.defaults.clone())?;
+                (self.cursors, self.prepared) = Default::default();
+                self.values.locks.unlock(None);
+                self.discard(Discarded::Sequences)?;
+                return Ok(Some(Release::All));
+            }
+            Discarded::Sequences => (self.values.current, self.values.last) = Default::default(),
+            // A plan is made again whenever it could differ, and no table is temporary.
+            Discarded::Plans | Discarded::TemporaryTables => {}
+        }
+        Ok(None)
     }
 
     fn begin(&mut self) {

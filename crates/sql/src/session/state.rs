@@ -273,7 +273,8 @@ impl Session {
         Ok(Completion { tag: outcome.tag, release: None, notices })
     }
 
-    pub(super) fn is_between_transactions(&self) -> bool {
+    /// Returns true if the next statement begins a transaction.
+    pub fn is_between_transactions(&self) -> bool {
         self.status == Status::Idle && self.block.as_ref().is_none_or(Block::is_empty)
     }
 

@@ -7,10 +7,13 @@ use futures_util::future::LocalBoxFuture;
 use palisade_access::SqlDatabases;
 use palisade_base::Planted;
 use palisade_client::{Client, ClientError, Prefix, Rejection, Snapshot, Timestamp};
-use palisade_sql_plan::catalog::{
-    Body, Catalog, Item, Object, Oid, PUBLIC_SCHEMA,
-    keys::Keys,
-    stored::{Format, decode},
+use palisade_sql_plan::{
+    catalog::{
+        Body, Catalog, Item, Object, Oid, PUBLIC_SCHEMA,
+        keys::Keys,
+        stored::{Format, decode},
+    },
+    system::new_catalog,
 };
 use palisade_sql_values::{
     error::{Error, Field, Result, Retry},
@@ -221,7 +224,7 @@ impl Store {
     }
 
     pub(crate) async fn open(&self, database: &str) -> Result<Rc<Catalog>> {
-        self.current(&Rc::new(Catalog::new(database, self.keys(database).await?, 0))).await
+        self.current(&Rc::new(new_catalog(database, self.keys(database).await?, 0))).await
     }
 
     /// Returns the latest catalog of the same database that this thread has seen.
@@ -256,7 +259,7 @@ impl Store {
             else {
                 fail!(UndefinedDatabase, "database \"{}\" does not exist", known.database)
             };
-            let mut catalog = Catalog::new(&known.database, keys, u64::from_be_bytes(version));
+            let mut catalog = new_catalog(&known.database, keys, u64::from_be_bytes(version));
             for row in &rows[1..] {
                 if row.key == keys.format() {
                     catalog.format = Format::of(&row.value)?;

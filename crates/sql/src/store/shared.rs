@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use palisade_sql_plan::catalog::{Oid, Progress};
+use palisade_sql_plan::{catalog::Oid, system::Progress};
 use parking_lot::Mutex;
 
 use super::counters::Counters;

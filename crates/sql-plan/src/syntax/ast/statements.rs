@@ -303,7 +303,8 @@ pub enum Statement {
     /// With the table, if the query stands for all of it.
     CopyTo(Box<Query>, Option<Name>, Options),
     Explain(Box<Statement>),
-    Show(String),
+    /// Shows a setting, or all.
+    Show(Option<String>),
     Prepare {
         name: String,
         types: Vec<TypeName>,
@@ -359,7 +360,16 @@ pub enum Control {
     Deallocate(Option<String>),
     /// Closes a portal, or all.
     Close(Option<String>),
-    DiscardAll,
+    Discard(Discarded),
     /// An empty text, or `UNLISTEN`.
     Nothing,
+}
+
+/// The part of a session that `DISCARD` resets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Discarded {
+    All,
+    Plans,
+    Sequences,
+    TemporaryTables,
 }

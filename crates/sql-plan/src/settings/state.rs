@@ -1,0 +1,343 @@
+//! The values of the settings in one session.
+
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+
+use palisade_sql_values::{
+    error::{Error, Result, unsupported},
+    time::Zone,
+    types::{Style, Type, WithoutCatalog, parse_bool},
+};
+
+use super::{
+    definition::{Definition, Effect},
+    effective, tuning,
+    values::{Unit, Values, invalid, show_bound},
+};
+use crate::missing::{self, Missing};
+
+/// The size of all names and values that a session has set.
+const MAX_BYTES: usize = 64 << 10;
+
+/// The source of the present time, which a simulation replaces.
+pub trait WallClock: fmt::Debug + Send + Sync {
+    /// Returns the time as a value of `timestamptz`.
+    fn timestamp_us(&self) -> i64;
+}
+
+/// The settings of a session.
+///
+/// ```
+/// use palisade_sql_plan::settings::Settings;
+///
+/// let mut settings = Settings::new("anna");
+/// settings.set("WORK_MEM", "2048")?;
+/// assert_eq!(settings.get("work_mem")?, ("work_mem", "2MB"));
+/// assert!(settings.set("work_mem", "2 minutes").is_err());
+/// # Ok::<(), palisade_sql_values::error::Error>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Those that were set, by the usual spellings of their names. Custom ones are in lower case.
+    values: BTreeMap<String, String>,
+    /// The name of the session's user.
+    pub user: String,
+    /// Those that change the text of values.
+    pub style: Style,
+    /// The schemas of `search_path`.
+    pub path: Vec<String>,
+    /// The past time at which transactions read.
+    pub read_time_us: Option<i64>,
+    /// The clock from which a relative time counts. Without one, no past time can be set.
+    pub clock: Option<Arc<dyn WallClock>>,
+}
+
+/// A setting as `pg_settings` and the manual describe it.
+#[derive(Clone, Debug)]
+pub struct Described {
+    /// Its usual spelling.
+    pub name: &'static str,
+    /// What a change does.
+    pub effect: Effect,
+    /// The name of its type.
+    pub kind: &'static str,
+    /// The unit of its numbers.
+    pub unit: Option<&'static str>,
+    /// The value as `SHOW` gives it.
+    pub shown: String,
+    /// The value in the unit.
+    pub value: String,
+    /// The default in the unit.
+    pub default: String,
+    /// The session has changed it.
+    pub is_set: bool,
+    /// The least and the greatest number.
+    pub bounds: Option<[String; 2]>,
+    /// The words that it takes.
+    pub choices: Option<&'static [&'static str]>,
+}
+
+fn definitions() -> impl Iterator<Item = &'static Definition> {
+    effective::SETTINGS.iter().chain(tuning::SETTINGS)
+}
+
+/// Returns `None` for a custom setting, whose name has a dot.
+fn definition(name: &str) -> Result<Option<&'static Definition>> {
+    let found = definitions().find(|definition| definition.name.eq_ignore_ascii_case(name));
+    let is_custom = |(prefix, _): (&str, &str)| !prefix.eq_ignore_ascii_case("palisade");
+    if found.is_some() || name.split_once('.').is_some_and(is_custom) {
+        return Ok(found);
+    }
+    missing::check(Missing::Setting, &name.to_lowercase())?;
+    Err(unrecognized(name))
+}
+
+fn unrecognized(name: &str) -> Error {
+    error!(UndefinedObject, "unrecognized configuration parameter \"{name}\"")
+}
+
+/// Compares names such as `UTF8` and `utf-8`.
+fn is_spelling_of(name: &str, value: &str) -> bool {
+    let letters =
+        |text: &str| text.to_lowercase().replace(|sign: char| !sign.is_alphanumeric(), "");
+    letters(name) == letters(value)
+}
+
+impl Settings {
+    /// Returns the defaults.
+    pub fn new(user: &str) -> Self {
+        Self {
+            values: BTreeMap::new(),
+            user: user.to_owned(),
+            style: Style::DEFAULT,
+            read_time_us: None,
+            clock: None,
+            path: vec![user.to_owned(), "public".to_owned()],
+        }
+    }
+
+    /// Returns the usual spelling of a name, and the value.
+    ///
+    /// # Errors
+    ///
+    /// `42704` for an unknown name, and for a custom setting that was never set.
+    pub fn get<'a>(&'a self, name: &'a str) -> Result<(&'a str, &'a str)> {
+        match definition(name)? {
+            Some(definition) => Ok((definition.name, self.value(definition))),
+            None => {
+                Ok((name, self.values.get(&name.to_lowercase()).ok_or_else(|| unrecognized(name))?))
+            }
+        }
+    }
+
+    fn value(&self, definition: &Definition) -> &str {
+        self.values.get(definition.name).map_or_else(|| self.default(definition), String::as_str)
+    }
+
+    fn default(&self, definition: &Definition) -> &str {
+        match definition.effect {
+            Effect::OfTransaction(default) => self.get(default).expect("it is declared").1,
+            _ if definition.name == "session_authorization" => &self.user,
+            _ => definition.default,
+        }
+    }
+
+    /// Changes a setting. After an error, all are as before.
+    ///
+    /// # Errors
+    ///
+    /// The name is unknown, the value is invalid or not supported, or all values that were set
+    /// exceed 64 KiB.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        let definition = definition(name)?;
+        let bytes: usize = self.values.iter().map(|(name, value)| name.len() + value.len()).sum();
+        if bytes + name.len() + value.len() > MAX_BYTES {
+            fail!(LimitExceeded, "the settings of a session may have {MAX_BYTES} bytes");
+        }
+        let (name, value) = match definition {
+            Some(definition) => (definition.name.to_owned(), self.accept(definition, value)?),
+            None => (name.to_lowercase(), value.to_owned()),
+        };
+        self.values.insert(name, value);
+        Ok(())
+    }
+
+    /// Checks a value and lets it take effect. Returns it as `SHOW` gives it.
+    fn accept(&mut self, definition: &Definition, value: &str) -> Result<String> {
+        let name = definition.name;
+        if definition.effect == Effect::Fixed {
+            fail!(FixedSetting, "parameter \"{name}\" cannot be changed");
+        }
+        let spelled = definition.values.spell(name, value)?;
+        let Effect::OnlyDefault(others) = definition.effect else {
+            return self.apply(name, spelled);
+        };
+        let default = self.default(definition);
+        if !others.iter().chain([&default]).any(|known| is_spelling_of(known, &spelled)) {
+            return unsupported(format_args!("the value \"{value}\" of {name}"));
+        }
+        Ok(default.to_owned())
+    }
+
+    /// Parses the settings that are kept as more than a text.
+    fn apply(&mut self, name: &str, value: String) -> Result<String> {
+        let (style, invalid) = (&mut self.style, || invalid(name, &value));
+        match name {
+            "palisade.read_time" if value.is_empty() => self.read_time_us = None,
+            "palisade.read_time" => {
+                let time_us = self.parse_past(&value)?;
+                let time = time_us.into();
+                let shown = Type::Timestamptz.format_text(&time, &Style::DEFAULT)?;
+                self.read_time_us = Some(time_us);
+                return Ok(shown.into_owned());
+            }
+            "role" if value == "none" => {}
+            "role" | "session_authorization" if value != self.user => {
+                return unsupported("a change to another role");
+            }
+            "search_path" => self.path = self.parse_path(&value).ok_or_else(invalid)?,
+            "TimeZone" => {
+                style.zone = value.parse().map_or_else(
+                    |_| Zone::named(&value),
+                    |hours: f64| Zone::fixed((hours * 3600.0) as i64),
+                )?;
+                return Ok(style.zone.name().unwrap_or(&value).to_owned());
+            }
+            _ => {}
+        }
+        Ok(value)
+    }
+
+    /// Returns true if a setting lasts only until the transaction ends.
+    pub fn is_of_transaction(name: &str) -> bool {
+        matches!(definition(name), Ok(Some(Definition { effect: Effect::OfTransaction(_), .. })))
+    }
+
+    /// Fails for a change that would let a read-only transaction write.
+    pub fn check_change_after_query(&self, name: &str, value: &str) -> Result<()> {
+        if name.eq_ignore_ascii_case("transaction_read_only")
+            && self.is_read_only()
+            && parse_bool(value) == Some(false)
+        {
+            fail!(ActiveTransaction, "transaction read-write mode must be set before any query");
+        }
+        Ok(())
+    }
+
+    /// Parses a timestamp, or a negative interval such as `-90 s`.
+    fn parse_past(&self, text: &str) -> Result<i64> {
+        let Some(clock) = &self.clock else { return unsupported("a past time in this place") };
+        let context = WithoutCatalog { style: self.style.clone(), now_us: clock.timestamp_us() };
+        let time_us = if text.starts_with('-') {
+            let span = Type::Interval.parse_text(text, &context)?.interval();
+            i128::from(context.now_us) + span.total_us()
+        } else {
+            Type::Timestamptz.parse_text(text, &context)?.int().into()
+        };
+        if !(0..=context.now_us.into()).contains(&time_us) {
+            fail!(InvalidParameter, "palisade.read_time must lie in the recent past");
+        }
+        Ok(time_us as i64)
+    }
+
+    fn parse_path(&self, text: &str) -> Option<Vec<String>> {
+        let mut is_quoted = false;
+        let names = text.split(|letter| {
+            is_quoted ^= letter == '"';
+            letter == ',' && !is_quoted
+        });
+        names
+            .map(|name| {
+                let name = match name.trim().strip_prefix('"') {
+                    Some(rest) => rest.strip_suffix('"')?.replace("\"\"", "\""),
+                    None => name.trim().to_ascii_lowercase(),
+                };
+                Some(if name == "$user" { self.user.clone() } else { name })
+            })
+            .collect()
+    }
+
+    /// Returns the settings of which the protocol reports each change, with their values.
+    pub fn reported(&self) -> impl Iterator<Item = (&str, &str)> {
+        let reported = effective::SETTINGS.iter().take_while(|definition| definition.is_reported);
+        reported.map(|definition| (definition.name, self.value(definition)))
+    }
+
+    /// Returns each setting that is not custom, with its value.
+    pub fn all(&self) -> impl Iterator<Item = (&str, &str)> {
+        definitions().map(|definition| (definition.name, self.value(definition)))
+    }
+
+    /// Describes each setting that is not custom, in the order of their names.
+    pub fn described(&self) -> Vec<Described> {
+        let mut all = Vec::from_iter(definitions().map(|definition| {
+            let (values, shown) = (definition.values, self.value(definition));
+            Described {
+                name: definition.name,
+                effect: definition.effect,
+                kind: values.kind(),
+                unit: values.unit().name(),
+                shown: shown.to_owned(),
+                value: values.in_own_unit(shown),
+                default: values.in_own_unit(self.default(definition)),
+                is_set: self.values.contains_key(definition.name),
+                bounds: values.bounds().map(|bounds| bounds.map(show_bound)),
+                choices: if let Values::OneOf(choices) = values { Some(choices) } else { None },
+            }
+        }));
+        all.sort_by_key(|setting| setting.name.to_lowercase());
+        all
+    }
+
+    /// Returns the rows after which a lone `COPY` commits, unless it is atomic.
+    pub fn copy_batch_rows(&self) -> Option<usize> {
+        self.values.get("palisade.copy_batch_rows")?.parse().ok().filter(|rows| *rows > 0)
+    }
+
+    /// Returns false in a read-only transaction, and in one that reads the past.
+    pub fn may_write(&self) -> bool {
+        !self.is_read_only() && self.read_time_us.is_none()
+    }
+
+    /// Returns a setting such as `statement_timeout`, unless it is 0.
+    pub fn timeout(&self, name: &str) -> Option<Duration> {
+        let ms = Unit::Milliseconds.parse(self.values.get(name)?)?;
+        (ms > 0.0).then(|| Duration::from_millis(ms as u64))
+    }
+
+    /// Returns true if the client wants a warning, or a notice.
+    pub fn shows(&self, is_warning: bool) -> bool {
+        let least = self.values.get("client_min_messages");
+        least.is_none_or(|least| least != "error" && (is_warning || least != "warning"))
+    }
+
+    /// Returns the setting `transaction_read_only`.
+    pub fn is_read_only(&self) -> bool {
+        let value = self.values.get("transaction_read_only");
+        let value = value.or(self.values.get("default_transaction_read_only"));
+        value.is_some_and(|value| value == "on")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_default_can_be_set_and_is_shown_as_it_is_declared() {
+        let defaults = Settings::new("anna");
+        for definition in definitions().filter(|definition| definition.effect != Effect::Fixed) {
+            let (mut settings, default) = (defaults.clone(), defaults.value(definition));
+            settings.set(definition.name, default).unwrap();
+            assert_eq!(settings.get(definition.name).unwrap(), (definition.name, default));
+            assert_eq!(settings.style, defaults.style);
+        }
+    }
+
+    #[test]
+    fn names_are_unique_and_the_reported_ones_are_first() {
+        let settings = Settings::new("anna");
+        assert!(settings.described().windows(2).all(|pair| pair[0].name != pair[1].name));
+        let reported = definitions().filter(|definition| definition.is_reported);
+        assert_eq!(settings.reported().count(), reported.count());
+    }
+}

@@ -1,0 +1,125 @@
+//! Access methods and operator classes. All indexes are ordered, so they are shown as `btree`.
+
+use palisade_sql_values::types::{Oid, Type};
+
+use super::declaration::{SystemTable, no_function, system_table};
+use crate::catalog::{
+    SYSTEM_SCHEMA,
+    builtin::{BTREE, HEAP, OWNER},
+};
+
+pub(super) const TABLES: &[SystemTable] = &[PG_AM, PG_OPCLASS, PG_OPFAMILY];
+
+const PG_AM: SystemTable = system_table!(2601 pg_am |_|
+    for (method, kind) in [(HEAP, 't'), (BTREE, 'i')] => {
+        oid: Oid = method.oid,
+        amname: Name = method.name,
+        amhandler: Regproc = no_function(),
+        amtype: Char = kind,
+    }
+);
+
+const PG_OPCLASS: SystemTable = system_table!(2616 pg_opclass |_|
+    for class in CLASSES => {
+        oid: Oid = class.oid,
+        opcmethod: Oid = BTREE.oid,
+        opcname: Name = class.name,
+        opcnamespace: Oid = SYSTEM_SCHEMA,
+        opcowner: Oid = OWNER,
+        opcfamily: Oid = class.family,
+        opcintype: Oid = class.ty.oid(),
+        opcdefault: Bool = class.is_default,
+        opckeytype: Oid = 0,
+    }
+);
+
+const PG_OPFAMILY: SystemTable = system_table!(2753 pg_opfamily |_|
+    for (oid, name) in FAMILIES => {
+        oid: Oid = *oid,
+        opfmethod: Oid = BTREE.oid,
+        opfname: Name = *name,
+        opfnamespace: Oid = SYSTEM_SCHEMA,
+        opfowner: Oid = OWNER,
+    }
+);
+
+struct Class {
+    oid: Oid,
+    name: &'static str,
+    family: Oid,
+    ty: Type,
+    is_default: bool,
+}
+
+const fn default(oid: Oid, name: &'static str, family: Oid, ty: Type) -> Class {
+    Class { oid, name, family, ty, is_default: true }
+}
+
+const fn other(oid: Oid, name: &'static str, family: Oid, ty: Type) -> Class {
+    Class { is_default: false, ..default(oid, name, family, ty) }
+}
+
+const CLASSES: &[Class] = &[
+    default(10000, "array_ops", 397, Type::Anyarray),
+    default(10003, "bool_ops", 424, Type::Bool),
+    default(10004, "bpchar_ops", 426, Type::Bpchar),
+    other(4219, "bpchar_pattern_ops", 2097, Type::Bpchar),
+    default(10006, "bytea_ops", 428, Type::Bytea),
+    default(10007, "char_ops", 429, Type::Char),
+    default(3122, "date_ops", 434, Type::Date),
+    default(10069, "enum_ops", 3522, Type::Anyenum),
+    default(10012, "float4_ops", 1970, Type::Float4),
+    default(3123, "float8_ops", 1970, Type::Float8),
+    default(1979, "int2_ops", 1976, Type::Int2),
+    default(1978, "int4_ops", 1976, Type::Int4),
+    default(3124, "int8_ops", 1976, Type::Int8),
+    default(10022, "interval_ops", 1982, Type::Interval),
+    default(10088, "jsonb_ops", 4033, Type::Jsonb),
+    default(10028, "name_ops", 1994, Type::Name),
+    default(3125, "numeric_ops", 1988, Type::Numeric),
+    default(1981, "oid_ops", 1989, Type::Oid),
+    default(3126, "text_ops", 1994, Type::Text),
+    other(4217, "text_pattern_ops", 2095, Type::Text),
+    default(10038, "time_ops", 1996, Type::Time),
+    default(3128, "timestamp_ops", 434, Type::Timestamp),
+    default(3127, "timestamptz_ops", 434, Type::Timestamptz),
+    default(10065, "uuid_ops", 2968, Type::Uuid),
+    other(10044, "varchar_ops", 1994, Type::Text),
+    other(4218, "varchar_pattern_ops", 2095, Type::Text),
+];
+
+const FAMILIES: &[(Oid, &str)] = &[
+    (397, "array_ops"),
+    (424, "bool_ops"),
+    (426, "bpchar_ops"),
+    (2097, "bpchar_pattern_ops"),
+    (428, "bytea_ops"),
+    (429, "char_ops"),
+    (434, "datetime_ops"),
+    (3522, "enum_ops"),
+    (1970, "float_ops"),
+    (1976, "integer_ops"),
+    (1982, "interval_ops"),
+    (4033, "jsonb_ops"),
+    (1988, "numeric_ops"),
+    (1989, "oid_ops"),
+    (1994, "text_ops"),
+    (2095, "text_pattern_ops"),
+    (1996, "time_ops"),
+    (2968, "uuid_ops"),
+];
+
+/// Returns the OID of the class that a key of an index names, or else that of its type's default.
+pub(super) fn operator_class(named: Option<&str>, ty: Type) -> Oid {
+    let ordered_as = match ty {
+        Type::Array(_) => Type::Anyarray,
+        Type::Enum(_) => Type::Anyenum,
+        Type::Varchar => Type::Text,
+        _ => ty,
+    };
+    let fits = |class: &&Class| match named {
+        Some(name) => class.name == name,
+        None => class.is_default && class.ty == ordered_as,
+    };
+    CLASSES.iter().find(fits).map_or(0, |class| class.oid)
+}

@@ -1,0 +1,122 @@
+//! The declaration of a table of the catalog.
+
+use palisade_sql_values::{
+    error::Result,
+    types::{Oid, Row, Type, Value},
+};
+
+use crate::{
+    catalog::{Namespace, Object},
+    functions::Procedure,
+};
+
+/// A table of `pg_catalog`.
+#[derive(Debug)]
+pub struct SystemTable {
+    pub(super) id: Oid,
+    pub(super) name: &'static str,
+    /// A column whose type Palisade lacks has [`Type::Unknown`], and can't be read.
+    pub(super) columns: &'static [(&'static str, Type)],
+    /// True if its rows need [`Source::databases`].
+    pub lists_databases: bool,
+    /// Returns all its rows.
+    pub rows: fn(&Source<'_>) -> Result<Vec<Row>>,
+}
+
+/// All from which the rows of the catalog are computed.
+#[derive(Debug)]
+pub struct Source<'a> {
+    /// That of the statement.
+    pub namespace: &'a Namespace,
+    /// The name and the id of each database, if the table [lists them](SystemTable::lists_databases).
+    pub databases: Vec<(String, Oid)>,
+    /// The long statements of this process in the database, each with the id of its session.
+    pub progress: Vec<(u32, Progress)>,
+}
+
+impl Source<'_> {
+    pub(super) fn objects(&self) -> impl Iterator<Item = &Object> {
+        self.namespace.catalog.objects().map(|object| &**object)
+    }
+}
+
+/// The state of a `COPY` or of an index build that takes several transactions.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Progress {
+    /// The table that is filled or indexed.
+    pub table: Oid,
+    /// `None` for a `COPY`.
+    pub index: Option<Oid>,
+    /// The rows so far.
+    pub rows: usize,
+    /// The bytes of `COPY` data so far.
+    pub bytes: usize,
+}
+
+/// Returns a [`SystemTable`]. A table with rows has a loop, and each column has its value:
+///
+/// ```text
+/// system_table!(2601 pg_am |source| for method in [HEAP, BTREE] => {
+///     oid: Oid = method.oid,
+///     amname: Name = method.name,
+/// })
+/// ```
+///
+/// A table without rows has only its columns. `[Text]` is the type of an array.
+macro_rules! system_table {
+    ($id:literal $name:ident { $($column:ident: $ty:tt),* $(,)? }) => {
+        $crate::system::declaration::SystemTable {
+            id: $id,
+            name: stringify!($name),
+            columns: &[$((stringify!($column), system_table!(@type $ty))),*],
+            lists_databases: false,
+            rows: |_| Ok(Vec::new()),
+        }
+    };
+    ($id:literal $name:ident |$source:pat_param| for $item:pat in $items:expr => {
+        $($column:ident: $ty:tt = $value:expr,)*
+    }) => {
+        $crate::system::declaration::SystemTable {
+            rows: |$source| {
+                let mut rows = Vec::new();
+                for $item in $items {
+                    rows.push(vec![$(::palisade_sql_values::types::Value::from($value)),*]);
+                }
+                Ok(rows)
+            },
+            ..system_table!($id $name { $($column: $ty),* })
+        }
+    };
+    (@type [$ty:ident]) => {
+        ::palisade_sql_values::types::Type::Array(::palisade_sql_values::types::Element::Builtin(
+            &::palisade_sql_values::types::Type::$ty,
+        ))
+    };
+    (@type $ty:ident) => { ::palisade_sql_values::types::Type::$ty };
+}
+pub(super) use system_table;
+
+pub(super) const NULL: Value = Value::Null;
+
+/// The value of a column of type `regproc` that names no function.
+pub(super) fn no_function() -> Value {
+    Value::Named(0, "-".into())
+}
+
+/// Returns a value of type `regproc`.
+pub(super) fn function(oid: Oid) -> Value {
+    match Procedure::get(oid) {
+        Some(procedure) => Value::Named(oid, procedure.unique_name().into()),
+        None => no_function(),
+    }
+}
+
+/// Returns the numbers by which the catalog names the columns at some positions.
+pub(super) fn column_numbers(positions: impl IntoIterator<Item = usize>) -> Value {
+    positions.into_iter().map(|position| position + 1).collect()
+}
+
+/// Returns a `pg_node_tree`, by which `pg_get_expr` finds an expression of an object.
+pub(super) fn node_tree(object: Oid, kind: &str, position: usize) -> String {
+    format!("{object} {kind} {position}")
+}

@@ -1,0 +1,631 @@
+-- The views of pg_catalog and information_schema, with the columns that PostgreSQL 15 gives them.
+
+CREATE VIEW pg_tables AS
+SELECT nspname schemaname, relname tablename, pg_get_userbyid(relowner) tableowner,
+  NULL::name tablespace, relhasindex hasindexes, relhasrules hasrules, relhastriggers hastriggers,
+  relrowsecurity rowsecurity
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'r';
+
+CREATE VIEW pg_views AS
+SELECT nspname schemaname, relname viewname, pg_get_userbyid(relowner) viewowner,
+  pg_get_viewdef(c.oid) definition
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'v';
+
+CREATE VIEW pg_indexes AS
+SELECT nspname schemaname, c.relname tablename, i.relname indexname, NULL::name tablespace,
+  pg_get_indexdef(i.oid) indexdef
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_index ON indrelid = c.oid JOIN
+  pg_class i ON i.oid = indexrelid;
+
+CREATE VIEW pg_sequences AS
+SELECT nspname schemaname, relname sequencename, pg_get_userbyid(relowner) sequenceowner,
+  seqtypid::regtype data_type, seqstart start_value, seqmin min_value, seqmax max_value,
+  seqincrement increment_by, seqcycle AS cycle, seqcache cache_size,
+  pg_sequence_last_value(c.oid) last_value
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_sequence ON seqrelid = c.oid;
+
+CREATE VIEW information_schema.schemata AS
+SELECT current_database() catalog_name, nspname schema_name, pg_get_userbyid(nspowner) schema_owner,
+  NULL::name default_character_set_catalog, NULL::name default_character_set_schema,
+  NULL::name default_character_set_name, NULL::varchar sql_path
+FROM pg_namespace;
+
+CREATE VIEW information_schema.tables AS
+SELECT current_database() table_catalog, n.nspname table_schema, c.relname table_name,
+  CASE relkind WHEN 'r' THEN 'BASE TABLE' ELSE 'VIEW' END::varchar table_type,
+  NULL::name self_referencing_column_name, NULL::varchar reference_generation,
+  NULL::name user_defined_type_catalog, NULL::name user_defined_type_schema,
+  NULL::name user_defined_type_name,
+  CASE WHEN relkind = 'r' THEN 'YES' ELSE 'NO' END::varchar(3) is_insertable_into,
+    'NO'::varchar(3) is_typed, NULL::varchar commit_action
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind IN ('r', 'v');
+
+CREATE VIEW information_schema.views AS
+SELECT current_database() table_catalog, n.nspname table_schema, c.relname table_name,
+  pg_get_viewdef(c.oid)::varchar view_definition, 'NONE'::varchar check_option,
+  'NO'::varchar(3) is_updatable, 'NO'::varchar(3) is_insertable_into,
+  'NO'::varchar(3) is_trigger_updatable, 'NO'::varchar(3) is_trigger_deletable,
+  'NO'::varchar(3) is_trigger_insertable_into
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'v';
+
+CREATE VIEW information_schema.columns AS
+SELECT current_database() table_catalog, n.nspname table_schema, c.relname table_name, attname
+  column_name, attnum::int ordinal_position,
+  CASE attgenerated WHEN '' THEN pg_get_expr(adbin, adrelid) END::varchar column_default,
+  CASE WHEN NOT attnotnull THEN 'YES' ELSE 'NO' END::varchar(3) is_nullable,
+  CASE typcategory WHEN 'A' THEN 'ARRAY' WHEN 'E' THEN 'USER-DEFINED' ELSE format_type(t.oid, NULL)
+    END::varchar data_type,
+  information_schema._pg_char_max_length(t.oid, atttypmod) character_maximum_length,
+  information_schema._pg_char_octet_length(t.oid, atttypmod) character_octet_length,
+  information_schema._pg_numeric_precision(t.oid, atttypmod) numeric_precision,
+  information_schema._pg_numeric_precision_radix(t.oid, atttypmod) numeric_precision_radix,
+  information_schema._pg_numeric_scale(t.oid, atttypmod) numeric_scale,
+  information_schema._pg_datetime_precision(t.oid, atttypmod) datetime_precision,
+  NULL::varchar interval_type, NULL::int interval_precision, NULL::name character_set_catalog,
+  NULL::name character_set_schema, NULL::name character_set_name,
+  CASE WHEN attcollation > 100 THEN current_database() END collation_catalog,
+  CASE WHEN attcollation > 100 THEN 'pg_catalog' END::name collation_schema,
+  (SELECT collname FROM pg_collation o WHERE o.oid = nullif(attcollation, 100)) collation_name,
+  NULL::name domain_catalog,
+  NULL::name domain_schema, NULL::name domain_name,
+  current_database() udt_catalog, u.nspname udt_schema, typname udt_name,
+  NULL::name scope_catalog, NULL::name scope_schema, NULL::name scope_name,
+  NULL::int maximum_cardinality, attnum::name dtd_identifier, 'NO'::varchar(3) is_self_referencing,
+  CASE WHEN attidentity <> '' THEN 'YES' ELSE 'NO' END::varchar(3) is_identity,
+  CASE attidentity WHEN 'a' THEN 'ALWAYS' WHEN 'd' THEN 'BY DEFAULT' END::varchar
+    identity_generation,
+  seqstart::varchar identity_start, seqincrement::varchar identity_increment, seqmax::varchar
+  identity_maximum, seqmin::varchar identity_minimum,
+  CASE WHEN seqcycle THEN 'YES' ELSE 'NO' END::varchar(3) identity_cycle,
+  CASE attgenerated WHEN '' THEN 'NEVER' ELSE 'ALWAYS' END::varchar is_generated,
+  CASE attgenerated WHEN 's' THEN pg_get_expr(adbin, adrelid) END::varchar generation_expression,
+  CASE WHEN relkind = 'r' THEN 'YES' ELSE 'NO' END::varchar(3) is_updatable
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
+  JOIN pg_type t ON t.oid = atttypid JOIN pg_namespace u ON u.oid = typnamespace
+  LEFT JOIN pg_attrdef ON adrelid = c.oid AND adnum = attnum
+  LEFT JOIN pg_depend ON refobjid = c.oid AND refobjsubid = attnum AND deptype = 'i'
+  LEFT JOIN pg_sequence ON seqrelid = objid
+WHERE relkind IN ('r', 'v');
+
+CREATE VIEW information_schema.table_constraints AS
+SELECT current_database() constraint_catalog, n.nspname constraint_schema, conname constraint_name,
+  current_database() table_catalog, n.nspname table_schema, c.relname table_name,
+  CASE contype WHEN 'p' THEN 'PRIMARY KEY' WHEN 'u' THEN 'UNIQUE' WHEN 'f' THEN 'FOREIGN KEY' ELSE
+    'CHECK' END::varchar constraint_type,
+  CASE WHEN condeferrable THEN 'YES' ELSE 'NO' END::varchar(3) is_deferrable,
+  CASE WHEN condeferred THEN 'YES' ELSE 'NO' END::varchar(3) initially_deferred,
+  'YES'::varchar(3) enforced,
+  (SELECT CASE WHEN indnullsnotdistinct THEN 'NO' ELSE 'YES' END FROM pg_index
+    WHERE indexrelid = conindid AND contype = 'u')::varchar(3) nulls_distinct
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, LATERAL (
+  SELECT conname, contype, condeferrable, condeferred, conindid FROM pg_constraint
+  WHERE conrelid = c.oid
+  UNION ALL
+  SELECT concat_ws('_', n.oid, c.oid, attnum, 'not_null')::name, 'c', false, false, 0
+  FROM pg_attribute WHERE attrelid = c.oid AND attnotnull) k;
+
+CREATE VIEW information_schema.key_column_usage AS
+SELECT current_database() constraint_catalog, n.nspname constraint_schema, conname constraint_name,
+  current_database() table_catalog, n.nspname table_schema, c.relname table_name,
+  attname column_name, place::int ordinal_position,
+  (SELECT array_position(ARRAY(SELECT unnest(indkey)), confkey[place]) FROM pg_index WHERE
+    indexrelid = conindid) position_in_unique_constraint
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_constraint ON conrelid = c.oid,
+  unnest(conkey) WITH ORDINALITY k (number, place), pg_attribute
+WHERE contype <> 'c' AND attrelid = c.oid AND attnum = number;
+
+CREATE VIEW information_schema.constraint_column_usage AS
+SELECT current_database() table_catalog, n.nspname table_schema, c.relname table_name, attname
+  column_name,
+  current_database() constraint_catalog, k.nspname constraint_schema, conname constraint_name
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+  JOIN pg_constraint ON c.oid = CASE contype WHEN 'f' THEN confrelid ELSE conrelid END
+  JOIN pg_namespace k ON k.oid = connamespace
+  JOIN pg_attribute ON attrelid = c.oid AND attnum = ANY (coalesce(confkey, conkey));
+
+CREATE VIEW information_schema.referential_constraints AS
+SELECT current_database() constraint_catalog, n.nspname constraint_schema, f.conname
+  constraint_name,
+  CASE WHEN u.oid IS NOT NULL THEN current_database() END unique_constraint_catalog,
+  s.nspname unique_constraint_schema, u.conname unique_constraint_name,
+  CASE f.confmatchtype WHEN 'f' THEN 'FULL' ELSE 'NONE' END::varchar match_option,
+  CASE f.confupdtype WHEN 'a' THEN 'NO ACTION' WHEN 'r' THEN 'RESTRICT' WHEN 'c' THEN 'CASCADE' WHEN
+    'n' THEN 'SET NULL' ELSE 'SET DEFAULT' END::varchar update_rule,
+  CASE f.confdeltype WHEN 'a' THEN 'NO ACTION' WHEN 'r' THEN 'RESTRICT' WHEN 'c' THEN 'CASCADE' WHEN
+    'n' THEN 'SET NULL' ELSE 'SET DEFAULT' END::varchar delete_rule
+FROM pg_constraint f JOIN pg_namespace n ON n.oid = f.connamespace
+  LEFT JOIN pg_constraint u ON u.oid = f.conindid LEFT JOIN pg_namespace s ON s.oid = u.connamespace
+WHERE f.contype = 'f';
+
+CREATE VIEW information_schema.sequences AS
+SELECT current_database() sequence_catalog, nspname sequence_schema, relname sequence_name,
+  format_type(seqtypid, NULL)::varchar data_type, 8 * typlen numeric_precision,
+  2 numeric_precision_radix, 0 numeric_scale, seqstart::varchar start_value,
+  seqmin::varchar minimum_value, seqmax::varchar maximum_value, seqincrement::varchar increment,
+  CASE WHEN seqcycle THEN 'YES' ELSE 'NO' END::varchar(3) cycle_option
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_sequence ON seqrelid = c.oid
+  JOIN pg_type t ON t.oid = seqtypid
+WHERE c.oid NOT IN (SELECT objid FROM pg_depend WHERE deptype = 'i' AND refobjsubid > 0);
+
+CREATE VIEW pg_user AS
+SELECT rolname usename, oid usesysid, rolcreatedb usecreatedb, rolsuper usesuper,
+  rolreplication userepl, rolbypassrls usebypassrls, rolpassword passwd, rolvaliduntil valuntil,
+  rolconfig useconfig
+FROM pg_roles WHERE rolcanlogin;
+
+CREATE VIEW pg_group AS
+SELECT rolname groname, oid grosysid, '{}'::oid[] grolist FROM pg_roles WHERE NOT rolcanlogin;
+
+CREATE VIEW information_schema.information_schema_catalog_name AS
+SELECT current_database() catalog_name;
+
+CREATE VIEW information_schema.enabled_roles AS
+SELECT rolname role_name FROM pg_roles;
+
+CREATE VIEW information_schema.collations AS
+SELECT current_database() collation_catalog, 'pg_catalog'::name collation_schema,
+  collname collation_name, 'NO PAD'::varchar pad_attribute
+FROM pg_collation;
+
+CREATE VIEW information_schema.collation_character_set_applicability AS
+SELECT collation_catalog, collation_schema, collation_name, NULL::name character_set_catalog,
+  NULL::name character_set_schema, getdatabaseencoding() character_set_name
+FROM information_schema.collations;
+
+CREATE VIEW information_schema.check_constraints AS
+SELECT current_database() constraint_catalog, nspname constraint_schema, conname constraint_name,
+  substr(pg_get_constraintdef(k.oid), length('CHECK ') + 1)::varchar check_clause
+FROM pg_constraint k JOIN pg_namespace n ON n.oid = connamespace WHERE contype = 'c'
+UNION ALL
+SELECT current_database(), nspname, concat_ws('_', n.oid, c.oid, attnum, 'not_null')::name,
+  attname || ' IS NOT NULL'
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
+WHERE attnotnull AND relkind = 'r';
+
+CREATE VIEW information_schema.constraint_table_usage AS
+SELECT current_database() table_catalog, n.nspname table_schema, c.relname table_name,
+  current_database() constraint_catalog, k.nspname constraint_schema, conname constraint_name
+FROM pg_constraint JOIN pg_namespace k ON k.oid = connamespace
+  JOIN pg_class c ON c.oid = CASE contype WHEN 'f' THEN confrelid ELSE conrelid END
+  JOIN pg_namespace n ON n.oid = relnamespace
+WHERE contype <> 'c';
+
+CREATE VIEW information_schema.column_udt_usage AS
+SELECT udt_catalog, udt_schema, udt_name, table_catalog, table_schema, table_name, column_name
+FROM information_schema.columns;
+
+CREATE VIEW information_schema.view_table_usage AS
+SELECT DISTINCT current_database() view_catalog, vn.nspname view_schema, v.relname view_name,
+  current_database() table_catalog, tn.nspname table_schema, t.relname table_name
+FROM pg_depend JOIN pg_class v ON v.oid = objid JOIN pg_namespace vn ON vn.oid = v.relnamespace
+  JOIN pg_class t ON t.oid = refobjid JOIN pg_namespace tn ON tn.oid = t.relnamespace
+WHERE classid = 'pg_rewrite'::regclass AND deptype = 'n' AND t.relkind IN ('r', 'v');
+
+CREATE VIEW information_schema.view_column_usage AS
+SELECT current_database() view_catalog, vn.nspname view_schema, v.relname view_name,
+  current_database() table_catalog, tn.nspname table_schema, t.relname table_name,
+  attname column_name
+FROM pg_depend JOIN pg_class v ON v.oid = objid JOIN pg_namespace vn ON vn.oid = v.relnamespace
+  JOIN pg_class t ON t.oid = refobjid JOIN pg_namespace tn ON tn.oid = t.relnamespace
+  JOIN pg_attribute ON attrelid = t.oid AND attnum = refobjsubid
+WHERE classid = 'pg_rewrite'::regclass;
+
+CREATE VIEW information_schema.table_privileges AS
+SELECT pg_get_userbyid(relowner) grantor, pg_get_userbyid(relowner) grantee,
+  current_database() table_catalog, nspname table_schema, relname table_name,
+  privilege_type::varchar, 'YES'::varchar(3) is_grantable,
+  CASE privilege_type WHEN 'SELECT' THEN 'YES' ELSE 'NO' END::varchar(3) with_hierarchy
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, aclexplode(acldefault('r', relowner))
+WHERE relkind IN ('r', 'v') AND has_table_privilege(c.oid, privilege_type);
+
+CREATE VIEW information_schema.role_table_grants AS
+SELECT * FROM information_schema.table_privileges;
+
+CREATE VIEW information_schema.column_privileges AS
+SELECT grantor, grantee, table_catalog, table_schema, table_name, column_name, privilege_type,
+  is_grantable
+FROM information_schema.table_privileges
+  JOIN information_schema.columns USING (table_catalog, table_schema, table_name)
+WHERE privilege_type IN ('INSERT', 'SELECT', 'UPDATE', 'REFERENCES');
+
+CREATE VIEW information_schema.role_column_grants AS
+SELECT * FROM information_schema.column_privileges;
+
+-- These are about objects that Palisade lacks.
+
+CREATE VIEW information_schema.attributes AS
+SELECT NULL::name udt_catalog, NULL::name udt_schema, NULL::name udt_name,
+  NULL::name attribute_name, NULL::int ordinal_position, NULL::varchar attribute_default,
+  NULL::varchar(3) is_nullable, NULL::varchar data_type, NULL::int character_maximum_length,
+  NULL::int character_octet_length, NULL::name character_set_catalog,
+  NULL::name character_set_schema, NULL::name character_set_name, NULL::name collation_catalog,
+  NULL::name collation_schema, NULL::name collation_name, NULL::int numeric_precision,
+  NULL::int numeric_precision_radix, NULL::int numeric_scale, NULL::int datetime_precision,
+  NULL::varchar interval_type, NULL::int interval_precision, NULL::name attribute_udt_catalog,
+  NULL::name attribute_udt_schema, NULL::name attribute_udt_name, NULL::name scope_catalog,
+  NULL::name scope_schema, NULL::name scope_name, NULL::int maximum_cardinality,
+  NULL::name dtd_identifier, NULL::varchar(3) is_derived_reference_attribute
+WHERE false;
+
+CREATE VIEW information_schema.check_constraint_routine_usage AS
+SELECT NULL::name constraint_catalog, NULL::name constraint_schema, NULL::name constraint_name,
+  NULL::name specific_catalog, NULL::name specific_schema, NULL::name specific_name
+WHERE false;
+
+CREATE VIEW information_schema.column_domain_usage AS
+SELECT NULL::name domain_catalog, NULL::name domain_schema, NULL::name domain_name,
+  NULL::name table_catalog, NULL::name table_schema, NULL::name table_name, NULL::name column_name
+WHERE false;
+
+CREATE VIEW information_schema.column_options AS
+SELECT NULL::name table_catalog, NULL::name table_schema, NULL::name table_name,
+  NULL::name column_name, NULL::name option_name, NULL::varchar option_value
+WHERE false;
+
+CREATE VIEW information_schema.domain_constraints AS
+SELECT NULL::name constraint_catalog, NULL::name constraint_schema, NULL::name constraint_name,
+  NULL::name domain_catalog, NULL::name domain_schema, NULL::name domain_name,
+  NULL::varchar(3) is_deferrable, NULL::varchar(3) initially_deferred
+WHERE false;
+
+CREATE VIEW information_schema.domain_udt_usage AS
+SELECT NULL::name udt_catalog, NULL::name udt_schema, NULL::name udt_name,
+  NULL::name domain_catalog, NULL::name domain_schema, NULL::name domain_name
+WHERE false;
+
+CREATE VIEW information_schema.foreign_data_wrapper_options AS
+SELECT NULL::name foreign_data_wrapper_catalog, NULL::name foreign_data_wrapper_name,
+  NULL::name option_name, NULL::varchar option_value
+WHERE false;
+
+CREATE VIEW information_schema.foreign_data_wrappers AS
+SELECT NULL::name foreign_data_wrapper_catalog, NULL::name foreign_data_wrapper_name,
+  NULL::name authorization_identifier, NULL::varchar library_name,
+  NULL::varchar foreign_data_wrapper_language
+WHERE false;
+
+CREATE VIEW information_schema.foreign_server_options AS
+SELECT NULL::name foreign_server_catalog, NULL::name foreign_server_name, NULL::name option_name,
+  NULL::varchar option_value
+WHERE false;
+
+CREATE VIEW information_schema.foreign_servers AS
+SELECT NULL::name foreign_server_catalog, NULL::name foreign_server_name,
+  NULL::name foreign_data_wrapper_catalog, NULL::name foreign_data_wrapper_name,
+  NULL::varchar foreign_server_type, NULL::varchar foreign_server_version,
+  NULL::name authorization_identifier
+WHERE false;
+
+CREATE VIEW information_schema.foreign_table_options AS
+SELECT NULL::name foreign_table_catalog, NULL::name foreign_table_schema,
+  NULL::name foreign_table_name, NULL::name option_name, NULL::varchar option_value
+WHERE false;
+
+CREATE VIEW information_schema.foreign_tables AS
+SELECT NULL::name foreign_table_catalog, NULL::name foreign_table_schema,
+  NULL::name foreign_table_name, NULL::name foreign_server_catalog, NULL::name foreign_server_name
+WHERE false;
+
+CREATE VIEW information_schema.routine_column_usage AS
+SELECT NULL::name specific_catalog, NULL::name specific_schema, NULL::name specific_name,
+  NULL::name routine_catalog, NULL::name routine_schema, NULL::name routine_name,
+  NULL::name table_catalog, NULL::name table_schema, NULL::name table_name, NULL::name column_name
+WHERE false;
+
+CREATE VIEW information_schema.routine_routine_usage AS
+SELECT NULL::name specific_catalog, NULL::name specific_schema, NULL::name specific_name,
+  NULL::name routine_catalog, NULL::name routine_schema, NULL::name routine_name
+WHERE false;
+
+CREATE VIEW information_schema.routine_sequence_usage AS
+SELECT NULL::name specific_catalog, NULL::name specific_schema, NULL::name specific_name,
+  NULL::name routine_catalog, NULL::name routine_schema, NULL::name routine_name,
+  NULL::name sequence_catalog, NULL::name sequence_schema, NULL::name sequence_name
+WHERE false;
+
+CREATE VIEW information_schema.routine_table_usage AS
+SELECT NULL::name specific_catalog, NULL::name specific_schema, NULL::name specific_name,
+  NULL::name routine_catalog, NULL::name routine_schema, NULL::name routine_name,
+  NULL::name table_catalog, NULL::name table_schema, NULL::name table_name
+WHERE false;
+
+CREATE VIEW information_schema.transforms AS
+SELECT NULL::name udt_catalog, NULL::name udt_schema, NULL::name udt_name,
+  NULL::name specific_catalog, NULL::name specific_schema, NULL::name specific_name,
+  NULL::name group_name, NULL::varchar transform_type
+WHERE false;
+
+CREATE VIEW information_schema.triggered_update_columns AS
+SELECT NULL::name trigger_catalog, NULL::name trigger_schema, NULL::name trigger_name,
+  NULL::name event_object_catalog, NULL::name event_object_schema, NULL::name event_object_table,
+  NULL::name event_object_column
+WHERE false;
+
+CREATE VIEW information_schema.triggers AS
+SELECT NULL::name trigger_catalog, NULL::name trigger_schema, NULL::name trigger_name,
+  NULL::varchar event_manipulation, NULL::name event_object_catalog, NULL::name event_object_schema,
+  NULL::name event_object_table, NULL::int action_order, NULL::varchar action_condition,
+  NULL::varchar action_statement, NULL::varchar action_orientation, NULL::varchar action_timing,
+  NULL::name action_reference_old_table, NULL::name action_reference_new_table,
+  NULL::name action_reference_old_row, NULL::name action_reference_new_row,
+  NULL::timestamptz(2) created
+WHERE false;
+
+CREATE VIEW information_schema.user_defined_types AS
+SELECT NULL::name user_defined_type_catalog, NULL::name user_defined_type_schema,
+  NULL::name user_defined_type_name, NULL::varchar user_defined_type_category,
+  NULL::varchar(3) is_instantiable, NULL::varchar(3) is_final, NULL::varchar ordering_form,
+  NULL::varchar ordering_category, NULL::name ordering_routine_catalog,
+  NULL::name ordering_routine_schema, NULL::name ordering_routine_name,
+  NULL::varchar reference_type, NULL::varchar data_type, NULL::int character_maximum_length,
+  NULL::int character_octet_length, NULL::name character_set_catalog,
+  NULL::name character_set_schema, NULL::name character_set_name, NULL::name collation_catalog,
+  NULL::name collation_schema, NULL::name collation_name, NULL::int numeric_precision,
+  NULL::int numeric_precision_radix, NULL::int numeric_scale, NULL::int datetime_precision,
+  NULL::varchar interval_type, NULL::int interval_precision, NULL::name source_dtd_identifier,
+  NULL::name ref_dtd_identifier
+WHERE false;
+
+CREATE VIEW information_schema.user_mapping_options AS
+SELECT NULL::name authorization_identifier, NULL::name foreign_server_catalog,
+  NULL::name foreign_server_name, NULL::name option_name, NULL::varchar option_value
+WHERE false;
+
+CREATE VIEW information_schema.user_mappings AS
+SELECT NULL::name authorization_identifier, NULL::name foreign_server_catalog,
+  NULL::name foreign_server_name
+WHERE false;
+
+CREATE VIEW information_schema.view_routine_usage AS
+SELECT NULL::name table_catalog, NULL::name table_schema, NULL::name table_name,
+  NULL::name specific_catalog, NULL::name specific_schema, NULL::name specific_name
+WHERE false;
+
+CREATE VIEW information_schema.domains AS
+SELECT NULL::name domain_catalog, NULL::name domain_schema, NULL::name domain_name,
+  NULL::varchar data_type, NULL::int character_maximum_length, NULL::int character_octet_length,
+  NULL::name character_set_catalog, NULL::name character_set_schema, NULL::name character_set_name,
+  NULL::name collation_catalog, NULL::name collation_schema, NULL::name collation_name,
+  NULL::int numeric_precision, NULL::int numeric_precision_radix, NULL::int numeric_scale,
+  NULL::int datetime_precision, NULL::varchar interval_type, NULL::int interval_precision,
+  NULL::varchar domain_default, NULL::name udt_catalog, NULL::name udt_schema, NULL::name udt_name,
+  NULL::name scope_catalog, NULL::name scope_schema, NULL::name scope_name,
+  NULL::int maximum_cardinality, NULL::name dtd_identifier
+WHERE false;
+
+CREATE VIEW information_schema.administrable_role_authorizations AS
+SELECT NULL::name grantee, NULL::name role_name, NULL::varchar(3) is_grantable
+WHERE false;
+
+-- A counter that Palisade does not keep is NULL.
+CREATE VIEW pg_stat_all_tables AS
+SELECT c.oid relid, nspname schemaname, relname, NULL::bigint seq_scan, NULL::bigint seq_tup_read,
+  NULL::bigint idx_scan, NULL::bigint idx_tup_fetch, NULL::bigint n_tup_ins, NULL::bigint n_tup_upd,
+  NULL::bigint n_tup_del, NULL::bigint n_tup_hot_upd, NULL::bigint n_live_tup,
+  NULL::bigint n_dead_tup, NULL::bigint n_mod_since_analyze, NULL::bigint n_ins_since_vacuum,
+  NULL::timestamptz last_vacuum, NULL::timestamptz last_autovacuum, NULL::timestamptz last_analyze,
+  NULL::timestamptz last_autoanalyze, NULL::bigint vacuum_count, NULL::bigint autovacuum_count,
+  NULL::bigint analyze_count, NULL::bigint autoanalyze_count
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'r';
+
+CREATE VIEW pg_stat_sys_tables AS
+SELECT * FROM pg_stat_all_tables WHERE schemaname IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_stat_user_tables AS
+SELECT * FROM pg_stat_all_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_stat_xact_all_tables AS
+SELECT c.oid relid, nspname schemaname, relname, NULL::bigint seq_scan, NULL::bigint seq_tup_read,
+  NULL::bigint idx_scan, NULL::bigint idx_tup_fetch, NULL::bigint n_tup_ins, NULL::bigint n_tup_upd,
+  NULL::bigint n_tup_del, NULL::bigint n_tup_hot_upd
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'r';
+
+CREATE VIEW pg_stat_xact_sys_tables AS
+SELECT * FROM pg_stat_xact_all_tables WHERE schemaname IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_stat_xact_user_tables AS
+SELECT * FROM pg_stat_xact_all_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_statio_all_tables AS
+SELECT c.oid relid, nspname schemaname, relname, NULL::bigint heap_blks_read,
+  NULL::bigint heap_blks_hit, NULL::bigint idx_blks_read, NULL::bigint idx_blks_hit,
+  NULL::bigint toast_blks_read, NULL::bigint toast_blks_hit, NULL::bigint tidx_blks_read,
+  NULL::bigint tidx_blks_hit
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'r';
+
+CREATE VIEW pg_statio_sys_tables AS
+SELECT * FROM pg_statio_all_tables WHERE schemaname IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_statio_user_tables AS
+SELECT * FROM pg_statio_all_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_statio_all_sequences AS
+SELECT c.oid relid, nspname schemaname, relname, NULL::bigint blks_read, NULL::bigint blks_hit
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'S';
+
+CREATE VIEW pg_statio_sys_sequences AS
+SELECT * FROM pg_statio_all_sequences WHERE schemaname IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_statio_user_sequences AS
+SELECT * FROM pg_statio_all_sequences WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_stat_all_indexes AS
+SELECT t.oid relid, i.oid indexrelid, nspname schemaname, t.relname relname, i.relname indexrelname,
+  NULL::bigint idx_scan, NULL::bigint idx_tup_read, NULL::bigint idx_tup_fetch
+FROM pg_index JOIN pg_class t ON t.oid = indrelid JOIN pg_class i ON i.oid = indexrelid
+  JOIN pg_namespace n ON n.oid = t.relnamespace;
+
+CREATE VIEW pg_stat_sys_indexes AS
+SELECT * FROM pg_stat_all_indexes WHERE schemaname IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_stat_user_indexes AS
+SELECT * FROM pg_stat_all_indexes WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_statio_all_indexes AS
+SELECT t.oid relid, i.oid indexrelid, nspname schemaname, t.relname relname, i.relname indexrelname,
+  NULL::bigint idx_blks_read, NULL::bigint idx_blks_hit
+FROM pg_index JOIN pg_class t ON t.oid = indrelid JOIN pg_class i ON i.oid = indexrelid
+  JOIN pg_namespace n ON n.oid = t.relnamespace;
+
+CREATE VIEW pg_statio_sys_indexes AS
+SELECT * FROM pg_statio_all_indexes WHERE schemaname IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_statio_user_indexes AS
+SELECT * FROM pg_statio_all_indexes WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
+
+CREATE VIEW pg_stat_database AS
+SELECT oid datid, datname, NULL::int numbackends, NULL::bigint xact_commit,
+  NULL::bigint xact_rollback, NULL::bigint blks_read, NULL::bigint blks_hit,
+  NULL::bigint tup_returned, NULL::bigint tup_fetched, NULL::bigint tup_inserted,
+  NULL::bigint tup_updated, NULL::bigint tup_deleted, NULL::bigint conflicts,
+  NULL::bigint temp_files, NULL::bigint temp_bytes, NULL::bigint deadlocks,
+  NULL::bigint checksum_failures, NULL::timestamptz checksum_last_failure,
+  NULL::float8 blk_read_time, NULL::float8 blk_write_time, NULL::float8 session_time,
+  NULL::float8 active_time, NULL::float8 idle_in_transaction_time, NULL::bigint sessions,
+  NULL::bigint sessions_abandoned, NULL::bigint sessions_fatal, NULL::bigint sessions_killed,
+  NULL::timestamptz stats_reset
+FROM pg_database;
+
+CREATE VIEW pg_stat_database_conflicts AS
+SELECT oid datid, datname, NULL::bigint confl_tablespace, NULL::bigint confl_lock,
+  NULL::bigint confl_snapshot, NULL::bigint confl_bufferpin, NULL::bigint confl_deadlock
+FROM pg_database;
+
+CREATE VIEW pg_stat_bgwriter AS
+SELECT NULL::bigint checkpoints_timed, NULL::bigint checkpoints_req,
+  NULL::float8 checkpoint_write_time, NULL::float8 checkpoint_sync_time,
+  NULL::bigint buffers_checkpoint, NULL::bigint buffers_clean, NULL::bigint maxwritten_clean,
+  NULL::bigint buffers_backend, NULL::bigint buffers_backend_fsync, NULL::bigint buffers_alloc,
+  NULL::timestamptz stats_reset;
+
+CREATE VIEW pg_stat_archiver AS
+SELECT NULL::bigint archived_count, NULL::text last_archived_wal,
+  NULL::timestamptz last_archived_time, NULL::bigint failed_count, NULL::text last_failed_wal,
+  NULL::timestamptz last_failed_time, NULL::timestamptz stats_reset;
+
+CREATE VIEW pg_stat_wal AS
+SELECT NULL::bigint wal_records, NULL::bigint wal_fpi, NULL::numeric wal_bytes,
+  NULL::bigint wal_buffers_full, NULL::bigint wal_write, NULL::bigint wal_sync,
+  NULL::float8 wal_write_time, NULL::float8 wal_sync_time, NULL::timestamptz stats_reset;
+
+CREATE VIEW pg_stat_progress_analyze AS
+SELECT NULL::int pid, NULL::oid datid, NULL::name datname, NULL::oid relid, NULL::text phase,
+  NULL::bigint sample_blks_total, NULL::bigint sample_blks_scanned, NULL::bigint ext_stats_total,
+  NULL::bigint ext_stats_computed, NULL::bigint child_tables_total, NULL::bigint child_tables_done,
+  NULL::oid current_child_table_relid
+WHERE false;
+
+CREATE VIEW pg_stat_progress_basebackup AS
+SELECT NULL::int pid, NULL::text phase, NULL::bigint backup_total, NULL::bigint backup_streamed,
+  NULL::bigint tablespaces_total, NULL::bigint tablespaces_streamed
+WHERE false;
+
+CREATE VIEW pg_stat_progress_cluster AS
+SELECT NULL::int pid, NULL::oid datid, NULL::name datname, NULL::oid relid, NULL::text command,
+  NULL::text phase, NULL::oid cluster_index_relid, NULL::bigint heap_tuples_scanned,
+  NULL::bigint heap_tuples_written, NULL::bigint heap_blks_total, NULL::bigint heap_blks_scanned,
+  NULL::bigint index_rebuild_count
+WHERE false;
+
+CREATE VIEW pg_stat_progress_vacuum AS
+SELECT NULL::int pid, NULL::oid datid, NULL::name datname, NULL::oid relid, NULL::text phase,
+  NULL::bigint heap_blks_total, NULL::bigint heap_blks_scanned, NULL::bigint heap_blks_vacuumed,
+  NULL::bigint index_vacuum_count, NULL::bigint max_dead_tuples, NULL::bigint num_dead_tuples
+WHERE false;
+
+CREATE VIEW pg_stat_user_functions AS
+SELECT NULL::oid funcid, NULL::name schemaname, NULL::name funcname, NULL::bigint calls,
+  NULL::float8 total_time, NULL::float8 self_time
+WHERE false;
+
+CREATE VIEW pg_stat_xact_user_functions AS
+SELECT NULL::oid funcid, NULL::name schemaname, NULL::name funcname, NULL::bigint calls,
+  NULL::float8 total_time, NULL::float8 self_time
+WHERE false;
+
+CREATE VIEW pg_stat_subscription_stats AS
+SELECT NULL::oid subid, NULL::name subname, NULL::bigint apply_error_count,
+  NULL::bigint sync_error_count, NULL::timestamptz stats_reset
+WHERE false;
+
+CREATE VIEW pg_stat_replication_slots AS
+SELECT NULL::text slot_name, NULL::bigint spill_txns, NULL::bigint spill_count,
+  NULL::bigint spill_bytes, NULL::bigint stream_txns, NULL::bigint stream_count,
+  NULL::bigint stream_bytes, NULL::bigint total_txns, NULL::bigint total_bytes,
+  NULL::timestamptz stats_reset
+WHERE false;
+
+CREATE VIEW pg_stat_slru AS
+SELECT NULL::text name, NULL::bigint blks_zeroed, NULL::bigint blks_hit, NULL::bigint blks_read,
+  NULL::bigint blks_written, NULL::bigint blks_exists, NULL::bigint flushes, NULL::bigint truncates,
+  NULL::timestamptz stats_reset
+WHERE false;
+
+CREATE VIEW information_schema.routines AS
+SELECT current_database() specific_catalog, nspname specific_schema,
+  (proname || '_' || p.oid)::name specific_name, current_database() routine_catalog,
+  nspname routine_schema, proname routine_name,
+  CASE prokind WHEN 'f' THEN 'FUNCTION' END::varchar routine_type, NULL::name module_catalog,
+  NULL::name module_schema, NULL::name module_name, NULL::name udt_catalog, NULL::name udt_schema,
+  NULL::name udt_name,
+  CASE typcategory WHEN 'A' THEN 'ARRAY' ELSE format_type(t.oid, NULL) END::varchar data_type,
+  NULL::int character_maximum_length, NULL::int character_octet_length,
+  NULL::name character_set_catalog, NULL::name character_set_schema, NULL::name character_set_name,
+  NULL::name collation_catalog, NULL::name collation_schema, NULL::name collation_name,
+  NULL::int numeric_precision, NULL::int numeric_precision_radix, NULL::int numeric_scale,
+  NULL::int datetime_precision, NULL::varchar interval_type, NULL::int interval_precision,
+  current_database() type_udt_catalog, 'pg_catalog'::name type_udt_schema, typname type_udt_name,
+  NULL::name scope_catalog, NULL::name scope_schema, NULL::name scope_name,
+  NULL::int maximum_cardinality, '0'::name dtd_identifier, 'EXTERNAL'::varchar routine_body,
+  prosrc::varchar routine_definition, NULL::varchar external_name,
+  'INTERNAL'::varchar external_language, 'GENERAL'::varchar parameter_style,
+  CASE provolatile WHEN 'i' THEN 'YES' ELSE 'NO' END::varchar(3) is_deterministic,
+  'MODIFIES'::varchar sql_data_access,
+  CASE WHEN proisstrict THEN 'YES' ELSE 'NO' END::varchar(3) is_null_call, NULL::varchar sql_path,
+  'YES'::varchar(3) schema_level_routine, 0 max_dynamic_result_sets,
+  NULL::varchar(3) is_user_defined_cast, NULL::varchar(3) is_implicitly_invocable,
+  'INVOKER'::varchar security_type, NULL::name to_sql_specific_catalog,
+  NULL::name to_sql_specific_schema, NULL::name to_sql_specific_name, 'NO'::varchar(3) as_locator,
+  NULL::timestamp(2) with time zone created, NULL::timestamp(2) with time zone last_altered,
+  NULL::varchar(3) new_savepoint_level, 'NO'::varchar(3) is_udt_dependent,
+  NULL::varchar result_cast_from_data_type, NULL::varchar(3) result_cast_as_locator,
+  NULL::int result_cast_char_max_length, NULL::int result_cast_char_octet_length,
+  NULL::name result_cast_char_set_catalog, NULL::name result_cast_char_set_schema,
+  NULL::name result_cast_char_set_name, NULL::name result_cast_collation_catalog,
+  NULL::name result_cast_collation_schema, NULL::name result_cast_collation_name,
+  NULL::int result_cast_numeric_precision, NULL::int result_cast_numeric_precision_radix,
+  NULL::int result_cast_numeric_scale, NULL::int result_cast_datetime_precision,
+  NULL::varchar result_cast_interval_type, NULL::int result_cast_interval_precision,
+  NULL::name result_cast_type_udt_catalog, NULL::name result_cast_type_udt_schema,
+  NULL::name result_cast_type_udt_name, NULL::name result_cast_scope_catalog,
+  NULL::name result_cast_scope_schema, NULL::name result_cast_scope_name,
+  NULL::int result_cast_maximum_cardinality, NULL::name result_cast_dtd_identifier
+FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace JOIN pg_type t ON t.oid = prorettype;
+
+CREATE VIEW information_schema.parameters AS
+SELECT current_database() specific_catalog, nspname specific_schema,
+  (proname || '_' || p.oid)::name specific_name, number::int ordinal_position,
+  CASE proargmodes[number] WHEN 'o' THEN 'OUT' ELSE 'IN' END::varchar parameter_mode,
+  'NO'::varchar(3) is_result, 'NO'::varchar(3) as_locator,
+  nullif(proargnames[number], '')::name parameter_name,
+  CASE typcategory WHEN 'A' THEN 'ARRAY' ELSE format_type(t.oid, NULL) END::varchar data_type,
+  NULL::int character_maximum_length, NULL::int character_octet_length,
+  NULL::name character_set_catalog, NULL::name character_set_schema, NULL::name character_set_name,
+  NULL::name collation_catalog, NULL::name collation_schema, NULL::name collation_name,
+  NULL::int numeric_precision, NULL::int numeric_precision_radix, NULL::int numeric_scale,
+  NULL::int datetime_precision, NULL::varchar interval_type, NULL::int interval_precision,
+  current_database() udt_catalog, 'pg_catalog'::name udt_schema, typname udt_name,
+  NULL::name scope_catalog, NULL::name scope_schema, NULL::name scope_name,
+  NULL::int maximum_cardinality, number::text::name dtd_identifier, NULL::varchar parameter_default
+FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+  CROSS JOIN unnest(coalesce(proallargtypes, proargtypes::oid[])) WITH ORDINALITY a (type, number)
+  JOIN pg_type t ON t.oid = a.type;
+
+CREATE VIEW information_schema.character_sets AS
+SELECT NULL::name character_set_catalog, NULL::name character_set_schema,
+  'UTF8'::name character_set_name, 'UCS'::name character_repertoire, 'UTF8'::name form_of_use,
+  current_database() default_collate_catalog, 'pg_catalog'::name default_collate_schema,
+  'C'::name default_collate_name;
+
+CREATE VIEW information_schema.applicable_roles AS
+SELECT current_user grantee, 'pg_database_owner'::name role_name, 'NO'::varchar(3) is_grantable;
