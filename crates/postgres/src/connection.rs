@@ -4,7 +4,7 @@ use std::{cell::Cell, pin::pin, rc::Rc, time::Duration};
 
 use bytes::Bytes;
 use palisade_sql::{
-    Code, Completion, Error, Portal, Release, Session, Settings, Statement, Status,
+    Code, Completion, Encoding, Error, Portal, Release, Session, Settings, Statement, Status,
 };
 use tokio::time::{Instant, timeout};
 
@@ -15,7 +15,7 @@ use crate::{
     interruption::Interruption,
     login::{Login, log_in},
     replies::Signal,
-    requests::{MAX_MESSAGE_BYTES, Request, violation},
+    requests::{MAX_MESSAGE_BYTES, Request, to_utf8, violation},
     results::{Progress, Results},
     socket::SharedSocket,
     stream::Stream,
@@ -157,6 +157,12 @@ impl Connection<'_> {
         }
     }
 
+    /// Returns the encoding of the client, and lets the replies have it.
+    fn follow_encoding(&mut self) -> Encoding {
+        self.stream.replies.encoding = self.session.settings().encoding;
+        self.stream.replies.encoding
+    }
+
     fn statement_timeout(&self) -> Option<Duration> {
         self.session.settings().timeout("statement_timeout")
     }
@@ -173,6 +179,7 @@ impl Connection<'_> {
 
     async fn ready(&mut self) -> Result<(), Error> {
         self.session.release_locks().await;
+        self.follow_encoding();
         let settings = self.session.settings();
         if !self.reported.as_ref().is_some_and(|it| Rc::ptr_eq(it, settings)) {
             let known = Vec::from_iter(self.reported.iter().flat_map(|it| it.reported()));
@@ -193,14 +200,15 @@ impl Connection<'_> {
     }
 
     async fn handle(&mut self, tag: u8, body: &[u8]) -> Result<(), Error> {
-        let signal = match Request::decode(Some(tag), body)? {
+        let encoding = self.follow_encoding();
+        let signal = match Request::decode(Some(tag), &to_utf8(tag, body, encoding)?)? {
             Request::Query(text) => return self.query(text).await,
             Request::Parse { name, text, type_oids } => {
                 self.prepare(name, text, &type_oids).await.map(|()| Signal::ParseComplete)?
             }
             Request::Bind { portal, statement, formats, values, result_formats } => self
                 .objects
-                .bind(portal, statement, (formats, values), result_formats)
+                .bind(portal, statement, (formats, values), result_formats, encoding)
                 .map(|()| Signal::BindComplete)?,
             Request::Describe { is_portal, name } => return self.describe(is_portal, name),
             Request::Execute { portal, max_rows } => return self.execute(portal, max_rows).await,
@@ -221,7 +229,8 @@ impl Connection<'_> {
         [true, false].into_iter().for_each(|is_portal| self.objects.close(is_portal, ""));
         let mut statements = Statement::parse(text)?.into_iter();
         while let Some(statement) = statements.next() {
-            self.run(&statement.into(), None, u64::MAX, statements.len() == 0).await?;
+            let portal = Portal { encoding: self.follow_encoding(), ..statement.into() };
+            self.run(&portal, None, u64::MAX, statements.len() == 0).await?;
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, rc::Rc};
 
 use bytes::{Buf, Bytes};
-use palisade_sql::{Code, Error, Portal, Release, Statement, check_growth};
+use palisade_sql::{Code, Encoding, Error, Portal, Release, Statement, check_growth};
 
 use crate::{
     replies::{Replies, Signal},
@@ -28,7 +28,7 @@ impl Rest {
                 return self.end.clone().map(|tag| replies.complete(&with_count(&tag, rows)));
             };
             let end = 1 + length.get_u32() as usize;
-            replies.0.extend(&self.messages.split_to(end));
+            replies.bytes.extend(&self.messages.split_to(end));
         }
         replies.signal(Signal::PortalSuspended);
         Ok(())
@@ -121,6 +121,7 @@ impl Objects {
         statement: &str,
         (formats, values): (Vec<bool>, Vec<Option<&[u8]>>),
         result_formats: Vec<bool>,
+        encoding: Encoding,
     ) -> Result<(), Error> {
         if name.is_empty() {
             self.close(true, name);
@@ -155,7 +156,10 @@ impl Objects {
         self.portals.insert(
             name.to_owned(),
             (
-                OpenPortal { portal: Portal { statement, parameters, binary_columns }, rest: None },
+                OpenPortal {
+                    portal: Portal { statement, parameters, binary_columns, encoding },
+                    rest: None,
+                },
                 bytes,
             ),
         );

@@ -89,7 +89,7 @@ async fn read_startup(stream: &mut Stream, worker: &Worker) -> Result<Option<Sta
         let body = stream.take_first().await?;
         match (Request::decode(None, &body)?, &worker.options.tls) {
             (Request::Encrypt { is_tls: true }, Some(tls)) if !is_encrypted => {
-                stream.replies.0.push(b'S');
+                stream.replies.bytes.push(b'S');
                 stream.flush().await?;
                 let mut config = (*tls()).clone();
                 config.alpn_protocols = vec![b"postgresql".to_vec()];
@@ -97,7 +97,7 @@ async fn read_startup(stream: &mut Stream, worker: &Worker) -> Result<Option<Sta
                 stream.set_socket(Box::new(handshake.await.map_err(|error| lost(&error))?));
                 is_encrypted = true;
             }
-            (Request::Encrypt { .. }, _) => stream.replies.0.push(b'N'),
+            (Request::Encrypt { .. }, _) => stream.replies.bytes.push(b'N'),
             (Request::Cancel { process_id, secret }, _) => {
                 worker.connections.cancel(process_id, secret);
                 return Ok(None);

@@ -1,11 +1,15 @@
 //! The messages of the server.
 
 use bytes::BufMut;
-use palisade_sql::{Description, Error, Status};
+use palisade_sql::{CopyHeader, Description, Encoding, Error, Status};
 
 /// Messages that are not written yet.
 #[derive(Debug, Default)]
-pub(crate) struct Replies(pub(crate) Vec<u8>);
+pub(crate) struct Replies {
+    pub(crate) bytes: Vec<u8>,
+    /// That of the client.
+    pub(crate) encoding: Encoding,
+}
 
 /// The tags of the messages without a body.
 #[derive(Clone, Copy, Debug)]
@@ -20,17 +24,17 @@ pub(crate) enum Signal {
     PortalSuspended = b's',
 }
 
-fn put_string(out: &mut Vec<u8>, text: &str) {
-    out.extend(text.bytes().filter(|byte| *byte != 0).chain([0]));
+fn put_string(out: &mut Vec<u8>, text: &str, encoding: Encoding) {
+    out.extend(encoding.encode_lossy(text).iter().filter(|byte| **byte != 0).chain(&[0]));
 }
 
 impl Replies {
     fn add(&mut self, tag: u8, write: impl FnOnce(&mut Vec<u8>)) {
-        let start = self.0.len() + 1;
-        self.0.extend([tag, 0, 0, 0, 0]);
-        write(&mut self.0);
-        let length = (self.0.len() - start) as u32;
-        self.0[start..start + 4].copy_from_slice(&length.to_be_bytes());
+        let start = self.bytes.len() + 1;
+        self.bytes.extend([tag, 0, 0, 0, 0]);
+        write(&mut self.bytes);
+        let length = (self.bytes.len() - start) as u32;
+        self.bytes[start..start + 4].copy_from_slice(&length.to_be_bytes());
     }
 
     pub(crate) fn signal(&mut self, signal: Signal) {
@@ -51,15 +55,19 @@ impl Replies {
 
     /// Offers version 3.0, without these options.
     pub(crate) fn negotiate(&mut self, options: &[&str]) {
+        let encoding = self.encoding;
         self.add(b'v', |out| {
             out.put_u32(3 << 16);
             out.put_u32(options.len() as u32);
-            options.iter().for_each(|it| put_string(out, it));
+            options.iter().for_each(|it| put_string(out, it, encoding));
         });
     }
 
     pub(crate) fn setting(&mut self, name: &str, value: &str) {
-        self.add(b'S', |out| [name, value].into_iter().for_each(|it| put_string(out, it)));
+        let encoding = self.encoding;
+        self.add(b'S', |out| {
+            [name, value].into_iter().for_each(|it| put_string(out, it, encoding))
+        });
     }
 
     pub(crate) fn ready(&mut self, status: Status) {
@@ -70,7 +78,7 @@ impl Replies {
         if tag.is_empty() {
             self.signal(Signal::EmptyQuery);
         } else {
-            self.add(b'C', |out| put_string(out, tag));
+            self.add(b'C', |out| put_string(out, tag, Encoding::default()));
         }
     }
 
@@ -87,10 +95,11 @@ impl Replies {
         binary_columns: &[bool],
     ) {
         let Some(columns) = columns else { return self.signal(Signal::NoData) };
+        let encoding = self.encoding;
         self.add(b'T', |out| {
             out.put_u16(columns.len() as u16);
             for (at, column) in columns.iter().enumerate() {
-                put_string(out, column.name);
+                put_string(out, column.name, encoding);
                 // The table and the number of the column.
                 out.put_bytes(0, 6);
                 out.put_u32(column.type_oid);
@@ -101,15 +110,16 @@ impl Replies {
         });
     }
 
-    pub(crate) fn begin_copy(&mut self, is_input: bool, columns: usize) {
+    pub(crate) fn begin_copy(&mut self, is_input: bool, header: CopyHeader) {
         self.add(if is_input { b'G' } else { b'H' }, |out| {
-            out.push(0);
-            out.put_u16(columns as u16);
-            out.put_bytes(0, 2 * columns);
+            out.push(header.is_binary.into());
+            out.put_u16(header.columns as u16);
+            (0..header.columns).for_each(|_| out.put_u16(header.is_binary.into()));
         });
     }
 
     pub(crate) fn report(&mut self, severity: &str, error: &Error) {
+        let encoding = self.encoding;
         self.add(if matches!(severity, "ERROR" | "FATAL") { b'E' } else { b'N' }, |out| {
             let required = [
                 (b'S', severity),
@@ -122,7 +132,7 @@ impl Replies {
                 .chain(error.fields.iter().map(|(field, text)| (*field as u8, &**text)))
             {
                 out.push(field);
-                put_string(out, &text[..text.floor_char_boundary(8192)]);
+                put_string(out, &text[..text.floor_char_boundary(8192)], encoding);
             }
             out.push(0);
         });

@@ -1,7 +1,9 @@
 //! The messages of a client.
 
+use std::borrow::Cow;
+
 use bytes::Buf;
-use palisade_sql::{Code, Error, utf8};
+use palisade_sql::{Code, Encoding, Error, utf8};
 
 /// The bytes of a message, and of one before the login, at most.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 64 << 20;
@@ -69,6 +71,21 @@ fn string<'a>(body: &mut &'a [u8]) -> Result<&'a str, Error> {
     let text = &body[..length];
     body.advance(length + 1);
     utf8(text)
+}
+
+/// Returns the body of a message with its names and its statement in UTF-8.
+pub(crate) fn to_utf8(tag: u8, body: &[u8], encoding: Encoding) -> Result<Cow<'_, [u8]>, Error> {
+    let strings = match tag {
+        _ if encoding.is_utf8() => return Ok(body.into()),
+        b'Q' | b'D' | b'E' | b'C' => 1,
+        b'P' | b'B' => 2,
+        _ => 0,
+    };
+    let mut parts = Vec::from_iter(body.splitn(strings + 1, |byte| *byte == 0).map(Cow::from));
+    for part in parts.iter_mut().take(strings) {
+        *part = encoding.decode(part)?.into_owned().into_bytes().into();
+    }
+    Ok(parts.join(&0).into())
 }
 
 fn list<'a, T>(

@@ -5,7 +5,9 @@
 
 use std::{cell::Cell, time::Duration};
 
-use palisade_sql::{Code, Error, Header, MAX_COPY_BYTES, Output, Statement, Status, check_growth};
+use palisade_sql::{
+    Code, CopyHeader, Error, Header, MAX_COPY_BYTES, Output, Statement, Status, check_growth,
+};
 use tokio::time::Instant;
 
 use crate::{
@@ -91,8 +93,8 @@ impl Output for Results<'_> {
             Some(Header::Rows(columns)) if self.portal.is_none() => {
                 self.stream.replies.columns(Some(columns), &[]);
             }
-            Some(Header::Copy(columns)) => {
-                self.stream.replies.begin_copy(false, columns);
+            Some(Header::Copy(header)) => {
+                self.stream.replies.begin_copy(false, header);
                 (self.progress.is_copy, self.max_rows) = (true, u64::MAX);
             }
             _ => {}
@@ -103,7 +105,7 @@ impl Output for Results<'_> {
             rest.extend(if self.progress.is_cut { &[] } else { messages });
             return Ok(!self.progress.is_cut);
         }
-        self.stream.replies.0.extend(messages);
+        self.stream.replies.bytes.extend(messages);
         self.progress.rows += rows;
         if self.progress.rows < self.max_rows {
             self.stream.flush_if_full().await.map(|()| true)
@@ -112,8 +114,8 @@ impl Output for Results<'_> {
         }
     }
 
-    fn request_data(&mut self, columns: usize) {
-        self.stream.replies.begin_copy(true, columns);
+    fn request_data(&mut self, header: CopyHeader) {
+        self.stream.replies.begin_copy(true, header);
     }
 
     async fn receive(&mut self, data: &mut Vec<u8>) -> Result<bool, Error> {

@@ -192,15 +192,15 @@ impl Stream {
     }
 
     pub(crate) async fn flush_if_full(&mut self) -> Result<(), Error> {
-        if self.replies.0.len() < BUFFER_BYTES { Ok(()) } else { self.flush().await }
+        if self.replies.bytes.len() < BUFFER_BYTES { Ok(()) } else { self.flush().await }
     }
 
     pub(crate) async fn flush(&mut self) -> Result<(), Error> {
-        if self.replies.0.is_empty() {
+        if self.replies.bytes.is_empty() {
             return Ok(());
         }
         let writing = async {
-            while let rest @ [_, ..] = &self.replies.0[self.written_bytes..] {
+            while let rest @ [_, ..] = &self.replies.bytes[self.written_bytes..] {
                 self.written_bytes += match self.socket.write(rest).await? {
                     0 => return Err(io::ErrorKind::WriteZero.into()),
                     bytes => bytes,
@@ -214,8 +214,8 @@ impl Stream {
             cause = self.ending.decided(Urgency::Now) => return Err(self.fail(cause)),
         };
         self.written_bytes = 0;
-        self.replies.0.clear();
-        self.replies.0.shrink_to(4 * BUFFER_BYTES);
+        self.replies.bytes.clear();
+        self.replies.bytes.shrink_to(4 * BUFFER_BYTES);
         written.map_err(|error| self.fail(lost(&error)))
     }
 }

@@ -19,6 +19,7 @@
 pub mod error;
 
 pub mod decimal;
+pub mod encoding;
 pub mod functions;
 pub mod integer_encoding;
 mod json;

@@ -29,12 +29,14 @@ mod store;
 pub use environment::default_settings;
 pub use palisade_sql_plan::settings::Settings;
 pub use palisade_sql_values::{
+    encoding::Encoding,
     error::{Code, Error, Field, Report},
     limits::{MAX_COPY_BYTES, STACK_BYTES},
     memory::{MemoryBudget, MemoryMeter, check_growth},
     types::utf8,
 };
 pub use session::{
-    Completion, Description, Header, Output, Portal, Release, Session, Statement, Status,
+    Completion, CopyHeader, Description, Header, Output, Portal, Release, Session, Statement,
+    Status,
 };
 pub use store::{Fault, Shared, Store, StoredTable, of_client, stored_tables};

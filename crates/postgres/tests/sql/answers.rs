@@ -66,6 +66,7 @@ const TRANSCRIPTS: &[&str] = &[
     "indexes",
     "catalogs",
     "settings",
+    "copy",
 ];
 
 #[test]

@@ -7,6 +7,7 @@
 
 mod advisory_locks;
 mod answers;
+mod copy;
 mod drivers;
 mod endings;
 mod formats;

@@ -145,15 +145,21 @@ impl Wire {
             .write_all(&[tag, &(body.len() as u32 + 4).to_be_bytes(), body].concat());
     }
 
-    /// Returns the tag and the text of the next message, or `None` at the end of the connection.
-    pub(crate) fn receive(&mut self) -> Option<(u8, String)> {
+    /// Returns the tag and the body of the next message, or `None` at the end of the connection.
+    pub(crate) fn receive_bytes(&mut self) -> Option<(u8, Vec<u8>)> {
         let mut head = [0; 5];
         self.socket.read_exact(&mut head).ok()?;
         let mut body = vec![0; (&head[1..]).get_u32() as usize - 4];
         self.socket.read_exact(&mut body).ok()?;
+        Some((head[0], body))
+    }
+
+    /// Returns the tag and the text of the next message, or `None` at the end of the connection.
+    pub(crate) fn receive(&mut self) -> Option<(u8, String)> {
+        let (tag, body) = self.receive_bytes()?;
         let (mut rest, text) =
             (&body[..], |bytes: &[u8]| String::from_utf8_lossy(bytes).replace('\n', "\\n"));
-        let shown = match head[0] {
+        let shown = match tag {
             b'T' => Vec::from_iter((0..rest.get_u16()).map(|_| {
                 let name =
                     text(rest.split_off(..rest.iter().position(|it| *it == 0).unwrap()).unwrap());
@@ -180,7 +186,7 @@ impl Wire {
             }
             tag => char::from(tag).to_string(),
         };
-        Some((head[0], shown))
+        Some((tag, shown))
     }
 
     pub(crate) fn messages(&mut self) -> Vec<(u8, String)> {

@@ -2,6 +2,7 @@
 
 mod calls;
 mod coercion;
+mod copy;
 mod definitions;
 mod depth;
 mod edits;

@@ -8,13 +8,11 @@ use palisade_sql_values::{
 };
 
 use super::{
-    queries::Rows,
     scope::{Clause, Named},
     state::Binder,
 };
 use crate::{
     catalog::{Column, Namespace},
-    copy::CopyFormat,
     plan::{Action, Cte, Expr, Node, Plan, explain, finish},
     syntax::{
         ast::{self, Alias, Ddl, Statement},
@@ -100,40 +98,11 @@ impl Binder {
                 }
                 Action::Write(Box::new(write))
             }
-            Statement::CopyFrom { table, columns, options } => {
-                let table = self.target(table)?;
-                let mut listed = Self::listed(&table, columns)?;
-                listed.retain(|at| !table.columns[*at].is_generated);
-                if listed.len() < columns.len() {
-                    fail!(InvalidColumnReference, "generated columns cannot be used in COPY");
-                }
-                let (slots, copied) = (
-                    self.new_slots(listed.len()),
-                    Vec::from_iter(listed.iter().map(|at| table.columns[*at].clone())),
-                );
-                let columns = copied
-                    .iter()
-                    .zip(slots.clone())
-                    .map(|(it, slot)| (String::new(), Expr::slot(slot, it.ty, it.modifier)))
-                    .collect();
-                self.plan.copy = Some((CopyFormat::new(options)?, copied));
-                Action::Write(Box::new(self.insert(
-                    &table,
-                    Rows { node: Node::Copy(slots), columns },
-                    &listed,
-                )?))
+            Statement::CopyFrom { table, columns, options, filter } => {
+                self.copy_from(table, columns, options, filter.as_ref())?
             }
             Statement::CopyTo(query, table, options) => {
-                let mut rows = self.query(query, None)?;
-                if let Some(name) = table {
-                    let (_, table) = self.object(name)?;
-                    rows.columns.retain(|it| {
-                        !table.column(&it.0).is_ok_and(|at| table.columns[at].is_generated)
-                    });
-                }
-                let exprs = self.result(rows.columns)?;
-                self.plan.copy = Some(CopyFormat::new(options)?).zip(self.plan.columns.take());
-                Action::Rows(rows.node, exprs)
+                self.copy_to(query, table.as_ref(), options)?
             }
             Statement::Explain(explained) => {
                 self.plan.action = self.statement(explained)?;
@@ -194,7 +163,7 @@ impl Binder {
         self.statement(&prepared.syntax)
     }
 
-    fn result(&mut self, columns: Vec<Named>) -> Result<Vec<Expr>> {
+    pub(super) fn result(&mut self, columns: Vec<Named>) -> Result<Vec<Expr>> {
         let (described, exprs) = columns
             .into_iter()
             .map(|(name, expr)| {

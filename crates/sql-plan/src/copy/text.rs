@@ -1,182 +1,153 @@
-//! The formats of `COPY`: text and CSV.
+//! The text format of `COPY`, and CSV.
 
 use std::borrow::Cow;
 
-use bytes::Bytes;
-use palisade_sql_values::{
-    error::{Result, unsupported},
-    types::parse_bool,
-};
+use palisade_sql_values::{encoding::Encoding, error::Result};
 
-use crate::syntax::{ast::Options, unescape};
+use crate::syntax::unescape;
 
-/// The options of `COPY`, for its text format or for CSV.
 #[derive(Debug)]
-pub struct CopyFormat {
-    /// True if the first line has the names of the columns.
-    pub has_header: bool,
-    delimiter: u8,
-    null: String,
-    /// The quote and the escape character of CSV.
-    quotes: Option<(u8, u8)>,
+pub(super) struct TextFormat {
+    pub(super) delimiter: u8,
+    pub(super) null: String,
+    /// CSV has quotes, and the text format has backslashes instead.
+    pub(super) quoting: Option<Quoting>,
+}
+
+#[derive(Debug)]
+pub(super) struct Quoting {
+    pub(super) quote: u8,
+    pub(super) escape: u8,
+    /// One for each column.
+    pub(super) forced: Vec<Forced>,
+}
+
+/// The options of CSV that name a column.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Forced {
+    /// Each value has quotes.
+    pub(super) quote: bool,
+    /// The null string is NULL also in quotes.
+    pub(super) null: bool,
+    /// The null string is a value also without quotes.
+    pub(super) not_null: bool,
 }
 
 /// The content of a field, or `None` for NULL.
-pub type CopyField<'a> = Option<Cow<'a, [u8]>>;
+type Field<'a> = Option<Cow<'a, [u8]>>;
 
-/// Whole lines of a `COPY FROM`.
-#[derive(Clone, Default)]
-pub struct CopyData {
-    /// They end with a line.
-    pub bytes: Bytes,
-    /// The lines of the batches before them.
-    pub earlier_lines: usize,
-    /// The table and the columns for which the client has sent them.
-    pub target: Option<(u32, Vec<String>)>,
+/// Returns true if no row follows.
+pub(super) fn is_end(data: &[u8]) -> bool {
+    matches!(data, [] | [b'\\', b'.'] | [b'\\', b'.', b'\r' | b'\n', ..])
 }
 
 /// Finds the ends of lines in data that arrives in any parts.
 #[derive(Default)]
-pub struct LineFinder {
-    /// The bytes that it has passed.
-    pub at: usize,
+pub(super) struct LineEnds {
     is_quoted: bool,
     is_escaped: bool,
 }
 
-impl LineFinder {
-    /// Moves behind the next line. Returns false if the data ends before.
-    pub fn next_line(&mut self, format: &CopyFormat, data: &[u8]) -> bool {
-        while let Some(&byte) = data.get(self.at) {
-            self.at += 1;
-            match format.quotes {
+impl LineEnds {
+    /// Returns the bytes up to the end of the present line. Otherwise it has passed all of them.
+    pub(super) fn find(&mut self, format: &TextFormat, data: &[u8]) -> Option<usize> {
+        for (position, &byte) in data.iter().enumerate() {
+            match &format.quoting {
                 _ if self.is_escaped => self.is_escaped = false,
-                _ if byte == b'\n' && !self.is_quoted => return true,
-                Some((quote, _)) if byte == quote => self.is_quoted ^= true,
-                Some((_, escape)) => self.is_escaped = self.is_quoted && byte == escape,
+                _ if byte == b'\n' && !self.is_quoted => return Some(position + 1),
+                Some(quoting) if byte == quoting.quote => self.is_quoted ^= true,
+                Some(quoting) => self.is_escaped = self.is_quoted && byte == quoting.escape,
                 None => self.is_escaped = byte == b'\\',
             }
         }
-        false
+        None
     }
 }
 
-impl CopyFormat {
-    /// Checks the options of a statement.
-    pub fn new(options: &Options) -> Result<Self> {
-        for (at, (name, _)) in options.iter().enumerate() {
-            if options[..at].iter().any(|it| it.0 == *name) {
-                fail!(Syntax, "conflicting or redundant options");
-            }
-            match &**name {
-                "format" | "header" | "delimiter" | "null" | "quote" | "escape" | "freeze" => {}
-                "encoding" | "force_quote" | "force_null" | "force_not_null" => {
-                    return unsupported(format_args!("the option {name} of COPY"));
-                }
-                _ => fail!(Syntax, "option \"{name}\" not recognized"),
-            }
+impl TextFormat {
+    fn forced(&self, position: usize) -> Forced {
+        let forced = self.quoting.as_ref().and_then(|quoting| quoting.forced.get(position));
+        forced.copied().unwrap_or_default()
+    }
+
+    pub(super) fn write_names<'a>(
+        &self,
+        names: impl ExactSizeIterator<Item = &'a str>,
+        out: &mut Vec<u8>,
+    ) {
+        let is_alone = names.len() == 1;
+        for (position, name) in names.enumerate() {
+            out.extend((position > 0).then_some(self.delimiter));
+            self.write_field(name, is_alone && name == "\\.", out);
         }
-        let get = |name| {
-            options.iter().find(|it| it.0 == name).map(|it| it.1.as_deref().unwrap_or("true"))
-        };
-        let is_csv = match get("format") {
-            None | Some("text") => false,
-            Some("csv") => true,
-            Some("binary") => return unsupported("COPY in the binary format"),
-            Some(other) => fail!(InvalidParameter, "COPY format \"{other}\" not recognized"),
-        };
-        let byte = |name, default| match get(name).map(str::as_bytes) {
-            None => Ok(default),
-            Some(_) if !is_csv && name != "delimiter" => {
-                fail!(NotSupported, "COPY {name} available only in CSV mode")
-            }
-            Some(&[byte]) => Ok(byte),
-            Some(_) => fail!(NotSupported, "COPY {name} must be a single one-byte character"),
-        };
-        let (delimiter, quote) =
-            (byte("delimiter", if is_csv { b',' } else { b'\t' })?, byte("quote", b'"')?);
-        let null = get("null").unwrap_or(if is_csv { "" } else { "\\N" }).to_owned();
-        let is_reserved = if is_csv {
-            delimiter == quote
-        } else {
-            matches!(delimiter, b'\\' | b'.' | b'a'..=b'z' | b'0'..=b'9')
-        };
-        if is_reserved
-            || b"\r\n".contains(&delimiter)
-            || null.contains(['\r', '\n', delimiter.into()])
-        {
-            fail!(InvalidParameter, "the delimiter or the null string of COPY is ambiguous");
-        }
-        let Some(has_header) = get("header").map_or(Some(false), parse_bool) else {
-            return unsupported("a value of HEADER other than a Boolean");
-        };
-        Ok(Self {
-            has_header,
-            delimiter,
-            null,
-            quotes: Some((quote, byte("escape", quote)?)).filter(|_| is_csv),
-        })
+        out.push(b'\n');
     }
 
     /// Appends the line of a row. It fails if a field does.
-    pub fn write_line<'a>(
+    pub(super) fn write_line<'a>(
         &self,
         fields: impl ExactSizeIterator<Item = Result<Option<Cow<'a, str>>>>,
         out: &mut Vec<u8>,
     ) -> Result<()> {
         let is_alone = fields.len() == 1;
-        for (at, field) in fields.enumerate() {
-            out.extend((at > 0).then_some(self.delimiter));
-            match (field?, self.quotes) {
-                (None, _) => out.extend(self.null.bytes()),
-                (Some(text), None) => {
-                    for byte in text.bytes() {
-                        match byte {
-                            8..=13 => out.extend([b'\\', b"btnvfr"[usize::from(byte - 8)]]),
-                            _ if byte == b'\\' || byte == self.delimiter => {
-                                out.extend([b'\\', byte]);
-                            }
-                            _ => out.push(byte),
-                        }
-                    }
+        for (position, field) in fields.enumerate() {
+            out.extend((position > 0).then_some(self.delimiter));
+            match field? {
+                None => out.extend(self.null.bytes()),
+                Some(text) => {
+                    let would_end_data = is_alone && text == "\\.";
+                    self.write_field(&text, would_end_data || self.forced(position).quote, out);
                 }
-                (Some(text), Some((quote, escape)))
-                    if text == self.null
-                        || is_alone && text == "\\."
-                        || text
-                            .bytes()
-                            .any(|it| [self.delimiter, quote, b'\n', b'\r'].contains(&it)) =>
-                {
-                    out.push(quote);
-                    text.bytes().for_each(|byte| {
-                        out.extend(
-                            (byte == quote || byte == escape)
-                                .then_some(escape)
-                                .into_iter()
-                                .chain([byte]),
-                        );
-                    });
-                    out.push(quote);
-                }
-                (Some(text), Some(_)) => out.extend(text.bytes()),
             }
         }
         out.push(b'\n');
         Ok(())
     }
 
+    fn write_field(&self, text: &str, wants_quotes: bool, out: &mut Vec<u8>) {
+        let Some(&Quoting { quote, escape, .. }) = self.quoting.as_ref() else {
+            return text.bytes().for_each(|byte| match byte {
+                8..=13 => out.extend([b'\\', b"btnvfr"[usize::from(byte - 8)]]),
+                _ if byte == b'\\' || byte == self.delimiter => out.extend([b'\\', byte]),
+                _ => out.push(byte),
+            });
+        };
+        let is_special = |byte| [self.delimiter, quote, b'\n', b'\r'].contains(&byte);
+        if !wants_quotes && text != self.null && !text.bytes().any(is_special) {
+            return out.extend(text.bytes());
+        }
+        out.push(quote);
+        for byte in text.bytes() {
+            out.extend((byte == quote || byte == escape).then_some(escape));
+            out.push(byte);
+        }
+        out.push(quote);
+    }
+
+    /// Takes a header of at most so many names.
+    pub(super) fn read_names(
+        &self,
+        data: &mut &[u8],
+        encoding: Encoding,
+        most: usize,
+    ) -> Result<Vec<Option<String>>> {
+        let fields = self.read_line(data, most)?.unwrap_or_default();
+        let name = |field: &Field<'_>| Some(encoding.decode(field.as_deref()?).ok()?.into_owned());
+        Ok(fields.iter().map(name).collect())
+    }
+
     /// Takes a line of at most so many fields, or returns `None` at the end of the data.
-    pub fn read_line<'a>(
+    pub(super) fn read_line<'a>(
         &self,
         data: &mut &'a [u8],
         most: usize,
-    ) -> Result<Option<Vec<CopyField<'a>>>> {
-        if matches!(data, [] | [b'\\', b'.'] | [b'\\', b'.', b'\r' | b'\n', ..]) {
+    ) -> Result<Option<Vec<Field<'a>>>> {
+        if is_end(data) {
             return Ok(None);
         }
         let mut fields = Vec::new();
         while fields.len() < most.max(1) {
-            fields.push(self.read_field(data)?);
+            fields.push(self.read_field(data, self.forced(fields.len()))?);
             match data.split_off_first() {
                 Some(byte) if *byte == self.delimiter => continue,
                 Some(b'\r') if data.starts_with(b"\n") => *data = &data[1..],
@@ -187,33 +158,45 @@ impl CopyFormat {
         fail!(BadCopyFormat, "extra data after last expected column")
     }
 
-    fn read_field<'a>(&self, data: &mut &'a [u8]) -> Result<CopyField<'a>> {
-        let (start, mut content, mut is_quoted) = (*data, Vec::new(), false);
-        let (special, ends) =
-            (self.quotes.map_or(b'\\', |it| it.0), [self.delimiter, b'\n', b'\r']);
-        let plain = data
-            .split_off(..data.iter().take_while(|it| **it != special && !ends.contains(it)).count())
-            .unwrap_or_default();
-        while let Some(byte) = data.first().copied().filter(|it| is_quoted || !ends.contains(it)) {
+    fn read_field<'a>(&self, data: &mut &'a [u8], forced: Forced) -> Result<Field<'a>> {
+        let start = *data;
+        let special = self.quoting.as_ref().map_or(b'\\', |quoting| quoting.quote);
+        let is_plain = |byte: &&u8| **byte != special && !self.ends_field(**byte);
+        let plain;
+        (plain, *data) = data.split_at(data.iter().take_while(is_plain).count());
+        let rest = self.read_escaped(data)?;
+        let content: Cow<'_, _> =
+            if rest.is_empty() { plain.into() } else { [plain, &rest].concat().into() };
+        let (written, null) = (&start[..start.len() - data.len()], self.null.as_bytes());
+        let is_null =
+            if written == null { !forced.not_null } else { forced.null && *content == *null };
+        Ok((!is_null).then_some(content))
+    }
+
+    fn ends_field(&self, byte: u8) -> bool {
+        [self.delimiter, b'\n', b'\r'].contains(&byte)
+    }
+
+    /// Takes the rest of a field, and returns it without its quotes and escapes.
+    fn read_escaped(&self, data: &mut &[u8]) -> Result<Vec<u8>> {
+        let (mut content, mut is_quoted) = (Vec::new(), false);
+        while let Some(&byte) = data.first().filter(|byte| is_quoted || !self.ends_field(**byte)) {
             *data = &data[1..];
-            match (self.quotes, data.first()) {
+            match (&self.quoting, data.first()) {
                 (None, Some(_)) if byte == b'\\' => content.push(unescape(data)),
-                (Some((quote, escape)), Some(&next))
-                    if is_quoted && byte == escape && (next == quote || next == escape) =>
+                (Some(Quoting { quote, escape, .. }), Some(next))
+                    if is_quoted && byte == *escape && (next == quote || next == escape) =>
                 {
-                    content.push(next);
+                    content.push(*next);
                     *data = &data[1..];
                 }
-                (Some((quote, _)), _) if byte == quote => is_quoted = !is_quoted,
+                (Some(quoting), _) if byte == quoting.quote => is_quoted = !is_quoted,
                 _ => content.push(byte),
             }
         }
         if is_quoted {
             fail!(BadCopyFormat, "unterminated CSV quoted field");
         }
-        let is_null = start[..start.len() - data.len()] == *self.null.as_bytes();
-        Ok((!is_null).then(|| {
-            if content.is_empty() { plain.into() } else { [plain, &content].concat().into() }
-        }))
+        Ok(content)
     }
 }

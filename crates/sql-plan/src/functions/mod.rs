@@ -12,7 +12,6 @@ use palisade_sql_values::functions::Function;
 pub use procedures::Procedure;
 pub use registry::{all, named, with_symbol};
 pub use routines::defaults;
-pub(crate) use session::UTF8;
 
 /// The tables of this crate. Some of their functions describe functions, so the registry that lists
 /// them is also below them.

@@ -1,6 +1,7 @@
 //! Functions about the session and the server.
 
 use palisade_sql_values::{
+    encoding::Encoding,
     error::{Result, unsupported},
     functions,
     functions::{Call, Function},
@@ -28,25 +29,21 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2854 pg_my_temp_schema() -> Oid => 0;
         2855 pg_is_other_temp_schema(schema: Oid) -> Bool => false;
 
-        1039 getdatabaseencoding() -> Name => UTF8_NAME;
-        810 pg_client_encoding() -> Name => UTF8_NAME;
+        1039 getdatabaseencoding() -> Name => Encoding::default().name();
+        810 pg_client_encoding() -> Name => Namespace::of(call).settings.encoding.name();
         1597 pg_encoding_to_char(encoding: Int4) -> Name
-            => check_encoding(encoding).map(|()| UTF8_NAME)?;
-        1264 pg_char_to_encoding(name: Name) -> Int4 => encoding_number(name)?;
+            => with_number(encoding)?.name();
+        1264 pg_char_to_encoding(name: Name) -> Int4 => Encoding::named(name)?.number();
     }
     Immutable Strict {
         2319 pg_encoding_max_length(encoding: Int4) -> Int4
-            => check_encoding(encoding).map(|()| char::MAX_LEN_UTF8)?;
+            => with_number(encoding)?.max_character_bytes();
     }
     Volatile Strict {
         3810 pg_is_in_recovery() -> Bool => false;
         315 pg_jit_available() -> Bool => false;
     }
 };
-
-/// The number by which the catalog names UTF-8.
-pub(crate) const UTF8: i64 = 6;
-const UTF8_NAME: &str = "UTF8";
 
 fn user<'a>(call: &Call<'a>) -> &'a str {
     &Namespace::of(call).settings.user
@@ -57,13 +54,7 @@ fn schemas<'a>(call: &Call<'a>, with_implicit: bool) -> impl Iterator<Item = &'a
     namespace.path(with_implicit).filter_map(|id| namespace.catalog.name(id))
 }
 
-fn check_encoding(encoding: i64) -> Result<()> {
-    if encoding == UTF8 { Ok(()) } else { unsupported("an encoding other than UTF8") }
-}
-
-fn encoding_number(name: &str) -> Result<i64> {
-    match &*name.to_lowercase() {
-        "utf8" | "utf-8" | "unicode" => Ok(UTF8),
-        _ => unsupported(format_args!("the encoding {name}")),
-    }
+fn with_number(number: i64) -> Result<Encoding> {
+    let found = Encoding::all().find(|encoding| encoding.number() == number);
+    found.map_or_else(|| unsupported(format_args!("the encoding {number}")), Ok)
 }

@@ -26,7 +26,7 @@ pub struct Plan {
     pub parameters: Vec<Type>,
     /// `None` if the statement returns no rows.
     pub columns: Option<Vec<Column>>,
-    pub copy: Option<(CopyFormat, Vec<Column>)>,
+    pub copy: Option<CopyFormat>,
     /// For each slot, whether anything reads it.
     pub is_used: Vec<bool>,
     pub subqueries: Vec<Subquery>,
@@ -99,7 +99,8 @@ pub struct OnConflict {
 impl Plan {
     /// Returns the table and the columns of a `COPY FROM`.
     pub fn copy_target(&self) -> Option<(Oid, Vec<String>)> {
-        let (Some((_, columns)), Action::Write(write)) = (&self.copy, &self.action) else {
+        let (Some(CopyFormat { columns, .. }), Action::Write(write)) = (&self.copy, &self.action)
+        else {
             return None;
         };
         Some((write.target.table.object.id, columns.iter().map(|it| it.name.clone()).collect()))

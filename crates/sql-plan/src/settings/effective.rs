@@ -49,7 +49,7 @@ const fn of_transaction(name: &'static str, default: &'static str, values: Value
 
 pub(super) const SETTINGS: &[Definition] = &[
     works("application_name", "", Text).reported(),
-    only_like("client_encoding", "UTF8", Text, &["UNICODE", "SQL_ASCII"]).reported(),
+    works("client_encoding", "UTF8", Text).reported(),
     works("DateStyle", "ISO, MDY", Text).reported(),
     works("default_transaction_read_only", "off", Boolean).reported(),
     fixed("in_hot_standby", "off", Boolean).reported(),

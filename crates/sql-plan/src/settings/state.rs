@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use palisade_sql_values::{
+    encoding::Encoding,
     error::{Error, Result, unsupported},
     time::Zone,
     types::{Style, Type, WithoutCatalog, parse_bool},
@@ -43,6 +44,8 @@ pub struct Settings {
     pub user: String,
     /// Those that change the text of values.
     pub style: Style,
+    /// The setting `client_encoding`.
+    pub encoding: Encoding,
     /// The schemas of `search_path`.
     pub path: Vec<String>,
     /// The past time at which transactions read.
@@ -109,6 +112,7 @@ impl Settings {
             values: BTreeMap::new(),
             user: user.to_owned(),
             style: Style::DEFAULT,
+            encoding: Encoding::default(),
             read_time_us: None,
             clock: None,
             path: vec![user.to_owned(), "public".to_owned()],
@@ -182,6 +186,13 @@ impl Settings {
     fn apply(&mut self, name: &str, value: String) -> Result<String> {
         let (style, invalid) = (&mut self.style, || invalid(name, &value));
         match name {
+            "client_encoding" => {
+                self.encoding = Encoding::named(&value)?;
+                // Earlier releases have reported `SQL_ASCII` so, and some drivers accept no other.
+                return Ok(
+                    if self.encoding.is_utf8() { "UTF8" } else { self.encoding.name() }.into()
+                );
+            }
             "palisade.read_time" if value.is_empty() => self.read_time_us = None,
             "palisade.read_time" => {
                 let time_us = self.parse_past(&value)?;

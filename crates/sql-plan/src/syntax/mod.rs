@@ -2,6 +2,7 @@
 
 mod alterations;
 pub mod ast;
+mod copy;
 mod cursors;
 mod ddl;
 mod expressions;

@@ -4,7 +4,7 @@ use palisade_sql_values::error::{Result, unsupported};
 
 use super::{
     Parser,
-    ast::{Control, Options, Statement},
+    ast::{Control, Statement},
 };
 
 const OTHER_STATEMENTS: &str = "call checkpoint cluster do grant import listen load merge notify \
@@ -109,38 +109,6 @@ impl Parser<'_> {
             }
             _ => return Ok(None),
         }))
-    }
-
-    fn copy(&mut self) -> Result<Statement> {
-        let (whole, query) = if self.peek() == "(" {
-            (None, self.parenthesized(Self::query)?)
-        } else {
-            let (table, columns) = (self.name()?, self.optional_columns()?);
-            if self.eat("from") {
-                return Ok(Statement::CopyFrom { table, columns, options: self.copy_options()? });
-            }
-            (columns.is_empty().then(|| table.clone()), Self::query_of_table(table, columns))
-        };
-        self.expect("to")?;
-        Ok(Statement::CopyTo(Box::new(query), whole, self.copy_options()?))
-    }
-
-    fn copy_options(&mut self) -> Result<Options> {
-        if !self.eat("stdin") && !self.eat("stdout") {
-            fail!(NotSupported, "COPY with a file of the server is not supported: use \\copy");
-        }
-        self.eat("with");
-        let mut options = if self.peek() == "(" { self.tuple(Self::option)? } else { Vec::new() };
-        while !self.is_at_end() {
-            self.refuse("COPY", &["where", "force"])?;
-            let word = self.label()?;
-            self.eat("as");
-            options.push(match &*word {
-                "csv" | "binary" => ("format".to_owned(), Some(word)),
-                _ => (word, self.string()),
-            });
-        }
-        Ok(options)
     }
 
     pub(super) fn option(&mut self) -> Result<(String, Option<String>)> {

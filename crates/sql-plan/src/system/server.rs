@@ -1,11 +1,10 @@
 //! Databases, roles, settings, and the progress of long statements.
 
-use palisade_sql_values::types::Value;
+use palisade_sql_values::{encoding::Encoding, types::Value};
 
 use super::declaration::{NULL, SystemTable, system_table};
 use crate::{
     catalog::builtin::{DATABASE_OWNER, DEFAULT_TABLESPACE, OWNER},
-    functions::UTF8,
     settings::Effect,
 };
 
@@ -23,7 +22,7 @@ const PG_DATABASE: SystemTable = system_table!(1262 pg_database |source|
         oid: Oid = *id,
         datname: Name = &**name,
         datdba: Oid = OWNER,
-        encoding: Int4 = UTF8,
+        encoding: Int4 = Encoding::default().number(),
         datlocprovider: Char = 'c',
         datistemplate: Bool = false,
         datallowconn: Bool = true,

@@ -1,7 +1,8 @@
 //! Types, the labels of enums, casts and collations.
 
-use palisade_sql_values::types::{
-    Cast, CastMethod, Category, Coercion, FIRST_OID, Oid, Type, Value,
+use palisade_sql_values::{
+    encoding::Encoding,
+    types::{Cast, CastMethod, Category, Coercion, FIRST_OID, Oid, Type, Value},
 };
 
 use super::declaration::{NULL, Source, SystemTable, function, no_function, system_table};
@@ -10,7 +11,6 @@ use crate::{
         Object, SYSTEM_SCHEMA,
         builtin::{DEFAULT_COLLATION, OWNER, collation_of},
     },
-    functions::UTF8,
     syntax::ast::COLLATIONS,
 };
 
@@ -89,7 +89,7 @@ const PG_COLLATION: SystemTable = system_table!(3456 pg_collation |_|
         collowner: Oid = OWNER,
         collprovider: Char = if oid == DEFAULT_COLLATION { 'd' } else { 'c' },
         collisdeterministic: Bool = true,
-        collencoding: Int4 = if name == "ucs_basic" { UTF8 } else { -1 },
+        collencoding: Int4 = if name == "ucs_basic" { Encoding::default().number() } else { -1 },
         collcollate: Text = locale(name),
         collctype: Text = locale(name),
         colliculocale: Text = NULL,

@@ -2,7 +2,7 @@
 //!
 //! The declaration of a type lists the casts to it. Beyond those, as in PostgreSQL:
 //! - A constant without a type becomes any type by its text.
-//! - An array is cast element by element.
+//! - An array is cast element by element, also to a vector of the catalog.
 //! - Any type can be assigned to a string, and a string can be cast to any type, by its text.
 //! - A composite value is a `record`.
 
@@ -19,6 +19,7 @@ enum Path {
     Relabel,
     Declared(&'static Cast),
     Elements { from: Type, to: Type },
+    Vector { from: Type, to: Type },
     Text(Coercion),
 }
 
@@ -32,6 +33,7 @@ fn path(from: Type, to: Type) -> Option<Path> {
     Some(match from.element() {
         _ if from == Type::Unknown => Path::Text(Coercion::Implicit),
         Some(element) if to.is_array() => Path::Elements { from: element, to: to.scalar() },
+        Some(element) if let Some(to) = to.element() => Path::Vector { from: element, to },
         _ if to.category() == Category::String => Path::Text(Coercion::Assignment),
         _ if from.category() == Category::String => Path::Text(Coercion::Explicit),
         _ => return None,
@@ -44,6 +46,7 @@ pub fn coercion(from: Type, to: Type) -> Option<Coercion> {
         Path::Relabel => Some(Coercion::Implicit),
         Path::Declared(cast) => Some(cast.coercion),
         Path::Elements { from, to } => coercion(from, to),
+        Path::Vector { from, to } => coercion(from, to).map(|_| Coercion::Explicit),
         Path::Text(coercion) => Some(coercion),
     }
 }
@@ -63,7 +66,7 @@ pub fn cast_volatility(from: Type, to: Type) -> Volatility {
     let varies = |ty: Type| ty.text_dependency() != TextDependency::None;
     match path(from, to) {
         Some(Path::Declared(cast)) => cast.volatility,
-        Some(Path::Elements { from, to }) => cast_volatility(from, to),
+        Some(Path::Elements { from, to } | Path::Vector { from, to }) => cast_volatility(from, to),
         Some(Path::Text(_)) if varies(from) || varies(to) => Volatility::Stable,
         Some(Path::Text(_) | Path::Relabel) | None => Volatility::Immutable,
     }
@@ -81,8 +84,11 @@ pub fn cast(value: &Value, from: Type, to: Type, context: &dyn Context) -> Resul
     }
     match path(from, to) {
         Some(Path::Relabel | Path::Declared(Cast { convert: None, .. })) => Ok(value.clone()),
+        Some(Path::Vector { .. }) if value.array().iter().any(Value::is_null) => {
+            fail!(DatatypeMismatch, "array is not a valid {to}")
+        }
         Some(Path::Declared(Cast { convert: Some(convert), .. })) => convert(value, to, context),
-        Some(Path::Elements { from, to }) => {
+        Some(Path::Elements { from, to } | Path::Vector { from, to }) => {
             value.array().iter().map(|element| cast(element, from, to, context)).collect()
         }
         Some(Path::Text(_)) => to.parse_text(&from.format_text(value, context.style())?, context),

@@ -14,7 +14,10 @@ use super::{
     timestamp, uuid,
     value::Value,
 };
-use crate::error::Result;
+use crate::{
+    encoding::Encoding,
+    error::{Result, unsupported},
+};
 
 impl Type {
     /// Returns its facts and its functions.
@@ -253,6 +256,42 @@ impl Type {
     #[inline]
     pub fn write_binary(self, value: &Value, out: &mut Vec<u8>) {
         (self.declaration().write_binary)(value, self, out);
+    }
+
+    /// Like [`Type::parse_binary`], for a client with an encoding.
+    #[inline]
+    pub fn receive_binary(
+        self,
+        bytes: &[u8],
+        encoding: Encoding,
+        context: &dyn Context,
+    ) -> Result<Value> {
+        if encoding.is_utf8() || !self.is_sent_as_text()? {
+            return self.parse_binary(bytes, context);
+        }
+        self.parse_binary(encoding.decode(bytes)?.as_bytes(), context)
+    }
+
+    /// Like [`Type::write_binary`], for a client with an encoding.
+    #[inline]
+    pub fn send_binary(self, value: &Value, encoding: Encoding, out: &mut Vec<u8>) -> Result<()> {
+        let start = out.len();
+        self.write_binary(value, out);
+        if encoding.is_utf8() || !self.is_sent_as_text()? {
+            return Ok(());
+        }
+        encoding.encode_tail(out, start)
+    }
+
+    /// Returns true if its binary format is a text. Fails if only parts of that are.
+    fn is_sent_as_text(self) -> Result<bool> {
+        let scalar = self.scalar();
+        let is_text = matches!(scalar.category(), Category::String | Category::Enum)
+            || matches!(scalar, Self::Json | Self::Jsonb);
+        if scalar.is_row() || is_text && self.is_array() {
+            return unsupported(format_args!("the binary format of {self} without UTF8"));
+        }
+        Ok(is_text)
     }
 
     /// Takes a part of an array or a record, with its length, from the front of the bytes.

@@ -171,7 +171,7 @@ impl Worker {
         check_parameters(&parameters, &plan.parameters)?;
         let parameters =
             parameters.into_iter().map(|it| (it.map(|it| it.1.into()), false)).collect();
-        let portal = Portal { statement, parameters, binary_columns: Vec::new() };
+        let portal = Portal::new(statement, parameters);
         let (mut output, stop) = (Collector::new(MAX_SESSION_BYTES), self.stop(reply));
         // A write must not commit before its rows are known to fit.
         let is_last = is_last && !(plan.needs_locks && plan.columns.is_some());

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use palisade_client::{ClientError, MAX_PAGE_ROWS, Rejection};
 use palisade_sql_plan::{
     catalog::{Index, Object},
+    copy::CopyData,
     plan::{Expr, Node, Scan, Slot},
     syntax::ast::WaitPolicy,
     system::{self, Source},
 };
 use palisade_sql_values::{
-    error::{Field, Result},
-    types::{Coercion, Type, Value, fit, utf8},
+    error::{Error, Field, Result},
+    types::Value,
 };
 
 use super::execution::{Demand, Execution, Grouped};
@@ -171,38 +172,20 @@ impl Execution<'_> {
     }
 
     pub(super) async fn copied_rows(&self, slots: &Range<Slot>) -> Result<()> {
-        let ((format, columns), mut data) =
-            (self.plan.copy.as_ref().expect("the plan copies"), &self.inputs.copy_data.bytes[..]);
-        let earlier = self.inputs.copy_data.earlier_lines;
-        let has_header = format.has_header && earlier == 0;
-        if has_header {
-            format.read_line(&mut data, 1 << 16)?;
+        let format = self.plan.copy.as_ref().expect("the plan copies");
+        let CopyData { bytes, earlier_records, target, encoding } = &self.inputs.copy_data;
+        let (mut data, mut line) = (&bytes[..], *earlier_records);
+        let at_line =
+            |line, error: Error| error.with(Field::Where, format_args!("COPY, line {line}"));
+        if format.has_header() && line == 0 && target.is_some() {
+            format.read_header(&mut data, *encoding).map_err(|error| at_line(1, error))?;
+            line += 1;
         }
-        for line in earlier + 1 + usize::from(has_header).. {
-            let mut read = || {
-                let Some(fields) = format.read_line(&mut data, columns.len())? else {
-                    return Ok(false);
-                };
-                if let Some(column) = columns.get(fields.len()) {
-                    fail!(BadCopyFormat, "missing data for column \"{}\"", column.name);
-                }
-                for ((field, column), slot) in fields.iter().zip(columns).zip(slots.clone()) {
-                    let text = field.as_deref().map(utf8).transpose()?.into();
-                    self.set(
-                        [slot],
-                        [fit(
-                            self.namespace.cast(&text, Type::Unknown, column.ty)?,
-                            column.ty,
-                            column.modifier,
-                            Coercion::Assignment,
-                        )?],
-                    );
-                }
-                Ok(true)
-            };
-            if !read().map_err(|error: crate::Error| {
-                error.with(Field::Where, format_args!("COPY, line {line}"))
-            })? {
+        loop {
+            line += 1;
+            let set = |position, value| self.set([slots.start + position], [value]);
+            let has_row = format.read_row(&mut data, *encoding, self.namespace, set);
+            if !has_row.map_err(|error| at_line(line, error))? {
                 break;
             }
             self.emit().await;

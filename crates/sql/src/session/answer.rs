@@ -3,15 +3,14 @@
 use std::hash::{DefaultHasher, Hasher};
 
 use bytes::{Buf, BufMut};
-use palisade_sql_plan::{catalog::Column, plan::Plan};
+use palisade_sql_plan::{catalog::Column, copy::CopyFormat, plan::Plan};
 use palisade_sql_values::{
     error::{Error, Result, Retry, unsupported},
-    functions::Typed,
     memory::check_growth,
     types::{Style, Value, write_with_length},
 };
 
-use super::statement::{Description, describe};
+use super::statement::{Description, Portal, describe};
 use crate::executor::SettingChange;
 
 /// What precedes the rows of an answer.
@@ -19,8 +18,23 @@ use crate::executor::SettingChange;
 pub enum Header<'a> {
     /// The columns of a result.
     Rows(Vec<Description<'a>>),
-    /// The number of columns of `COPY TO`.
-    Copy(usize),
+    /// The data of `COPY TO`.
+    Copy(CopyHeader),
+}
+
+/// What a client learns about the data of `COPY`.
+#[derive(Clone, Copy, Debug)]
+pub struct CopyHeader {
+    /// The fields of each row.
+    pub columns: usize,
+    /// False for text and CSV.
+    pub is_binary: bool,
+}
+
+impl CopyHeader {
+    pub(super) fn of(format: &CopyFormat) -> Self {
+        Self { columns: format.columns.len(), is_binary: format.is_binary() }
+    }
 }
 
 /// The client of a statement.
@@ -40,8 +54,8 @@ pub trait Output {
         rows: u64,
     ) -> Result<bool>;
 
-    /// Requests the data of `COPY FROM`, for so many columns.
-    fn request_data(&mut self, _columns: usize) {}
+    /// Requests the data of `COPY FROM`.
+    fn request_data(&mut self, _header: CopyHeader) {}
 
     /// Appends the next part of that data. Returns false at its end.
     async fn receive(&mut self, _data: &mut Vec<u8>) -> Result<bool> {
@@ -90,44 +104,37 @@ pub(super) struct Held {
 fn write_row(
     row: &[Value],
     columns: &[Column],
-    binary_columns: &[bool],
+    portal: &Portal,
     style: &Style,
     out: &mut Vec<u8>,
 ) -> Result<()> {
+    let encoding = portal.encoding_of_rows();
     out.put_u16(row.len() as u16);
     for (position, (value, column)) in row.iter().zip(columns).enumerate() {
-        if binary_columns.get(position) == Some(&true) {
-            write_with_length(value, out, |out| column.ty.write_binary(value, out));
-        } else {
-            write_with_length(value, out, |out| column.ty.write_text(value, style, out))
-                .transpose()?;
-        }
+        let write = |out: &mut Vec<u8>| {
+            if portal.binary_columns.get(position) == Some(&true) {
+                return column.ty.send_binary(value, encoding, out);
+            }
+            let start = out.len();
+            column.ty.write_text(value, style, out)?;
+            encoding.encode_tail(out, start)
+        };
+        write_with_length(value, out, write).transpose()?;
     }
     Ok(())
 }
 
 impl Held {
+    /// Adds a row of a result.
     pub(super) fn push(
         &mut self,
         row: &[Value],
         plan: &Plan,
-        binary_columns: &[bool],
+        portal: &Portal,
         style: &Style,
     ) -> Result<()> {
-        self.push_message(plan, |out| match &plan.copy {
-            Some((format, columns)) => {
-                let typed =
-                    row.iter().zip(columns).map(|(value, column)| Typed { value, ty: column.ty });
-                format.write_line(typed.map(|field| field.text(style)), out)
-            }
-            None => write_row(
-                row,
-                plan.columns.as_deref().unwrap_or_default(),
-                binary_columns,
-                style,
-                out,
-            ),
-        })
+        let columns = plan.columns.as_deref().unwrap_or_default();
+        self.push_message(plan, |out| write_row(row, columns, portal, style, out))
     }
 
     /// Adds nothing if `write` fails.
@@ -160,7 +167,7 @@ impl Held {
         let header = match (&plan.columns, &plan.copy) {
             _ if seen.has_header => None,
             (Some(columns), _) => Some(Header::Rows(describe(columns))),
-            (None, Some((_, columns))) if !plan.is_write() => Some(Header::Copy(columns.len())),
+            (None, Some(format)) if !plan.is_write() => Some(Header::Copy(CopyHeader::of(format))),
             _ => return Ok(true),
         };
         seen.digest.write(&self.messages);

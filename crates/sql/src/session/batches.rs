@@ -3,7 +3,7 @@
 use std::{future::pending, mem, pin::pin, rc::Rc};
 
 use palisade_sql_plan::{
-    copy::{CopyData, LineFinder},
+    copy::{CopyData, RecordFinder},
     plan::Action,
     syntax::ast::{self, BuildPhase, BuildStep, Ddl},
     system::Progress,
@@ -11,7 +11,7 @@ use palisade_sql_plan::{
 use palisade_sql_values::error::{Code, Field, Result};
 
 use super::{
-    answer::Output,
+    answer::{CopyHeader, Output},
     block::until,
     state::{Completion, Session, Stop},
     statement::{Portal, Statement},
@@ -90,36 +90,40 @@ impl Session {
             .run(portal.clone(), Some(CopyData::default()), output, true, stop.as_mut())
             .await?
             .plan;
-        let (Some((format, columns)), Action::Write(write)) = (&plan.copy, &plan.action) else {
+        let (Some(format), Action::Write(write)) = (&plan.copy, &plan.action) else {
             unreachable!("it is a COPY FROM")
         };
         progress.table = write.target.table.object.id;
-        output.request_data(columns.len());
-        let (mut data, mut earlier_lines, mut has_more) = (Vec::new(), 0, true);
+        output.request_data(CopyHeader::of(format));
+        let (mut data, mut earlier_records, mut has_more) = (Vec::new(), 0, true);
         while has_more {
             reporter.report(*progress);
-            let header_lines = usize::from(format.has_header && earlier_lines == 0);
-            let (mut finder, mut lines, mut end) = (LineFinder::default(), 0, 0);
-            while has_more && lines < header_lines + batch_rows && end < BATCH_BYTES {
-                if finder.next_line(format, &data) {
-                    (lines, end) = (lines + 1, finder.at);
+            let wanted = batch_rows + usize::from(format.has_header() && earlier_records == 0);
+            let mut finder = RecordFinder::new(format, earlier_records);
+            let (mut records, mut end, mut has_ended) = (0, 0, false);
+            while has_more && records < wanted && end < BATCH_BYTES && !has_ended {
+                if let Some(next_end) = finder.next_end(&data) {
+                    has_ended = format.is_end(&data[end..next_end]);
+                    (records, end) = (records + 1, next_end);
                 } else {
                     has_more = until(&mut stop, pin!(output.receive(&mut data))).await?;
                 }
             }
-            let rest = data.split_off(finder.at);
+            // The reader of the last batch decides about the bytes behind its records.
+            let rest = data.split_off(if has_more && !has_ended { end } else { data.len() });
             let batch = CopyData {
                 bytes: mem::replace(&mut data, rest).into(),
-                earlier_lines,
+                earlier_records,
                 target: plan.copy_target(),
+                encoding: portal.encoding,
             };
-            let rows =
-                self.run(portal.clone(), Some(batch), output, true, stop.as_mut()).await?.count
-                    as usize;
-            (progress.rows, progress.bytes) = (progress.rows + rows, progress.bytes + finder.at);
-            earlier_lines += lines;
-            // The line `\.` has ended the rows.
-            while has_more && header_lines + rows < lines {
+            let bytes = batch.bytes.len();
+            let outcome =
+                self.run(portal.clone(), Some(batch), output, true, stop.as_mut()).await?;
+            progress.rows += outcome.count as usize;
+            progress.bytes += bytes;
+            earlier_records += records;
+            while has_more && has_ended {
                 has_more = until(&mut stop, pin!(output.receive(&mut Vec::new()))).await?;
             }
         }

@@ -91,7 +91,7 @@ impl Cursors {
         portal.statement.check_columns(&cursor.plan)?;
         let (mut held, mut seen) = (Held::default(), Seen::default());
         for row in cursor.advance(movement)? {
-            cursor.push(row, &portal.binary_columns, &mut held)?;
+            cursor.push(row, portal, &mut held)?;
             let is_due = held.rows == output.wanted_rows() || held.messages.len() >= HELD_BYTES;
             if is_due && !held.send(&cursor.plan, &mut seen, output).await? {
                 return Ok(None);
@@ -126,8 +126,8 @@ impl Cursor {
         Ok(numbers.filter(move |it| (1..end).contains(it)).map(|it| it as usize - 1))
     }
 
-    fn push(&self, row: usize, binary_columns: &[bool], held: &mut Held) -> Result<()> {
-        if binary_columns.is_empty() {
+    fn push(&self, row: usize, portal: &Portal, held: &mut Held) -> Result<()> {
+        if portal.binary_columns.is_empty() && portal.encoding.is_utf8() {
             return held.push_message(&self.plan, |out| {
                 out.extend(&self.rows.message(row)[5..]);
                 Ok(())
@@ -136,11 +136,6 @@ impl Cursor {
         let fields = self.rows.fields(row).zip(self.plan.columns.iter().flatten());
         let values = fields
             .map(|(text, column)| self.namespace.cast(&text.into(), Type::Unknown, column.ty));
-        held.push(
-            &values.collect::<Result<Row>>()?,
-            &self.plan,
-            binary_columns,
-            &self.namespace.style,
-        )
+        held.push(&values.collect::<Result<Row>>()?, &self.plan, portal, &self.namespace.style)
     }
 }

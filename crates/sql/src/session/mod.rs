@@ -11,6 +11,6 @@ mod statement;
 mod step;
 
 pub(crate) use answer::Collector;
-pub use answer::{Header, Output};
+pub use answer::{CopyHeader, Header, Output};
 pub use state::{Completion, Release, Session, Status};
 pub use statement::{Description, Portal, Statement};

@@ -16,8 +16,9 @@ use palisade_sql_plan::{
     },
 };
 use palisade_sql_values::{
+    encoding::Encoding,
     error::{Field, Result},
-    types::{Row, Type, Value, utf8},
+    types::{Row, Type, Value},
 };
 
 /// One statement of a text.
@@ -196,23 +197,38 @@ pub struct Portal {
     pub parameters: Vec<(Option<Bytes>, bool)>,
     /// For each column of the result, true if it is wanted in the binary format. May be empty.
     pub binary_columns: Vec<bool>,
+    /// That of the texts in its parameters and its rows.
+    pub encoding: Encoding,
 }
 
 impl From<Statement> for Portal {
     fn from(statement: Statement) -> Self {
-        Self { statement: Rc::new(statement), parameters: Vec::new(), binary_columns: Vec::new() }
+        Self::new(Rc::new(statement), Vec::new())
     }
 }
 
 impl Portal {
+    /// Returns one whose result is text in UTF-8.
+    pub fn new(statement: Rc<Statement>, parameters: Vec<(Option<Bytes>, bool)>) -> Self {
+        Self { statement, parameters, binary_columns: Vec::new(), encoding: Encoding::default() }
+    }
+
+    /// A cursor keeps its rows in UTF-8, because each `FETCH` may want another encoding.
+    pub(super) fn encoding_of_rows(&self) -> Encoding {
+        match *self.statement.syntax {
+            ast::Statement::Declare { .. } => Encoding::default(),
+            _ => self.encoding,
+        }
+    }
+
     pub(super) fn values(&self, types: &[Type], namespace: &Namespace) -> Result<Row> {
         self.parameters
             .iter()
             .zip(types)
             .map(|((bytes, is_binary), &ty)| match bytes {
                 None => Ok(Value::Null),
-                Some(bytes) if *is_binary => ty.parse_binary(bytes, namespace),
-                Some(bytes) => ty.parse_text(utf8(bytes)?, namespace),
+                Some(bytes) if *is_binary => ty.receive_binary(bytes, self.encoding, namespace),
+                Some(bytes) => ty.parse_text(&self.encoding.decode(bytes)?, namespace),
             })
             .collect()
     }

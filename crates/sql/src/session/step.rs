@@ -2,6 +2,7 @@
 
 use std::{
     hash::{DefaultHasher, Hasher},
+    mem,
     rc::Rc,
 };
 
@@ -19,7 +20,7 @@ use palisade_sql_values::{
 };
 
 use super::{
-    answer::{Held, Output, Replayed, Seen, SideEffects},
+    answer::{CopyHeader, Held, Output, Replayed, Seen, SideEffects},
     statement::Portal,
 };
 use crate::{
@@ -96,18 +97,38 @@ struct Sink<'a, O> {
     /// The rows that the client has seen, and that this try has not produced yet.
     unrepeated: &'a mut u64,
     digest: DefaultHasher,
+    /// True once this try has produced a message of `COPY`.
+    has_copied: bool,
 }
 
 impl<O: Output> Sink<'_, O> {
     /// Returns false if no further row is wanted.
     async fn push(&mut self, row: &[Value], execution: &Execution<'_>) -> Result<bool> {
-        self.held.push(
-            row,
-            execution.plan,
-            &self.portal.binary_columns,
-            &execution.namespace.style,
-        )?;
+        let (plan, style) = (execution.plan, &execution.namespace.style);
+        let encoding = self.portal.encoding;
+        match &plan.copy {
+            None => self.held.push(row, plan, self.portal, style)?,
+            Some(format) => {
+                self.push_copied(plan, |out| format.write_row(row, style, encoding, out))?
+            }
+        }
         self.pass(execution).await
+    }
+
+    /// Drivers expect the header of the binary format in the message of the first record.
+    fn push_copied(
+        &mut self,
+        plan: &Plan,
+        write: impl FnOnce(&mut Vec<u8>) -> Result<()>,
+    ) -> Result<()> {
+        let is_first = !mem::replace(&mut self.has_copied, true);
+        self.held.push_message(plan, |out| {
+            if let Some(format) = plan.copy.as_ref().filter(|format| is_first && format.is_binary())
+            {
+                format.write_header(self.portal.encoding, out)?;
+            }
+            write(out)
+        })
     }
 
     #[expect(clippy::await_holding_refcell_ref, reason = "no node runs meanwhile")]
@@ -147,12 +168,10 @@ impl<O: Output> Sink<'_, O> {
 
     /// Returns the number of rows for the command tag, unless the client has not wanted them all.
     async fn run(&mut self, execution: &Execution<'_>) -> Result<Option<u64>> {
-        if let Some((format, columns)) =
-            execution.plan.copy.as_ref().filter(|it| it.0.has_header && !execution.plan.is_write())
-        {
-            self.held.push_message(execution.plan, |out| {
-                format.write_line(columns.iter().map(|it| Ok(Some(it.name.as_str().into()))), out)
-            })?;
+        let (plan, encoding) = (execution.plan, self.portal.encoding);
+        let copied = plan.copy.as_ref().filter(|_| !plan.is_write());
+        if let Some(format) = copied.filter(|format| format.has_header() && !format.is_binary()) {
+            self.push_copied(plan, |out| format.write_header(encoding, out))?;
             if !self.pass(execution).await? {
                 return Ok(None);
             }
@@ -183,6 +202,13 @@ impl<O: Output> Sink<'_, O> {
                 }
             }
             Action::Ddl(_) | Action::Nothing => {}
+        }
+        if let Some(format) = copied.filter(|format| format.is_binary()) {
+            self.push_copied(plan, |out| {
+                format.write_end(out);
+                Ok(())
+            })?;
+            return Ok(self.pass(execution).await?.then_some(count));
         }
         Ok(Some(count))
     }
@@ -287,15 +313,19 @@ impl Step {
         if plan.needs_locks && !self.settings.may_write() {
             fail!(ReadOnlyTransaction, "cannot write or lock in a read-only transaction");
         }
-        if let (Some((_, columns)), true, None, Some(output)) =
+        if let (Some(format), true, None, Some(output)) =
             (&plan.copy, plan.is_write(), &self.copy_data, &mut cx.output)
         {
             cx.transaction.check_guards().await?;
-            output.request_data(columns.len());
+            output.request_data(CopyHeader::of(format));
             let mut data = Vec::new();
             while output.receive(&mut data).await? {}
-            self.copy_data =
-                Some(CopyData { bytes: data.into(), earlier_lines: 0, target: plan.copy_target() });
+            self.copy_data = Some(CopyData {
+                bytes: data.into(),
+                earlier_records: 0,
+                target: plan.copy_target(),
+                encoding: self.portal.encoding,
+            });
         }
         if self
             .copy_data
@@ -343,6 +373,7 @@ impl Step {
             is_lone: cx.is_lone,
             held: Held::default(),
             digest: DefaultHasher::new(),
+            has_copied: false,
         };
         let count = sink.run(&execution).await?;
         let tag = count.map(|count| tag(&self.portal.statement.syntax, &plan, count));

@@ -298,10 +298,11 @@ pub enum Statement {
     CopyFrom {
         table: Name,
         columns: Vec<String>,
-        options: Options,
+        options: Vec<CopyOption>,
+        filter: Option<Expr>,
     },
     /// With the table, if the query stands for all of it.
-    CopyTo(Box<Query>, Option<Name>, Options),
+    CopyTo(Box<Query>, Option<Name>, Vec<CopyOption>),
     Explain(Box<Statement>),
     /// Shows a setting, or all.
     Show(Option<String>),
@@ -372,4 +373,19 @@ pub enum Discarded {
     Plans,
     Sequences,
     TemporaryTables,
+}
+
+/// An option of `COPY`, with the name that it has in parentheses.
+#[derive(Debug)]
+pub struct CopyOption {
+    pub name: String,
+    pub argument: CopyArgument,
+}
+
+#[derive(Debug)]
+pub enum CopyArgument {
+    None,
+    Text(String),
+    Columns(Vec<String>),
+    AllColumns,
 }

@@ -236,7 +236,7 @@ impl Connection {
         }
         let as_text = |argument: &&dyn Display| (Some(Bytes::from(argument.to_string())), false);
         let parameters = arguments.iter().map(as_text).collect();
-        Ok(Portal { statement: prepared[text].clone(), parameters, binary_columns: Vec::new() })
+        Ok(Portal::new(prepared[text].clone(), parameters))
     }
 
     /// Returns the timeout of a statement, or a cancellation by its client.
