@@ -49,6 +49,7 @@ codes! {
     InvalidDatetime "22007",
     DatetimeOverflow "22008",
     InvalidZoneOffset "22009",
+    InvalidUseOfEscape "2200C",
     SequenceLimit "2200H",
     SubstringError "22011",
     DivisionByZero "22012",

@@ -67,6 +67,7 @@ const TRANSCRIPTS: &[&str] = &[
     "catalogs",
     "settings",
     "copy",
+    "patterns",
 ];
 
 #[test]

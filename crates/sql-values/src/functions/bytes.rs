@@ -42,7 +42,6 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
     Immutable Unsupported {
         2015 btrim(a: Bytea, b: Bytea) -> Bytea => ();
-        2009 like_escape(a: Bytea, b: Bytea) -> Bytea => ();
         6195 ltrim(a: Bytea, b: Bytea) -> Bytea => ();
         752 overlay(a: Bytea, b: Bytea, c: Int4) -> Bytea => ();
         749 overlay(a: Bytea, b: Bytea, c: Int4, d: Int4) -> Bytea => ();

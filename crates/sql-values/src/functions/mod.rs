@@ -31,7 +31,9 @@ mod macros;
 mod numerics;
 mod patterns;
 mod regex;
+mod regex_functions;
 mod resolution;
+mod similar;
 mod strings;
 mod time_fields;
 mod times;
@@ -63,6 +65,8 @@ pub const TABLES: &[&[Function]] = &[
     logarithms::FUNCTIONS,
     numerics::FUNCTIONS,
     patterns::FUNCTIONS,
+    regex_functions::FUNCTIONS,
+    similar::FUNCTIONS,
     strings::FUNCTIONS,
     time_fields::FUNCTIONS,
     times::FUNCTIONS,

@@ -1,16 +1,12 @@
-//! `LIKE` and regular expressions.
+//! `LIKE`, and the comparisons that serve its indexes.
 
-use std::{iter, rc::Rc};
+use std::{cmp::Ordering, iter};
 
-use super::{
-    declaration::Function,
-    regex::{Match, Regex},
-};
+use super::{call::Call, declaration::Function};
 use crate::{
     error::Result,
     functions,
     limits::{check_size, check_work},
-    types::Value,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -39,62 +35,64 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => !like(text, pattern, u8::eq_ignore_ascii_case)?;
         1636 nameicnlike(text: Name, pattern: Text) -> Bool, operator(1626, "!~~*")
             => !like(text, pattern, u8::eq_ignore_ascii_case)?;
-        1637 like_escape(pattern: Text, escape: Text) -> Text => with_backslashes(pattern, escape)?;
+        1637 like_escape(pattern: Text, escape: Text) -> Text
+            => with_backslashes::<_, String>(pattern.chars(), escape.chars())?;
+        1569 like(text: Text, pattern: Text) -> Bool => like(text, pattern, u8::eq)?;
+        1571 like(text: Name, pattern: Text) -> Bool => like(text, pattern, u8::eq)?;
+        1570 notlike(text: Text, pattern: Text) -> Bool => !like(text, pattern, u8::eq)?;
+        1572 notlike(text: Name, pattern: Text) -> Bool => !like(text, pattern, u8::eq)?;
 
-        1254 textregexeq(text: Text, pattern: Text) -> Bool, operator(641, "~")
-            => matches(text, pattern, "")?;
-        1658 bpcharregexeq(text: Bpchar, pattern: Text) -> Bool, operator(1055, "~")
-            => matches(text, pattern, "")?;
-        79 nameregexeq(text: Name, pattern: Text) -> Bool, operator(639, "~")
-            => matches(text, pattern, "")?;
-        1256 textregexne(text: Text, pattern: Text) -> Bool, operator(642, "!~")
-            => !matches(text, pattern, "")?;
-        1659 bpcharregexne(text: Bpchar, pattern: Text) -> Bool, operator(1056, "!~")
-            => !matches(text, pattern, "")?;
-        1252 nameregexne(text: Name, pattern: Text) -> Bool, operator(640, "!~")
-            => !matches(text, pattern, "")?;
-        1238 texticregexeq(text: Text, pattern: Text) -> Bool, operator(1228, "~*")
-            => matches(text, pattern, "i")?;
-        1656 bpcharicregexeq(text: Bpchar, pattern: Text) -> Bool, operator(1234, "~*")
-            => matches(text, pattern, "i")?;
-        1240 nameicregexeq(text: Name, pattern: Text) -> Bool, operator(1226, "~*")
-            => matches(text, pattern, "i")?;
-        1239 texticregexne(text: Text, pattern: Text) -> Bool, operator(1229, "!~*")
-            => !matches(text, pattern, "i")?;
-        1657 bpcharicregexne(text: Bpchar, pattern: Text) -> Bool, operator(1235, "!~*")
-            => !matches(text, pattern, "i")?;
-        1241 nameicregexne(text: Name, pattern: Text) -> Bool, operator(1227, "!~*")
-            => !matches(text, pattern, "i")?;
-        6263 regexp_like(text: Text, pattern: Text) -> Bool => matches(text, pattern, "")?;
-        6264 regexp_like(text: Text, pattern: Text, flags: Text) -> Bool
-            => matches(text, pattern, flags)?;
-        3396 regexp_match(text: Text, pattern: Text) -> [Text] => first_groups(text, pattern, "")?;
-        3397 regexp_match(text: Text, pattern: Text, flags: Text) -> [Text]
-            => first_groups(text, pattern, flags)?;
-        2073 substring(text: Text, pattern: Text) -> Text
-            => first_groups(text, pattern, "")?.array().first();
-        2284 regexp_replace(text: Text, pattern: Text, replacement: Text) -> Text
-            => replace(text, pattern, replacement, "")?;
-        2285 regexp_replace(text: Text, pattern: Text, replacement: Text, flags: Text) -> Text
-            => replace(text, pattern, replacement, flags)?;
-        2767 regexp_split_to_array(text: Text, pattern: Text) -> [Text]
-            => split(text, pattern, "")?;
-        2768 regexp_split_to_array(text: Text, pattern: Text, flags: Text) -> [Text]
-            => split(text, pattern, flags)?;
-    }
-    Immutable Unsupported {
-        6253 regexp_replace(a: Text, b: Text, c: Text, d: Int4) -> Text => ();
-        6252 regexp_replace(a: Text, b: Text, c: Text, d: Int4, e: Int4) -> Text => ();
-        6251 regexp_replace(a: Text, b: Text, c: Text, d: Int4, e: Int4, f: Text) -> Text => ();
-        2074 substring(a: Text, b: Text, c: Text) -> Text => ();
+        2005 bytealike(bytes: Bytea, pattern: Bytea) -> Bool, operator(2016, "~~")
+            => bytes_like(bytes, pattern)?;
+        2006 byteanlike(bytes: Bytea, pattern: Bytea) -> Bool, operator(2017, "!~~")
+            => !bytes_like(bytes, pattern)?;
+        2007 like(bytes: Bytea, pattern: Bytea) -> Bool => bytes_like(bytes, pattern)?;
+        2008 notlike(bytes: Bytea, pattern: Bytea) -> Bool => !bytes_like(bytes, pattern)?;
+        2009 like_escape(pattern: Bytea, escape: Bytea) -> Bytea
+            => with_backslashes::<_, Vec<u8>>(pattern.iter().copied(), escape.iter().copied())?;
+
+        // These ignore the collation, which makes no difference in the C locale.
+        2160 text_pattern_lt(a: Text, b: Text) -> Bool, operator(2314, "~<~")
+            => order(call).is_lt();
+        2161 text_pattern_le(a: Text, b: Text) -> Bool, operator(2315, "~<=~")
+            => order(call).is_le();
+        2163 text_pattern_ge(a: Text, b: Text) -> Bool, operator(2317, "~>=~")
+            => order(call).is_ge();
+        2164 text_pattern_gt(a: Text, b: Text) -> Bool, operator(2318, "~>~")
+            => order(call).is_gt();
+        2174 bpchar_pattern_lt(a: Bpchar, b: Bpchar) -> Bool, operator(2326, "~<~")
+            => order(call).is_lt();
+        2175 bpchar_pattern_le(a: Bpchar, b: Bpchar) -> Bool, operator(2327, "~<=~")
+            => order(call).is_le();
+        2177 bpchar_pattern_ge(a: Bpchar, b: Bpchar) -> Bool, operator(2329, "~>=~")
+            => order(call).is_ge();
+        2178 bpchar_pattern_gt(a: Bpchar, b: Bpchar) -> Bool, operator(2330, "~>~")
+            => order(call).is_gt();
     }
 };
 
-/// Matches from left to right, and after a mismatch lets the last `%` take one more character.
+fn order(call: &Call<'_>) -> Ordering {
+    call.arguments[0].cmp(&call.arguments[1])
+}
+
 fn like(text: &str, pattern: &str, are_equal: fn(&u8, &u8) -> bool) -> Result<bool> {
-    check_work(text.len(), pattern.len())?;
-    let (mut text, mut pattern) = (text.as_bytes(), pattern.as_bytes());
     let character_bytes = |first: u8| first.leading_ones().max(1) as usize;
+    matches(text.as_bytes(), pattern.as_bytes(), are_equal, character_bytes)
+}
+
+fn bytes_like(bytes: &[u8], pattern: &[u8]) -> Result<bool> {
+    matches(bytes, pattern, u8::eq, |_| 1)
+}
+
+/// Matches from left to right, and after a mismatch lets the last `%` take one more character.
+/// `character_bytes` returns the size of a character from its first byte.
+fn matches(
+    mut text: &[u8],
+    mut pattern: &[u8],
+    are_equal: fn(&u8, &u8) -> bool,
+    character_bytes: impl Fn(u8) -> usize,
+) -> Result<bool> {
+    check_work(text.len(), pattern.len())?;
     // The text and the pattern behind the last `%`.
     let mut retry = None;
     loop {
@@ -128,96 +126,23 @@ pub fn like_prefix(pattern: &str) -> String {
     literals.collect()
 }
 
-/// Makes the backslash the escape character of a pattern.
-fn with_backslashes(pattern: &str, escape: &str) -> Result<String> {
-    if escape.chars().count() > 1 {
-        fail!(InvalidEscape, "invalid escape string");
-    }
-    let (mut out, mut is_escaped) = (String::new(), false);
-    for character in pattern.chars() {
-        let escapes = !is_escaped && escape.starts_with(character);
-        if character == '\\' && !escapes && !is_escaped {
-            out.push('\\');
+/// Makes the backslash the escape character of a pattern of characters or of bytes.
+fn with_backslashes<Unit: Copy + Eq + From<u8>, Out: Default + Extend<Unit> + AsRef<[u8]>>(
+    pattern: impl Iterator<Item = Unit>,
+    mut escape: impl Iterator<Item = Unit>,
+) -> Result<Out> {
+    let (escape, None) = (escape.next(), escape.next()) else {
+        fail!(InvalidEscape, "invalid escape string")
+    };
+    let (backslash, mut out, mut is_escaped) = (Unit::from(b'\\'), Out::default(), false);
+    for unit in pattern {
+        let escapes = !is_escaped && escape == Some(unit);
+        if unit == backslash && !escapes && !is_escaped {
+            out.extend([backslash]);
         }
-        out.push(if escapes { '\\' } else { character });
+        out.extend([if escapes { backslash } else { unit }]);
         is_escaped = escapes;
     }
-    check_size(out.len())?;
+    check_size(out.as_ref().len())?;
     Ok(out)
-}
-
-fn compile(text: &str, pattern: &str, flags: &str) -> Result<Rc<Regex>> {
-    check_work(text.len().max(1 << 16), pattern.len())?;
-    Regex::cached(pattern, flags)
-}
-
-fn matches(text: &str, pattern: &str, flags: &str) -> Result<bool> {
-    Ok(compile(text, pattern, flags)?.is_match(text))
-}
-
-/// Returns the groups of the first match, or the whole match if there are none.
-fn first_groups(text: &str, pattern: &str, flags: &str) -> Result<Value> {
-    let Some(found) = compile(text, pattern, flags)?.find(text, 0)? else {
-        return Ok(Value::Null);
-    };
-    (found.groups().min(1)..=found.groups()).map(|number| found.group(number)).collect()
-}
-
-/// Returns the matches that do not overlap. After an empty one, the search skips a character.
-fn all_matches<'a>(regex: &Regex, text: &'a str) -> impl Iterator<Item = Result<Match<'a>>> {
-    let mut next_start = Some(0);
-    iter::from_fn(move || {
-        let found = regex.find(text, next_start.take()?).transpose()?;
-        if let Ok(Match { span, .. }) = &found {
-            next_start = match text[span.end..].chars().next() {
-                _ if !span.is_empty() => Some(span.end),
-                next => next.map(|character| span.end + character.len_utf8()),
-            };
-        }
-        Some(found)
-    })
-}
-
-fn replace(text: &str, pattern: &str, replacement: &str, flags: &str) -> Result<String> {
-    let regex = compile(text, pattern, &flags.replace('g', ""))?;
-    let most = if flags.contains('g') { usize::MAX } else { 1 };
-    let (mut out, mut start) = (String::new(), 0);
-    for found in all_matches(&regex, text).take(most) {
-        let found = found?;
-        out += &text[start..found.span.start];
-        write_replacement(replacement, &found, &mut out)?;
-        start = found.span.end;
-    }
-    Ok(out + &text[start..])
-}
-
-/// `\&` stands for the match, and `\1` to `\9` for its groups.
-fn write_replacement(replacement: &str, found: &Match<'_>, out: &mut String) -> Result<()> {
-    let mut characters = replacement.chars();
-    while let Some(character) = characters.next() {
-        let escaped = if character == '\\' { characters.next() } else { None };
-        match escaped {
-            None | Some('\\') => out.push(character),
-            Some('&') => out.extend(found.group(0)?),
-            Some(digit @ '1'..='9') => out.extend(found.group(digit as usize - '0' as usize)?),
-            Some(other) => out.extend([character, other]),
-        }
-        check_size(out.len())?;
-    }
-    Ok(())
-}
-
-/// An empty match at the beginning of a part, or at the end of the text, separates nothing.
-fn split(text: &str, pattern: &str, flags: &str) -> Result<Value> {
-    let regex = compile(text, pattern, flags)?;
-    let (mut parts, mut start) = (Vec::new(), 0);
-    for found in all_matches(&regex, text) {
-        let span = found?.span;
-        if span.end > start && span.start < text.len() {
-            parts.push(&text[start..span.start]);
-            start = span.end;
-        }
-        check_size(parts.len() * size_of::<Value>())?;
-    }
-    Ok(parts.into_iter().chain([&text[start..]]).collect())
 }
