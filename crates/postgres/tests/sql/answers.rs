@@ -68,6 +68,7 @@ const TRANSCRIPTS: &[&str] = &[
     "settings",
     "copy",
     "patterns",
+    "functions",
 ];
 
 #[test]

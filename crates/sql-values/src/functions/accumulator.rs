@@ -4,7 +4,7 @@ use std::mem;
 
 use bigdecimal::{BigDecimal, Zero};
 
-use super::{call::Call, declaration::Aggregate};
+use super::{call::Call, declaration::Aggregate, regression::Moments};
 use crate::{
     decimal,
     error::Result,
@@ -25,6 +25,8 @@ pub struct Accumulator {
     squares: Value,
     /// The values that are collected or joined.
     parts: Row,
+    /// It is boxed, because few aggregates need it.
+    moments: Option<Box<Moments>>,
 }
 
 impl Accumulator {
@@ -32,7 +34,12 @@ impl Accumulator {
     pub fn add(&mut self, aggregate: Aggregate, call: &Call<'_>) -> Result<usize> {
         // `count(*)` has no argument, and counts each row.
         let value = call.arguments.first().unwrap_or(&Value::Int(0));
-        if value.is_null() && !matches!(aggregate, Aggregate::Collect(_)) {
+        let is_skipped = match aggregate {
+            Aggregate::Collect(_) => false,
+            Aggregate::Join => value.is_null(),
+            _ => call.arguments.iter().any(Value::is_null),
+        };
+        if is_skipped {
             return Ok(0);
         }
         self.count += 1;
@@ -62,21 +69,30 @@ impl Accumulator {
             Aggregate::Variance { .. } => {
                 self.add_to_variance(&call.cast(0, call.result)?, call.result)?;
             }
+            Aggregate::Pairs(_) => {
+                self.moments
+                    .get_or_insert_default()
+                    .add(value.float(), call.arguments[1].float())?;
+                return Ok(if self.count == 1 { size_of::<Moments>() } else { 0 });
+            }
         }
         Ok(0)
     }
 
     /// Floats follow the algorithm of Youngs and Cramer, as in PostgreSQL.
     fn add_to_variance(&mut self, value: &Value, ty: Type) -> Result<()> {
-        self.value = plus(&self.value, value, ty)?;
-        let square: Value = if let Value::Float(number) = *value {
-            let count = self.count as f64;
-            let deviation = number * count - self.value.float();
-            (deviation.powi(2) / (count * (count - 1.0)).max(1.0)).into()
-        } else {
-            decimal::multiply(value.numeric(), value.numeric())?.into()
+        let Value::Float(number) = *value else {
+            // Only the result has to fit the type, so these sums are not checked.
+            let number = value.numeric();
+            self.value = unchecked_plus(&self.value, number.clone());
+            self.squares = unchecked_plus(&self.squares, number.square());
+            return Ok(());
         };
-        self.squares = plus(&self.squares, &square, ty)?;
+        self.value = plus(&self.value, value, ty)?;
+        let count = self.count as f64;
+        let deviation = number * count - self.value.float();
+        let square = deviation.powi(2) / (count * (count - 1.0)).max(1.0);
+        self.squares = plus(&self.squares, &square.into(), ty)?;
         Ok(())
     }
 
@@ -91,6 +107,7 @@ impl Accumulator {
             Aggregate::Sum => self.sum(call),
             Aggregate::Average => self.average(),
             Aggregate::Variance { is_sample, takes_root } => self.variance(is_sample, takes_root),
+            Aggregate::Pairs(statistic) => Ok(self.moments.as_deref().and_then(statistic).into()),
         }
     }
 
@@ -140,6 +157,12 @@ impl Accumulator {
         }
         decimal::square_root(&variance, decimal::scale(&variance)).map(Value::from)
     }
+}
+
+fn unchecked_plus(sum: &Value, number: BigDecimal) -> Value {
+    let Value::Numeric(sum) = sum else { return number.into() };
+    let scale = decimal::scale(sum).max(decimal::scale(&number));
+    (&**sum + number).with_scale(scale).into()
 }
 
 /// Adds a value to a sum of a type. The sum of no values is NULL.

@@ -1,8 +1,11 @@
 //! The aggregates, other than those that build JSON.
 
-use super::declaration::{
-    Aggregate::{self, Average, Collect, Count, Fold, Join, Sum, Variance},
-    Function,
+use super::{
+    declaration::{
+        Aggregate::{self, Average, Collect, Count, Fold, Join, Pairs, Sum, Variance},
+        Function,
+    },
+    regression::Moments,
 };
 use crate::{functions, types::Value};
 
@@ -67,6 +70,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2237 bit_or(value: Int2) -> Int2 => OR;
         2239 bit_or(value: Int4) -> Int4 => OR;
         2241 bit_or(value: Int8) -> Int8 => OR;
+        6164 bit_xor(value: Int2) -> Int2 => XOR;
+        6165 bit_xor(value: Int4) -> Int4 => XOR;
+        6166 bit_xor(value: Int8) -> Int8 => XOR;
 
         2335 array_agg(value: AnyNonArray) -> AnyArray => ARRAY;
         3538 string_agg(value: Text, separator: Text) -> Text => Join;
@@ -108,6 +114,19 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2159 stddev(value: Numeric) -> Numeric => SAMPLE_DEVIATION;
         2157 stddev(value: Float4) -> Float8 => SAMPLE_DEVIATION;
         2158 stddev(value: Float8) -> Float8 => SAMPLE_DEVIATION;
+
+        2818 regr_count(y: Float8, x: Float8) -> Int8 => Count;
+        2822 regr_avgx(y: Float8, x: Float8) -> Float8 => Pairs(|all| Some(all.sum_x / all.count));
+        2823 regr_avgy(y: Float8, x: Float8) -> Float8 => Pairs(|all| Some(all.sum_y / all.count));
+        2819 regr_sxx(y: Float8, x: Float8) -> Float8 => Pairs(|all| Some(all.xx));
+        2820 regr_syy(y: Float8, x: Float8) -> Float8 => Pairs(|all| Some(all.yy));
+        2821 regr_sxy(y: Float8, x: Float8) -> Float8 => Pairs(|all| Some(all.xy));
+        2825 regr_slope(y: Float8, x: Float8) -> Float8 => Pairs(Moments::slope);
+        2826 regr_intercept(y: Float8, x: Float8) -> Float8 => Pairs(Moments::intercept);
+        2824 regr_r2(y: Float8, x: Float8) -> Float8 => Pairs(Moments::determination);
+        2829 corr(y: Float8, x: Float8) -> Float8 => Pairs(Moments::correlation);
+        2827 covar_pop(y: Float8, x: Float8) -> Float8 => Pairs(|all| Some(all.xy / all.count));
+        2828 covar_samp(y: Float8, x: Float8) -> Float8 => Pairs(Moments::sample_covariance);
     }
     Immutable Unsupported {
         4053 array_agg(a: AnyArray) -> AnyArray => ();
@@ -120,6 +139,7 @@ const MAX: Aggregate = Fold(|most, next| if most > *next { most } else { next.cl
 
 const AND: Aggregate = Fold(|all, next| (all.int() & next.int()).into());
 const OR: Aggregate = Fold(|all, next| (all.int() | next.int()).into());
+const XOR: Aggregate = Fold(|all, next| (all.int() ^ next.int()).into());
 
 const ARRAY: Aggregate = Collect(|call| Ok(Value::Array(call.arguments.into())));
 

@@ -1,6 +1,6 @@
 //! Functions of arrays.
 
-use std::{ops::RangeInclusive, slice};
+use std::{iter, ops::RangeInclusive, slice};
 
 use super::{
     call::{Call, Typed},
@@ -8,7 +8,7 @@ use super::{
     strings::{split, try_join},
 };
 use crate::{
-    error::Result,
+    error::{Result, unsupported},
     functions,
     limits::{check_size, check_work},
     types::{Record, Type, Value, row_bytes},
@@ -24,6 +24,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => subscripts(call, dimension).map(|all| *all.start());
         2092 array_upper(array: AnyArray, dimension: Int4) -> Int4
             => subscripts(call, dimension).map(|all| *all.end());
+        747 array_dims(array: AnyArray) -> Text
+            => subscripts(call, 1).map(|all| format!("[{}:{}]", all.start(), all.end()));
+        6172 trim_array(array: AnyArray, count: Int4) -> AnyArray => without_last(array, count)?;
         2748 arraycontains(a: AnyArray, b: AnyArray) -> Bool, operator(2751, "@>")
             => common(b, a)? == b.len();
         2749 arraycontained(a: AnyArray, b: AnyArray) -> Bool, operator(2752, "<@")
@@ -42,7 +45,18 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             -> CompatibleArray, operator(374, "||")
             => concatenate(Some(only(element)), array)?;
         3277 array_position(array: CompatibleArray, element: Compatible) -> Int4
-            => array.and_then(|array| position(array, element));
+            => positions(call).next();
+        3278 array_position(array: CompatibleArray, element: Compatible, start: Int4) -> Int4
+            => position_from(call, start)?;
+        3279 array_positions(array: CompatibleArray, element: Compatible) -> [Int4]
+            => array.map(|_| all_positions(call)).transpose()?;
+        3168 array_replace(array: CompatibleArray, old: Compatible, new: Compatible)
+            -> CompatibleArray
+            => array.map(|array| replaced(call, array, or_null(old), or_null(new))).transpose()?;
+        1193 array_fill(element: AnyElement, lengths: [Int4]) -> AnyArray
+            => filled(element, lengths)?;
+        1286 array_fill(element: AnyElement, lengths: [Int4], lower_bounds: [Int4]) -> AnyArray
+            => filled_from(element, lengths, lower_bounds)?;
         3167 array_remove(array: CompatibleArray, element: Compatible) -> CompatibleArray
             => array.map(|array| without(array, element));
         394 string_to_array(text: Text, separator: Text) -> [Text]
@@ -59,15 +73,13 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => array.and(separator).map(|text| join_elements(call, text, null_text)).transpose()?;
     }
     Immutable Set {
-        2331 unnest(array: AnyArray) -> AnyElement => array.to_vec();
+        2331 unnest(array: AnyArray) -> AnyElement => Vec::from(array);
         1192 generate_subscripts(array: AnyArray, dimension: Int4) -> Int4
             => subscripts(call, dimension).into_iter().flatten();
+        1191 generate_subscripts(array: AnyArray, dimension: Int4, reverse: Bool) -> Int4
+            => ordered_subscripts(call, dimension, reverse);
         13208 _pg_expandarray(array: AnyArray) -> Record, columns(NUMBERED), in_information_schema()
             => numbered(call, array)?;
-    }
-    Immutable Unsupported {
-        3278 array_position(a: CompatibleArray, b: Compatible, c: Int4) -> Int4 => ();
-        1191 generate_subscripts(a: AnyArray, b: Int4, c: Bool) -> Int4 => ();
     }
 };
 
@@ -78,6 +90,11 @@ fn subscripts(call: &Call<'_>, dimension: i64) -> Option<RangeInclusive<i64>> {
     let Typed { value, ty } = call.typed(0);
     let (first, length) = (ty.first_subscript(), value.array().len() as i64);
     (dimension == 1 && length > 0).then_some(first..=first + length - 1)
+}
+
+fn ordered_subscripts(call: &Call<'_>, dimension: i64, is_reversed: bool) -> Vec<i64> {
+    let all = subscripts(call, dimension).into_iter().flatten();
+    if is_reversed { all.rev().collect() } else { all.collect() }
 }
 
 /// Counts the elements of one array that another has too. NULL is in no array.
@@ -101,8 +118,87 @@ fn concatenate(first: Option<&[Value]>, second: Option<&[Value]>) -> Result<Valu
     Ok(first.iter().chain(second).collect())
 }
 
-fn position(array: &[Value], wanted: Option<&Value>) -> Option<usize> {
-    array.iter().position(|element| element == or_null(wanted)).map(|position| position + 1)
+/// Fails if the first argument has elements, and their type has no equality.
+fn check_comparable(call: &Call<'_>) -> Result<()> {
+    if call.arguments[0].array().is_empty() { Ok(()) } else { call.types[0].check_comparable() }
+}
+
+/// Returns the subscripts at which the first argument has the second. NULL equals NULL here.
+fn positions<'a>(call: &Call<'a>) -> impl Iterator<Item = i64> + 'a {
+    let (array, wanted) = (call.arguments[0].array(), &call.arguments[1]);
+    (1..).zip(array).filter(move |(_, element)| *element == wanted).map(|(subscript, _)| subscript)
+}
+
+fn all_positions(call: &Call<'_>) -> Result<Value> {
+    check_comparable(call)?;
+    Ok(positions(call).collect())
+}
+
+fn position_from(call: &Call<'_>, start: Option<i64>) -> Result<Option<i64>> {
+    let array = call.arguments[0].array();
+    // PostgreSQL returns these results before it checks the start.
+    if array.is_empty() || call.arguments[1].is_null() && !array.iter().any(Value::is_null) {
+        return Ok(None);
+    }
+    let Some(start) = start else { fail!(NullNotAllowed, "initial position must not be null") };
+    check_comparable(call)?;
+    Ok(positions(call).find(|subscript| *subscript >= start))
+}
+
+fn replaced(call: &Call<'_>, array: &[Value], old: &Value, new: &Value) -> Result<Value> {
+    check_comparable(call)?;
+    let elements = array.iter().map(|element| if element == old { new } else { element });
+    check_size(elements.clone().map(Value::memory_bytes).sum())?;
+    Ok(elements.collect())
+}
+
+fn without_last(array: &[Value], count: i64) -> Result<Value> {
+    let length = array.len();
+    match usize::try_from(count) {
+        Ok(count) if count <= length => Ok(array[..length - count].iter().collect()),
+        _ => fail!(ArraySubscript, "number of elements to trim must be between 0 and {length}"),
+    }
+}
+
+/// Returns the lengths or the lower bounds for `array_fill`, with one for each dimension.
+fn dimensions(numbers: Option<&[Value]>) -> Result<Vec<i64>> {
+    match numbers {
+        None => fail!(NullNotAllowed, "dimension array or low bound array cannot be null"),
+        Some(numbers) if numbers.iter().any(Value::is_null) => {
+            fail!(NullNotAllowed, "dimension values cannot be null")
+        }
+        Some(numbers) => Ok(numbers.iter().map(Value::int).collect()),
+    }
+}
+
+fn filled(element: Option<&Value>, lengths: Option<&[Value]>) -> Result<Value> {
+    let (element, lengths) = (or_null(element), dimensions(lengths)?);
+    let length = match lengths[..] {
+        _ if lengths.iter().any(|length| *length < 0) => {
+            fail!(LimitExceeded, "the length of an array must not be negative")
+        }
+        [length] => length as usize,
+        _ if lengths.is_empty() || lengths.contains(&0) => 0,
+        _ => return unsupported("an array with several dimensions"),
+    };
+    check_size(length.saturating_mul(element.memory_bytes()))?;
+    Ok(iter::repeat_n(element, length).collect())
+}
+
+fn filled_from(
+    element: Option<&Value>,
+    lengths: Option<&[Value]>,
+    lower_bounds: Option<&[Value]>,
+) -> Result<Value> {
+    let lower_bounds = dimensions(lower_bounds)?;
+    if lower_bounds.len() != dimensions(lengths)?.len() {
+        fail!(ArraySubscript, "wrong number of array subscripts");
+    }
+    let array = filled(element, lengths)?;
+    if !array.array().is_empty() && lower_bounds != [1] {
+        return unsupported("an array with its own lower bound");
+    }
+    Ok(array)
 }
 
 fn without(array: &[Value], unwanted: Option<&Value>) -> Value {

@@ -2,7 +2,10 @@
 
 use std::rc::Rc;
 
-use super::call::{Call, Position, Values};
+use super::{
+    call::{Call, Position, Values},
+    regression::Moments,
+};
 use crate::{
     error::Result,
     types::{Field, Modifier, Oid, Type, Value, Volatility},
@@ -243,6 +246,8 @@ pub enum Aggregate {
         /// True for the standard deviation.
         takes_root: bool,
     },
+    /// A statistic of two floats. It returns `None` where it is not defined.
+    Pairs(fn(&Moments) -> Option<f64>),
 }
 
 /// A function that needs the session, the store or the binder.

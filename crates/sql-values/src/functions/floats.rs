@@ -57,6 +57,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1604 sin(x: Float8) -> Float8 => within_domain(x, f64::sin)?;
         1605 cos(x: Float8) -> Float8 => within_domain(x, f64::cos)?;
         1606 tan(x: Float8) -> Float8 => within_domain(x, f64::tan)?;
+        1607 cot(x: Float8) -> Float8 => 1.0 / within_domain(x, f64::tan)?;
         1600 asin(x: Float8) -> Float8 => within_domain(x, f64::asin)?;
         1601 acos(x: Float8) -> Float8 => within_domain(x, f64::acos)?;
         1602 atan(x: Float8) -> Float8 => x.atan();
@@ -64,7 +65,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
 };
 
-const RADIANS_OF_DEGREE: f64 = PI / 180.0;
+pub(super) const RADIANS_OF_DEGREE: f64 = PI / 180.0;
 
 /// Checks the range of a result. It may be infinite if an argument is.
 pub(super) fn checked(call: &Call<'_>, result: f64, may_be_zero: bool) -> Result<f64> {
@@ -84,7 +85,7 @@ fn divide(call: &Call<'_>, dividend: f64, divisor: f64) -> Result<f64> {
 }
 
 /// Applies a function that returns NaN outside its domain.
-fn within_domain(x: f64, function: fn(f64) -> f64) -> Result<f64> {
+pub(super) fn within_domain(x: f64, function: fn(f64) -> f64) -> Result<f64> {
     let result = function(x);
     if result.is_nan() && !x.is_nan() {
         fail!(OutOfRange, "input is out of range");

@@ -12,11 +12,24 @@ use crate::{
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
+    Immutable Strict {
+        3202 json_object(keys_and_values: [Text]) -> Json
+            => object_of_pairs(call, keys_and_values)?;
+        3263 jsonb_object(keys_and_values: [Text]) -> Jsonb
+            => object_of_pairs(call, keys_and_values)?;
+        3203 json_object(keys: [Text], values: [Text]) -> Json
+            => object_of_arrays(call, keys, values)?;
+        3264 jsonb_object(keys: [Text], values: [Text]) -> Jsonb
+            => object_of_arrays(call, keys, values)?;
+    }
     Stable Strict {
         3176 to_json(value: AnyElement) -> Json, follows_arguments() => convert(call)?;
         3787 to_jsonb(value: AnyElement) -> Jsonb, follows_arguments() => convert(call)?;
         3153 array_to_json(array: AnyArray) -> Json, follows_arguments() => convert(call)?;
         3155 row_to_json(row: Record) -> Json => convert(call)?;
+        3154 array_to_json(array: AnyArray, pretty: Bool) -> Json, follows_arguments()
+            => convert_with_lines(call, pretty)?;
+        3156 row_to_json(row: Record, pretty: Bool) -> Json => convert_with_lines(call, pretty)?;
     }
     Stable CalledOnNull {
         3199 json_build_array() -> Json, follows_arguments() => finish(call, "[]")?;
@@ -41,10 +54,6 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3270 jsonb_object_agg(key: Any, value: Any) -> Jsonb
             => Aggregate::Collect(aggregate_object);
     }
-    Stable Unsupported {
-        3154 array_to_json(a: AnyArray, b: Bool) -> Json => ();
-        3156 row_to_json(a: Record, b: Bool) -> Json => ();
-    }
 };
 
 /// Gives a text the type of the result, which for `jsonb` also drops the spaces.
@@ -57,6 +66,44 @@ fn convert(call: &Call<'_>) -> Result<Value> {
         fail!(DatatypeMismatch, "could not determine polymorphic type");
     }
     finish(call, &encode(call, call.typed(0))?)
+}
+
+/// If it is pretty, each element or field of the first level begins a line, except for the first.
+fn convert_with_lines(call: &Call<'_>, is_pretty: bool) -> Result<Value> {
+    let separator = if is_pretty { ",\n " } else { "," };
+    let text = match &call.arguments[0] {
+        Value::Record(record) => encode_record(call, record, separator)?,
+        _ => encode_array(call, call.typed(0), separator)?,
+    };
+    finish(call, &text)
+}
+
+fn object_of_pairs(call: &Call<'_>, keys_and_values: &[Value]) -> Result<Value> {
+    let (pairs, []) = keys_and_values.as_chunks() else {
+        fail!(ArraySubscript, "array must have even number of elements")
+    };
+    object_of_texts(call, pairs.iter().map(|[key, value]| (key, value)))
+}
+
+fn object_of_arrays(call: &Call<'_>, keys: &[Value], values: &[Value]) -> Result<Value> {
+    if keys.len() != values.len() {
+        fail!(ArraySubscript, "mismatched array dimensions");
+    }
+    object_of_texts(call, keys.iter().zip(values))
+}
+
+fn object_of_texts<'a>(
+    call: &Call<'_>,
+    pairs: impl Iterator<Item = (&'a Value, &'a Value)>,
+) -> Result<Value> {
+    let members = pairs.map(|(key, value)| {
+        if key.is_null() {
+            fail!(NullNotAllowed, "null value not allowed for object key");
+        }
+        let value = encode(call, Typed { value, ty: Type::Text })?;
+        Ok(format!("{} : {value}", json::quote(key.text())))
+    });
+    finish(call, &format!("{{{}}}", try_join(", ", members)?))
 }
 
 fn build_array(call: &Call<'_>, values: Rest<'_>) -> Result<Value> {
@@ -104,8 +151,11 @@ fn members<'a>(
 fn encode_key(call: &Call<'_>, key: Typed<'_>) -> Result<String> {
     let has_parts =
         key.ty.is_array() || key.ty.is_row() || matches!(key.ty, Type::Json | Type::Jsonb);
-    if has_parts || key.value.is_null() {
-        fail!(InvalidParameter, "a key must be a scalar, and not null");
+    if key.value.is_null() {
+        fail!(InvalidParameter, "field name must not be null");
+    }
+    if has_parts {
+        fail!(InvalidParameter, "key value must be scalar, not array, composite, or json");
     }
     let text = encode(call, key)?;
     Ok(if text.starts_with('"') { text } else { json::quote(&text) })
@@ -117,24 +167,26 @@ fn encode(call: &Call<'_>, Typed { value, ty }: Typed<'_>) -> Result<String> {
         (Value::Null | Value::Numeric(_), _)
         | (_, Type::Int2 | Type::Int4 | Type::Int8 | Type::Json | Type::Jsonb) => text()?.into(),
         (Value::Float(number), _) if number.is_finite() => text()?.into(),
-        (Value::Array(elements), _) => {
-            let ty = ty.element().expect("the value has this type");
-            let elements = elements.iter().map(|value| encode(call, Typed { value, ty }));
-            format!("[{}]", try_join(",", elements)?)
-        }
-        (Value::Record(record), _) => encode_record(call, record)?,
+        (Value::Array(_), _) => encode_array(call, Typed { value, ty }, ",")?,
+        (Value::Record(record), _) => encode_record(call, record, ",")?,
         (_, Type::Bool) => value.is_true().to_string(),
         (_, Type::Timestamp | Type::Timestamptz) => json::quote(&as_xml_schema(&text()?)),
         _ => json::quote(&text()?),
     })
 }
 
-fn encode_record(call: &Call<'_>, record: &Record) -> Result<String> {
+fn encode_array(call: &Call<'_>, array: Typed<'_>, separator: &str) -> Result<String> {
+    let ty = array.ty.element().expect("the value has this type");
+    let elements = array.value.array().iter().map(|value| encode(call, Typed { value, ty }));
+    Ok(format!("[{}]", try_join(separator, elements)?))
+}
+
+fn encode_record(call: &Call<'_>, record: &Record, separator: &str) -> Result<String> {
     let members = record.entries().map(|(field, value)| {
         let value = encode(call, Typed { value, ty: field.ty })?;
         Ok(format!("{}:{value}", json::quote(&field.name)))
     });
-    Ok(format!("{{{}}}", try_join(",", members)?))
+    Ok(format!("{{{}}}", try_join(separator, members)?))
 }
 
 /// Puts a `T` before the time of a timestamp, and gives its offset minutes.

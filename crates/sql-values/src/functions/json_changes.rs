@@ -34,6 +34,18 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => call.result.parse_text(&without_nulls(json, 0)?, call.context)?;
         3306 jsonb_pretty(json: Jsonb) -> Text => indented(json, "\n")?;
     }
+    Immutable CalledOnNull {
+        5054 jsonb_set_lax(
+            jsonb_in: Jsonb, path: [Text], replacement: Jsonb, create_if_missing: Bool = "true",
+            null_value_treatment: Text = "use_json_null",
+        ) -> Jsonb
+            => match (jsonb_in, path, create_if_missing) {
+                (Some(json), Some(path), Some(creates)) => {
+                    set_lax(json, path, replacement, creates, null_value_treatment)?
+                }
+                _ => Value::Null,
+            };
+    }
 };
 
 /// A change at the end of a path.
@@ -108,6 +120,29 @@ fn change_path(text: &str, path: &[Value], change: Change<'_>) -> Result<Value> 
         _ if text.starts_with(['[', '{']) => changed(text, path, change),
         _ => fail!(InvalidParameter, "cannot set or delete path in scalar"),
     }
+}
+
+/// Like `jsonb_set`, but `treatment` decides the meaning of a replacement that is NULL.
+fn set_lax(
+    text: &str,
+    path: &[Value],
+    replacement: Option<&str>,
+    create_if_missing: bool,
+    treatment: Option<&str>,
+) -> Result<Value> {
+    let change = match (replacement, treatment) {
+        (Some(replacement), Some(_)) => Change::Set { replacement, create_if_missing },
+        (_, Some("use_json_null")) => Change::Set { replacement: "null", create_if_missing },
+        (_, Some("delete_key")) => Change::Delete,
+        (_, Some("return_target")) => return Ok(Value::Jsonb(text.into())),
+        (_, Some("raise_exception")) => fail!(NullNotAllowed, "JSON value must not be null"),
+        _ => fail!(
+            InvalidParameter,
+            "null_value_treatment must be \"delete_key\", \"return_target\", \"use_json_null\", \
+             or \"raise_exception\""
+        ),
+    };
+    change_path(text, path, change)
 }
 
 fn changed(text: &str, path: &[Value], change: Change<'_>) -> Result<Value> {

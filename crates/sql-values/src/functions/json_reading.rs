@@ -40,8 +40,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => descend(call, json, path.values)?;
         3968 json_typeof(json: Json) -> Text => Json::open(json)?.kind();
         3210 jsonb_typeof(json: Jsonb) -> Text => Json::open(json)?.kind();
-        3956 json_array_length(json: Json) -> Int4 => elements(json)?.len();
-        3207 jsonb_array_length(json: Jsonb) -> Int4 => elements(json)?.len();
+        3956 json_array_length(json: Json) -> Int4 => array_length(json)?;
+        3207 jsonb_array_length(json: Jsonb) -> Int4 => array_length(json)?;
 
         4046 jsonb_contains(a: Jsonb, b: Jsonb) -> Bool, operator(3246, "@>")
             => contains(a, b, true)?;
@@ -55,26 +55,24 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => !has_keys(json, keys)?.contains(&false);
     }
     Immutable Set {
-        3957 json_object_keys(json: Json) -> Text
-            => members(json)?.into_iter().map(|member| member.key).collect::<Vec<_>>();
-        3931 jsonb_object_keys(json: Jsonb) -> Text
-            => members(json)?.into_iter().map(|member| member.key).collect::<Vec<_>>();
+        3957 json_object_keys(json: Json) -> Text => keys("json_object_keys", json)?;
+        3931 jsonb_object_keys(json: Jsonb) -> Text => keys("jsonb_object_keys", json)?;
         3955 json_array_elements(json: Json) -> Json, columns(JSON_VALUE)
-            => each_element(call, json)?;
+            => each_element(call, "json_array_elements", json)?;
         3219 jsonb_array_elements(json: Jsonb) -> Jsonb, columns(JSONB_VALUE)
-            => each_element(call, json)?;
+            => each_element(call, "jsonb_array_elements", json)?;
         3969 json_array_elements_text(json: Json) -> Text, columns(TEXT_VALUE)
-            => each_element(call, json)?;
+            => each_element(call, "json_array_elements_text", json)?;
         3465 jsonb_array_elements_text(json: Jsonb) -> Text, columns(TEXT_VALUE)
-            => each_element(call, json)?;
+            => each_element(call, "jsonb_array_elements_text", json)?;
         3958 json_each(json: Json) -> Record, columns(JSON_MEMBER)
-            => each_member(json, JSON_MEMBER)?;
+            => each_member(call, "json_each", json, JSON_MEMBER)?;
         3208 jsonb_each(json: Jsonb) -> Record, columns(JSONB_MEMBER)
-            => each_member(json, JSONB_MEMBER)?;
+            => each_member(call, "jsonb_each", json, JSONB_MEMBER)?;
         3959 json_each_text(json: Json) -> Record, columns(TEXT_MEMBER)
-            => each_member(json, TEXT_MEMBER)?;
+            => each_member(call, "json_each_text", json, TEXT_MEMBER)?;
         3932 jsonb_each_text(json: Jsonb) -> Record, columns(TEXT_MEMBER)
-            => each_member(json, TEXT_MEMBER)?;
+            => each_member(call, "jsonb_each_text", json, TEXT_MEMBER)?;
     }
 };
 
@@ -133,30 +131,54 @@ fn descend(call: &Call<'_>, json: &str, path: &[Value]) -> Result<Value> {
     part(Some(text), call.result)
 }
 
-fn elements(json: &str) -> Result<Vec<&str>> {
+fn array_length(json: &str) -> Result<usize> {
     match Json::open(json)? {
-        Json::Array(elements) => Ok(elements),
-        other => fail!(InvalidParameter, "expected a JSON array, and found: {}", other.kind()),
+        Json::Array(elements) => Ok(elements.len()),
+        Json::Object(_) => fail!(InvalidParameter, "cannot get array length of a non-array"),
+        _ => fail!(InvalidParameter, "cannot get array length of a scalar"),
     }
 }
 
-fn members(json: &str) -> Result<Vec<Member<'_>>> {
+/// `function` is the name for errors, also in [`each_element`] and [`each_member`].
+fn keys(function: &str, json: &str) -> Result<Vec<String>> {
     match Json::open(json)? {
-        Json::Object(members) => Ok(members),
-        other => fail!(InvalidParameter, "expected a JSON object, and found: {}", other.kind()),
+        Json::Object(members) => Ok(members.into_iter().map(|member| member.key).collect()),
+        Json::Array(_) => fail!(InvalidParameter, "cannot call {function} on an array"),
+        _ => fail!(InvalidParameter, "cannot call {function} on a scalar"),
     }
 }
 
-fn each_element(call: &Call<'_>, json: &str) -> Result<Vec<Value>> {
-    elements(json)?.into_iter().map(|element| part(Some(element), call.result)).collect()
+fn each_element(call: &Call<'_>, function: &str, json: &str) -> Result<Vec<Value>> {
+    match (Json::open(json)?, call.types[0]) {
+        (Json::Array(elements), _) => {
+            elements.into_iter().map(|element| part(Some(element), call.result)).collect()
+        }
+        (Json::Object(_), Type::Jsonb) => {
+            fail!(InvalidParameter, "cannot extract elements from an object")
+        }
+        (_, Type::Jsonb) => fail!(InvalidParameter, "cannot extract elements from a scalar"),
+        (Json::Object(_), _) => fail!(InvalidParameter, "cannot call {function} on a non-array"),
+        _ => fail!(InvalidParameter, "cannot call {function} on a scalar"),
+    }
 }
 
-fn each_member(json: &str, columns: &[Column]) -> Result<Vec<Record>> {
+fn each_member(
+    call: &Call<'_>,
+    function: &str,
+    json: &str,
+    columns: &[Column],
+) -> Result<Vec<Record>> {
+    let members = match (Json::open(json)?, call.types[0]) {
+        (Json::Object(members), _) => members,
+        (_, Type::Jsonb) => fail!(InvalidParameter, "cannot call {function} on a non-object"),
+        (Json::Array(_), _) => fail!(InvalidParameter, "cannot deconstruct an array as an object"),
+        _ => fail!(InvalidParameter, "cannot deconstruct a scalar"),
+    };
     let fields = Column::fields(columns, &[]);
     let record = |Member { key, value }| {
         Record::new(fields.clone(), vec![key.into(), part(Some(value), fields[1].ty)?])
     };
-    members(json)?.into_iter().map(record).collect()
+    members.into_iter().map(record).collect()
 }
 
 /// Returns true if a text is a key or a string at the first level.

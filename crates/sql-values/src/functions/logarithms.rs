@@ -16,6 +16,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
         230 dsqrt(x: Float8) -> Float8, operator(596, "|/") => float_root(x)?;
         1344 sqrt(x: Float8) -> Float8 => float_root(x)?;
+        231 dcbrt(x: Float8) -> Float8, operator(597, "||/") => x.cbrt();
+        1345 cbrt(x: Float8) -> Float8 => x.cbrt();
         1347 exp(x: Float8) -> Float8 => checked(call, x.exp(), x.is_infinite())?;
         1341 ln(x: Float8) -> Float8 => float_logarithm(x, f64::ln)?;
         1340 log(x: Float8) -> Float8 => float_logarithm(x, f64::log10)?;
@@ -186,21 +188,32 @@ fn power(call: &Call<'_>, base: &BigDecimal, exponent: &BigDecimal) -> Result<Bi
     let count = exponent.to_i32().filter(|_| exponent.is_integer());
     let integer_scale = scale(base).clamp(MIN_SIGNIFICANT, MAX_INEXACT_SCALE);
     if let Some(count) = count
-        && base.digits() * u64::from(count.unsigned_abs()) < MAX_EXACT_DIGITS
+        && is_exact_power_cheap(base, count)
     {
         return integer_power(base, count, integer_scale);
     }
     if base.is_zero() {
         return round(0.into(), MIN_SIGNIFICANT);
     }
-    if base.is_negative() || magnitude(exponent) > 20 {
+    if magnitude(exponent) > 20 {
         return unsupported("an exponent of this size");
+    }
+    if base.is_negative() {
+        let size = power(call, &base.abs(), exponent)?;
+        return Ok(if exponent.half().is_integer() { size } else { -size });
     }
     let product = |digits| ln(base, digits) * exponent;
     let weight = (approximate(&product(0)) * LOG10_E).clamp(0.0, 3000.0) as i64;
     let scale_for =
         |weight| if count.is_some() { integer_scale } else { result_scale(call, weight) };
     exp(&product(result_scale(call, 0) + weight), scale_for)
+}
+
+/// The power of an integer needs no rounding, so it may be as large as any number.
+fn is_exact_power_cheap(base: &BigDecimal, count: i32) -> bool {
+    let is_integer = scale(base) == 0 && count > 0;
+    let most_digits = if is_integer { 2 * decimal::MAX_DIGITS as u64 } else { MAX_EXACT_DIGITS };
+    base.digits() * u64::from(count.unsigned_abs()) < most_digits
 }
 
 fn integer_power(base: &BigDecimal, count: i32, to_scale: i64) -> Result<BigDecimal> {

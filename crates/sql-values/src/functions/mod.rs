@@ -15,29 +15,35 @@
 mod accumulator;
 mod aggregates;
 mod arrays;
+mod buckets;
 mod bytes;
 mod call;
 mod comparisons;
 mod declaration;
 mod effects;
 mod floats;
+mod format;
 mod formatting;
 mod integers;
 mod json_building;
 mod json_changes;
 mod json_reading;
+mod json_records;
 mod logarithms;
 mod macros;
 mod numerics;
 mod patterns;
 mod regex;
 mod regex_functions;
+mod regression;
 mod resolution;
 mod similar;
 mod strings;
 mod time_fields;
 mod times;
 mod to_char;
+mod trigonometry;
+mod unquoting;
 mod windows;
 
 pub use accumulator::Accumulator;
@@ -46,22 +52,26 @@ pub use declaration::{
     Aggregate, Body, Column, Effect, Function, Operator, Parameter, ParameterType, Scalar,
 };
 pub use patterns::like_prefix;
+pub use regression::Moments;
 pub use resolution::{Callee, Notation, common_type, resolve};
 
 /// The tables of all functions that need no catalog.
 pub const TABLES: &[&[Function]] = &[
     aggregates::FUNCTIONS,
     arrays::FUNCTIONS,
+    buckets::FUNCTIONS,
     bytes::FUNCTIONS,
     comparisons::FUNCTIONS,
     comparisons::OF_RECORDS,
     effects::FUNCTIONS,
     floats::FUNCTIONS,
+    format::FUNCTIONS,
     formatting::FUNCTIONS,
     integers::FUNCTIONS,
     json_building::FUNCTIONS,
     json_changes::FUNCTIONS,
     json_reading::FUNCTIONS,
+    json_records::FUNCTIONS,
     logarithms::FUNCTIONS,
     numerics::FUNCTIONS,
     patterns::FUNCTIONS,
@@ -71,5 +81,7 @@ pub const TABLES: &[&[Function]] = &[
     time_fields::FUNCTIONS,
     times::FUNCTIONS,
     to_char::FUNCTIONS,
+    trigonometry::FUNCTIONS,
+    unquoting::FUNCTIONS,
     windows::FUNCTIONS,
 ];

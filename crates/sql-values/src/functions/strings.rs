@@ -21,6 +21,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1367 character_length(text: Bpchar) -> Int4 => length(text.trim_end_matches(' '));
         1374 octet_length(text: Text) -> Int4 => text.len();
         1375 octet_length(text: Bpchar) -> Int4 => text.len();
+        1811 bit_length(text: Text) -> Int4 => 8 * text.len();
         1620 ascii(text: Text) -> Int4 => text.chars().next().map_or(0, u32::from);
         1621 chr(code: Int4) -> Text => character(code)?;
 
@@ -181,9 +182,21 @@ fn right(text: &str, count: i64) -> &str {
     characters(text, if count < 0 { -count } else { length(text) - count }..i64::MAX)
 }
 
+/// The positions of the characters or bytes that `overlay` keeps.
+pub(super) struct Kept {
+    pub(super) before: Range<i64>,
+    pub(super) after: Range<i64>,
+}
+
+impl Kept {
+    pub(super) fn around(start: i64, count: i64) -> Result<Self> {
+        let before = substring_range(1, start - 1)?;
+        Ok(Self { after: before.end + count..i64::MAX, before })
+    }
+}
+
 fn overlay(text: &str, new: &str, start: i64, count: i64) -> Result<String> {
-    let before = substring_range(1, start - 1)?;
-    let after = before.end + count..i64::MAX;
+    let Kept { before, after } = Kept::around(start, count)?;
     join("", [characters(text, before), new, characters(text, after)])
 }
 

@@ -108,7 +108,7 @@ pub(super) static CHAR: Declaration = Declaration {
     layout: Layout::fixed(1, 'c'),
     routines: routines![1245 charin, 33 charout, 2434 charrecv, 2435 charsend],
     category: Category::Internal,
-    parse_text: |text, _, _| char_of(text.bytes().next().unwrap_or(0)),
+    parse_text: |text, _, _| parse_char(text),
     parse_binary: |bytes, _, _| char_of(bytes.try_get_u8()?),
     write_binary: |value, _, out| out.push(value.bytes().first().copied().unwrap_or(0)),
     casts: &[
@@ -171,6 +171,17 @@ pub(super) fn parse_binary_as_text(
     context: &dyn Context,
 ) -> Result<Value> {
     ty.parse_text(utf8(mem::take(bytes))?, context)
+}
+
+/// A backslash with three octal digits is one byte. Of any other text, only the first byte counts.
+fn parse_char(text: &str) -> Result<Value> {
+    char_of(match *text.as_bytes() {
+        [b'\\', high @ b'0'..=b'7', middle @ b'0'..=b'7', low @ b'0'..=b'7'] => {
+            (high & 3) << 6 | (middle & 7) << 3 | low & 7
+        }
+        [first, ..] => first,
+        [] => 0,
+    })
 }
 
 fn char_of(byte: u8) -> Result<Value> {
