@@ -82,7 +82,6 @@ impl Accumulator {
     /// Floats follow the algorithm of Youngs and Cramer, as in PostgreSQL.
     fn add_to_variance(&mut self, value: &Value, ty: Type) -> Result<()> {
         let Value::Float(number) = *value else {
-            // Only the result has to fit the type, so these sums are not checked.
             let number = value.numeric();
             self.value = unchecked_plus(&self.value, number.clone());
             self.squares = unchecked_plus(&self.squares, number.square());
@@ -122,6 +121,9 @@ impl Accumulator {
         match self.value {
             Value::Null if call.result == Type::Int8 => call.integer(self.total.try_into().ok()),
             Value::Null => Ok(BigDecimal::from(self.total).into()),
+            Value::Numeric(ref sum) => {
+                decimal::round(BigDecimal::clone(sum), decimal::scale(sum)).map(Value::from)
+            }
             _ => Ok(self.value.clone()),
         }
     }
@@ -159,10 +161,12 @@ impl Accumulator {
     }
 }
 
+/// Only the result of an aggregate has to fit `numeric`, so the sums on the way are not checked.
 fn unchecked_plus(sum: &Value, number: BigDecimal) -> Value {
     let Value::Numeric(sum) = sum else { return number.into() };
     let scale = decimal::scale(sum).max(decimal::scale(&number));
-    (&**sum + number).with_scale(scale).into()
+    let total = &**sum + number;
+    if decimal::scale(&total) == scale { total } else { total.with_scale(scale) }.into()
 }
 
 /// Adds a value to a sum of a type. The sum of no values is NULL.
@@ -174,6 +178,6 @@ fn plus(sum: &Value, value: &Value, ty: Type) -> Result<Value> {
             checked_float(sum + value.float(), ty, may_be_infinite, true)?.into()
         }
         Value::Interval(sum) => sum.plus(value.interval())?.into(),
-        _ => decimal::add(sum.numeric(), value.numeric())?.into(),
+        _ => unchecked_plus(sum, value.numeric().clone()),
     })
 }

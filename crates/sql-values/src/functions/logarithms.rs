@@ -46,6 +46,9 @@ const GUARD_DIGITS: i64 = 40;
 /// The digits of a power that is computed exactly, at most.
 const MAX_EXACT_DIGITS: u64 = 50_000;
 
+/// `exp` overflows for a result with so many digits before the point, as in PostgreSQL.
+const MAX_EXP_DIGITS: i64 = 2606;
+
 fn check_root(is_negative: bool) -> Result<()> {
     if is_negative {
         fail!(InvalidPower, "cannot take square root of a negative number");
@@ -163,7 +166,7 @@ fn exp(exponent: &BigDecimal, scale_for: impl Fn(i64) -> i64) -> Result<BigDecim
     let weight = (approximate(exponent) * LOG10_E) as i64;
     let to_scale = scale_for(weight.max(-2000));
     match weight {
-        2606.. => return Err(decimal::overflow()),
+        MAX_EXP_DIGITS.. => return Err(decimal::overflow()),
         ..-2000 => return round(0.into(), to_scale),
         _ => {}
     }
@@ -203,10 +206,14 @@ fn power(call: &Call<'_>, base: &BigDecimal, exponent: &BigDecimal) -> Result<Bi
         return Ok(if exponent.half().is_integer() { size } else { -size });
     }
     let product = |digits| ln(base, digits) * exponent;
-    let weight = (approximate(&product(0)) * LOG10_E).clamp(0.0, 3000.0) as i64;
+    let weight = (approximate(&product(0)) * LOG10_E).max(0.0) as i64;
+    // With an integer as the exponent, PostgreSQL returns any result that fits the type.
+    if count.is_some() && (MAX_EXP_DIGITS..decimal::MAX_DIGITS).contains(&weight) {
+        return unsupported("a power of this size");
+    }
     let scale_for =
         |weight| if count.is_some() { integer_scale } else { result_scale(call, weight) };
-    exp(&product(result_scale(call, 0) + weight), scale_for)
+    exp(&product(result_scale(call, 0) + weight.min(3000)), scale_for)
 }
 
 /// The power of an integer needs no rounding, so it may be as large as any number.
