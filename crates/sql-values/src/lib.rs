@@ -27,5 +27,6 @@ pub mod keywords;
 pub mod limits;
 pub mod memory;
 pub mod rows;
+mod templates;
 pub mod time;
 pub mod types;

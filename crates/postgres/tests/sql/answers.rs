@@ -69,6 +69,8 @@ const TRANSCRIPTS: &[&str] = &[
     "copy",
     "patterns",
     "functions",
+    "dates",
+    "templates",
 ];
 
 #[test]

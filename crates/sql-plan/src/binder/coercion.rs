@@ -5,7 +5,7 @@ use palisade_sql_values::{
     functions::common_type,
     types::{
         Coercion, Element, Modifier, TextDependency, Type, Value, coercion, is_implicit,
-        is_relabeling,
+        is_relabeling, parse_interval,
     },
 };
 
@@ -91,7 +91,12 @@ impl Binder {
         if coercion(expr.ty, to).is_none_or(|needed| needed > place) {
             return Ok(None);
         }
-        let expr = self.convert(expr, to)?;
+        let expr = match &expr.kind {
+            Kind::Constant(Type::Unknown, Value::Text(text)) if to == Type::Interval => {
+                Expr::constant(parse_interval(text, modifier, &self.namespace.style)?, to)
+            }
+            _ => self.convert(expr, to)?,
+        };
         let fitted = if modifier == Modifier::NONE || modifier == expr.modifier {
             expr
         } else {

@@ -5,7 +5,7 @@ use palisade_sql_values::{
     encoding::Encoding,
     error::Result,
     functions::Typed,
-    types::{Coercion, Oid, Style, Value, fit, write_with_length},
+    types::{Coercion, Oid, Style, Type, Value, fit, parse_interval, write_with_length},
 };
 
 use super::{
@@ -154,8 +154,12 @@ impl CopyFormat {
             fail!(BadCopyFormat, "missing data for column \"{}\"", column.name);
         }
         let encoding = self.encoding.unwrap_or(encoding);
-        for ((position, Column { ty, .. }), field) in columns.zip(&fields) {
-            let parse = |bytes| ty.parse_text(&encoding.decode(bytes)?, namespace);
+        for ((position, Column { ty, modifier, .. }), field) in columns.zip(&fields) {
+            let parse = |bytes| match ty {
+                // The fields of the column decide what a number without a unit counts.
+                Type::Interval => parse_interval(&encoding.decode(bytes)?, *modifier, &namespace.style),
+                _ => ty.parse_text(&encoding.decode(bytes)?, namespace),
+            };
             set_fitted(position, field.as_deref().map(parse))?;
         }
         Ok(true)

@@ -2,7 +2,7 @@
 
 use palisade_sql_values::{
     error::{Result, unsupported},
-    time::{Interval, Unit},
+    time::IntervalFields,
 };
 
 use super::{
@@ -35,8 +35,6 @@ const STANDARD_NAMES: [(&str, &str); 20] = [
     ("interval", "interval"),
 ];
 
-const INTERVAL_FIELDS: [&str; 6] = ["year", "month", "day", "hour", "minute", "second"];
-
 impl Parser<'_> {
     pub fn type_name(&mut self) -> Result<TypeName> {
         self.refuse("a type", &["national", "bit", "setof"])?;
@@ -44,16 +42,13 @@ impl Parser<'_> {
             Some(ty) if ty.name.name == "bpchar" && ty.modifiers.is_empty() => {
                 TypeName { modifiers: vec![1], ..ty }
             }
-            Some(ty) => ty,
+            Some(ty) => self.with_interval_fields(ty)?,
             None => TypeName {
                 name: self.name()?,
                 modifiers: self.optional_tuple(Self::number)?,
                 is_array: false,
             },
         };
-        if ty.name.name == "interval" {
-            self.refuse("the type interval", &INTERVAL_FIELDS)?;
-        }
         ty.is_array = self.eat("array");
         // PostgreSQL gives no meaning to the bounds either.
         while self.eat("[") {
@@ -77,23 +72,36 @@ impl Parser<'_> {
             },
             "time" | "timestamp" if self.eat("without time zone") => name,
             "time" | "timestamp" if self.eat("with time zone") => &format!("{name}tz"),
+            "interval" if !modifiers.is_empty() => {
+                modifiers.insert(0, IntervalFields::ALL.bits);
+                name
+            }
             _ => name,
         };
         Ok(Some(TypeName { name: name.into(), modifiers, is_array: false }))
     }
 
+    /// Parses the fields that may follow `interval` without a precision, as in `day to second(3)`.
+    fn with_interval_fields(&mut self, mut ty: TypeName) -> Result<TypeName> {
+        if ty.name.name == "interval"
+            && ty.modifiers.is_empty()
+            && let Some(fields) =
+                IntervalFields::NAMED.into_iter().find(|fields| self.eat(fields.name))
+        {
+            ty.modifiers.push(fields.bits);
+            if fields.has_seconds() {
+                ty.modifiers.extend(self.optional_tuple(Self::number::<i32>)?);
+            }
+        }
+        Ok(ty)
+    }
+
     /// Parses a constant such as `timestamp with time zone '2020-01-01'` or `interval '1' day`.
     pub(super) fn standard_constant(&mut self) -> Result<Option<Expr>> {
         let Some(ty) = self.standard_type()? else { return Ok(None) };
-        let Some(mut text) = self.string() else { return Ok(None) };
+        let Some(text) = self.string() else { return Ok(None) };
         let place = self.place_of_last(1);
-        if ty.name.name == "interval" && INTERVAL_FIELDS.contains(&self.peek()) {
-            let field = self.next();
-            let unit = Unit::named(field).expect("each field is a unit");
-            self.refuse("an interval", &["to"])?;
-            let interval = Interval::parse(&text, unit)?;
-            text = if field == "second" { interval } else { interval.truncated(unit) }.to_string();
-        }
+        let ty = self.with_interval_fields(ty)?;
         Ok(Some(Expr::Cast(Box::new(Expr::String(text, place)), Box::new(ty))))
     }
 

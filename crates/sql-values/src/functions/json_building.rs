@@ -8,7 +8,7 @@ use super::{
 use crate::{
     error::Result,
     functions, json,
-    types::{Record, Type, Value},
+    types::{Record, Style, Type, Value},
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -170,7 +170,11 @@ fn encode(call: &Call<'_>, Typed { value, ty }: Typed<'_>) -> Result<String> {
         (Value::Array(_), _) => encode_array(call, Typed { value, ty }, ",")?,
         (Value::Record(record), _) => encode_record(call, record, ",")?,
         (_, Type::Bool) => value.is_true().to_string(),
-        (_, Type::Timestamp | Type::Timestamptz) => json::quote(&as_xml_schema(&text()?)),
+        (_, Type::Date) => json::quote(&ty.format_text(value, &Style::DEFAULT)?),
+        (_, Type::Timestamp | Type::Timestamptz) => {
+            let iso = Style { zone: call.style().zone.clone(), ..Style::DEFAULT };
+            json::quote(&as_xml_schema(&ty.format_text(value, &iso)?))
+        }
         _ => json::quote(&text()?),
     })
 }

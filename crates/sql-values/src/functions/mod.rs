@@ -33,6 +33,7 @@ mod logarithms;
 mod macros;
 mod numerics;
 mod patterns;
+mod periods;
 mod regex;
 mod regex_functions;
 mod regression;
@@ -77,6 +78,7 @@ pub const TABLES: &[&[Function]] = &[
     patterns::FUNCTIONS,
     regex_functions::FUNCTIONS,
     similar::FUNCTIONS,
+    periods::FUNCTIONS,
     strings::FUNCTIONS,
     time_fields::FUNCTIONS,
     times::FUNCTIONS,

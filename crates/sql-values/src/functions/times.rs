@@ -11,7 +11,9 @@ use crate::{
     functions,
     time::{
         Interval, Zone,
-        calendar::{self, DAY_US, Date, SECOND_US, UNIX_EPOCH_US, is_finite},
+        calendar::{self, DAY_US, Date, MINUTE_US, Moment, SECOND_US, UNIX_EPOCH_US, is_finite},
+        clock::Clock,
+        words::{Flaw, parse_offset},
     },
     types::{Type, Value, cast},
 };
@@ -70,14 +72,20 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => span.scaled(|part| part * factor)?;
         1326 interval_div(span: Interval, divisor: Float8) -> Interval, operator(1585, "/")
             => divide(span, divisor)?;
+        1175 justify_hours(span: Interval) -> Interval => span.with_justified_hours()?;
+        1295 justify_days(span: Interval) -> Interval => span.with_justified_days()?;
+        2711 justify_interval(span: Interval) -> Interval => span.justified()?;
 
         2069 timezone(zone: Text, time: Timestamp) -> Timestamptz
             => Zone::abbreviated_or_named(zone)?.to_utc(time)?;
         1159 timezone(zone: Text, time: Timestamptz) -> Timestamp
-            => Zone::abbreviated_or_named(zone)?.to_local(time);
+            => in_range(Zone::abbreviated_or_named(zone)?.to_local(time))?;
+        2070 timezone(offset: Interval, time: Timestamp) -> Timestamptz => shift(time, offset, -1)?;
+        1026 timezone(offset: Interval, time: Timestamptz) -> Timestamp => shift(time, offset, 1)?;
         1373 isfinite(time: Date) -> Bool => is_finite(time);
         2048 isfinite(time: Timestamp) -> Bool => is_finite(time);
         1389 isfinite(time: Timestamptz) -> Bool => is_finite(time);
+        1390 isfinite(span: Interval) -> Bool => true;
 
         1158 to_timestamp(seconds: Float8) -> Timestamptz => from_unix_time(seconds)?;
         3846 make_date(year: Int4, month: Int4, day: Int4) -> Date => make_date(year, month, day)?;
@@ -85,6 +93,11 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3461 make_timestamp(year: Int4, month: Int4, mday: Int4, hour: Int4, min: Int4, sec: Float8)
             -> Timestamp
             => at_time(make_date(year, month, mday)?, make_time(hour, min, sec)?)?;
+        3464 make_interval(
+            years: Int4 = "0", months: Int4 = "0", weeks: Int4 = "0", days: Int4 = "0",
+            hours: Int4 = "0", mins: Int4 = "0", secs: Float8 = "0.0",
+        ) -> Interval
+            => make_interval(12 * years + months, 7 * weeks + days, 60 * hours + mins, secs)?;
     }
     Stable Strict {
         1189 timestamptz_pl_interval(time: Timestamptz, span: Interval)
@@ -100,6 +113,16 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1199 age(a: Timestamptz, b: Timestamptz) -> Interval => age(a, b, &call.style().zone)?;
         2059 age(time: Timestamp) -> Interval => age_today(call, time)?;
         1386 age(time: Timestamptz) -> Interval => age_today(call, time)?;
+
+        3462 make_timestamptz(
+            year: Int4, month: Int4, mday: Int4, hour: Int4, min: Int4, sec: Float8,
+        ) -> Timestamptz
+            => call.style().zone.resolve(make_date(year, month, mday)?, make_time(hour, min, sec)?)?;
+        3463 make_timestamptz(
+            year: Int4, month: Int4, mday: Int4, hour: Int4, min: Int4, sec: Float8, timezone: Text,
+        ) -> Timestamptz
+            => offset_or_zone(timezone)?
+                .resolve(make_date(year, month, mday)?, make_time(hour, min, sec)?)?;
 
         1299 now() -> Timestamptz => now(call)?;
         2647 transaction_timestamp() -> Timestamptz => now(call)?;
@@ -117,9 +140,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => timestamp_series(call, step)?;
     }
     Immutable Unsupported {
-        1390 isfinite(a: Interval) -> Bool => ();
-        2070 timezone(a: Interval, b: Timestamp) -> Timestamptz => ();
-        1026 timezone(a: Interval, b: Timestamptz) -> Timestamp => ();
+        // PostgreSQL casts the time to `timetz` for these.
+        0 timezone(zone: Text, time: Time) -> Time => ();
+        0 timezone(offset: Interval, time: Time) -> Time => ();
     }
 };
 
@@ -156,25 +179,25 @@ fn at_time(date: i64, time_us: i64) -> Result<i64> {
 }
 
 /// Adds or subtracts the hours of an interval. Its days and months change no time of day.
-fn around_clock(time_us: i64, span: Interval, sign: i64) -> i64 {
+pub(super) fn around_clock(time_us: i64, span: Interval, sign: i64) -> i64 {
     (time_us + sign * (span.micros % DAY_US)).rem_euclid(DAY_US)
 }
 
 /// Adds the months in local time, then the days in local time, and then the rest.
-fn plus(mut time_us: i64, span: Interval, zone: &Zone) -> Result<i64> {
+pub(super) fn plus(mut time_us: i64, span: Interval, zone: &Zone) -> Result<i64> {
     if !is_finite(time_us) {
         return Ok(time_us);
     }
     if span.months != 0 {
-        let (days, within_us) = calendar::split(zone.to_local(time_us));
-        let date = Date::of(days);
+        let local = Moment::of(zone.to_local(time_us));
+        let date = Date::of(local.days);
         let date = Date { month: date.month + i64::from(span.months), ..date };
         let days = Date { day: date.day.min(date.days_in_month()), ..date }.days();
-        time_us = zone.to_utc(calendar::timestamp(days, within_us)?)?;
+        time_us = zone.resolve(days, local.time_us)?;
     }
     if span.days != 0 {
-        let (days, within_us) = calendar::split(zone.to_local(time_us));
-        time_us = zone.to_utc(calendar::timestamp(days + i64::from(span.days), within_us)?)?;
+        let local = Moment::of(zone.to_local(time_us));
+        time_us = zone.resolve(local.days + i64::from(span.days), local.time_us)?;
     }
     calendar::timestamp(0, time_us.saturating_add(span.micros))
 }
@@ -194,8 +217,8 @@ fn divide(span: Interval, divisor: f64) -> Result<Interval> {
 /// Subtracts field by field in a zone. A borrowed month has the days of the earlier date's month.
 fn age(one_us: i64, other_us: i64, zone: &Zone) -> Result<Interval> {
     let (one_us, other_us) = (zone.to_local(finite(one_us)?), zone.to_local(finite(other_us)?));
-    let (late_days, late_us) = calendar::split(one_us.max(other_us));
-    let (early_days, early_us) = calendar::split(one_us.min(other_us));
+    let Moment { days: late_days, time_us: late_us } = Moment::of(one_us.max(other_us));
+    let Moment { days: early_days, time_us: early_us } = Moment::of(one_us.min(other_us));
     let (late, early) = (Date::of(late_days), Date::of(early_days));
     let mut days = late.day - early.day - i64::from(late_us < early_us);
     let mut months = 12 * (late.year - early.year) + late.month - early.month;
@@ -207,8 +230,38 @@ fn age(one_us: i64, other_us: i64, zone: &Zone) -> Result<Interval> {
 }
 
 fn age_today(call: &Call<'_>, time_us: i64) -> Result<Interval> {
-    let (today, _) = calendar::split(call.style().zone.to_local(call.context.now_us()));
+    let today = Moment::of(call.style().zone.to_local(call.context.now_us())).days;
     age(today * DAY_US, zone_of(call, 0).to_local(time_us), UTC)
+}
+
+fn in_range(time_us: i64) -> Result<i64> {
+    if is_finite(time_us) { calendar::timestamp(0, time_us) } else { Ok(time_us) }
+}
+
+/// Adds or subtracts the whole seconds of a zone's offset.
+fn shift(time_us: i64, offset: Interval, sign: i64) -> Result<i64> {
+    if !is_finite(time_us) {
+        return Ok(time_us);
+    }
+    if offset.months != 0 || offset.days != 0 {
+        fail!(InvalidParameter, "interval time zone must not include months or days");
+    }
+    calendar::timestamp(0, time_us.saturating_add(sign * (offset.micros / SECOND_US) * SECOND_US))
+}
+
+/// Unlike in `timezone`, the offset `+02` lies east of Greenwich here.
+fn offset_or_zone(name: &str) -> Result<Zone> {
+    let sign = if name.starts_with('-') { -1 } else { 1 };
+    match name.strip_prefix(['+', '-']).map(parse_offset) {
+        Some(Ok(offset_s)) => Ok(Zone::unnamed(sign * offset_s)),
+        Some(Err(Flaw::Offset)) => {
+            fail!(InvalidParameter, "numeric time zone \"{name}\" out of range")
+        }
+        _ if name.starts_with(|first: char| first.is_ascii_digit()) => {
+            fail!(InvalidParameter, "numeric time zone \"{name}\" must begin with a sign")
+        }
+        _ => Zone::abbreviated_or_named(name),
+    }
 }
 
 fn from_unix_time(seconds: f64) -> Result<i64> {
@@ -225,16 +278,27 @@ fn from_unix_time(seconds: f64) -> Result<i64> {
 
 /// The year -1 is 1 BC, and there is no year 0.
 fn make_date(year: i64, month: i64, day: i64) -> Result<i64> {
-    if year == 0 {
-        return calendar::date(None);
+    let date = Date { year: year + i64::from(year < 0), month, day };
+    if year == 0 || !date.exists() {
+        fail!(DatetimeOverflow, "date field value out of range: {year}-{month:02}-{day:02}");
     }
-    Date { year: year + i64::from(year < 0), month, day }.checked_days()
+    calendar::date(Some(date.days()))
 }
 
 fn make_time(hours: i64, minutes: i64, seconds: f64) -> Result<i64> {
-    // This also replaces NaN by a number that is refused.
-    let seconds = seconds.min(99.0);
-    calendar::time((hours, minutes, (seconds * 1e6).round_ties_even() as i64))
+    let micros = (seconds * 1e6).round_ties_even() as i64;
+    let clock = Clock { hours, minutes, seconds: micros / SECOND_US, micros: micros % SECOND_US };
+    clock.time_of_day().filter(|_| !seconds.is_nan()).ok_or_else(|| {
+        error!(DatetimeOverflow, "time field value out of range: {hours}:{minutes:02}:{seconds:02}")
+    })
+}
+
+fn make_interval(months: i64, days: i64, minutes: i64, seconds: f64) -> Result<Interval> {
+    let micros = (seconds * 1e6).round_ties_even() as i128;
+    if !seconds.is_finite() {
+        fail!(DatetimeOverflow, "interval out of range");
+    }
+    Interval::new(months, days, micros.saturating_add(i128::from(minutes) * i128::from(MINUTE_US)))
 }
 
 fn timestamp_series(call: &Call<'_>, step: Interval) -> Result<Values> {

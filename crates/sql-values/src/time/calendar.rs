@@ -1,4 +1,7 @@
 //! Dates as days, and timestamps as microseconds, since the beginning of the year 2000.
+//!
+//! The Gregorian calendar also applies before its introduction. Dates reach far beyond the years
+//! that `jiff` knows, so each is first moved by whole cycles of 400 years into 2000 to 2399.
 
 use jiff::{SignedDuration, civil};
 
@@ -21,6 +24,14 @@ pub(crate) const CYCLE_DAYS: i64 = 146_097;
 
 /// The first day of the Julian period, in 4714 BC.
 pub(crate) const FIRST_DAY: i64 = -2_451_545;
+
+/// The first day beyond the range of dates, in the year 5874898.
+const END_OF_DATES: i64 = 2_145_031_949;
+
+/// The first day beyond the range of timestamps, in the year 294277.
+const END_OF_TIMESTAMPS: i64 = 106_751_983;
+
+const CYCLE_MONTHS: i64 = 400 * 12;
 
 const EPOCH: civil::Date = civil::date(2000, 1, 1);
 
@@ -49,31 +60,62 @@ pub(crate) fn is_finite(time: i64) -> bool {
 
 /// Checks the range of a date. `None` stands for an overflow.
 pub(crate) fn date(days: Option<i64>) -> Result<i64> {
-    days.filter(|days| (FIRST_DAY..2_145_031_949).contains(days))
+    days.filter(|days| (FIRST_DAY..END_OF_DATES).contains(days))
         .ok_or_else(|| error!(DatetimeOverflow, "date out of range"))
 }
 
 /// Returns the timestamp at any distance from the beginning of a day, and checks its range.
 pub(crate) fn timestamp(days: i64, time_us: i64) -> Result<i64> {
     let sum = days.checked_mul(DAY_US).and_then(|day_us| day_us.checked_add(time_us));
-    sum.filter(|sum| (FIRST_DAY * DAY_US..106_751_983 * DAY_US).contains(sum))
+    sum.filter(|sum| (FIRST_DAY * DAY_US..END_OF_TIMESTAMPS * DAY_US).contains(sum))
         .ok_or_else(|| error!(DatetimeOverflow, "timestamp out of range"))
 }
 
-/// Returns the day of a timestamp, and the time within it.
-pub(crate) fn split(timestamp: i64) -> (i64, i64) {
-    (timestamp.div_euclid(DAY_US), timestamp.rem_euclid(DAY_US))
+/// A timestamp as its day and the time within that day.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Moment {
+    pub(crate) days: i64,
+    pub(crate) time_us: i64,
 }
 
-/// Returns 0 for a Sunday.
+impl Moment {
+    pub(crate) fn of(timestamp: i64) -> Self {
+        Self { days: timestamp.div_euclid(DAY_US), time_us: timestamp.rem_euclid(DAY_US) }
+    }
+}
+
+/// Returns 0 for a Sunday, and 6 for a Saturday.
 pub(crate) fn weekday(days: i64) -> i64 {
     (days + 6).rem_euclid(7)
 }
 
-/// Returns the year and the week of ISO 8601.
-pub(crate) fn iso_week(days: i64) -> (i64, i64) {
-    let thursday = Date::of(days - weekday(days - 1) + 3);
-    (thursday.year, (thursday.day_of_year() + 6) / 7)
+/// Returns 1 for a Monday, and 7 for a Sunday.
+pub(crate) fn iso_weekday(days: i64) -> i64 {
+    weekday(days - 1) + 1
+}
+
+/// Returns the Monday on or before a day.
+pub(crate) fn monday(days: i64) -> i64 {
+    days + 1 - iso_weekday(days)
+}
+
+/// A week of ISO 8601. It begins on a Monday, and belongs to the year of its Thursday.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct IsoWeek {
+    pub(crate) year: i64,
+    pub(crate) week: i64,
+}
+
+impl IsoWeek {
+    pub(crate) fn of(days: i64) -> Self {
+        let thursday = Date::of(monday(days) + 3);
+        Self { year: thursday.year, week: (thursday.day_of_year() + 6) / 7 }
+    }
+
+    /// The first week of a year always contains January 4.
+    pub(crate) fn first_day(self) -> i64 {
+        monday(Date { year: self.year, month: 1, day: 4 }.days()) + 7 * (self.week - 1)
+    }
 }
 
 /// A date of the Gregorian calendar. The year 0 is 1 BC.
@@ -94,68 +136,28 @@ impl Date {
     /// Returns the days since the epoch. The month and the day may lie beyond their ranges.
     pub(crate) fn days(self) -> i64 {
         let months = 12 * (self.year - 2000) + self.month - 1;
-        let in_cycle = months.rem_euclid(4800) as i16;
-        let first = civil::date(2000 + in_cycle / 12, (in_cycle % 12 + 1) as i8, 1);
-        months.div_euclid(4800) * CYCLE_DAYS
-            + first.duration_since(EPOCH).as_hours() / 24
-            + self.day
-            - 1
+        let cycles = months.div_euclid(CYCLE_MONTHS);
+        let in_cycle = months.rem_euclid(CYCLE_MONTHS) as i16;
+        let first_of_month = civil::date(2000 + in_cycle / 12, (in_cycle % 12 + 1) as i8, 1);
+        let days_before_month = first_of_month.duration_since(EPOCH).as_hours() / 24;
+        cycles * CYCLE_DAYS + days_before_month + self.day - 1
     }
 
-    /// Like [`Date::days`], for a date that must exist.
-    pub(crate) fn checked_days(self) -> Result<i64> {
-        if !(1..=12).contains(&self.month) || !(1..=self.days_in_month()).contains(&self.day) {
-            let Self { year, month, day } = self;
-            fail!(
-                DatetimeOverflow,
-                "date/time field value out of range: {year}-{month:02}-{day:02}"
-            );
-        }
-        date(Some(self.days()))
+    pub(crate) fn exists(self) -> bool {
+        (1..=12).contains(&self.month) && (1..=self.days_in_month()).contains(&self.day)
     }
 
     pub(crate) fn days_in_month(self) -> i64 {
         Self { month: self.month + 1, ..self }.days() - self.days()
     }
 
+    /// Returns 1 for January 1.
     pub(crate) fn day_of_year(self) -> i64 {
         self.days() - Self { month: 1, day: 0, ..self }.days()
     }
-
-    /// Returns the number of the year within its era.
-    pub(crate) fn year_of_era(self) -> i64 {
-        if self.year > 0 { self.year } else { 1 - self.year }
-    }
 }
 
-/// Formats a time as `04:05:06.78`. The hours are not limited.
-pub(crate) fn format_time(time_us: u64) -> String {
-    let (seconds, micros) = (time_us / SECOND_US as u64, time_us % SECOND_US as u64);
-    let text =
-        format!("{:02}:{:02}:{:02}.{micros:06}", seconds / 3600, seconds / 60 % 60, seconds % 60);
-    text.trim_end_matches('0').trim_end_matches('.').to_owned()
-}
-
-/// Parses `04:05`, `04:05:06.78` or `05:06.78` into hours, minutes and microseconds.
-pub(crate) fn parse_time(text: &str) -> Option<(i64, i64, i64)> {
-    let parts: Vec<_> = text.splitn(3, ':').collect();
-    let (hours, minutes, seconds) = match parts[..] {
-        _ if !text.bytes().all(|byte| matches!(byte, b'0'..=b':' | b'.')) => return None,
-        [minutes, seconds] if seconds.contains('.') => ("0", minutes, seconds),
-        [hours, minutes] => (hours, minutes, "0"),
-        [hours, minutes, seconds] => (hours, minutes, seconds),
-        _ => return None,
-    };
-    let micros = (seconds.parse::<f64>().ok()? * 1e6).round_ties_even() as i64;
-    Some((hours.parse().ok()?, minutes.parse().ok()?, micros))
-}
-
-/// Checks a time of day, which may be 24:00.
-pub(crate) fn time((hours, minutes, micros): (i64, i64, i64)) -> Result<i64> {
-    let are_valid = (0..=24).contains(&hours)
-        && (0..60).contains(&minutes)
-        && (0..61 * SECOND_US).contains(&micros);
-    let sum = are_valid.then(|| hours * HOUR_US + minutes * MINUTE_US + micros);
-    sum.filter(|sum| *sum <= DAY_US)
-        .ok_or_else(|| error!(DatetimeOverflow, "date/time field value out of range"))
+/// Returns the number of a year within its era, which is 1 for the year 0.
+pub(crate) fn year_of_era(year: i64) -> i64 {
+    if year > 0 { year } else { 1 - year }
 }

@@ -1,81 +1,168 @@
-//! Time zones.
+//! Time zones: the names of the IANA, rules in the notation of POSIX, and abbreviations.
+
+use std::sync::Arc;
 
 use jiff::{
     Timestamp,
-    tz::{AmbiguousOffset, Offset, TimeZone},
+    tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase},
 };
 
-use super::calendar::{self, CYCLE_DAYS, DAY_US, SECOND_US, UNIX_EPOCH_US, is_finite};
-use crate::error::Result;
+use super::{
+    abbreviations,
+    calendar::{self, CYCLE_DAYS, DAY_US, SECOND_US, UNIX_EPOCH_US, is_finite},
+    clock::{Clock, write_padded},
+};
+use crate::error::{Result, unsupported};
 
-/// Common abbreviations, with their hours east of Greenwich.
-const ABBREVIATIONS: [(&str, i8); 13] = [
-    ("z utc gmt wet", 0),
-    ("cet met bst", 1),
-    ("cest eet", 2),
-    ("eest msk", 3),
-    ("jst kst", 9),
-    ("aest", 10),
-    ("aedt", 11),
-    ("edt ast", -4),
-    ("est cdt", -5),
-    ("cst mdt", -6),
-    ("mst pdt", -7),
-    ("pst", -8),
-    ("hst", -10),
-];
+/// When daylight saving time begins and ends, if a rule of POSIX does not state it.
+const USUAL_CHANGES: &str = ",M3.2.0,M11.1.0";
+
+/// This also bounds the length of an abbreviation.
+const MAX_RULE_BYTES: usize = 255;
+
+/// The only abbreviation with a changing offset that the database of the IANA still uses.
+const MOSCOW_TIME: &str = "MSK";
 
 /// A fixed offset from UTC, or the rules by which the offset of a place changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Zone(TimeZone);
+pub struct Zone {
+    rules: TimeZone,
+    kind: Kind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Kind {
+    /// The rules know the abbreviations.
+    Named,
+    /// An offset or a rule of POSIX, whose abbreviations may be ones that `jiff` refuses.
+    Custom { standard: Arc<str>, daylight: Arc<str> },
+    /// The standard time of the rules, also while Moscow had daylight saving time.
+    MoscowTime,
+}
 
 impl Zone {
     /// The zone without an offset.
-    pub const UTC: Self = Self(TimeZone::UTC);
+    pub const UTC: Self = Self { rules: TimeZone::UTC, kind: Kind::Named };
 
-    /// Returns the zone with a fixed offset, which must be less than 16 hours.
+    /// Returns the zone with a fixed offset.
+    ///
+    /// # Errors
+    ///
+    /// `0A000` from 26 hours on, and `22023` from a week on.
     pub fn fixed(east_s: i64) -> Result<Self> {
-        let offset = i32::try_from(east_s).ok().and_then(|it| Offset::from_seconds(it).ok());
-        match offset {
-            Some(offset) if east_s.abs() < 16 * 3600 => Ok(Self(TimeZone::fixed(offset))),
-            _ => fail!(InvalidZoneOffset, "time zone displacement out of range"),
+        if east_s.unsigned_abs() >= 7 * 24 * 3600 {
+            fail!(InvalidParameter, "UTC timezone offset is out of range");
         }
+        let Ok(offset) = Offset::from_seconds(east_s as i32) else {
+            return unsupported("a time zone with an offset of 26 hours or more");
+        };
+        let name: Arc<str> = format_offset(east_s).into();
+        let kind = Kind::Custom { standard: name.clone(), daylight: name };
+        Ok(Self { rules: TimeZone::fixed(offset), kind })
     }
 
     /// Looks up a name of the IANA or a rule of POSIX, in which `+02` lies west of Greenwich.
+    ///
+    /// # Errors
+    ///
+    /// `22023` if it is neither.
     pub fn named(name: &str) -> Result<Self> {
-        let posix = |_| TimeZone::posix(name);
-        let offset = |_| TimeZone::posix(&format!("UTC{name}"));
         // The zones of the system could differ between nodes.
-        let found = jiff::tz::TimeZoneDatabase::bundled().get(name).or_else(posix).or_else(offset);
-        found.map(Self).map_err(|_| error!(InvalidParameter, "time zone \"{name}\" not recognized"))
+        if let Ok(rules) = TimeZoneDatabase::bundled().get(name) {
+            return Ok(Self { rules, kind: Kind::Named });
+        }
+        Some(name)
+            .filter(|rule| rule.len() <= MAX_RULE_BYTES)
+            .and_then(|rule| Self::of_posix_rule(&rule.to_ascii_uppercase()))
+            .ok_or_else(|| error!(InvalidParameter, "time zone \"{name}\" not recognized"))
+    }
+
+    /// Parses a rule such as `UTC+3`, `<+0530>-5:30` or `CET-1CEST,M3.5.0,M10.5.0/3`.
+    fn of_posix_rule(mut rule: &str) -> Option<Self> {
+        let standard = take_abbreviation(&mut rule)?.into();
+        let offset = take_offset(&mut rule);
+        let daylight = take_abbreviation(&mut rule)?;
+        let plain_rule = if daylight.is_empty() {
+            format!("STD{offset}{rule}")
+        } else {
+            let changes = if rule.contains(',') { "" } else { USUAL_CHANGES };
+            format!("STD{offset}DST{rule}{changes}")
+        };
+        let kind = Kind::Custom { standard, daylight: daylight.into() };
+        Some(Self { rules: TimeZone::posix(&plain_rule).ok()?, kind })
+    }
+
+    /// Looks up an abbreviation in lower case.
+    pub(crate) fn abbreviated(abbreviation: &str) -> Option<Self> {
+        if let Some(minutes) = abbreviations::fixed_minutes(abbreviation) {
+            return Some(Self::unnamed(minutes * 60));
+        }
+        let zone = Self::named(abbreviations::followed_zone(abbreviation)?).ok()?;
+        let is_moscow = abbreviation.eq_ignore_ascii_case(MOSCOW_TIME);
+        Some(if is_moscow { Self { kind: Kind::MoscowTime, ..zone } } else { zone })
+    }
+
+    /// Like [`Zone::fixed`] for an offset of less than a day, where no output needs its name.
+    pub(crate) fn unnamed(east_s: i64) -> Self {
+        let offset = Offset::from_seconds(east_s as i32).expect("it is less than a day");
+        Self { rules: TimeZone::fixed(offset), kind: Kind::Named }
     }
 
     /// Like [`Zone::named`], but an abbreviation comes first.
     pub(crate) fn abbreviated_or_named(name: &str) -> Result<Self> {
-        let has_name = |names: &str| names.split(' ').any(|it| it.eq_ignore_ascii_case(name));
-        match ABBREVIATIONS.iter().find(|(names, _)| has_name(names)) {
-            Some((_, hours)) => Self::fixed(i64::from(*hours) * 3600),
-            None => Self::named(name),
-        }
+        Self::abbreviated(&name.to_ascii_lowercase()).map_or_else(|| Self::named(name), Ok)
+    }
+
+    /// Makes `MSK` stand for its place, with the daylight saving time of that.
+    pub(crate) fn with_daylight_saving(self) -> Self {
+        if self.kind == Kind::MoscowTime { Self { kind: Kind::Named, ..self } } else { self }
     }
 
     /// Returns its name in the database of the IANA, if it has one.
     pub fn name(&self) -> Option<&str> {
-        self.0.iana_name()
+        self.rules.iana_name().filter(|_| self.kind == Kind::Named)
     }
 
     /// Returns the seconds east of Greenwich.
     pub(crate) fn offset_s(&self, utc_us: i64) -> i64 {
-        self.0.to_offset(instant(utc_us)).seconds().into()
+        let instant = instant(utc_us);
+        match self.kind {
+            Kind::MoscowTime => self.moscow_offset(instant),
+            _ => self.rules.to_offset(instant),
+        }
+        .seconds()
+        .into()
+    }
+
+    /// Returns the latest meaning of `MSK`, or its first one.
+    fn moscow_offset(&self, instant: Timestamp) -> Offset {
+        let present = self.rules.to_offset_info(instant);
+        if present.abbreviation() == MOSCOW_TIME {
+            return present.offset();
+        }
+        let mut changes = self.rules.preceding(instant).chain(self.rules.following(instant));
+        let found = changes.find(|change| change.abbreviation() == MOSCOW_TIME);
+        found.map_or(present.offset(), |change| change.offset())
     }
 
     pub(crate) fn abbreviation(&self, utc_us: i64) -> String {
-        self.0.to_offset_info(instant(utc_us)).abbreviation().to_owned()
+        let info = self.rules.to_offset_info(instant(utc_us));
+        match &self.kind {
+            Kind::Custom { daylight, .. } if info.dst().is_dst() => daylight.to_string(),
+            Kind::Custom { standard, .. } => standard.to_string(),
+            Kind::Named | Kind::MoscowTime => info.abbreviation().to_owned(),
+        }
     }
 
     pub(crate) fn to_local(&self, utc_us: i64) -> i64 {
         if is_finite(utc_us) { utc_us + self.offset_s(utc_us) * SECOND_US } else { utc_us }
+    }
+
+    /// Returns the timestamp of a local day and time. Only the result must lie within the range.
+    pub(crate) fn resolve(&self, days: i64, time_us: i64) -> Result<i64> {
+        let local_us = days.saturating_mul(DAY_US).saturating_add(time_us);
+        // An overflow must not be taken for an infinity.
+        self.to_utc(local_us.clamp(i64::MIN + 1, i64::MAX - 1))
     }
 
     /// Takes the later of two possible times.
@@ -87,9 +174,34 @@ impl Zone {
         let (AmbiguousOffset::Unambiguous { offset }
         | AmbiguousOffset::Gap { before: offset, .. }
         | AmbiguousOffset::Fold { after: offset, .. }) =
-            self.0.to_ambiguous_timestamp(local).offset();
-        calendar::timestamp(0, local_us - i64::from(offset.seconds()) * SECOND_US)
+            self.rules.to_ambiguous_timestamp(local).offset();
+        let with_offset = |east_s: i64| local_us.saturating_sub(east_s * SECOND_US);
+        let mut utc_us = with_offset(offset.seconds().into());
+        if self.kind == Kind::MoscowTime {
+            utc_us = with_offset(self.offset_s(utc_us));
+        }
+        calendar::timestamp(0, utc_us)
     }
+}
+
+/// Takes a name in angle brackets, or all up to the next offset or comma.
+fn take_abbreviation<'a>(rule: &mut &'a str) -> Option<&'a str> {
+    let (name, rest) = match rule.strip_prefix('<') {
+        Some(quoted) => quoted.split_once('>')?,
+        None => {
+            let end = rule.find(|character| matches!(character, '0'..='9' | '+' | '-' | ','));
+            rule.split_at(end.unwrap_or(rule.len()))
+        }
+    };
+    *rule = rest;
+    Some(name)
+}
+
+fn take_offset<'a>(rule: &mut &'a str) -> &'a str {
+    let end = rule.find(|character| !matches!(character, '0'..='9' | '+' | '-' | ':'));
+    let (offset, rest) = rule.split_at(end.unwrap_or(rule.len()));
+    *rule = rest;
+    offset
 }
 
 /// Returns a time before the year 2800 at which every zone has the same offset.
@@ -98,4 +210,20 @@ fn instant(time_us: i64) -> Timestamp {
     let near_us = if time_us > cycle_us { cycle_us + time_us % cycle_us } else { time_us };
     Timestamp::from_second((near_us - UNIX_EPOCH_US).div_euclid(SECOND_US))
         .unwrap_or(Timestamp::MIN)
+}
+
+/// Formats an offset as `+02`, `-03:30` or `+00:53:28`.
+pub(super) fn format_offset(east_s: i64) -> String {
+    let Clock { hours, minutes, seconds, .. } = Clock::of(east_s * SECOND_US);
+    let mut text = String::from(if east_s < 0 { '-' } else { '+' });
+    write_padded(hours, 2, &mut text);
+    if minutes != 0 || seconds != 0 {
+        text.push(':');
+        write_padded(minutes, 2, &mut text);
+    }
+    if seconds != 0 {
+        text.push(':');
+        write_padded(seconds, 2, &mut text);
+    }
+    text
 }

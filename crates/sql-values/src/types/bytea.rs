@@ -1,11 +1,12 @@
 //! `bytea`.
 
-use std::mem;
+use std::{borrow::Cow, mem};
 
 use super::{
-    context::Context,
+    context::{Context, Style},
     data_type::Type,
     declaration::{Declaration, routines},
+    style::ByteaOutput,
     value::Value,
 };
 use crate::error::Result;
@@ -17,7 +18,7 @@ pub(super) static BYTEA: Declaration = Declaration {
     sql_name: "bytea",
     routines: routines![1244 byteain, 31 byteaout, 2412 bytearecv, 2413 byteasend],
     parse_text,
-    format_text: |value, _, _| Ok(format!("\\x{}", hex::encode(value.bytes())).into()),
+    format_text,
     parse_binary: |bytes, _, _| Ok(mem::take(bytes).into()),
     write_binary: |value, _, out| out.extend_from_slice(value.bytes()),
     ..Declaration::USUAL
@@ -28,6 +29,21 @@ fn parse_text(text: &str, _: Type, _: &dyn Context) -> Result<Value> {
         Some(digits) => parse_hex(digits).map(Value::from),
         None => parse_escaped(text).map(Value::from),
     }
+}
+
+fn format_text<'a>(value: &'a Value, _: Type, style: &Style) -> Result<Cow<'a, str>> {
+    if style.bytea == ByteaOutput::Hex {
+        return Ok(format!("\\x{}", hex::encode(value.bytes())).into());
+    }
+    let mut text = String::new();
+    for byte in value.bytes() {
+        match byte {
+            b'\\' => text.push_str("\\\\"),
+            b' '..=b'~' => text.push(char::from(*byte)),
+            _ => text.push_str(&format!("\\{byte:03o}")),
+        }
+    }
+    Ok(text.into())
 }
 
 /// Parses pairs of hexadecimal digits, which white space may separate.

@@ -4,23 +4,46 @@ use std::{any::Any, rc::Rc};
 
 use super::{
     data_type::{Oid, Type},
+    style::{ByteaOutput, ExtraFloatDigits},
     value::{Field, Value},
 };
 use crate::{
     error::{Result, unsupported},
-    time::Zone,
+    time::{DateStyle, IntervalStyle, Zone},
 };
 
-/// The settings of a session that change the text of values.
+/// The settings of a session that change the text of values. Binary formats ignore them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Style {
     /// The setting `TimeZone`.
     pub zone: Zone,
+    /// The setting `DateStyle`.
+    pub dates: DateStyle,
+    /// The setting `IntervalStyle`.
+    pub intervals: IntervalStyle,
+    /// The setting `bytea_output`.
+    pub bytea: ByteaOutput,
+    /// The setting `extra_float_digits`.
+    pub float_digits: ExtraFloatDigits,
 }
 
 impl Style {
     /// The settings of a new session.
-    pub const DEFAULT: Self = Self { zone: Zone::UTC };
+    pub const DEFAULT: Self = Self {
+        zone: Zone::UTC,
+        dates: DateStyle::DEFAULT,
+        intervals: IntervalStyle::Postgres,
+        bytea: ByteaOutput::Hex,
+        float_digits: ExtraFloatDigits::DEFAULT,
+    };
+
+    /// Returns true if each text is the same value in both styles. Their outputs may still differ.
+    pub fn reads_like(&self, other: &Self) -> bool {
+        let spreads_sign = |style: &Self| style.intervals == IntervalStyle::SqlStandard;
+        self.zone == other.zone
+            && self.dates.order == other.dates.order
+            && spreads_sign(self) == spreads_sign(other)
+    }
 }
 
 /// The session and the catalog in which a value is read or computed.

@@ -12,7 +12,10 @@ use super::{
     },
     value::Value,
 };
-use crate::{error::Result, time::calendar};
+use crate::{
+    error::Result,
+    time::calendar::{self, Moment},
+};
 
 pub(super) static DATE: Declaration = Declaration {
     oid: 1082,
@@ -52,8 +55,7 @@ fn from_timestamp(value: &Value, _: Type, _: &dyn Context) -> Result<Value> {
     if !calendar::is_finite(value.int()) {
         return Ok(value.clone());
     }
-    let (days, _) = calendar::split(value.int());
-    calendar::date(Some(days)).map(Value::from)
+    calendar::date(Some(Moment::of(value.int()).days)).map(Value::from)
 }
 
 fn from_timestamptz(value: &Value, to: Type, context: &dyn Context) -> Result<Value> {

@@ -89,19 +89,43 @@ fn parse_text(text: &str, ty: Type, _: &dyn Context) -> Result<Value> {
     checked_float(number, ty, is_special, is_special).map(Value::from)
 }
 
-/// Returns the shortest text that is read as the same number.
-fn format_text<'a>(value: &'a Value, ty: Type, _: &Style) -> Result<Cow<'a, str>> {
+fn format_text<'a>(value: &'a Value, ty: Type, style: &Style) -> Result<Cow<'a, str>> {
     let number = value.float();
+    let digits_of_type = if ty == Type::Float4 { f32::DIGITS } else { f64::DIGITS };
+    Ok(Cow::Owned(match style.float_digits.significant(digits_of_type) {
+        Some(digits) if number.is_finite() => format_rounded(number, digits as usize),
+        _ => format_shortest(number, ty),
+    }))
+}
+
+/// Rounds a finite number to so many significant digits, as `%g` does in C.
+fn format_rounded(number: f64, digits: usize) -> String {
+    let without_zeros = |text: &str| {
+        if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }
+            .to_owned()
+    };
+    let scientific = format!("{number:.0$e}", digits - 1);
+    let (mantissa, exponent) = scientific.split_once('e').expect("the number is finite");
+    let exponent: i32 = exponent.parse().expect("it was just formatted");
+    if (-4..digits as i32).contains(&exponent) {
+        without_zeros(&format!("{number:.0$}", (digits as i32 - 1 - exponent) as usize))
+    } else {
+        format!("{}e{exponent:+03}", without_zeros(mantissa))
+    }
+}
+
+/// Returns the shortest text that is read as the same number.
+fn format_shortest(number: f64, ty: Type) -> String {
     let (plain, scientific, plain_digits) = match ty {
         Type::Float4 => ((number as f32).to_string(), format!("{:e}", number as f32), f32::DIGITS),
         _ => (number.to_string(), format!("{number:e}"), f64::DIGITS),
     };
     let Some((mantissa, exponent)) = scientific.split_once('e') else {
-        return Ok(plain.replace("inf", "Infinity").into());
+        return plain.replace("inf", "Infinity");
     };
     let exponent: i32 = exponent.parse().expect("it was just formatted");
     let is_plain = (-4..plain_digits as i32).contains(&exponent);
-    Ok(if is_plain { plain } else { format!("{mantissa}e{exponent:+03}") }.into())
+    if is_plain { plain } else { format!("{mantissa}e{exponent:+03}") }
 }
 
 fn from_integer(value: &Value, to: Type, _: &dyn Context) -> Result<Value> {

@@ -26,6 +26,7 @@ mod pseudo;
 mod record;
 mod registry;
 mod string;
+mod style;
 mod time;
 mod timestamp;
 mod uuid;
@@ -36,18 +37,21 @@ pub(crate) use bytea::{parse_escaped, parse_hex};
 pub use context::{Context, Style, WithoutCatalog};
 pub use conversion::{cast, cast_volatility, coercion, fit, is_implicit, is_relabeling};
 pub use data_type::{Element, FIRST_OID, LAST_OID, Modifier, Oid, Type};
-pub(crate) use datetime_text::format_offset;
 pub(crate) use declaration::Storage;
 pub use declaration::{
     Cast, CastMethod, Category, Coercion, Declaration, Layout, Routine, TextDependency, Volatility,
 };
 pub(crate) use float::checked_float;
 pub(crate) use integer::checked_integer;
+pub use interval::parse_interval;
 pub(crate) use record::check_comparable_fields;
 pub use registry::write_with_length;
 pub use string::{truncate_name, utf8};
+pub use style::{ByteaOutput, ExtraFloatDigits};
 pub(crate) use value::jsonb_key;
 pub use value::{Field, Record, Row, Value, row_bytes};
 
+#[cfg(test)]
+mod style_tests;
 #[cfg(test)]
 mod tests;

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     error::Result,
-    time::calendar::{self, DAY_US},
+    time::calendar::{self, DAY_US, Moment},
 };
 
 pub(super) static TIME: Declaration = Declaration {
@@ -50,7 +50,7 @@ fn parse_binary(bytes: &mut &[u8], _: Type, _: &dyn Context) -> Result<Value> {
 
 /// An infinite timestamp has no time of day.
 fn from_timestamp(value: &Value, _: Type, _: &dyn Context) -> Result<Value> {
-    let (_, time_us) = calendar::split(value.int());
+    let time_us = Moment::of(value.int()).time_us;
     Ok(calendar::is_finite(value.int()).then_some(time_us).into())
 }
 

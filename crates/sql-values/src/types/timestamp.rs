@@ -14,7 +14,13 @@ use super::{
     },
     value::Value,
 };
-use crate::{error::Result, time::calendar};
+use crate::{
+    error::Result,
+    time::{
+        calendar,
+        clock::{self, MAX_PRECISION},
+    },
+};
 
 const EITHER: Declaration = Declaration {
     category: Category::Datetime,
@@ -66,8 +72,6 @@ pub(super) static TIMESTAMPTZ: Declaration = Declaration {
 pub(super) const PRECISION: ModifierRules =
     ModifierRules { parse: parse_precision, format: format_precision, fit };
 
-const MAX_PRECISION: i32 = 6;
-
 fn parse_precision(numbers: &[i32]) -> Result<Option<Modifier>> {
     Ok(match *numbers {
         [precision @ (0..)] => Some(Modifier(precision.min(MAX_PRECISION))),
@@ -89,8 +93,7 @@ fn fit(value: Value, _: Type, Modifier(precision): Modifier, _: Coercion) -> Res
     if !calendar::is_finite(time_us) {
         return Ok(value);
     }
-    let step_us = 10_i64.pow((MAX_PRECISION - precision.clamp(0, MAX_PRECISION)) as u32);
-    checked((time_us + time_us.signum() * step_us / 2) / step_us * step_us)
+    checked(clock::round(time_us, precision).expect("a finite time is far from an overflow"))
 }
 
 /// Checks the range of a timestamp, unless it is infinite.
@@ -116,6 +119,9 @@ fn from_local(value: &Value, _: Type, context: &dyn Context) -> Result<Value> {
     context.style().zone.to_utc(value.int()).map(Value::from)
 }
 
-fn from_local_date(value: &Value, to: Type, context: &dyn Context) -> Result<Value> {
-    from_local(&from_date(value, to, context)?, to, context)
+fn from_local_date(value: &Value, _: Type, context: &dyn Context) -> Result<Value> {
+    if !calendar::is_finite(value.int()) {
+        return Ok(value.clone());
+    }
+    context.style().zone.resolve(value.int(), 0).map(Value::from)
 }
