@@ -49,7 +49,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1217 date_trunc(field: Text, time: Timestamptz) -> Timestamptz
             => truncate(call, field, time, &call.style().zone)?;
         1284 date_trunc(field: Text, time: Timestamptz, zone: Text) -> Timestamptz
-            => truncate(call, field, time, &Zone::abbreviated_or_named(zone)?.with_daylight_saving())?;
+            => truncate_in(call, field, time, zone)?;
     }
 };
 
@@ -131,6 +131,10 @@ fn truncate(call: &Call<'_>, field: &str, time_us: i64, zone: &Zone) -> Result<i
         }
     };
     zone.resolve(days, 0)
+}
+
+fn truncate_in(call: &Call<'_>, field: &str, time_us: i64, zone: &str) -> Result<i64> {
+    truncate(call, field, time_us, &Zone::abbreviated_or_named(zone)?.with_daylight_saving())
 }
 
 fn truncate_interval(field: &str, span: Interval) -> Result<Interval> {

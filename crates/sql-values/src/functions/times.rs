@@ -117,7 +117,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3462 make_timestamptz(
             year: Int4, month: Int4, mday: Int4, hour: Int4, min: Int4, sec: Float8,
         ) -> Timestamptz
-            => call.style().zone.resolve(make_date(year, month, mday)?, make_time(hour, min, sec)?)?;
+            => call.style().zone
+                .resolve(make_date(year, month, mday)?, make_time(hour, min, sec)?)?;
         3463 make_timestamptz(
             year: Int4, month: Int4, mday: Int4, hour: Int4, min: Int4, sec: Float8, timezone: Text,
         ) -> Timestamptz

@@ -18,15 +18,17 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1768 to_char(span: Interval, template: Text) -> Text
             => unless_empty(template, || write_interval(span, template))?;
         1773 to_char(number: Int4, template: Text) -> Text
-            => write_number(Number::Exact(&number.into()), template)?;
+            => write_number(Number::Int4(number), template)?;
         1774 to_char(number: Int8, template: Text) -> Text
             => write_number(Number::Exact(&number.into()), template)?;
         1772 to_char(number: Numeric, template: Text) -> Text
             => write_number(Number::Exact(number), template)?;
         1775 to_char(number: Float4, template: Text) -> Text
-            => float(number, f32::DIGITS, template)?;
+
+            => write_number(Number::Float4(number as f32), template)?;
         1776 to_char(number: Float8, template: Text) -> Text
-            => float(number, f64::DIGITS, template)?;
+
+            => write_number(Number::Float8(number), template)?;
 
         1778 to_timestamp(text: Text, template: Text) -> Timestamptz
             => to_timestamp(call, text, template)?;
@@ -47,10 +49,6 @@ fn timestamp(time_us: i64, zone: Option<&Zone>, template: &str) -> Result<Option
         return Ok(None);
     }
     unless_empty(template, || write_timestamp(time_us, zone, template))
-}
-
-fn float(number: f64, digits: u32, template: &str) -> Result<String> {
-    write_number(Number::Float { number, significant_digits: digits as usize }, template)
 }
 
 fn to_timestamp(call: &Call<'_>, text: &str, template: &str) -> Result<i64> {

@@ -156,7 +156,7 @@ impl Template {
                 self.whole_digits += 1;
             }
             Pattern::Sign if !is_in_fraction => {
-                self.digits_before_sign = Some(self.whole_digits - self.shift)
+                self.digits_before_sign = Some(self.whole_digits - self.shift);
             }
             _ => {}
         }

@@ -29,11 +29,10 @@ const MAX_PLACES: usize = decimal::MAX_SCALE as usize;
 #[derive(Clone, Copy)]
 pub(crate) enum Number<'a> {
     Exact(&'a BigDecimal),
-    /// Digits of the fraction beyond `significant_digits` are not written.
-    Float {
-        number: f64,
-        significant_digits: usize,
-    },
+    /// It is exact, but `EEEE` rounds it like a float.
+    Int4(i64),
+    Float4(f32),
+    Float8(f64),
 }
 
 pub(crate) fn write_number(number: Number<'_>, template: &str) -> Result<String> {
@@ -63,17 +62,25 @@ fn hashes(whole_digits: usize, fraction_digits: usize) -> String {
 
 fn scientific(number: Number<'_>, template: &Template) -> String {
     let digits = template.fraction_digits;
-    let (mantissa, exponent) = match number {
+    let float = match number {
         Number::Exact(number) => {
             let exponent = if number.is_zero() { 0 } else { decimal::magnitude(number) - 1 };
-            let mantissa = times_power_of_ten(number, -exponent);
-            (rounded(&mantissa, digits).to_plain_string(), exponent)
+            let mantissa = rounded(&times_power_of_ten(number, -exponent), digits);
+            return with_exponent(&mantissa.to_plain_string(), exponent);
         }
-        Number::Float { number, .. } => match format!("{number:.digits$e}").split_once('e') {
-            Some((mantissa, exponent)) => (mantissa.to_owned(), exponent.parse().unwrap_or(0)),
-            None => return format!(" {}", hashes(template.whole_digits, digits + "e+00".len())),
-        },
+        Number::Int4(number) => number as f64,
+        Number::Float4(number) => number.into(),
+        Number::Float8(number) => number,
     };
+    match format!("{float:.digits$e}").split_once('e') {
+        Some((mantissa, exponent)) => {
+            with_exponent(mantissa, exponent.parse().expect("it was just formatted"))
+        }
+        None => format!(" {}", hashes(template.whole_digits, digits + "e+00".len())),
+    }
+}
+
+fn with_exponent(mantissa: &str, exponent: i64) -> String {
     format!("{}{mantissa}e{exponent:+03}", if mantissa.starts_with('-') { "" } else { " " })
 }
 
@@ -89,7 +96,9 @@ fn rounded(number: &BigDecimal, digits: usize) -> BigDecimal {
 fn numeral(number: Number<'_>) -> String {
     let whole = match number {
         Number::Exact(number) => rounded(number, 0).to_i64(),
-        Number::Float { number, .. } => number.round_ties_even().to_i64(),
+        Number::Int4(number) => Some(number),
+        Number::Float4(number) => number.round_ties_even().to_i64(),
+        Number::Float8(number) => number.round_ties_even().to_i64(),
     };
     whole.and_then(roman).unwrap_or_else(|| "#".repeat(ROMAN_WIDTH))
 }
@@ -105,22 +114,31 @@ struct Rounded {
 
 impl Rounded {
     fn new(number: Number<'_>, template: &Template) -> Self {
-        let Template { shift, mut fraction_digits, .. } = *template;
+        let factor = 10_f64.powi(template.shift as i32);
         match number {
-            Number::Exact(number) => {
-                let number = rounded(&times_power_of_ten(number, shift as i64), fraction_digits);
-                let digits = number.abs().to_plain_string();
-                Self { is_negative: number.is_negative(), digits, fraction_digits }
+            Number::Exact(number) => Self::of_exact(number, template),
+            Number::Int4(number) => Self::of_exact(&number.into(), template),
+            Number::Float4(number) => {
+                Self::of_float((number * factor as f32).into(), f32::DIGITS, template)
             }
-            Number::Float { number, significant_digits } => {
-                let shifted = number.abs() * 10_f64.powi(shift as i32);
-                let text = |digits: usize| format!("{shifted:.digits$}").replace("inf", "Infinity");
-                let room = significant_digits.saturating_sub(text(0).len());
-                fraction_digits = fraction_digits.min(room);
-                let is_negative = number.is_sign_negative() && !number.is_nan();
-                Self { is_negative, digits: text(fraction_digits), fraction_digits }
-            }
+            Number::Float8(number) => Self::of_float(number * factor, f64::DIGITS, template),
         }
+    }
+
+    fn of_exact(number: &BigDecimal, template: &Template) -> Self {
+        let Template { shift, fraction_digits, .. } = *template;
+        let number = rounded(&times_power_of_ten(number, shift as i64), fraction_digits);
+        let digits = number.abs().to_plain_string();
+        Self { is_negative: number.is_negative(), digits, fraction_digits }
+    }
+
+    /// The fraction of the shifted number ends with the significant digits of its type.
+    fn of_float(shifted: f64, significant_digits: u32, template: &Template) -> Self {
+        let text = |digits: usize| format!("{:.digits$}", shifted.abs()).replace("inf", "Infinity");
+        let room = (significant_digits as usize).saturating_sub(text(0).len());
+        let fraction_digits = template.fraction_digits.min(room);
+        let is_negative = shifted.is_sign_negative() && !shifted.is_nan();
+        Self { is_negative, digits: text(fraction_digits), fraction_digits }
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! The template only says which fields come in which order. Unless it has `FX`, spaces around a
 //! field are skipped, and a separator of the template matches any separator or none. A number ends
-//! at its last digit, unless another number follows it in the template: `YYYYMMDD` has fixed widths.
+//! at its last digit, unless another number follows it in the template. So `YYYYMMDD` has fixed
+//! widths.
 
 use super::{
     literals::Item,
