@@ -4,7 +4,7 @@ use palisade_sql_values::{
     error::Result,
     functions::common_type,
     types::{
-        Coercion, Element, Modifier, TextDependency, Type, Value, coercion, is_implicit,
+        Coercion, Element, Modifier, TextDependency, Type, Value, coercion, fit, is_implicit,
         is_relabeling, parse_interval,
     },
 };
@@ -93,7 +93,8 @@ impl Binder {
         }
         let expr = match &expr.kind {
             Kind::Constant(Type::Unknown, Value::Text(text)) if to == Type::Interval => {
-                Expr::constant(parse_interval(text, modifier, &self.namespace.style)?, to)
+                let value = parse_interval(text, modifier, &self.namespace.style)?;
+                Expr { modifier, ..Expr::constant(fit(value, to, modifier, place)?, to) }
             }
             _ => self.convert(expr, to)?,
         };

@@ -158,7 +158,10 @@ impl Binder {
         match role {
             // PostgreSQL does not show the casts of the assignment.
             Role::Value(_) if self.keeps_constants && expr.ty != Type::Unknown => Ok(expr),
-            Role::Value(column) if self.keeps_constants => self.convert(expr, column.ty),
+            // The text of an interval is read for the fields of its column.
+            Role::Value(column) if self.keeps_constants && column.ty != Type::Interval => {
+                self.convert(expr, column.ty)
+            }
             Role::Value(column) => self.assign(expr, column),
             Role::Condition => self.argument(expr, Type::Bool, "a condition"),
             Role::Key => self.known(expr),
