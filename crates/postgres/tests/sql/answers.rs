@@ -71,6 +71,7 @@ const TRANSCRIPTS: &[&str] = &[
     "functions",
     "dates",
     "templates",
+    "syntax",
 ];
 
 #[test]

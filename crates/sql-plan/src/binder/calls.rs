@@ -2,7 +2,10 @@
 
 use palisade_sql_values::{
     error::{Result, unsupported},
-    functions::{Aggregate, Body, Callee, Column, Effect, Function, Notation, resolve},
+    functions::{
+        Aggregate, Body, Callee, Column, Effect, Function, Notation, Parameter, ParameterType,
+        resolve,
+    },
     types::{Modifier, Type},
 };
 
@@ -15,37 +18,95 @@ use crate::{
     syntax::ast,
 };
 
-/// Returns the one function or operator that fits some types of arguments.
-pub(super) fn callee(name: &str, types: &[Type], notation: Notation) -> Result<Callee> {
-    let (candidates, missing, word) = match notation {
-        Notation::Function => (functions::named(name), Missing::Function, "function"),
-        Notation::Operator => (functions::with_symbol(name), Missing::Operator, "operator"),
-    };
-    let call = |types: &[Type]| {
-        let names: Vec<_> = types.iter().map(Type::to_string).collect();
-        format!("{word} {name}({})", names.join(", "))
-    };
-    if candidates.is_empty() {
-        missing::check(missing, name)?;
+/// All that the text of a call states about its function, except for the types of its arguments.
+#[derive(Clone, Copy)]
+pub(super) struct Spelling<'a> {
+    /// The name of the function, or the symbol of the operator.
+    name: &'a str,
+    notation: Notation,
+    /// The names of the last arguments.
+    argument_names: &'a [String],
+}
+
+impl<'a> Spelling<'a> {
+    pub(super) fn of_operator(symbol: &'a str) -> Self {
+        Self { name: symbol, notation: Notation::Operator, argument_names: &[] }
     }
-    let mut found = resolve(candidates.iter().copied(), types, notation);
-    match found.pop() {
-        None => fail!(UndefinedFunction, "{} does not exist", call(types)),
-        Some(_) if !found.is_empty() => fail!(AmbiguousFunction, "{} is not unique", call(types)),
-        Some(callee) if matches!(callee.function.body, Body::Unsupported) => {
-            unsupported(format_args!("the {}", call(&callee.types)))
+
+    pub(super) fn of_call(syntax: &'a ast::Call) -> Self {
+        let notation = if syntax.is_variadic { Notation::Variadic } else { Notation::Function };
+        Self { name: &syntax.name.name, notation, argument_names: &syntax.argument_names }
+    }
+
+    /// Returns a text such as `function f(integer, b => text)`.
+    fn describe(self, types: &[Type]) -> String {
+        let mut arguments: Vec<_> = types.iter().map(Type::to_string).collect();
+        for (argument, name) in arguments.iter_mut().rev().zip(self.argument_names.iter().rev()) {
+            *argument = format!("{name} => {argument}");
         }
-        Some(callee) => Ok(callee),
+        let word = if self.notation == Notation::Operator { "operator" } else { "function" };
+        format!("{word} {}({})", self.name, arguments.join(", "))
     }
+
+    /// Returns the one function or operator that fits some types of arguments.
+    pub(super) fn callee(self, types: &[Type]) -> Result<Callee> {
+        let (candidates, missing) = match self.notation {
+            Notation::Operator => (functions::with_symbol(self.name), Missing::Operator),
+            _ => (functions::named(self.name), Missing::Function),
+        };
+        if candidates.is_empty() {
+            missing::check(missing, self.name)?;
+        }
+        let mut found =
+            resolve(candidates.iter().copied(), types, self.argument_names, self.notation);
+        match found.pop() {
+            None => fail!(UndefinedFunction, "{} does not exist", self.describe(types)),
+            Some(_) if !found.is_empty() => {
+                fail!(AmbiguousFunction, "{} is not unique", self.describe(types))
+            }
+            Some(callee) if matches!(callee.function.body, Body::Unsupported) => {
+                let positional = Self { argument_names: &[], ..self };
+                unsupported(format_args!("the {}", positional.describe(&callee.types)))
+            }
+            Some(callee) => check_variadic(&callee).map(|()| callee),
+        }
+    }
+}
+
+/// Checks that the argument after `VARIADIC` is an array, and is that of the variadic parameter.
+fn check_variadic(callee: &Callee) -> Result<()> {
+    if !callee.is_packed() {
+        return Ok(());
+    }
+    let last = callee.types.len() - 1;
+    if callee.written().last() != Some(last) {
+        fail!(UndefinedFunction, "VARIADIC must precede the last parameter of {}", callee.name());
+    }
+    if callee.types[last].element().is_none() {
+        fail!(DatatypeMismatch, "VARIADIC argument must be an array");
+    }
+    Ok(())
+}
+
+/// Puts the written arguments into the order of the parameters, with defaults in the gaps.
+fn arranged(callee: &Callee, written: Vec<Expr>) -> Vec<Expr> {
+    if callee.defaults == 0 && callee.named.is_empty() {
+        return written;
+    }
+    let default = |parameter: &Parameter| Expr::constant(parameter.default, Type::Unknown);
+    let mut arguments: Vec<_> = callee.function.parameters.iter().map(default).collect();
+    for (position, argument) in callee.written().zip(written) {
+        arguments[position] = argument;
+    }
+    arguments
 }
 
 impl Binder {
     /// Chooses a function, converts the arguments to its parameters, and adds the defaults.
     pub(super) fn apply(
         &mut self,
-        name: &str,
+        spelling: Spelling<'_>,
         mut arguments: Vec<Expr>,
-        notation: Notation,
     ) -> Result<(Callee, Vec<Expr>)> {
         // An earlier call may have found the type of a parameter, as in `$1 BETWEEN a AND b`.
         for argument in arguments.iter_mut().filter(|argument| argument.ty == Type::Unknown) {
@@ -54,25 +115,42 @@ impl Binder {
             }
         }
         let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
-        let callee = callee(name, &types, notation)?;
-        for parameter in callee.function.parameters.iter().skip(arguments.len()) {
-            arguments.push(Expr::constant(parameter.default, Type::Unknown));
-        }
-        let mut converted = Vec::with_capacity(arguments.len());
-        for (argument, &ty) in arguments.into_iter().zip(&callee.types) {
+        let callee = spelling.callee(&types)?;
+        let mut converted = Vec::with_capacity(callee.types.len());
+        for (argument, &ty) in arranged(&callee, arguments).into_iter().zip(&callee.types) {
             converted.push(self.convert(argument, ty)?);
         }
         self.plan.reads_catalog |= callee.function.reads_catalog;
         Ok((callee, converted))
     }
 
+    /// Makes one array of the arguments of a variadic parameter that has a fixed type.
+    ///
+    /// A dump of PostgreSQL spells `f(a, 'b')` as `f(a, VARIADIC ARRAY['b'])`. Both must be the same
+    /// expression, so that a query with the first one finds an index with the second one.
+    fn pack(&self, callee: &mut Callee, arguments: &mut Vec<Expr>) -> Result<()> {
+        if let [fixed @ .., last] = callee.function.parameters
+            && let ParameterType::Exact(element) = last.ty
+            && last.is_variadic
+            && !callee.is_packed()
+            && callee.defaults == 0
+        {
+            let array = self.array(arguments.split_off(fixed.len()), element.array()?);
+            callee.notation = Notation::Variadic;
+            callee.types.splice(fixed.len().., [array.ty]);
+            arguments.push(array);
+        }
+        Ok(())
+    }
+
     pub(super) fn operator(&mut self, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
-        let (callee, operands) = self.apply(symbol, operands, Notation::Operator)?;
+        let (callee, operands) = self.apply(Spelling::of_operator(symbol), operands)?;
         Ok(self.call_of(callee, operands))
     }
 
     pub(super) fn function(&mut self, name: &str, arguments: Vec<Expr>) -> Result<Expr> {
-        let (callee, arguments) = self.apply(name, arguments, Notation::Function)?;
+        let spelling = Spelling { name, notation: Notation::Function, argument_names: &[] };
+        let (callee, arguments) = self.apply(spelling, arguments)?;
         Ok(self.call_of(callee, arguments))
     }
 
@@ -96,16 +174,15 @@ impl Binder {
         }
         let earlier_sets = self.scope().sets.len();
         let mut arguments = self.exprs(&syntax.arguments)?;
-        let (bound, body) = match Type::named(name) {
-            // The name of a type casts to it.
-            Some(ty) if candidates.is_empty() && arguments.len() == 1 => {
-                (self.explicit(arguments.remove(0), (ty, Modifier::NONE))?, None)
-            }
-            _ => {
-                let (callee, arguments) = self.apply(name, arguments, Notation::Function)?;
-                let body = callee.function.body;
-                (self.call_of(callee, arguments), Some(body))
-            }
+        let may_be_cast =
+            candidates.is_empty() && arguments.len() == 1 && syntax.argument_names.is_empty();
+        let (bound, body) = if may_be_cast && let Some(ty) = self.type_as_function(&syntax.name)? {
+            (self.explicit(arguments.remove(0), (ty, Modifier::NONE))?, None)
+        } else {
+            let (mut callee, mut arguments) = self.apply(Spelling::of_call(syntax), arguments)?;
+            self.pack(&mut callee, &mut arguments)?;
+            let body = callee.function.body;
+            (self.call_of(callee, arguments), Some(body))
         };
         if syntax.has_star
             || syntax.is_distinct
@@ -126,6 +203,19 @@ impl Binder {
             _ => {}
         }
         Ok(bound)
+    }
+
+    /// Returns the type to which a call such as `text(1)` casts, if the name is that of a type.
+    fn type_as_function(&self, name: &ast::Name) -> Result<Option<Type>> {
+        if let Some(ty) = Type::named(&name.name) {
+            return Ok(Some(ty));
+        }
+        missing::check(Missing::Type, &name.name)?;
+        let object = self.namespace.find(name)?.and_then(|id| self.namespace.catalog.get(id));
+        if object.is_some_and(|object| object.labels().is_some()) {
+            return unsupported(format_args!("a cast to {name} that is written as a call"));
+        }
+        Ok(None)
     }
 
     /// Checks that the functions with a name lie in the schema that the call names.
@@ -201,8 +291,7 @@ impl Binder {
             Ok((arguments, keys.collect::<Result<Vec<_>>>()?))
         })?;
         let has_other_keys = keys.iter().any(|key| !arguments.contains(key));
-        let (mut callee, mut inputs) =
-            self.apply(&syntax.name.name, arguments, Notation::Function)?;
+        let (mut callee, mut inputs) = self.apply(Spelling::of_call(syntax), arguments)?;
         // `count` takes any type, so its argument may still have none.
         if let ([input], Body::Aggregate(Aggregate::Count)) =
             (&mut inputs[..], callee.function.body)

@@ -148,7 +148,7 @@ impl Binder {
         Ok((ty, modifier))
     }
 
-    fn array(&self, elements: Vec<Expr>, ty: Type) -> Expr {
+    pub(super) fn array(&self, elements: Vec<Expr>, ty: Type) -> Expr {
         match elements.iter().map(|it| it.as_constant().cloned()).collect::<Option<Value>>() {
             Some(constant) if !self.keeps_constants => Expr::constant(constant, ty),
             _ => Expr::new(Kind::Form(Form::Array), elements, ty),

@@ -87,7 +87,12 @@ impl Binder {
                 (lateral(node, needs), relation)
             }
             Source::Join { kind, sides, condition } => {
+                let outer_first_rival = self.scope().first_rival;
+                if alias.is_some() {
+                    self.scope().first_rival = start;
+                }
                 let node = self.nested(|binder| binder.join(*kind, sides, condition, locks))?;
+                self.scope().first_rival = outer_first_rival;
                 if alias.is_none() {
                     return Ok(node);
                 }
@@ -211,7 +216,9 @@ impl Binder {
         let ast::Expr::Call(syntax) = call else { return unsupported("this expression in FROM") };
         let name = &syntax.name.name;
         let mut results = match &syntax.arguments[..] {
-            arrays @ [_, _, ..] if name == "unnest" => self.unnest_each(arrays)?,
+            arrays @ [_, _, ..] if name == "unnest" && syntax.argument_names.is_empty() => {
+                self.unnest_each(arrays)?
+            }
             _ => vec![self.in_clause(Clause::From, |binder| binder.expr(call))?],
         };
         let (mut calls, ordinality) = (mem::take(&mut self.scope().sets), self.new_slots(1).start);

@@ -139,6 +139,16 @@ impl Binder {
         let node = if is_grouped { self.group(node, keys, having, &mut columns)? } else { node };
         let node = self.windows(node)?;
         let sets = std::mem::take(&mut self.scope().sets);
+        let is_set = |slot| sets.iter().any(|(set, _)| *set == slot);
+        // PostgreSQL expands the sets after a sort that needs none of them, and so also after
+        // `DISTINCT ON`.
+        if !distinct_on.is_empty()
+            && !query.order.is_empty()
+            && !order.iter().any(|(position, _)| columns[*position].1.uses(is_set))
+        {
+            let sorted = self.sort(Rows { node, columns }, &order, &distinct_on, count)?;
+            return Ok(Rows { node: self.expand(sorted.node, sets), ..sorted });
+        }
         let mut rows = Rows { node: self.expand(node, sets), columns };
         if select.is_distinct {
             rows.columns.iter().try_for_each(|it| it.1.ty.check_comparable())?;

@@ -102,6 +102,9 @@ pub(super) struct Scope {
     pub(super) relations: Vec<Relation>,
     /// The number of first relations that can't be named at present.
     pub(super) hidden: usize,
+    /// A new relation may have the name of one before this position, because the alias of its join
+    /// will hide it.
+    pub(super) first_rival: usize,
     /// Lower slots belong to enclosing queries.
     pub(super) first_slot: Slot,
     pub(super) clause: Clause,
@@ -162,7 +165,9 @@ impl Scope {
         let collides = |it: &Relation| {
             it.name == relation.name && it.schema.zip(relation.schema).is_none_or(|(a, b)| a == b)
         };
-        if let Some(name) = relation.name.as_ref().filter(|_| self.relations.iter().any(collides)) {
+        if let Some(name) = &relation.name
+            && self.relations[self.first_rival..].iter().any(collides)
+        {
             fail!(DuplicateAlias, "table name \"{name}\" specified more than once");
         }
         self.relations.push(relation);

@@ -2,18 +2,18 @@
 
 use palisade_sql_values::{
     error::{Result, unsupported},
-    functions::{Callee, Notation},
+    functions::Callee,
     types::{Modifier, Type, Value},
 };
 
-use super::{calls::callee, queries::Rows, scope::Clause, state::Binder};
+use super::{calls::Spelling, queries::Rows, scope::Clause, state::Binder};
 use crate::{
     plan::{Expr, Kind, Slot, Subquery},
     syntax::ast::{self, Form, SubqueryKind},
 };
 
 fn comparison(name: &str, left: Type, right: Type) -> Result<Callee> {
-    let operator = callee(name, &[left, right], Notation::Operator)?;
+    let operator = Spelling::of_operator(name).callee(&[left, right])?;
     if operator.result != Type::Bool {
         fail!(WrongObjectType, "ANY and ALL require an operator that yields boolean");
     }

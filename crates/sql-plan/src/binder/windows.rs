@@ -4,11 +4,11 @@ use std::{iter::repeat, mem, rc::Rc};
 
 use palisade_sql_values::{
     error::{Result, unsupported},
-    functions::{Body, Notation},
+    functions::Body,
     types::{Modifier, Type, is_implicit},
 };
 
-use super::{scope::Clause, state::Binder};
+use super::{calls::Spelling, scope::Clause, state::Binder};
 use crate::{
     plan::{Expr, Node, Window, WindowCall},
     syntax::ast::{self, Direction, Edge, Form, FrameBound, FrameUnit},
@@ -82,7 +82,7 @@ impl Binder {
 
     fn window_of(&mut self, syntax: &ast::Call, clauses: &Clauses<'_>) -> Result<Window> {
         let (name, arguments) = (&syntax.name.name, self.exprs(&syntax.arguments)?);
-        let (callee, arguments) = self.apply(name, arguments, Notation::Function)?;
+        let (callee, arguments) = self.apply(Spelling::of_call(syntax), arguments)?;
         match callee.function.body {
             _ if syntax.is_distinct || !syntax.order.is_empty() => {
                 return unsupported("DISTINCT or ORDER BY in a window function");

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     catalog::{Column, Object},
-    plan::{Cte, Expr, Node, OnConflict, Slot, Write},
+    plan::{BoundIndex, Cte, Expr, Node, OnConflict, Slot, Write},
     syntax::ast::{self, Identity, Lock, Name, ObjectKind},
 };
 
@@ -24,6 +24,9 @@ impl Binder {
         let (id, object) = self.object(name)?;
         if object.kind() == ObjectKind::View {
             return unsupported("a write to a view");
+        }
+        if object.is_system() {
+            return unsupported("a write to the catalog");
         }
         self.plan.needs_locks = true;
         self.namespace.object(id, ObjectKind::Table)
@@ -243,6 +246,13 @@ impl Binder {
                     None => index.is_unique() && (columns.is_empty() || fits),
                 }
         }));
+        // PostgreSQL proves more implications, such as that of `a > 0` by `a > 1`.
+        let may_be_implied = |index: &BoundIndex| {
+            let is_tested = |slot| predicate.iter().any(|test| test.slots().contains(&slot));
+            has_all(&columns, &index.keys)
+                && has_all(&index.keys, &columns)
+                && index.predicate.iter().any(|needed| needed.uses(is_tested))
+        };
         match &clause.constraint {
             Some(name) if arbiters.is_empty() => fail!(
                 UndefinedObject,
@@ -253,6 +263,11 @@ impl Binder {
                 Syntax,
                 "ON CONFLICT DO UPDATE requires inference specification or constraint name"
             ),
+            None if arbiters.is_empty() && bound.iter().any(may_be_implied) => {
+                return unsupported(
+                    "a condition of ON CONFLICT that differs from that of its index",
+                );
+            }
             None if arbiters.is_empty() && !columns.is_empty() => fail!(
                 InvalidColumnReference,
                 "there is no unique or exclusion constraint matching the ON CONFLICT specification"
@@ -260,6 +275,12 @@ impl Binder {
             _ => {}
         }
         let excluded = self.new_slots(table.columns.len());
+        if clause.assignments.is_empty() {
+            return Ok(OnConflict { arbiters, excluded, new_row: None, filter: Vec::new() });
+        }
+        if self.qualified(&["excluded".to_owned()]).is_ok() {
+            return unsupported("ON CONFLICT DO UPDATE on a table with the name \"excluded\"");
+        }
         self.scope().add(Relation {
             name: Some("excluded".to_owned()),
             schema: None,

@@ -48,6 +48,22 @@ impl Text {
     }
 }
 
+/// Returns the arguments that the text of a call has, with their names and with `VARIADIC`.
+fn written_arguments(callee: &Callee, values: &[String]) -> String {
+    let argument = |position: usize| {
+        let mut text = String::new();
+        if callee.is_packed() && position + 1 == values.len() {
+            text += "VARIADIC ";
+        }
+        if callee.named.contains(&position) {
+            text += &quote_identifier(callee.function.parameters[position].name);
+            text += " => ";
+        }
+        text + &values[position]
+    };
+    callee.written().map(argument).collect::<Vec<_>>().join(", ")
+}
+
 impl<'a> Deparser<'a> {
     pub(crate) fn new(namespace: &'a Namespace, is_pretty: bool) -> Self {
         Self { namespace, is_pretty, slots: BTreeMap::new() }
@@ -182,9 +198,14 @@ impl<'a> Deparser<'a> {
                     list(Precedence::Or)[1]
                 ));
             }
-            _ if callee.notation == Notation::Function => {
-                let written = &list(Precedence::Or)[..expr.operands.len() - callee.defaults];
-                return Text::atom(format!("{}({})", quote_identifier(name), written.join(", ")));
+            ("overlaps", [_, _, _, _]) => {
+                let ends = list(Precedence::Or);
+                let (left, right) = (ends[..2].join(", "), ends[2..].join(", "));
+                return Text::atom(format!("(({left}) OVERLAPS ({right}))"));
+            }
+            _ if callee.notation != Notation::Operator => {
+                let arguments = written_arguments(callee, &list(Precedence::Or));
+                return Text::atom(format!("{}({arguments})", quote_identifier(name)));
             }
             (_, [_]) => {
                 return Text(format!("{name} {}", list(Precedence::Atom)[0]), Precedence::Other);

@@ -148,6 +148,7 @@ impl<'a> Evaluation<'a> {
     fn apply(&self, callee: &Callee, arguments: &[Value]) -> Result<Value> {
         match callee.function.body {
             Body::Strict(_) if arguments.iter().any(Value::is_null) => Ok(Value::Null),
+            Body::CalledOnNull(_) if callee.lacks_array(arguments) => Ok(Value::Null),
             Body::Strict(body) | Body::CalledOnNull(body) => {
                 body(&callee.call(arguments, self.namespace))
             }

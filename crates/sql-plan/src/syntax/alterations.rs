@@ -6,8 +6,12 @@ use super::{Parser, ast::*};
 
 impl Parser<'_> {
     pub(super) fn alter(&mut self, kind: ObjectKind) -> Result<Ddl> {
+        self.refuse("ALTER", &["all in tablespace"])?;
         let (may_be_absent, name) = (self.eat("if exists"), self.table_name()?);
         if self.after("owner to", Self::label)?.is_some() {
+            if self.peek() == "," {
+                return unsupported("OWNER TO together with other actions");
+            }
             let is_needed =
                 !may_be_absent && !matches!(kind, ObjectKind::Database | ObjectKind::Schema);
             return Ok(Ddl::Hint(Vec::from_iter(is_needed.then_some(name))));

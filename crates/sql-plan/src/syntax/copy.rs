@@ -4,14 +4,14 @@ use palisade_sql_values::error::Result;
 
 use super::{
     Parser,
-    ast::{CopyArgument, CopyOption, Statement},
+    ast::{Alias, Body, CopyArgument, CopyOption, Query, Statement},
 };
 
 impl Parser<'_> {
     pub(super) fn copy(&mut self) -> Result<Statement> {
         let mut options = Vec::from_iter(self.eat("binary").then(|| format("binary")));
         let (whole, query) = if self.peek() == "(" {
-            (None, self.parenthesized(Self::query)?)
+            (None, self.parenthesized(Self::copied_query)?)
         } else {
             let (table, columns) = (self.name()?, self.optional_columns()?);
             if self.eat("from") {
@@ -24,6 +24,24 @@ impl Parser<'_> {
         self.expect("to")?;
         options.extend(self.copy_options()?);
         Ok(Statement::CopyTo(Box::new(query), whole, options))
+    }
+
+    /// A write becomes `WITH written AS (…) TABLE written`.
+    fn copied_query(&mut self) -> Result<Query> {
+        const NAME: &str = "written";
+        let query = self.query_or_write_in_with()?;
+        match &query.body {
+            Body::Write(write) if write.returning.is_empty() => {
+                fail!(NotSupported, "COPY query must have a RETURNING clause")
+            }
+            Body::Write(_) => {
+                let mut outer = Self::query_of_table(NAME.into(), Vec::new());
+                let alias = Alias { name: NAME.to_owned(), columns: Vec::new() };
+                outer.with.queries.push((alias, query));
+                Ok(outer)
+            }
+            _ => Ok(query),
+        }
     }
 
     fn copy_options(&mut self) -> Result<Vec<CopyOption>> {

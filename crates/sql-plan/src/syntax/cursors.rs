@@ -19,15 +19,23 @@ impl Parser<'_> {
 
     pub(super) fn declare(&mut self) -> Result<Statement> {
         let name = self.identifier()?;
-        self.refuse("DECLARE", &["binary"])?;
-        _ = self.eat("insensitive") || self.eat("asensitive");
-        let may_scroll = self.eat("scroll") || !self.eat("no scroll");
+        let mut may_scroll = None;
+        loop {
+            self.refuse("DECLARE", &["binary"])?;
+            if let Some(wanted) = self.choose(&[("scroll", true), ("no scroll", false)]) {
+                if may_scroll.replace(wanted) == Some(!wanted) {
+                    fail!(InvalidCursorDefinition, "cannot specify both SCROLL and NO SCROLL");
+                }
+            } else if !self.eat("insensitive") && !self.eat("asensitive") {
+                break;
+            }
+        }
         self.expect("cursor")?;
         let is_held = !self.eat("without hold") && self.eat("with hold");
         self.expect("for")?;
         Ok(Statement::Declare {
             name,
-            options: CursorOptions { may_scroll, is_held },
+            options: CursorOptions { may_scroll: may_scroll.unwrap_or(true), is_held },
             query: Box::new(self.query()?),
         })
     }

@@ -19,8 +19,8 @@ const KINDS: [(&str, ObjectKind); 7] = [
 /// The first words of the other kinds of objects.
 const OTHER_KINDS: &str = "access aggregate cast collation constraint conversion default domain \
     event extension foreign function global group language large local materialized operator \
-    owned policy procedure publication recursive role routine rule server statistics \
-    subscription system tablespace temp temporary text transform trigger unlogged user";
+    owned policy procedural procedure publication recursive role routine rule server statistics \
+    subscription system tablespace temp temporary text transform trigger trusted unlogged user";
 
 impl Parser<'_> {
     pub(super) fn ddl(&mut self) -> Result<Statement> {
@@ -68,6 +68,9 @@ impl Parser<'_> {
         };
         let tag = tag.to_uppercase();
         self.refuse(&tag, &["with", "using", "nulls"])?;
+        if tag == "DROP DATABASE" && self.peek() == "(" {
+            return unsupported("an option of DROP DATABASE");
+        }
         Ok(Statement::Ddl(tag, Rc::new(ddl)))
     }
 
@@ -86,6 +89,9 @@ impl Parser<'_> {
                 (ObjectKind::Table, table, Some(Part::Column(column)))
             } else if let Some(name) = self.after("constraint", Self::identifier)? {
                 self.expect("on")?;
+                if self.peek() == "domain" && !matches!(self.ahead(1), "is" | ".") {
+                    return unsupported("a comment on a constraint of a domain");
+                }
                 (ObjectKind::Table, self.name()?, Some(Part::Constraint(name)))
             } else {
                 (self.object_kind("comment on")?, self.name()?, None)
@@ -158,7 +164,9 @@ impl Parser<'_> {
         if self.peek() == "(" {
             self.tuple(Self::option)?;
         }
-        while ["full", "freeze", "verbose", "analyze"].iter().any(|word| self.eat(word)) {}
+        while ["full", "freeze", "verbose", "analyze", "analyse"].iter().any(|word| self.eat(word))
+        {
+        }
         let table = |it: &mut Self| it.name().and_then(|name| it.optional_columns().map(|_| name));
         Ok(Ddl::Hint(if self.is_at_end() { Vec::new() } else { self.list(table)? }))
     }
@@ -206,6 +214,7 @@ impl Parser<'_> {
         let options =
             IndexOptions { included: self.included()?, has_equal_nulls: self.has_equal_nulls() };
         self.storage_hints()?;
+        self.eat("tablespace pg_default");
         let predicate = self.after("where", Self::expr_text)?;
         Ok(Ddl::CreateIndex(IndexDefinition {
             name,

@@ -30,6 +30,24 @@ pub(super) enum Precedence {
     Cast,
 }
 
+/// No function of PostgreSQL has more parameters.
+const MAX_NAMED_ARGUMENTS: usize = 100;
+
+/// The functions that are written without parentheses.
+pub(super) const KEYWORD_FUNCTIONS: [&str; 11] = [
+    "current_catalog",
+    "current_date",
+    "current_role",
+    "current_schema",
+    "current_time",
+    "current_timestamp",
+    "current_user",
+    "localtime",
+    "localtimestamp",
+    "session_user",
+    "user",
+];
+
 fn call(name: &str, arguments: Vec<Expr>) -> Expr {
     Expr::Call(Box::new(Call::new(name.into(), arguments)))
 }
@@ -65,11 +83,9 @@ impl Parser<'_> {
             ("and", _) => Precedence::And,
             ("is" | "isnull" | "notnull", _) => Precedence::Is,
             ("=" | "<" | ">" | "<=" | ">=" | "<>" | "!=", _) => Precedence::Comparison,
-            ("not", word) | (word, _)
-                if matches!(word, "between" | "in" | "like" | "ilike" | "similar" | "overlaps") =>
-            {
-                Precedence::Pattern
-            }
+            ("not", "between" | "in" | "like" | "ilike" | "similar")
+            | ("between" | "in" | "like" | "ilike", _)
+            | ("similar", "to") => Precedence::Pattern,
             ("+" | "-", _) => Precedence::Sum,
             ("*" | "/" | "%", _) => Precedence::Product,
             ("^", _) => Precedence::Power,
@@ -82,8 +98,11 @@ impl Parser<'_> {
         }
     }
 
-    fn operator(&mut self) -> Result<String> {
+    pub(super) fn operator(&mut self) -> Result<String> {
         let is_qualified = self.eat("operator ( pg_catalog .") || self.eat("operator (");
+        if is_qualified && self.ahead(1) == "." {
+            return unsupported("an operator outside of pg_catalog");
+        }
         if *self.kind() != Kind::Operator {
             return self.unexpected();
         }
@@ -104,7 +123,7 @@ impl Parser<'_> {
         let least = match self.precedence() {
             Precedence::Sum => Precedence::Sign,
             Precedence::Other => Precedence::Other,
-            _ => return self.primary(),
+            _ => return self.primary().and_then(|first| self.overlaps(first)),
         };
         Ok(match (self.operator()?, self.above(least)?) {
             // The type of a constant depends on its sign.
@@ -113,6 +132,21 @@ impl Parser<'_> {
             }
             (name, operand) => Expr::Operator(name, vec![operand]),
         })
+    }
+
+    /// Parses the rest of `(a, b) OVERLAPS (c, d)`, if that follows an expression.
+    fn overlaps(&mut self, left: Expr) -> Result<Expr> {
+        if !self.eat("overlaps") {
+            return Ok(left);
+        }
+        let mut arguments = Vec::new();
+        for period in [left, self.primary()?] {
+            match period {
+                Expr::Form(Form::Row, ends) if ends.len() == 2 => arguments.extend(ends),
+                _ => fail!(Syntax, "each side of OVERLAPS must be a row of two values"),
+            }
+        }
+        Ok(call("overlaps", arguments))
     }
 
     fn infix(&mut self, left: Expr) -> Result<Expr> {
@@ -197,6 +231,13 @@ impl Parser<'_> {
                 [if is_negated { "!" } else { "" }, name].concat(),
                 Precedence::Pattern,
             );
+        }
+        if self.eat("similar to") {
+            let mut arguments = vec![self.above(Precedence::Pattern)?];
+            arguments.extend(self.after("escape", |parser| parser.above(Precedence::Pattern))?);
+            let operator = if is_negated { "!~" } else { "~" };
+            let regex = call("similar_to_escape", arguments);
+            return Ok(Expr::Operator(operator.to_owned(), vec![left, regex]));
         }
         let test = if self.eat("between") {
             let is_symmetric = !self.eat("asymmetric") && self.eat("symmetric");
@@ -303,9 +344,12 @@ impl Parser<'_> {
         if !call.has_star && !self.eat("( )") {
             self.next();
             call.is_distinct = !self.eat("all") && self.eat("distinct");
-            call.arguments = self.list(Self::expr)?;
+            self.arguments(&mut call)?;
             call.order = self.order_by()?;
             self.expect(")")?;
+        }
+        if let Kind::String(_) = self.kind() {
+            return unsupported(format_args!("a constant after {} with a modifier", call.name));
         }
         if self.eat("filter ( where") {
             call.filter = Some(self.expr()?);
@@ -313,6 +357,43 @@ impl Parser<'_> {
         }
         call.window = self.after("over", Self::window)?;
         Ok(Expr::Call(Box::new(call)))
+    }
+
+    /// Parses the arguments of a call. The named ones follow the others, and only the last one may
+    /// have `VARIADIC`.
+    fn arguments(&mut self, call: &mut Call) -> Result<()> {
+        loop {
+            call.is_variadic = self.eat("variadic");
+            if matches!(self.ahead(1), "=>" | ":=") {
+                self.argument_name(&mut call.argument_names)?;
+            } else if !call.argument_names.is_empty() {
+                fail!(Syntax, "positional argument cannot follow named argument");
+            }
+            call.arguments.push(self.expr()?);
+            if call.is_variadic || !self.eat(",") {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Parses `name =>`, and adds the name to the earlier ones.
+    fn argument_name(&mut self, names: &mut Vec<String>) -> Result<()> {
+        if !matches!(usable(self.peek()), Usable::Always | Usable::AsFunction) {
+            return self.unexpected();
+        }
+        let name = self.label()?;
+        if names.len() == MAX_NAMED_ARGUMENTS {
+            fail!(
+                TooManyArguments,
+                "a call may have at most {MAX_NAMED_ARGUMENTS} named arguments"
+            );
+        }
+        if names.contains(&name) {
+            fail!(Syntax, "argument name \"{name}\" used more than once");
+        }
+        names.push(name);
+        self.next();
+        Ok(())
     }
 
     /// Parses an expression that begins with a keyword, if one comes next.
@@ -335,17 +416,18 @@ impl Parser<'_> {
                 self.expect("]")?;
                 Expr::Form(Form::Array, elements)
             }
-            "current_timestamp" | "localtimestamp" | "localtime" if self.peek() == "(" => {
-                let ty = word.strip_prefix("local").unwrap_or("timestamptz");
+            "current_timestamp" | "current_time" | "localtimestamp" | "localtime"
+                if self.peek() == "(" =>
+            {
+                let ty = match word {
+                    "current_timestamp" => "timestamptz",
+                    "current_time" => "timetz",
+                    _ => word.trim_start_matches("local"),
+                };
                 Self::cast_to(call(word, Vec::new()), ty.into(), self.tuple(Self::number)?)
             }
-            "current_timestamp" | "localtimestamp" | "localtime" | "current_date"
-            | "current_user" | "current_role" | "session_user" | "user" | "current_catalog"
-            | "current_schema"
-                if self.peek() != "(" =>
-            {
-                call(word, Vec::new())
-            }
+            _ if KEYWORD_FUNCTIONS.contains(&word) && self.peek() != "(" => call(word, Vec::new()),
+            "collation" if self.peek() == "for" => return unsupported("COLLATION FOR"),
             _ if self.peek() != "(" => return Ok(None),
             "exists" => self.subquery(SubqueryKind::Exists)?,
             "row" if self.eat("( )") => Expr::Form(Form::Row, Vec::new()),
@@ -353,9 +435,8 @@ impl Parser<'_> {
             "coalesce" => Expr::Form(Form::Coalesce, self.tuple(Self::expr)?),
             "greatest" => Expr::Form(Form::Greatest, self.tuple(Self::expr)?),
             "least" => Expr::Form(Form::Least, self.tuple(Self::expr)?),
-            "cast" | "nullif" | "extract" | "position" | "substring" | "overlay" | "trim" => {
-                self.parenthesized(|it| it.special_arguments(word))?
-            }
+            "cast" | "nullif" | "extract" | "position" | "substring" | "overlay" | "trim"
+            | "normalize" => self.parenthesized(|it| it.special_arguments(word))?,
             _ if matches!(word, "grouping" | "treat") || word.starts_with("xml") => {
                 return unsupported(word.to_uppercase());
             }
@@ -394,6 +475,15 @@ impl Parser<'_> {
                 let part = self.above(Precedence::Pattern)?;
                 call(name, vec![second(self, "in")?, part])
             }
+            "normalize" => {
+                let mut arguments = vec![self.expr()?];
+                if self.eat(",") {
+                    let forms =
+                        [("nfc", "NFC"), ("nfd", "NFD"), ("nfkc", "NFKC"), ("nfkd", "NFKD")];
+                    arguments.push(Expr::String(self.one_of(&forms)?.to_owned(), Place::default()));
+                }
+                call(name, arguments)
+            }
             "trim" => {
                 let name =
                     self.choose(&[("leading", "ltrim"), ("trailing", "rtrim"), ("both", "btrim")]);
@@ -406,6 +496,10 @@ impl Parser<'_> {
             }
             _ => {
                 let mut arguments = self.list(Self::expr)?;
+                if name == "substring" && arguments.len() == 1 && self.eat("similar") {
+                    arguments.extend([self.expr()?, second(self, "escape")?]);
+                    return Ok(call(name, arguments));
+                }
                 arguments.extend(self.after("placing", Self::expr)?);
                 let (mut start, count) =
                     (self.after("from", Self::expr)?, self.after("for", Self::expr)?);

@@ -90,6 +90,40 @@ fn is_operator(byte: u8) -> bool {
     b"+-*/<>=~!@#%^&|`?".contains(&byte)
 }
 
+fn quoted_name(name: String) -> Result<Kind> {
+    if name.is_empty() {
+        fail!(Syntax, "zero-length delimited identifier");
+    }
+    Ok(Kind::QuotedName(name))
+}
+
+/// Replaces the escapes of `U&'…'`, such as `\00e9` and `\+01f600`.
+fn unescape_unicode(mut rest: &str, escape: char) -> Result<String> {
+    // Two escapes may be the halves of one character, as in UTF-16.
+    let mut units = Vec::new();
+    while let Some((plain, escaped)) = rest.split_once(escape) {
+        units.extend(plain.encode_utf16());
+        if let Some(after) = escaped.strip_prefix(escape) {
+            units.push(escape as u16);
+            rest = after;
+            continue;
+        }
+        let (escaped, length) = escaped.strip_prefix('+').map_or((escaped, 4), |long| (long, 6));
+        let digits = escaped.get(..length).filter(|digits| !digits.starts_with('+'));
+        let Some(code) = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()) else {
+            fail!(Syntax, "invalid Unicode escape")
+        };
+        match (u16::try_from(code), char::from_u32(code)) {
+            (Ok(unit @ 1..), _) => units.push(unit),
+            (Err(_), Some(character)) => units.extend(&*character.encode_utf16(&mut [0; 2])),
+            _ => fail!(Syntax, "invalid Unicode escape value"),
+        }
+        rest = &escaped[length..];
+    }
+    units.extend(rest.encode_utf16());
+    String::from_utf16(&units).map_err(|_| error!(Syntax, "invalid Unicode surrogate pair"))
+}
+
 impl<'a> Lexer<'a> {
     fn take(&mut self, bytes: usize) -> &'a [u8] {
         self.rest.split_off(..bytes).expect("the caller has seen them")
@@ -122,11 +156,9 @@ impl<'a> Lexer<'a> {
                 Kind::String(self.quoted(true)?)
             }
             [b'b' | b'B' | b'x' | b'X', b'\'', ..] => return unsupported("a bit string"),
-            [b'u' | b'U', b'&', b'\'' | b'"', ..] => return unsupported("the prefix U&"),
-            [b'"', ..] => match self.quoted(false)? {
-                name if name.is_empty() => fail!(Syntax, "zero-length delimited identifier"),
-                name => Kind::QuotedName(name),
-            },
+            [b'u' | b'U', b'&', b'\'', ..] => Kind::String(self.unicode_quoted()?),
+            [b'u' | b'U', b'&', b'"', ..] => quoted_name(self.unicode_quoted()?)?,
+            [b'"', ..] => quoted_name(self.quoted(false)?)?,
             [b'$', b'0'..=b'9', ..] => {
                 self.take(1);
                 self.number()?;
@@ -135,7 +167,7 @@ impl<'a> Lexer<'a> {
             [b'$', ..] => Kind::String(self.dollar_quoted()?),
             [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => self.number().map(|()| Kind::Number)?,
             [first, ..] if is_letter(*first) => {
-                self.take_while(|byte| is_letter(byte) || byte.is_ascii_digit() || byte == b'$');
+                self.word();
                 Kind::Word
             }
             [first, ..] if is_operator(*first) => match self.operator()? {
@@ -147,6 +179,10 @@ impl<'a> Lexer<'a> {
                 Kind::Punctuation
             }
         })
+    }
+
+    fn word(&mut self) -> &'a [u8] {
+        self.take_while(|byte| is_letter(byte) || byte.is_ascii_digit() || byte == b'$')
     }
 
     fn number(&mut self) -> Result<()> {
@@ -209,6 +245,31 @@ impl<'a> Lexer<'a> {
                     }
                 }
             }
+        }
+    }
+
+    /// Takes a string or a name from its prefix `U&` on, and the clause `UESCAPE` that may follow.
+    fn unicode_quoted(&mut self) -> Result<String> {
+        self.take(2);
+        let content = self.quoted(false)?;
+        let mut ahead = Self { rest: self.rest };
+        ahead.skip_space()?;
+        if !ahead.word().eq_ignore_ascii_case(b"uescape") {
+            return unescape_unicode(&content, '\\');
+        }
+        ahead.skip_space()?;
+        // A chain of such strings would recur without a bound.
+        let is_unicode = matches!(ahead.rest, [b'u' | b'U', ..]);
+        let token = if is_unicode { Kind::End } else { ahead.token()? };
+        let Kind::String(escape) = token else {
+            fail!(Syntax, "UESCAPE must be followed by a simple string literal")
+        };
+        self.rest = ahead.rest;
+        match *escape.as_bytes() {
+            [byte] if !byte.is_ascii_hexdigit() && !b"+'\" \t\n\r\x0c".contains(&byte) => {
+                unescape_unicode(&content, byte.into())
+            }
+            _ => fail!(Syntax, "invalid Unicode escape character"),
         }
     }
 

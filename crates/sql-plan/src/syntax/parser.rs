@@ -327,12 +327,10 @@ impl<'a> Parser<'a> {
 
 /// Returns the feature of PostgreSQL that a word begins, where the parser does not expect it.
 fn unsupported_feature(word: &str) -> Option<String> {
-    const CLAUSES: &str = "authorization compression concurrently current_time cycle deferrable \
-        exclude inherits initially of overlaps partition search similar tablesample \
-        tablespace uescape variadic";
+    const CLAUSES: &str = "compression concurrently cycle deferrable exclude inherits initially of \
+        partition search tablesample tablespace";
     Some(match word {
         "within" => "WITHIN GROUP".to_owned(),
-        "=>" | ":=" => "a named argument".to_owned(),
         _ => CLAUSES.split(' ').find(|clause| *clause == word)?.to_uppercase(),
     })
 }

@@ -5,7 +5,35 @@ use palisade_sql_values::{
     keywords::needs_as,
 };
 
-use super::{Parser, ast::*, expressions::Precedence, lexer::Kind};
+use super::{
+    Parser,
+    ast::*,
+    expressions::{KEYWORD_FUNCTIONS, Precedence},
+    lexer::Kind,
+};
+
+/// The tokens that can follow the list of `SELECT`, which may be empty.
+const AFTER_TARGETS: [&str; 19] = [
+    "",
+    ";",
+    ")",
+    "into",
+    "from",
+    "where",
+    "group",
+    "having",
+    "window",
+    "union",
+    "intersect",
+    "except",
+    "order",
+    "limit",
+    "offset",
+    "fetch",
+    "for",
+    "on",
+    "with",
+];
 
 impl Parser<'_> {
     pub fn query(&mut self) -> Result<Query> {
@@ -16,6 +44,7 @@ impl Parser<'_> {
         let with = self.with()?;
         Ok(match self.peek() {
             "insert" | "update" | "delete" => Statement::Write(Box::new(self.write(with)?)),
+            "merge" => return unsupported("MERGE"),
             _ => Statement::Query(Box::new(self.query_after(with)?)),
         })
     }
@@ -29,13 +58,18 @@ impl Parser<'_> {
             let alias = Alias { name: it.identifier()?, columns: it.optional_columns()? };
             it.expect("as")?;
             _ = it.eat("materialized") || it.eat("not materialized");
-            match it.parenthesized(|it| it.nested(Self::query_or_write))? {
-                Statement::Write(write) => Ok((alias, Body::Write(write).into())),
-                Statement::Query(query) => Ok((alias, *query)),
-                _ => unreachable!("it is one of these"),
-            }
+            Ok((alias, it.parenthesized(Self::query_or_write_in_with)?))
         })?;
         Ok(With { is_recursive, queries })
+    }
+
+    /// Returns a write as the body of a query, which only `WITH` may have.
+    pub(super) fn query_or_write_in_with(&mut self) -> Result<Query> {
+        match self.nested(Self::query_or_write)? {
+            Statement::Write(write) => Ok(Body::Write(write).into()),
+            Statement::Query(query) => Ok(*query),
+            _ => unreachable!("it is one of these"),
+        }
     }
 
     fn query_after(&mut self, with: With) -> Result<Query> {
@@ -75,6 +109,7 @@ impl Parser<'_> {
             } else if let Some(lock) = self.locking_clause()? {
                 query.locks.push(lock);
             } else {
+                self.eat("for read only");
                 return Ok(query);
             }
         }
@@ -139,10 +174,10 @@ impl Parser<'_> {
     }
 
     fn select(&mut self) -> Result<Select> {
-        let distinct_on = self.after("distinct on", |it| it.tuple(Self::expr))?.unwrap_or_default();
+        let distinct_on =
+            self.after("distinct on", |parser| parser.tuple(Self::expr))?.unwrap_or_default();
         let is_distinct = distinct_on.is_empty() && !self.eat("all") && self.eat("distinct");
-        let has_no_target =
-            !is_distinct && matches!(self.peek(), "" | ";" | ")" | "from" | "where" | "union");
+        let has_no_target = !is_distinct && AFTER_TARGETS.contains(&self.peek());
         let targets = if has_no_target { Vec::new() } else { self.list(Self::target)? };
         self.refuse("SELECT", &["into"])?;
         Ok(Select {
@@ -151,16 +186,23 @@ impl Parser<'_> {
             targets,
             from: self.list_after("from", Self::joined_item)?,
             filter: self.after("where", Self::expr)?,
-            groups: self.list_after("group by", |it| {
-                it.refuse(
-                    "GROUP BY",
-                    &["rollup (", "cube (", "grouping sets", "distinct", "all", "( )"],
-                )?;
-                it.expr()
-            })?,
+            groups: self.list_after("group by", Self::group_keys)?.into_iter().flatten().collect(),
             end_of_groups: self.place_of_last(1),
             having: self.after("having", Self::expr)?,
             windows: self.list_after("window", Self::named_window)?,
+        })
+    }
+
+    /// Parses an item of `GROUP BY`. A list in parentheses stands for its members, and not for a row.
+    fn group_keys(&mut self) -> Result<Vec<Expr>> {
+        self.refuse(
+            "GROUP BY",
+            &["rollup (", "cube (", "grouping sets", "distinct", "all", "( )"],
+        )?;
+        let is_list = self.peek() == "(";
+        Ok(match self.expr()? {
+            Expr::Form(Form::Row, keys) if is_list && !keys.is_empty() => keys,
+            key => vec![key],
         })
     }
 
@@ -175,7 +217,13 @@ impl Parser<'_> {
     }
 
     pub(super) fn order_by(&mut self) -> Result<Vec<(Expr, Direction)>> {
-        self.list_after("order by", |it| Ok((it.expr()?, it.direction())))
+        self.list_after("order by", |parser| {
+            let (key, direction) = (parser.expr()?, parser.direction());
+            if parser.eat("using") {
+                return unsupported(format_args!("ORDER BY with USING {}", parser.operator()?));
+            }
+            Ok((key, direction))
+        })
     }
 
     pub(super) fn direction(&mut self) -> Direction {
@@ -187,13 +235,20 @@ impl Parser<'_> {
         Direction { is_descending, has_nulls_first }
     }
 
-    /// No table has descendants, so `ONLY` always holds.
+    /// No table has descendants, so neither `ONLY` nor `*` changes anything.
     pub(super) fn table_name(&mut self) -> Result<Name> {
         let only = self.eat("only").then(|| self.place_of_last(1));
-        let mut name = self.name()?;
+        let name = if only.is_some() && self.peek() == "(" {
+            self.parenthesized(Self::name)?
+        } else {
+            self.name()?
+        };
+        if only.is_none() {
+            self.eat("*");
+        }
         // The text of a view may get a subquery in this place.
-        name.bytes.start = only.map_or(name.bytes.start, |Place(bytes)| bytes.start);
-        Ok(name)
+        let start = only.map_or(name.bytes.start, |Place(bytes)| bytes.start);
+        Ok(Name { bytes: start..self.place_of_last(1).0.end, ..name })
     }
 
     fn joined_item(&mut self) -> Result<FromItem> {
@@ -254,11 +309,14 @@ impl Parser<'_> {
                 FromItem { source: join @ Source::Join { .. }, alias: None } => join,
                 _ => fail!(Syntax, "syntax error at or near \")\""),
             }
-        } else if is_lateral || matches!([1, 3].map(|at| self.ahead(at)), ["(", _] | [".", "("]) {
+        } else if is_lateral || self.is_at_function() {
             Source::Function { call: self.primary()?, has_ordinality: self.eat("with ordinality") }
         } else {
             Source::Relation(self.table_name()?)
         };
+        if matches!(source, Source::Function { .. }) && self.is_at_column_definitions() {
+            return unsupported("a column definition list");
+        }
         let alias = if self.eat("as") || self.is_at_identifier() {
             Some(Alias { name: self.identifier()?, columns: self.optional_columns()? })
         } else if let Source::Query { .. } = source {
@@ -267,6 +325,23 @@ impl Parser<'_> {
             None
         };
         Ok(FromItem { source, alias })
+    }
+
+    /// Tells a call from the name of a table, in `FROM`.
+    fn is_at_function(&self) -> bool {
+        match [0, 1, 3, 5].map(|tokens| self.ahead(tokens)) {
+            ["only", ..] => false,
+            [_, "(", ..] | [_, ".", "(", _] | [_, ".", ".", "("] | ["collation", "for", ..] => true,
+            [word, ..] => KEYWORD_FUNCTIONS.contains(&word),
+        }
+    }
+
+    /// Tells `AS t (a int)` and `AS (a int)` from `AS t (a)`.
+    fn is_at_column_definitions(&self) -> bool {
+        let alias = usize::from(self.peek() == "as");
+        let has_name = alias == 1 || self.is_at_identifier();
+        let has_type = !matches!(self.ahead(alias + 3), "," | ")");
+        alias == 1 && self.ahead(1) == "(" || has_name && self.ahead(alias + 1) == "(" && has_type
     }
 
     fn write(&mut self, with: With) -> Result<Write> {
@@ -291,7 +366,10 @@ impl Parser<'_> {
             Action::Change {
                 assignments,
                 from: self.list_after(word, Self::joined_item)?,
-                filter: self.after("where", Self::expr)?,
+                filter: self.after("where", |parser| {
+                    parser.refuse("WHERE", &["current of"])?;
+                    parser.expr()
+                })?,
             }
         };
         Ok(Write {
@@ -304,7 +382,8 @@ impl Parser<'_> {
     }
 
     fn insert(&mut self) -> Result<Insert> {
-        let columns = self.optional_columns()?;
+        let has_columns = self.peek() == "(" && !self.is_at_subquery();
+        let columns = if has_columns { self.tuple(Self::assigned_column)? } else { Vec::new() };
         self.refuse("INSERT", &["overriding user value"])?;
         let overrides_identity = self.eat("overriding system value");
         let rows = if self.eat("default values") {
@@ -325,7 +404,7 @@ impl Parser<'_> {
         if self.eat("on constraint") {
             clause.constraint = Some(self.identifier()?);
         } else if self.peek() == "(" {
-            clause.keys = self.tuple(Self::primary)?;
+            clause.keys = self.tuple(Self::conflict_key)?;
             clause.predicate = self.after("where", Self::expr)?;
         }
         if !self.eat("do nothing") {
@@ -336,26 +415,45 @@ impl Parser<'_> {
         Ok(clause)
     }
 
+    fn conflict_key(&mut self) -> Result<Expr> {
+        let key = self.primary()?;
+        if self.peek() == "collate" || self.is_at_identifier() {
+            return unsupported("a collation or an operator class in ON CONFLICT");
+        }
+        Ok(key)
+    }
+
+    fn assigned_column(&mut self) -> Result<String> {
+        let column = self.identifier()?;
+        if matches!(self.peek(), "[" | ".") {
+            return unsupported("an assignment to a part of a column");
+        }
+        Ok(column)
+    }
+
     fn assignments(&mut self) -> Result<Assignments> {
         self.expect("set")?;
-        let groups = self.list(|it| {
-            let is_tuple = it.peek() == "(";
-            let columns =
-                if is_tuple { it.tuple(Self::identifier)? } else { vec![it.identifier()?] };
-            if matches!(it.peek(), "[" | ".") {
-                return unsupported("an assignment to a part of a column");
-            }
-            it.expect("=")?;
-            let values = match it.expr()? {
-                value if !is_tuple => vec![value],
-                Expr::Form(Form::Row, values) if values.len() == columns.len() => values,
-                Expr::Form(Form::Row, _) => {
-                    fail!(Syntax, "number of columns does not match number of values")
-                }
-                _ => return unsupported("an assignment of one expression to several columns"),
-            };
-            Ok(columns.into_iter().zip(values))
-        })?;
-        Ok(groups.into_iter().flatten().collect())
+        Ok(self.list(Self::assignment)?.into_iter().flatten().collect())
+    }
+
+    /// Parses `a = 1`, or `(a, b) = (1, 2)`.
+    fn assignment(&mut self) -> Result<Assignments> {
+        if self.peek() != "(" {
+            let column = self.assigned_column()?;
+            self.expect("=")?;
+            return Ok(vec![(column, self.expr()?)]);
+        }
+        let columns = self.tuple(Self::assigned_column)?;
+        self.expect("=")?;
+        let Expr::Form(Form::Row, values) = self.expr()? else {
+            return unsupported("an assignment of one expression to several columns");
+        };
+        if values.iter().any(|value| matches!(value, Expr::Star(..) | Expr::Fields(_))) {
+            return unsupported("\"*\" in an assignment to several columns");
+        }
+        if values.len() != columns.len() {
+            fail!(Syntax, "number of columns does not match number of values");
+        }
+        Ok(columns.into_iter().zip(values).collect())
     }
 }

@@ -44,19 +44,22 @@ impl Parser<'_> {
             }
             _ if self.eat("copy") => self.copy()?,
             _ if self.eat("show") => Statement::Show(self.setting_name()?),
-            _ if self.eat("explain") => {
-                _ = self.eat("( costs off )") || self.eat("( costs false )");
-                if self.peek() == "(" && !self.is_at_subquery() {
-                    return unsupported("an option of EXPLAIN");
-                }
-                self.refuse("EXPLAIN", &["analyze", "analyse", "verbose"])?;
-                Statement::Explain(Box::new(self.query_or_write()?))
-            }
+            _ if self.eat("explain") => self.explain()?,
             _ => match self.attempt(Self::control)? {
                 Some((tag, control)) => Statement::Control(tag, control),
                 None => return self.unexpected(),
             },
         })
+    }
+
+    fn explain(&mut self) -> Result<Statement> {
+        _ = self.eat("( costs off )") || self.eat("( costs false )");
+        if self.peek() == "(" && !self.is_at_subquery() {
+            return unsupported("an option of EXPLAIN");
+        }
+        self.refuse("EXPLAIN", &["analyze", "analyse", "verbose"])?;
+        self.refuse("EXPLAIN", &["create", "declare", "execute", "refresh"])?;
+        Ok(Statement::Explain(Box::new(self.query_or_write()?)))
     }
 
     fn control(&mut self) -> Result<Option<(&'static str, Control)>> {

@@ -95,7 +95,8 @@ impl Parser<'_> {
             column.map_or_else(|| it.tuple(Self::identifier), |it| Ok(vec![it.clone()]))
         };
         if let Some(text) = self.after("check", |it| it.parenthesized(Self::expr_text))? {
-            return self.refuse("a check", &["no inherit"]).map(|()| Rule::Check(text));
+            self.refuse("a check", &["no inherit", "not valid no inherit"])?;
+            return Ok(Rule::Check(text));
         }
         let Some(is_primary) = self.choose(&[("primary key", true), ("unique", false)]) else {
             if column.is_none() {
@@ -104,11 +105,15 @@ impl Parser<'_> {
             return columns(self).and_then(|it| self.reference(it)).map(Rule::Foreign);
         };
         let has_equal_nulls = !is_primary && self.has_equal_nulls();
-        self.refuse("a constraint", &["using index"])?;
+        if column.is_none() {
+            self.refuse("a constraint", &["using index"])?;
+        }
         let columns = columns(self)?;
         let included = if column.is_none() { self.included()? } else { Vec::new() };
         let options = IndexOptions { included, has_equal_nulls };
         self.storage_hints()?;
+        self.eat("using index tablespace pg_default");
+        self.refuse("a constraint", &["using index tablespace"])?;
         match self.deferral()? {
             Deferral::NotDeferrable => Ok(Rule::Key { is_primary, columns, options }),
             _ => unsupported("a deferrable unique key"),

@@ -78,7 +78,11 @@ impl<'a> Rest<'a> {
     /// Returns each value with its type.
     pub fn typed(self) -> impl Iterator<Item = Typed<'a>> {
         self.values.iter().enumerate().map(move |(position, value)| {
-            let ty = if self.is_packed { self.types[0].scalar() } else { self.types[position] };
+            let ty = if self.is_packed {
+                self.types[0].element().unwrap_or(Type::Unknown)
+            } else {
+                self.types[position]
+            };
             Typed { value, ty }
         })
     }
@@ -114,7 +118,11 @@ impl<'a> Arguments<'a> {
     pub fn rest(&mut self) -> Rest<'a> {
         let Call { arguments, types, is_packed, .. } = *self.call;
         let left = &arguments[self.position..];
-        let values = if is_packed { left[0].array() } else { left };
+        let values = match left {
+            [Value::Null] if is_packed => &[],
+            [array] if is_packed => array.array(),
+            _ => left,
+        };
         Rest { values, types: &types[self.position..], is_packed }
     }
 }

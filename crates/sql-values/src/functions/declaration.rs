@@ -33,6 +33,8 @@ pub struct Function {
     pub follows_arguments: bool,
     /// True if it can read any descriptor, so that a plan relies on the whole catalog.
     pub reads_catalog: bool,
+    /// True with the attribute `named()`.
+    has_argument_names: bool,
     /// True if it is written without parentheses, such as `CURRENT_DATE`.
     pub is_keyword: bool,
     /// True if it lies in `information_schema`, and not in `pg_catalog`.
@@ -62,6 +64,7 @@ impl Function {
             operator: None,
             follows_arguments: false,
             reads_catalog: false,
+            has_argument_names: false,
             is_keyword: false,
             is_in_information_schema: false,
             body,
@@ -88,6 +91,11 @@ impl Function {
         Self { reads_catalog: true, ..self }
     }
 
+    /// See [`Function::has_argument_names`].
+    pub const fn named(self) -> Self {
+        Self { has_argument_names: true, ..self }
+    }
+
     /// See [`Function::is_keyword`].
     pub const fn keyword(self) -> Self {
         Self { is_keyword: true, ..self }
@@ -100,9 +108,9 @@ impl Function {
 }
 
 impl Function {
-    /// Returns true if a call may name its arguments.
-    pub fn has_argument_names(&self) -> bool {
-        self.parameters.iter().any(|parameter| parameter.default.is_some())
+    /// Returns true if its parameters have PostgreSQL's names, so that a call may use them.
+    pub const fn has_argument_names(&self) -> bool {
+        self.has_argument_names
     }
 }
 

@@ -9,7 +9,7 @@ use std::ptr;
 
 use super::{
     call::Call,
-    declaration::{Function, ParameterType},
+    declaration::{Function, Parameter, ParameterType},
 };
 use crate::{
     error::Result,
@@ -21,6 +21,8 @@ use crate::{
 pub enum Notation {
     /// With a name and parentheses, or as a keyword.
     Function,
+    /// With a name, and with `VARIADIC` before an array that has the last arguments.
+    Variadic,
     /// With the symbol of its operator.
     Operator,
 }
@@ -32,17 +34,22 @@ pub struct Callee {
     pub function: &'static Function,
     /// How the call is written.
     pub notation: Notation,
-    /// The type to which each argument is converted, also that of each default.
+    /// The type to which each argument is converted, also that of each default. They are in the
+    /// order of the parameters.
     pub types: Vec<Type>,
-    /// The number of the last arguments that are defaults.
+    /// The number of the arguments that are defaults.
     pub defaults: usize,
+    /// The positions of the parameters that the call names, in the order of its text.
+    pub named: Box<[usize]>,
     /// The type of its result.
     pub result: Type,
 }
 
 impl PartialEq for Callee {
     fn eq(&self, other: &Self) -> bool {
-        ptr::eq(self.function, other.function) && self.types == other.types
+        ptr::eq(self.function, other.function)
+            && self.types == other.types
+            && self.is_packed() == other.is_packed()
     }
 }
 
@@ -59,6 +66,26 @@ impl Callee {
         self.symbol().unwrap_or(self.function.name)
     }
 
+    /// Returns the position in [`Callee::types`] of each argument that is written, in the order of
+    /// the text. That is 0, 2, 1 for `make_date(2020, day => 3, month => 4)`.
+    pub fn written(&self) -> impl Iterator<Item = usize> {
+        let positional = self.types.len() - self.defaults - self.named.len();
+        (0..positional).chain(self.named.iter().copied())
+    }
+
+    /// Returns true if one array has all arguments of a variadic parameter.
+    #[inline]
+    pub fn is_packed(&self) -> bool {
+        self.notation != Notation::Function && is_variadic(self.function)
+    }
+
+    /// Returns true if the result is NULL because the array after `VARIADIC` is. Only `format`
+    /// takes that for an empty array.
+    #[inline]
+    pub fn lacks_array(&self, arguments: &[Value]) -> bool {
+        self.is_packed() && arguments.last().is_some_and(Value::is_null) && self.name() != "format"
+    }
+
     /// Returns what the result depends on, with these types of arguments.
     pub fn volatility(&self) -> Volatility {
         let needs_session = |ty: &Type| ty.text_dependency() == TextDependency::Session;
@@ -71,7 +98,7 @@ impl Callee {
     /// Returns the input of its body.
     #[inline]
     pub fn call<'a>(&'a self, arguments: &'a [Value], context: &'a dyn Context) -> Call<'a> {
-        let is_packed = self.notation == Notation::Operator;
+        let is_packed = self.is_packed();
         Call { arguments, types: &self.types, result: self.result, is_packed, context }
     }
 }
@@ -95,28 +122,57 @@ pub fn common_type(types: impl IntoIterator<Item = Type>, construct: &str) -> Re
     Ok(best)
 }
 
-/// A function as it would be called with some number of arguments.
-#[derive(Clone, Copy)]
-struct Candidate {
-    function: &'static Function,
-    notation: Notation,
+fn is_variadic(function: &Function) -> bool {
+    function.parameters.last().is_some_and(|last| last.is_variadic)
 }
 
-impl Candidate {
-    fn takes(self, count: usize) -> bool {
+/// A function as it would be called. Its methods count the arguments in the order of the text.
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    function: &'static Function,
+    notation: Notation,
+    /// The number of the arguments without a name, which come first.
+    positional: usize,
+    /// The names of the others.
+    names: &'a [String],
+}
+
+impl Candidate<'_> {
+    /// Returns true if each argument has a parameter, and each other parameter has a default.
+    fn takes_arguments(self) -> bool {
         let parameters = self.function.parameters;
-        let required = parameters.iter().filter(|parameter| parameter.default.is_none()).count();
-        count >= required
-            && (count <= parameters.len() || parameters.last().is_some_and(|last| last.is_variadic))
+        let is_spread = self.notation == Notation::Function && is_variadic(self.function);
+        if !self.names.is_empty() && (is_spread || !self.function.has_argument_names()) {
+            return false;
+        }
+        let Some(left) = parameters.get(self.positional..) else {
+            return is_spread;
+        };
+        let has_parameter = |name: &String| left.iter().any(|parameter| parameter.name == name);
+        let is_named = |parameter: &Parameter| self.names.iter().any(|name| name == parameter.name);
+        self.names.iter().all(has_parameter)
+            && left.iter().all(|parameter| parameter.default.is_some() || is_named(parameter))
     }
 
-    /// An operator takes the arguments of a variadic parameter as one array.
-    fn parameter(self, position: usize) -> ParameterType {
+    /// Returns the position that an argument has in the order of the parameters.
+    fn position(self, argument: usize) -> usize {
+        let Some(named) = argument.checked_sub(self.positional) else { return argument };
+        let mut parameters = self.function.parameters.iter();
+        parameters.position(|parameter| parameter.name == self.names[named]).expect("it takes it")
+    }
+
+    /// Returns the type of the parameter that takes an argument.
+    fn parameter(self, argument: usize) -> ParameterType {
+        self.parameter_at(self.position(argument))
+    }
+
+    /// An operator, or a call with `VARIADIC`, gives a variadic parameter one array.
+    fn parameter_at(self, position: usize) -> ParameterType {
         let parameters = self.function.parameters;
         let parameter = parameters[position.min(parameters.len() - 1)];
         match parameter.ty {
             ParameterType::Exact(ty)
-                if parameter.is_variadic && self.notation == Notation::Operator =>
+                if parameter.is_variadic && self.notation != Notation::Function =>
             {
                 ParameterType::Exact(ty.array_if_any().expect("a variadic type has an array"))
             }
@@ -139,11 +195,13 @@ impl Candidate {
         }
         let has_exact_result = matches!(self.function.result, ParameterType::Exact(_));
         let defaults = self.function.parameters.len().saturating_sub(arguments.len());
-        let mut types = Vec::with_capacity(arguments.len() + defaults);
-        for position in 0..arguments.len() + defaults {
-            let argument = arguments.get(position).copied().unwrap_or(Type::Unknown);
-            types.push(match self.parameter(position) {
-                ParameterType::Any => argument,
+        let mut types = vec![Type::Unknown; arguments.len() + defaults];
+        for (argument, &ty) in arguments.iter().enumerate() {
+            types[self.position(argument)] = ty;
+        }
+        for (position, ty) in types.iter_mut().enumerate() {
+            *ty = match self.parameter_at(position) {
+                ParameterType::Any => *ty,
                 // Nothing depends on the type of this constant, so the body decides.
                 ParameterType::AnyElement | ParameterType::AnyNonArray
                     if has_exact_result && bindings.element.is_none() =>
@@ -151,16 +209,12 @@ impl Candidate {
                     Type::Unknown
                 }
                 parameter => bindings.actual(parameter)?,
-            });
+            };
         }
-        let Self { function, notation } = self;
-        Some(Callee {
-            function,
-            notation,
-            types,
-            defaults,
-            result: bindings.actual(function.result)?,
-        })
+        let Self { function, notation, positional, .. } = self;
+        let named = (positional..arguments.len()).map(|argument| self.position(argument)).collect();
+        let result = bindings.actual(function.result)?;
+        Some(Callee { function, notation, types, defaults, named, result })
     }
 }
 
@@ -222,20 +276,24 @@ impl Bindings {
 }
 
 /// Returns the functions that fit some arguments best. A call needs exactly one.
+///
+/// `names` are those of the last arguments. They differ from each other.
 pub fn resolve(
     functions: impl Iterator<Item = &'static Function> + Clone,
     arguments: &[Type],
+    names: &[String],
     notation: Notation,
 ) -> Vec<Callee> {
+    let positional = arguments.len() - names.len();
     let candidates = functions
-        .map(|function| Candidate { function, notation })
-        .filter(|candidate| candidate.takes(arguments.len()));
+        .map(|function| Candidate { function, notation, positional, names })
+        .filter(|candidate| candidate.takes_arguments());
     // A constant beside an operator is first tried with the type of the other side.
     let assumed = match *arguments {
         [Type::Unknown, ty] | [ty, Type::Unknown] if notation == Notation::Operator => &[ty, ty],
         _ => arguments,
     };
-    let is_exact = |candidate: &Candidate| {
+    let is_exact = |candidate: &Candidate<'_>| {
         assumed.iter().enumerate().all(|(position, ty)| candidate.exact(position) == Some(*ty))
     };
     if let Some(exact) = candidates.clone().find(is_exact) {
@@ -251,8 +309,8 @@ pub fn resolve(
 
 /// Keeps the candidates with the most exact arguments, and of those the ones that cast the most
 /// arguments to the preferred type of their category.
-fn prefer_known_types(left: &mut Vec<Candidate>, arguments: &[Type]) {
-    let count = |candidate: Candidate, fits: fn(Type, Type) -> bool| {
+fn prefer_known_types(left: &mut Vec<Candidate<'_>>, arguments: &[Type]) {
+    let count = |candidate: Candidate<'_>, fits: fn(Type, Type) -> bool| {
         let known = arguments.iter().enumerate().filter(|(_, ty)| **ty != Type::Unknown);
         known
             .filter(|(position, ty)| candidate.exact(*position).is_some_and(|to| fits(**ty, to)))
@@ -268,8 +326,8 @@ fn prefer_known_types(left: &mut Vec<Candidate>, arguments: &[Type]) {
 
 /// A constant is a string if any candidate takes one there, and else has the category on which all
 /// agree. Without such a category for each constant, nothing is decided.
-fn prefer_categories_of_constants(left: &mut Vec<Candidate>, arguments: &[Type]) {
-    let category = |candidate: Candidate, position| {
+fn prefer_categories_of_constants(left: &mut Vec<Candidate<'_>>, arguments: &[Type]) {
+    let category = |candidate: Candidate<'_>, position| {
         candidate.exact(position).map_or(Category::Pseudo, Type::category)
     };
     let mut wanted = Vec::new();
@@ -294,7 +352,7 @@ fn prefer_categories_of_constants(left: &mut Vec<Candidate>, arguments: &[Type])
 }
 
 /// If all other arguments have one type, the constants may have it too.
-fn prefer_the_only_known_type(left: &mut Vec<Candidate>, arguments: &[Type]) {
+fn prefer_the_only_known_type(left: &mut Vec<Candidate<'_>>, arguments: &[Type]) {
     let mut known = arguments.iter().filter(|ty| **ty != Type::Unknown);
     if let Some(&ty) = known.next()
         && left.len() > 1
@@ -304,7 +362,7 @@ fn prefer_the_only_known_type(left: &mut Vec<Candidate>, arguments: &[Type]) {
     }
 }
 
-fn keep_best<S: Ord>(left: &mut Vec<Candidate>, score: impl Fn(Candidate) -> S) {
+fn keep_best<S: Ord>(left: &mut Vec<Candidate<'_>>, score: impl Fn(Candidate<'_>) -> S) {
     let best = left.iter().map(|candidate| score(*candidate)).max();
     left.retain(|candidate| Some(score(*candidate)) == best);
 }

@@ -80,6 +80,10 @@ pub enum SubqueryKind {
 pub struct Call {
     pub name: Name,
     pub arguments: Vec<Expr>,
+    /// The names of the last arguments, which are written as `name => value`.
+    pub argument_names: Vec<String>,
+    /// True if `VARIADIC` precedes the last argument.
+    pub is_variadic: bool,
     pub has_star: bool,
     pub is_distinct: bool,
     pub order: Vec<(Expr, Direction)>,
@@ -122,6 +126,8 @@ impl Call {
         Self {
             name,
             arguments,
+            argument_names: Vec::new(),
+            is_variadic: false,
             has_star: false,
             is_distinct: false,
             order: Vec::new(),
