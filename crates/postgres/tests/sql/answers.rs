@@ -55,6 +55,7 @@ fn sample(port: u16) -> String {
 const TRANSCRIPTS: &[&str] = &[
     "sessions",
     "values",
+    "arguments",
     "queries",
     "writes",
     "objects",

@@ -14,19 +14,20 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3301 jsonb_concat(a: Jsonb, b: Jsonb) -> Jsonb, operator(3284, "||") => concatenate(a, b)?;
         3302 jsonb_delete(json: Jsonb, key: Text) -> Jsonb, operator(3285, "-")
             => without_keys(json, &[key.into()])?;
-        3343 jsonb_delete(json: Jsonb, keys: [..Text]) -> Jsonb, operator(3398, "-")
-            => without_keys(json, keys.values)?;
+        3343 jsonb_delete(from_json: Jsonb, path_elems: [..Text])
+            -> Jsonb, operator(3398, "-"), named()
+            => without_keys(from_json, path_elems.values)?;
         3303 jsonb_delete(json: Jsonb, index: Int4) -> Jsonb, operator(3286, "-")
             => without_element(json, index)?;
         3304 jsonb_delete_path(json: Jsonb, path: [Text]) -> Jsonb, operator(3287, "#-")
             => change_path(json, path, Change::Delete)?;
         3305 jsonb_set(
             jsonb_in: Jsonb, path: [Text], replacement: Jsonb, create_if_missing: Bool = "true",
-        ) -> Jsonb
+        ) -> Jsonb, named()
             => change_path(jsonb_in, path, Change::Set { replacement, create_if_missing })?;
         3579 jsonb_insert(
             jsonb_in: Jsonb, path: [Text], replacement: Jsonb, insert_after: Bool = "false",
-        ) -> Jsonb
+        ) -> Jsonb, named()
             => change_path(jsonb_in, path, Change::Insert { replacement, insert_after })?;
         3261 json_strip_nulls(json: Json) -> Json
             => call.result.parse_text(&without_nulls(json, 0)?, call.context)?;

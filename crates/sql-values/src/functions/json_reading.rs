@@ -14,30 +14,42 @@ use crate::{
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
-        3947 json_object_field(json: Json, key: Text) -> Json, operator(3962, "->")
-            => member(call, json, key)?;
-        3478 jsonb_object_field(json: Jsonb, key: Text) -> Jsonb, operator(3211, "->")
-            => member(call, json, key)?;
-        3948 json_object_field_text(json: Json, key: Text) -> Text, operator(3963, "->>")
-            => member(call, json, key)?;
-        3214 jsonb_object_field_text(json: Jsonb, key: Text) -> Text, operator(3477, "->>")
-            => member(call, json, key)?;
-        3949 json_array_element(json: Json, index: Int4) -> Json, operator(3964, "->")
-            => element(call, json, index)?;
-        3215 jsonb_array_element(json: Jsonb, index: Int4) -> Jsonb, operator(3212, "->")
-            => element(call, json, index)?;
-        3950 json_array_element_text(json: Json, index: Int4) -> Text, operator(3965, "->>")
-            => element(call, json, index)?;
-        3216 jsonb_array_element_text(json: Jsonb, index: Int4) -> Text, operator(3481, "->>")
-            => element(call, json, index)?;
-        3951 json_extract_path(json: Json, path: [..Text]) -> Json, operator(3966, "#>")
-            => descend(call, json, path.values)?;
-        3217 jsonb_extract_path(json: Jsonb, path: [..Text]) -> Jsonb, operator(3213, "#>")
-            => descend(call, json, path.values)?;
-        3953 json_extract_path_text(json: Json, path: [..Text]) -> Text, operator(3967, "#>>")
-            => descend(call, json, path.values)?;
-        3940 jsonb_extract_path_text(json: Jsonb, path: [..Text]) -> Text, operator(3206, "#>>")
-            => descend(call, json, path.values)?;
+        3947 json_object_field(from_json: Json, field_name: Text)
+            -> Json, operator(3962, "->"), named()
+            => member(call, from_json, field_name)?;
+        3478 jsonb_object_field(from_json: Jsonb, field_name: Text)
+            -> Jsonb, operator(3211, "->"), named()
+            => member(call, from_json, field_name)?;
+        3948 json_object_field_text(from_json: Json, field_name: Text)
+            -> Text, operator(3963, "->>"), named()
+            => member(call, from_json, field_name)?;
+        3214 jsonb_object_field_text(from_json: Jsonb, field_name: Text)
+            -> Text, operator(3477, "->>"), named()
+            => member(call, from_json, field_name)?;
+        3949 json_array_element(from_json: Json, element_index: Int4)
+            -> Json, operator(3964, "->"), named()
+            => element(call, from_json, element_index)?;
+        3215 jsonb_array_element(from_json: Jsonb, element_index: Int4)
+            -> Jsonb, operator(3212, "->"), named()
+            => element(call, from_json, element_index)?;
+        3950 json_array_element_text(from_json: Json, element_index: Int4)
+            -> Text, operator(3965, "->>"), named()
+            => element(call, from_json, element_index)?;
+        3216 jsonb_array_element_text(from_json: Jsonb, element_index: Int4)
+            -> Text, operator(3481, "->>"), named()
+            => element(call, from_json, element_index)?;
+        3951 json_extract_path(from_json: Json, path_elems: [..Text])
+            -> Json, operator(3966, "#>"), named()
+            => descend(call, from_json, path_elems.values)?;
+        3217 jsonb_extract_path(from_json: Jsonb, path_elems: [..Text])
+            -> Jsonb, operator(3213, "#>"), named()
+            => descend(call, from_json, path_elems.values)?;
+        3953 json_extract_path_text(from_json: Json, path_elems: [..Text])
+            -> Text, operator(3967, "#>>"), named()
+            => descend(call, from_json, path_elems.values)?;
+        3940 jsonb_extract_path_text(from_json: Jsonb, path_elems: [..Text])
+            -> Text, operator(3206, "#>>"), named()
+            => descend(call, from_json, path_elems.values)?;
         3968 json_typeof(json: Json) -> Text => Json::open(json)?.kind();
         3210 jsonb_typeof(json: Jsonb) -> Text => Json::open(json)?.kind();
         3956 json_array_length(json: Json) -> Int4 => array_length(json)?;
@@ -57,22 +69,22 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Set {
         3957 json_object_keys(json: Json) -> Text => keys("json_object_keys", json)?;
         3931 jsonb_object_keys(json: Jsonb) -> Text => keys("jsonb_object_keys", json)?;
-        3955 json_array_elements(json: Json) -> Json, columns(JSON_VALUE)
-            => each_element(call, "json_array_elements", json)?;
-        3219 jsonb_array_elements(json: Jsonb) -> Jsonb, columns(JSONB_VALUE)
-            => each_element(call, "jsonb_array_elements", json)?;
-        3969 json_array_elements_text(json: Json) -> Text, columns(TEXT_VALUE)
-            => each_element(call, "json_array_elements_text", json)?;
-        3465 jsonb_array_elements_text(json: Jsonb) -> Text, columns(TEXT_VALUE)
-            => each_element(call, "jsonb_array_elements_text", json)?;
-        3958 json_each(json: Json) -> Record, columns(JSON_MEMBER)
-            => each_member(call, "json_each", json, JSON_MEMBER)?;
-        3208 jsonb_each(json: Jsonb) -> Record, columns(JSONB_MEMBER)
-            => each_member(call, "jsonb_each", json, JSONB_MEMBER)?;
-        3959 json_each_text(json: Json) -> Record, columns(TEXT_MEMBER)
-            => each_member(call, "json_each_text", json, TEXT_MEMBER)?;
-        3932 jsonb_each_text(json: Jsonb) -> Record, columns(TEXT_MEMBER)
-            => each_member(call, "jsonb_each_text", json, TEXT_MEMBER)?;
+        3955 json_array_elements(from_json: Json) -> Json, columns(JSON_VALUE), named()
+            => each_element(call, "json_array_elements", from_json)?;
+        3219 jsonb_array_elements(from_json: Jsonb) -> Jsonb, columns(JSONB_VALUE), named()
+            => each_element(call, "jsonb_array_elements", from_json)?;
+        3969 json_array_elements_text(from_json: Json) -> Text, columns(TEXT_VALUE), named()
+            => each_element(call, "json_array_elements_text", from_json)?;
+        3465 jsonb_array_elements_text(from_json: Jsonb) -> Text, columns(TEXT_VALUE), named()
+            => each_element(call, "jsonb_array_elements_text", from_json)?;
+        3958 json_each(from_json: Json) -> Record, columns(JSON_MEMBER), named()
+            => each_member(call, "json_each", from_json, JSON_MEMBER)?;
+        3208 jsonb_each(from_json: Jsonb) -> Record, columns(JSONB_MEMBER), named()
+            => each_member(call, "jsonb_each", from_json, JSONB_MEMBER)?;
+        3959 json_each_text(from_json: Json) -> Record, columns(TEXT_MEMBER), named()
+            => each_member(call, "json_each_text", from_json, TEXT_MEMBER)?;
+        3932 jsonb_each_text(from_json: Jsonb) -> Record, columns(TEXT_MEMBER), named()
+            => each_member(call, "jsonb_each_text", from_json, TEXT_MEMBER)?;
     }
 };
 

@@ -88,10 +88,12 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1390 isfinite(span: Interval) -> Bool => true;
 
         1158 to_timestamp(seconds: Float8) -> Timestamptz => from_unix_time(seconds)?;
-        3846 make_date(year: Int4, month: Int4, day: Int4) -> Date => make_date(year, month, day)?;
-        3847 make_time(hour: Int4, min: Int4, sec: Float8) -> Time => make_time(hour, min, sec)?;
+        3846 make_date(year: Int4, month: Int4, day: Int4) -> Date, named()
+            => make_date(year, month, day)?;
+        3847 make_time(hour: Int4, min: Int4, sec: Float8) -> Time, named()
+            => make_time(hour, min, sec)?;
         3461 make_timestamp(year: Int4, month: Int4, mday: Int4, hour: Int4, min: Int4, sec: Float8)
-            -> Timestamp
+            -> Timestamp, named()
             => at_time(make_date(year, month, mday)?, make_time(hour, min, sec)?)?;
         3464 make_interval(
             years: Int4 = "0", months: Int4 = "0", weeks: Int4 = "0", days: Int4 = "0",
