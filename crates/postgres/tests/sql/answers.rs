@@ -73,6 +73,7 @@ const TRANSCRIPTS: &[&str] = &[
     "dates",
     "templates",
     "syntax",
+    "statements",
 ];
 
 #[test]

@@ -118,6 +118,14 @@ async fn sequence_in_a_parameter_follows_setval() {
 }
 
 #[tokio::test]
+async fn query_of_a_new_table_takes_parameters() {
+    let client = connect(server()).await;
+    let statement = "CREATE TABLE t AS SELECT generate_series(1, $1) AS n";
+    assert_eq!(client.execute(statement, &[&3]).await.unwrap(), 3);
+    assert_eq!(client.query_one("SELECT sum(n) FROM t", &[]).await.unwrap().get::<_, i64>(0), 6);
+}
+
+#[tokio::test]
 async fn copy_returns_what_it_has_taken() {
     let client = connect(server()).await;
     client.batch_execute("CREATE TABLE t (a int PRIMARY KEY, b text)").await.unwrap();

@@ -1,6 +1,9 @@
 //! The statements that take several transactions.
 
-use crate::support::{Wire, server};
+use palisade_client::block_on;
+use palisade_wire::SQL_PREFIX;
+
+use crate::support::{Wire, server, server_with};
 
 #[test]
 fn batches_of_copy_have_the_rows_of_an_atomic_copy() {
@@ -62,6 +65,72 @@ fn index_that_is_built_beside_writes_equals_its_table() {
         }
     }
     assert_eq!(builder.end(), "CREATE INDEX");
+    let by_index = "SELECT * FROM t WHERE v > -20000 ORDER BY v";
+    assert!(wire.ask(&format!("EXPLAIN {by_index}")).contains("using i "));
+    assert!(wire.ask(by_index) == wire.ask("SELECT * FROM t ORDER BY v + 0"));
+}
+
+/// Changes `v` from 10 to 11 in the index, but not in the row.
+fn damage_entry(wire: &mut Wire, client: &palisade::Client) {
+    let stored = || block_on(client.scan_prefix(SQL_PREFIX).all()).unwrap();
+    let before = stored();
+    assert_eq!(wire.ask("UPDATE t SET v = 11"), "UPDATE 1");
+    let after = stored();
+    for old in before {
+        if after.iter().any(|new| new.key == old.key && new.value != old.value) {
+            block_on(client.put(old.key, old.value)).unwrap();
+        }
+    }
+}
+
+#[test]
+fn reindex_replaces_stale_entries() {
+    let (port, client) = server_with(Default::default());
+    let mut wire = Wire::connect(port, "postgres");
+    wire.ask("CREATE TABLE t (id int PRIMARY KEY, v int CONSTRAINT i UNIQUE)");
+    wire.ask("INSERT INTO t VALUES (1, 10)");
+    let found = "SELECT count(*) FROM t WHERE v = 10";
+    for statement in [
+        "REINDEX TABLE t",
+        "REINDEX INDEX CONCURRENTLY i",
+        "BEGIN; REINDEX INDEX i; COMMIT",
+        "REINDEX DATABASE postgres",
+    ] {
+        damage_entry(&mut wire, &client);
+        assert_eq!(wire.ask(found), "0");
+        wire.ask(statement);
+        assert_eq!(wire.ask(found), "1", "{statement}");
+        assert_eq!(wire.ask("INSERT INTO t VALUES (2, 11)"), "INSERT 0 1", "{statement}");
+        wire.ask("DELETE FROM t WHERE id = 2");
+    }
+    damage_entry(&mut wire, &client);
+    wire.ask("INSERT INTO t VALUES (2, 10)");
+    let indexes = "SELECT indexrelid::regclass, indisvalid FROM pg_index WHERE NOT indisprimary";
+    for statement in ["REINDEX INDEX i", "REINDEX INDEX CONCURRENTLY i"] {
+        assert_eq!([wire.ask(statement), wire.ask(indexes)], ["23505", "i|t"]);
+    }
+}
+
+#[test]
+fn index_that_is_rebuilt_beside_writes_stays_unique() {
+    let port = server();
+    let [mut builder, mut wire] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    wire.ask("CREATE TABLE t (id int PRIMARY KEY, v int CONSTRAINT i UNIQUE)");
+    wire.ask("INSERT INTO t SELECT i, i FROM generate_series(0, 11000) i");
+    builder.begin("REINDEX TABLE t");
+    let has_copy = "SELECT to_regclass('i_ccnew') IS NOT NULL";
+    let mut has_begun = false;
+    for id in (1..11_000).map(|step| step * 7919 % 11_000) {
+        assert_eq!(wire.ask(&format!("UPDATE t SET v = -v WHERE id = {id}")), "UPDATE 1");
+        assert_eq!(wire.ask(&format!("INSERT INTO t VALUES (-1, -{id})")), "23505");
+        wire.ask(&format!("DELETE FROM t WHERE id = {id} AND id % 3 = 0"));
+        let is_building = wire.ask(has_copy) == "t";
+        if has_begun && !is_building {
+            break;
+        }
+        has_begun = is_building;
+    }
+    assert_eq!([builder.end(), wire.ask(has_copy)], ["REINDEX", "f"]);
     let by_index = "SELECT * FROM t WHERE v > -20000 ORDER BY v";
     assert!(wire.ask(&format!("EXPLAIN {by_index}")).contains("using i "));
     assert!(wire.ask(by_index) == wire.ask("SELECT * FROM t ORDER BY v + 0"));

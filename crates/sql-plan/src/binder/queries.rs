@@ -7,7 +7,7 @@ use palisade_sql_values::{
 
 use super::{
     scope::{Clause, Named, Relation, rename},
-    state::{Binder, NamedCte},
+    state::{Binder, NamedCte, Parts},
 };
 use crate::{
     plan::{Cte, Expr, Node, Slot, SortKey},
@@ -111,6 +111,12 @@ impl Binder {
         query: &ast::Query,
         lock: Option<Lock>,
     ) -> Result<Rows> {
+        if select.into.is_some() {
+            if let Parts::Noted { .. } = self.parts {
+                fail!(NotSupported, "views must not contain SELECT INTO");
+            }
+            fail!(Syntax, "SELECT ... INTO is not allowed here");
+        }
         let node = self.from(None, &select.from, &query.locks, lock)?;
         self.name_windows(&select.windows)?;
         let mut columns = self.in_clause(Clause::Select, |it| it.targets(&select.targets))?;

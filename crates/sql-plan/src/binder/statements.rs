@@ -1,6 +1,6 @@
 //! Whole statements.
 
-use std::rc::Rc;
+use std::{mem, rc::Rc};
 
 use palisade_sql_values::{
     error::{Result, unsupported},
@@ -12,7 +12,7 @@ use super::{
     state::Binder,
 };
 use crate::{
-    catalog::{Column, Namespace},
+    catalog::{Catalog, Column, Namespace, Object},
     plan::{Action, Cte, Expr, Node, Plan, explain, finish},
     syntax::{
         ast::{self, Alias, Ddl, Statement},
@@ -45,16 +45,7 @@ pub fn bind(
     parameters: Option<&[Type]>,
     namespace: &Namespace,
 ) -> Result<Plan> {
-    let mut binder = Binder::new(namespace);
-    (binder.may_add_parameters, binder.plan.parameters) =
-        (parameters.is_some(), parameters.unwrap_or_default().to_vec());
-    binder.is_at_top = !matches!(statement, Statement::Declare { .. });
-    binder.plan.action = match (statement, executed) {
-        (Statement::Execute(_, arguments), Some(prepared)) => {
-            binder.execute(prepared, arguments)?
-        }
-        _ => binder.statement(statement)?,
-    };
+    let mut binder = Binder::of_statement(statement, executed, parameters, namespace)?;
     if let Some(at) = binder.plan.parameters.iter().position(|ty| *ty == Type::Unknown) {
         fail!(IndeterminateType, "could not determine data type of parameter ${}", at + 1);
     }
@@ -66,6 +57,31 @@ pub fn bind(
     if !matches!(statement, Statement::Explain(_)) {
         finish(&mut binder.plan, namespace);
     }
+    Ok(binder.plan)
+}
+
+/// Returns a plan that inserts the rows of a query into a table that has just been made for them.
+///
+/// The first arguments are those of [`bind`]. `namespace` lacks the table, whose name might else
+/// hide a relation that the query reads. `catalog` has it.
+pub fn bind_filling(
+    query: &Statement,
+    executed: Option<&Prepared>,
+    parameters: &[Type],
+    namespace: &Namespace,
+    catalog: Rc<Catalog>,
+    table: &Rc<Object>,
+) -> Result<Plan> {
+    let mut binder = Binder::of_statement(query, executed, Some(parameters), namespace)?;
+    let Action::Rows(node, exprs) = mem::take(&mut binder.plan.action) else {
+        unreachable!("the statement has been bound as a query before")
+    };
+    let columns = exprs.into_iter().map(|expr| (String::new(), expr)).collect();
+    binder.namespace.catalog = catalog;
+    let all = Vec::from_iter(0..table.columns.len());
+    let write = binder.insert(table, Rows { node, columns }, &all)?;
+    (binder.plan.action, binder.plan.columns) = (Action::Write(Box::new(write)), None);
+    finish(&mut binder.plan, namespace);
     Ok(binder.plan)
 }
 
@@ -85,6 +101,41 @@ pub fn bind_over_keys(text: &str, types: &[Type], namespace: &Namespace) -> Resu
 }
 
 impl Binder {
+    /// Returns a binder that has the unfinished plan of a statement.
+    fn of_statement(
+        statement: &Statement,
+        executed: Option<&Prepared>,
+        parameters: Option<&[Type]>,
+        namespace: &Namespace,
+    ) -> Result<Self> {
+        let mut binder = Self::new(namespace);
+        binder.may_add_parameters = parameters.is_some();
+        binder.plan.parameters = parameters.unwrap_or_default().to_vec();
+        binder.is_at_top = !matches!(statement, Statement::Declare { .. });
+        binder.plan.action = match (statement, executed) {
+            (Statement::Execute(_, arguments), Some(prepared)) => {
+                binder.execute(prepared, arguments)?
+            }
+            (Statement::CreateTableAs(table), _) => {
+                let query = Self::of_statement(&table.source, executed, parameters, namespace)?;
+                binder.table_from_query(query.plan)?
+            }
+            _ => binder.statement(statement)?,
+        };
+        Ok(binder)
+    }
+
+    /// Keeps only the columns and the parameters of the query. It is [bound again](bind_filling)
+    /// once the table exists.
+    fn table_from_query(&mut self, query: Plan) -> Result<Action> {
+        if query.is_write() {
+            fail!(WrongObjectType, "prepared statement is not a SELECT");
+        }
+        self.plan.parameters = query.parameters;
+        self.plan.needs_locks = true;
+        Ok(Action::CreateTable(query.columns.unwrap_or_default()))
+    }
+
     fn statement(&mut self, statement: &Statement) -> Result<Action> {
         Ok(match statement {
             Statement::Query(query) | Statement::Declare { query, .. } => {
@@ -137,6 +188,7 @@ impl Binder {
                 );
                 Action::Ddl(ddl.clone())
             }
+            Statement::CreateTableAs(_) => unreachable!("it is no part of another statement"),
             Statement::Prepare { .. }
             | Statement::Execute(..)
             | Statement::Fetch(..)

@@ -14,7 +14,7 @@ pub(crate) fn explain(plan: &Plan, namespace: &Namespace) -> Vec<String> {
     let mut lines = match &plan.action {
         Action::Rows(node, _) => describe(node, &mut names),
         Action::Write(write) => describe_write(write, &mut names),
-        Action::Nothing | Action::Ddl(_) => Vec::new(),
+        Action::Nothing | Action::Ddl(_) | Action::CreateTable(_) => Vec::new(),
     };
     for (number, write) in &plan.cte_writes {
         lines.push(format!("CTE {}", number + 1));

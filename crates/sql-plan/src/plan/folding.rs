@@ -47,7 +47,7 @@ impl Folder<'_> {
         match action {
             Action::Rows(node, exprs) => self.query(node, exprs),
             Action::Write(write) => self.write(write),
-            Action::Nothing | Action::Ddl(_) => Ok(()),
+            Action::Nothing | Action::Ddl(_) | Action::CreateTable(_) => Ok(()),
         }
     }
 

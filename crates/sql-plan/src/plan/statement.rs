@@ -52,6 +52,8 @@ pub enum Action {
     Rows(Node, Vec<Expr>),
     Write(Box<Write>),
     Ddl(Rc<Ddl>),
+    /// `CREATE TABLE AS`, with the columns of its query.
+    CreateTable(Vec<Column>),
 }
 
 #[derive(Debug)]
@@ -124,7 +126,7 @@ impl Plan {
         let own = match &self.action {
             Action::Rows(node, _) => Some(node),
             Action::Write(write) => Some(&write.source),
-            Action::Nothing | Action::Ddl(_) => None,
+            Action::Nothing | Action::Ddl(_) | Action::CreateTable(_) => None,
         };
         let ctes = self.ctes.iter().filter_map(|it| it.node.as_ref());
         self.cte_writes(true).map(|it| &it.1.source).chain(ctes).chain(own)

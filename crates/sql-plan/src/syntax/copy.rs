@@ -1,6 +1,6 @@
 //! `COPY`, with its options in parentheses or in their older form.
 
-use palisade_sql_values::error::Result;
+use palisade_sql_values::error::{Result, unsupported};
 
 use super::{
     Parser,
@@ -29,7 +29,10 @@ impl Parser<'_> {
     /// A write becomes `WITH written AS (…) TABLE written`.
     fn copied_query(&mut self) -> Result<Query> {
         const NAME: &str = "written";
-        let query = self.query_or_write_in_with()?;
+        let mut query = self.query_or_write_in_with()?;
+        if query.take_into().is_some() {
+            return unsupported("SELECT INTO in COPY");
+        }
         match &query.body {
             Body::Write(write) if write.returning.is_empty() => {
                 fail!(NotSupported, "COPY query must have a RETURNING clause")

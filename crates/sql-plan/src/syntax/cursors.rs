@@ -14,7 +14,11 @@ impl Parser<'_> {
         self.refuse("PREPARE", &["transaction"])?;
         let (name, types) = (self.identifier()?, self.optional_tuple(Self::type_name)?);
         self.expect("as")?;
-        Ok(Statement::Prepare { name, types, statement: Rc::new(self.query_or_write()?) })
+        Ok(Statement::Prepare {
+            name,
+            types,
+            statement: Rc::new(self.query_or_write_in("PREPARE")?),
+        })
     }
 
     pub(super) fn declare(&mut self) -> Result<Statement> {

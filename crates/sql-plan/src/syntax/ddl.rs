@@ -24,7 +24,16 @@ const OTHER_KINDS: &str = "access aggregate cast collation constraint conversion
 
 impl Parser<'_> {
     pub(super) fn ddl(&mut self) -> Result<Statement> {
+        if let Some(table) = self.attempt(Self::create_table_as)? {
+            return Ok(Statement::CreateTableAs(Box::new(table)));
+        }
+        let (tag, ddl) = self.tag_and_ddl()?;
+        Ok(Statement::Ddl(tag, Rc::new(ddl)))
+    }
+
+    fn tag_and_ddl(&mut self) -> Result<(String, Ddl)> {
         let (tag, ddl) = match self.next() {
+            "reindex" => ("reindex".to_owned(), self.reindex()?),
             "truncate" => ("truncate table".to_owned(), self.truncate()?),
             "vacuum" => ("vacuum".to_owned(), self.maintenance()?),
             "analyze" | "analyse" => ("analyze".to_owned(), self.maintenance()?),
@@ -49,10 +58,7 @@ impl Parser<'_> {
                         cascades: self.cascades(),
                     },
                     (_, ObjectKind::Database) => self.create_database()?,
-                    (_, ObjectKind::Schema) => Ddl::CreateSchema {
-                        may_exist: self.eat("if not exists"),
-                        name: self.identifier()?,
-                    },
+                    (_, ObjectKind::Schema) => self.create_schema()?,
                     (_, ObjectKind::Type) => self.create_enum()?,
                     (_, ObjectKind::Table) => self.create_table()?,
                     (_, ObjectKind::View) => self.create_view(replaces)?,
@@ -71,7 +77,7 @@ impl Parser<'_> {
         if tag == "DROP DATABASE" && self.peek() == "(" {
             return unsupported("an option of DROP DATABASE");
         }
-        Ok(Statement::Ddl(tag, Rc::new(ddl)))
+        Ok((tag, ddl))
     }
 
     fn object_kind(&mut self, verb: &str) -> Result<ObjectKind> {
@@ -136,6 +142,59 @@ impl Parser<'_> {
         };
         let is_exclusive = self.after("in", mode)?.unwrap_or(true);
         self.refuse("LOCK", &["nowait"]).map(|()| Ddl::Lock { tables, is_exclusive })
+    }
+
+    /// Objects have no owners, so the role of `AUTHORIZATION` is only the default for the name.
+    fn create_schema(&mut self) -> Result<Ddl> {
+        let may_exist = self.eat("if not exists");
+        let name = if self.eat("authorization") {
+            let own_roles = ["current_user", "current_role", "session_user"];
+            self.refuse("a schema without a name", &own_roles)?;
+            self.identifier()?
+        } else {
+            let name = self.identifier()?;
+            self.after("authorization", Self::label)?;
+            name
+        };
+        let mut elements = Vec::new();
+        while self.peek() == "create" {
+            if matches!(self.ahead(1), "schema" | "database" | "type") {
+                self.next();
+                return self.unexpected();
+            }
+            elements.push(self.tag_and_ddl()?.1);
+        }
+        self.refuse("CREATE SCHEMA", &["grant"])?;
+        if may_exist && !elements.is_empty() {
+            fail!(NotSupported, "CREATE SCHEMA IF NOT EXISTS cannot include schema elements");
+        }
+        Ok(Ddl::CreateSchema { name, may_exist, elements })
+    }
+
+    fn reindex(&mut self) -> Result<Ddl> {
+        let mut is_concurrent = false;
+        for (option, value) in self.optional_tuple(Self::option)? {
+            let is_on = || match value.as_deref().map(str::to_lowercase).as_deref() {
+                None | Some("true" | "on" | "1") => Ok(true),
+                Some("false" | "off" | "0") => Ok(false),
+                Some(_) => fail!(Syntax, "{option} requires a Boolean value"),
+            };
+            match &*option {
+                "concurrently" => is_concurrent = is_on()?,
+                "verbose" => _ = is_on()?,
+                "tablespace" => return unsupported("TABLESPACE"),
+                _ => fail!(Syntax, "unrecognized REINDEX option \"{option}\""),
+            }
+        }
+        let scope = self.one_of(&[
+            ("index", ReindexScope::Index),
+            ("table", ReindexScope::Table),
+            ("schema", ReindexScope::Schema),
+            ("database", ReindexScope::Database),
+            ("system", ReindexScope::System),
+        ])?;
+        is_concurrent |= self.eat("concurrently");
+        Ok(Ddl::Reindex { scope, name: self.name()?, is_concurrent })
     }
 
     fn create_enum(&mut self) -> Result<Ddl> {
@@ -204,13 +263,7 @@ impl Parser<'_> {
         if let Some(method) = self.after("using", Self::identifier)?.filter(|it| it != "btree") {
             return unsupported(format_args!("the index method {method}"));
         }
-        let keys = self.tuple(|it| {
-            let text = it.with_text(Self::primary)?.1;
-            it.after("collate", Self::collation)?;
-            let has_class = it.is_at_identifier() && it.peek() != "nulls";
-            let operator_class = has_class.then(|| it.identifier()).transpose()?;
-            Ok(KeyDefinition { text, operator_class, direction: it.direction() })
-        })?;
+        let keys = self.tuple(Self::index_key)?;
         let options =
             IndexOptions { included: self.included()?, has_equal_nulls: self.has_equal_nulls() };
         self.storage_hints()?;
@@ -226,6 +279,19 @@ impl Parser<'_> {
             options,
             predicate,
         }))
+    }
+
+    fn index_key(&mut self) -> Result<KeyDefinition> {
+        let (_, text) = self.with_text(Self::primary)?;
+        self.after("collate", Self::collation)?;
+        let has_class = self.is_at_identifier() && self.peek() != "nulls";
+        let operator_class = has_class.then(|| self.name()).transpose()?;
+        if let Some(class) = &operator_class
+            && self.peek() == "("
+        {
+            fail!(InvalidParameter, "operator class {class} has no options");
+        }
+        Ok(KeyDefinition { text, operator_class, direction: self.direction() })
     }
 
     pub(super) fn sequence_options(&mut self) -> Result<SequenceOptions> {

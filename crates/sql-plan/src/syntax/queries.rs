@@ -179,11 +179,11 @@ impl Parser<'_> {
         let is_distinct = distinct_on.is_empty() && !self.eat("all") && self.eat("distinct");
         let has_no_target = !is_distinct && AFTER_TARGETS.contains(&self.peek());
         let targets = if has_no_target { Vec::new() } else { self.list(Self::target)? };
-        self.refuse("SELECT", &["into"])?;
         Ok(Select {
             is_distinct,
             distinct_on,
             targets,
+            into: self.after("into", Self::new_table)?.map(Box::new),
             from: self.list_after("from", Self::joined_item)?,
             filter: self.after("where", Self::expr)?,
             groups: self.list_after("group by", Self::group_keys)?.into_iter().flatten().collect(),
@@ -191,6 +191,26 @@ impl Parser<'_> {
             having: self.after("having", Self::expr)?,
             windows: self.list_after("window", Self::named_window)?,
         })
+    }
+
+    /// Parses the table behind the `INTO` of a `SELECT`.
+    fn new_table(&mut self) -> Result<Name> {
+        if !AFTER_TARGETS.contains(&self.ahead(1)) && self.ahead(1) != "." {
+            self.refuse("SELECT INTO", &["temporary", "temp", "local", "global", "unlogged"])?;
+        }
+        self.eat("table");
+        self.name()
+    }
+
+    /// Parses a query or a write that is a part of another statement.
+    pub(super) fn query_or_write_in(&mut self, outer: &str) -> Result<Statement> {
+        let mut statement = self.query_or_write()?;
+        if let Statement::Query(query) = &mut statement
+            && query.take_into().is_some()
+        {
+            return unsupported(format_args!("SELECT INTO in {outer}"));
+        }
+        Ok(statement)
     }
 
     /// Parses an item of `GROUP BY`. A list in parentheses stands for its members, and not for a row.

@@ -4,11 +4,23 @@ use palisade_sql_values::error::{Result, unsupported};
 
 use super::{
     Parser,
-    ast::{Control, Statement},
+    ast::{Control, Statement, TableFromQuery},
 };
 
 const OTHER_STATEMENTS: &str = "call checkpoint cluster do grant import listen load merge notify \
-    reassign refresh reindex revoke security";
+    reassign refresh revoke security";
+
+/// Turns `SELECT INTO` into `CREATE TABLE AS`, and leaves any other statement as it is.
+fn with_into_as_table(mut statement: Statement) -> Statement {
+    if let Statement::Query(query) = &mut statement
+        && let Some(name) = query.take_into()
+    {
+        let (columns, source) = (Vec::new(), statement);
+        let table = TableFromQuery { name, may_exist: false, columns, source, has_data: true };
+        return Statement::CreateTableAs(Box::new(table));
+    }
+    statement
+}
 
 impl Parser<'_> {
     /// Returns each statement with its text.
@@ -31,17 +43,15 @@ impl Parser<'_> {
     fn statement(&mut self) -> Result<Statement> {
         Ok(match self.peek() {
             "select" | "insert" | "update" | "delete" | "with" | "values" | "table" | "(" => {
-                self.query_or_write()?
+                with_into_as_table(self.query_or_write()?)
             }
             "set" if self.ahead(1) == "constraints" => self.ddl()?,
             "create" | "alter" | "comment" | "lock" | "drop" | "truncate" | "vacuum"
-            | "analyze" | "analyse" => self.ddl()?,
+            | "analyze" | "analyse" | "reindex" => self.ddl()?,
             "fetch" | "move" => self.fetch()?,
             _ if self.eat("declare") => self.declare()?,
             _ if self.eat("prepare") => self.prepare()?,
-            _ if self.eat("execute") => {
-                Statement::Execute(self.identifier()?, self.optional_tuple(Self::expr)?)
-            }
+            _ if self.eat("execute") => self.execute()?,
             _ if self.eat("copy") => self.copy()?,
             _ if self.eat("show") => Statement::Show(self.setting_name()?),
             _ if self.eat("explain") => self.explain()?,
@@ -52,6 +62,10 @@ impl Parser<'_> {
         })
     }
 
+    pub(super) fn execute(&mut self) -> Result<Statement> {
+        Ok(Statement::Execute(self.identifier()?, self.optional_tuple(Self::expr)?))
+    }
+
     fn explain(&mut self) -> Result<Statement> {
         _ = self.eat("( costs off )") || self.eat("( costs false )");
         if self.peek() == "(" && !self.is_at_subquery() {
@@ -59,7 +73,7 @@ impl Parser<'_> {
         }
         self.refuse("EXPLAIN", &["analyze", "analyse", "verbose"])?;
         self.refuse("EXPLAIN", &["create", "declare", "execute", "refresh"])?;
-        Ok(Statement::Explain(Box::new(self.query_or_write()?)))
+        Ok(Statement::Explain(Box::new(self.query_or_write_in("EXPLAIN")?)))
     }
 
     fn control(&mut self) -> Result<Option<(&'static str, Control)>> {

@@ -4,24 +4,93 @@ use palisade_sql_values::error::{Result, unsupported};
 
 use super::{Parser, ast::*, expressions::Precedence};
 
+const PROPERTIES: [(&str, Property); 9] = [
+    ("comments", Property::Comments),
+    ("compression", Property::Compression),
+    ("constraints", Property::Constraints),
+    ("defaults", Property::Defaults),
+    ("generated", Property::Generated),
+    ("identity", Property::Identity),
+    ("indexes", Property::Indexes),
+    ("statistics", Property::Statistics),
+    ("storage", Property::Storage),
+];
+
 impl Parser<'_> {
+    /// Parses a `CREATE TABLE` from its beginning on, if its columns are those of a query.
+    pub(super) fn create_table_as(&mut self) -> Result<Option<TableFromQuery>> {
+        if !self.eat("create table") {
+            return Ok(None);
+        }
+        let (may_exist, name) = (self.eat("if not exists"), self.name()?);
+        let has_definitions = self.ahead(1) == ")" || !matches!(self.ahead(2), "," | ")");
+        if self.peek() == "(" && has_definitions {
+            return Ok(None);
+        }
+        let columns = self.optional_columns()?;
+        self.table_options()?;
+        self.expect("as")?;
+        let source = if self.eat("execute") {
+            self.execute()?
+        } else {
+            Statement::Query(Box::new(self.query()?))
+        };
+        let has_data = self.eat("with data") || !self.eat("with no data");
+        Ok(Some(TableFromQuery { name, may_exist, columns, source, has_data }))
+    }
+
     pub(super) fn create_table(&mut self) -> Result<Ddl> {
         let (may_exist, name) = (self.eat("if not exists"), self.name()?);
         let (mut columns, mut constraints) = (Vec::new(), Vec::new());
-        self.refuse("CREATE TABLE", &["as"])?;
         if !self.eat("( )") {
-            self.tuple(|it| {
-                it.refuse("CREATE TABLE", &["like", "exclude using", "exclude ("])?;
-                if it.is_at_identifier() {
-                    columns.push(it.column(&mut constraints)?);
+            self.tuple(|parser| {
+                parser.refuse("CREATE TABLE", &["exclude using", "exclude ("])?;
+                if parser.eat("like") {
+                    columns.push(ColumnSource::Like(parser.like()?));
+                } else if parser.is_at_identifier() {
+                    columns.push(ColumnSource::Definition(parser.column(&mut constraints)?.into()));
                 } else {
-                    constraints.push(it.table_constraint()?);
+                    constraints.push(parser.table_constraint()?);
                 }
                 Ok(())
             })?;
         }
-        self.storage_hints()?;
+        self.table_options()?;
         Ok(Ddl::CreateTable { name, may_exist, columns, constraints })
+    }
+
+    /// Of two options for one property, the later one holds.
+    fn like(&mut self) -> Result<Like> {
+        let (relation, mut included) = (self.name()?, Vec::new());
+        while let Some(is_included) = self.choose(&[("including", true), ("excluding", false)]) {
+            let named = if self.eat("all") {
+                PROPERTIES.map(|(_, property)| property).to_vec()
+            } else {
+                vec![self.one_of(&PROPERTIES)?]
+            };
+            included.retain(|property| !named.contains(property));
+            if is_included {
+                included.extend(named);
+            }
+        }
+        Ok(Like { relation, included })
+    }
+
+    /// Parses the clauses behind the columns. Only those that state the default are supported.
+    fn table_options(&mut self) -> Result<()> {
+        if let Some(method) = self.after("using", Self::identifier)?
+            && method != "heap"
+        {
+            return unsupported(format_args!("the table access method {method}"));
+        }
+        if !self.eat("without oids") && !self.eat("with ( oids = false )") {
+            self.storage_hints()?;
+        }
+        if self.eat("on commit") {
+            fail!(InvalidTableDefinition, "ON COMMIT can only be used on temporary tables");
+        }
+        self.eat("tablespace pg_default");
+        Ok(())
     }
 
     pub(super) fn storage_hints(&mut self) -> Result<()> {

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, slice};
 
 use palisade_sql_plan::{
     binder::{Role, define},
-    catalog::{Item, Object, Oid},
+    catalog::{Definition, Item, Object, Oid},
     syntax::ast::{Alteration, ColumnChange, Name, ObjectKind, Part, Rule, TableChange},
 };
 use palisade_sql_values::error::{Code, Result, unsupported};
@@ -38,12 +38,13 @@ fn item_of(table: &Object, part: &Part) -> Result<Item> {
 }
 
 impl Definer<'_, '_> {
-    /// Checks the kind of an object. For its names, any relation counts as a table.
+    /// Checks the kind of an object. For its names, any relation counts as a table or an index.
     fn check_kind(&self, id: Oid, kind: ObjectKind, takes_any: bool) -> Result<()> {
-        let kinds = [ObjectKind::View, ObjectKind::Sequence, ObjectKind::Index];
+        let relations =
+            [ObjectKind::Table, ObjectKind::View, ObjectKind::Sequence, ObjectKind::Index];
         let is_other = takes_any
-            && kind == ObjectKind::Table
-            && kinds.into_iter().any(|it| self.outer.object(id, it).is_ok());
+            && matches!(kind, ObjectKind::Table | ObjectKind::Index)
+            && relations.into_iter().any(|other| self.outer.object(id, other).is_ok());
         if is_other { Ok(()) } else { self.outer.object(id, kind).map(drop) }
     }
 
@@ -58,6 +59,12 @@ impl Definer<'_, '_> {
             matches!(actions[..], [Alteration::Table(TableChange::AddConstraint(_))]);
         actions.sort_by_key(|it| pass(it));
         let is_of_table = |it: &&Alteration| matches!(it, Alteration::Table(_));
+        let is_of_default = |action: &&Alteration| {
+            matches!(action, Alteration::Table(TableChange::Column(_, ColumnChange::Default(_))))
+        };
+        if self.object(id).kind() == ObjectKind::View && actions.iter().all(is_of_default) {
+            return unsupported("a default of a view's column");
+        }
         self.check_kind(id, kind, !actions.iter().any(is_of_table))?;
         for action in actions {
             match action {
@@ -91,15 +98,30 @@ impl Definer<'_, '_> {
         retyped: &mut Vec<usize>,
     ) -> Result<()> {
         let table = self.object(id);
-        let using =
-            using.map(|text| define(&self.namespace(), &table, text, Role::Key)).transpose()?;
+        let using = using.map(|text| self.using(&table, text)).transpose()?;
         let at = table.column(name)?;
-        if using.iter().flat_map(|it| it.0.columns(id)).chain([at]).any(|it| retyped.contains(&it))
+        if using
+            .iter()
+            .flat_map(|using| using.columns(id))
+            .chain([at])
+            .any(|it| retyped.contains(&it))
         {
             return unsupported("the use of a column whose type changes in the same statement");
         }
         retyped.push(at);
         Ok(())
+    }
+
+    /// Checks the expression of `USING`. The columns that the statement drops are gone by then.
+    fn using(&self, table: &Object, text: &str) -> Result<Definition> {
+        let before = self.outer.catalog.get(table.id).expect("the statement has found it");
+        match define(&self.namespace(), table, text, Role::Key) {
+            Ok((definition, ..)) => Ok(definition),
+            Err(_) if define(self.outer, before, text, Role::Key).is_ok() => {
+                unsupported("the use of a column that the same statement drops")
+            }
+            Err(error) => Err(error),
+        }
     }
 
     async fn recheck_foreign_keys(&mut self, id: Oid, retyped: &[usize]) -> Result<()> {
@@ -190,7 +212,10 @@ impl Definer<'_, '_> {
 
     /// The sequences of a table move with it.
     async fn set_schema(&mut self, id: Oid, name: &str) -> Result<()> {
-        let schema = self.outer.object(self.outer.schema(name)?, ObjectKind::Schema)?.id;
+        let schema = self.outer.schema(name)?;
+        if self.object(schema).is_system() {
+            return unsupported(format_args!("an object of a user in {name}"));
+        }
         if self.object(id).guard() != id {
             fail!(NotSupported, "cannot move an owned sequence into another schema");
         }
@@ -210,7 +235,7 @@ impl Definer<'_, '_> {
         part: Option<&Part>,
         text: &str,
     ) -> Result<()> {
-        let id = self.find(kind, name, false)?.expect("it may not be absent");
+        let id = self.find_to_change(kind, name, false)?.expect("it may not be absent");
         self.check_kind(id, kind, part.is_some() && self.object(id).id == id)?;
         let item = part.map_or(Ok(Item::Object(id)), |part| item_of(&self.object(id), part))?;
         let set = |object: &mut Object| match text {

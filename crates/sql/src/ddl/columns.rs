@@ -19,10 +19,15 @@ use palisade_sql_values::{
 
 use super::definer::Definer;
 
-pub(super) fn check_columns(columns: &[Column]) -> Result<()> {
-    if columns.len() > MAX_COLUMNS {
+pub(super) fn check_column_count(count: usize) -> Result<()> {
+    if count > MAX_COLUMNS {
         fail!(TooManyColumns, "tables can have at most {MAX_COLUMNS} columns");
     }
+    Ok(())
+}
+
+pub(super) fn check_columns(columns: &[Column]) -> Result<()> {
+    check_column_count(columns.len())?;
     for (at, Column { name, ty, collation, .. }) in columns.iter().enumerate() {
         if collation.is_some() && ty.scalar().category() != Category::String {
             fail!(DatatypeMismatch, "collations are not supported by type {ty}");
@@ -63,6 +68,11 @@ fn is_widening(old: &Column, new: &Column) -> bool {
 impl Definer<'_, '_> {
     fn column_type(&self, name: &TypeName) -> Result<(Type, Modifier)> {
         let (ty, modifier) = self.outer.data_type(name)?;
+        self.check_storable(ty).map(|()| (ty, modifier))
+    }
+
+    /// Fails if no table can have a column of a type.
+    pub(super) fn check_storable(&self, ty: Type) -> Result<()> {
         if ty.descriptor().is_some() && !matches!(ty, Type::Enum(_)) {
             return unsupported(format_args!(
                 "a column of type {}",
@@ -77,7 +87,7 @@ impl Definer<'_, '_> {
         {
             return unsupported(format_args!("a column of type {ty}"));
         }
-        Ok((ty, modifier))
+        Ok(())
     }
 
     /// Returns a column that has no default yet.
@@ -118,7 +128,7 @@ impl Definer<'_, '_> {
         }
     }
 
-    async fn set_default(&mut self, id: Oid, at: usize, text: &str) -> Result<()> {
+    pub(super) async fn set_default(&mut self, id: Oid, at: usize, text: &str) -> Result<()> {
         let default = self.default_of(&self.object(id), at, text)?;
         self.update(id, |it| it.columns[at].default = default).await
     }
@@ -136,7 +146,7 @@ impl Definer<'_, '_> {
             .filter(|_| column.is_generated || !bound.as_constant().is_some_and(|it| it.is_null())))
     }
 
-    async fn add_sequence(
+    pub(super) async fn add_sequence(
         &mut self,
         id: Oid,
         at: usize,
@@ -251,6 +261,9 @@ impl Definer<'_, '_> {
             }
             ColumnChange::Type { name, collation, using } => {
                 self.change_type(id, at, (name, *collation), using.as_deref()).await
+            }
+            ColumnChange::AddIdentity(..) if !column.ty.is_integer() => {
+                fail!(InvalidParameter, "identity column type must be smallint, integer, or bigint")
             }
             ColumnChange::AddIdentity(..) if column.is_nullable || column.default.is_some() => {
                 fail!(WrongState, "column \"{name}\" must be NOT NULL, and have no default")

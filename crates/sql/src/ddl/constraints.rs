@@ -33,7 +33,7 @@ impl Definer<'_, '_> {
     pub(super) async fn add_constraints(
         &mut self,
         id: Oid,
-        constraints: &[Constraint],
+        constraints: impl IntoIterator<Item = &Constraint>,
         has_rows: bool,
     ) -> Result<()> {
         let mut constraints = Vec::from_iter(constraints);

@@ -1,40 +1,56 @@
-//! New schemas, tables and views.
+//! New tables and views.
 
 use palisade_sql_plan::{
     binder::define_view,
     catalog::{Body, Column, Item, Object},
-    syntax::ast::{ColumnDefinition, Constraint, Name, ObjectKind},
+    syntax::ast::{ColumnSource, Constraint, Name, ObjectKind, Rule},
 };
 use palisade_sql_values::error::{Result, unsupported};
 
-use super::{columns::check_columns, definer::Definer};
+use super::{
+    columns::{check_column_count, check_columns},
+    definer::Definer,
+};
 
 impl Definer<'_, '_> {
-    pub(super) async fn create_schema(&mut self, name: &str, may_exist: bool) -> Result<()> {
-        if !self.is_free(0, name, may_exist)? {
-            return Ok(());
-        }
-        let schema = Object::new(self.new_id().await?, 0, name, Body::Schema);
-        self.transaction.put_object(schema).await
-    }
-
     pub(super) async fn create_table(
         &mut self,
         name: &Name,
         may_exist: bool,
-        definitions: &[ColumnDefinition],
+        sources: &[ColumnSource],
         constraints: &[Constraint],
     ) -> Result<()> {
         let Some(schema) = self.schema_for(name, may_exist)? else { return Ok(()) };
         let mut table = Object::new(self.new_id().await?, schema, &name.name, Body::Table);
-        table.columns = definitions.iter().map(|it| self.new_column(it)).collect::<Result<_>>()?;
+        let (mut definitions, mut originals) = (Vec::new(), Vec::new());
+        for source in sources {
+            match source {
+                ColumnSource::Definition(definition) => {
+                    definitions.push((table.columns.len(), definition));
+                    table.columns.push(self.new_column(definition)?);
+                }
+                ColumnSource::Like(like) => {
+                    let original = self.original(like)?;
+                    table.columns.extend(original.columns());
+                    check_column_count(table.columns.len())?;
+                    originals.push(original);
+                }
+            }
+        }
         check_columns(&table.columns)?;
         let id = table.id;
         self.transaction.put_object(table).await?;
-        for (at, definition) in definitions.iter().enumerate() {
-            self.define_value(id, at, definition).await?;
+        for (position, definition) in definitions {
+            self.define_value(id, position, definition).await?;
         }
-        self.add_constraints(id, constraints, false).await
+        // A foreign key may refer to a key that `LIKE` copies.
+        let is_foreign = |constraint: &&Constraint| matches!(constraint.rule, Rule::Foreign(_));
+        let (foreign_keys, others): (Vec<_>, Vec<_>) = constraints.iter().partition(is_foreign);
+        self.add_constraints(id, others, false).await?;
+        for original in &originals {
+            self.copy_properties(id, original).await?;
+        }
+        self.add_constraints(id, foreign_keys, false).await
     }
 
     pub(super) async fn create_view(

@@ -1,15 +1,18 @@
 //! The state of a DDL statement, and the names of new objects.
 
-use std::rc::Rc;
+use std::{
+    collections::{BTreeSet, VecDeque},
+    rc::Rc,
+};
 
 use futures_util::future::LocalBoxFuture;
 use palisade_sql_plan::{
     binder::bind_rewrite,
-    catalog::{INFORMATION_SCHEMA, Namespace, Object, Oid, SYSTEM_SCHEMA},
+    catalog::{Body, INFORMATION_SCHEMA, Namespace, Object, Oid, SYSTEM_SCHEMA},
     syntax::ast::{BuildPhase, BuildStep, Ddl, Name, ObjectKind},
 };
 use palisade_sql_values::{
-    error::{Code, Error, Result},
+    error::{Code, Error, Result, unsupported},
     types::truncate_name,
 };
 
@@ -52,7 +55,9 @@ impl Definer<'_, '_> {
         }
         match ddl {
             Ddl::CreateDatabase(name) => self.transaction.create_database(name).await,
-            Ddl::CreateSchema { name, may_exist } => self.create_schema(name, *may_exist).await,
+            Ddl::CreateSchema { name, may_exist, elements } => {
+                self.create_schema(name, *may_exist, elements).await
+            }
             Ddl::CreateTable { name, may_exist, columns, constraints } => {
                 self.create_table(name, *may_exist, columns, constraints).await
             }
@@ -60,6 +65,12 @@ impl Definer<'_, '_> {
                 self.create_view(name, *replaces, columns, query).await
             }
             Ddl::CreateIndex(index) => self.create_index(index).await,
+            Ddl::Reindex { scope, name, is_concurrent } => {
+                self.reindex(*scope, name, *is_concurrent).await
+            }
+            Ddl::Build(step @ BuildStep { renewal: Some(renewal), .. }) => {
+                self.renew(step, renewal).await
+            }
             Ddl::Build(step) => self.build(step).await,
             Ddl::Lock { tables, is_exclusive } => self.lock(tables, *is_exclusive).await,
             Ddl::CreateEnum { name, labels } => self.create_enum(name, labels).await,
@@ -72,7 +83,7 @@ impl Definer<'_, '_> {
                 }
             }
             Ddl::Alter { kind, name, may_be_absent, actions } => {
-                match self.find(*kind, name, *may_be_absent)? {
+                match self.find_to_change(*kind, name, *may_be_absent)? {
                     Some(id) => self.alter(*kind, id, actions).await,
                     None => Ok(()),
                 }
@@ -99,12 +110,32 @@ impl Definer<'_, '_> {
         if self.may_continue {
             fail!(NoTransaction, "LOCK TABLE can only be used in transaction blocks");
         }
+        let mut left = VecDeque::new();
         for name in tables {
-            let id = self.outer.table(name)?.id;
+            let id = self.outer.relation(name)?;
+            let object = self.object(id);
+            if object.id != id || !matches!(object.kind(), ObjectKind::Table | ObjectKind::View) {
+                fail!(WrongObjectType, "\"{name}\" is no table");
+            }
+            if object.is_system() {
+                return unsupported("a lock on the catalog");
+            }
+            left.push_back(object);
+        }
+        // The lock of a view extends to the relations that it reads.
+        let mut locked = BTreeSet::new();
+        while let Some(object) = left.pop_front() {
+            if object.is_system() || object.sequence().is_some() || !locked.insert(object.id) {
+                continue;
+            }
             if is_exclusive {
-                self.transaction.lock_table(id).await?;
+                self.transaction.lock_table(object.id).await?;
             } else {
-                self.transaction.rely_on(&[id], false);
+                self.transaction.rely_on(&[object.id], false);
+            }
+            if let Body::View(query) = &object.body {
+                let read = query.relations.iter().map(|relation| self.object(relation.id));
+                left.extend(read.filter(|other| other.labels().is_none()));
             }
         }
         Ok(())
@@ -163,10 +194,27 @@ impl Definer<'_, '_> {
             ObjectKind::Index | ObjectKind::Type => (self.outer.find(name)?, Code::UndefinedObject),
             _ => (self.outer.find(name)?, Code::UndefinedTable),
         };
-        self.unless_skipped(
-            found.ok_or_else(|| Error::new(code, format!("{kind} \"{name}\" does not exist"))),
-            may_be_absent,
-        )
+        let absence = || match self.outer.schema_of(name) {
+            Err(of_schema) => of_schema,
+            Ok(_) => Error::new(code, format!("{kind} \"{name}\" does not exist")),
+        };
+        self.unless_skipped(found.ok_or_else(absence), may_be_absent)
+    }
+
+    /// Like [`Definer::find`], for a statement that is not `DROP`. That reports a missing index as a
+    /// missing relation.
+    pub(super) fn find_to_change(
+        &mut self,
+        kind: ObjectKind,
+        name: &Name,
+        may_be_absent: bool,
+    ) -> Result<Option<Oid>> {
+        self.find(kind, name, may_be_absent).map_err(|error| match error.code {
+            Code::UndefinedObject if kind == ObjectKind::Index => {
+                error!(UndefinedTable, "relation \"{name}\" does not exist")
+            }
+            _ => error,
+        })
     }
 
     /// Turns an error into a notice, for `IF EXISTS` or `IF NOT EXISTS`.

@@ -10,9 +10,14 @@ use palisade_sql_plan::{
     binder::{Role, bind_target, define},
     catalog::{Definition, Index, IndexKey, IndexKind, Item, KeyValue, Object, Oid, ROWS},
     plan::Expr,
-    syntax::ast::{BuildPhase, BuildStep, IndexDefinition, IndexOptions, Lock, WaitPolicy},
+    syntax::ast::{
+        BuildPhase, BuildStep, IndexDefinition, IndexOptions, KeyDefinition, Lock, WaitPolicy,
+    },
 };
-use palisade_sql_values::{error::Result, types::Value};
+use palisade_sql_values::{
+    error::Result,
+    types::{Type, Value, is_implicit},
+};
 
 use super::definer::Definer;
 use crate::{
@@ -32,10 +37,26 @@ const MAX_REWRITTEN_BYTES: usize = 128 << 20;
 /// The rows of one transaction of an online build. Their entries fit into one entry of the log.
 const STEP_ROWS: usize = 1000;
 
-fn publish(table: &mut Object, id: Oid) {
+pub(super) fn publish(table: &mut Object, id: Oid) {
     let index = table.indexes.iter_mut().find(|it| it.id == id).expect("the table has it");
     index.is_valid = true;
     index.columns().for_each(|at| table.columns[at].is_nullable &= !index.is_primary());
+}
+
+/// Returns a number that no index of a table has.
+pub(super) fn next_number(table: &Object) -> u32 {
+    table.indexes.iter().map(|index| index.number).fold(ROWS, u32::max) + 1
+}
+
+/// Returns true if an operator class has the order that a type has without one.
+fn is_default_class(class: &str, ty: Type) -> bool {
+    let Some(stem) = class.strip_suffix("_ops") else { return false };
+    match ty {
+        Type::Text | Type::Varchar => matches!(stem, "text" | "varchar"),
+        Type::Array(_) => stem == "array",
+        Type::Enum(_) => stem == "enum",
+        _ => stem == ty.name(),
+    }
 }
 
 impl Definer<'_, '_> {
@@ -47,14 +68,8 @@ impl Definer<'_, '_> {
             return Ok(());
         }
         self.refuse_pending(table.id)?;
-        let keys = index.keys.iter().map(|it| {
-            Ok(IndexKey {
-                value: self.key_value(&table, &it.text)?,
-                direction: it.direction,
-                operator_class: it.operator_class.clone(),
-            })
-        });
-        let keys = keys.collect::<Result<_>>()?;
+        let keys =
+            index.keys.iter().map(|key| self.index_key(&table, key)).collect::<Result<_>>()?;
         let predicate =
             index.predicate.as_ref().map(|it| self.index_expression(&table, it, Role::Condition));
         let kind = if index.is_unique { IndexKind::Unique } else { IndexKind::Plain };
@@ -67,6 +82,25 @@ impl Definer<'_, '_> {
             true,
         )
         .await
+    }
+
+    /// A default operator class is stored as no class.
+    fn index_key(&self, table: &Object, syntax: &KeyDefinition) -> Result<IndexKey> {
+        let value = self.key_value(table, &syntax.text)?;
+        let key = IndexKey { value, direction: syntax.direction, operator_class: None };
+        let Some(class) = &syntax.operator_class else { return Ok(key) };
+        if !self.outer.is_builtin(class)? {
+            fail!(UndefinedObject, "operator class \"{class}\" does not exist");
+        }
+        let ty = key.described(table).ty;
+        if is_default_class(&class.name, ty) {
+            return Ok(key);
+        }
+        let type_of_class = class.name.strip_suffix("_ops").and_then(Type::named);
+        if type_of_class.is_some_and(|other| !is_implicit(ty, other)) {
+            fail!(DatatypeMismatch, "operator class \"{class}\" does not accept data type {ty}");
+        }
+        Ok(IndexKey { operator_class: Some(class.name.clone()), ..key })
     }
 
     pub(super) fn index_expression(
@@ -120,12 +154,11 @@ impl Definer<'_, '_> {
             (None, IndexKind::UniqueConstraint) => self.choose_name(table, &joined, "key"),
             (None, _) => self.choose_name(table, &joined, "idx"),
         };
-        let number = table.indexes.iter().map(|it| it.number).fold(ROWS, u32::max) + 1;
         Ok(Index {
             id: self.new_id().await?,
             name,
             kind,
-            number,
+            number: next_number(table),
             keys,
             predicate: None,
             is_valid: true,
@@ -179,6 +212,7 @@ impl Definer<'_, '_> {
                 index: id,
                 phase: BuildPhase::Fill(None),
                 rows: 0,
+                renewal: None,
             });
         } else if has_rows && holds_rows {
             self.rewrite(table, None).await?;
@@ -196,7 +230,13 @@ impl Definer<'_, '_> {
         };
         self.transaction.rely_on(&[step.table], false);
         match &step.phase {
-            _ if index.is_valid => Ok(()),
+            BuildPhase::Renew => unreachable!("only REINDEX has this phase"),
+            _ if index.is_valid && step.renewal.is_none() => Ok(()),
+            // Another `REINDEX` has completed the copy.
+            BuildPhase::Fill(_) if index.is_valid => {
+                self.next = Some(BuildStep { phase: BuildPhase::Publish, ..step.clone() });
+                Ok(())
+            }
             BuildPhase::Publish => self.update(step.table, |it| publish(it, step.index)).await,
             BuildPhase::Abandon => {
                 self.drop_items(&[Item::Object(step.index)], "the index", false).await
@@ -205,14 +245,14 @@ impl Definer<'_, '_> {
                 let (rows, last) = self.fill(step.index, after.as_deref(), STEP_ROWS).await?;
                 let phase =
                     if last.is_some() { BuildPhase::Fill(last) } else { BuildPhase::Publish };
-                self.next = Some(BuildStep { phase, rows: step.rows + rows, ..*step });
+                self.next = Some(BuildStep { phase, rows: step.rows + rows, ..step.clone() });
                 Ok(())
             }
         }
     }
 
     /// Locks rows and writes their entries. Returns their number, and the last key if more follow.
-    async fn fill(
+    pub(super) async fn fill(
         &mut self,
         id: Oid,
         after: Option<&[u8]>,

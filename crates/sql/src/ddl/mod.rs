@@ -8,6 +8,11 @@ mod definer;
 mod drop;
 mod enums;
 mod indexes;
+mod like;
+mod query_table;
+mod reindex;
+mod schemas;
 mod sequences;
 
 pub(crate) use definer::Definer;
+pub(crate) use query_table::Query;

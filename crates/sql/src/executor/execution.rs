@@ -33,7 +33,7 @@ use crate::{
 /// The time after which a statement lets the other connections of its thread run.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Inputs {
     pub(crate) parameters: Row,
     pub(crate) copy_data: CopyData,

@@ -72,7 +72,9 @@ impl Execution<'_> {
                 }
                 Ok((all.len() as u64, all))
             }
-            Action::Ddl(_) | Action::Nothing => unreachable!("it has no rows"),
+            Action::Ddl(_) | Action::CreateTable(_) | Action::Nothing => {
+                unreachable!("it has no rows")
+            }
         }?;
         if self.plan.cte_writes.len() > 1 {
             Box::pin(self.read_ahead(self.plan.cte_writes(false).map(|it| &it.1.source))).await?;

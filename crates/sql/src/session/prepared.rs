@@ -2,11 +2,7 @@
 
 use std::rc::Rc;
 
-use palisade_sql_plan::{
-    binder::Prepared,
-    catalog::Namespace,
-    syntax::ast::{self, TypeName},
-};
+use palisade_sql_plan::{binder::Prepared, catalog::Namespace, syntax::ast::TypeName};
 use palisade_sql_values::{error::Result, limits::MAX_SESSION_BYTES, memory::check_growth};
 
 use super::{
@@ -45,7 +41,7 @@ impl Session {
 
     /// Returns the statement that an `EXECUTE` names at present.
     pub(super) fn executed(&self, statement: &Statement) -> Result<Option<Rc<Prepared>>> {
-        let ast::Statement::Execute(name, _) = &*statement.syntax else { return Ok(None) };
+        let Some(name) = statement.syntax.executed_name() else { return Ok(None) };
         let Some(prepared) = self.prepared.get(name) else {
             fail!(UndefinedStatement, "prepared statement \"{name}\" does not exist")
         };

@@ -12,7 +12,7 @@ use palisade_sql_plan::{
     copy::CopyData,
     plan::{Action, Plan},
     settings::Settings,
-    syntax::ast::{BuildStep, Ddl, Statement},
+    syntax::ast::{BuildStep, Ddl, ReindexScope, Statement},
 };
 use palisade_sql_values::{
     error::{Error, Result, Retry},
@@ -24,7 +24,7 @@ use super::{
     statement::Portal,
 };
 use crate::{
-    ddl::Definer,
+    ddl::{Definer, Query},
     executor::{
         Demand, Effects, Execution, Inputs, Recorded, SessionValues, StatementSettings,
         check_deferred,
@@ -201,7 +201,7 @@ impl<O: Output> Sink<'_, O> {
                     }
                 }
             }
-            Action::Ddl(_) | Action::Nothing => {}
+            Action::Ddl(_) | Action::CreateTable(_) | Action::Nothing => {}
         }
         if let Some(format) = copied.filter(|format| format.is_binary()) {
             self.push_copied(plan, |out| {
@@ -351,7 +351,8 @@ impl Step {
         let mut effects =
             Effects { recorded: &mut self.recorded, session: cx.session, settings: &mut settings };
         let (mut notices, mut next) = (Vec::new(), None);
-        if let Action::Ddl(ddl) = &plan.action {
+        let (statement, mut inserted_rows) = (&self.portal.statement, None);
+        if let Action::Ddl(_) | Action::CreateTable(_) = &plan.action {
             let mut definer = Definer {
                 outer: &namespace,
                 transaction: cx.transaction,
@@ -360,7 +361,16 @@ impl Step {
                 may_continue: cx.is_lone,
                 next: None,
             };
-            definer.run(ddl).await?;
+            match (&plan.action, &*statement.syntax) {
+                (Action::Ddl(ddl), _) => definer.run(ddl).await?,
+                (Action::CreateTable(columns), Statement::CreateTableAs(table)) => {
+                    let executed = statement.executed.as_deref();
+                    let query =
+                        Query { columns, executed, types: &plan.parameters, inputs: &inputs };
+                    inserted_rows = Box::pin(definer.create_table_as(table, query)).await?;
+                }
+                _ => unreachable!("the action is that of the statement"),
+            }
             next = definer.next;
             notices.retain(|_| self.settings.shows(false));
         }
@@ -376,7 +386,10 @@ impl Step {
             has_copied: false,
         };
         let count = sink.run(&execution).await?;
-        let tag = count.map(|count| tag(&self.portal.statement.syntax, &plan, count));
+        let tag = match inserted_rows {
+            Some(rows) => Some(format!("SELECT {rows}")),
+            None => count.map(|count| tag(&self.portal.statement.syntax, &plan, count)),
+        };
         drop(execution);
         if cx.is_lone {
             check_deferred(cx.transaction).await?;
@@ -396,8 +409,13 @@ impl Step {
     /// Returns true for a statement that PostgreSQL refuses within a transaction block.
     pub(super) fn must_be_alone(&self) -> bool {
         let Statement::Ddl(tag, ddl) = &*self.portal.statement.syntax else { return false };
-        matches!(&**tag, "VACUUM" | "CREATE DATABASE" | "DROP DATABASE")
-            || matches!(&**ddl, Ddl::CreateIndex(it) if it.is_concurrent)
+        match &**ddl {
+            Ddl::CreateIndex(index) => index.is_concurrent,
+            Ddl::Reindex { scope, is_concurrent, .. } => {
+                *is_concurrent || !matches!(scope, ReindexScope::Index | ReindexScope::Table)
+            }
+            _ => matches!(&**tag, "VACUUM" | "CREATE DATABASE" | "DROP DATABASE"),
+        }
     }
 }
 
@@ -428,6 +446,7 @@ fn shortcut(plan: &Plan, settings: &Settings) -> Option<Shortcut> {
 fn tag(syntax: &Statement, plan: &Plan, count: u64) -> String {
     match (syntax, &plan.action) {
         (Statement::Ddl(tag, _), _) => tag.clone(),
+        (Statement::CreateTableAs(_), _) => "CREATE TABLE AS".to_owned(),
         (Statement::Explain(_), _) => "EXPLAIN".to_owned(),
         (Statement::Declare { .. }, _) => "DECLARE CURSOR".to_owned(),
         (Statement::Show(_), _) => "SHOW".to_owned(),

@@ -11,11 +11,13 @@ pub enum Ddl {
     CreateSchema {
         name: String,
         may_exist: bool,
+        /// The tables, views, indexes and sequences that it creates in the schema.
+        elements: Vec<Ddl>,
     },
     CreateTable {
         name: Name,
         may_exist: bool,
-        columns: Vec<ColumnDefinition>,
+        columns: Vec<ColumnSource>,
         constraints: Vec<Constraint>,
     },
     CreateView {
@@ -61,6 +63,11 @@ pub enum Ddl {
         tables: Vec<Name>,
         is_exclusive: bool,
     },
+    Reindex {
+        scope: ReindexScope,
+        name: Name,
+        is_concurrent: bool,
+    },
     /// A later transaction of an online build. No text stands for it.
     Build(BuildStep),
     /// `ALL` has no names.
@@ -89,6 +96,17 @@ impl fmt::Display for ObjectKind {
     }
 }
 
+/// The kind of object whose indexes `REINDEX` rebuilds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReindexScope {
+    Index,
+    Table,
+    Schema,
+    Database,
+    /// The catalog of a database, which has no indexes.
+    System,
+}
+
 #[derive(Clone, Debug)]
 pub struct BuildStep {
     pub table: u32,
@@ -96,10 +114,25 @@ pub struct BuildStep {
     pub phase: BuildPhase,
     /// The rows that earlier steps have read.
     pub rows: usize,
+    /// `Some` if the build is a part of `REINDEX`.
+    pub renewal: Option<Renewal>,
+}
+
+/// The work that is left of a `REINDEX`.
+#[derive(Clone, Debug)]
+pub struct Renewal {
+    /// The index whose entries the present build replaces.
+    pub index: u32,
+    /// The indexes that follow, the next one last.
+    pub waiting: Vec<u32>,
+    /// True to build even the indexes of small tables online.
+    pub is_concurrent: bool,
 }
 
 #[derive(Clone, Debug)]
 pub enum BuildPhase {
+    /// Rebuilds an index at once, or begins the build of a copy.
+    Renew,
     /// Adds the entries of some rows: the first ones, or those after a key.
     Fill(Option<Vec<u8>>),
     Publish,
@@ -157,6 +190,35 @@ pub enum ColumnChange {
     },
 }
 
+/// An entry of `CREATE TABLE` that gives the table columns.
+#[derive(Debug)]
+pub enum ColumnSource {
+    Definition(Box<ColumnDefinition>),
+    Like(Like),
+}
+
+/// `LIKE`, which copies the columns of another relation.
+#[derive(Debug)]
+pub struct Like {
+    pub relation: Name,
+    /// The properties that are copied too.
+    pub included: Vec<Property>,
+}
+
+/// An option of `INCLUDING` and `EXCLUDING`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Property {
+    Comments,
+    Compression,
+    Constraints,
+    Defaults,
+    Generated,
+    Identity,
+    Indexes,
+    Statistics,
+    Storage,
+}
+
 #[derive(Debug)]
 pub struct ColumnDefinition {
     pub name: String,
@@ -203,7 +265,7 @@ pub struct IndexOptions {
 #[derive(Debug)]
 pub struct KeyDefinition {
     pub text: String,
-    pub operator_class: Option<String>,
+    pub operator_class: Option<Name>,
     pub direction: Direction,
 }
 

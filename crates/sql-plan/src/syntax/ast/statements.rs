@@ -155,6 +155,17 @@ impl From<Body> for Query {
     }
 }
 
+impl Query {
+    /// Removes the `INTO` of its first `SELECT`, and returns that table.
+    pub fn take_into(&mut self) -> Option<Name> {
+        match &mut self.body {
+            Body::Select(select) => select.into.take().map(|name| *name),
+            Body::Set { sides, .. } => sides[0].take_into(),
+            Body::Values(_) | Body::Write(_) => None,
+        }
+    }
+}
+
 #[derive(Debug, Default, PartialEq)]
 pub struct With {
     pub is_recursive: bool,
@@ -207,6 +218,8 @@ pub struct Select {
     pub is_distinct: bool,
     pub distinct_on: Vec<Expr>,
     pub targets: Vec<Target>,
+    /// The table of `INTO`. Where that clause is allowed, the parser makes it a [`TableFromQuery`].
+    pub into: Option<Box<Name>>,
     pub from: Vec<FromItem>,
     pub filter: Option<Expr>,
     pub groups: Vec<Expr>,
@@ -325,9 +338,34 @@ pub enum Statement {
     },
     /// `FETCH`, or `MOVE` with false.
     Fetch(String, Movement, bool),
+    CreateTableAs(Box<TableFromQuery>),
     /// With its command tag.
     Ddl(String, Rc<Ddl>),
     Control(&'static str, Control),
+}
+
+impl Statement {
+    /// Returns the name of the prepared statement that it runs.
+    pub fn executed_name(&self) -> Option<&str> {
+        match self {
+            Self::Execute(name, _) => Some(name),
+            Self::CreateTableAs(table) => table.source.executed_name(),
+            _ => None,
+        }
+    }
+}
+
+/// `CREATE TABLE AS`, or `SELECT INTO`.
+#[derive(Debug)]
+pub struct TableFromQuery {
+    pub name: Name,
+    pub may_exist: bool,
+    /// Other names for the first columns.
+    pub columns: Vec<String>,
+    /// A query, or an `EXECUTE`.
+    pub source: Statement,
+    /// False for `WITH NO DATA`.
+    pub has_data: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
