@@ -219,7 +219,7 @@ impl Binder {
     }
 
     /// Checks that the functions with a name lie in the schema that the call names.
-    fn check_schema(&self, name: &ast::Name, candidates: &[&Function]) -> Result<()> {
+    pub(super) fn check_schema(&self, name: &ast::Name, candidates: &[&Function]) -> Result<()> {
         let is_in_information_schema =
             candidates.iter().any(|function| function.is_in_information_schema);
         let own_schema = if is_in_information_schema { INFORMATION_SCHEMA } else { SYSTEM_SCHEMA };

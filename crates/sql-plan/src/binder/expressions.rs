@@ -127,7 +127,7 @@ impl Binder {
     }
 
     /// Resolves a type, and makes the plan rely on its descriptor.
-    fn data_type(&mut self, syntax: &TypeName) -> Result<(Type, Modifier)> {
+    pub(super) fn data_type(&mut self, syntax: &TypeName) -> Result<(Type, Modifier)> {
         // The enum of a stored definition may have another name by now.
         let known = self.relations.iter().find(|known| known.name == syntax.name);
         let known = known.and_then(|known| self.namespace.catalog.get(known.id)?.as_type());

@@ -86,6 +86,11 @@ impl Binder {
                     self.with_needs(|it| it.function_item(call, name, *has_ordinality))?;
                 (lateral(node, needs), relation)
             }
+            Source::Record { call, fields } => {
+                let ((node, relation), needs) =
+                    self.with_needs(|binder| binder.json_rows(call, fields))?;
+                (lateral(node, needs), relation)
+            }
             Source::Join { kind, sides, condition } => {
                 let outer_first_rival = self.scope().first_rival;
                 if alias.is_some() {

@@ -9,6 +9,7 @@ mod edits;
 mod expressions;
 mod from;
 mod grouping;
+mod json_rows;
 mod queries;
 mod records;
 mod restatement;

@@ -133,7 +133,7 @@ impl Binder {
         Ok(self.record_of(columns, ty))
     }
 
-    fn record_of(&mut self, columns: Vec<Named>, ty: Type) -> Expr {
+    pub(super) fn record_of(&mut self, columns: Vec<Named>, ty: Type) -> Expr {
         let field = |(name, value): &Named| Field {
             name: name.clone(),
             ty: value.ty,

@@ -330,13 +330,17 @@ impl Parser<'_> {
                 _ => fail!(Syntax, "syntax error at or near \")\""),
             }
         } else if is_lateral || self.is_at_function() {
-            Source::Function { call: self.primary()?, has_ordinality: self.eat("with ordinality") }
+            let (call, has_ordinality) = (self.primary()?, self.eat("with ordinality"));
+            if self.is_at_column_definitions() {
+                if has_ordinality {
+                    fail!(Syntax, "WITH ORDINALITY cannot be used with a column definition list");
+                }
+                return self.record_item(call);
+            }
+            Source::Function { call, has_ordinality }
         } else {
             Source::Relation(self.table_name()?)
         };
-        if matches!(source, Source::Function { .. }) && self.is_at_column_definitions() {
-            return unsupported("a column definition list");
-        }
         let alias = if self.eat("as") || self.is_at_identifier() {
             Some(Alias { name: self.identifier()?, columns: self.optional_columns()? })
         } else if let Source::Query { .. } = source {
@@ -345,6 +349,19 @@ impl Parser<'_> {
             None
         };
         Ok(FromItem { source, alias })
+    }
+
+    /// Parses the `AS t (a int, b text)` behind a call. It may lack `AS` or the name.
+    fn record_item(&mut self, call: Expr) -> Result<FromItem> {
+        self.eat("as");
+        let name = (self.peek() != "(").then(|| self.identifier()).transpose()?;
+        let fields = self.tuple(|parser| {
+            let field = FieldDefinition { name: parser.identifier()?, ty: parser.type_name()? };
+            parser.after("collate", Self::collation)?;
+            Ok(field)
+        })?;
+        let alias = name.map(|name| Alias { name, columns: Vec::new() });
+        Ok(FromItem { source: Source::Record { call, fields }, alias })
     }
 
     /// Tells a call from the name of a table, in `FROM`.

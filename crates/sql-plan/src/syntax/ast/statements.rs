@@ -244,9 +244,30 @@ pub struct FromItem {
 #[derive(Debug, PartialEq)]
 pub enum Source {
     Relation(Name),
-    Query { query: Box<Query>, is_lateral: bool },
-    Function { call: Expr, has_ordinality: bool },
-    Join { kind: JoinKind, sides: Box<[FromItem; 2]>, condition: JoinCondition },
+    Query {
+        query: Box<Query>,
+        is_lateral: bool,
+    },
+    Function {
+        call: Expr,
+        has_ordinality: bool,
+    },
+    /// A call with a column definition list, as in `json_to_record(j) AS t (a int)`.
+    Record {
+        call: Expr,
+        fields: Vec<FieldDefinition>,
+    },
+    Join {
+        kind: JoinKind,
+        sides: Box<[FromItem; 2]>,
+        condition: JoinCondition,
+    },
+}
+
+#[derive(Debug, PartialEq)]
+pub struct FieldDefinition {
+    pub name: String,
+    pub ty: TypeName,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
