@@ -126,8 +126,8 @@ impl Binder {
 
     /// Makes one array of the arguments of a variadic parameter that has a fixed type.
     ///
-    /// A dump of PostgreSQL spells `f(a, 'b')` as `f(a, VARIADIC ARRAY['b'])`. Both must be the same
-    /// expression, so that a query with the first one finds an index with the second one.
+    /// A dump of PostgreSQL spells `f(a, 'b')` as `f(a, VARIADIC ARRAY['b'])`. Both must be the
+    /// same expression, so that a query with the first one finds an index with the second one.
     fn pack(&self, callee: &mut Callee, arguments: &mut Vec<Expr>) -> Result<()> {
         if let [fixed @ .., last] = callee.function.parameters
             && let ParameterType::Exact(element) = last.ty

@@ -213,7 +213,7 @@ impl Parser<'_> {
         Ok(statement)
     }
 
-    /// Parses an item of `GROUP BY`. A list in parentheses stands for its members, and not for a row.
+    /// Parses an item of `GROUP BY`. A list in parentheses stands for its members, not for a row.
     fn group_keys(&mut self) -> Result<Vec<Expr>> {
         self.refuse(
             "GROUP BY",

@@ -301,10 +301,22 @@ pub fn resolve(
     }
     let mut left: Vec<_> =
         candidates.filter(|candidate| candidate.instantiate(arguments).is_some()).collect();
+    prefer_fixed_parameters(&mut left, arguments.len());
     prefer_known_types(&mut left, arguments);
     prefer_categories_of_constants(&mut left, arguments);
     prefer_the_only_known_type(&mut left, arguments);
     left.into_iter().filter_map(|candidate| candidate.instantiate(arguments)).collect()
+}
+
+/// Drops a variadic candidate if one that is not variadic takes the same types.
+fn prefer_fixed_parameters(left: &mut Vec<Candidate<'_>>, count: usize) {
+    let fixed: Vec<_> = left.iter().copied().filter(|other| !is_variadic(other.function)).collect();
+    left.retain(|candidate| {
+        let takes_the_same = |other: &Candidate<'_>| {
+            (0..count).all(|argument| other.parameter(argument) == candidate.parameter(argument))
+        };
+        !is_variadic(candidate.function) || !fixed.iter().any(takes_the_same)
+    });
 }
 
 /// Keeps the candidates with the most exact arguments, and of those the ones that cast the most
@@ -335,7 +347,7 @@ fn prefer_categories_of_constants(left: &mut Vec<Candidate<'_>>, arguments: &[Ty
         let categories: Vec<_> = left.iter().map(|other| category(*other, position)).collect();
         match categories[..] {
             _ if categories.contains(&Category::String) => {
-                wanted.push((position, Category::String))
+                wanted.push((position, Category::String));
             }
             [first, ..] if categories.iter().all(|other| *other == first) => {
                 wanted.push((position, first));

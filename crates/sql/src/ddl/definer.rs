@@ -201,8 +201,8 @@ impl Definer<'_, '_> {
         self.unless_skipped(found.ok_or_else(absence), may_be_absent)
     }
 
-    /// Like [`Definer::find`], for a statement that is not `DROP`. That reports a missing index as a
-    /// missing relation.
+    /// Like [`Definer::find`], for a statement that is not `DROP`. That reports a missing index as
+    /// a missing relation.
     pub(super) fn find_to_change(
         &mut self,
         kind: ObjectKind,

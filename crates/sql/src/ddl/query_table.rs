@@ -1,6 +1,6 @@
 //! `CREATE TABLE AS` and `SELECT INTO`.
 //!
-//! The rows are written like those of `INSERT … SELECT`, so they have the limits of one transaction.
+//! The rows are written like those of `INSERT … SELECT`, within the limits of one transaction.
 //! Their number is in the command tag, which a replay must repeat.
 
 use palisade_sql_plan::{
@@ -25,7 +25,7 @@ pub(crate) struct Query<'a> {
 }
 
 impl Definer<'_, '_> {
-    /// Returns the number of the rows, or `None` if the query has not run.
+    /// Returns the number of rows for the tag `SELECT`, or `None` for the tag `CREATE TABLE AS`.
     pub(crate) async fn create_table_as(
         &mut self,
         syntax: &TableFromQuery,
@@ -48,7 +48,8 @@ impl Definer<'_, '_> {
         let table = Object { columns, ..Object::new(id, schema, &syntax.name.name, Body::Table) };
         self.transaction.put_object(table).await?;
         if !syntax.has_data {
-            return Ok(None);
+            // PostgreSQL reports `SELECT 0` only for `AS EXECUTE`.
+            return Ok(query.executed.map(|_| 0));
         }
         self.insert_rows(id, &syntax.source, query).await.map(Some)
     }

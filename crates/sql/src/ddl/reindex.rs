@@ -46,7 +46,15 @@ impl Definer<'_, '_> {
             // As in PostgreSQL, `CONCURRENTLY` skips an invalid index unless it is named.
             let is_wanted =
                 |index: &&Index| !index.holds_rows() && (index.is_valid || !is_concurrent);
-            for table in self.tables_in(scope, name)? {
+            let tables = self.tables_in(scope, name)?;
+            let is_of_catalog = tables.iter().all(|table| table.is_system());
+            if is_concurrent
+                && is_of_catalog
+                && matches!(scope, ReindexScope::Table | ReindexScope::System)
+            {
+                fail!(NotSupported, "cannot reindex system catalogs concurrently");
+            }
+            for table in tables {
                 ids.extend(table.indexes.iter().filter(is_wanted).map(|index| index.id));
             }
         }
@@ -120,7 +128,7 @@ impl Definer<'_, '_> {
                 return self.add_copy(step).await;
             }
             BuildPhase::Renew => self.rebuild(*old).await?,
-            // Either an earlier try has published the copy, or it was dropped. So it is built again.
+            // An earlier try has published the copy, or it was dropped. So it is built again.
             BuildPhase::Publish if !exists(step.index) => {
                 self.continue_with([&waiting[..], &[*old]].concat(), *is_concurrent);
                 return Ok(());
