@@ -64,7 +64,7 @@ impl Accumulator {
                 self.total += i128::from(value.int());
             }
             Aggregate::Sum | Aggregate::Average => {
-                self.value = plus(&self.value, value, call.result)?
+                self.value = plus(&self.value, value, call.result)?;
             }
             Aggregate::Variance { .. } => {
                 self.add_to_variance(&call.cast(0, call.result)?, call.result)?;
