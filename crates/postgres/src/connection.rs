@@ -229,7 +229,7 @@ impl Connection<'_> {
         [true, false].into_iter().for_each(|is_portal| self.objects.close(is_portal, ""));
         let mut statements = Statement::parse(text)?.into_iter();
         while let Some(statement) = statements.next() {
-            let portal = Portal { encoding: self.follow_encoding(), ..statement.into() };
+            let portal = Portal::from(statement).for_client(self.follow_encoding());
             self.run(&portal, None, u64::MAX, statements.len() == 0).await?;
         }
         Ok(())

@@ -157,7 +157,8 @@ impl Objects {
             name.to_owned(),
             (
                 OpenPortal {
-                    portal: Portal { statement, parameters, binary_columns, encoding },
+                    portal: Portal { binary_columns, ..Portal::new(statement, parameters) }
+                        .for_client(encoding),
                     rest: None,
                 },
                 bytes,

@@ -68,6 +68,7 @@ const TRANSCRIPTS: &[&str] = &[
     "catalogs",
     "settings",
     "copy",
+    "json_rows",
     "patterns",
     "functions",
     "dates",
@@ -109,7 +110,8 @@ fn signatures(port: u16) -> String {
         (
             "pg_proc",
             "oid",
-            "proname, proargtypes, prorettype, prokind, proretset, provariadic, pronargdefaults",
+            "proname, proargtypes, prorettype, prokind, proretset, provariadic, pronargdefaults, \
+             proargnames",
         ),
     ];
     let (mut own, mut asked) = (Wire::fresh(server(), "own"), Wire::fresh(port, "signatures"));

@@ -8,7 +8,8 @@ use std::{
 use palisade_sql_values::{
     error::{Code, Result},
     rows::Stored,
-    types::{Type, Value},
+    time::{IntervalStyle, ZoneSetting},
+    types::{Style, Type, Value},
 };
 
 use super::{
@@ -22,7 +23,6 @@ use crate::{
         Column, Definition, Mention, NamedObject, NamedPart, Namespace, Object, Oid, PartId,
     },
     plan::{Deparser, Expr},
-    settings::Settings,
     syntax::{
         ast::{Lock, Name},
         parse,
@@ -47,15 +47,19 @@ impl Binder {
         definition: &Definition,
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let mut settings = Settings::new(&self.namespace.settings.user);
-        settings.set("timezone", &definition.zone)?;
+        let mut style =
+            Style { zone: ZoneSetting::parse(&definition.zone)?.zone, ..Style::DEFAULT };
+        style.dates.order = definition.date_order;
+        if definition.has_standard_intervals {
+            style.intervals = IntervalStyle::SqlStandard;
+        }
         let names = definition.parts.iter().map(|part| (part.id, part.name.clone())).collect();
         let outer = (
             mem::replace(&mut self.scopes, vec![Scope::default()]),
             mem::take(&mut self.ctes),
             mem::replace(&mut self.relations, definition.relations.clone()),
             mem::replace(&mut self.parts, Parts::Stored(names)),
-            mem::replace(&mut self.namespace.style, settings.style),
+            mem::replace(&mut self.namespace.style, style),
             mem::replace(&mut self.namespace.now_us, definition.created_us),
         );
         // Its places are those of the outer text.
@@ -198,6 +202,9 @@ impl Binder {
         });
         let mut seen = BTreeSet::new();
         let ordered = BTreeSet::from_iter(uses).into_iter().map(|(_, part)| part);
+        // Only a quoted constant depends on the style, and other texts keep the older format.
+        let style =
+            if text.contains(['\'', '$']) { &self.namespace.style } else { &Style::DEFAULT };
         Ok(Definition {
             mentions,
             text: text.to_owned(),
@@ -205,6 +212,8 @@ impl Binder {
             parts: ordered.filter(|part| seen.insert(part.id)).collect(),
             zone: self.namespace.settings.get("timezone")?.1.to_owned(),
             created_us: self.namespace.now_us,
+            date_order: style.dates.order,
+            has_standard_intervals: style.intervals == IntervalStyle::SqlStandard,
         })
     }
 }
@@ -254,6 +263,15 @@ pub fn show_definition(
     binder.keeps_constants = true;
     deparser.add_table(table, 0);
     Ok(deparser.show(&binder.stored(definition, |it| it.in_table(table, &definition.text, role))?))
+}
+
+/// Returns a text from which an expression can be defined again, in any style.
+pub fn copy_definition(
+    namespace: &Namespace,
+    table: &Object,
+    definition: (&Definition, Role<'_>),
+) -> Result<String> {
+    show_definition(&namespace.with_default_formats(), table, definition, false)
 }
 
 /// Checks the query of a new view, and also returns its columns.

@@ -22,7 +22,9 @@ mod windows;
 mod writes;
 
 pub(crate) use definitions::columns_of_view;
-pub use definitions::{Role, bind_definition, define, define_view, show_definition};
+pub use definitions::{
+    Role, bind_definition, copy_definition, define, define_view, show_definition,
+};
 pub use edits::{Edit, Edits};
 pub use restatement::edits_of_view;
 pub use statements::{Prepared, bind, bind_filling, bind_over_keys};

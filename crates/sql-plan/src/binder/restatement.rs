@@ -80,7 +80,10 @@ impl Binder {
         };
         let ty = constant.ty;
         let varies = ty == Type::Regclass
-            || matches!(ty.scalar().category(), Category::Enum | Category::Datetime);
+            || matches!(
+                ty.scalar().category(),
+                Category::Enum | Category::Datetime | Category::Timespan
+            );
         if varies && let Ok(text) = ty.format_text(value, &restatement.namespace.style) {
             let text = quote_literal(&text);
             restatement.edits.literals.push(Edit { bytes: place.0, text });

@@ -8,6 +8,7 @@ use palisade_sql_values::{
 };
 
 use super::{
+    queries::Rows,
     scope::{Clause, Named},
     state::Binder,
 };

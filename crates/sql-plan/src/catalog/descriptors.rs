@@ -6,6 +6,7 @@ pub use palisade_sql_values::types::Oid;
 use palisade_sql_values::{
     error::{Result, unsupported},
     rows::Direction,
+    time::DateOrder,
     types::{FIRST_OID, Field, Modifier, Type, Value},
 };
 
@@ -214,6 +215,10 @@ pub struct Definition {
     pub zone: String,
     /// The time for which a constant such as `'now'` stands.
     pub created_us: i64,
+    /// The order of `DateStyle`, in which a constant such as `'01/02/03'` is read.
+    pub date_order: DateOrder,
+    /// True if `IntervalStyle` was `sql_standard`, in which `'-1 2:00'` has one sign for all.
+    pub has_standard_intervals: bool,
 }
 
 /// An object, with the name that a [`Definition`] has for it.

@@ -1,6 +1,6 @@
 //! Resolves names by the search path.
 
-use std::{any::Any, rc::Rc};
+use std::{any::Any, borrow::Cow, rc::Rc};
 
 use palisade_sql_values::{
     error::{Code, Result, unsupported},
@@ -60,6 +60,14 @@ impl Namespace {
         let found =
             [OWNER, DATABASE_OWNER].into_iter().find(|role| self.role_name(*role) == Some(name));
         found.ok_or_else(|| error!(UndefinedObject, "role \"{name}\" does not exist"))
+    }
+
+    /// Returns it with the default formats of values, for a text that is stored or read again.
+    pub fn with_default_formats(&self) -> Cow<'_, Self> {
+        match self.style.with_default_formats() {
+            Cow::Borrowed(_) => Cow::Borrowed(self),
+            Cow::Owned(style) => Cow::Owned(Self { style, ..self.clone() }),
+        }
     }
 
     /// Returns true if a text has the same plan in both.

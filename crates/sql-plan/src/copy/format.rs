@@ -157,7 +157,9 @@ impl CopyFormat {
         for ((position, Column { ty, modifier, .. }), field) in columns.zip(&fields) {
             let parse = |bytes| match ty {
                 // The fields of the column decide what a number without a unit counts.
-                Type::Interval => parse_interval(&encoding.decode(bytes)?, *modifier, &namespace.style),
+                Type::Interval => {
+                    parse_interval(&encoding.decode(bytes)?, *modifier, &namespace.style)
+                }
                 _ => ty.parse_text(&encoding.decode(bytes)?, namespace),
             };
             set_fitted(position, field.as_deref().map(parse))?;

@@ -186,7 +186,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3943 acldefault(kind: Char, owner: Oid) -> [Aclitem] => default_rights(call, kind, owner)?;
     }
     Stable Set {
-        1689 aclexplode(acl: [Aclitem]) -> Record, columns(GRANT) => grants(call, acl)?;
+        1689 aclexplode(acl: [Aclitem]) -> Record, columns(GRANT), named() => grants(call, acl)?;
     }
 };
 

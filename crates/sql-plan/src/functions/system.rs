@@ -67,12 +67,12 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
     Stable Set {
         1686 pg_get_keywords() -> Record, columns(KEYWORD) => keywords()?;
-        2289 pg_options_to_table(options: [Text]) -> Record, columns(OPTION)
-            => options_as_rows(options)?;
+        2289 pg_options_to_table(options_array: [Text]) -> Record, columns(OPTION), named()
+            => options_as_rows(options_array)?;
     }
     Volatile Set {
-        3425 pg_partition_ancestors(table: Regclass)
-            -> Regclass, columns(&[Column::new("relid", Type::Regclass)])
+        3425 pg_partition_ancestors(partitionid: Regclass)
+            -> Regclass, columns(&[Column::new("relid", Type::Regclass)]), named()
             => None::<Value>;
     }
 };

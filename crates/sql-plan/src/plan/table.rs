@@ -40,7 +40,9 @@ impl Target {
         row: &[Value],
         namespace: &Namespace,
     ) -> Result<Option<Row>> {
-        let evaluation = Evaluation { slots: row, ..Evaluation::without_inputs(namespace) };
+        // An entry must not depend on the session, although a cast to text counts as immutable.
+        let namespace = namespace.with_default_formats();
+        let evaluation = Evaluation { slots: row, ..Evaluation::without_inputs(&namespace) };
         for condition in &self.indexes[index].predicate {
             if !evaluation.immediate(condition)?.is_true() {
                 return Ok(None);

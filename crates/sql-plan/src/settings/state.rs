@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 use palisade_sql_values::{
     encoding::Encoding,
     error::{Error, Result, unsupported},
-    time::Zone,
-    types::{Style, Type, WithoutCatalog, parse_bool},
+    time::{DateStyle, IntervalStyle, ZoneSetting},
+    types::{ByteaOutput, ExtraFloatDigits, Style, Type, WithoutCatalog, parse_bool},
 };
 
 use super::{
@@ -186,6 +186,17 @@ impl Settings {
     fn apply(&mut self, name: &str, value: String) -> Result<String> {
         let (style, invalid) = (&mut self.style, || invalid(name, &value));
         match name {
+            "bytea_output" => style.bytea = ByteaOutput::parse(&value).ok_or_else(invalid)?,
+            "DateStyle" => {
+                style.dates = DateStyle::parse(&value, style.dates).ok_or_else(invalid)?;
+                return Ok(style.dates.to_string());
+            }
+            "extra_float_digits" => {
+                style.float_digits = ExtraFloatDigits::parse(&value).ok_or_else(invalid)?;
+            }
+            "IntervalStyle" => {
+                style.intervals = IntervalStyle::parse(&value).ok_or_else(invalid)?
+            }
             "client_encoding" => {
                 self.encoding = Encoding::named(&value)?;
                 // Earlier releases have reported `SQL_ASCII` so, and some drivers accept no other.
@@ -207,11 +218,9 @@ impl Settings {
             }
             "search_path" => self.path = self.parse_path(&value).ok_or_else(invalid)?,
             "TimeZone" => {
-                style.zone = value.parse().map_or_else(
-                    |_| Zone::named(&value),
-                    |hours: f64| Zone::fixed((hours * 3600.0) as i64),
-                )?;
-                return Ok(style.zone.name().unwrap_or(&value).to_owned());
+                let ZoneSetting { zone, shown } = ZoneSetting::parse(&value)?;
+                style.zone = zone;
+                return Ok(shown);
             }
             _ => {}
         }

@@ -60,13 +60,13 @@ impl Parser<'_> {
         let modes = [("transaction", ""), ("session characteristics as transaction", "default_")];
         let settings = match self.choose(&modes) {
             Some(prefix) => self.transaction_modes(prefix)?,
-            None => vec![self.assignment()?],
+            None => vec![self.setting_change()?],
         };
         Ok(Control::Set { settings, is_local })
     }
 
     /// Returns the name of a setting, and its value unless that is the default.
-    pub(super) fn assignment(&mut self) -> Result<(String, Option<String>)> {
+    fn setting_change(&mut self) -> Result<(String, Option<String>)> {
         const SPECIAL: [(&str, &str); 6] = [
             ("time zone", "timezone"),
             ("session authorization", "session_authorization"),

@@ -1,6 +1,6 @@
 //! Access methods and operator classes. All indexes are ordered, so they are shown as `btree`.
 
-use palisade_sql_values::types::{Oid, Type};
+use palisade_sql_values::types::{Oid, Type, is_implicit};
 
 use super::declaration::{SystemTable, no_function, system_table};
 use crate::catalog::{
@@ -43,7 +43,9 @@ const PG_OPFAMILY: SystemTable = system_table!(2753 pg_opfamily |_|
     }
 );
 
-struct Class {
+/// A way to order the keys of an index.
+#[derive(Debug)]
+pub struct OperatorClass {
     oid: Oid,
     name: &'static str,
     family: Oid,
@@ -51,15 +53,15 @@ struct Class {
     is_default: bool,
 }
 
-const fn default(oid: Oid, name: &'static str, family: Oid, ty: Type) -> Class {
-    Class { oid, name, family, ty, is_default: true }
+const fn default(oid: Oid, name: &'static str, family: Oid, ty: Type) -> OperatorClass {
+    OperatorClass { oid, name, family, ty, is_default: true }
 }
 
-const fn other(oid: Oid, name: &'static str, family: Oid, ty: Type) -> Class {
-    Class { is_default: false, ..default(oid, name, family, ty) }
+const fn other(oid: Oid, name: &'static str, family: Oid, ty: Type) -> OperatorClass {
+    OperatorClass { is_default: false, ..default(oid, name, family, ty) }
 }
 
-const CLASSES: &[Class] = &[
+const CLASSES: &[OperatorClass] = &[
     default(10000, "array_ops", 397, Type::Anyarray),
     default(10003, "bool_ops", 424, Type::Bool),
     default(10004, "bpchar_ops", 426, Type::Bpchar),
@@ -109,17 +111,39 @@ const FAMILIES: &[(Oid, &str)] = &[
     (2968, "uuid_ops"),
 ];
 
-/// Returns the OID of the class that a key of an index names, or else that of its type's default.
-pub(super) fn operator_class(named: Option<&str>, ty: Type) -> Oid {
-    let ordered_as = match ty {
+/// Returns the type whose classes order the values of a type.
+fn ordered_as(ty: Type) -> Type {
+    match ty {
         Type::Array(_) => Type::Anyarray,
         Type::Enum(_) => Type::Anyenum,
         Type::Varchar => Type::Text,
         _ => ty,
+    }
+}
+
+impl OperatorClass {
+    /// Returns the class of `btree` with a name.
+    pub fn named(name: &str) -> Option<&'static Self> {
+        CLASSES.iter().find(|class| class.name == name)
+    }
+
+    /// Returns true if it gives a type the order that the type has without a class.
+    pub fn is_default_of(&self, ty: Type) -> bool {
+        let default = CLASSES.iter().find(|class| class.is_default && class.ty == ordered_as(ty));
+        default.is_some_and(|default| (default.family, default.ty) == (self.family, self.ty))
+    }
+
+    /// Returns true if it can order the values of a type.
+    pub fn accepts(&self, ty: Type) -> bool {
+        is_implicit(ordered_as(ty), self.ty)
+    }
+}
+
+/// Returns the OID of the class that a key of an index names, or else that of its type's default.
+pub(super) fn operator_class(named: Option<&str>, ty: Type) -> Oid {
+    let class = match named {
+        Some(name) => OperatorClass::named(name),
+        None => CLASSES.iter().find(|class| class.is_default && class.is_default_of(ty)),
     };
-    let fits = |class: &&Class| match named {
-        Some(name) => class.name == name,
-        None => class.is_default && class.ty == ordered_as,
-    };
-    CLASSES.iter().find(fits).map_or(0, |class| class.oid)
+    class.map_or(0, |class| class.oid)
 }

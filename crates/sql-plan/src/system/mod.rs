@@ -20,5 +20,6 @@ mod routines;
 mod server;
 mod types;
 
+pub use access_methods::OperatorClass;
 pub use declaration::{Progress, Source, SystemTable};
 pub use registry::{new_catalog, table};

@@ -1,6 +1,6 @@
 //! Functions of `bytea`: its parts, its encodings as text, and digests.
 
-use std::ops::Range;
+use std::{borrow::Cow, ops::Range};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use md5::Md5;
@@ -11,10 +11,11 @@ use super::{
     strings::{Kept, join, substring_range},
 };
 use crate::{
-    error::{Result, unsupported},
+    encoding::Encoding,
+    error::Result,
     functions,
     limits::{check_size, check_work},
-    types::{parse_escaped, parse_hex, utf8},
+    types::{parse_escaped, parse_hex},
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -59,13 +60,13 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
     Stable Strict {
         1717 convert_to(text: Text, encoding: Name) -> Bytea, follows_arguments()
-            => check_encoding(encoding).map(|()| text.as_bytes())?;
+            => &*Encoding::named(encoding)?.encode(text)?;
         1714 convert_from(bytes: Bytea, encoding: Name) -> Text, follows_arguments()
-            => check_encoding(encoding).and_then(|()| utf8(bytes))?;
+            => &*decode_text(bytes, encoding)?;
         1813 convert(bytes: Bytea, from: Name, to: Name) -> Bytea
-            => check_encoding(from).and(check_encoding(to)).and_then(|()| utf8(bytes))?.as_bytes();
+            => &*Encoding::named(to)?.encode(&decode_text(bytes, from)?)?;
         1713 length(bytes: Bytea, encoding: Name) -> Int4
-            => check_encoding(encoding).and_then(|()| utf8(bytes))?.chars().count();
+            => decode_text(bytes, encoding)?.chars().count();
     }
 };
 
@@ -143,11 +144,9 @@ fn with_bit(bytes: &[u8], index: i64, bit: i64) -> Result<Vec<u8>> {
     }
 }
 
-fn check_encoding(encoding: &str) -> Result<()> {
-    match &*encoding.to_lowercase() {
-        "utf8" | "utf-8" => Ok(()),
-        _ => unsupported(format_args!("the encoding {encoding}")),
-    }
+fn decode_text<'a>(bytes: &'a [u8], encoding: &str) -> Result<Cow<'a, str>> {
+    let text = Encoding::named(encoding)?.decode(bytes)?;
+    check_size(text.len()).map(|()| text)
 }
 
 fn encode(bytes: &[u8], format: &str) -> Result<String> {

@@ -39,7 +39,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         5054 jsonb_set_lax(
             jsonb_in: Jsonb, path: [Text], replacement: Jsonb, create_if_missing: Bool = "true",
             null_value_treatment: Text = "use_json_null",
-        ) -> Jsonb
+        ) -> Jsonb, named()
             => match (jsonb_in, path, create_if_missing) {
                 (Some(json), Some(path), Some(creates)) => {
                     set_lax(json, path, replacement, creates, null_value_treatment)?

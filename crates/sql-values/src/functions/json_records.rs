@@ -15,7 +15,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Stable CalledOnNull {
         3960 json_populate_record(
             base: AnyElement, from_json: Json, use_json_as_text: Bool = "false",
-        ) -> AnyElement
+        ) -> AnyElement, named()
             => populate(call, base, from_json)?;
         3209 jsonb_populate_record(base: AnyElement, from_json: Jsonb) -> AnyElement
             => populate(call, base, from_json)?;

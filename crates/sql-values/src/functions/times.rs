@@ -98,7 +98,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3464 make_interval(
             years: Int4 = "0", months: Int4 = "0", weeks: Int4 = "0", days: Int4 = "0",
             hours: Int4 = "0", mins: Int4 = "0", secs: Float8 = "0.0",
-        ) -> Interval
+        ) -> Interval, named()
             => make_interval(12 * years + months, 7 * weeks + days, 60 * hours + mins, secs)?;
     }
     Stable Strict {
@@ -118,12 +118,12 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
 
         3462 make_timestamptz(
             year: Int4, month: Int4, mday: Int4, hour: Int4, min: Int4, sec: Float8,
-        ) -> Timestamptz
+        ) -> Timestamptz, named()
             => call.style().zone
                 .resolve(make_date(year, month, mday)?, make_time(hour, min, sec)?)?;
         3463 make_timestamptz(
             year: Int4, month: Int4, mday: Int4, hour: Int4, min: Int4, sec: Float8, timezone: Text,
-        ) -> Timestamptz
+        ) -> Timestamptz, named()
             => offset_or_zone(timezone)?
                 .resolve(make_date(year, month, mday)?, make_time(hour, min, sec)?)?;
 

@@ -10,7 +10,7 @@ use crate::{
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
-        1268 parse_ident(str: Text, strict: Bool = "true") -> [Text]
+        1268 parse_ident(str: Text, strict: Bool = "true") -> [Text], named()
             => qualified_name(str, strict)?;
         6198 unistr(text: Text) -> Text => unescaped(text)?;
     }

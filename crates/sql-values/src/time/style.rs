@@ -16,9 +16,10 @@ pub enum DateFormat {
 }
 
 /// The meaning of an input such as `01/02/03`. The formats `SQL` and `Postgres` follow it too.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DateOrder {
     /// Month, day, year.
+    #[default]
     Mdy,
     /// Day, month, year.
     Dmy,

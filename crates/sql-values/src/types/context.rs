@@ -1,6 +1,6 @@
 //! All that the meaning of a value depends on, beyond its type.
 
-use std::{any::Any, rc::Rc};
+use std::{any::Any, borrow::Cow, rc::Rc};
 
 use super::{
     data_type::{Oid, Type},
@@ -27,6 +27,8 @@ pub struct Style {
     pub float_digits: ExtraFloatDigits,
 }
 
+static DEFAULT_STYLE: Style = Style::DEFAULT;
+
 impl Style {
     /// The settings of a new session.
     pub const DEFAULT: Self = Self {
@@ -37,12 +39,23 @@ impl Style {
         float_digits: ExtraFloatDigits::DEFAULT,
     };
 
-    /// Returns true if each text is the same value in both styles. Their outputs may still differ.
-    pub fn reads_like(&self, other: &Self) -> bool {
-        let spreads_sign = |style: &Self| style.intervals == IntervalStyle::SqlStandard;
-        self.zone == other.zone
-            && self.dates.order == other.dates.order
-            && spreads_sign(self) == spreads_sign(other)
+    /// Returns true if only its zone may differ from the default. Then each text is read as the
+    /// value from which it was written, also in another style.
+    #[inline]
+    pub fn has_default_formats(&self) -> bool {
+        let Self { zone: _, dates, intervals, bytea, float_digits } = *self;
+        let default = &DEFAULT_STYLE;
+        (dates, intervals, bytea, float_digits)
+            == (default.dates, default.intervals, default.bytea, default.float_digits)
+    }
+
+    /// Returns its zone with the default formats.
+    #[inline]
+    pub fn with_default_formats(&self) -> Cow<'_, Self> {
+        if self.has_default_formats() {
+            return Cow::Borrowed(self);
+        }
+        Cow::Owned(Self { zone: self.zone.clone(), ..Self::DEFAULT })
     }
 }
 

@@ -81,9 +81,6 @@ fn leading_minus_of_a_standard_interval_applies_to_all_fields() {
     let standard = Style { intervals: IntervalStyle::SqlStandard, ..Style::DEFAULT };
     assert_eq!(restated(Type::Interval, "-1 2:03:04", &standard), "-1 2:03:04");
     assert_eq!(restated(Type::Interval, "-1 2:03:04", &Style::DEFAULT), "-1 days +02:03:04");
-    assert!(!standard.reads_like(&Style::DEFAULT));
-    assert!(!style_of("UTC", "ISO, DMY").reads_like(&Style::DEFAULT));
-    assert!(style_of("UTC", "SQL, MDY").reads_like(&Style::DEFAULT));
 }
 
 #[test]

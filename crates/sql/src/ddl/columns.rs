@@ -1,7 +1,7 @@
 //! New and changed columns.
 
 use palisade_sql_plan::{
-    binder::{Role, bind_definition, define, show_definition},
+    binder::{Role, bind_definition, copy_definition, define},
     catalog::{Column, Definition, Item, KeyValue, Object, Oid, PartId},
     plan::Evaluation,
     syntax::ast::{
@@ -334,14 +334,13 @@ impl Definer<'_, '_> {
     fn redefine(&self, old: &Object, new: &mut Object, at: usize) -> Result<bool> {
         let (namespace, typed, mut has_any) = (self.namespace(), new.clone(), false);
         if let Some(default) = &old.columns[at].default {
-            let text =
-                show_definition(&namespace, old, (default, Role::Value(&old.columns[at])), false)?;
+            let text = copy_definition(&namespace, old, (default, Role::Value(&old.columns[at])))?;
             new.columns[at].default = self.default_of(&typed, at, &text)?;
         }
         let mut text_of = |definition: &Definition, role| {
             let uses = definition.columns(old.id).any(|it| it == at);
             has_any |= uses;
-            uses.then(|| show_definition(&namespace, old, (definition, role), false)).transpose()
+            uses.then(|| copy_definition(&namespace, old, (definition, role))).transpose()
         };
         for check in &mut new.checks {
             if let Some(text) = text_of(&check.condition, Role::Condition)? {

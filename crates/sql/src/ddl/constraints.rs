@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use palisade_sql_plan::{
-    binder::{Role, define, show_definition},
+    binder::{Role, copy_definition, define},
     catalog::{Check, ForeignKey, Index, IndexKey, IndexKind, Object, Oid},
     syntax::ast::{Constraint, Deferral, IndexOptions, Name, Reference, ReferentialAction, Rule},
 };
@@ -210,7 +210,7 @@ impl Definer<'_, '_> {
         else {
             return Box::pin(self.nested().validate(constraint)).await;
         };
-        let text = show_definition(&self.namespace(), &table, (condition, Role::Condition), false)?;
+        let text = copy_definition(&self.namespace(), &table, (condition, Role::Condition))?;
         if !self.has_row(table.id, &format!("NOT ({text})")).await? {
             return Ok(());
         }

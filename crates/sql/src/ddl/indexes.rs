@@ -13,11 +13,9 @@ use palisade_sql_plan::{
     syntax::ast::{
         BuildPhase, BuildStep, IndexDefinition, IndexOptions, KeyDefinition, Lock, WaitPolicy,
     },
+    system::OperatorClass,
 };
-use palisade_sql_values::{
-    error::Result,
-    types::{Type, Value, is_implicit},
-};
+use palisade_sql_values::{error::Result, types::Value};
 
 use super::definer::Definer;
 use crate::{
@@ -46,17 +44,6 @@ pub(super) fn publish(table: &mut Object, id: Oid) {
 /// Returns a number that no index of a table has.
 pub(super) fn next_number(table: &Object) -> u32 {
     table.indexes.iter().map(|index| index.number).fold(ROWS, u32::max) + 1
-}
-
-/// Returns true if an operator class has the order that a type has without one.
-fn is_default_class(class: &str, ty: Type) -> bool {
-    let Some(stem) = class.strip_suffix("_ops") else { return false };
-    match ty {
-        Type::Text | Type::Varchar => matches!(stem, "text" | "varchar"),
-        Type::Array(_) => stem == "array",
-        Type::Enum(_) => stem == "enum",
-        _ => stem == ty.name(),
-    }
 }
 
 impl Definer<'_, '_> {
@@ -93,12 +80,12 @@ impl Definer<'_, '_> {
             fail!(UndefinedObject, "operator class \"{class}\" does not exist");
         }
         let ty = key.described(table).ty;
-        if is_default_class(&class.name, ty) {
-            return Ok(key);
-        }
-        let type_of_class = class.name.strip_suffix("_ops").and_then(Type::named);
-        if type_of_class.is_some_and(|other| !is_implicit(ty, other)) {
-            fail!(DatatypeMismatch, "operator class \"{class}\" does not accept data type {ty}");
+        match OperatorClass::named(&class.name) {
+            Some(known) if known.is_default_of(ty) => return Ok(key),
+            Some(known) if !known.accepts(ty) => {
+                fail!(DatatypeMismatch, "operator class \"{class}\" does not accept data type {ty}")
+            }
+            _ => {}
         }
         Ok(IndexKey { operator_class: Some(class.name.clone()), ..key })
     }

@@ -8,7 +8,7 @@
 use std::rc::Rc;
 
 use palisade_sql_plan::{
-    binder::{Role, show_definition},
+    binder::{Role, copy_definition},
     catalog::{Column, Definition, Index, IndexKey, Item, KeyValue, Object, Oid},
     syntax::ast::{Constraint, IndexOptions, Like, ObjectKind, Property, Rule, SequenceOptions},
 };
@@ -84,7 +84,7 @@ impl Definer<'_, '_> {
         definition: &Definition,
         role: Role<'_>,
     ) -> Result<String> {
-        show_definition(&self.namespace(), &original.relation, (definition, role), false)
+        copy_definition(&self.namespace(), &original.relation, (definition, role))
     }
 
     /// Copies a default, a generated value or an identity. An identity gets a sequence of its own.

@@ -108,7 +108,7 @@ fn write_row(
     style: &Style,
     out: &mut Vec<u8>,
 ) -> Result<()> {
-    let encoding = portal.encoding_of_rows();
+    let (style, encoding) = portal.text_of_rows(style);
     out.put_u16(row.len() as u16);
     for (position, (value, column)) in row.iter().zip(columns).enumerate() {
         let write = |out: &mut Vec<u8>| {
@@ -116,7 +116,7 @@ fn write_row(
                 return column.ty.send_binary(value, encoding, out);
             }
             let start = out.len();
-            column.ty.write_text(value, style, out)?;
+            column.ty.write_text(value, &style, out)?;
             encoding.encode_tail(out, start)
         };
         write_with_length(value, out, write).transpose()?;

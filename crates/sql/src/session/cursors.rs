@@ -10,7 +10,7 @@ use palisade_sql_plan::{
 use palisade_sql_values::{
     error::Result,
     limits::MAX_SESSION_BYTES,
-    types::{Row, Type},
+    types::{Row, Style, Type},
 };
 
 use super::{
@@ -80,6 +80,7 @@ impl Cursors {
         portal: &Portal,
         name: &str,
         movement: Movement,
+        style: &Style,
         output: Option<&mut impl Output>,
     ) -> Result<Option<String>> {
         let Some(cursor) = self.0.get_mut(name) else {
@@ -91,7 +92,7 @@ impl Cursors {
         portal.statement.check_columns(&cursor.plan)?;
         let (mut held, mut seen) = (Held::default(), Seen::default());
         for row in cursor.advance(movement)? {
-            cursor.push(row, portal, &mut held)?;
+            cursor.push(row, portal, style, &mut held)?;
             let is_due = held.rows == output.wanted_rows() || held.messages.len() >= HELD_BYTES;
             if is_due && !held.send(&cursor.plan, &mut seen, output).await? {
                 return Ok(None);
@@ -126,8 +127,11 @@ impl Cursor {
         Ok(numbers.filter(move |it| (1..end).contains(it)).map(|it| it as usize - 1))
     }
 
-    fn push(&self, row: usize, portal: &Portal, held: &mut Held) -> Result<()> {
-        if portal.binary_columns.is_empty() && portal.encoding.is_utf8() {
+    fn push(&self, row: usize, portal: &Portal, style: &Style, held: &mut Held) -> Result<()> {
+        if portal.binary_columns.is_empty()
+            && portal.encoding.is_utf8()
+            && style.has_default_formats()
+        {
             return held.push_message(&self.plan, |out| {
                 out.extend(&self.rows.message(row)[5..]);
                 Ok(())
@@ -136,6 +140,6 @@ impl Cursor {
         let fields = self.rows.fields(row).zip(self.plan.columns.iter().flatten());
         let values = fields
             .map(|(text, column)| self.namespace.cast(&text.into(), Type::Unknown, column.ty));
-        held.push(&values.collect::<Result<Row>>()?, &self.plan, portal, &self.namespace.style)
+        held.push(&values.collect::<Result<Row>>()?, &self.plan, portal, style)
     }
 }

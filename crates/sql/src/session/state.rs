@@ -247,8 +247,9 @@ impl Session {
                 return self.control(tag, control, is_last, stop).await;
             }
             ast::Statement::Fetch(name, movement, returns_rows) => {
-                let fetched =
-                    self.cursors.fetch(portal, name, *movement, returns_rows.then_some(output));
+                let (style, output) =
+                    (&self.settings.present.style, returns_rows.then_some(output));
+                let fetched = self.cursors.fetch(portal, name, *movement, style, output);
                 return Ok(Completion { tag: Box::pin(fetched).await?, ..Completion::default() });
             }
             ast::Statement::Prepare { name, types, statement } => {

@@ -1,6 +1,7 @@
 //! Parsed statements, their cached plans, and their parameters.
 
 use std::{
+    borrow::Cow,
     cell::{OnceCell, RefCell},
     rc::Rc,
 };
@@ -18,7 +19,7 @@ use palisade_sql_plan::{
 use palisade_sql_values::{
     encoding::Encoding,
     error::{Field, Result},
-    types::{Row, Type, Value},
+    types::{Row, Style, Type, Value},
 };
 
 /// One statement of a text.
@@ -199,6 +200,8 @@ pub struct Portal {
     pub binary_columns: Vec<bool>,
     /// That of the texts in its parameters and its rows.
     pub encoding: Encoding,
+    /// False if its rows have the default formats, whatever `DateStyle` and the like are.
+    pub follows_style: bool,
 }
 
 impl From<Statement> for Portal {
@@ -208,16 +211,29 @@ impl From<Statement> for Portal {
 }
 
 impl Portal {
-    /// Returns one whose result is text in UTF-8.
+    /// Returns one whose result is text in UTF-8, with the default formats.
     pub fn new(statement: Rc<Statement>, parameters: Vec<(Option<Bytes>, bool)>) -> Self {
-        Self { statement, parameters, binary_columns: Vec::new(), encoding: Encoding::default() }
+        Self {
+            statement,
+            parameters,
+            binary_columns: Vec::new(),
+            encoding: Encoding::default(),
+            follows_style: false,
+        }
     }
 
-    /// A cursor keeps its rows in UTF-8, because each `FETCH` may want another encoding.
-    pub(super) fn encoding_of_rows(&self) -> Encoding {
-        match *self.statement.syntax {
-            ast::Statement::Declare { .. } => Encoding::default(),
-            _ => self.encoding,
+    /// Returns it for a client of the protocol, which has an encoding and the session's style.
+    pub fn for_client(self, encoding: Encoding) -> Self {
+        Self { encoding, follows_style: true, ..self }
+    }
+
+    /// Returns how its rows are written. Those of a cursor wait for the wishes of each `FETCH`.
+    pub(super) fn text_of_rows<'a>(&self, style: &'a Style) -> (Cow<'a, Style>, Encoding) {
+        let is_cursor = matches!(*self.statement.syntax, ast::Statement::Declare { .. });
+        if self.follows_style && !is_cursor {
+            (Cow::Borrowed(style), self.encoding)
+        } else {
+            (style.with_default_formats(), Encoding::default())
         }
     }
 

@@ -226,6 +226,8 @@ frozen_struct! {
         zone: String,
         created_us: i64,
     }
+    date_order: "a definition under another DateStyle",
+    has_standard_intervals: "a definition under the IntervalStyle sql_standard",
 }
 
 frozen_struct! {

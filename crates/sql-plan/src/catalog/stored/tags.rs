@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use palisade_sql_values::{
     rows::Direction,
+    time::DateOrder,
     types::{Modifier, Oid, Type},
 };
 
@@ -76,7 +77,12 @@ choice! { ReferentialAction { 0: NoAction, 1: Restrict, 2: Cascade, 3: SetNull, 
 
 choice! { Deferral { 0: NotDeferrable, 1: InitiallyImmediate, 2: InitiallyDeferred }}
 
-record! { Definition { 1: text, 2: relations, 3: parts, 4: mentions, 5: zone, 6: created_us }}
+record! { Definition {
+    1: text, 2: relations, 3: parts, 4: mentions, 5: zone, 6: created_us,
+    7: date_order, 8: has_standard_intervals,
+}}
+
+choice! { DateOrder { 0: Mdy, 1: Dmy, 2: Ymd }}
 
 record! { NamedObject { 1: name, 2: id }}
 

@@ -22,6 +22,7 @@ fn definition() -> Definition {
         mentions: vec![Mention { bytes: 0..1, id: 20_000, known_as: Some("t".into()) }],
         zone: "UTC".into(),
         created_us: -1,
+        ..Definition::default()
     }
 }
 
