@@ -97,7 +97,8 @@ async fn measure(client: &Client, ranges: &RangeSizes, span: Range<Bytes>) -> Re
 async fn read(client: &Client, mut span: Range<Bytes>) -> Result<u64, Error> {
     let mut total = 0;
     while !span.is_empty()
-        && let Some(rows) = client.scan(span.clone()).next_page().await?
+        && let Some(rows) =
+            client.scan(span.clone()).next_page().await.map_err(palisade_sql::of_client)?
         && let Some(last) = rows.last()
     {
         let bytes: usize = rows.iter().map(|it| it.key.len() + it.value.len()).sum();

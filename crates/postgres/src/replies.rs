@@ -100,8 +100,8 @@ impl Replies {
             out.put_u16(columns.len() as u16);
             for (at, column) in columns.iter().enumerate() {
                 put_string(out, column.name, encoding);
-                // The table and the number of the column.
-                out.put_bytes(0, 6);
+                out.put_u32(column.table_oid);
+                out.put_u16(column.column_number);
                 out.put_u32(column.type_oid);
                 out.put_i16(column.bytes);
                 out.put_i32(column.modifier);

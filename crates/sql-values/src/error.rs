@@ -86,6 +86,7 @@ codes! {
     InvalidPassword "28P01",
     DependentObjects "2BP01",
     UndefinedPortal "34000",
+    ExternalRoutine "39000",
     UndefinedSavepoint "3B001",
     UndefinedDatabase "3D000",
     UndefinedSchema "3F000",

@@ -68,6 +68,7 @@ const TRANSCRIPTS: &[&str] = &[
     "catalogs",
     "settings",
     "copy",
+    "extensions",
     "json_rows",
     "patterns",
     "functions",

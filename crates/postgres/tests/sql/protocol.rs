@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+use bytes::Buf;
 use palisade_postgres::Request;
 
 use crate::support::{Wire, server, strings};
@@ -245,5 +246,31 @@ fn mutated_statements_and_messages_end_no_connection() {
             random.choice(*b"PBDECQ"),
             &Vec::from_iter((0..random.u8(..20)).map(|_| random.u8(..3))),
         );
+    }
+}
+
+#[test]
+fn result_names_the_tables_and_columns_that_it_shows() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("CREATE TABLE t (x int, a int, b text); ALTER TABLE t DROP x");
+    wire.ask("CREATE VIEW v AS SELECT b, a + 1 AS c FROM t");
+    for (query, origins) in [
+        ("SELECT b, a, a + 1, a::text FROM t ORDER BY 1", "t.3 t.2 -.0 -.0"),
+        ("SELECT v.*, s.a FROM v LEFT JOIN (TABLE t) s USING (b)", "v.1 v.2 t.2"),
+        ("SELECT a FROM t UNION SELECT a FROM t", "-.0"),
+        ("INSERT INTO t VALUES (1) RETURNING b", "t.3"),
+        ("DELETE FROM t RETURNING a", "t.2"),
+    ] {
+        wire.begin(query);
+        let (_, body) = wire.receive_bytes().unwrap();
+        wire.end();
+        let mut rest = &body[2..];
+        let mut seen = Vec::new();
+        while let Some(name_bytes) = rest.iter().position(|byte| *byte == 0) {
+            let mut fields = &rest.split_off(..name_bytes + 19).unwrap()[name_bytes + 1..];
+            let table = wire.ask(&format!("SELECT {}::regclass", fields.get_u32()));
+            seen.push(format!("{table}.{}", fields.get_u16()));
+        }
+        assert_eq!(seen.join(" "), origins, "{query}");
     }
 }

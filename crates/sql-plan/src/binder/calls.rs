@@ -165,7 +165,10 @@ impl Binder {
     pub(super) fn call(&mut self, syntax: &ast::Call) -> Result<Expr> {
         let name = &*syntax.name.name;
         let candidates = functions::named(name);
-        self.check_schema(&syntax.name, candidates)?;
+        match candidates.first().and_then(|function| function.extension) {
+            Some(extension) => self.use_extension(extension, &syntax.name)?,
+            None => self.check_schema(&syntax.name, candidates)?,
+        }
         if let Some(window) = &syntax.window {
             return self.window_call(syntax, window);
         }

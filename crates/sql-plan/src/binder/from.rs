@@ -176,6 +176,7 @@ impl Binder {
                 let first_slot = self.next_slot();
                 let rows = self.view(&query, lock)?;
                 let (Rows { node, columns }, _) = self.store_all(rows, first_slot)?;
+                self.origins.add_view(id, columns.iter().map(|(_, column)| column));
                 relation.columns = columns;
                 relation
                     .columns
@@ -196,6 +197,7 @@ impl Binder {
     pub(super) fn scan(&mut self, object: Rc<Object>, lock: Option<Lock>) -> Result<Node> {
         let slots = self.next_slot()..self.next_slot() + object.columns.len();
         self.plan.is_used.resize(slots.end + 2, false);
+        self.origins.add_table(object.id, slots.clone());
         if lock.is_some_and(|it| it.policy == WaitPolicy::SkipLocked) {
             self.plan.is_used[slots.end..].fill(true);
             self.scope().skipped.push(slots.end);

@@ -12,6 +12,7 @@ use palisade_sql_values::{
 use super::{
     depth::Depth,
     edits::Restatement,
+    origins::Origins,
     scope::{Clause, Named, Relation, Scope},
 };
 use crate::{
@@ -32,6 +33,7 @@ pub(super) struct Binder {
     pub(super) ctes: Vec<NamedCte>,
     /// The relations that the text has named. In a stored definition, they are known beforehand.
     pub(super) relations: Vec<NamedObject>,
+    pub(super) origins: Origins,
     /// The slots that expressions have read so far, in the order of the text.
     pub(super) references: Vec<Slot>,
     /// The number of enclosing subqueries that may run more than once.
@@ -100,6 +102,7 @@ impl Binder {
             ctes,
             relations,
             references,
+            origins: Origins::default(),
             loops: 0,
             volatile_calls: 0,
             may_add_parameters: false,

@@ -217,6 +217,7 @@ impl Binder {
     }
 
     pub(super) fn result(&mut self, columns: Vec<Named>) -> Result<Vec<Expr>> {
+        self.plan.origins = columns.iter().map(|(_, value)| self.origins.of(value)).collect();
         let (described, exprs) = columns
             .into_iter()
             .map(|(name, expr)| {

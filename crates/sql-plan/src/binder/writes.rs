@@ -55,6 +55,9 @@ impl Binder {
                 let (rows, listed) = self.inserted(&table, insert)?;
                 let mut write = self.insert(&table, rows, &listed)?;
                 self.scope().add(relation(write.slots.start))?;
+                if !syntax.returning.is_empty() {
+                    self.origins.add_table(table.id, write.slots.clone());
+                }
                 write.on_conflict = insert
                     .on_conflict
                     .as_ref()

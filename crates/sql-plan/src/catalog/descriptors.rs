@@ -75,6 +75,8 @@ pub enum Body {
     Sequence(Sequence),
     /// The labels by their ranks, which rows store. Gaps leave room for new ones.
     Enum(BTreeMap<u32, String>),
+    /// A built-in extension, whose functions lie in the schema of this object.
+    Extension,
 }
 
 /// A column of a table, a view or a result.
@@ -311,6 +313,7 @@ impl Object {
             Body::View(_) => ObjectKind::View,
             Body::Sequence(_) => ObjectKind::Sequence,
             Body::Enum(_) => ObjectKind::Type,
+            Body::Extension => ObjectKind::Extension,
         }
     }
 

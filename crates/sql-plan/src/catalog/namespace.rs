@@ -144,6 +144,12 @@ impl Namespace {
         Ok(object.clone())
     }
 
+    /// Returns what precedes the name of a function in a schema: nothing if the path has it.
+    pub fn qualifier(&self, schema: Oid) -> String {
+        let name = self.catalog.name(schema).filter(|_| self.path(true).all(|id| id != schema));
+        name.map(|name| quote_identifier(name) + ".").unwrap_or_default()
+    }
+
     /// Returns a table that users may change.
     pub fn table(&self, name: &Name) -> Result<Rc<Object>> {
         self.object(self.relation(name)?, ObjectKind::Table)

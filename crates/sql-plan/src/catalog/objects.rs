@@ -55,6 +55,12 @@ impl Catalog {
         self.ids.get(&schema)?.get(name).copied()
     }
 
+    /// Returns the extension with a name, in whichever schema it is.
+    pub fn extension(&self, name: &str) -> Option<&Rc<Object>> {
+        let mut namesakes = self.namesakes(name).filter_map(|id| self.get(id));
+        namesakes.find(|object| object.body == Body::Extension)
+    }
+
     /// Returns the schema with a name.
     pub fn schema(&self, name: &str) -> Option<Oid> {
         self.find(ROOT, name)

@@ -205,7 +205,11 @@ impl<'a> Deparser<'a> {
             }
             _ if callee.notation != Notation::Operator => {
                 let arguments = written_arguments(callee, &list(Precedence::Or));
-                return Text::atom(format!("{}({arguments})", quote_identifier(name)));
+                let catalog = &self.namespace.catalog;
+                let extension = callee.function.extension.and_then(|of| catalog.extension(of.name));
+                let schema = extension.map(|object| self.namespace.qualifier(object.schema));
+                let name = schema.unwrap_or_default() + &quote_identifier(name);
+                return Text::atom(format!("{name}({arguments})"));
             }
             (_, [_]) => {
                 return Text(format!("{name} {}", list(Precedence::Atom)[0]), Precedence::Other);

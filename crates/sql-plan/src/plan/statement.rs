@@ -13,7 +13,7 @@ use super::{
     table::Target,
 };
 use crate::{
-    catalog::{Column, Oid},
+    catalog::{Column, Oid, PartId},
     copy::CopyFormat,
     syntax::ast::{Ddl, SubqueryKind},
 };
@@ -26,6 +26,8 @@ pub struct Plan {
     pub parameters: Vec<Type>,
     /// `None` if the statement returns no rows.
     pub columns: Option<Vec<Column>>,
+    /// For each of those, the column of a table or a view that it shows unchanged.
+    pub origins: Vec<Option<PartId>>,
     pub copy: Option<CopyFormat>,
     /// For each slot, whether anything reads it.
     pub is_used: Vec<bool>,

@@ -6,7 +6,8 @@ use palisade_sql_values::error::{Result, unsupported};
 
 use super::{Parser, ast::*};
 
-const KINDS: [(&str, ObjectKind); 7] = [
+const KINDS: [(&str, ObjectKind); 8] = [
+    ("extension", ObjectKind::Extension),
     ("type", ObjectKind::Type),
     ("database", ObjectKind::Database),
     ("schema", ObjectKind::Schema),
@@ -18,7 +19,7 @@ const KINDS: [(&str, ObjectKind); 7] = [
 
 /// The first words of the other kinds of objects.
 const OTHER_KINDS: &str = "access aggregate cast collation constraint conversion default domain \
-    event extension foreign function global group language large local materialized operator \
+    event foreign function global group language large local materialized operator \
     owned policy procedural procedure publication recursive role routine rule server statistics \
     subscription system tablespace temp temporary text transform trigger trusted unlogged user";
 
@@ -50,6 +51,7 @@ impl Parser<'_> {
                 // Dropping an index takes no longer than other DDL.
                 _ = (verb, kind) == ("drop", ObjectKind::Index) && self.eat("concurrently");
                 let ddl = match (verb, kind) {
+                    ("alter", ObjectKind::Extension) => return unsupported("ALTER EXTENSION"),
                     ("alter", _) => self.alter(kind)?,
                     ("drop", _) => Ddl::Drop {
                         kind,
@@ -59,6 +61,7 @@ impl Parser<'_> {
                     },
                     (_, ObjectKind::Database) => self.create_database()?,
                     (_, ObjectKind::Schema) => self.create_schema()?,
+                    (_, ObjectKind::Extension) => self.create_extension()?,
                     (_, ObjectKind::Type) => self.create_enum()?,
                     (_, ObjectKind::Table) => self.create_table()?,
                     (_, ObjectKind::View) => self.create_view(replaces)?,
@@ -195,6 +198,21 @@ impl Parser<'_> {
         ])?;
         is_concurrent |= self.eat("concurrently");
         Ok(Ddl::Reindex { scope, name: self.name()?, is_concurrent })
+    }
+
+    fn create_extension(&mut self) -> Result<Ddl> {
+        let (may_exist, mut version) = (self.eat("if not exists"), None);
+        let mut name = Name::from(&*self.identifier()?);
+        self.eat("with");
+        loop {
+            if self.eat("schema") {
+                name.schema = Some(self.identifier()?);
+            } else if self.eat("version") {
+                version = Some(self.option_value()?);
+            } else if !self.eat("cascade") {
+                return Ok(Ddl::CreateExtension { name, may_exist, version });
+            }
+        }
     }
 
     fn create_enum(&mut self) -> Result<Ddl> {

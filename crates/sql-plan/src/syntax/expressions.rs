@@ -326,7 +326,7 @@ impl Parser<'_> {
         let parts = self.dotted()?;
         let place = self.place_of_last(2 * parts.len() - 1);
         if self.peek() == "(" {
-            self.call(Call::new(Self::name_of(parts)?, Vec::new()))
+            self.call(Call::new(Name { bytes: place.0, ..Self::name_of(parts)? }, Vec::new()))
         } else if let Some(text) = self.string() {
             let name = if parts == ["n"] { "bpchar".into() } else { Self::name_of(parts)? };
             let literal = Expr::String(text, self.place_of_last(1));

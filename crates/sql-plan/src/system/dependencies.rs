@@ -38,6 +38,7 @@ const PG_ATTRDEF: Oid = 2604;
 const PG_CONSTRAINT: Oid = 2606;
 const PG_NAMESPACE: Oid = 2615;
 const PG_REWRITE: Oid = 2618;
+const PG_EXTENSION: Oid = 3079;
 
 /// The place of an item in the catalog.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +59,7 @@ impl Address {
             Item::Object(id) => match catalog.get(id).map(|object| &object.body) {
                 Some(Body::Schema) => Self::new(PG_NAMESPACE, id),
                 Some(Body::Enum(_)) => Self::new(PG_TYPE, id),
+                Some(Body::Extension) => Self::new(PG_EXTENSION, id),
                 _ => Self::new(PG_CLASS, id),
             },
             Item::Constraint(id) => Self::new(PG_CONSTRAINT, id),

@@ -15,13 +15,6 @@ pub(super) const TABLES: &[SystemTable] = &[
     system_table!(1261 pg_auth_members {
         roleid: Oid, member: Oid, grantor: Oid, admin_option: Bool,
     }),
-    system_table!(12085 pg_available_extension_versions {
-        name: Name, version: Text, installed: Bool, superuser: Bool, trusted: Bool,
-        relocatable: Bool, schema: Name, requires: [Name], comment: Text,
-    }),
-    system_table!(12081 pg_available_extensions {
-        name: Name, default_version: Text, installed_version: Text, comment: Text,
-    }),
     system_table!(2607 pg_conversion {
         oid: Oid, conname: Name, connamespace: Oid, conowner: Oid, conforencoding: Int4,
         contoencoding: Int4, conproc: Regproc, condefault: Bool,
@@ -35,10 +28,6 @@ pub(super) const TABLES: &[SystemTable] = &[
     system_table!(3466 pg_event_trigger {
         oid: Oid, evtname: Name, evtevent: Name, evtowner: Oid, evtfoid: Oid, evtenabled: Char,
         evttags: [Text],
-    }),
-    system_table!(3079 pg_extension {
-        oid: Oid, extname: Name, extowner: Oid, extnamespace: Oid, extrelocatable: Bool,
-        extversion: Text, extconfig: [Oid], extcondition: [Text],
     }),
     system_table!(2328 pg_foreign_data_wrapper {
         oid: Oid, fdwname: Name, fdwowner: Oid, fdwhandler: Oid, fdwvalidator: Oid,

@@ -14,6 +14,7 @@ mod constraints;
 mod declaration;
 mod dependencies;
 mod empty;
+mod extensions;
 mod registry;
 mod relations;
 mod routines;

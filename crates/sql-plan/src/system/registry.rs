@@ -3,8 +3,8 @@
 use palisade_sql_values::types::{Modifier, Oid};
 
 use super::{
-    access_methods, constraints, declaration::SystemTable, dependencies, empty, relations,
-    routines, server, types,
+    access_methods, constraints, declaration::SystemTable, dependencies, empty, extensions,
+    relations, routines, server, types,
 };
 use crate::catalog::{
     Body, Catalog, Column, Definition, INFORMATION_SCHEMA, Object, SYSTEM_SCHEMA, keys::Keys,
@@ -15,6 +15,7 @@ const TABLES: &[&[SystemTable]] = &[
     constraints::TABLES,
     dependencies::TABLES,
     empty::TABLES,
+    extensions::TABLES,
     relations::TABLES,
     routines::TABLES,
     server::TABLES,

@@ -225,7 +225,7 @@ fn relations<'a>(source: &'a Source<'_>) -> Result<Vec<Relation<'a>>> {
     for object in source.objects() {
         let (id, name, kind) = (object.id, &*object.name, object.kind());
         let columns = match object.body {
-            Body::Schema | Body::Enum(_) => continue,
+            Body::Schema | Body::Enum(_) | Body::Extension => continue,
             Body::View(_) if object.is_system() => Columns::Derived(view_columns(source, id)?),
             _ => Columns::Stored(&object.columns),
         };

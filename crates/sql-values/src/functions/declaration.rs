@@ -39,6 +39,8 @@ pub struct Function {
     pub is_keyword: bool,
     /// True if it lies in `information_schema`, and not in `pg_catalog`.
     pub is_in_information_schema: bool,
+    /// The extension that a database needs for it. All functions of one name have the same.
+    pub extension: Option<&'static Extension>,
     /// What it does.
     pub body: Body,
 }
@@ -67,6 +69,7 @@ impl Function {
             has_argument_names: false,
             is_keyword: false,
             is_in_information_schema: false,
+            extension: None,
             body,
         }
     }
@@ -105,6 +108,22 @@ impl Function {
     pub const fn in_information_schema(self) -> Self {
         Self { is_in_information_schema: true, ..self }
     }
+
+    /// See [`Function::extension`].
+    pub const fn of_extension(self, extension: &'static Extension) -> Self {
+        Self { extension: Some(extension), ..self }
+    }
+}
+
+/// An extension of PostgreSQL that is built in.
+#[derive(Debug)]
+pub struct Extension {
+    /// The one in `CREATE EXTENSION`.
+    pub name: &'static str,
+    /// The one that comes with PostgreSQL 15.
+    pub version: &'static str,
+    /// The one that it has when it is created.
+    pub comment: &'static str,
 }
 
 impl Function {
@@ -263,6 +282,8 @@ pub enum Aggregate {
 #[expect(missing_docs, reason = "`effects.rs` has the function for each")]
 pub enum Effect {
     Random,
+    RandomBytes,
+    TimeUuid,
     Uuid,
     Clock,
     StatementTime,

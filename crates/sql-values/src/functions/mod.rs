@@ -21,6 +21,7 @@ mod call;
 mod comparisons;
 mod declaration;
 mod effects;
+mod extensions;
 mod floats;
 mod format;
 mod formatting;
@@ -50,8 +51,10 @@ mod windows;
 pub use accumulator::Accumulator;
 pub use call::{Arguments, Call, Position, Rest, Typed, Values};
 pub use declaration::{
-    Aggregate, Body, Column, Effect, Function, Operator, Parameter, ParameterType, Scalar,
+    Aggregate, Body, Column, Effect, Extension, Function, Operator, Parameter, ParameterType,
+    Scalar,
 };
+pub use extensions::{EXTENSIONS, uuid_with_version};
 pub use patterns::like_prefix;
 pub use regression::Moments;
 pub use resolution::{Callee, Notation, common_type, resolve};
@@ -65,6 +68,7 @@ pub const TABLES: &[&[Function]] = &[
     comparisons::FUNCTIONS,
     comparisons::OF_RECORDS,
     effects::FUNCTIONS,
+    extensions::FUNCTIONS,
     floats::FUNCTIONS,
     format::FUNCTIONS,
     formatting::FUNCTIONS,

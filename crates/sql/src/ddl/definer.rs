@@ -55,6 +55,9 @@ impl Definer<'_, '_> {
         }
         match ddl {
             Ddl::CreateDatabase(name) => self.transaction.create_database(name).await,
+            Ddl::CreateExtension { name, may_exist, version } => {
+                self.create_extension(name, *may_exist, version.as_deref()).await
+            }
             Ddl::CreateSchema { name, may_exist, elements } => {
                 self.create_schema(name, *may_exist, elements).await
             }
@@ -125,7 +128,7 @@ impl Definer<'_, '_> {
         // The lock of a view extends to the relations that it reads.
         let mut locked = BTreeSet::new();
         while let Some(object) = left.pop_front() {
-            if object.is_system() || object.sequence().is_some() || !locked.insert(object.id) {
+            if object.is_system() || !locked.insert(object.id) {
                 continue;
             }
             if is_exclusive {
@@ -135,7 +138,7 @@ impl Definer<'_, '_> {
             }
             if let Body::View(query) = &object.body {
                 let read = query.relations.iter().map(|relation| self.object(relation.id));
-                left.extend(read.filter(|other| other.labels().is_none()));
+                left.extend(read.filter(|other| matches!(other.body, Body::Table | Body::View(_))));
             }
         }
         Ok(())
@@ -190,6 +193,10 @@ impl Definer<'_, '_> {
             ObjectKind::Database => (None, Code::UndefinedDatabase),
             ObjectKind::Schema => {
                 (self.outer.catalog.schema(&name.to_string()), Code::UndefinedSchema)
+            }
+            ObjectKind::Extension => {
+                let extension = self.outer.catalog.extension(&name.to_string());
+                (extension.map(|object| object.id), Code::UndefinedObject)
             }
             ObjectKind::Index | ObjectKind::Type => (self.outer.find(name)?, Code::UndefinedObject),
             _ => (self.outer.find(name)?, Code::UndefinedTable),

@@ -7,6 +7,7 @@ mod create;
 mod definer;
 mod drop;
 mod enums;
+mod extensions;
 mod indexes;
 mod like;
 mod query_table;

@@ -1,6 +1,6 @@
 //! The volatile functions. A later try of a statement gets the values of the earlier ones.
 
-use std::{rc::Rc, time::Duration};
+use std::{iter, rc::Rc, time::Duration};
 
 use palisade_sql_plan::{
     catalog::{Namespace, Object, Oid, ROWS, Sequence},
@@ -8,7 +8,7 @@ use palisade_sql_plan::{
 };
 use palisade_sql_values::{
     error::{Code, Result},
-    functions::Effect,
+    functions::{Effect, uuid_with_version},
     types::Value,
 };
 
@@ -20,10 +20,28 @@ use super::{
 };
 use crate::environment::Environment;
 
-/// Returns a UUID of version 4.
+/// The time from the Gregorian reform, at which UUIDs begin, to the year 2000.
+const UUID_EPOCH_US: i64 = 13_165_977_600_000_000;
+
+const MAX_RANDOM_BYTES: i64 = 1024;
+
 fn random_uuid(environment: &Environment) -> Value {
-    let random = environment.random_u128() & !(0xf << 76 | 3 << 62);
-    (random | 4 << 76 | 2 << 62).to_be_bytes()[..].into()
+    uuid_with_version(4, environment.random_u128()).into()
+}
+
+/// Returns a UUID of version 1. The bit for multicast marks its address as a random one.
+fn time_uuid(environment: &Environment) -> Value {
+    let ticks = (environment.timestamp_us() + UUID_EPOCH_US) as u128 * 10;
+    let time = (ticks & 0xffff_ffff) << 32 | (ticks >> 32 & 0xffff) << 16 | ticks >> 48;
+    uuid_with_version(1, time << 64 | environment.random_u128() >> 64 | 1 << 40).into()
+}
+
+fn random_bytes(environment: &Environment, count: i64) -> Result<Value> {
+    if !(1..=MAX_RANDOM_BYTES).contains(&count) {
+        fail!(ExternalRoutine, "Length not in range");
+    }
+    let bytes = iter::repeat_with(|| environment.random_u128().to_be_bytes()).flatten();
+    Ok(Vec::from_iter(bytes.take(count as usize)).into())
 }
 
 async fn sleep(environment: &Environment, seconds: f64) -> Result<Value> {
@@ -44,6 +62,13 @@ impl Execution<'_> {
                 effects.once(key, async { Ok(environment.random_fraction().into()) }).await
             }
             Effect::Uuid => effects.once(key, async { Ok(random_uuid(environment)) }).await,
+            Effect::TimeUuid => effects.once(key, async { Ok(time_uuid(environment)) }).await,
+            Effect::RandomBytes => {
+                // A replay must not return bytes that were drawn for another count.
+                let count = arguments[0].int();
+                let key = (effect, count as _);
+                effects.once(key, async { random_bytes(environment, count) }).await
+            }
             Effect::Clock => {
                 effects.once(key, async { Ok(environment.timestamp_us().into()) }).await
             }

@@ -166,7 +166,7 @@ impl Held {
     ) -> Result<bool> {
         let header = match (&plan.columns, &plan.copy) {
             _ if seen.has_header => None,
-            (Some(columns), _) => Some(Header::Rows(describe(columns))),
+            (Some(_), _) => describe(plan).map(Header::Rows),
             (None, Some(format)) if !plan.is_write() => Some(Header::Copy(CopyHeader::of(format))),
             _ => return Ok(true),
         };

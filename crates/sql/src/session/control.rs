@@ -82,6 +82,9 @@ impl Session {
                 if rolls_back {
                     (self.settings, self.status) =
                         (self.savepoints[depth].1.clone(), Status::InBlock);
+                } else {
+                    self.settings
+                        .keep_read_only(self.savepoints[depth].1.present.is_read_only())?;
                 }
                 self.savepoints.truncate(depth + usize::from(rolls_back));
             }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, rc::Rc};
 
 use palisade_sql_plan::{
-    catalog::{Column, Namespace},
+    catalog::Namespace,
     plan::Plan,
     syntax::ast::{CursorOptions, Movement},
 };
@@ -36,8 +36,8 @@ pub(super) struct Cursor {
 }
 
 impl Cursors {
-    pub(super) fn columns(&self, name: &str) -> Option<&Vec<Column>> {
-        self.0.get(name)?.plan.columns.as_ref()
+    pub(super) fn plan(&self, name: &str) -> Option<&Plan> {
+        Some(&self.0.get(name)?.plan)
     }
 
     /// Closes one cursor, or all. Returns true if there was any.

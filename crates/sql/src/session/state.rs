@@ -218,7 +218,11 @@ impl Session {
             bound = statement.bind_with_oids(type_oids, &namespace);
         }
         if let ast::Statement::Fetch(name, _, true) = &*statement.syntax {
-            bound = Ok(Plan { columns: self.cursors.columns(name).cloned(), ..Plan::default() });
+            bound = Ok(self.cursors.plan(name).map_or_else(Plan::default, |declared| Plan {
+                columns: declared.columns.clone(),
+                origins: declared.origins.clone(),
+                ..Plan::default()
+            }));
         }
         bound.map(|plan| statement.set_prepared(namespace, plan))
     }
@@ -331,7 +335,7 @@ impl Session {
 
     /// Returns the columns of a cursor.
     pub fn cursor_columns(&self, name: &str) -> Option<Vec<Description<'_>>> {
-        Some(describe(self.cursors.columns(name)?))
+        describe(self.cursors.plan(name)?)
     }
 
     /// Commits the implicit transaction, if there is one.

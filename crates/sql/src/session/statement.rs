@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use palisade_sql_plan::{
     binder::{Prepared, bind},
-    catalog::{Column, Namespace},
+    catalog::Namespace,
     plan::Plan,
     syntax::{
         ast::{self, Control, Ddl},
@@ -40,6 +40,10 @@ pub struct Statement {
 pub struct Description<'a> {
     /// Its name.
     pub name: &'a str,
+    /// The table or the view whose column it shows unchanged, or 0.
+    pub table_oid: u32,
+    /// The number of that column, from 1 on, or 0.
+    pub column_number: u16,
     /// The OID of its type.
     pub type_oid: u32,
     /// The size of its values, or a negative number if that varies.
@@ -48,16 +52,19 @@ pub struct Description<'a> {
     pub modifier: i32,
 }
 
-pub(super) fn describe(columns: &[Column]) -> Vec<Description<'_>> {
-    columns
-        .iter()
-        .map(|it| Description {
-            name: &it.name,
-            type_oid: it.ty.oid(),
-            bytes: it.ty.layout().bytes,
-            modifier: it.modifier.0,
-        })
-        .collect()
+/// Returns `None` for a plan without a result.
+pub(super) fn describe(plan: &Plan) -> Option<Vec<Description<'_>>> {
+    let columns = plan.columns.as_ref()?;
+    assert_eq!(columns.len(), plan.origins.len(), "each column has an origin or none");
+    let described = columns.iter().zip(&plan.origins).map(|(column, origin)| Description {
+        name: &column.name,
+        table_oid: origin.map_or(0, |origin| origin.object),
+        column_number: origin.map_or(0, |origin| origin.position as u16 + 1),
+        type_oid: column.ty.oid(),
+        bytes: column.ty.layout().bytes,
+        modifier: column.modifier.0,
+    });
+    Some(described.collect())
 }
 
 impl Statement {
@@ -142,7 +149,7 @@ impl Statement {
             .prepared
             .as_ref()
             .filter(|_| !matches!(*self.syntax, ast::Statement::Declare { .. }))?;
-        Some(describe(plan.columns.as_ref()?))
+        describe(plan)
     }
 
     /// Returns true for `COMMIT`, `ROLLBACK` and `ROLLBACK TO`, which a failed transaction accepts.

@@ -301,6 +301,7 @@ impl Frozen for Body {
             current::Body::View(query) => Self::View(Frozen::freeze(query)?),
             current::Body::Sequence(sequence) => Self::Sequence(Frozen::freeze(sequence)?),
             current::Body::Enum(labels) => Self::Enum(labels),
+            current::Body::Extension => return Err(NewFeature("an extension")),
         })
     }
 

@@ -39,6 +39,7 @@ choice! { Body {
     2: View { 1: 0 query },
     3: Sequence { 1: 0 sequence },
     4: Enum { 1: 0 labels },
+    5: Extension,
 }}
 
 record! { Column {

@@ -8,6 +8,12 @@ use super::names::{Direction, Name, TypeName};
 #[expect(clippy::large_enum_variant, reason = "a statement has one")]
 pub enum Ddl {
     CreateDatabase(String),
+    /// The name has the schema of the clause `SCHEMA`.
+    CreateExtension {
+        name: Name,
+        may_exist: bool,
+        version: Option<String>,
+    },
     CreateSchema {
         name: String,
         may_exist: bool,
@@ -88,6 +94,7 @@ pub enum ObjectKind {
     Index,
     Sequence,
     Type,
+    Extension,
 }
 
 impl fmt::Display for ObjectKind {

@@ -1,0 +1,112 @@
+//! The built-in extensions. A database has their functions only after `CREATE EXTENSION`.
+
+use hmac::{EagerHash, Hmac, KeyInit, Mac};
+use md5::Md5;
+use sha1::Sha1;
+use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
+
+use super::declaration::{Effect, Extension, Function};
+use crate::{error::Result, functions};
+
+const UUID: &Extension = &Extension {
+    name: "uuid-ossp",
+    version: "1.1",
+    comment: "generate universally unique identifiers (UUIDs)",
+};
+
+const CRYPTO: &Extension =
+    &Extension { name: "pgcrypto", version: "1.3", comment: "cryptographic functions" };
+
+/// All that can be created.
+pub const EXTENSIONS: &[&Extension] = &[CRYPTO, UUID];
+
+pub(super) const FUNCTIONS: &[Function] = functions! { |call|
+    Immutable Strict {
+        0 uuid_nil() -> Uuid, of_extension(UUID) => vec![0; 16];
+        0 uuid_ns_dns() -> Uuid, of_extension(UUID) => standard_namespace(0);
+        0 uuid_ns_url() -> Uuid, of_extension(UUID) => standard_namespace(1);
+        0 uuid_ns_oid() -> Uuid, of_extension(UUID) => standard_namespace(2);
+        0 uuid_ns_x500() -> Uuid, of_extension(UUID) => standard_namespace(4);
+        0 uuid_generate_v3(namespace: Uuid, name: Text) -> Uuid, of_extension(UUID), named()
+            => uuid_of_name::<Md5>(3, namespace.bytes(), name);
+        0 uuid_generate_v5(namespace: Uuid, name: Text) -> Uuid, of_extension(UUID), named()
+            => uuid_of_name::<Sha1>(5, namespace.bytes(), name);
+
+        0 digest(data: Text, algorithm: Text) -> Bytea, of_extension(CRYPTO)
+            => (Algorithm::named(algorithm)?.digest)(data.as_bytes());
+        0 digest(data: Bytea, algorithm: Text) -> Bytea, of_extension(CRYPTO)
+            => (Algorithm::named(algorithm)?.digest)(data);
+        0 hmac(data: Text, key: Text, algorithm: Text) -> Bytea, of_extension(CRYPTO)
+            => (Algorithm::named(algorithm)?.hmac)(data.as_bytes(), key.as_bytes());
+        0 hmac(data: Bytea, key: Bytea, algorithm: Text) -> Bytea, of_extension(CRYPTO)
+            => (Algorithm::named(algorithm)?.hmac)(data, key);
+    }
+    Volatile Effect {
+        0 uuid_generate_v4() -> Uuid, of_extension(UUID) => Effect::Uuid;
+        // A node is no machine with an address, so both have a random one.
+        0 uuid_generate_v1() -> Uuid, of_extension(UUID) => Effect::TimeUuid;
+        0 uuid_generate_v1mc() -> Uuid, of_extension(UUID) => Effect::TimeUuid;
+        0 gen_random_bytes(count: Int4) -> Bytea, of_extension(CRYPTO) => Effect::RandomBytes;
+    }
+    Volatile Unsupported {
+        0 crypt(password: Text, salt: Text) -> Text, of_extension(CRYPTO) => ();
+        0 gen_salt(algorithm: Text) -> Text, of_extension(CRYPTO) => ();
+        0 gen_salt(algorithm: Text, rounds: Int4) -> Text, of_extension(CRYPTO) => ();
+        0 encrypt(data: Bytea, key: Bytea, cipher: Text) -> Bytea, of_extension(CRYPTO) => ();
+        0 decrypt(data: Bytea, key: Bytea, cipher: Text) -> Bytea, of_extension(CRYPTO) => ();
+        0 pgp_sym_encrypt(data: Text, key: Text, options: Text = "")
+            -> Bytea, of_extension(CRYPTO) => ();
+        0 pgp_sym_decrypt(data: Bytea, key: Text, options: Text = "")
+            -> Text, of_extension(CRYPTO) => ();
+        0 pgp_pub_encrypt(data: Text, key: Bytea, options: Text = "")
+            -> Bytea, of_extension(CRYPTO) => ();
+        0 pgp_pub_decrypt(data: Bytea, key: Bytea, password: Text = "", options: Text = "")
+            -> Text, of_extension(CRYPTO) => ();
+    }
+};
+
+/// Returns a namespace of RFC 9562. They differ only in one digit.
+fn standard_namespace(digit: u128) -> Vec<u8> {
+    (0x6ba7_b810_9dad_11d1_80b4_00c0_4fd4_30c8 | digit << 96).to_be_bytes().into()
+}
+
+/// Returns the bytes of a UUID, in which the version and the variant replace six of the bits.
+pub fn uuid_with_version(version: u8, bits: u128) -> Vec<u8> {
+    let others = bits & !(0xf << 76 | 3 << 62);
+    (others | u128::from(version) << 76 | 2 << 62).to_be_bytes().into()
+}
+
+fn uuid_of_name<D: Digest>(version: u8, namespace: &[u8], name: &str) -> Vec<u8> {
+    let digest = D::new().chain_update(namespace).chain_update(name).finalize();
+    let bits = digest.first_chunk().expect("each digest has 16 bytes");
+    uuid_with_version(version, u128::from_be_bytes(*bits))
+}
+
+struct Algorithm {
+    digest: fn(data: &[u8]) -> Vec<u8>,
+    hmac: fn(data: &[u8], key: &[u8]) -> Vec<u8>,
+}
+
+impl Algorithm {
+    fn named(name: &str) -> Result<Self> {
+        Ok(match &*name.to_ascii_lowercase() {
+            "md5" => Self::of::<Md5>(),
+            "sha1" => Self::of::<Sha1>(),
+            "sha224" => Self::of::<Sha224>(),
+            "sha256" => Self::of::<Sha256>(),
+            "sha384" => Self::of::<Sha384>(),
+            "sha512" => Self::of::<Sha512>(),
+            _ => fail!(InvalidParameter, "Cannot use \"{name}\": No such hash algorithm"),
+        })
+    }
+
+    fn of<D: Digest + EagerHash>() -> Self {
+        Self {
+            digest: |data| D::digest(data).to_vec(),
+            hmac: |data, key| {
+                let mac = Hmac::<D>::new_from_slice(key).expect("a key may have any length");
+                mac.chain_update(data).finalize().into_bytes().to_vec()
+            },
+        }
+    }
+}
