@@ -22,6 +22,8 @@ pub mod catalog;
 mod context;
 pub mod copy;
 pub mod functions;
+#[cfg(test)]
+mod manual;
 mod missing;
 #[expect(missing_docs, reason = "a field that has the name of its clause is not documented")]
 pub mod plan;

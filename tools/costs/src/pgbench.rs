@@ -61,7 +61,7 @@ async fn run(
     let parameters = values.map(|it| (Some(it.to_string().into()), false)).collect();
     let done = session
         .execute(
-            &Portal { statement, parameters, binary_columns: Vec::new() },
+            &Portal::new(statement, parameters).for_client(Default::default()),
             &mut Discard,
             true,
             pending(),

@@ -89,3 +89,20 @@ fn database_changes_its_format_with_the_first_new_feature_and_for_good() {
     assert_eq!(other.ask("DROP SCHEMA public CASCADE; CREATE SCHEMA public"), "CREATE SCHEMA");
     assert_eq!(formats_and_guards(&client).0, [3; 2]);
 }
+
+#[test]
+fn only_what_release_4_would_misread_changes_the_format() {
+    for (statements, format) in [
+        ("CREATE EXTENSION pgcrypto", 3),
+        ("CREATE TABLE t (a interval day)", 3),
+        ("SET DateStyle = DMY; CREATE TABLE t (a date DEFAULT '01/02/03')", 3),
+        ("SET IntervalStyle = sql_standard; CREATE VIEW v AS SELECT interval '-1 2:00'", 3),
+        ("SET DateStyle = DMY; CREATE TABLE t (a int DEFAULT 1)", 2),
+        ("SET IntervalStyle = iso_8601; CREATE VIEW v AS SELECT interval '1' day", 2),
+        ("CREATE TABLE t AS SELECT 1 AS a; CREATE INDEX ON t (a int4_ops); REINDEX TABLE t", 2),
+    ] {
+        let (port, client) = server_with(Default::default());
+        assert_eq!(Wire::connect(port, "postgres").ask(&format!("{statements}; SELECT 1")), "1");
+        assert_eq!(formats_and_guards(&client).0[0], format, "{statements}");
+    }
+}

@@ -94,7 +94,11 @@ impl Binder {
         let expr = match &expr.kind {
             Kind::Constant(Type::Unknown, Value::Text(text)) if to == Type::Interval => {
                 let value = parse_interval(text, modifier, &self.namespace.style)?;
-                Expr { modifier, ..Expr::constant(fit(value, to, modifier, place)?, to) }
+                let constant = Expr::constant(fit(value, to, modifier, place)?, to);
+                if let Some(literal) = self.place_of_literal(&expr) {
+                    self.restate_literal(literal, &constant);
+                }
+                Expr { modifier, ..constant }
             }
             _ => self.convert(expr, to)?,
         };

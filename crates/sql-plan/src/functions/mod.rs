@@ -1,5 +1,6 @@
 //! All functions: those of `palisade-sql-values`, and those about the session and the catalog.
 
+mod addresses;
 mod information_schema;
 mod privileges;
 mod procedures;
@@ -16,6 +17,7 @@ pub use routines::defaults;
 /// The tables of this crate. Some of their functions describe functions, so the registry that lists
 /// them is also below them.
 const TABLES: &[&[Function]] = &[
+    addresses::FUNCTIONS,
     information_schema::FUNCTIONS,
     privileges::FUNCTIONS,
     routines::FUNCTIONS,

@@ -2,7 +2,7 @@
 
 use palisade_sql_values::{
     error::{Code, Result},
-    functions::{Call, Column, Function},
+    functions::{Call, Column, EXTENSIONS, Extension, Function},
     keywords::{Usable, needs_as, usable},
     types::{Modifier, Oid, Record, Type, Value},
 };
@@ -69,11 +69,19 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1686 pg_get_keywords() -> Record, columns(KEYWORD) => keywords()?;
         2289 pg_options_to_table(options_array: [Text]) -> Record, columns(OPTION), named()
             => options_as_rows(options_array)?;
+        3082 pg_available_extensions() -> Record, columns(EXTENSION) => extensions()?;
     }
     Volatile Set {
         3425 pg_partition_ancestors(partitionid: Regclass)
             -> Regclass, columns(&[Column::new("relid", Type::Regclass)]), named()
             => None::<Value>;
+        3423 pg_partition_tree(rootrelid: Regclass) -> Record, columns(PARTITION), named()
+            => None::<Value>;
+    }
+    Volatile Strict {
+        // Nothing counts the bytes of all databases together.
+        2322 pg_tablespace_size(tablespace: Oid) -> Int8 => Value::Null;
+        2323 pg_tablespace_size(tablespace: Name) -> Int8 => Value::Null;
     }
 };
 
@@ -87,6 +95,27 @@ const KEYWORD: &[Column] = &[
 
 const OPTION: &[Column] =
     &[Column::new("option_name", Type::Text), Column::new("option_value", Type::Text)];
+
+const EXTENSION: &[Column] = &[
+    Column::new("name", Type::Name),
+    Column::new("default_version", Type::Text),
+    Column::new("comment", Type::Text),
+];
+
+const PARTITION: &[Column] = &[
+    Column::new("relid", Type::Regclass),
+    Column::new("parentrelid", Type::Regclass),
+    Column::new("isleaf", Type::Bool),
+    Column::new("level", Type::Int4),
+];
+
+fn extensions() -> Result<Vec<Record>> {
+    let fields = Column::fields(EXTENSION, &[]);
+    let row = |Extension { name, version, comment }: &Extension| {
+        Record::new(fields.clone(), [*name, version, comment].map(Value::from).into())
+    };
+    EXTENSIONS.iter().copied().map(row).collect()
+}
 
 /// Casts a name to the type of the result.
 fn object_or_null(call: &Call<'_>) -> Result<Value> {

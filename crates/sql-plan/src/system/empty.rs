@@ -164,7 +164,7 @@ pub(super) const TABLES: &[SystemTable] = &[
         most_common_base_freqs: [Float8],
     }),
     system_table!(6100 pg_subscription {
-        oid: Oid, subdbid: Oid, subskiplsn: Unknown, subname: Name, subowner: Oid, subenabled: Bool,
+        oid: Oid, subdbid: Oid, subskiplsn: Text, subname: Name, subowner: Oid, subenabled: Bool,
         subbinary: Bool, substream: Bool, subtwophasestate: Char, subdisableonerr: Bool,
         subconninfo: Text, subslotname: Name, subsynccommit: Text, subpublications: [Text],
     }),

@@ -16,6 +16,13 @@ use super::NewFeature;
 use crate::{catalog::descriptors as current, syntax::ast};
 
 pub(super) fn write(object: &current::Object, out: &mut Vec<u8>) -> Result<(), NewFeature> {
+    // Release 4 has the field for this modifier, but would not fit values to it.
+    let has_fields = |column: &current::Column| {
+        column.ty.scalar() == Type::Interval && column.modifier != Modifier::NONE
+    };
+    if object.body == current::Body::Table && object.columns.iter().any(has_fields) {
+        return Err(NewFeature("an interval with fields or a precision"));
+    }
     postcard::to_io(&Object::freeze(object.clone())?, out).expect("a descriptor always encodes");
     Ok(())
 }
