@@ -155,7 +155,12 @@ fn format_type(namespace: &Namespace, id: Oid, modifier: Option<i64>) -> Result<
 }
 
 fn serial_sequence(namespace: &Namespace, table: &str, column: &str) -> Result<Option<String>> {
-    let table = namespace.table(&Namespace::parse_name(table)?)?;
+    let id = namespace.relation(&Namespace::parse_name(table)?)?;
+    let table = namespace.catalog.get(id).expect("it was just found");
+    // The columns of an index, and of a view of the system, are not listed. They own nothing.
+    if table.id != id || table.is_system() {
+        return Ok(None);
+    }
     let owner = Some(PartId { object: table.id, position: table.column(column)? });
     let mut objects = namespace.catalog.objects();
     let found = objects.find(|object| object.sequence().is_some_and(|it| it.owner == owner));
