@@ -5,10 +5,7 @@
 
 use std::borrow::Cow;
 
-use crate::{
-    error::{Result, unsupported},
-    types::utf8,
-};
+use crate::error::{Result, unsupported};
 
 /// An encoding of text.
 ///
@@ -86,6 +83,20 @@ encodings! {
 /// The other encodings of PostgreSQL.
 const MISSING: &str = "BIG5 EUCCN EUCJIS2004 EUCJP EUCKR EUCTW GB18030 GBK ISO88599 JOHAB KOI8U \
     LATIN5 MULEINTERNAL SHIFTJIS SHIFTJIS2004 SJIS UHC";
+
+/// Returns text that a client has sent.
+///
+/// # Errors
+///
+/// `22021` if it is not UTF-8, or has a zero byte.
+pub fn utf8(bytes: &[u8]) -> Result<&str> {
+    let wrong = match str::from_utf8(bytes) {
+        Ok(text) if !text.contains('\0') => return Ok(text),
+        Ok(_) => 0,
+        Err(error) => bytes[error.valid_up_to()],
+    };
+    fail!(InvalidEncoding, "invalid byte sequence for encoding \"UTF8\": {wrong:#04x}")
+}
 
 fn letters(name: &str) -> String {
     name.to_ascii_uppercase().replace(|sign: char| !sign.is_ascii_alphanumeric(), "")

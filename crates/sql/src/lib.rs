@@ -29,11 +29,10 @@ mod store;
 pub use environment::default_settings;
 pub use palisade_sql_plan::settings::Settings;
 pub use palisade_sql_values::{
-    encoding::Encoding,
+    encoding::{Encoding, utf8},
     error::{Code, Error, Field, Report},
     limits::{MAX_COPY_BYTES, STACK_BYTES},
     memory::{MemoryBudget, MemoryMeter, check_growth},
-    types::utf8,
 };
 pub use session::{
     Completion, CopyHeader, Description, Header, Output, Portal, Release, Session, Statement,

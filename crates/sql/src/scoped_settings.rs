@@ -36,7 +36,8 @@ impl ScopedSettings {
         self.keep_read_only(was_read_only)
     }
 
-    /// A new default applies to later transactions, and a mode that follows a savepoint ends with it.
+    /// A new default applies to later transactions, and a mode that follows a savepoint ends with
+    /// it.
     pub(crate) fn keep_read_only(&mut self, was_read_only: bool) -> Result<()> {
         if self.present.is_read_only() == was_read_only {
             return Ok(());

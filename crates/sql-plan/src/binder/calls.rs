@@ -286,7 +286,8 @@ impl Binder {
         Ok(Expr::slot(slot, ty, Modifier::NONE))
     }
 
-    /// Returns the function of an aggregate, with its arguments and then the keys of its `ORDER BY`.
+    /// Returns the function of an aggregate, with its arguments and then the keys of its `ORDER
+    /// BY`.
     fn aggregate_inputs(&mut self, syntax: &ast::Call) -> Result<(Callee, Vec<Expr>)> {
         let (arguments, keys) = self.in_clause(Clause::Aggregate, |binder| {
             let arguments = binder.exprs(&syntax.arguments)?;

@@ -1,8 +1,9 @@
 //! Rows as values: `ROW(…)`, the whole row of a relation, and their fields.
 //!
 //! The type `record` does not state its fields. Where the binder knows them, the modifier of the
-//! expression is their number in a list of *shapes*, and so passes through subqueries like any other
-//! modifier. At run time each value has its own fields, against which the selection of one is checked.
+//! expression is their number in a list of *shapes*, and so passes through subqueries like any
+//! other modifier. At run time each value has its own fields, against which the selection of one is
+//! checked.
 
 use std::rc::Rc;
 

@@ -208,8 +208,8 @@ pub struct Definition {
     pub text: String,
     /// The relation or the type that each name in the text stands for.
     pub relations: Vec<NamedObject>,
-    /// The columns and labels that it uses. It sees no others, so it keeps its meaning when they are
-    /// renamed or added.
+    /// The columns and labels that it uses. It sees no others, so it keeps its meaning when they
+    /// are renamed or added.
     pub parts: Vec<NamedPart>,
     /// The places of the names of relations and types in the text. Only release 4 reads them.
     pub mentions: Vec<Mention>,

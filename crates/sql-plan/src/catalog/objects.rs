@@ -71,8 +71,8 @@ impl Catalog {
         self.get(id).filter(|object| object.body == Body::Schema).map(|schema| &*schema.name)
     }
 
-    /// Returns the name that the array of an object's type has in `pg_type`: that of the object, after
-    /// as many underscores as make it differ from other objects.
+    /// Returns the name that the array of an object's type has in `pg_type`: that of the object,
+    /// after as many underscores as make it differ from other objects.
     pub fn array_name(&self, object: &Object) -> String {
         let mut name = object.name.clone();
         for _ in 0..MAX_UNDERSCORES {

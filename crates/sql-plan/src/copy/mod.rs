@@ -1,7 +1,7 @@
 //! The formats of `COPY`: text, CSV and binary.
 //!
-//! In each of them the data is a sequence of *records*: an optional header, one for each row, and an
-//! optional end. A `COPY` in batches is cut between records.
+//! In each of them the data is a sequence of *records*: an optional header, one for each row, and
+//! an optional end. A `COPY` in batches is cut between records.
 
 mod binary;
 mod format;

@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use palisade_sql_values::{
+    encoding::utf8,
     error::{Error, Field, Result, unsupported},
     limits::MAX_TOKENS,
     memory::check_growth,
-    types::utf8,
 };
 
 #[derive(Debug, PartialEq, Eq)]

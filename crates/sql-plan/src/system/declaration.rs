@@ -28,7 +28,8 @@ pub struct SystemTable {
 pub struct Source<'a> {
     /// That of the statement.
     pub namespace: &'a Namespace,
-    /// The name and the id of each database, if the table [lists them](SystemTable::lists_databases).
+    /// The name and the id of each database, if the table [lists
+    /// them](SystemTable::lists_databases).
     pub databases: Vec<(String, Oid)>,
     /// The long statements of this process in the database, each with the id of its session.
     pub progress: Vec<(u32, Progress)>,

@@ -1,13 +1,13 @@
 //! The tables and views of `pg_catalog` and `information_schema`.
 //!
 //! A table is one [declaration](declaration::system_table), which gives each column its value. Its
-//! rows are computed from the descriptors and from the declarations of types and functions, once for
-//! each statement that reads it. A view is a query in `views.sql`.
+//! rows are computed from the descriptors and from the declarations of types and functions, once
+//! for each statement that reads it. A view is a query in `views.sql`.
 //!
 //! Invariants:
 //! - Each table has the OID and the columns that it has in PostgreSQL 15.
-//! - A table is empty only if Palisade has no such object. Any other table that PostgreSQL has fails
-//!   with `0A000`.
+//! - A table is empty only if Palisade has no such object. Any other table that PostgreSQL has
+//!   fails with `0A000`.
 
 mod access_methods;
 mod constraints;

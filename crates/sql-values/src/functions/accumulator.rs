@@ -7,9 +7,10 @@ use bigdecimal::{BigDecimal, Zero};
 use super::{call::Call, declaration::Aggregate, regression::Moments};
 use crate::{
     decimal,
+    encoding::utf8,
     error::Result,
     limits::check_size,
-    types::{Row, Type, Value, checked_float, utf8},
+    types::{Row, Type, Value, checked_float},
 };
 
 /// The state of an aggregate for one group. Each [`Aggregate`] uses some of the fields.

@@ -9,8 +9,9 @@
 //! }
 //! ```
 //!
-//! As in PostgreSQL, an operator is another name of a function. See [`functions!`](crate::functions!)
-//! for the syntax. The functions about the catalog are declared where the catalog is known.
+//! As in PostgreSQL, an operator is another name of a function. See
+//! [`functions!`](crate::functions!) for the syntax. The functions about the catalog are declared
+//! where the catalog is known.
 
 mod accumulator;
 mod aggregates;

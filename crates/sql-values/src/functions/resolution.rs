@@ -1,9 +1,9 @@
 //! Chooses among functions of one name, and among types, by the rules of PostgreSQL's manual in
 //! its chapter on type conversion.
 //!
-//! `round(1, 2)` has no exact match. Of the signatures that implicit casts can reach, the rules keep
-//! those with the most exact arguments, then those with the most preferred types, and then they
-//! guess the types of the constants. Only `round(numeric, integer)` is left.
+//! `round(1, 2)` has no exact match. Of the signatures that implicit casts can reach, the rules
+//! keep those with the most exact arguments, then those with the most preferred types, and then
+//! they guess the types of the constants. Only `round(numeric, integer)` is left.
 
 use std::ptr;
 

@@ -46,7 +46,7 @@ pub(crate) use integer::checked_integer;
 pub use interval::parse_interval;
 pub(crate) use record::check_comparable_fields;
 pub use registry::write_with_length;
-pub use string::{truncate_name, utf8};
+pub use string::truncate_name;
 pub use style::{ByteaOutput, ExtraFloatDigits};
 pub(crate) use value::jsonb_key;
 pub use value::{Field, Record, Row, Value, row_bytes};

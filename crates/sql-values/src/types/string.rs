@@ -14,7 +14,10 @@ use super::{
     },
     value::Value,
 };
-use crate::error::{Result, unsupported};
+use crate::{
+    encoding::utf8,
+    error::{Result, unsupported},
+};
 
 /// The bytes of an identifier, at most.
 const MAX_NAME_BYTES: usize = 63;
@@ -144,20 +147,6 @@ pub(super) static ACLITEM: Declaration = Declaration {
 };
 
 const LENGTH: ModifierRules = ModifierRules { parse: parse_length, format: format_length, fit };
-
-/// Returns text that a client has sent.
-///
-/// # Errors
-///
-/// `22021` if it is not UTF-8, or has a zero byte.
-pub fn utf8(bytes: &[u8]) -> Result<&str> {
-    let wrong = match str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => return Ok(text),
-        Ok(_) => 0,
-        Err(error) => bytes[error.valid_up_to()],
-    };
-    fail!(InvalidEncoding, "invalid byte sequence for encoding \"UTF8\": {wrong:#04x}")
-}
 
 /// Cuts an identifier to its greatest length.
 pub fn truncate_name(text: &str) -> &str {

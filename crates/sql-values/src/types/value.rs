@@ -68,7 +68,8 @@ pub struct Field {
 pub struct Record {
     fields: Rc<[Field]>,
     values: Row,
-    /// 1 if no value holds a record. It is bounded, so that no walk over a value overflows the stack.
+    /// 1 if no value holds a record. It is bounded, so that no walk over a value overflows the
+    /// stack.
     depth: usize,
     memory_bytes: usize,
 }
@@ -105,8 +106,8 @@ impl Record {
         self.fields.iter().zip(&self.values)
     }
 
-    /// Returns what decides its order. Records of different types can meet in a sort, so the type of
-    /// a field comes before its value.
+    /// Returns what decides its order. Records of different types can meet in a sort, so the type
+    /// of a field comes before its value.
     fn ordered(&self) -> impl Iterator<Item = (Oid, &Value)> {
         self.entries().map(|(field, value)| (field.ty.oid(), value))
     }

@@ -13,9 +13,10 @@ use palisade_base::Planted;
 use palisade_client::Client;
 use palisade_sql_plan::settings::Settings;
 use palisade_sql_values::{
+    encoding::utf8,
     error::{Error, Result, unsupported},
     limits::{MAX_SESSION_BYTES, STACK_BYTES},
-    types::{Type, utf8},
+    types::Type,
 };
 use tokio::{
     runtime,

@@ -10,7 +10,7 @@ use palisade_sql_values::error::Result;
 
 use super::definer::Definer;
 
-/// The order in which the elements of a schema are created, whatever their order in the text.
+/// The order in which the elements of a schema are created. That of the text does not matter.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Turn {
     Sequences,

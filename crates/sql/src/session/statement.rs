@@ -207,7 +207,7 @@ pub struct Portal {
     pub binary_columns: Vec<bool>,
     /// That of the texts in its parameters and its rows.
     pub encoding: Encoding,
-    /// False if its rows have the default formats, whatever `DateStyle` and the like are.
+    /// False if its rows have the default formats under any `DateStyle` and the like.
     pub follows_style: bool,
 }
 

@@ -75,8 +75,8 @@ impl Transaction {
         }
     }
 
-    /// Stores all descriptors again. That replaces all guards, so a program of release 4 has to read
-    /// the catalog before it uses any object, also in an open session. It then fails.
+    /// Stores all descriptors again. That replaces all guards, so a program of release 4 has to
+    /// read the catalog before it uses any object, also in an open session. It then fails.
     async fn change_to_tagged_format(&mut self, NewFeature(feature): NewFeature) -> Result<()> {
         assert_eq!(self.catalog.format, Format::Release4, "the tagged format holds all features");
         self.store.check_finalized(feature).await?;

@@ -3,7 +3,8 @@
 //! Programs run their own SQL engine over a cluster, so programs of several releases share the
 //! descriptors of a database. Invariants:
 //! - A program never uses a descriptor that it understands only in part.
-//! - A descriptor stays readable for an older program until it needs a field that the program lacks.
+//! - A descriptor stays readable for an older program until it needs a field that the program
+//!   lacks.
 //!
 //! So a database keeps the [format of release 4](release_4) as long as that can hold all its
 //! descriptors, and then changes to the [tagged format](tagged) for good.

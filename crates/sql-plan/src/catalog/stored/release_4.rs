@@ -1,8 +1,8 @@
 //! The descriptors of release 4, in the encoding of postcard.
 //!
 //! The types here are frozen, because the order of their fields and variants is the format. Each
-//! conversion to one of them names all fields of today's type. So a new field does not compile until
-//! it is decided here which of its values release 4 can hold.
+//! conversion to one of them names all fields of today's type. So a new field does not compile
+//! until it is decided here which of its values release 4 can hold.
 
 use std::{collections::BTreeMap, ops::Range};
 
