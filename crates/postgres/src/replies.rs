@@ -66,7 +66,7 @@ impl Replies {
     pub(crate) fn setting(&mut self, name: &str, value: &str) {
         let encoding = self.encoding;
         self.add(b'S', |out| {
-            [name, value].into_iter().for_each(|it| put_string(out, it, encoding))
+            [name, value].into_iter().for_each(|it| put_string(out, it, encoding));
         });
     }
 

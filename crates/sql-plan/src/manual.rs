@@ -106,6 +106,7 @@ fn page() -> String {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "only this test writes the page")]
 fn page_matches_the_declarations() {
     if env::var_os("PALISADE_BLESS").is_some_and(|value| value == "1") {
         fs::write(PAGE, page()).unwrap();

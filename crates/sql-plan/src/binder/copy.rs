@@ -76,9 +76,8 @@ impl Binder {
         if let Some(name) = table {
             let (_, table) = self.object(name)?;
             let is_generated =
-                |name| table.column(name).is_ok_and(|at| table.columns[at].is_generated);
-            rows.columns =
-                rows.columns.iter().filter(|(name, _)| !is_generated(name)).cloned().collect();
+                |name: &str| table.column(name).is_ok_and(|at| table.columns[at].is_generated);
+            rows.columns.retain(|(name, _)| !is_generated(name));
         }
         let values = self.result(rows.columns)?;
         let columns = self.plan.columns.take().expect("the result has columns");

@@ -220,8 +220,8 @@ impl Namespace {
         let of_object = |id| self.catalog.get(id).filter(|object| object.id == id)?.as_type();
         match oid {
             0 => Ok(None),
-            ..FIRST_OID if let Some(ty) = Type::builtin(oid) => Ok(Some(ty)),
-            ..FIRST_OID => unsupported(format_args!("the type with OID {oid}")),
+            1..FIRST_OID if let Some(ty) = Type::builtin(oid) => Ok(Some(ty)),
+            1..FIRST_OID => unsupported(format_args!("the type with OID {oid}")),
             _ => {
                 Ok(of_object(oid).or_else(|| of_object(oid.checked_sub(LAST_OID)?)?.array_if_any()))
             }

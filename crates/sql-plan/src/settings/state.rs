@@ -195,7 +195,7 @@ impl Settings {
                 style.float_digits = ExtraFloatDigits::parse(&value).ok_or_else(invalid)?;
             }
             "IntervalStyle" => {
-                style.intervals = IntervalStyle::parse(&value).ok_or_else(invalid)?
+                style.intervals = IntervalStyle::parse(&value).ok_or_else(invalid)?;
             }
             "client_encoding" => {
                 self.encoding = Encoding::named(&value)?;

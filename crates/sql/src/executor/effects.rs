@@ -66,7 +66,7 @@ impl Execution<'_> {
             Effect::RandomBytes => {
                 // A replay must not return bytes that were drawn for another count.
                 let count = arguments[0].int();
-                let key = (effect, count as _);
+                let key = (effect, count.into());
                 effects.once(key, async { random_bytes(environment, count) }).await
             }
             Effect::Clock => {

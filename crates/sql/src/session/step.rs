@@ -109,7 +109,7 @@ impl<O: Output> Sink<'_, O> {
         match &plan.copy {
             None => self.held.push(row, plan, self.portal, style)?,
             Some(format) => {
-                self.push_copied(plan, |out| format.write_row(row, style, encoding, out))?
+                self.push_copied(plan, |out| format.write_row(row, style, encoding, out))?;
             }
         }
         self.pass(execution).await

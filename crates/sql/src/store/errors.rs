@@ -4,6 +4,7 @@ use palisade_client::{ClientError, ErrorKind, Rejection, routing::is_lack_of_roo
 use palisade_sql_values::error::{Code, Error, Retry};
 
 /// Converts the error of a call to the store, other than the commit that ends a transaction.
+#[expect(clippy::needless_pass_by_value, reason = "it is the argument of `map_err`")]
 pub fn of_client(error: ClientError) -> Error {
     let code = match (&error, error.kind()) {
         (ClientError::Rejected(Rejection::LockHeld), _) => {

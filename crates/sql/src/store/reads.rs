@@ -198,9 +198,7 @@ impl Transaction {
             Some(until_ts) => (until_ts, client.get(key).await.map_err(of_client)?),
             None => (
                 client.session_token().next(),
-                try_join(async { Ok(client.get(key).await.map_err(of_client)?) }, is_current())
-                    .await?
-                    .0,
+                try_join(async { client.get(key).await.map_err(of_client) }, is_current()).await?.0,
             ),
         };
         if row.as_ref().is_none_or(|it| it.version_ts >= until_ts) {
