@@ -15,7 +15,7 @@ use std::{
 
 use palisade::{
     Backend, BlockingClient, BlockingTransaction, Bytes, Client, ClientError, Commit, Compression,
-    EmbeddedError, Error, StorageOptions, Transaction,
+    EmbeddedError, Error, ErrorKind, StorageOptions, Transaction,
 };
 use palisade_wal::{DataDir, Owner};
 
@@ -505,7 +505,12 @@ fn embedded_database_on_full_disk_refuses_writes_and_serves_reads() {
     let db = db.with_timeout(Duration::from_secs(10));
     mount("remount,size=400m", dir);
     db.clear_span(..).unwrap();
+    // The refusals end once the shard has noticed the room.
+    let deadline = Instant::now() + PATIENCE;
     for key in 0_u32..8 {
-        db.put(key.to_be_bytes(), vec![2; 256 * 1024]).unwrap();
+        while let Err(error) = db.put(key.to_be_bytes(), vec![2; 256 * 1024]) {
+            assert!(error.kind() == ErrorKind::StorageFull && Instant::now() < deadline, "{error}");
+            thread::sleep(Duration::from_millis(10));
+        }
     }
 }
