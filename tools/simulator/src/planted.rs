@@ -533,13 +533,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
     fault("sql-ignored-settings", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredSettings)),
     fault("sql-unfenced-commit", "advisory lock", 78, |p| sql(p, SqlFault::UnfencedCommit)),
-    fault("sql-unchecked-guard", "each index", 1, |p| sql(p, SqlFault::UncheckedGuard)),
+    fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 0, |p| sql(p, SqlFault::WriteWithoutReplay)),
-    fault("sql-unchecked-parent", "constraints", 0, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 37, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
+    fault("sql-unlocked-build", "", 7, |p| sql(p, SqlFault::UnlockedBuild)),
     fault("sql-repeated-commit", SQL_ORDER, 2, |p| sql(p, SqlFault::RepeatedCommit)),
-    fault("sql-unbound-session", "after a restore", 4, |p| sql(p, SqlFault::UnboundSession)),
+    fault("sql-unbound-session", "after a restore", 12, |p| sql(p, SqlFault::UnboundSession)),
     fault("sql-lock-never-expires", "SQL works again", 4, |p| {
         *p = Parameters::draw_sql(p.seed);
         p.reaper_fault = Planted::new(ReaperFault::NoScan);

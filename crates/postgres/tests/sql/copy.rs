@@ -80,3 +80,18 @@ fn client_sends_and_receives_its_encoding() {
     assert!(bodies(&mut wire, b"SELECT 1 AS \"\xe9\"", b'T')[0].starts_with(b"\0\x01\xe9\0"));
     assert_eq!(wire.ask("TABLE t"), "22P05");
 }
+
+#[test]
+fn binary_data_is_not_read_as_a_new_type_of_its_column() {
+    let port = server();
+    let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    wire.ask("CREATE TABLE t (a int); SET palisade.copy_batch_rows = 1");
+    let messages = bodies(&mut wire, b"COPY (VALUES (1), (2)) TO STDOUT BINARY", b'd');
+    wire.begin("COPY t FROM STDIN BINARY");
+    wire.send(b"d", &messages[0]);
+    while other.ask("TABLE t") != "1" {}
+    assert_eq!(other.ask("ALTER TABLE t ALTER a TYPE real"), "ALTER TABLE");
+    wire.send(b"d", &messages[1..].concat());
+    wire.send(b"c", b"");
+    assert_eq!([wire.end(), other.ask("TABLE t")], ["40001", "1"]);
+}

@@ -12,6 +12,7 @@ fn batches_of_copy_have_the_rows_of_an_atomic_copy() {
     for (options, data) in [
         ("", "1\ta\\\nb\n2\t\\\\\n3\tc"),
         ("", "1\ta\r\n2\tb\r\n3\tc\r\n\\.\r\nignored\r\n"),
+        ("", "1\ta\r2\tb\r3\tc\r\\.\r4\td\n5\te\n6\tf\n"),
         ("CSV HEADER", "id,v\n1,\"a\n\"\"\nb\"\n2,\n3,\"c\""),
         ("CSV ESCAPE '!'", "1,\"!\"\n!!\"\n2,!\n3,c\n"),
     ] {
@@ -147,4 +148,40 @@ fn copy_ends_when_its_columns_change() {
     wire.send(b"d", b"a\tb\n");
     wire.send(b"c", b"");
     assert_eq!([wire.end(), other.ask("TABLE t")], ["40001", ""]);
+}
+
+#[test]
+fn stored_values_and_answers_by_an_index_do_not_depend_on_a_style() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("CREATE TABLE t (i interval, g text GENERATED ALWAYS AS (i::text) STORED)");
+    wire.ask("CREATE INDEX shown ON t ((i::text)); CREATE INDEX plain ON t (lower(g))");
+    wire.ask("SET IntervalStyle = iso_8601; INSERT INTO t VALUES ('1 day')");
+    assert_eq!(wire.ask("SELECT g FROM t WHERE i::text = 'P1D'"), "1 day");
+    assert!(wire.ask("EXPLAIN SELECT FROM t WHERE lower(g) = ''").contains("using plain"));
+    assert_eq!(wire.ask("RESET ALL; SELECT i FROM t WHERE i::text = '1 day'"), "1 day");
+    assert!(wire.ask("EXPLAIN SELECT FROM t WHERE i::text = ''").contains("using shown"));
+}
+
+#[test]
+fn copy_of_a_rebuilt_index_is_shared_and_ends_with_that_index() {
+    let port = server();
+    let [mut first, mut second, mut wire] = [(); 3].map(|()| Wire::connect(port, "postgres"));
+    wire.ask("CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE)");
+    wire.ask("INSERT INTO t SELECT i, i FROM generate_series(1, 11000) i");
+    let indexes =
+        |table| format!("SELECT count(*) FROM pg_index WHERE indrelid = '{table}'::regclass");
+    for (change, left) in [
+        ("CREATE TABLE alike (LIKE t INCLUDING INDEXES)", "2"),
+        ("ALTER TABLE t DROP CONSTRAINT t_u_key", "1"),
+    ] {
+        first.begin("REINDEX TABLE t");
+        second.begin("REINDEX TABLE t");
+        // The change meets a copy, unless both statements end before it.
+        _ = (0..100).find(|_| wire.ask(&indexes("t")) == "3");
+        wire.ask(change);
+        assert_eq!(wire.ask(&indexes("alike")), "2");
+        assert!(left == "2" || wire.ask(&indexes("t")) == left);
+        assert_eq!([first.end(), second.end()], ["REINDEX"; 2]);
+        assert_eq!(wire.ask(&indexes("t")), left);
+    }
 }

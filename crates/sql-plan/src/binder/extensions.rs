@@ -5,7 +5,10 @@
 
 use palisade_sql_values::{error::Result, functions::Extension, keywords::quote_identifier};
 
-use super::{edits::Edit, state::Binder};
+use super::{
+    edits::Edit,
+    state::{Binder, Parts},
+};
 use crate::{catalog::NamedObject, syntax::ast::Name};
 
 impl Binder {
@@ -21,7 +24,7 @@ impl Binder {
                 "function {function} does not exist: create the extension \"{name}\""
             )
         };
-        if self.relations.iter().all(|known| known.name != key) {
+        if !matches!(self.parts, Parts::Stored(_)) {
             let is_visible = match self.namespace.schema_of(function)? {
                 Some(schema) => schema == installed.schema,
                 None => self.namespace.path(true).any(|schema| schema == installed.schema),
@@ -29,6 +32,8 @@ impl Binder {
             if !is_visible {
                 fail!(UndefinedFunction, "function {function} does not exist");
             }
+        }
+        if self.relations.iter().all(|known| known.name != key) {
             self.relations.push(NamedObject { name: key.clone(), id: installed.id });
         }
         if let Some(restatement) = &mut self.restatement {

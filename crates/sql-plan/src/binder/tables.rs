@@ -34,10 +34,15 @@ pub(super) fn bind_indexes(
             .as_ref()
             .map(|it| bind_definition(namespace, table, it, Role::Condition));
         let mut bound = BoundIndex {
+            is_of_other_style: false,
             keys: index.keys.iter().map(key).collect::<Result<_>>()?,
             predicate: predicate.transpose()?.map(Expr::conjuncts).unwrap_or_default(),
         };
         bound.exprs_mut().for_each(|it| it.shift_slots(first_slot));
+        if !namespace.style.has_default_formats() {
+            let depends = bound.exprs_mut().any(|expr| expr.depends_on(&namespace.style));
+            bound.is_of_other_style = depends;
+        }
         Ok(bound)
     };
     table.indexes.iter().map(index).collect()

@@ -110,7 +110,10 @@ impl Namespace {
 
     /// Returns the object or the index that a name stands for, if there is one.
     pub fn find(&self, name: &Name) -> Result<Option<Oid>> {
-        let find = |schema| self.catalog.find(schema, &name.name);
+        let is_extension = |id: &Oid| {
+            self.catalog.get(*id).is_some_and(|found| found.kind() == ObjectKind::Extension)
+        };
+        let find = |schema| self.catalog.find(schema, &name.name).filter(|id| !is_extension(id));
         let found = match self.schema_of(name) {
             Err(error) if error.code == Code::UndefinedSchema => return Ok(None),
             schema => schema?.map_or_else(|| self.path(true).find_map(find), find),

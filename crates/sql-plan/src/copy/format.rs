@@ -1,10 +1,13 @@
 //! Turns rows into the data of `COPY`, and back.
 
+use std::borrow::Cow;
+
 use bytes::{BufMut, Bytes};
 use palisade_sql_values::{
-    encoding::Encoding,
+    encoding::{Encoding, utf8},
     error::Result,
     functions::Typed,
+    memory::check_growth,
     types::{Coercion, Oid, Style, Type, Value, fit, parse_interval, write_with_length},
 };
 
@@ -39,9 +42,17 @@ pub struct CopyData {
     pub earlier_records: usize,
     /// The table and the columns for which the client has sent them. `None` in a run that only
     /// checks the statement.
-    pub target: Option<(Oid, Vec<String>)>,
+    pub target: Option<CopyTarget>,
     /// That of the client.
     pub encoding: Encoding,
+}
+
+/// The table and the columns of a `COPY FROM`. Its data fits only as long as they stay the same.
+#[derive(Clone, PartialEq, Eq)]
+pub struct CopyTarget {
+    table: Oid,
+    /// A text can be read as another type, but binary data would be misread.
+    columns: Vec<(String, Option<Type>)>,
 }
 
 impl CopyFormat {
@@ -53,6 +64,22 @@ impl CopyFormat {
         let options = Options::new(options, direction)?;
         let (text, header) = (options.text_format(&columns)?, options.header()?);
         Ok(Self { columns, text, header, encoding: options.encoding()? })
+    }
+
+    pub(crate) fn target(&self, table: Oid) -> CopyTarget {
+        let column = |column: &Column| (column.name.clone(), self.is_binary().then_some(column.ty));
+        CopyTarget { table, columns: self.columns.iter().map(column).collect() }
+    }
+
+    /// Converts the records of a text to UTF-8, in which their escapes and their NULLs are meant.
+    pub fn decode<'a>(&self, data: &'a CopyData) -> Result<Cow<'a, [u8]>> {
+        let encoding = self.encoding.unwrap_or(data.encoding);
+        if self.is_binary() || encoding.is_utf8() {
+            return Ok(Cow::Borrowed(&data.bytes));
+        }
+        let most_bytes = 3 * data.bytes.len();
+        check_growth(most_bytes, most_bytes)?;
+        Ok(encoding.decode(&data.bytes)?.into_owned().into_bytes().into())
     }
 
     /// Returns false for text and CSV.
@@ -113,18 +140,18 @@ impl CopyFormat {
     }
 
     /// Takes and checks the first record, if [there is one](CopyFormat::has_header).
-    pub fn read_header(&self, data: &mut &[u8], encoding: Encoding) -> Result<()> {
+    pub fn read_header(&self, data: &mut &[u8]) -> Result<()> {
         let Some(text) = &self.text else { return binary::read_header(data) };
-        let (encoding, most) = (self.encoding.unwrap_or(encoding), usize::from(u16::MAX));
-        let names = text.read_names(data, encoding, most)?;
-        let wanted = self.columns.iter().map(|column| Some(column.name.as_str()));
+        let names = text.read_line(data, u16::MAX.into())?.unwrap_or_default();
+        let wanted = self.columns.iter().map(|column| Some(column.name.as_bytes()));
         if self.header == Header::Matched && !names.iter().map(Option::as_deref).eq(wanted) {
             fail!(BadCopyFormat, "the header line does not have the names of the columns");
         }
         Ok(())
     }
 
-    /// Takes a row, and passes each value to `set` with its position. Returns false at the end.
+    /// Takes a [decoded](CopyFormat::decode) row, and passes each value to `set` with its position.
+    /// Returns false at the end.
     pub fn read_row(
         &self,
         data: &mut &[u8],
@@ -153,14 +180,11 @@ impl CopyFormat {
         if let Some(column) = self.columns.get(fields.len()) {
             fail!(BadCopyFormat, "missing data for column \"{}\"", column.name);
         }
-        let encoding = self.encoding.unwrap_or(encoding);
         for ((position, Column { ty, modifier, .. }), field) in columns.zip(&fields) {
             let parse = |bytes| match ty {
                 // The fields of the column decide what a number without a unit counts.
-                Type::Interval => {
-                    parse_interval(&encoding.decode(bytes)?, *modifier, &namespace.style)
-                }
-                _ => ty.parse_text(&encoding.decode(bytes)?, namespace),
+                Type::Interval => parse_interval(utf8(bytes)?, *modifier, &namespace.style),
+                _ => ty.parse_text(utf8(bytes)?, namespace),
             };
             set_fitted(position, field.as_deref().map(parse))?;
         }

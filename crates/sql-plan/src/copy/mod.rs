@@ -8,5 +8,5 @@ mod format;
 mod options;
 mod text;
 
-pub use format::{CopyData, CopyFormat, RecordFinder};
+pub use format::{CopyData, CopyFormat, CopyTarget, RecordFinder};
 pub(crate) use options::Direction;

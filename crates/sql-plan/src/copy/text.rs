@@ -1,8 +1,8 @@
 //! The text format of `COPY`, and CSV.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, mem};
 
-use palisade_sql_values::{encoding::Encoding, error::Result};
+use palisade_sql_values::error::Result;
 
 use crate::syntax::unescape;
 
@@ -46,6 +46,8 @@ pub(super) fn is_end(data: &[u8]) -> bool {
 pub(super) struct LineEnds {
     is_quoted: bool,
     is_escaped: bool,
+    /// A carriage return ends a line, with the line feed that may follow it.
+    is_behind_return: bool,
 }
 
 impl LineEnds {
@@ -53,8 +55,12 @@ impl LineEnds {
     pub(super) fn find(&mut self, format: &TextFormat, data: &[u8]) -> Option<usize> {
         for (position, &byte) in data.iter().enumerate() {
             match &format.quoting {
+                _ if mem::take(&mut self.is_behind_return) => {
+                    return Some(position + usize::from(byte == b'\n'));
+                }
                 _ if self.is_escaped => self.is_escaped = false,
                 _ if byte == b'\n' && !self.is_quoted => return Some(position + 1),
+                _ if byte == b'\r' && !self.is_quoted => self.is_behind_return = true,
                 Some(quoting) if byte == quoting.quote => self.is_quoted ^= true,
                 Some(quoting) => self.is_escaped = self.is_quoted && byte == quoting.escape,
                 None => self.is_escaped = byte == b'\\',
@@ -122,18 +128,6 @@ impl TextFormat {
             out.push(byte);
         }
         out.push(quote);
-    }
-
-    /// Takes a header of at most so many names.
-    pub(super) fn read_names(
-        &self,
-        data: &mut &[u8],
-        encoding: Encoding,
-        most: usize,
-    ) -> Result<Vec<Option<String>>> {
-        let fields = self.read_line(data, most)?.unwrap_or_default();
-        let name = |field: &Field<'_>| Some(encoding.decode(field.as_deref()?).ok()?.into_owned());
-        Ok(fields.iter().map(name).collect())
     }
 
     /// Takes a line of at most so many fields, or returns `None` at the end of the data.

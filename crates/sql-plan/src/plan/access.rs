@@ -165,7 +165,10 @@ impl Scan {
     /// Returns the access that reads the fewest rows. Among equal ones it prefers the order.
     pub(super) fn choose(&self, conditions: &[&Expr], order: &mut Order<'_>) -> Access {
         let usable = (0..self.indexes.len()).filter(|at| {
-            self.table.object.indexes[*at].is_valid && self.indexes[*at].covers(conditions)
+            let bound = &self.indexes[*at];
+            self.table.object.indexes[*at].is_valid
+                && !bound.is_of_other_style
+                && bound.covers(conditions)
         });
         let candidates = usable.map(|at| {
             let mut access = self.access_by(at, conditions);

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use palisade_sql_values::{
     functions::{Body, Callee},
-    types::{Coercion, Field, Modifier, Type, Value, Volatility, cast_volatility},
+    types::{Category, Coercion, Field, Modifier, Style, Type, Value, Volatility, cast_volatility},
 };
 
 use crate::syntax::ast::Form;
@@ -126,6 +126,21 @@ impl Expr {
     pub fn is_volatile(&self) -> bool {
         self.any(&mut |it| match &it.kind {
             Kind::Call(callee) => matches!(callee.function.body, Body::Effect(_)),
+            _ => false,
+        })
+    }
+
+    /// Returns true if its value under a style may differ from that under the default formats.
+    pub(crate) fn depends_on(&self, style: &Style) -> bool {
+        let is_text = |ty: Type| ty.scalar().category() == Category::String;
+        self.any(&mut |part| match &part.kind {
+            &Kind::Cast { from, to } => {
+                is_text(from) && style.changes_text_of(to)
+                    || is_text(to) && style.changes_text_of(from)
+            }
+            Kind::Call(callee) if callee.function.follows_arguments => {
+                callee.types.iter().any(|ty| style.changes_text_of(*ty))
+            }
             _ => false,
         })
     }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     catalog::{Column, Oid, PartId},
-    copy::CopyFormat,
+    copy::{CopyFormat, CopyTarget},
     syntax::ast::{Ddl, SubqueryKind},
 };
 
@@ -101,13 +101,10 @@ pub struct OnConflict {
 }
 
 impl Plan {
-    /// Returns the table and the columns of a `COPY FROM`.
-    pub fn copy_target(&self) -> Option<(Oid, Vec<String>)> {
-        let (Some(CopyFormat { columns, .. }), Action::Write(write)) = (&self.copy, &self.action)
-        else {
-            return None;
-        };
-        Some((write.target.table.object.id, columns.iter().map(|it| it.name.clone()).collect()))
+    /// Returns what the data of a `COPY FROM` is meant for.
+    pub fn copy_target(&self) -> Option<CopyTarget> {
+        let (Some(format), Action::Write(write)) = (&self.copy, &self.action) else { return None };
+        Some(format.target(write.target.table.object.id))
     }
 
     /// Returns true if the results of both plans have the same description.

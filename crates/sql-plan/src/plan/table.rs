@@ -30,9 +30,21 @@ pub struct Target {
 pub struct BoundIndex {
     pub keys: Vec<Expr>,
     pub predicate: Vec<Expr>,
+    /// True if the session's style gives its expressions other values than its entries have.
+    pub(crate) is_of_other_style: bool,
 }
 
 impl Target {
+    /// Computes the generated columns of a row, which must not depend on the session's style.
+    pub fn generate(&self, row: &mut [Value], namespace: &Namespace) -> Result<()> {
+        for (position, value) in &self.generated {
+            let namespace = namespace.with_default_formats();
+            let evaluation = Evaluation { slots: row, ..Evaluation::without_inputs(&namespace) };
+            row[*position] = evaluation.immediate(value)?;
+        }
+        Ok(())
+    }
+
     /// Returns the values of a row in an index, unless it fails the predicate.
     pub fn indexed(
         &self,

@@ -49,6 +49,18 @@ impl Style {
             == (default.dates, default.intervals, default.bytea, default.float_digits)
     }
 
+    /// Returns true if the text of a type, or of its parts, may differ from that by the defaults.
+    pub fn changes_text_of(&self, ty: Type) -> bool {
+        let default = &DEFAULT_STYLE;
+        match ty.scalar() {
+            Type::Date | Type::Timestamp | Type::Timestamptz => self.dates != default.dates,
+            Type::Interval => self.intervals != default.intervals,
+            Type::Bytea => self.bytea != default.bytea,
+            Type::Float4 | Type::Float8 => self.float_digits != default.float_digits,
+            other => other.is_row() && !self.has_default_formats(),
+        }
+    }
+
     /// Returns its zone with the default formats.
     #[inline]
     pub fn with_default_formats(&self) -> Cow<'_, Self> {

@@ -12,7 +12,7 @@ use palisade_sql_values::{
     types::{Modifier, Type},
 };
 
-use super::definer::Definer;
+use super::{definer::Definer, reindex::copy_of};
 
 /// Returns the object that an item is or belongs to.
 fn holder(catalog: &Catalog, item: Item) -> Option<&Object> {
@@ -102,6 +102,9 @@ impl Definer<'_, '_> {
 
     async fn drop_parts(&mut self, id: Oid, doomed: &BTreeSet<Item>) -> Result<()> {
         let old = self.object(id);
+        let indexes = old.indexes.iter().filter(|index| doomed.contains(&Item::Object(index.id)));
+        let copies = indexes.filter_map(|index| Some(Item::Object(copy_of(&old, index)?.id)));
+        let doomed = &doomed.iter().copied().chain(copies).collect();
         self.transaction.put_object(without((*old).clone(), doomed)).await?;
         for index in old.indexes.iter().filter(|it| doomed.contains(&Item::Object(it.id))) {
             if index.is_primary() {

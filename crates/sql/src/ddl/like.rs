@@ -17,7 +17,7 @@ use palisade_sql_values::{
     keywords::quote_identifier,
 };
 
-use super::definer::Definer;
+use super::{definer::Definer, reindex::originals};
 
 /// The relation that a `LIKE` names, with the properties that are copied from it.
 pub(super) struct Original<'a> {
@@ -71,7 +71,7 @@ impl Definer<'_, '_> {
             let copy = Item::Constraint(self.object(id).constraint(&check.name)?);
             self.copy_comment(id, copy, original, Item::Constraint(check.id)).await?;
         }
-        for index in relation.indexes.iter().filter(|_| original.includes(Property::Indexes)) {
+        for index in originals(relation).filter(|_| original.includes(Property::Indexes)) {
             let copy = Item::Object(self.copy_index(id, original, index).await?);
             self.copy_comment(id, copy, original, Item::Object(index.id)).await?;
         }

@@ -9,7 +9,8 @@
 //! Publish   orders_idx (number 3, valid)    the entries with number 2 are deleted
 //! ```
 //!
-//! So the index keeps its id and never ceases to enforce uniqueness. A failure drops only the copy.
+//! So the index keeps its id and never ceases to enforce uniqueness. A failure drops only the copy,
+//! and so does the end of the index itself.
 //! The index that holds the rows has no entries of its own, and is left alone.
 
 use palisade_sql_plan::{
@@ -28,6 +29,23 @@ fn name_of_copy(index: &Index) -> String {
     const SUFFIX: &str = "_ccnew";
     let room = truncate_name(&format!("{SUFFIX}{}", index.name)).len() - SUFFIX.len();
     format!("{}{SUFFIX}", &index.name[..room])
+}
+
+/// Returns the unfinished copy of an index, if a `REINDEX` is building one or has left one.
+pub(super) fn copy_of<'a>(table: &'a Object, index: &Index) -> Option<&'a Index> {
+    let name = name_of_copy(index);
+    table.indexes.iter().find(|other| {
+        let is_alike = (&other.keys, &other.predicate, other.is_unique(), other.has_equal_nulls)
+            == (&index.keys, &index.predicate, index.is_unique(), index.has_equal_nulls);
+        other.name == name && !other.is_valid && other.id != index.id && is_alike
+    })
+}
+
+/// Returns the indexes of a table without such copies.
+pub(super) fn originals(table: &Object) -> impl Iterator<Item = &Index> {
+    let copies = table.indexes.iter().filter_map(|index| Some(copy_of(table, index)?.id));
+    let copies = Vec::from_iter(copies);
+    table.indexes.iter().filter(move |index| !copies.contains(&index.id))
 }
 
 impl Definer<'_, '_> {
@@ -55,7 +73,7 @@ impl Definer<'_, '_> {
                 fail!(NotSupported, "cannot reindex system catalogs concurrently");
             }
             for table in tables {
-                ids.extend(table.indexes.iter().filter(is_wanted).map(|index| index.id));
+                ids.extend(originals(table).filter(is_wanted).map(|index| index.id));
             }
         }
         if self.may_continue {
@@ -122,17 +140,17 @@ impl Definer<'_, '_> {
         let exists = |id| self.outer.catalog.get(id).is_some();
         match step.phase {
             BuildPhase::Abandon if step.index == *old => return Ok(()),
+            // An earlier try or another statement has published or dropped the copy.
+            BuildPhase::Fill(_) | BuildPhase::Publish if !exists(step.index) => {
+                self.continue_with([&waiting[..], &[*old]].concat(), *is_concurrent);
+                return Ok(());
+            }
             BuildPhase::Fill(_) | BuildPhase::Abandon => return self.build(step).await,
             BuildPhase::Renew if !exists(*old) => {}
             BuildPhase::Renew if self.needs_copy(renewal).await? => {
                 return self.add_copy(step).await;
             }
             BuildPhase::Renew => self.rebuild(*old).await?,
-            // An earlier try has published the copy, or it was dropped. So it is built again.
-            BuildPhase::Publish if !exists(step.index) => {
-                self.continue_with([&waiting[..], &[*old]].concat(), *is_concurrent);
-                return Ok(());
-            }
             BuildPhase::Publish if !exists(*old) => {
                 self.drop_items(&[Item::Object(step.index)], "the index", false).await?;
             }
@@ -151,15 +169,17 @@ impl Definer<'_, '_> {
         Ok(renewal.is_concurrent || self.is_built_online(&table, false).await?)
     }
 
-    /// Adds an invalid copy of an index, in place of one that an interrupted statement has left.
+    /// Adds an invalid copy of an index. One that exists is shared, because all writers have kept
+    /// it.
     async fn add_copy(&mut self, step: &BuildStep) -> Result<()> {
         let table = self.object(step.table);
         let old = table.index(step.index).expect("the caller has found it");
-        let name = name_of_copy(old);
-        let is_left = |index: &&Index| index.name == name && !index.is_valid && index.id != old.id;
-        if let Some(left) = table.indexes.iter().find(is_left) {
-            self.drop_items(&[Item::Object(left.id)], "the index", false).await?;
+        let fill = |index| Some(BuildStep { index, phase: BuildPhase::Fill(None), ..step.clone() });
+        if let Some(copy) = copy_of(&table, old) {
+            self.next = fill(copy.id);
+            return Ok(());
         }
+        let name = name_of_copy(old);
         let is_taken = self.transaction.catalog.find(table.schema, &name).is_some();
         let copy = Index {
             id: self.new_id().await?,
@@ -169,8 +189,7 @@ impl Definer<'_, '_> {
             is_valid: false,
             ..old.clone()
         };
-        self.next =
-            Some(BuildStep { index: copy.id, phase: BuildPhase::Fill(None), ..step.clone() });
+        self.next = fill(copy.id);
         self.update(table.id, |table| table.indexes.push(copy)).await
     }
 

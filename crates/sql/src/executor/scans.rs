@@ -173,12 +173,13 @@ impl Execution<'_> {
 
     pub(super) async fn copied_rows(&self, slots: &Range<Slot>) -> Result<()> {
         let format = self.plan.copy.as_ref().expect("the plan copies");
-        let CopyData { bytes, earlier_records, target, encoding } = &self.inputs.copy_data;
+        let CopyData { earlier_records, target, encoding, .. } = &self.inputs.copy_data;
+        let bytes = format.decode(&self.inputs.copy_data)?;
         let (mut data, mut line) = (&bytes[..], *earlier_records);
         let at_line =
             |line, error: Error| error.with(Field::Where, format_args!("COPY, line {line}"));
         if format.has_header() && line == 0 && target.is_some() {
-            format.read_header(&mut data, *encoding).map_err(|error| at_line(1, error))?;
+            format.read_header(&mut data).map_err(|error| at_line(1, error))?;
             line += 1;
         }
         loop {

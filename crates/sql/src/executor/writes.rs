@@ -139,9 +139,7 @@ impl Execution<'_> {
     /// Computes the generated columns of a new row, and checks its constraints.
     async fn complete(&self, write: &Write, row: &mut [Value]) -> Result<()> {
         let table = &write.target.table.object;
-        for (at, expr) in &write.target.generated {
-            row[*at] = self.eval_over(expr, Some(row)).await?;
-        }
+        write.target.generate(row, self.namespace)?;
         write.target.table.check_nulls(row)?;
         for (check, condition) in table.checks.iter().zip(&write.target.checks) {
             if self.eval_over(condition, Some(row)).await? == false.into() {
