@@ -105,7 +105,7 @@ pub(crate) fn prepare(
         limit_gauge.set(i64::try_from(sql_memory_bytes).unwrap_or(i64::MAX));
         let budget = MemoryBudget { meter, limit_bytes };
         let builder = Box::new(builder.timeout(palisade::ClientOptions::default().timeout));
-        let tls = identity.map(|identity| Box::new(move || identity.http_port()) as TlsSource);
+        let tls = identity.map(|identity| Box::new(move || identity.sql_port()) as TlsSource);
         let source = Source::Cluster { builder, addresses, needs_token };
         let defaults = Options { memory: Some(budget), ..Options::new(source, threads, metrics) };
         serve(listener, Options { tls, times, slow_statement, connections_per_user, ..defaults })

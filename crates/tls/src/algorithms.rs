@@ -22,6 +22,15 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { cipher_suites, ..defaults })
 }
 
+/// Returns [`provider`] with the suites of TLS 1.2, which all have ECDHE and an AEAD cipher.
+#[cfg(feature = "node")]
+pub(crate) fn provider_with_tls12() -> Arc<CryptoProvider> {
+    let mut provider = (*provider()).clone();
+    let all = rustls::crypto::ring::ALL_CIPHER_SUITES.iter();
+    provider.cipher_suites.extend(all.filter(|suite| suite.tls13().is_none()));
+    Arc::new(provider)
+}
+
 pub(crate) fn has_aes_instructions() -> bool {
     cfg_select! {
         target_arch = "x86_64" => { std::arch::is_x86_feature_detected!("aes") }

@@ -5,7 +5,7 @@ use std::{net::IpAddr, slice, sync::Arc, time::SystemTime};
 use humantime::format_rfc3339_seconds;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, OtherError,
-    PeerIncompatible, ServerConfig, SignatureScheme,
+    PeerIncompatible, ServerConfig, SignatureScheme, SupportedProtocolVersion,
     client::{danger::HandshakeSignatureValid, verify_server_name},
     crypto::verify_tls13_signature,
     pki_types::{CertificateDer, ServerName, UnixTime},
@@ -14,7 +14,7 @@ use rustls::{
         danger::{ClientCertVerified, ClientCertVerifier},
     },
     sign::{CertifiedKey, SingleCertAndKey},
-    version::TLS13,
+    version::{TLS12, TLS13},
 };
 
 use super::{
@@ -22,7 +22,7 @@ use super::{
     trust::{Purpose, Trust},
 };
 use crate::{
-    algorithms::{has_aes_instructions, provider},
+    algorithms::{has_aes_instructions, provider, provider_with_tls12},
     credentials::{Credentials, root_store},
     error::CertificateFault,
     pem::{LoadError, PemText},
@@ -37,6 +37,7 @@ pub(super) struct Configs {
     pub(super) client_port: Arc<ServerConfig>,
     pub(super) peer_port: Arc<ServerConfig>,
     pub(super) http_port: Arc<ServerConfig>,
+    pub(super) sql_port: Arc<ServerConfig>,
     pub(super) to_peer_port: Arc<ClientConfig>,
     pub(super) to_client_port: Arc<ClientConfig>,
 }
@@ -55,8 +56,11 @@ impl Configs {
         let path = trust.verify(&own.cert, Purpose::Node, UnixTime::now()).map_err(explained)?;
         check_host(&own.cert[0], host).map_err(explained)?;
 
-        let port = |purpose| server_config(&own, PortVerifier { trust: trust.clone(), purpose });
-        let mut http_port = server_config(&own, NoClientAuth);
+        let port = |purpose| {
+            server_config(&own, &[&TLS13], PortVerifier { trust: trust.clone(), purpose })
+        };
+        let sql_port = server_config(&own, &[&TLS13, &TLS12], NoClientAuth);
+        let mut http_port = server_config(&own, &[&TLS13], NoClientAuth);
         http_port.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
         let roots = root_store(authorities, authorities.certificates()?)?;
         Ok(Self {
@@ -65,6 +69,7 @@ impl Configs {
             client_port: Arc::new(port(Purpose::User)),
             peer_port: Arc::new(port(Purpose::Node)),
             http_port: Arc::new(http_port),
+            sql_port: Arc::new(sql_port),
             to_peer_port: client_config(roots.clone(), Some(own)),
             to_client_port: client_config(roots, None),
             trust,
@@ -107,11 +112,13 @@ fn explain_name(listed: &[String], host: &str) -> String {
 
 fn server_config(
     own: &Arc<CertifiedKey>,
+    versions: &[&'static SupportedProtocolVersion],
     verifier: impl ClientCertVerifier + 'static,
 ) -> ServerConfig {
-    let mut config = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&TLS13])
-        .expect("the provider has suites of TLS 1.3")
+    let provider = if versions.contains(&&TLS12) { provider_with_tls12() } else { provider() };
+    let mut config = ServerConfig::builder_with_provider(provider)
+        .with_protocol_versions(versions)
+        .expect("the provider has suites of these versions")
         .with_client_cert_verifier(Arc::new(verifier))
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
     config.session_storage = Arc::new(NoServerSessionStorage {});

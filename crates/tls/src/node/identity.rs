@@ -104,6 +104,12 @@ impl Identity {
         self.configs().http_port.clone()
     }
 
+    /// Returns the configuration for one connection to the port of SQL. It asks for no certificate,
+    /// and also accepts TLS 1.2, because some drivers have no later version.
+    pub fn sql_port(&self) -> Arc<ServerConfig> {
+        self.configs().sql_port.clone()
+    }
+
     /// Returns the configuration for dialing a peer port. It presents the node's certificate.
     pub fn to_peer_port(&self) -> Arc<ClientConfig> {
         self.configs().to_peer_port.clone()
