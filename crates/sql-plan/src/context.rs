@@ -6,11 +6,12 @@ use palisade_sql_values::{
     error::{Result, unsupported},
     functions::{Function, Operator},
     keywords::quote_identifier,
+    rows::Stored,
     types::{Context, Field, Oid, Style, Type, Value},
 };
 
 use crate::{
-    catalog::{Namespace, SYSTEM_SCHEMA},
+    catalog::{DataType, Namespace, SYSTEM_SCHEMA},
     functions::{self, Procedure},
     missing::{self, Missing},
     syntax::{ast::COLLATIONS, parse},
@@ -36,6 +37,9 @@ impl Context for Namespace {
     }
 
     fn fields(&self, id: Oid) -> Result<Rc<[Field]>> {
+        if let Some(composite) = self.catalog.composite(id) {
+            return Ok(composite.fields.clone());
+        }
         let Some(object) = self.catalog.get(id) else {
             fail!(UndefinedObject, "type with OID {id} does not exist")
         };
@@ -85,7 +89,7 @@ impl Context for Namespace {
                 format!("{}({})", procedure.written_name(false), list(&procedure.parameters))
             }),
             Type::Regrole => self.role_name(id).map(quote_identifier),
-            Type::Regtype => self.known_type(id)?.map(|ty| self.type_name(ty, None)),
+            Type::Regtype => self.known_type(id)?.map(|ty| self.declared_name(ty, None)),
             _ => None,
         })
     }
@@ -119,9 +123,8 @@ fn only(mut found: impl Iterator<Item = Oid>, kind: &str, text: &str) -> Result<
 }
 
 impl Namespace {
-    fn type_of_text(&self, text: &str) -> Result<Type> {
-        let (ty, _) = self.data_type(&parse(text, |parser| parser.type_name())?)?;
-        Ok(ty)
+    fn type_of_text(&self, text: &str) -> Result<DataType> {
+        self.data_type(&parse(text, |parser| parser.type_name())?)
     }
 
     /// Splits `name(type, …)`. The missing operand of an operator is written as `NONE`.
@@ -139,7 +142,10 @@ impl Namespace {
             |name: &&str| !list.trim().is_empty() && !name.trim().eq_ignore_ascii_case("none");
         Ok((
             name,
-            names.filter(is_type).map(|name| self.type_of_text(name)).collect::<Result<_>>()?,
+            names
+                .filter(is_type)
+                .map(|name| Ok(self.type_of_text(name)?.ty))
+                .collect::<Result<_>>()?,
         ))
     }
 

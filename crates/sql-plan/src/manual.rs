@@ -52,7 +52,7 @@ fn function_names(is_listed: impl Fn(&Function) -> bool) -> Vec<&'static str> {
 fn function_sections() -> String {
     let is_aggregate = |function: &Function| matches!(function.body, Body::Aggregate(_));
     let is_window = |function: &Function| matches!(function.body, Body::Window(_));
-    let is_set = |function: &Function| matches!(function.body, Body::Set(_));
+    let is_set = |function: &Function| function.body.is_set();
     let is_other = |function: &Function| {
         function.extension.is_none()
             && !is_aggregate(function)

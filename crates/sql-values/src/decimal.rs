@@ -4,9 +4,11 @@
 //! `1.50` equals `1.5`, but is shown with its zero. Each result has a scale from 0 to
 //! [`MAX_SCALE`].
 
-use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive, Zero, num_bigint::BigInt};
+use std::cmp::Ordering;
 
-use crate::error::{Error, Result, unsupported};
+use bigdecimal::{BigDecimal, One, RoundingMode, Signed, ToPrimitive, Zero, num_bigint::BigInt};
+
+use crate::error::{Error, Result};
 
 /// The digits before the point, at most.
 pub const MAX_DIGITS: i64 = 131_072;
@@ -19,6 +21,104 @@ pub(crate) const MIN_SIGNIFICANT: i64 = 16;
 
 /// The scale of an inexact result, at most.
 pub(crate) const MAX_INEXACT_SCALE: i64 = 1000;
+
+/// A value of `numeric` that has no digits. The variants are in the order of SQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum NonFinite {
+    /// It is below all other values.
+    NegativeInfinity,
+    /// It is above all finite values.
+    Infinity,
+    /// It equals itself, and is above all other values.
+    NaN,
+}
+
+impl NonFinite {
+    pub(crate) const ALL: [Self; 3] = [Self::NegativeInfinity, Self::Infinity, Self::NaN];
+
+    /// Returns `None` for a finite float.
+    pub(crate) fn of(number: f64) -> Option<Self> {
+        match number {
+            f64::NEG_INFINITY => Some(Self::NegativeInfinity),
+            f64::INFINITY => Some(Self::Infinity),
+            _ => number.is_nan().then_some(Self::NaN),
+        }
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        match &*text.to_ascii_lowercase() {
+            "-inf" | "-infinity" => Some(Self::NegativeInfinity),
+            "inf" | "infinity" | "+inf" | "+infinity" => Some(Self::Infinity),
+            "nan" => Some(Self::NaN),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn text(self) -> &'static str {
+        match self {
+            Self::NegativeInfinity => "-Infinity",
+            Self::Infinity => "Infinity",
+            Self::NaN => "NaN",
+        }
+    }
+}
+
+/// Any value of `numeric`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Numeric<'a> {
+    /// A number with its scale.
+    Finite(&'a BigDecimal),
+    /// NaN or an infinity.
+    NonFinite(NonFinite),
+}
+
+impl<'a> Numeric<'a> {
+    pub(crate) fn finite(self) -> Option<&'a BigDecimal> {
+        if let Self::Finite(number) = self { Some(number) } else { None }
+    }
+
+    /// Returns a float that gives the same result in an operation with a value that is not finite.
+    ///
+    /// Such a result depends only on the sign, on the comparison with 0 and with 1, and on whether
+    /// the number is an odd or an even integer. So -12 stands as -2, and 0.001 as 0.5.
+    pub(crate) fn as_operand(self) -> f64 {
+        let number = match self {
+            Self::Finite(number) => number,
+            Self::NonFinite(NonFinite::NegativeInfinity) => return f64::NEG_INFINITY,
+            Self::NonFinite(NonFinite::Infinity) => return f64::INFINITY,
+            Self::NonFinite(NonFinite::NaN) => return f64::NAN,
+        };
+        let size = match number.abs().cmp(&BigDecimal::one()) {
+            _ if number.is_zero() => 0.0,
+            Ordering::Less => 0.5,
+            Ordering::Equal => 1.0,
+            Ordering::Greater if !number.is_integer() => 1.5,
+            Ordering::Greater if number.half().is_integer() => 2.0,
+            Ordering::Greater => 3.0,
+        };
+        if number.is_negative() { -size } else { size }
+    }
+}
+
+impl Ord for Numeric<'_> {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        match (self, other) {
+            (Self::Finite(left), Self::Finite(right)) => left.cmp(right),
+            (Self::NonFinite(left), Self::NonFinite(right)) => left.cmp(right),
+            (Self::NonFinite(NonFinite::NegativeInfinity), _) => Ordering::Less,
+            (_, Self::NonFinite(NonFinite::NegativeInfinity)) => Ordering::Greater,
+            (Self::NonFinite(_), _) => Ordering::Greater,
+            (_, Self::NonFinite(_)) => Ordering::Less,
+        }
+    }
+}
+
+impl PartialOrd for Numeric<'_> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 pub(crate) fn overflow() -> Error {
     error!(OutOfRange, "value overflows numeric format")
@@ -57,14 +157,11 @@ pub(crate) fn round(mut number: BigDecimal, to_scale: i64) -> Result<BigDecimal>
     Ok(number)
 }
 
-/// Returns `None` for a text that is no number.
+/// Returns `None` for a text that is no finite number.
 pub(crate) fn parse(text: &str) -> Result<Option<BigDecimal>> {
     // Floats have the same syntax.
-    if text.parse::<f64>().is_err() {
+    if text.parse::<f64>().is_err() || !text.bytes().any(|byte| byte.is_ascii_digit()) {
         return Ok(None);
-    }
-    if !text.bytes().any(|byte| byte.is_ascii_digit()) {
-        return unsupported("NaN or infinity of type numeric");
     }
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));

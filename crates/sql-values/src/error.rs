@@ -66,6 +66,7 @@ codes! {
     InvalidEncoding "22021",
     InvalidParameter "22023",
     InvalidEscape "22025",
+    LengthMismatch "22026",
     ArraySubscript "2202E",
     InvalidText "22P02",
     InvalidBinary "22P03",
@@ -178,10 +179,14 @@ pub enum Field {
     Position = b'P',
     /// The line of `COPY` data.
     Where = b'W',
+    /// The schema of the table or the type.
+    Schema = b's',
     /// The name of a table.
     Table = b't',
     /// The name of a column.
     Column = b'c',
+    /// The name of a domain.
+    DataType = b'd',
     /// The name of a constraint.
     Constraint = b'n',
     /// The function of PostgreSQL by which drivers recognise the error.

@@ -1,8 +1,8 @@
 //! The types and the functions of SQL, without a catalog and without I/O.
 //!
 //! ```text
-//! error, limits, memory ── decimal, json, time ── types ── rows
-//!                                                   └───── functions
+//! error, limits, memory ── characters, decimal, json, time ── types ── rows
+//!                                                               └───── functions
 //! ```
 //!
 //! A type is one [declaration](types::Declaration), and so is a [function](functions::Function).
@@ -18,6 +18,7 @@
 #[macro_use]
 pub mod error;
 
+pub mod characters;
 pub mod decimal;
 pub mod encoding;
 pub mod functions;

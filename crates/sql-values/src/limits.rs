@@ -26,6 +26,12 @@ pub const MAX_VALUE_BYTES: usize = 64 << 20;
 /// The nesting of records within records.
 pub const MAX_NESTED_RECORDS: usize = 128;
 
+/// The nesting of composite types and domains within each other.
+pub const MAX_NESTED_TYPES: usize = 32;
+
+/// The dimensions of an array.
+pub const MAX_DIMENSIONS: usize = 6;
+
 /// The text of a JSON value.
 pub const MAX_JSON_BYTES: usize = 16 << 20;
 

@@ -35,7 +35,7 @@ pub use palisade_sql_values::{
     memory::{MemoryBudget, MemoryMeter, check_growth},
 };
 pub use session::{
-    Completion, CopyHeader, Description, Header, Output, Portal, Release, Session, Statement,
-    Status,
+    Completion, CopyHeader, CursorUse, Description, Header, Output, Portal, Release, Session,
+    Statement, Status,
 };
 pub use store::{Fault, Shared, Store, StoredTable, of_client, stored_tables};

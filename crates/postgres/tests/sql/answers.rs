@@ -10,6 +10,7 @@ use std::{
 use crate::{
     generator::statements,
     support::{ANY_ORDER, Wire, server},
+    type_generator,
 };
 
 const SAMPLE_SEEDS: Range<u64> = 0..12;
@@ -41,11 +42,16 @@ fn transcript(port: u16, name: &str) -> String {
         .collect()
 }
 
+/// Returns the statements of both generators.
+fn generated(seed: u64) -> Vec<String> {
+    [statements(seed), type_generator::statements(seed)].concat()
+}
+
 /// Returns a line with the checksums of the answers for each seed.
 fn sample(port: u16) -> String {
     let line = |seed| {
         let mut wire = Wire::fresh(port, "sample");
-        String::from_iter(statements(seed).iter().map(|it| {
+        String::from_iter(generated(seed).iter().map(|it| {
             format!("{:04x}", crc32fast::hash(without_modifiers(&wire.answer(it)).as_bytes()) >> 16)
         })) + "\n"
     };
@@ -76,6 +82,16 @@ const TRANSCRIPTS: &[&str] = &[
     "templates",
     "syntax",
     "statements",
+    "arrays",
+    "numbers",
+    "networks",
+    "bits",
+    "zoned_times",
+    "unicode",
+    "domains",
+    "composites",
+    "deferrable_keys",
+    "storage",
 ];
 
 #[test]
@@ -202,7 +218,7 @@ fn compare(lists: impl Iterator<Item = Vec<String>>, with_errors: bool) {
 #[ignore = "needs PostgreSQL"]
 fn compare_generated_statements() {
     compare(
-        (0..env::var("PALISADE_SEEDS").map_or(200, |it| it.parse().unwrap())).map(statements),
+        (0..env::var("PALISADE_SEEDS").map_or(200, |it| it.parse().unwrap())).map(generated),
         true,
     );
 }

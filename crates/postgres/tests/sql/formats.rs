@@ -2,7 +2,7 @@
 
 use palisade::Prefix;
 
-use crate::support::{Wire, server_with};
+use crate::support::{Wire, server_of, server_with};
 
 const SCRIPT: &str = "
     CREATE TYPE mood AS ENUM ('sad', 'glad');
@@ -17,9 +17,17 @@ const SCRIPT: &str = "
     INSERT INTO t VALUES (-300, 'é', -20.5, 0.25, '1 day 1 s', '{1,NULL}', 'x',
         'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '2020-01-01Z', '[1.0, {\"a\": null}]', 'glad')";
 
+/// Returns a server whose database has no properties, like one that release 4 has created.
+fn server_of_release_4() -> (u16, palisade::Client) {
+    let (port, client) = server_with(Default::default());
+    Wire::connect(port, "postgres");
+    palisade_client::block_on(client.delete(&b"\xff\xffpalisade/s/! #"[..])).unwrap();
+    (server_of(&client, Default::default()), client)
+}
+
 #[test]
 fn stored_tables_keep_their_bytes_and_their_meaning() {
-    let [(new, written), (old, fixture)] = [(); 2].map(|()| server_with(Default::default()));
+    let [(new, written), (old, fixture)] = [server_of_release_4(), server_with(Default::default())];
     assert_eq!(Wire::connect(new, "postgres").ask(SCRIPT), "INSERT 0 1");
     let rows =
         palisade_client::block_on(written.scan(Prefix(b"\xff\xffpalisade/s/")).all()).unwrap();
@@ -46,7 +54,7 @@ fn stored_tables_keep_their_bytes_and_their_meaning() {
     ] {
         assert_eq!(wires[0].answer(query), wires[1].answer(query));
     }
-    assert_eq!(wires[1].ask("SELECT count(*) FROM v"), "3");
+    assert_eq!(wires[1].ask("SELECT count(*), upper('é') FROM v"), "3|é");
 }
 
 /// Returns the first byte of each descriptor, and the value of each guard.
@@ -65,7 +73,7 @@ fn formats_and_guards(client: &palisade::Client) -> (Vec<u8>, Vec<bytes::Bytes>)
 
 #[test]
 fn database_changes_its_format_with_the_first_new_feature_and_for_good() {
-    let (port, client) = server_with(Default::default());
+    let (port, client) = server_of_release_4();
     let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
     assert_eq!(wire.ask(SCRIPT), "INSERT 0 1");
     let before = other.answer("TABLE v");
@@ -97,6 +105,18 @@ fn only_what_release_4_would_misread_changes_the_format() {
         ("CREATE TABLE t (a interval day)", 3),
         ("SET DateStyle = DMY; CREATE TABLE t (a date DEFAULT '01/02/03')", 3),
         ("SET IntervalStyle = sql_standard; CREATE VIEW v AS SELECT interval '-1 2:00'", 3),
+        ("CREATE TABLE t (a inet)", 3),
+        ("CREATE DOMAIN d AS int", 3),
+        ("CREATE TYPE c AS (a int)", 3),
+        ("CREATE TYPE e AS ENUM (); CREATE TABLE t (a e[])", 3),
+        ("CREATE TABLE t (a int UNIQUE DEFERRABLE)", 3),
+        ("CREATE TABLE t (a text); CREATE INDEX ON t (lower(a))", 3),
+        ("CREATE TABLE t (a numeric); INSERT INTO t VALUES ('NaN')", 3),
+        ("CREATE TABLE t (a numeric[]); INSERT INTO t VALUES ('{1,inf}')", 3),
+        ("CREATE TABLE t AS SELECT '{1}'::int[] AS a; UPDATE t SET a[0] = 1", 3),
+        ("CREATE TABLE t (a int); ALTER TABLE t ADD b int[] DEFAULT ARRAY[[1]]", 3),
+        ("CREATE TABLE t AS SELECT 1.5 AS a, '{1}'::int[] AS b, lower('Ä') AS c", 2),
+        ("ALTER DATABASE postgres SET search_path = a", 2),
         ("SET DateStyle = DMY; CREATE TABLE t (a int DEFAULT 1)", 2),
         ("SET IntervalStyle = iso_8601; CREATE VIEW v AS SELECT interval '1' day", 2),
         ("CREATE TABLE t AS SELECT 1 AS a; CREATE INDEX ON t (a int4_ops); REINDEX TABLE t", 2),
@@ -105,4 +125,15 @@ fn only_what_release_4_would_misread_changes_the_format() {
         assert_eq!(Wire::connect(port, "postgres").ask(&format!("{statements}; SELECT 1")), "1");
         assert_eq!(formats_and_guards(&client).0[0], format, "{statements}");
     }
+}
+
+#[test]
+fn lone_insert_of_a_new_value_changes_the_format_under_open_transactions() {
+    let (port, client) = server_with(Default::default());
+    let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    wire.ask("CREATE TABLE t (a numeric PRIMARY KEY)");
+    other.ask("BEGIN; SELECT FROM t WHERE a = 1");
+    assert_eq!(wire.ask("INSERT INTO t VALUES ('NaN')"), "INSERT 0 1");
+    assert_eq!(formats_and_guards(&client).0[0], 3);
+    assert_eq!(other.ask("INSERT INTO t VALUES (1); COMMIT; TABLE t"), "1 NaN");
 }

@@ -1,13 +1,13 @@
 //! SQL through its protocol, over a database in memory.
 //!
-//! The recorded answers are those of PostgreSQL 15 in the C locale. With `PALISADE_POSTGRES=PORT`,
-//! the ignored tests record them again, and compare more. That server must trust its user
-//! `postgres`.
+//! The recorded answers are those of PostgreSQL 15. With `PALISADE_POSTGRES=PORT`, the ignored
+//! tests record them again, and compare more. That server must trust its user `postgres`.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, reason = "tests use real sockets")]
 
 mod advisory_locks;
 mod answers;
 mod copy;
+mod databases;
 mod drivers;
 mod endings;
 mod formats;
@@ -19,4 +19,5 @@ mod rust_api;
 mod storage;
 mod support;
 mod transactions;
+mod type_generator;
 mod views;

@@ -131,7 +131,7 @@ impl Wire {
         first.ask(&format!("DROP DATABASE IF EXISTS {database}"));
         assert_eq!(
             first.ask(&format!(
-                "CREATE DATABASE {database} TEMPLATE template0 LOCALE 'C' ENCODING 'UTF8'"
+                "CREATE DATABASE {database} TEMPLATE template0 LOCALE 'C.UTF-8' ENCODING 'UTF8'"
             )),
             "CREATE DATABASE"
         );

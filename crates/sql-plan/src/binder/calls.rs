@@ -1,20 +1,21 @@
 //! Calls of operators, functions and aggregates.
 
 use palisade_sql_values::{
-    error::{Result, unsupported},
+    characters::CharacterRules,
+    error::{Code, Result, unsupported},
     functions::{
         Aggregate, Body, Callee, Column, Effect, Function, Notation, Parameter, ParameterType,
         resolve,
     },
-    types::{Modifier, Type},
+    types::{Modifier, Oid, Type},
 };
 
 use super::{scope::Clause, state::Binder};
 use crate::{
-    catalog::{INFORMATION_SCHEMA, SYSTEM_SCHEMA},
+    catalog::{DataType, INFORMATION_SCHEMA, SYSTEM_SCHEMA},
     functions,
     missing::{self, Missing},
-    plan::{AggregateCall, Expr, Kind},
+    plan::{AggregateCall, Collation, Expr, Kind},
     syntax::ast,
 };
 
@@ -115,13 +116,23 @@ impl Binder {
             }
         }
         let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
-        let callee = spelling.callee(&types)?;
+        let mut callee = spelling.callee(&types)?;
+        self.choose_rules(&mut callee, Expr::common_collation(&arguments));
         let mut converted = Vec::with_capacity(callee.types.len());
         for (argument, &ty) in arranged(&callee, arguments).into_iter().zip(&callee.types) {
             converted.push(self.convert(argument, ty)?);
         }
         self.plan.reads_catalog |= callee.function.reads_catalog;
         Ok((callee, converted))
+    }
+
+    /// Gives a call the rules for characters, by the collation of its arguments.
+    pub(super) fn choose_rules(&mut self, callee: &mut Callee, collation: Collation) {
+        let is_default = matches!(collation, Collation::Default | Collation::ExplicitDefault);
+        if callee.function.classifies_characters && is_default {
+            callee.rules = self.rules;
+            self.needs_unicode |= self.rules == CharacterRules::Unicode;
+        }
     }
 
     /// Makes one array of the arguments of a variadic parameter that has a fixed type.
@@ -135,7 +146,7 @@ impl Binder {
             && !callee.is_packed()
             && callee.defaults == 0
         {
-            let array = self.array(arguments.split_off(fixed.len()), element.array()?);
+            let array = self.array(arguments.split_off(fixed.len()), element.array()?)?;
             callee.notation = Notation::Variadic;
             callee.types.splice(fixed.len().., [array.ty]);
             arguments.push(array);
@@ -159,7 +170,8 @@ impl Binder {
             columns @ [_, _, ..] => self.shape(Column::fields(columns, &callee.types)),
             _ => Modifier::NONE,
         };
-        Expr { ty: callee.result, kind: Kind::Call(callee), operands, modifier }
+        let ty = callee.result;
+        Expr::new(Kind::Call(callee), operands, ty).with_modifier(modifier)
     }
 
     pub(super) fn call(&mut self, syntax: &ast::Call) -> Result<Expr> {
@@ -179,8 +191,10 @@ impl Binder {
         let mut arguments = self.exprs(&syntax.arguments)?;
         let may_be_cast =
             candidates.is_empty() && arguments.len() == 1 && syntax.argument_names.is_empty();
-        let (bound, body) = if may_be_cast && let Some(ty) = self.type_as_function(&syntax.name)? {
-            (self.explicit(arguments.remove(0), (ty, Modifier::NONE))?, None)
+        let (mut bound, body) = if may_be_cast
+            && let Some(ty) = self.type_as_function(&syntax.name)?
+        {
+            (self.explicit(arguments.remove(0), ty)?, None)
         } else {
             let (mut callee, mut arguments) = self.apply(Spelling::of_call(syntax), arguments)?;
             self.pack(&mut callee, &mut arguments)?;
@@ -194,31 +208,54 @@ impl Binder {
         {
             fail!(WrongObjectType, "{name} is not an aggregate function");
         }
+        // A function that fills a composite value from JSON must keep the type's constraints.
+        let filled = match &bound.operands[..] {
+            [row, Expr { ty: Type::Json | Type::Jsonb, .. }, ..]
+                if row.ty == bound.ty && row.ty.is_row() =>
+            {
+                Some(row.data_type())
+            }
+            _ => None,
+        };
         match body {
             Some(Body::Effect(effect)) => self.note_effect(effect),
             Some(Body::Window(_)) => {
                 fail!(WrongObjectType, "window function {name} requires an OVER clause")
             }
-            Some(Body::Set(_)) if self.scope().sets.len() > earlier_sets => {
+            Some(body) if body.is_set() && self.scope().sets.len() > earlier_sets => {
                 return unsupported("a set as an argument of a set-returning function");
             }
-            Some(Body::Set(_)) => return self.add_set(bound),
+            Some(body) if body.is_set() => bound = self.add_set(bound)?,
+            Some(_) if bound.ty == Type::Regtype => return self.with_domain_as_type(bound),
             _ => {}
         }
-        Ok(bound)
+        match filled {
+            Some(declared) => self.constrain(bound, declared),
+            None => Ok(bound),
+        }
     }
 
     /// Returns the type to which a call such as `text(1)` casts, if the name is that of a type.
-    fn type_as_function(&self, name: &ast::Name) -> Result<Option<Type>> {
-        if let Some(ty) = Type::named(&name.name) {
-            return Ok(Some(ty));
+    fn type_as_function(&mut self, name: &ast::Name) -> Result<Option<DataType>> {
+        let syntax = ast::TypeName { name: name.clone(), modifiers: Vec::new(), is_array: false };
+        match self.data_type(&syntax) {
+            Ok(declared) if declared.domain.is_none() && declared.ty.is_row() => Ok(None),
+            Err(error) if error.code == Code::UndefinedObject => Ok(None),
+            declared => declared.map(Some),
         }
-        missing::check(Missing::Type, &name.name)?;
-        let object = self.namespace.find(name)?.and_then(|id| self.namespace.catalog.get(id));
-        if object.is_some_and(|object| object.labels().is_some()) {
-            return unsupported(format_args!("a cast to {name} that is written as a call"));
+    }
+
+    /// A value does not know its domain, so the binder answers `pg_typeof` for one.
+    fn with_domain_as_type(&mut self, call: Expr) -> Result<Expr> {
+        const PG_TYPEOF: Oid = 1619;
+        match (&call.kind, &call.operands[..]) {
+            (Kind::Call(callee), [Expr { domain: Some(domain), .. }])
+                if callee.function.oid == PG_TYPEOF && !self.keeps_constants =>
+            {
+                self.convert(Expr::constant(domain.oid(), Type::Oid), Type::Regtype)
+            }
+            _ => Ok(call),
         }
-        Ok(None)
     }
 
     /// Checks that the functions with a name lie in the schema that the call names.

@@ -4,23 +4,26 @@ use palisade_sql_values::{
     error::Result,
     functions::common_type,
     types::{
-        Coercion, Element, Modifier, TextDependency, Type, Value, coercion, fit, is_implicit,
-        is_relabeling, parse_interval,
+        Category, Coercion, Element, Modifier, TextDependency, Type, Value, coercion, fit,
+        is_implicit, is_relabeling, parse_interval,
     },
 };
 
 use super::state::Binder;
 use crate::{
-    catalog::{Column, Namespace},
-    plan::{Expr, Kind},
+    catalog::{Column, DataType, Namespace},
+    plan::{Collation, Expr, Kind},
     syntax::ast::Form,
 };
 
 impl Binder {
     /// A cast must exist.
     pub(super) fn convert(&mut self, expr: Expr, to: Type) -> Result<Expr> {
-        let place = self.place_of_literal(&expr);
-        let converted = self.cast_to(expr, to)?;
+        let (place, collation) = (self.place_of_literal(&expr), expr.collation);
+        let mut converted = self.cast_to(expr, to)?;
+        if collation != Collation::Default && to.scalar().category() == Category::String {
+            converted.collation = collation;
+        }
         if let Some(place) = place {
             self.restate_literal(place, &converted);
         }
@@ -43,12 +46,16 @@ impl Binder {
             }
             (Kind::Constant(Type::Unknown, Value::Text(text)), Type::Array(Element::Enum(id))) => {
                 let labels = Type::TEXT_ARRAY.parse_text(text, &self.namespace)?;
-                let value = |label: &Value| {
-                    label.non_null().map(|label| self.label(id, label.text())).transpose()
-                };
-                let array: Value = labels.array().iter().map(value).collect::<Result<_>>()?;
+                let array = labels.map_elements(|label| match label {
+                    Value::Null => Ok(Value::Null),
+                    _ => self.label(id, label.text()),
+                })?;
                 return Ok(Expr::constant(array, to));
             }
+            (Kind::Row(_), Type::Composite(_)) if from == Type::Record => {
+                return self.row_of_type(expr.operands, to, Coercion::Assignment);
+            }
+            _ if let Type::Composite(id) = to.scalar() => self.use_fields(id)?,
             _ => self.plan.reads_catalog |= to.scalar().is_oid_alias(),
         }
         match &expr.kind {
@@ -77,7 +84,7 @@ impl Binder {
             _ if is_relabeling(from, to) => {}
             _ => return Ok(Expr::new(Kind::Cast { from, to }, vec![expr], to)),
         }
-        (expr.ty, expr.modifier) = (to, Modifier::NONE);
+        (expr.ty, expr.modifier, expr.domain) = (to, Modifier::NONE, None);
         Ok(expr)
     }
 
@@ -85,9 +92,13 @@ impl Binder {
     pub(super) fn coerce(
         &mut self,
         expr: Expr,
-        (to, modifier): (Type, Modifier),
+        declared: DataType,
         place: Coercion,
     ) -> Result<Option<Expr>> {
+        let DataType { ty: to, modifier, domain } = declared;
+        if domain.is_some() && expr.domain == domain {
+            return Ok(Some(expr));
+        }
         if coercion(expr.ty, to).is_none_or(|needed| needed > place) {
             return Ok(None);
         }
@@ -100,6 +111,11 @@ impl Binder {
                 }
                 Expr { modifier, ..constant }
             }
+            // The length decides which bits of an integer stay.
+            _ if to == Type::Bit && expr.ty.is_integer() => {
+                let length = Expr::constant(modifier.0, Type::Int4);
+                self.function("bit", vec![expr, length])?.with_modifier(modifier)
+            }
             _ => self.convert(expr, to)?,
         };
         let fitted = if modifier == Modifier::NONE || modifier == expr.modifier {
@@ -107,26 +123,25 @@ impl Binder {
         } else {
             Expr::new(Kind::Fit(to, modifier, place), vec![expr], to)
         };
-        Ok(Some(Expr { modifier, ..fitted }))
+        self.constrain(fitted.with_modifier(modifier), declared).map(Some)
     }
 
-    pub(super) fn assign(
-        &mut self,
-        expr: Expr,
-        Column { name, ty, modifier, .. }: &Column,
-    ) -> Result<Expr> {
-        let from = expr.ty;
-        self.coerce(expr, (*ty, *modifier), Coercion::Assignment)?.ok_or_else(|| {
+    pub(super) fn assign(&mut self, expr: Expr, column: &Column) -> Result<Expr> {
+        let (from, to) = (expr.data_type(), column.data_type());
+        self.coerce(expr, to, Coercion::Assignment)?.ok_or_else(|| {
+            let [from, to] =
+                [from, to].map(|declared| self.namespace.declared_name(declared, None));
+            let name = &column.name;
             error!(
                 DatatypeMismatch,
-                "column \"{name}\" is of type {ty} but expression is of type {from}"
+                "column \"{name}\" is of type {to} but expression is of type {from}"
             )
         })
     }
 
     pub(super) fn argument(&mut self, expr: Expr, to: Type, construct: &str) -> Result<Expr> {
         let from = expr.ty;
-        self.coerce(expr, (to, Modifier::NONE), Coercion::Assignment)?.ok_or_else(|| {
+        self.coerce(expr, to.into(), Coercion::Assignment)?.ok_or_else(|| {
             error!(DatatypeMismatch, "argument of {construct} must be type {to}, not type {from}")
         })
     }
@@ -139,24 +154,24 @@ impl Binder {
         }
     }
 
-    /// Converts expressions to their common type, and returns that with their common modifier.
-    pub(super) fn unify(
-        &mut self,
-        exprs: Vec<&mut Expr>,
-        construct: &str,
-    ) -> Result<(Type, Modifier)> {
-        let (ty, mut common) = (common_type(exprs.iter().map(|it| it.ty), construct)?, None);
+    /// Converts expressions to their common type. It has a modifier or a domain if they all have
+    /// it.
+    pub(super) fn unify(&mut self, exprs: Vec<&mut Expr>, construct: &str) -> Result<DataType> {
+        let ty = common_type(exprs.iter().map(|it| it.ty), construct)?;
+        let mut common = None;
         for expr in exprs {
             if !is_implicit(expr.ty, ty) {
                 fail!(CannotCoerce, "{construct} could not convert type {} to {ty}", expr.ty);
             }
             *expr = self.convert(std::mem::replace(expr, Expr::test(Form::And, Vec::new())), ty)?;
-            common = Some(if common.is_none_or(|it| it == expr.modifier) {
-                expr.modifier
-            } else {
-                Modifier::NONE
-            });
+            let common: &mut DataType = common.get_or_insert(expr.data_type());
+            if common.modifier != expr.modifier {
+                common.modifier = Modifier::NONE;
+            }
+            if common.domain != expr.domain {
+                common.domain = None;
+            }
         }
-        Ok((ty, common.unwrap_or(Modifier::NONE)))
+        Ok(common.unwrap_or(ty.into()))
     }
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use palisade_sql_values::{
+    characters::CharacterRules,
     error::{Code, Result},
     rows::Stored,
     time::{IntervalStyle, ZoneSetting},
@@ -61,6 +62,7 @@ impl Binder {
             mem::replace(&mut self.parts, Parts::Stored(names)),
             mem::replace(&mut self.namespace.style, style),
             mem::replace(&mut self.namespace.now_us, definition.created_us),
+            mem::replace(&mut self.rules, definition.rules),
         );
         // Its places are those of the outer text.
         let restatement = self.restatement.take();
@@ -73,6 +75,7 @@ impl Binder {
             self.parts,
             self.namespace.style,
             self.namespace.now_us,
+            self.rules,
         ) = outer;
         bound
     }
@@ -144,15 +147,22 @@ impl Binder {
         self.stored(definition, |it| it.query(&parse(&definition.text, |it| it.query())?, lock))
     }
 
-    /// A generated column is NULL until its row is complete.
+    /// A column without a default has that of its domain. A generated column is NULL until its row
+    /// is complete.
     pub(super) fn default(&mut self, column: &Column) -> Result<Expr> {
-        match column.default.as_ref().filter(|_| !column.is_generated) {
+        let null = Expr::constant(Value::Null, column.ty).with_modifier(column.modifier);
+        if column.is_generated {
+            return Ok(null);
+        }
+        let domain = column.domain.filter(|domain| !domain.is_array());
+        let domain = domain.and_then(|domain| self.namespace.catalog.get(domain.id()).cloned());
+        let of_domain = domain.as_ref().and_then(|domain| domain.columns[0].default.as_ref());
+        match column.default.as_ref().or(of_domain) {
             Some(default) => {
-                self.stored(default, |it| it.in_role(&default.text, Role::Value(column)))
+                self.stored(default, |binder| binder.in_role(&default.text, Role::Value(column)))
             }
-            None => {
-                Ok(Expr { modifier: column.modifier, ..Expr::constant(Value::Null, column.ty) })
-            }
+            None if domain.is_some() => self.assign(null, column),
+            None => Ok(null),
         }
     }
 
@@ -174,7 +184,8 @@ impl Binder {
 
     /// Binds an expression over the first slots. The first relation of the text is the table.
     fn in_table(&mut self, table: &Object, text: &str, role: Role<'_>) -> Result<Expr> {
-        let mut relation = Relation::of_table(table, self.new_slots(table.columns.len()).start);
+        let first_slot = self.new_slots(table.columns.len()).start;
+        let mut relation = Relation::of_table(table, first_slot, &self.namespace.catalog);
         relation.name = Some(self.relations[0].name.name.clone());
         self.name_columns(table, &mut relation, false);
         self.scope().add(relation)?;
@@ -214,6 +225,7 @@ impl Binder {
             created_us: self.namespace.now_us,
             date_order: style.dates.order,
             has_standard_intervals: style.intervals == IntervalStyle::SqlStandard,
+            rules: if self.needs_unicode { CharacterRules::Unicode } else { CharacterRules::Ascii },
         })
     }
 }
@@ -279,16 +291,22 @@ pub fn define_view(namespace: &Namespace, text: &str) -> Result<(Definition, Vec
     let mut binder = Binder::defining(namespace);
     let rows = binder.query(&parse(text, |it| it.query())?, None)?;
     let (rows, _) = binder.store_all(rows, 0)?;
-    let columns = rows.columns.iter().map(|(name, it)| Column::new(name, it.ty, it.modifier));
+    let columns = rows.columns.iter().map(|(name, value)| described(name, value));
     Ok((binder.into_definition(text)?, columns.collect()))
 }
 
 /// Returns the columns of a stored query.
 pub(crate) fn columns_of_view(namespace: &Namespace, query: &Definition) -> Result<Vec<Column>> {
     let rows = Binder::new(namespace).view(query, None)?;
-    Ok(rows
-        .columns
-        .iter()
-        .map(|(name, value)| Column::new(name, value.ty, value.modifier))
-        .collect())
+    Ok(rows.columns.iter().map(|(name, value)| described(name, value)).collect())
+}
+
+/// Returns the column of a view or a result that an expression fills.
+pub(super) fn described(name: &str, value: &Expr) -> Column {
+    Column::of_type(name, value.data_type())
+}
+
+/// Returns the value that a column has in a new row, or in the rows that are older than it.
+pub fn bind_default(namespace: &Namespace, column: &Column) -> Result<Expr> {
+    Binder::new(namespace).default(column)
 }

@@ -4,9 +4,9 @@ use std::rc::Rc;
 
 use palisade_sql_values::{
     error::{Result, unsupported},
-    functions::common_type,
+    functions::{Extension, common_type},
     limits::MAX_COLUMNS,
-    types::{Category, Coercion, Modifier, Type, Value, is_implicit},
+    types::{Category, Coercion, Oid, Type, Value, is_implicit},
 };
 
 use super::{
@@ -14,8 +14,9 @@ use super::{
     state::Binder,
 };
 use crate::{
-    plan::{Expr, Kind},
-    syntax::ast::{self, Form, SubqueryKind, TypeName},
+    catalog::{Body, DataType, builtin::DEFAULT_COLLATION},
+    plan::{Collation, Expr, Kind, OPEN_BOUND},
+    syntax::ast::{self, Form, Name, SubqueryKind, TypeName},
 };
 
 impl Binder {
@@ -32,6 +33,10 @@ impl Binder {
                 self.note_literal(&text, place);
                 Ok(Expr::constant(Value::Text(text), Type::Unknown))
             }
+            ast::Expr::Bits(digits) => {
+                Ok(Expr::constant(Type::Bit.parse_text(digits, &self.namespace)?, Type::Bit))
+            }
+            ast::Expr::OpenBound => Ok(Expr::constant(OPEN_BOUND, Type::Int4)),
             ast::Expr::Number(digits) => Ok(match digits.parse::<i64>() {
                 Ok(number) => Expr::constant(
                     number,
@@ -59,7 +64,7 @@ impl Binder {
                 Ok(column)
             }
             ast::Expr::Star(table, _) => self.whole_row(table),
-            ast::Expr::Field(row, name) => self.field(row, name),
+            ast::Expr::Field(row, name) => self.expr(row).and_then(|row| self.field_of(row, name)),
             ast::Expr::Fields(_) => unsupported("row expansion via \"*\" in this place"),
             ast::Expr::Operator(name, operands) => match &operands[..] {
                 [ast::Expr::Form(Form::Row, left), ast::Expr::Form(Form::Row, right)] => {
@@ -127,63 +132,76 @@ impl Binder {
     }
 
     /// Resolves a type, and makes the plan rely on its descriptor.
-    pub(super) fn data_type(&mut self, syntax: &TypeName) -> Result<(Type, Modifier)> {
-        // The enum of a stored definition may have another name by now.
-        let known = self.relations.iter().find(|known| known.name == syntax.name);
-        let known = known.and_then(|known| self.namespace.catalog.get(known.id)?.as_type());
-        let (ty, modifier) = match known {
-            Some(ty @ Type::Enum(_)) if syntax.is_array => (ty.array()?, Modifier::NONE),
-            Some(ty @ Type::Enum(_)) => (ty, Modifier::NONE),
-            _ => self.namespace.data_type(syntax)?,
+    pub(super) fn data_type(&mut self, syntax: &TypeName) -> Result<DataType> {
+        let declared = match self.stored_type(&syntax.name) {
+            Some(stored) => stored.as_written(syntax)?,
+            None => self.namespace.data_type(syntax)?,
         };
-        if let Type::Composite(_) = ty.scalar() {
-            self.check_whole_row()?;
-            // Its fields may have further types of users.
-            self.plan.reads_catalog = true;
+        if let (Type::Composite(id), None) = (declared.ty.scalar(), declared.domain) {
+            self.use_fields(id)?;
         }
-        if let Some(id) = ty.descriptor() {
-            self.mention(&syntax.name, id, false);
-            self.object(&syntax.name)?;
+        match (declared.descriptor(), Extension::of_type(declared.ty)) {
+            // A name such as `_mood` stands for an array, and no object has it.
+            (Some(id), _)
+                if syntax.name.name.starts_with('_') && !self.is_name_of(&syntax.name, id) =>
+            {
+                self.rely_on(id)?;
+            }
+            (Some(id), _) => {
+                self.mention(&syntax.name, id, false);
+                self.object(&syntax.name)?;
+            }
+            (None, Some(extension)) => self.use_extension(extension, &syntax.name)?,
+            (None, None) => {}
         }
-        Ok((ty, modifier))
+        Ok(declared)
     }
 
-    pub(super) fn array(&self, elements: Vec<Expr>, ty: Type) -> Expr {
-        match elements.iter().map(|it| it.as_constant().cloned()).collect::<Option<Value>>() {
-            Some(constant) if !self.keeps_constants => Expr::constant(constant, ty),
-            _ => Expr::new(Kind::Form(Form::Array), elements, ty),
-        }
+    fn is_name_of(&self, name: &Name, id: Oid) -> bool {
+        self.relations.iter().any(|known| known.name == *name && known.id == id)
+            || self.namespace.find(name).is_ok_and(|found| found == Some(id))
+    }
+
+    /// Returns the type for which a name stood when its definition was stored. By now the type may
+    /// have another name, and the search path may differ.
+    fn stored_type(&self, name: &Name) -> Option<DataType> {
+        let catalog = &self.namespace.catalog;
+        let mut objects =
+            self.relations.iter().filter_map(|known| Some((known, catalog.get(known.id)?)));
+        objects.find_map(|(known, object)| match object.body {
+            Body::Extension if object.name == name.name => {
+                Type::named(&name.name).map(DataType::from)
+            }
+            _ if known.name == *name && object.kind().is_type() => object.as_data_type(),
+            _ => None,
+        })
     }
 
     fn cast(&mut self, operand: &ast::Expr, name: &TypeName) -> Result<Expr> {
-        let to @ (ty, _) = self.data_type(name)?;
+        let to = self.data_type(name)?;
         let operand = match operand {
-            ast::Expr::Form(Form::Array, elements) if ty.is_array() => {
-                let elements = self
-                    .exprs(elements)?
-                    .into_iter()
-                    .map(|it| self.explicit(it, (ty.scalar(), Modifier::NONE)))
-                    .collect::<Result<_>>()?;
-                self.array(elements, ty)
+            ast::Expr::Form(Form::Array, parts) if to.ty.is_array() => {
+                self.array_of_type(parts, to.ty)?
             }
-            ast::Expr::Form(Form::Row, values) if let Type::Composite(_) = ty => {
-                self.row_of_type(values, ty)?
+            ast::Expr::Form(Form::Row, values) if let Type::Composite(_) = to.ty => {
+                let values = self.row_values(values)?;
+                self.row_of_type(values, to.ty, Coercion::Explicit)?
             }
             _ => self.expr(operand)?,
         };
         self.explicit(operand, to)
     }
 
-    pub(super) fn explicit(&mut self, expr: Expr, to: (Type, Modifier)) -> Result<Expr> {
-        let from = expr.ty;
-        if matches!(to.0, Type::Unknown | Type::Void) {
-            return unsupported(format_args!("a cast to {}", to.0));
+    pub(super) fn explicit(&mut self, expr: Expr, to: DataType) -> Result<Expr> {
+        let from = expr.data_type();
+        if matches!(to.ty, Type::Unknown | Type::Void) {
+            return unsupported(format_args!("a cast to {}", to.ty));
         }
-        if from.scalar() == Type::Record && matches!(to.0.scalar(), Type::Composite(_)) {
-            return unsupported("a cast of a record that is not written as ROW");
-        }
-        self.coerce(expr, to, Coercion::Explicit)?
-            .ok_or_else(|| error!(CannotCoerce, "cannot cast type {from} to {}", to.0))
+        self.coerce(expr, to, Coercion::Explicit)?.ok_or_else(|| {
+            let [from, to] =
+                [from, to].map(|declared| self.namespace.declared_name(declared, None));
+            error!(CannotCoerce, "cannot cast type {from} to {to}")
+        })
     }
 
     fn form(&mut self, form: Form, operands: &[ast::Expr]) -> Result<Expr> {
@@ -209,7 +227,7 @@ impl Binder {
                 // PostgreSQL compares these types without a cast, so the result keeps its type.
                 let is_kept =
                     (own.is_integer() && ty.is_integer()) || own.category() == Category::Datetime;
-                let expr = Expr { ty, modifier, kind: Kind::Form(form), operands };
+                let expr = Expr::new(Kind::Form(form), operands, ty).with_modifier(modifier);
                 self.convert(expr, if is_kept { own } else { ty })
             }
             Form::Between { is_symmetric } => {
@@ -245,22 +263,22 @@ impl Binder {
                 self.with_subject(subject, |it, subject| it.case(operands, Some(subject)))
             }
             Form::Coalesce | Form::Greatest | Form::Least => {
-                let (ty, modifier) = self.unify(operands.iter_mut().collect(), &construct)?;
+                let common = self.unify(operands.iter_mut().collect(), &construct)?;
                 if form != Form::Coalesce {
-                    ty.check_comparable()?;
+                    common.ty.check_comparable()?;
                 }
-                Ok(Expr { kind: Kind::Form(form), operands, ty, modifier })
+                Ok(Expr::new(Kind::Form(form), operands, common.ty).declared_as(common))
             }
-            Form::Array if operands.is_empty() => {
-                fail!(IndeterminateType, "cannot determine type of empty array")
-            }
-            Form::Array => {
-                let (ty, modifier) = self.unify(operands.iter_mut().collect(), &construct)?;
-                Ok(Expr { modifier, ..self.array(operands, ty.array()?) })
-            }
-            Form::Subscript | Form::Slice => self.subscript(form, operands),
-            Form::Collate => match self.known(operands.remove(0))? {
-                text if text.ty.scalar().category() == Category::String => Ok(text),
+            Form::Array => self.array_of_parts(operands),
+            Form::Subscript | Form::Slice => self.subscript(form, operands.remove(0), operands),
+            Form::Collate(oid) => match self.known(operands.remove(0))? {
+                text if text.ty.scalar().category() == Category::String => {
+                    let collation = match oid {
+                        DEFAULT_COLLATION => Collation::ExplicitDefault,
+                        _ => Collation::ExplicitAscii,
+                    };
+                    Ok(Expr { collation, ..text })
+                }
                 other => {
                     fail!(DatatypeMismatch, "collations are not supported by type {}", other.ty)
                 }
@@ -304,7 +322,7 @@ impl Binder {
     }
 
     /// Builds an expression that names another one several times, and evaluates it once.
-    fn with_subject(
+    pub(super) fn with_subject(
         &mut self,
         subject: Expr,
         build: impl FnOnce(&mut Self, &Expr) -> Result<Expr>,
@@ -313,13 +331,9 @@ impl Binder {
         {
             return build(self, &subject);
         }
-        let body = build(self, &Expr::new(Kind::Subject, Vec::new(), subject.ty))?;
-        Ok(Expr {
-            kind: Kind::Let,
-            ty: body.ty,
-            modifier: body.modifier,
-            operands: vec![subject, body],
-        })
+        let body = build(self, &subject.stand_in(Kind::Subject))?;
+        let result = body.stand_in(Kind::Let);
+        Ok(Expr { operands: vec![subject, body], ..result })
     }
 
     fn in_list(&mut self, mut operands: Vec<Expr>) -> Result<Expr> {
@@ -331,7 +345,7 @@ impl Binder {
             Some(ty) if operands.len() > 1 && !operands.iter().any(|it| it.uses(|_| true)) => {
                 let elements =
                     operands.into_iter().map(|it| self.convert(it, ty)).collect::<Result<_>>()?;
-                self.compare_with_array("=", false, left, self.array(elements, ty.array()?))
+                self.compare_with_array("=", false, left, self.array(elements, ty.array()?)?)
             }
             _ => self.with_subject(left, |it, left| {
                 let mut tests: Vec<_> = operands
@@ -354,57 +368,12 @@ impl Binder {
         }
         // PostgreSQL looks at the type of `ELSE` first.
         let (branches, otherwise) = bound.split_at_mut(last);
-        let (ty, modifier) = self.unify(
+        let common = self.unify(
             otherwise.iter_mut().chain(branches.iter_mut().skip(1).step_by(2)).collect(),
             "CASE",
         )?;
-        Ok(Expr {
-            kind: Kind::Form(Form::Case { has_subject: false }),
-            operands: bound,
-            ty,
-            modifier,
-        })
-    }
-
-    fn subscript(&mut self, form: Form, mut operands: Vec<Expr>) -> Result<Expr> {
-        let array = operands.remove(0);
-        if (array.ty, form) == (Type::Jsonb, Form::Subscript) {
-            let key = self.known(operands.remove(0))?;
-            if !matches!(key.ty, Type::Int2 | Type::Int4) && key.ty.category() != Category::String {
-                fail!(DatatypeMismatch, "subscript type {} is not supported", key.ty);
-            }
-            let key = self.convert(key, Type::Text)?;
-            return self.function("jsonb_extract_path", vec![array, key]);
-        }
-        if (array.ty, form) == (Type::Name, Form::Subscript) {
-            let position = self.argument(operands.remove(0), Type::Int4, "a subscript")?;
-            return Ok(Expr::new(Kind::Form(form), vec![array, position], Type::Char));
-        }
-        if matches!(array.kind, Kind::Form(Form::Subscript | Form::Slice)) {
-            return unsupported("a second subscript");
-        }
-        let ty = match (array.ty, form) {
-            (Type::Array(_), Form::Slice) => array.ty,
-            (Type::Name, _) | (Type::Int2vector | Type::Oidvector, Form::Slice) => {
-                return unsupported(format_args!("this subscript of type {}", array.ty));
-            }
-            (ty, _) => ty.element().ok_or_else(|| {
-                error!(
-                    DatatypeMismatch,
-                    "cannot subscript type {ty} because it does not support subscripting"
-                )
-            })?,
-        };
-        let (modifier, numbers) = (
-            array.modifier,
-            operands.into_iter().map(|it| self.argument(it, Type::Int4, "a subscript")),
-        );
-        Ok(Expr {
-            kind: Kind::Form(form),
-            operands: [Ok(array)].into_iter().chain(numbers).collect::<Result<_>>()?,
-            ty,
-            modifier,
-        })
+        let kind = Kind::Form(Form::Case { has_subject: false });
+        Ok(Expr::new(kind, bound, common.ty).declared_as(common))
     }
 
     /// `(a, b) < (c, d)` becomes `a <= c AND CASE WHEN a = c THEN b < d ELSE a < c END`.
@@ -464,7 +433,7 @@ fn own_name(expr: &ast::Expr) -> Option<&str> {
         ast::Expr::Subquery(SubqueryKind::Exists, _) => "exists",
         ast::Expr::Subquery(SubqueryKind::Array, _) | ast::Expr::Form(Form::Array, _) => "array",
         ast::Expr::Subquery(SubqueryKind::Scalar, query) => first_name(query)?,
-        ast::Expr::Form(Form::Subscript | Form::Slice | Form::Collate, operands) => {
+        ast::Expr::Form(Form::Subscript | Form::Slice | Form::Collate(_), operands) => {
             own_name(&operands[0])?
         }
         ast::Expr::Form(Form::Case { .. }, operands) => own_name(operands.last()?)?,
@@ -492,7 +461,7 @@ fn weak_name(expr: &ast::Expr) -> &str {
     match expr {
         ast::Expr::Cast(_, ty) => &ty.name.name,
         ast::Expr::Form(Form::Case { .. }, _) => "case",
-        ast::Expr::Form(Form::Subscript | Form::Slice | Form::Collate, operands) => {
+        ast::Expr::Form(Form::Subscript | Form::Slice | Form::Collate(_), operands) => {
             weak_name(&operands[0])
         }
         _ => "?column?",

@@ -1,4 +1,4 @@
-//! Calls of the functions of extensions.
+//! The functions and the types of extensions.
 //!
 //! An extension is an object in a schema, and its functions are visible wherever that schema is. A
 //! stored definition lists it among its relations, so it can't be dropped while it is in use.
@@ -9,13 +9,12 @@ use super::{
     edits::Edit,
     state::{Binder, Parts},
 };
-use crate::{catalog::NamedObject, syntax::ast::Name};
+use crate::syntax::ast::Name;
 
 impl Binder {
-    /// Checks that a function of an extension is visible under a name, and relies on that.
+    /// Checks that a function or a type of an extension is visible under a name, and relies on
+    /// that.
     pub(super) fn use_extension(&mut self, extension: &Extension, function: &Name) -> Result<()> {
-        // No text has an empty name, so no relation can have this one.
-        let key = Name { database: Some(String::new()), ..extension.name.into() };
         let catalog = self.namespace.catalog.clone();
         let Some(installed) = catalog.extension(extension.name) else {
             let name = extension.name;
@@ -33,14 +32,11 @@ impl Binder {
                 fail!(UndefinedFunction, "function {function} does not exist");
             }
         }
-        if self.relations.iter().all(|known| known.name != key) {
-            self.relations.push(NamedObject { name: key.clone(), id: installed.id });
-        }
         if let Some(restatement) = &mut self.restatement {
             let schema = restatement.namespace.qualifier(installed.schema);
             let text = schema + &quote_identifier(&function.name);
             restatement.edits.literals.push(Edit { bytes: function.bytes.clone(), text });
         }
-        self.object(&key).map(drop)
+        self.rely_on(installed.id)
     }
 }

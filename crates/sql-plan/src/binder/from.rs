@@ -14,7 +14,7 @@ use super::{
     tables::bind_indexes,
 };
 use crate::{
-    catalog::{Body, Object, rows::Table},
+    catalog::{Body, DataType, Object, rows::Table},
     plan::{Access, Expr, Kind, Node, Scan},
     syntax::ast::{self, Form, FromItem, JoinCondition, JoinKind, Lock, Name, Source, WaitPolicy},
 };
@@ -149,7 +149,7 @@ impl Binder {
                 .columns
                 .iter()
                 .zip(slots.clone())
-                .map(|((name, it), slot)| (name.clone(), Expr::slot(slot, it.ty, it.modifier)));
+                .map(|((name, it), slot)| (name.clone(), it.stand_in(Kind::Slot(slot))));
             return Ok((
                 Node::Cte(number, slots),
                 Relation {
@@ -160,7 +160,7 @@ impl Binder {
             ));
         }
         let (id, object) = self.object(name)?;
-        let mut relation = Relation::of_table(&object, self.next_slot());
+        let mut relation = Relation::of_table(&object, self.next_slot(), &self.namespace.catalog);
         let node = match &object.body {
             _ if id != object.id => fail!(WrongObjectType, "\"{name}\" is an index"),
             Body::Table if object.is_system() => {
@@ -185,6 +185,7 @@ impl Binder {
                     .for_each(|(it, own)| it.0.clone_from(&own.name));
                 node
             }
+            Body::Composite => fail!(WrongObjectType, "\"{name}\" is a composite type"),
             _ => fail!(UndefinedTable, "relation \"{name}\" does not exist"),
         };
         relation.name = Some(name.name.clone());
@@ -237,7 +238,7 @@ impl Binder {
             self.store(&mut results[0], ordinality, &mut calls)?;
             calls.push((ordinality, Expr::constant(1, Type::Int8)));
             Node::default().project(calls)
-        } else if results[0].as_slot().is_none() {
+        } else if results[0].without_constraints().as_slot().is_none() {
             return unsupported("a set as an argument of a function in FROM");
         } else {
             Node::Functions { calls, ordinality }
@@ -342,7 +343,8 @@ impl Binder {
             };
             let mut operands = sides.iter().map(find).collect::<Result<Vec<_>>>()?;
             let written = operands.clone();
-            let (ty, modifier) = self.unify(operands.iter_mut().collect(), "JOIN/USING")?;
+            let DataType { ty, modifier, .. } =
+                self.unify(operands.iter_mut().collect(), "JOIN/USING")?;
             let takes_right = kind == JoinKind::Right
                 || kind == JoinKind::Inner && written[0].ty != ty && written[1].ty == ty;
             conditions.push(self.operator("=", written)?);

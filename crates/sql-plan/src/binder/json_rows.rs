@@ -19,6 +19,7 @@ use super::{
     state::Binder,
 };
 use crate::{
+    catalog::DataType,
     plan::{Expr, Node},
     syntax::ast::{self, FieldDefinition},
 };
@@ -90,7 +91,10 @@ impl Binder {
             if columns.iter().any(|(earlier, _)| earlier == name) {
                 fail!(DuplicateColumn, "column name \"{name}\" specified more than once");
             }
-            let (ty, modifier) = self.data_type(ty)?;
+            let DataType { ty, modifier, domain } = self.data_type(ty)?;
+            if domain.is_some() {
+                return unsupported("a domain in a definition list");
+            }
             if matches!(ty.scalar().category(), Category::Unknown | Category::Pseudo) {
                 return unsupported(format_args!("a column of type {ty} in a definition list"));
             }

@@ -1,10 +1,12 @@
 //! Resolves the names and the types of a statement, and builds its plan.
 
+mod assignments;
 mod calls;
 mod coercion;
 mod copy;
 mod definitions;
 mod depth;
+mod domains;
 mod edits;
 mod expressions;
 mod extensions;
@@ -19,13 +21,14 @@ mod scope;
 mod state;
 mod statements;
 mod subqueries;
+mod subscripts;
 mod tables;
 mod windows;
 mod writes;
 
 pub(crate) use definitions::columns_of_view;
 pub use definitions::{
-    Role, bind_definition, copy_definition, define, define_view, show_definition,
+    Role, bind_default, bind_definition, copy_definition, define, define_view, show_definition,
 };
 pub use edits::{Edit, Edits};
 pub use restatement::edits_of_view;

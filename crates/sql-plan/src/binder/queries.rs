@@ -10,7 +10,8 @@ use super::{
     state::{Binder, NamedCte, Parts},
 };
 use crate::{
-    plan::{Cte, Expr, Node, Slot, SortKey},
+    catalog::DataType,
+    plan::{Cte, Expr, Kind, Node, Slot, SortKey},
     syntax::ast::{self, Alias, Body, JoinKind, Lock, SetOperator},
 };
 
@@ -85,7 +86,7 @@ impl Binder {
             return Ok(slot);
         }
         let (value, slot) = (self.known(expr.clone())?, self.new_slots(1).start);
-        *expr = Expr::slot(slot, value.ty, value.modifier);
+        *expr = value.stand_in(Kind::Slot(slot));
         stored.push((slot, value));
         Ok(slot)
     }
@@ -330,9 +331,10 @@ impl Binder {
             .clone()
             .enumerate()
             .map(|(at, slot)| {
-                let (ty, modifier) =
+                let common =
                     self.unify(rows.iter_mut().map(|row| &mut row[at]).collect(), "VALUES")?;
-                Ok((format!("column{}", at + 1), Expr::slot(slot, ty, modifier)))
+                let column = Expr::slot(slot, common.ty, common.modifier).declared_as(common);
+                Ok((format!("column{}", at + 1), column))
             })
             .collect::<Result<_>>()?;
         Ok(Rows { node: Node::Values { rows, slots }, columns })
@@ -357,7 +359,8 @@ impl Binder {
             .zip(slots.clone())
             .map(|((left, right), slot)| {
                 let first_type = left.1.ty;
-                let (ty, modifier) = self.unify(vec![&mut left.1, &mut right.1], &name)?;
+                let DataType { ty, modifier, domain } =
+                    self.unify(vec![&mut left.1, &mut right.1], &name)?;
                 if (operator, is_all) != (SetOperator::Union, true) {
                     ty.check_comparable()?;
                 }
@@ -367,7 +370,9 @@ impl Binder {
                         "a recursive column begins as {first_type}, but is {ty}"
                     );
                 }
-                Ok((left.0.clone(), Expr::slot(slot, ty, modifier)))
+                // The rows of a recursion may have left the domain with which it has begun.
+                let domain = domain.filter(|_| work_table.is_none());
+                Ok((left.0.clone(), Expr { domain, ..Expr::slot(slot, ty, modifier) }))
             })
             .collect::<Result<_>>()?;
         let sides = [left, right].map(|side| {

@@ -9,7 +9,8 @@ use std::rc::Rc;
 
 use palisade_sql_values::{
     error::{Result, unsupported},
-    types::{Context, Field, Modifier, Type, Value},
+    rows::Stored,
+    types::{Coercion, Context, Field, Modifier, Oid, Type, Value},
 };
 
 use super::{
@@ -17,6 +18,7 @@ use super::{
     state::{Binder, Parts},
 };
 use crate::{
+    catalog::DataType,
     plan::{Expr, Kind},
     syntax::ast::{self, Form},
 };
@@ -38,9 +40,12 @@ impl Binder {
     }
 
     /// Returns the fields of an expression, if it is a row and they are known.
-    fn known_fields(&self, row: &Expr) -> Result<Option<Rc<[Field]>>> {
+    fn known_fields(&mut self, row: &Expr) -> Result<Option<Rc<[Field]>>> {
         Ok(match row.ty {
-            Type::Composite(id) => Some(self.namespace.fields(id)?),
+            Type::Composite(id) => {
+                self.use_fields(id)?;
+                Some(self.namespace.fields(id)?)
+            }
             Type::Record => {
                 let number = usize::try_from(row.modifier.0).ok();
                 number.map(|number| self.shapes[number].clone())
@@ -50,10 +55,10 @@ impl Binder {
     }
 
     /// Returns each field of a row, or `None` if the fields are not known.
-    pub(super) fn fields(&self, row: &Expr) -> Result<Option<Vec<Named>>> {
+    pub(super) fn fields(&mut self, row: &Expr) -> Result<Option<Vec<Named>>> {
         let Some(fields) = self.known_fields(row)? else { return Ok(None) };
         let select = |(position, field): (usize, &Field)| {
-            (field.name.clone(), field_of(row.clone(), position, field))
+            (field.name.clone(), self.selected(row.clone(), position, field))
         };
         Ok(Some(fields.iter().enumerate().map(select).collect()))
     }
@@ -74,8 +79,7 @@ impl Binder {
     }
 
     /// Binds `(row).name`.
-    pub(super) fn field(&mut self, row: &ast::Expr, name: &str) -> Result<Expr> {
-        let row = self.expr(row)?;
+    pub(super) fn field_of(&mut self, row: Expr, name: &str) -> Result<Expr> {
         if !row.ty.is_row() {
             let ty = row.ty;
             fail!(
@@ -85,7 +89,7 @@ impl Binder {
         }
         let fields = self.known_fields(&row)?.unwrap_or_default();
         match fields.iter().position(|field| field.name == name) {
-            Some(position) => Ok(field_of(row, position, &fields[position])),
+            Some(position) => Ok(self.selected(row, position, &fields[position])),
             None => {
                 let ty = self.namespace.type_name(row.ty, None);
                 fail!(UndefinedColumn, "column \"{name}\" not found in data type {ty}")
@@ -111,39 +115,64 @@ impl Binder {
         Ok(values)
     }
 
-    /// Binds `ROW(…)`.
+    /// Binds `ROW(…)`. A constant keeps its unknown type, for a later cast of the row.
     pub(super) fn row(&mut self, operands: &[ast::Expr]) -> Result<Expr> {
         let mut columns = Vec::new();
         for (value, number) in self.row_values(operands)?.into_iter().zip(1..) {
-            columns.push((format!("f{number}"), self.known(value)?));
+            columns.push((format!("f{number}"), value));
         }
         Ok(self.record_of(columns, Type::Record))
     }
 
-    /// Binds `ROW(…)::name`, which casts each value to the type of its field.
-    pub(super) fn row_of_type(&mut self, operands: &[ast::Expr], ty: Type) -> Result<Expr> {
-        let (values, fields) = (self.row_values(operands)?, self.namespace.fields(ty.oid())?);
+    /// Makes a composite value, for which it converts each value to the type of its field.
+    pub(super) fn row_of_type(
+        &mut self,
+        values: Vec<Expr>,
+        ty: Type,
+        place: Coercion,
+    ) -> Result<Expr> {
+        self.use_fields(ty.oid())?;
+        let (fields, name) = (self.namespace.fields(ty.oid())?, self.namespace.type_name(ty, None));
+        let refusal = || error!(CannotCoerce, "cannot cast type record to {name}");
         if values.len() != fields.len() {
-            let name = self.namespace.type_name(ty, None);
-            fail!(CannotCoerce, "cannot cast type record to {name}");
+            return Err(refusal());
         }
         let mut columns = Vec::new();
         for (value, field) in values.into_iter().zip(fields.iter()) {
-            columns.push((field.name.clone(), self.explicit(value, (field.ty, field.modifier))?));
+            let value = self.coerce(value, DataType::new(field.ty, field.modifier), place)?;
+            columns.push((field.name.clone(), value.ok_or_else(refusal)?));
         }
         Ok(self.record_of(columns, ty))
+    }
+
+    /// Notes that the meaning of the text depends on the fields of a type.
+    pub(super) fn use_fields(&mut self, id: Oid) -> Result<()> {
+        if self.namespace.catalog.composite(id).is_some() {
+            return self.rely_on(id);
+        }
+        // The statement may not read that table, and its columns may have further types of users.
+        self.plan.reads_catalog = true;
+        self.check_whole_row()
+    }
+
+    fn selected(&self, row: Expr, position: usize, field: &Field) -> Expr {
+        let composite = row.ty.descriptor().and_then(|id| self.namespace.catalog.get(id));
+        let column = composite.and_then(|composite| composite.live_columns().nth(position));
+        let kind = Kind::Field { position, field: Rc::new(field.clone()) };
+        let domain = column.and_then(|(_, column)| column.domain);
+        Expr { modifier: field.modifier, domain, ..Expr::new(kind, vec![row], field.ty) }
     }
 
     pub(super) fn record_of(&mut self, columns: Vec<Named>, ty: Type) -> Expr {
         let field = |(name, value): &Named| Field {
             name: name.clone(),
-            ty: value.ty,
+            ty: if value.ty == Type::Unknown { Type::Text } else { value.ty },
             modifier: value.modifier,
         };
         let fields: Rc<[Field]> = columns.iter().map(field).collect();
         let modifier = if ty == Type::Record { self.shape(fields.clone()) } else { Modifier::NONE };
         let operands = columns.into_iter().map(|(_, value)| value).collect();
-        Expr { kind: Kind::Row(fields), operands, ty, modifier }
+        Expr::new(Kind::Row(fields), operands, ty).with_modifier(modifier)
     }
 
     /// A stored definition knows only the columns of its time, and a row has all present ones.
@@ -181,11 +210,7 @@ impl Binder {
         };
         let (exists, modifier) = (Expr::test(Form::IsNotNull, vec![key.clone()]), row.modifier);
         let operands = vec![exists, row, Expr::constant(Value::Null, ty)];
-        Ok(Expr { kind: Kind::Form(Form::Case { has_subject: false }), operands, ty, modifier })
+        let kind = Kind::Form(Form::Case { has_subject: false });
+        Ok(Expr::new(kind, operands, ty).with_modifier(modifier))
     }
-}
-
-fn field_of(row: Expr, position: usize, field: &Field) -> Expr {
-    let kind = Kind::Field { position, field: Rc::new(field.clone()) };
-    Expr { kind, operands: vec![row], ty: field.ty, modifier: field.modifier }
 }

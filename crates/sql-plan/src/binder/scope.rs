@@ -5,8 +5,8 @@ use std::{fmt, rc::Rc};
 use palisade_sql_values::{error::Result, types::Type};
 
 use crate::{
-    catalog::{Index, Object, Oid},
-    plan::{AggregateCall, Expr, Slot, Window},
+    catalog::{Catalog, Column, Index, Object, Oid, builtin::DEFAULT_COLLATION},
+    plan::{AggregateCall, Collation, Expr, Slot, Window},
     syntax::ast,
 };
 
@@ -118,13 +118,13 @@ pub(super) struct Scope {
 }
 
 impl Relation {
-    pub(super) fn of_table(table: &Object, first_slot: Slot) -> Self {
+    pub(super) fn of_table(table: &Object, first_slot: Slot, catalog: &Catalog) -> Self {
         let columns = table
             .live_columns()
-            .map(|(at, it)| (it.name.clone(), Expr::slot(first_slot + at, it.ty, it.modifier)));
+            .map(|(at, it)| (it.name.clone(), value_of(it, first_slot + at, catalog)));
         let key = table
             .primary_key()
-            .filter(|it| it.is_valid)
+            .filter(|it| it.is_valid && it.has_unique_entries())
             .into_iter()
             .flat_map(Index::columns)
             .map(|at| first_slot + at);
@@ -203,4 +203,14 @@ pub(super) fn rename(columns: &mut [Named], names: &[String], table: &str) -> Re
     }
     columns.iter_mut().zip(names).for_each(|(column, name)| column.0.clone_from(name));
     Ok(())
+}
+
+/// Returns the slot that holds a column, with all that is known about its values.
+pub(super) fn value_of(column: &Column, slot: Slot, catalog: &Catalog) -> Expr {
+    let is_ascii = catalog.collation_of(column) > DEFAULT_COLLATION;
+    Expr {
+        domain: column.domain,
+        collation: if is_ascii { Collation::ImplicitAscii } else { Collation::Default },
+        ..Expr::slot(slot, column.ty, column.modifier)
+    }
 }

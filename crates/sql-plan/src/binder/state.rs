@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, ops::Range, rc::Rc};
 
 use palisade_sql_values::{
+    characters::CharacterRules,
     error::{Result, unsupported},
     limits::{MAX_RELATIONS, MAX_SLOTS},
     memory::check_growth,
@@ -17,7 +18,7 @@ use super::{
 };
 use crate::{
     catalog::{Mention, NamedObject, NamedPart, Namespace, Object, Oid, PartId},
-    plan::{Expr, Plan, Slot},
+    plan::{Expr, Plan, Rules, Slot},
     syntax::ast::Name,
 };
 
@@ -52,6 +53,12 @@ pub(super) struct Binder {
     pub(super) depth: Depth,
     /// The known fields of records, by the [modifiers](super::records) of their expressions.
     pub(super) shapes: Vec<Rc<[Field]>>,
+    /// Those of the database, or those of a stored definition while it is bound.
+    pub(super) rules: CharacterRules,
+    /// True once a call depends on the rules of Unicode.
+    pub(super) needs_unicode: bool,
+    /// The rules of the domains and composite types that it has met, by their ids.
+    pub(super) constraints: BTreeMap<Oid, Rules>,
     /// About the memory of all parts so far. A view counts for each reference to it.
     plan_bytes: usize,
     relation_count: usize,
@@ -108,6 +115,9 @@ impl Binder {
             may_add_parameters: false,
             depth: Depth::default(),
             shapes: Vec::new(),
+            rules: namespace.catalog.rules,
+            needs_unicode: false,
+            constraints: BTreeMap::new(),
             plan_bytes: 0,
             relation_count: 0,
             is_at_top: false,
@@ -207,6 +217,16 @@ impl Binder {
             self.plan.guards.push(guard);
         }
         Ok((id, object))
+    }
+
+    /// Makes the plan or the definition rely on an object that its text may not name.
+    pub(super) fn rely_on(&mut self, id: Oid) -> Result<()> {
+        // No text has an empty name, so no relation can have this one.
+        let key = Name { database: Some(String::new()), ..(*id.to_string()).into() };
+        if self.relations.iter().all(|known| known.name != key) {
+            self.relations.push(NamedObject { name: key.clone(), id });
+        }
+        self.object(&key).map(drop)
     }
 
     /// Notes that an expression of a scope is read.

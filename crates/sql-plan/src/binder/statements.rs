@@ -8,12 +8,13 @@ use palisade_sql_values::{
 };
 
 use super::{
+    definitions::described,
     queries::Rows,
     scope::{Clause, Named},
     state::Binder,
 };
 use crate::{
-    catalog::{Catalog, Column, Namespace, Object},
+    catalog::{Catalog, Namespace, Object},
     plan::{Action, Cte, Expr, Node, Plan, explain, finish},
     syntax::{
         ast::{self, Alias, Ddl, Statement},
@@ -220,9 +221,7 @@ impl Binder {
         self.plan.origins = columns.iter().map(|(_, value)| self.origins.of(value)).collect();
         let (described, exprs) = columns
             .into_iter()
-            .map(|(name, expr)| {
-                self.known(expr).map(|it| (Column::new(&name, it.ty, it.modifier), it))
-            })
+            .map(|(name, expr)| self.known(expr).map(|it| (described(&name, &it), it)))
             .collect::<Result<_>>()?;
         self.plan.columns = Some(described);
         Ok(exprs)

@@ -8,19 +8,22 @@ use palisade_sql_values::{
 
 use super::{calls::Spelling, queries::Rows, scope::Clause, state::Binder};
 use crate::{
+    catalog::DataType,
     plan::{Expr, Kind, Slot, Subquery},
     syntax::ast::{self, Form, SubqueryKind},
 };
 
-fn comparison(name: &str, left: Type, right: Type) -> Result<Callee> {
-    let operator = Spelling::of_operator(name).callee(&[left, right])?;
-    if operator.result != Type::Bool {
-        fail!(WrongObjectType, "ANY and ALL require an operator that yields boolean");
-    }
-    Ok(operator)
-}
-
 impl Binder {
+    /// `right` is the type of the values that the second side holds.
+    fn comparison(&mut self, name: &str, sides: [&Expr; 2], right: Type) -> Result<Callee> {
+        let mut operator = Spelling::of_operator(name).callee(&[sides[0].ty, right])?;
+        if operator.result != Type::Bool {
+            fail!(WrongObjectType, "ANY and ALL require an operator that yields boolean");
+        }
+        self.choose_rules(&mut operator, sides[0].collation.max(sides[1].collation));
+        Ok(operator)
+    }
+
     /// Binds a subquery whose columns all have known types, and returns the outer slots that it
     /// reads.
     fn nested_query(&mut self, query: &ast::Query) -> Result<(Rows, Vec<Slot>)> {
@@ -52,18 +55,23 @@ impl Binder {
     ) -> Result<(String, Expr)> {
         let (Rows { node, columns }, needs) = self.nested_query(query)?;
         let (mut names, mut columns): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
-        let (ty, modifier) = match (kind, &columns[..]) {
+        let DataType { ty, modifier, domain } = match (kind, &columns[..]) {
             (SubqueryKind::Exists, _) => {
                 columns.clear();
-                (Type::Bool, Modifier::NONE)
+                Type::Bool.into()
             }
-            (SubqueryKind::Scalar, [column]) => (column.ty, column.modifier),
-            (_, [column]) => (column.ty.array()?, column.modifier),
+            (SubqueryKind::Scalar, [column]) => column.data_type(),
+            (_, [column]) if column.ty.is_array() => DataType::new(column.ty, column.modifier),
+            (_, [column]) => column.data_type().array()?,
             _ => fail!(Syntax, "subquery must return only one column"),
         };
         Ok((
             names.pop().unwrap_or_default(),
-            Expr { modifier, ..self.add_subquery(Subquery { kind, node, columns }, &needs, ty) },
+            Expr {
+                modifier,
+                domain,
+                ..self.add_subquery(Subquery { kind, node, columns }, &needs, ty)
+            },
         ))
     }
 
@@ -91,7 +99,8 @@ impl Binder {
         }
         let (mut operator, mut sides) = (None, [Vec::new(), Vec::new()]);
         for (field, (_, column)) in fields.into_iter().zip(columns) {
-            let types = &operator.insert(comparison(name, field.ty, column.ty)?).types;
+            let types =
+                &operator.insert(self.comparison(name, [&field, &column], column.ty)?).types;
             sides[0].push(self.convert(field, types[0])?);
             sides[1].push(self.convert(column, types[1])?);
         }
@@ -122,7 +131,7 @@ impl Binder {
         else {
             fail!(WrongObjectType, "op ANY/ALL (array) requires array on right side")
         };
-        let operator = comparison(name, left.ty, element)?;
+        let operator = self.comparison(name, [&left, &array], element)?;
         let (left, mut array) = (
             self.convert(left, operator.types[0])?,
             self.convert(array, operator.types[1].array()?)?,

@@ -80,7 +80,7 @@ pub fn bind_rewrite(
     let mut binder = Binder::new(namespace);
     let source = binder.scan(old.clone(), None)?;
     binder.plan.is_used[..old.columns.len()].fill(true);
-    binder.scope().add(Relation::of_table(old, 0))?;
+    binder.scope().add(Relation::of_table(old, 0, &namespace.catalog))?;
     let values = new.columns.iter().enumerate().map(|(at, column)| match using {
         Some((changed, text)) if changed == at => binder.in_role(text, Role::Value(column)),
         _ if column.is_dropped || at >= old.columns.len() => binder.default(column),

@@ -1,6 +1,12 @@
 //! `INSERT`, `UPDATE`, `DELETE` and `COPY FROM`.
 
-use std::{ops::Range, rc::Rc};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    ops::Range,
+    rc::Rc,
+};
 
 use palisade_sql_values::{
     error::{Result, unsupported},
@@ -8,6 +14,7 @@ use palisade_sql_values::{
 };
 
 use super::{
+    assignments::{null_of, positions},
     queries::Rows,
     scope::{Clause, Named, Relation},
     state::Binder,
@@ -16,7 +23,7 @@ use super::{
 use crate::{
     catalog::{Column, Object},
     plan::{BoundIndex, Cte, Expr, Node, OnConflict, Slot, Write},
-    syntax::ast::{self, Identity, Lock, Name, ObjectKind},
+    syntax::ast::{self, Assigned, Identity, Lock, Name, ObjectKind, Step},
 };
 
 impl Binder {
@@ -46,7 +53,8 @@ impl Binder {
     pub(super) fn write(&mut self, syntax: &ast::Write) -> Result<(Write, Vec<Named>)> {
         self.with(&syntax.with)?;
         let table = self.target(&syntax.table)?;
-        let relation = |first_slot| match Relation::of_table(&table, first_slot) {
+        let catalog = self.namespace.catalog.clone();
+        let relation = |first_slot| match Relation::of_table(&table, first_slot, &catalog) {
             relation if syntax.alias.is_none() => relation,
             relation => Relation { name: syntax.alias.clone(), schema: None, ..relation },
         };
@@ -115,7 +123,18 @@ impl Binder {
 
     /// Returns the rows of an `INSERT`, and the columns that they are for.
     fn inserted(&mut self, table: &Object, insert: &ast::Insert) -> Result<(Rows, Vec<usize>)> {
-        let (mut listed, query) = (Self::listed(table, &insert.columns)?, &insert.rows);
+        let repeated =
+            |name: &str| fail!(DuplicateColumn, "column \"{name}\" specified more than once");
+        let mut listed = match &insert.columns[..] {
+            [] => Self::listed(table, &[])?,
+            targets => positions(table, targets.iter(), repeated)?,
+        };
+        let mut targets = Vec::with_capacity(listed.len());
+        for (number, position) in listed.iter().enumerate() {
+            let path = insert.columns.get(number).map_or(&[][..], |target| &target.path);
+            targets.push(self.target_at(&table.columns[*position], path)?);
+        }
+        let query = &insert.rows;
         let mut fit = |count: usize| {
             if count > listed.len() {
                 fail!(Syntax, "INSERT has more expressions than target columns");
@@ -124,7 +143,7 @@ impl Binder {
                 fail!(Syntax, "INSERT has more target columns than expressions");
             }
             listed.truncate(count);
-            Ok(listed.iter().map(|at| &table.columns[*at]).collect::<Vec<_>>())
+            Ok(&targets[..count])
         };
         let is_plain = query.with.queries.is_empty()
             && query.order.is_empty()
@@ -140,7 +159,7 @@ impl Binder {
                 .iter()
                 .map(|row| {
                     row.iter()
-                        .zip(&columns)
+                        .zip(columns)
                         .map(|(value, column)| {
                             self.value(value, column, insert.overrides_identity, Clause::Values)
                         })
@@ -158,22 +177,43 @@ impl Binder {
         } else {
             let rows = self.query(query, None)?;
             fit(rows.columns.len())?
-                .into_iter()
+                .iter()
                 .try_for_each(|column| check_identity(column, insert.overrides_identity))?;
             rows
         };
-        Ok((rows, listed))
+        if insert.columns.iter().all(|target| target.path.is_empty()) {
+            return Ok((rows, listed));
+        }
+        let mut whole = BTreeMap::new();
+        for (number, (_, value)) in rows.columns.into_iter().enumerate() {
+            let (position, value) = (listed[number], self.assign(value, &targets[number])?);
+            let old = whole.remove(&position).unwrap_or_else(|| null_of(&table.columns[position]));
+            whole.insert(position, self.replaced(old, &insert.columns[number].path, value)?);
+        }
+        let columns = whole.values().map(|value| (String::new(), value.clone())).collect();
+        Ok((Rows { node: rows.node, columns }, whole.into_keys().collect()))
     }
 
+    /// Returns a column, or a column of its own for one of its parts.
+    fn target_at<'c>(&mut self, column: &'c Column, path: &[Step]) -> Result<Cow<'c, Column>> {
+        if path.is_empty() {
+            return Ok(Cow::Borrowed(column));
+        }
+        self.in_clause(Clause::Update, |binder| binder.part_of_column(column, path)).map(Cow::Owned)
+    }
+
+    #[expect(clippy::ptr_arg, reason = "only a part is owned")]
     fn value(
         &mut self,
         value: &ast::Expr,
-        column: &Column,
+        column: &Cow<'_, Column>,
         overrides_identity: bool,
         clause: Clause,
     ) -> Result<Expr> {
-        if let ast::Expr::Default = value {
-            return self.default(column);
+        match (value, column) {
+            (ast::Expr::Default, Cow::Borrowed(column)) => return self.default(column),
+            (ast::Expr::Default, _) => return unsupported("DEFAULT for a part of a column"),
+            _ => {}
         }
         let bound = self.in_clause(clause, |it| it.expr(value))?;
         check_identity(column, overrides_identity).and_then(|()| self.assign(bound, column))
@@ -218,12 +258,20 @@ impl Binder {
                 }
             })
             .collect();
-        for (number, (name, value)) in assignments.iter().enumerate() {
-            if assignments[..number].iter().any(|it| it.0 == *name) {
-                fail!(Syntax, "multiple assignments to same column \"{name}\"");
-            }
-            let at = table.column(name)?;
-            row[at] = self.value(value, &table.columns[at], false, Clause::Update)?;
+        let repeated = |name: &str| fail!(Syntax, "multiple assignments to same column \"{name}\"");
+        let positions = positions(table, assignments.iter().map(|(target, _)| target), repeated)?;
+        for ((Assigned { path, .. }, value), position) in assignments.iter().zip(&positions) {
+            let target = self.target_at(&table.columns[*position], path)?;
+            let value = self.value(value, &target, false, Clause::Update)?;
+            let old = mem::replace(&mut row[*position], null_of(&target));
+            row[*position] =
+                self.in_clause(Clause::Update, |binder| binder.replaced(old, path, value))?;
+        }
+        // Only the last change of a column has to meet its domain.
+        let parts =
+            assignments.iter().zip(positions).filter(|((target, _), _)| !target.path.is_empty());
+        for position in BTreeSet::from_iter(parts.map(|(_, position)| position)) {
+            row[position] = self.assign(row[position].clone(), &table.columns[position])?;
         }
         Ok(Some(row).filter(|_| !assignments.is_empty()))
     }
@@ -249,6 +297,9 @@ impl Binder {
                     None => index.is_unique() && (columns.is_empty() || fits),
                 }
         }));
+        if arbiters.iter().any(|arbiter| !table.indexes[*arbiter].has_unique_entries()) {
+            fail!(WrongState, "ON CONFLICT does not support deferrable unique constraints");
+        }
         // PostgreSQL proves more implications, such as that of `a > 0` by `a > 1`.
         let may_be_implied = |index: &BoundIndex| {
             let is_tested = |slot| predicate.iter().any(|test| test.slots().contains(&slot));
@@ -284,10 +335,11 @@ impl Binder {
         if self.qualified(&["excluded".to_owned()]).is_ok() {
             return unsupported("ON CONFLICT DO UPDATE on a table with the name \"excluded\"");
         }
+        let catalog = self.namespace.catalog.clone();
         self.scope().add(Relation {
             name: Some("excluded".to_owned()),
             schema: None,
-            ..Relation::of_table(table, excluded.start)
+            ..Relation::of_table(table, excluded.start, &catalog)
         })?;
         let (new_row, filter) = (
             self.assignments(table, &clause.assignments, slots)?,

@@ -1,16 +1,23 @@
 //! The descriptors of objects. A new field also needs its tag in `stored/tags.rs`.
 
-use std::{borrow::Cow, collections::BTreeMap, iter, ops::Range};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+    iter,
+    ops::Range,
+};
 
 pub use palisade_sql_values::types::Oid;
 use palisade_sql_values::{
+    characters::CharacterRules,
     error::{Result, unsupported},
     rows::Direction,
     time::DateOrder,
     types::{FIRST_OID, Field, Modifier, Type, Value},
 };
 
-use crate::syntax::ast::{Identity, Name, ObjectKind, ReferenceOptions};
+use super::data_types::{DataType, Domain};
+use crate::syntax::ast::{Deferral, Identity, Name, ObjectKind, ReferenceOptions};
 
 /// The id of `pg_catalog`.
 pub const SYSTEM_SCHEMA: Oid = 11;
@@ -77,6 +84,10 @@ pub enum Body {
     Enum(BTreeMap<u32, String>),
     /// A built-in extension, whose functions lie in the schema of this object.
     Extension,
+    /// A composite type, whose fields are the columns.
+    Composite,
+    /// Its checks are about its only column, `value`, which has the base type and the default.
+    Domain,
 }
 
 /// A column of a table, a view or a result.
@@ -88,7 +99,9 @@ pub struct Column {
     pub ty: Type,
     /// The modifier of that type.
     pub modifier: Modifier,
-    /// Only the catalog shows it.
+    /// The domain to which that type and that modifier belong.
+    pub domain: Option<Domain>,
+    /// All collations have the order of bytes, and all but the default have the rules of ASCII.
     pub collation: Option<Oid>,
     /// False for `NOT NULL`.
     pub is_nullable: bool,
@@ -125,6 +138,8 @@ pub struct Index {
     pub included: Vec<usize>,
     /// True for `NULLS NOT DISTINCT`.
     pub has_equal_nulls: bool,
+    /// The entries of a deferrable key are those of a plain index.
+    pub deferral: Deferral,
 }
 
 /// One of the values by which an index is ordered.
@@ -221,6 +236,8 @@ pub struct Definition {
     pub date_order: DateOrder,
     /// True if `IntervalStyle` was `sql_standard`, in which `'-1 2:00'` has one sign for all.
     pub has_standard_intervals: bool,
+    /// Those for functions such as `lower`. They are the default if it calls no such function.
+    pub rules: CharacterRules,
 }
 
 /// An object, with the name that a [`Definition`] has for it.
@@ -312,18 +329,45 @@ impl Object {
             Body::Table => ObjectKind::Table,
             Body::View(_) => ObjectKind::View,
             Body::Sequence(_) => ObjectKind::Sequence,
-            Body::Enum(_) => ObjectKind::Type,
+            Body::Enum(_) | Body::Composite => ObjectKind::Type,
+            Body::Domain => ObjectKind::Domain,
             Body::Extension => ObjectKind::Extension,
         }
     }
 
-    /// Returns the type that has its name: an enum, or the rows of a user's table or view.
+    /// Returns the type that has its name: a user's type other than a domain, or the rows of a
+    /// user's table or view.
     pub fn as_type(&self) -> Option<Type> {
         match self.body {
             Body::Enum(_) => Some(Type::Enum(self.id)),
             Body::Table | Body::View(_) if !self.is_system() => Some(Type::Composite(self.id)),
+            Body::Composite => Some(Type::Composite(self.id)),
             _ => None,
         }
+    }
+
+    /// Like [`Object::as_type`], but also for a domain.
+    pub fn as_data_type(&self) -> Option<DataType> {
+        match self.domain_value() {
+            Some(value) => {
+                Some(DataType { domain: Some(Domain::new(self.id)), ..value.data_type() })
+            }
+            None => self.as_type().map(DataType::from),
+        }
+    }
+
+    /// Returns its column `value`, if it is a domain.
+    pub fn domain_value(&self) -> Option<&Column> {
+        self.columns.first().filter(|_| matches!(self.body, Body::Domain))
+    }
+
+    /// Returns all its stored expressions and queries.
+    pub fn definitions(&self) -> impl Iterator<Item = &Definition> {
+        let query = if let Body::View(query) = &self.body { Some(query) } else { None };
+        let defaults = self.columns.iter().flat_map(|column| &column.default);
+        let checks = self.checks.iter().map(|check| &check.condition);
+        let of_indexes = self.indexes.iter().flat_map(Index::definitions);
+        query.into_iter().chain(defaults).chain(checks).chain(of_indexes)
     }
 
     /// Returns its id and name, and those of its indexes.
@@ -434,6 +478,7 @@ impl Column {
             ty,
             // The modifier of a record is a number that only its binder knows.
             modifier: if ty.scalar() == Type::Record { Modifier::NONE } else { modifier },
+            domain: None,
             collation: None,
             is_nullable: true,
             default: None,
@@ -442,6 +487,21 @@ impl Column {
             is_dropped: false,
             missing: Box::default(),
         }
+    }
+
+    /// Like [`Column::new`], for a type that may be a domain.
+    pub fn of_type(name: &str, DataType { ty, modifier, domain }: DataType) -> Self {
+        Self { domain, ..Self::new(name, ty, modifier) }
+    }
+
+    /// Returns its type as it was declared.
+    pub fn data_type(&self) -> DataType {
+        DataType { ty: self.ty, modifier: self.modifier, domain: self.domain }
+    }
+
+    /// Returns true if its type is one of some types of users, or an array of one.
+    pub fn is_of_any(&self, types: &BTreeSet<Oid>) -> bool {
+        self.data_type().descriptor().is_some_and(|id| types.contains(&id))
     }
 
     /// Returns it as a field of its relation's row.
@@ -487,8 +547,8 @@ impl IndexKey {
     /// Checks that its operator class can order its type.
     pub fn check(&self, table: &Object) -> Result<()> {
         match (self.operator_class.as_deref(), self.described(table).ty) {
-            (_, ty) if ty.scalar().is_row() || ty.is_array() && ty.descriptor().is_some() => {
-                unsupported("an index on rows, or on an array of a user's type,")
+            (_, ty) if ty.scalar() == Type::Record => {
+                fail!(InvalidTableDefinition, "a key of an index has pseudo-type {ty}")
             }
             (None, ty) if ty.check_comparable().is_err() => {
                 fail!(UndefinedObject, "data type {ty} has no default operator class")
@@ -505,7 +565,7 @@ impl IndexKey {
         match &self.value {
             KeyValue::Column(position) => {
                 let column = &table.columns[*position];
-                Column::new(&column.name, column.ty, column.modifier)
+                Column::of_type(&column.name, column.data_type())
             }
             KeyValue::Expression { name, ty, .. } => Column::new(name, *ty, Modifier::NONE),
         }
@@ -529,7 +589,7 @@ impl Index {
         self.keys.iter().filter_map(IndexKey::expression).chain(&self.predicate)
     }
 
-    /// Returns true for a primary key, unless that was built online.
+    /// Returns true for a primary key, unless that is deferrable or was built online.
     pub fn holds_rows(&self) -> bool {
         self.number == ROWS
     }
@@ -542,6 +602,16 @@ impl Index {
     /// Returns true if no two rows may have equal keys.
     pub fn is_unique(&self) -> bool {
         self.kind != IndexKind::Plain
+    }
+
+    /// Returns true if it is unique at all times, so that the values of a row are a whole key.
+    pub fn has_unique_entries(&self) -> bool {
+        self.is_unique() && self.deferral == Deferral::NotDeferrable
+    }
+
+    /// Returns true if it is a deferrable key, whose uniqueness needs a check after the writes.
+    pub fn is_checked_later(&self) -> bool {
+        self.is_valid && self.deferral != Deferral::NotDeferrable
     }
 
     /// Returns true if `pg_constraint` lists it.

@@ -7,6 +7,7 @@
 //! database  0       1      0           the mark of a catalog in the tagged format
 //! database  0       1      object      a descriptor
 //! database  0       2      name        an advisory lock
+//! database  0       3                  the properties of the database
 //! database  object  0                  the guard: the version of that descriptor
 //! database  object  1      row key     the columns that the key does not give
 //! database  object  index  columns     the row key, which also ends the key unless that is unique
@@ -58,6 +59,11 @@ impl Keys {
         let mut key = self.prefix(&[0, 2]);
         key.put_i128(name);
         key.into()
+    }
+
+    /// Returns the key of the database's [properties](super::Properties).
+    pub fn properties(self) -> Bytes {
+        self.prefix(&[0, 3]).into()
     }
 
     /// Returns the key of an object's guard. It lies in the range of the first rows.

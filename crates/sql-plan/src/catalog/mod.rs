@@ -1,15 +1,20 @@
 //! The objects of a database: their descriptors, their keys and rows, and their names.
 
 pub mod builtin;
+mod data_types;
 mod dependencies;
 mod descriptors;
 pub mod keys;
 mod namespace;
 mod objects;
+mod properties;
 pub mod rows;
 pub mod stored;
+mod type_names;
 
+pub use data_types::{DataType, Domain};
 pub(crate) use dependencies::Dependency;
 pub use descriptors::*;
 pub use namespace::Namespace;
 pub use objects::Catalog;
+pub use properties::Properties;

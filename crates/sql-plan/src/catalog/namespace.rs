@@ -6,7 +6,7 @@ use palisade_sql_values::{
     error::{Code, Result, unsupported},
     functions::Call,
     keywords::quote_identifier,
-    types::{FIRST_OID, LAST_OID, Modifier, Style, Type, Value, cast},
+    types::{Style, Type, Value, cast},
 };
 
 use super::{
@@ -17,7 +17,7 @@ use crate::{
     missing::{self, Missing},
     settings::Settings,
     syntax::{
-        ast::{Name, ObjectKind, TypeName},
+        ast::{Name, ObjectKind},
         parse,
     },
 };
@@ -138,7 +138,7 @@ impl Namespace {
             fail!(UndefinedTable, "relation with OID {id} does not exist")
         };
         let actual_kind = if object.id == id { object.kind() } else { ObjectKind::Index };
-        if kind != actual_kind {
+        if kind != actual_kind && !(kind == ObjectKind::Type && actual_kind.is_type()) {
             fail!(WrongObjectType, "\"{name}\" is no {kind}");
         }
         if object.is_system() {
@@ -176,70 +176,6 @@ impl Namespace {
             self.catalog.name(id).map(quote_identifier)
         } else {
             self.qualified_name(id)
-        }
-    }
-
-    /// Returns the type that a name stands for, with its modifier.
-    pub fn data_type(&self, syntax: &TypeName) -> Result<(Type, Modifier)> {
-        let scalar = self.named_type(&syntax.name)?;
-        let ty = if syntax.is_array { scalar.array()? } else { scalar };
-        Ok((ty, scalar.modifier(&syntax.modifiers)?))
-    }
-
-    fn named_type(&self, name: &Name) -> Result<Type> {
-        if let Some(ty) = Type::named(&name.name)
-            && self.is_builtin(name)?
-        {
-            return Ok(ty);
-        }
-        let found = self.find(name)?.and_then(|id| self.catalog.get(id).filter(|it| it.id == id));
-        match found {
-            Some(object) if let Some(ty) = object.as_type() => Ok(ty),
-            Some(object) if object.is_system() => unsupported(format_args!("the type {name}")),
-            _ if let Some(array) = self.array_with_name(name)? => Ok(array),
-            _ => {
-                self.schema_of(name)?;
-                missing::check(Missing::Type, name.name.trim_start_matches('_'))?;
-                fail!(UndefinedObject, "type \"{name}\" does not exist")
-            }
-        }
-    }
-
-    /// Returns the array of a user's type that has a name in `pg_type`.
-    fn array_with_name(&self, name: &Name) -> Result<Option<Type>> {
-        let Some(element) = name.name.strip_prefix('_') else { return Ok(None) };
-        let element = self.find(&Name { name: element.to_owned(), ..name.clone() })?;
-        Ok(element.and_then(|id| self.known_type(id).ok()??.array_if_any()))
-    }
-
-    /// Returns the type with an OID, or `42704`.
-    pub fn type_with_oid(&self, oid: Oid) -> Result<Type> {
-        self.known_type(oid)?
-            .ok_or_else(|| error!(UndefinedObject, "type with OID {oid} does not exist"))
-    }
-
-    /// Returns the type with an OID, if there is one. It fails if PostgreSQL may have one.
-    pub fn known_type(&self, oid: Oid) -> Result<Option<Type>> {
-        let of_object = |id| self.catalog.get(id).filter(|object| object.id == id)?.as_type();
-        match oid {
-            0 => Ok(None),
-            1..FIRST_OID if let Some(ty) = Type::builtin(oid) => Ok(Some(ty)),
-            1..FIRST_OID => unsupported(format_args!("the type with OID {oid}")),
-            _ => {
-                Ok(of_object(oid).or_else(|| of_object(oid.checked_sub(LAST_OID)?)?.array_if_any()))
-            }
-        }
-    }
-
-    /// Returns the name of a type in SQL. Without a modifier, that is the name in messages.
-    pub fn type_name(&self, ty: Type, modifier: Option<Modifier>) -> String {
-        match (ty.descriptor(), modifier) {
-            (Some(id), _) => {
-                let name = self.shortest_name(id).unwrap_or_else(|| "???".to_owned());
-                if ty.is_array() { name + "[]" } else { name }
-            }
-            (None, Some(modifier)) => ty.format(modifier),
-            (None, None) => ty.to_string(),
         }
     }
 

@@ -6,11 +6,16 @@ use std::{
 };
 
 use palisade_sql_values::{
-    rows::Stored,
+    characters::CharacterRules,
+    error::{Error, Field},
+    rows::{Composite, Stored},
     types::{Value, truncate_name},
 };
 
-use super::{Body, ForeignKey, Object, Oid, keys::Keys, stored::Format};
+use super::{
+    Body, Column, ForeignKey, Object, Oid, builtin::collation_of, keys::Keys, stored::Format,
+};
+use crate::syntax::ast::Deferral;
 
 /// The "schema" in which the schemas have their names.
 const ROOT: Oid = 0;
@@ -29,6 +34,8 @@ pub struct Catalog {
     pub version: u64,
     /// The format in which all its descriptors are stored.
     pub format: Format,
+    /// Those of the database's [properties](super::Properties).
+    pub rules: CharacterRules,
     /// The id of an index leads to its table.
     objects: BTreeMap<Oid, Rc<Object>>,
     /// The ids by schema and name.
@@ -37,6 +44,8 @@ pub struct Catalog {
     references: BTreeSet<(Oid, Oid)>,
     /// The table of each constraint.
     constraints: BTreeMap<Oid, Oid>,
+    /// The fields of each composite type, which all its values share.
+    composites: BTreeMap<Oid, Composite>,
 }
 
 impl Catalog {
@@ -115,12 +124,36 @@ impl Catalog {
         })
     }
 
+    /// Returns when a constraint is checked.
+    pub fn deferral_of(&self, constraint: Oid) -> Deferral {
+        let of_index = || Some(self.get(constraint)?.index(constraint)?.deferral);
+        let of_foreign_key = self.foreign_key(constraint).map(|(_, key)| key.options.deferral);
+        of_foreign_key.or_else(of_index).unwrap_or_default()
+    }
+
+    /// Returns the collation of a column, which may be that of its domain or of its type, or 0.
+    pub fn collation_of(&self, column: &Column) -> Oid {
+        let of_domain = || self.get(column.domain?.id())?.domain_value()?.collation;
+        column.collation.or_else(of_domain).unwrap_or_else(|| collation_of(column.ty))
+    }
+
+    /// Names a table and its schema in an error.
+    pub fn with_table(&self, error: Error, table: &Object) -> Error {
+        let schema = self.schema_name(table.schema).unwrap_or_default();
+        error.with(Field::Schema, schema).with(Field::Table, &table.name)
+    }
+
     /// Adds an object, or replaces it.
     pub fn insert(&mut self, object: Object) {
         self.remove(object.id);
         let object = Rc::new(object);
         self.references.extend(object.foreign_keys.iter().map(|key| (key.parent, object.id)));
         self.constraints.extend(object.constraints().map(|(id, _)| (id, object.id)));
+        if object.body == Body::Composite {
+            let fields = object.live_columns().map(|(_, column)| column.field()).collect();
+            let positions = object.live_columns().map(|(position, _)| position).collect();
+            self.composites.insert(object.id, Composite { fields, positions });
+        }
         for (id, name) in object.names() {
             self.objects.insert(id, object.clone());
             self.ids.entry(object.schema).or_default().insert(name.into(), id);
@@ -130,6 +163,7 @@ impl Catalog {
     /// Removes an object with its parts, if it exists.
     pub fn remove(&mut self, id: Oid) {
         let Some(object) = self.objects.remove(&id) else { return };
+        self.composites.remove(&id);
         for key in &object.foreign_keys {
             self.references.remove(&(key.parent, id));
         }
@@ -146,5 +180,9 @@ impl Catalog {
 impl Stored for Catalog {
     fn enum_value(&self, id: Oid, rank: u32) -> Option<Value> {
         Some(Value::Named(rank, self.get(id)?.labels()?.get(&rank)?.as_str().into()))
+    }
+
+    fn composite(&self, id: Oid) -> Option<&Composite> {
+        self.composites.get(&id)
     }
 }

@@ -8,14 +8,14 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use palisade_sql_values::{
-    error::{Field, Result},
+    error::{Error, Field, Result},
     integer_encoding::{read_integer, write_integer},
     rows::{is_kept_by_key, read_column, read_key, write_column, write_key},
-    types::Value,
+    types::{Style, Value},
 };
 use palisade_wire::SQL_PREFIX;
 
-use super::{Catalog, Index, Object, ROWS};
+use super::{Catalog, Column, Index, Object, ROWS};
 
 /// A table, with the encoding of its rows.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ impl Table {
         values: impl IntoIterator<Item = &'a Value>,
         row_key: &[u8],
     ) -> (Bytes, bool) {
-        let (mut key, mut is_unique) = (self.prefix(index.number), index.is_unique());
+        let (mut key, mut is_unique) = (self.prefix(index.number), index.has_unique_entries());
         for (part, value) in index.keys.iter().zip(values) {
             write_key(value, part.direction, &mut key);
             is_unique &= !value.is_null() || index.has_equal_nulls;
@@ -67,7 +67,7 @@ impl Table {
     }
 
     /// Fails with `23502` if a row has a NULL in a column that may have none.
-    pub fn check_nulls(&self, row: &[Value]) -> Result<()> {
+    pub fn check_nulls(&self, row: &[Value], style: &Style) -> Result<()> {
         let Object { name, columns, .. } = &*self.object;
         let mut values = columns.iter().zip(row);
         let violated = values.find(|(column, value)| !column.is_nullable && value.is_null());
@@ -77,7 +77,20 @@ impl Table {
             "null value in column \"{}\" of relation \"{name}\" violates not-null constraint",
             column.name
         );
-        Err(error.with(Field::Table, name).with(Field::Column, &column.name))
+        Err(self.with_failing_row(error, row, style).with(Field::Column, &column.name))
+    }
+
+    /// Adds the table and a row to the error of a constraint. Long values are cut.
+    pub fn with_failing_row(&self, error: Error, row: &[Value], style: &Style) -> Error {
+        const MAX_SHOWN_BYTES: usize = 64;
+        let show = |(position, column): (usize, &Column)| {
+            let text = column.ty.describe(&row[position], style);
+            let shown = &text[..text.floor_char_boundary(MAX_SHOWN_BYTES)];
+            [shown, if shown.len() < text.len() { "..." } else { "" }].concat()
+        };
+        let values = self.object.live_columns().map(show).collect::<Vec<_>>().join(", ");
+        let error = error.with(Field::Detail, format_args!("Failing row contains ({values})."));
+        self.catalog.with_table(error, &self.object)
     }
 
     /// Returns the first columns of the primary key, as long as the key loses nothing of them.
@@ -97,7 +110,7 @@ impl Table {
                 continue;
             }
             out[bits + position / 8] |= 1 << (position % 8);
-            write_column(value, column.ty, &mut out);
+            write_column(value, column.ty, &*self.catalog, &mut out);
         }
         out.into()
     }

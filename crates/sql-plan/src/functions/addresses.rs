@@ -31,9 +31,9 @@ fn describe(namespace: &Namespace, table: Oid, id: Oid, column: i64) -> Result<O
             (name.text() != id.to_string()).then(|| format!("function {}", name.text()))
         }
         "pg_rewrite" => relation(namespace, id).map(|view| format!("rule _RETURN on {view}")),
-        "pg_type" => {
-            namespace.known_type(id)?.map(|ty| format!("type {}", namespace.type_name(ty, None)))
-        }
+        "pg_type" => namespace
+            .known_type(id)?
+            .map(|ty| format!("type {}", namespace.declared_name(ty, None))),
         _ => return unsupported("the description of an object of this catalog"),
     })
 }

@@ -30,8 +30,11 @@ const UNLIMITED_BYTES: usize = 1 << 30;
 const ALL_SECOND_DIGITS: i64 = 6;
 
 fn max_length(oid: Oid, modifier: i64) -> Option<usize> {
-    let has_length = matches!(Type::builtin(oid)?, Type::Bpchar | Type::Varchar);
-    Modifier(modifier as i32).length().filter(|_| has_length)
+    match Type::builtin(oid)? {
+        Type::Bpchar | Type::Varchar => Modifier(modifier as i32).length(),
+        Type::Bit | Type::Varbit => modifier.try_into().ok(),
+        _ => None,
+    }
 }
 
 fn octet_length(oid: Oid, modifier: i64) -> Option<usize> {

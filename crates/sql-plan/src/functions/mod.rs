@@ -11,6 +11,7 @@ mod system;
 
 use palisade_sql_values::functions::Function;
 pub use procedures::Procedure;
+pub(crate) use procedures::{DOMAIN_IN, DOMAIN_RECV};
 pub use registry::{all, named, with_symbol};
 pub use routines::defaults;
 

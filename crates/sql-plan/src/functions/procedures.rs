@@ -30,12 +30,16 @@ pub struct Procedure {
     pub function: Option<&'static Function>,
 }
 
+/// The input of all domains. Their output is that of their base types.
+pub(crate) const DOMAIN_IN: Routine = Routine { oid: 2597, name: "domain_in" };
+pub(crate) const DOMAIN_RECV: Routine = Routine { oid: 2598, name: "domain_recv" };
+
 static PROCEDURES: LazyLock<BTreeMap<Oid, Procedure>> = LazyLock::new(|| {
     let mut all = BTreeMap::new();
     let declared = registry::all().filter(|function| function.oid != 0);
     let working = declared.filter(|function| !matches!(function.body, Body::Unsupported));
     let types = Type::SCALARS.iter().copied().chain([Type::TEXT_ARRAY, Type::Enum(0)]);
-    for procedure in working.map(of_function).chain(types.flat_map(of_type)) {
+    for procedure in working.map(of_function).chain(types.flat_map(of_type)).chain(of_domains()) {
         all.entry(procedure.oid).or_insert(procedure);
     }
     all
@@ -83,6 +87,18 @@ fn of_function(function: &'static Function) -> Procedure {
         volatility: function.volatility,
         function: Some(function),
     }
+}
+
+fn of_domains() -> [Procedure; 2] {
+    [(DOMAIN_IN, Type::Cstring), (DOMAIN_RECV, Type::Internal)].map(|(routine, input)| Procedure {
+        oid: routine.oid,
+        name: routine.name,
+        schema: SYSTEM_SCHEMA,
+        parameters: vec![input, Type::Oid, Type::Int4],
+        result: Type::Any,
+        volatility: Volatility::Stable,
+        function: None,
+    })
 }
 
 /// Returns the functions of a type's formats and of the casts to it.

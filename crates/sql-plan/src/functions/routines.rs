@@ -35,7 +35,7 @@ fn is_visible(call: &Call<'_>, function: Oid) -> Option<bool> {
 
 fn type_names(call: &Call<'_>, oids: &[Value]) -> Result<String> {
     let namespace = Namespace::of(call);
-    let name = |oid: &Value| Ok(namespace.type_name(namespace.type_with_oid(oid.oid())?, None));
+    let name = |oid: &Value| Ok(namespace.declared_name(namespace.type_with_oid(oid.oid())?, None));
     Ok(oids.iter().map(name).collect::<Result<Vec<_>>>()?.join(", "))
 }
 
@@ -79,7 +79,7 @@ fn arguments(procedure: &Procedure, with_defaults: bool) -> String {
 }
 
 fn result(procedure: &Procedure) -> String {
-    let is_set = procedure.function.is_some_and(|function| matches!(function.body, Body::Set(_)));
+    let is_set = procedure.function.is_some_and(|function| function.body.is_set());
     format!("{}{}", if is_set { "SETOF " } else { "" }, procedure.result)
 }
 

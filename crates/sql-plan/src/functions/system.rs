@@ -1,6 +1,7 @@
 //! Functions about the objects of the catalog.
 
 use palisade_sql_values::{
+    characters::unicode_version,
     error::{Code, Result},
     functions::{Call, Column, EXTENSIONS, Extension, Function},
     keywords::{Usable, needs_as, usable},
@@ -79,6 +80,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => None::<Value>;
     }
     Volatile Strict {
+        6249 pg_database_collation_actual_version(database: Oid) -> Text => unicode_version();
         // Nothing counts the bytes of all databases together.
         2322 pg_tablespace_size(tablespace: Oid) -> Int8 => Value::Null;
         2323 pg_tablespace_size(tablespace: Name) -> Int8 => Value::Null;
@@ -111,7 +113,7 @@ const PARTITION: &[Column] = &[
 
 fn extensions() -> Result<Vec<Record>> {
     let fields = Column::fields(EXTENSION, &[]);
-    let row = |Extension { name, version, comment }: &Extension| {
+    let row = |Extension { name, version, comment, .. }: &Extension| {
         Record::new(fields.clone(), [*name, version, comment].map(Value::from).into())
     };
     EXTENSIONS.iter().copied().map(row).collect()
@@ -143,6 +145,9 @@ fn type_of(namespace: &Namespace, ty: Type) -> Result<Value> {
 
 fn type_is_visible(namespace: &Namespace, id: Oid) -> Option<bool> {
     let ty = namespace.type_with_oid(id).ok()?;
+    if let Some(own) = namespace.schema_of_extension_type(ty.ty).filter(|_| ty.domain.is_none()) {
+        return Some(namespace.path(true).any(|schema| schema == own));
+    }
     ty.descriptor().map_or(Some(true), |id| namespace.is_visible(id))
 }
 
@@ -151,7 +156,9 @@ fn format_type(namespace: &Namespace, id: Oid, modifier: Option<i64>) -> Result<
         return Ok("-".to_owned());
     }
     let modifier = modifier.map(|modifier| Modifier(modifier as i32));
-    Ok(namespace.known_type(id)?.map_or("???".to_owned(), |ty| namespace.type_name(ty, modifier)))
+    Ok(namespace
+        .known_type(id)?
+        .map_or("???".to_owned(), |ty| namespace.declared_name(ty, modifier)))
 }
 
 fn serial_sequence(namespace: &Namespace, table: &str, column: &str) -> Result<Option<String>> {

@@ -131,7 +131,8 @@ impl Scan {
     /// Returns true if an access needs no scan of a span.
     pub(super) fn names_keys(&self, access: &Access) -> bool {
         access.index.map(|at| &self.table.object.indexes[at]).is_some_and(|it| {
-            it.is_unique() && access.spans.iter().all(|span| span.equal.len() == it.keys.len())
+            it.has_unique_entries()
+                && access.spans.iter().all(|span| span.equal.len() == it.keys.len())
         })
     }
 

@@ -8,9 +8,9 @@ use palisade_sql_values::{
     types::{Modifier, Type, Value},
 };
 
-use super::expr::{Expr, Kind, Slot};
+use super::expr::{Collation, Expr, Kind, OPEN_BOUND, Slot};
 use crate::{
-    catalog::{Namespace, Object},
+    catalog::{Column, DataType, Namespace, Object},
     syntax::ast::Form,
 };
 
@@ -70,8 +70,11 @@ impl<'a> Deparser<'a> {
     }
 
     pub(crate) fn add_table(&mut self, table: &Object, first_slot: Slot) {
-        let columns =
-            table.columns.iter().map(|it| (Text::atom(quote_identifier(&it.name)), it.ty));
+        let name = |column: &Column| match table.domain_value() {
+            Some(_) => column.name.to_uppercase(),
+            None => quote_identifier(&column.name),
+        };
+        let columns = table.columns.iter().map(|column| (Text::atom(name(column)), column.ty));
         self.slots.extend((first_slot..).zip(columns));
     }
 
@@ -96,8 +99,12 @@ impl<'a> Deparser<'a> {
     }
 
     fn cast(&self, text: Text, ty: Type, modifier: Modifier) -> Text {
-        let (text, ty) =
-            (self.operand(text, Precedence::Atom), self.namespace.type_name(ty, Some(modifier)));
+        self.cast_to_declared(text, DataType::new(ty, modifier))
+    }
+
+    fn cast_to_declared(&self, text: Text, to: DataType) -> Text {
+        let text = self.operand(text, Precedence::Atom);
+        let ty = self.namespace.declared_name(to, Some(to.modifier));
         Text::atom(if self.is_pretty { format!("{text}::{ty}") } else { format!("({text})::{ty}") })
     }
 
@@ -109,6 +116,7 @@ impl<'a> Deparser<'a> {
             Kind::Call(callee) => callee.result,
             Kind::Row(_) => Type::Record,
             Kind::Field { field, .. } => field.ty,
+            Kind::Constrained(..) => expr.operands[0].ty,
             Kind::Form(Form::Subscript) => expr.operands[0].ty.element().unwrap_or(expr.ty),
             Kind::Form(
                 Form::Case { .. } | Form::Coalesce | Form::NullIf | Form::Greatest | Form::Least,
@@ -119,8 +127,17 @@ impl<'a> Deparser<'a> {
     }
 
     fn typed(&self, expr: &Expr, subject: Option<&Text>) -> Text {
-        let text = self.bare(expr, subject);
-        if self.own_type(expr) == expr.ty { text } else { self.cast(text, expr.ty, Modifier::NONE) }
+        let mut text = self.bare(expr, subject);
+        if self.own_type(expr) != expr.ty {
+            text = self.cast(text, expr.ty, Modifier::NONE);
+        }
+        let is_inherited = Expr::common_collation(&expr.operands) == expr.collation;
+        let collation = match expr.collation {
+            Collation::ExplicitAscii if !is_inherited => "C",
+            Collation::ExplicitDefault if !is_inherited => "default",
+            _ => return text,
+        };
+        Text::atom(format!("({} COLLATE \"{collation}\")", self.operand(text, Precedence::Atom)))
     }
 
     fn bare(&self, expr: &Expr, subject: Option<&Text>) -> Text {
@@ -153,6 +170,14 @@ impl<'a> Deparser<'a> {
                 let row = self.operand(first(), Precedence::Or);
                 Text::atom(format!("({row}).{}", quote_identifier(&field.name)))
             }
+            Kind::Constrained(None, _) => first(),
+            &Kind::Constrained(domain, _) => {
+                self.cast_to_declared(first(), DataType { domain, ..expr.data_type() })
+            }
+            Kind::Replace(_) => Text::atom(format!(
+                "REPLACE({})",
+                self.list(expr, Precedence::Or, subject).join(", ")
+            )),
             Kind::Form(form) => self.form(*form, expr, subject),
         }
     }
@@ -165,6 +190,7 @@ impl<'a> Deparser<'a> {
         let text = ty.describe(value, &self.namespace.style);
         let literal = match ty {
             _ if value.is_null() => "NULL".to_owned(),
+            Type::Int4 if value.int() == OPEN_BOUND => return Text::atom(""),
             Type::Bool => return Text::atom(value.is_true().to_string()),
             Type::Int4 | Type::Numeric
                 if !text.starts_with('-') && (ty == Type::Int4 || text.contains('.')) =>
@@ -262,14 +288,19 @@ impl<'a> Deparser<'a> {
                     parts[parts.len() - 1]
                 ))
             }
-            Form::Array if expr.operands.is_empty() => Text::atom(format!("ARRAY[]::{}", expr.ty)),
+            Form::Array if expr.operands.is_empty() => {
+                Text::atom(format!("ARRAY[]::{}", self.namespace.type_name(expr.ty, None)))
+            }
             Form::Array => Text::atom(format!("ARRAY[{}]", list(Precedence::Or).join(", "))),
             Form::Subscript | Form::Slice => {
                 let mut parts = list(Precedence::Or);
                 let array = parts.remove(0);
                 let array =
                     if expr.operands[0].as_slot().is_some() { array } else { format!("({array})") };
-                Text::atom(format!("{array}[{}]", parts.join(":")))
+                let brackets = parts.chunks(if form == Form::Slice { 2 } else { 1 });
+                Text::atom(
+                    brackets.fold(array, |text, bounds| format!("{text}[{}]", bounds.join(":"))),
+                )
             }
             _ => Text::atom(format!(
                 "{}({})",

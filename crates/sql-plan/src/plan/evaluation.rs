@@ -1,15 +1,18 @@
 //! Evaluates expressions, as far as that needs no future.
 
-use std::{collections::BTreeMap, ptr};
+use std::{collections::BTreeMap, ptr, slice};
 
 use palisade_sql_values::{
-    error::{Error, Result},
+    error::{self, Error, Result},
     functions::{Body, Callee},
     limits::{check_memory, check_size},
-    types::{Field, Record, Row, Value, fit, row_bytes},
+    types::{Oid, Record, Row, Value, fit, row_bytes},
 };
 
-use super::expr::{Expr, Kind};
+use super::{
+    expr::{Expr, Kind, Rule, Rules},
+    parts::{field_of, replace, select},
+};
 use crate::{catalog::Namespace, syntax::ast::Form};
 
 /// The reason why an evaluation has no value.
@@ -130,7 +133,52 @@ impl<'a> Evaluation<'a> {
             Kind::Form(form) => self.form(*form, expr)?,
             Kind::Row(fields) => Record::new(fields.clone(), self.operands(expr)?)?.into(),
             Kind::Field { position, field } => field_of(&operand(0)?, *position, field)?,
+            Kind::Replace(part) => replace(part, &self.operands(expr)?)?,
+            Kind::Constrained(_, rules) => {
+                let value = operand(0)?;
+                self.check(rules, &value)?;
+                value
+            }
         })
+    }
+
+    fn check(&self, rules: &Rules, value: &Value) -> Result<()> {
+        rules.0.iter().try_for_each(|rule| match (rule, value) {
+            (Rule::Domain(id, checks), _) => self.check_domain(*id, checks, value),
+            (Rule::Base(inner), _) => self.check(inner, value),
+            (_, Value::Null) => Ok(()),
+            (Rule::Elements(inner), _) => {
+                value.array().iter().try_for_each(|element| self.check(inner, element))
+            }
+            (Rule::Field(position, inner), _) => {
+                self.check(inner, &value.record().values()[*position])
+            }
+        })
+    }
+
+    fn check_domain(&self, id: Oid, checks: &[Expr], value: &Value) -> Result<()> {
+        let catalog = &self.namespace.catalog;
+        let domain = catalog.get(id).expect("the plan relies on it");
+        let with_domain = |error: Error| {
+            let schema = catalog.schema_name(domain.schema).unwrap_or_default();
+            error.with(error::Field::Schema, schema).with(error::Field::DataType, &domain.name)
+        };
+        if value.is_null() && !domain.columns[0].is_nullable {
+            let error =
+                error!(NotNullViolation, "domain {} does not allow null values", domain.name);
+            return Err(with_domain(error));
+        }
+        let evaluation = Evaluation { slots: slice::from_ref(value), ..*self };
+        for (check, condition) in domain.checks.iter().zip(checks) {
+            if evaluation.immediate(condition)? == false.into() {
+                let error = error!(
+                    CheckViolation,
+                    "value for domain {} violates check constraint \"{}\"", domain.name, check.name
+                );
+                return Err(with_domain(error).with(error::Field::Constraint, &check.name));
+            }
+        }
+        Ok(())
     }
 
     fn operands<'e>(&self, expr: &'e Expr) -> Result<Row, Stop<'e>> {
@@ -193,52 +241,19 @@ impl<'a> Evaluation<'a> {
             Form::Array => {
                 let elements = self.operands(expr)?;
                 check_size(row_bytes(&elements))?;
-                Value::Array(elements.into())
+                let is_nested = expr.operands.first().is_some_and(|first| first.ty.is_array())
+                    && expr.ty.is_array();
+                if is_nested { Value::stack(&elements)? } else { Value::Array(elements.into()) }
             }
-            Form::Subscript | Form::Slice => match &self.operands(expr)?[..] {
-                [Value::Array(elements), Value::Int(number)] => {
-                    let first = expr.operands[0].ty.first_subscript();
-                    usize::try_from(number - first)
-                        .ok()
-                        .and_then(|at| elements.get(at))
-                        .cloned()
-                        .into()
-                }
-                [Value::Text(name), Value::Int(position)] => byte_of_name(name, *position).into(),
-                [Value::Array(elements), Value::Int(low), Value::Int(high)] => elements
-                    .iter()
-                    .take(*high.max(&0) as usize)
-                    .skip(*low.max(&1) as usize - 1)
-                    .cloned()
-                    .collect(),
-                _ => Value::Null,
-            },
+            Form::Subscript | Form::Slice => {
+                select(form, expr.operands[0].ty, &self.operands(expr)?)?
+            }
             Form::In => row_in(&operand(0)?, operand(1)?.array()),
-            Form::Between { .. } | Form::Row | Form::Collate => {
+            Form::Between { .. } | Form::Row | Form::Collate(_) => {
                 unreachable!("the binder has rewritten it")
             }
         })
     }
-}
-
-/// A later row of a recursive query may have other fields than the binder has seen in the first.
-fn field_of(row: &Value, position: usize, expected: &Field) -> Result<Value> {
-    let Value::Record(record) = row else { return Ok(Value::Null) };
-    match record.entries().nth(position) {
-        Some((field, value)) if field.ty == expected.ty => Ok(value.clone()),
-        _ => fail!(
-            DatatypeMismatch,
-            "the record has no field {} of type {}",
-            expected.name,
-            expected.ty
-        ),
-    }
-}
-
-/// A name is an array of 64 bytes, which are zero behind its text.
-fn byte_of_name(name: &str, position: i64) -> Option<&str> {
-    let position = usize::try_from(position).ok().filter(|position| *position < 64)?;
-    Some(name.get(position..=position).unwrap_or(""))
 }
 
 pub fn has_null(row: &Value) -> bool {

@@ -4,10 +4,15 @@ use std::rc::Rc;
 
 use palisade_sql_values::{
     functions::{Body, Callee},
-    types::{Category, Coercion, Field, Modifier, Style, Type, Value, Volatility, cast_volatility},
+    types::{
+        Category, Coercion, Field, Modifier, Oid, Style, Type, Value, Volatility, cast_volatility,
+    },
 };
 
-use crate::syntax::ast::Form;
+use crate::{
+    catalog::{DataType, Domain},
+    syntax::ast::Form,
+};
 
 pub type Slot = usize;
 
@@ -17,6 +22,61 @@ pub struct Expr {
     pub operands: Vec<Expr>,
     pub ty: Type,
     pub modifier: Modifier,
+    /// The domain whose constraints its values are known to meet.
+    pub domain: Option<Domain>,
+    pub collation: Collation,
+}
+
+/// The collation of a string, as far as it matters: all but the default have the rules of ASCII.
+/// Among the operands of an expression, a later variant wins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Collation {
+    #[default]
+    Default,
+    /// From a column, or from the type `name`.
+    ImplicitAscii,
+    /// From `COLLATE`.
+    ExplicitDefault,
+    ExplicitAscii,
+}
+
+/// The constant that stands for a bound that a slice leaves out. No `integer` has this value.
+pub(crate) const OPEN_BOUND: i64 = i64::MAX;
+
+/// The part of a value that [`Kind::Replace`] replaces.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Part {
+    Element,
+    Slice,
+    /// The value at a path within a `jsonb`.
+    Json,
+    Field {
+        position: usize,
+        fields: Rc<[Field]>,
+    },
+}
+
+/// A condition that the domains within a type put on its values.
+#[derive(Debug)]
+pub enum Rule {
+    /// The checks of a domain, in the order of its descriptor. The value is their first slot.
+    Domain(Oid, Vec<Expr>),
+    /// Those of the type on which a domain rests.
+    Base(Rules),
+    Elements(Rules),
+    /// With the position among the fields of a composite value.
+    Field(usize, Rules),
+}
+
+/// The rules of one type. The types that contain it share them.
+#[derive(Clone, Debug)]
+pub struct Rules(pub Rc<[Rule]>);
+
+/// The type that has them decides, and the expressions that hold them compare that.
+impl PartialEq for Rules {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -39,6 +99,10 @@ pub enum Kind {
         position: usize,
         field: Rc<Field>,
     },
+    /// Returns the second operand with the first one as a part. The subscripts follow those two.
+    Replace(Part),
+    /// Returns its operand, if that meets the rules of a type.
+    Constrained(Option<Domain>, Rules),
     /// Evaluates the second operand, in which [`Kind::Subject`] has the value of the first one.
     Let,
     Subject,
@@ -75,7 +139,39 @@ impl PartialEq for Expr {
 
 impl Expr {
     pub fn new(kind: Kind, operands: Vec<Self>, ty: Type) -> Self {
-        Self { kind, operands, ty, modifier: Modifier::NONE }
+        let collation = match ty.scalar().category() {
+            Category::String => Self::common_collation(&operands),
+            _ => Collation::Default,
+        };
+        Self { kind, operands, ty, modifier: Modifier::NONE, domain: None, collation }
+    }
+
+    pub(crate) fn common_collation(operands: &[Self]) -> Collation {
+        operands.iter().map(|operand| operand.collation).max().unwrap_or_default()
+    }
+
+    pub(crate) fn with_modifier(self, modifier: Modifier) -> Self {
+        Self { modifier, ..self }
+    }
+
+    /// Returns an expression without operands that stands for the value of this one.
+    pub(crate) fn stand_in(&self, kind: Kind) -> Self {
+        Self { kind, operands: Vec::new(), ..*self }
+    }
+
+    pub fn data_type(&self) -> DataType {
+        DataType { ty: self.ty, modifier: self.modifier, domain: self.domain }
+    }
+
+    /// Returns the value whose domain it checks, or itself.
+    pub fn without_constraints(&self) -> &Self {
+        if matches!(self.kind, Kind::Constrained(..)) { &self.operands[0] } else { self }
+    }
+
+    /// Gives it the modifier and the domain of its type.
+    pub fn declared_as(self, DataType { ty, modifier, domain }: DataType) -> Self {
+        assert_eq!(self.ty, ty, "its values have that type");
+        Self { modifier, domain, ..self }
     }
 
     pub(crate) fn constant(value: impl Into<Value>, ty: Type) -> Self {
@@ -83,7 +179,8 @@ impl Expr {
     }
 
     pub fn slot(slot: Slot, ty: Type, modifier: Modifier) -> Self {
-        Self { kind: Kind::Slot(slot), operands: Vec::new(), ty, modifier }
+        let (kind, collation) = (Kind::Slot(slot), Collation::Default);
+        Self { kind, operands: Vec::new(), ty, modifier, domain: None, collation }
     }
 
     pub fn test(form: Form, operands: Vec<Self>) -> Self {

@@ -200,6 +200,8 @@ impl Folder<'_> {
                 Body::Strict(_) | Body::CalledOnNull(_) => {}
                 _ => return Ok(()),
             },
+            // A statement that writes no row violates no domain.
+            Kind::Constrained(..) => return Ok(()),
             Kind::Cast { .. } if constants.clone().flatten().any(Value::is_null) => {
                 replace(expr, Value::Null);
                 return Ok(());

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use palisade_sql_values::{
+    characters::CharacterRules,
     encoding::Encoding,
     error::{Error, Result, unsupported},
     time::{DateStyle, IntervalStyle, ZoneSetting},
@@ -163,6 +164,35 @@ impl Settings {
         };
         self.values.insert(name, value);
         Ok(())
+    }
+
+    /// Applies the properties of the database. A value that the client has given wins, and one that
+    /// is no longer valid is skipped.
+    pub fn enter_database(&mut self, rules: CharacterRules, defaults: &BTreeMap<String, String>) {
+        if rules != CharacterRules::Ascii {
+            self.values.insert("lc_ctype".to_owned(), rules.locale().to_owned());
+        }
+        for (name, value) in defaults {
+            if !self.values.contains_key(name) {
+                _ = self.set(name, value);
+            }
+        }
+    }
+
+    /// Returns the name under which a database keeps a default for its sessions.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Settings::set`], and `0A000` for a setting that only one session can have.
+    pub fn name_in_database(name: &str, value: Option<&str>) -> Result<String> {
+        let Some(definition) = definition(name)? else { return Ok(name.to_lowercase()) };
+        if Self::is_of_transaction(name)
+            || matches!(definition.name, "palisade.read_time" | "role" | "session_authorization")
+        {
+            return unsupported(format_args!("the setting {name} of a database"));
+        }
+        value.map_or(Ok(()), |value| Self::new("").set(name, value))?;
+        Ok(definition.name.to_owned())
     }
 
     /// Checks a value and lets it take effect. Returns it as `SHOW` gives it.

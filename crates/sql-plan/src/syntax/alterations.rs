@@ -20,21 +20,30 @@ impl Parser<'_> {
             ObjectKind::Table
                 if self.peek() != "rename" && [self.peek(), self.ahead(1)] != ["set", "schema"] =>
             {
-                self.list(|it| it.table_change().map(Alteration::Table))?
+                self.list(Self::table_alteration)?
             }
-            ObjectKind::Database => return unsupported("ALTER DATABASE"),
+            ObjectKind::Type if self.ahead(1) == "attribute" && self.peek() != "rename" => {
+                self.list(|parser| parser.field_change().map(Alteration::Fields))?
+            }
+            ObjectKind::Database => {
+                let (name, change) = (name.to_string(), self.database_change()?);
+                return Ok(Ddl::AlterDatabase { name, change });
+            }
             _ => vec![self.alteration(kind)?],
         };
         Ok(Ddl::Alter { kind, name, may_be_absent, actions })
     }
 
-    fn other_action<T>(&mut self, kind: impl std::fmt::Display) -> Result<T> {
+    pub(super) fn other_action<T>(&mut self, kind: impl std::fmt::Display) -> Result<T> {
         unsupported(format!("alter {kind} {} {}", self.label()?, self.peek()).to_uppercase())
     }
 
     fn alteration(&mut self, kind: ObjectKind) -> Result<Alteration> {
         Ok(match kind {
             _ if self.eat("rename to") => Alteration::Rename(self.identifier()?),
+            ObjectKind::Index | ObjectKind::Sequence if self.relation_hint()? => {
+                Alteration::Hint(None)
+            }
             ObjectKind::Schema | ObjectKind::Index => return self.other_action(kind),
             _ if self.eat("set schema") => Alteration::SetSchema(self.identifier()?),
             ObjectKind::Type if self.eat("rename value") => Alteration::RenameLabel(
@@ -48,14 +57,43 @@ impl Parser<'_> {
                 Alteration::AddLabel { label, may_exist, neighbour }
             }
             ObjectKind::Table | ObjectKind::View if self.eat("rename") => {
-                let part = self.part_kind()(self.identifier()?);
-                Alteration::RenamePart(part, self.expect("to").and_then(|()| self.identifier())?)
+                let part = self.part_kind();
+                self.rename_part(part)?
             }
+            ObjectKind::Type if self.eat("rename attribute") => {
+                let renaming = self.rename_part(Part::Column)?;
+                self.cascades();
+                renaming
+            }
+            ObjectKind::Domain if self.eat("rename constraint") => {
+                self.rename_part(Part::Constraint)?
+            }
+            ObjectKind::Domain => Alteration::Domain(self.domain_change()?),
             ObjectKind::Sequence if self.peek() != "set" && !self.is_at_end() => {
                 Alteration::Sequence(self.sequence_options()?)
             }
             _ => return self.other_action(kind),
         })
+    }
+
+    fn rename_part(&mut self, kind: fn(String) -> Part) -> Result<Alteration> {
+        let part = kind(self.identifier()?);
+        self.expect("to")?;
+        Ok(Alteration::RenamePart(part, self.identifier()?))
+    }
+
+    fn table_alteration(&mut self) -> Result<Alteration> {
+        if self.relation_hint()? {
+            return Ok(Alteration::Hint(None));
+        }
+        if self.ahead(1) == "constraint" || !self.eat("alter column") && !self.eat("alter") {
+            return self.table_change().map(Alteration::Table);
+        }
+        let column = self.identifier()?;
+        if self.column_hint()? {
+            return Ok(Alteration::Hint(Some(column)));
+        }
+        Ok(Alteration::Table(TableChange::Column(column, self.column_change()?)))
     }
 
     fn part_kind(&mut self) -> fn(String) -> Part {
@@ -85,33 +123,38 @@ impl Parser<'_> {
             TableChange::ValidateConstraint(self.identifier()?)
         } else if self.eat("alter constraint") {
             TableChange::SetDeferral(self.identifier()?, self.deferral()?)
-        } else if self.eat("alter column") || self.eat("alter") {
-            TableChange::Column(self.identifier()?, self.column_change()?)
         } else {
             return self.other_action("table");
         })
     }
 
+    /// Parses a change that a column and a domain both have, if one comes next.
+    pub(super) fn default_or_nulls(&mut self) -> Result<Option<ColumnChange>> {
+        Ok(Some(if self.eat("set default") {
+            ColumnChange::Default(Some(self.expr_text()?))
+        } else if self.eat("drop default") {
+            ColumnChange::Default(None)
+        } else {
+            let is_nullable = self.choose(&[("set not null", false), ("drop not null", true)]);
+            return Ok(is_nullable.map(ColumnChange::Nullable));
+        }))
+    }
+
     fn column_change(&mut self) -> Result<ColumnChange> {
-        Ok(match (self.peek(), self.ahead(1)) {
+        Ok(match self.peek() {
             _ if self.eat("type") || self.eat("set data type") => {
                 let (name, collation) =
                     (self.type_name()?, self.after("collate", Self::collation)?);
                 ColumnChange::Type { name, collation, using: self.after("using", Self::expr_text)? }
             }
-            _ if self.eat("set default") => ColumnChange::Default(Some(self.expr_text()?)),
-            _ if self.eat("drop default") => ColumnChange::Default(None),
-            _ if self.eat("set not null") => ColumnChange::Nullable(false),
-            _ if self.eat("drop not null") => ColumnChange::Nullable(true),
+            _ if let Some(change) = self.default_or_nulls()? => change,
             _ if self.eat("add generated") => {
                 self.identity().map(|it| ColumnChange::AddIdentity(it.0, it.1))?
             }
             _ if self.eat("drop identity") => {
                 ColumnChange::DropIdentity { may_be_absent: self.eat("if exists") }
             }
-            ("set" | "restart", next)
-                if !matches!(next, "statistics" | "storage" | "compression" | "(") =>
-            {
+            "set" | "restart" => {
                 let (mut identity, mut options) = (None, SequenceOptions::default());
                 while self.eat("set") || self.peek() == "restart" {
                     if !self.sequence_option(&mut options)? {

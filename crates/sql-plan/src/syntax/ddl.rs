@@ -6,7 +6,8 @@ use palisade_sql_values::error::{Result, unsupported};
 
 use super::{Parser, ast::*};
 
-const KINDS: [(&str, ObjectKind); 8] = [
+const KINDS: [(&str, ObjectKind); 9] = [
+    ("domain", ObjectKind::Domain),
     ("extension", ObjectKind::Extension),
     ("type", ObjectKind::Type),
     ("database", ObjectKind::Database),
@@ -18,10 +19,10 @@ const KINDS: [(&str, ObjectKind); 8] = [
 ];
 
 /// The first words of the other kinds of objects.
-const OTHER_KINDS: &str = "access aggregate cast collation constraint conversion default domain \
+const OTHER_KINDS: &str = "access aggregate cast collation constraint conversion default \
     event foreign function global group language large local materialized operator \
     owned policy procedural procedure publication recursive role routine rule server statistics \
-    subscription system tablespace temp temporary text transform trigger trusted unlogged user";
+    subscription system tablespace temp temporary text transform trigger trusted user";
 
 impl Parser<'_> {
     pub(super) fn ddl(&mut self) -> Result<Statement> {
@@ -44,6 +45,9 @@ impl Parser<'_> {
             verb => {
                 let replaces = verb == "create" && self.eat("or replace");
                 let is_unique = verb == "create" && self.ahead(1) == "index" && self.eat("unique");
+                if verb == "create" && matches!(self.ahead(1), "table" | "sequence") {
+                    self.eat("unlogged");
+                }
                 let kind = self.object_kind(verb)?;
                 if replaces && kind != ObjectKind::View {
                     return self.unexpected();
@@ -62,7 +66,8 @@ impl Parser<'_> {
                     (_, ObjectKind::Database) => self.create_database()?,
                     (_, ObjectKind::Schema) => self.create_schema()?,
                     (_, ObjectKind::Extension) => self.create_extension()?,
-                    (_, ObjectKind::Type) => self.create_enum()?,
+                    (_, ObjectKind::Type) => self.create_type()?,
+                    (_, ObjectKind::Domain) => self.create_domain()?,
                     (_, ObjectKind::Table) => self.create_table()?,
                     (_, ObjectKind::View) => self.create_view(replaces)?,
                     (_, ObjectKind::Index) => self.create_index(is_unique)?,
@@ -98,10 +103,9 @@ impl Parser<'_> {
                 (ObjectKind::Table, table, Some(Part::Column(column)))
             } else if let Some(name) = self.after("constraint", Self::identifier)? {
                 self.expect("on")?;
-                if self.peek() == "domain" && !matches!(self.ahead(1), "is" | ".") {
-                    return unsupported("a comment on a constraint of a domain");
-                }
-                (ObjectKind::Table, self.name()?, Some(Part::Constraint(name)))
+                let is_of_domain = !matches!(self.ahead(1), "is" | ".") && self.eat("domain");
+                let kind = if is_of_domain { ObjectKind::Domain } else { ObjectKind::Table };
+                (kind, self.name()?, Some(Part::Constraint(name)))
             } else {
                 (self.object_kind("comment on")?, self.name()?, None)
             };
@@ -161,7 +165,7 @@ impl Parser<'_> {
         };
         let mut elements = Vec::new();
         while self.peek() == "create" {
-            if matches!(self.ahead(1), "schema" | "database" | "type") {
+            if matches!(self.ahead(1), "schema" | "database" | "type" | "domain") {
                 self.next();
                 return self.unexpected();
             }
@@ -215,17 +219,6 @@ impl Parser<'_> {
         }
     }
 
-    fn create_enum(&mut self) -> Result<Ddl> {
-        let name = self.name()?;
-        if !self.eat("as enum") {
-            return unsupported("a type other than an enum");
-        }
-        Ok(Ddl::CreateEnum {
-            name,
-            labels: if self.eat("( )") { Vec::new() } else { self.tuple(Self::literal)? },
-        })
-    }
-
     pub(super) fn cascades(&mut self) -> bool {
         !self.eat("restrict") && self.eat("cascade")
     }
@@ -248,23 +241,6 @@ impl Parser<'_> {
         Ok(Ddl::Hint(if self.is_at_end() { Vec::new() } else { self.list(table)? }))
     }
 
-    fn create_database(&mut self) -> Result<Ddl> {
-        let name = self.identifier()?;
-        self.eat("with");
-        while !self.is_at_end() {
-            let (option, value) = self.option()?;
-            match (&*option, &*value.unwrap_or_default().to_lowercase()) {
-                ("owner", _)
-                | ("template", "template0" | "template1")
-                | ("encoding", "utf8" | "utf-8")
-                | ("locale" | "lc_collate" | "lc_ctype", "c" | "posix")
-                | ("locale_provider", "libc") => {}
-                (_, value) => return unsupported(format_args!("a database with {option} {value}")),
-            }
-        }
-        Ok(Ddl::CreateDatabase(name))
-    }
-
     fn create_view(&mut self, replaces: bool) -> Result<Ddl> {
         let (name, columns) = (self.name()?, self.optional_columns()?);
         self.refuse("CREATE VIEW", &["with"])?;
@@ -282,8 +258,8 @@ impl Parser<'_> {
             return unsupported(format_args!("the index method {method}"));
         }
         let keys = self.tuple(Self::index_key)?;
-        let options =
-            IndexOptions { included: self.included()?, has_equal_nulls: self.has_equal_nulls() };
+        let (included, has_equal_nulls) = (self.included()?, self.has_equal_nulls());
+        let options = IndexOptions { included, has_equal_nulls, ..IndexOptions::default() };
         self.storage_hints()?;
         self.eat("tablespace pg_default");
         let predicate = self.after("where", Self::expr_text)?;

@@ -7,7 +7,7 @@ use palisade_sql_values::{
 
 use super::{
     Parser,
-    ast::{Call, Expr, Form, Name, Place, SubqueryKind},
+    ast::{Call, Expr, Form, Name, Place, Step, SubqueryKind},
     lexer::Kind,
 };
 
@@ -166,8 +166,8 @@ impl Parser<'_> {
                 call("timezone", vec![self.above(precedence)?, left])
             }
             Precedence::Collate => {
-                self.after("collate", Self::collation)?;
-                Expr::Form(Form::Collate, vec![left])
+                self.next();
+                Expr::Form(Form::Collate(self.collation()?), vec![left])
             }
             Precedence::Cast => {
                 self.next();
@@ -211,7 +211,13 @@ impl Parser<'_> {
         }
         self.next();
         let is_negated = self.eat("not");
-        self.refuse("IS", &["document", "normalized", "nfc", "nfd", "nfkc", "nfkd"])?;
+        self.refuse("IS", &["document"])?;
+        if self.peek() == "normalized" || self.ahead(1) == "normalized" {
+            let form = (self.peek() != "normalized").then(|| self.normal_form()).transpose()?;
+            self.next();
+            let test = call("is_normalized", [left].into_iter().chain(form).collect());
+            return Ok(negated_if(is_negated, test));
+        }
         let test =
             match self.choose(&[("true", Some(true)), ("false", Some(false)), ("unknown", None)]) {
                 Some(truth) => Expr::Form(Form::Is(truth), vec![left]),
@@ -221,6 +227,11 @@ impl Parser<'_> {
                 }
             };
         Ok(negated_if(is_negated, test))
+    }
+
+    fn normal_form(&mut self) -> Result<Expr> {
+        let forms = [("nfc", "NFC"), ("nfd", "NFD"), ("nfkc", "NFKC"), ("nfkd", "NFKD")];
+        Ok(Expr::String(self.one_of(&forms)?.to_owned(), Place::default()))
     }
 
     fn pattern(&mut self, left: Expr) -> Result<Expr> {
@@ -266,6 +277,11 @@ impl Parser<'_> {
         }
         let base = match self.kind() {
             Kind::Number => return Ok(Expr::Number(self.next().to_owned())),
+            Kind::Bits(digits) => {
+                let bits = Expr::Bits(digits.clone());
+                self.next();
+                return Ok(bits);
+            }
             Kind::Parameter => {
                 let name = self.next();
                 let Ok(number @ 1..=65_535) = name[1..].parse::<usize>() else {
@@ -286,31 +302,59 @@ impl Parser<'_> {
     /// Parses the subscripts and the names of fields that follow an expression.
     fn subscripted(&mut self, mut expr: Expr) -> Result<Expr> {
         loop {
-            expr = if self.eat("[") {
-                self.subscript(expr)?
-            } else if self.eat(". *") {
+            if self.eat(". *") {
                 return Ok(Expr::Fields(Box::new(expr)));
-            } else if self.eat(".") {
-                Expr::Field(Box::new(expr), self.label()?)
-            } else {
-                return Ok(expr);
+            }
+            expr = match self.step()? {
+                None => return Ok(expr),
+                Some(Step::Field(name)) => Expr::Field(Box::new(expr), name),
+                Some(Step::Subscripts(form, bounds)) => {
+                    Expr::Form(form, [expr].into_iter().chain(bounds).collect())
+                }
             };
-            self.deepen()?;
         }
     }
 
-    /// Parses a subscript or a slice from behind its `[` on.
-    fn subscript(&mut self, array: Expr) -> Result<Expr> {
-        let bound = |parser: &mut Self, end, default: i32| {
-            if parser.peek() == end { Ok(Expr::Number(default.to_string())) } else { parser.expr() }
+    /// Parses the name of a field, or all subscripts that follow each other.
+    pub(super) fn step(&mut self) -> Result<Option<Step>> {
+        let step = match self.peek() {
+            "[" => self.subscripts()?,
+            _ if self.eat(".") => Step::Field(self.label()?),
+            _ => return Ok(None),
         };
-        let lower = bound(self, ":", i32::MIN)?;
-        let subscripted = match self.after(":", |parser| bound(parser, "]", i32::MAX))? {
-            Some(upper) => Expr::Form(Form::Slice, vec![array, lower, upper]),
-            None => Expr::Form(Form::Subscript, vec![array, lower]),
+        self.deepen().map(|()| Some(step))
+    }
+
+    /// If one subscript is a slice, all are. Then `[2]` stands for `[1:2]`.
+    fn subscripts(&mut self) -> Result<Step> {
+        let bound = |parser: &mut Self, end| {
+            if parser.peek() == end { Ok(Expr::OpenBound) } else { parser.expr() }
         };
-        self.expect("]")?;
-        Ok(subscripted)
+        let mut written = Vec::new();
+        while self.eat("[") {
+            written.push((bound(self, ":")?, self.after(":", |parser| bound(parser, "]"))?));
+            self.expect("]")?;
+        }
+        if written.iter().all(|(_, upper)| upper.is_none()) {
+            let subscripts = written.into_iter().map(|(subscript, _)| subscript);
+            return Ok(Step::Subscripts(Form::Subscript, subscripts.collect()));
+        }
+        let bounds = written.into_iter().flat_map(|(first, second)| match second {
+            Some(upper) => [first, upper],
+            None => [Expr::Number("1".to_owned()), first],
+        });
+        Ok(Step::Subscripts(Form::Slice, bounds.collect()))
+    }
+
+    /// Parses the brackets behind `ARRAY`. Inner arrays may leave out that word.
+    fn array(&mut self) -> Result<Expr> {
+        self.expect("[")?;
+        let elements = match self.peek() {
+            "]" => Vec::new(),
+            "[" => self.list(|parser| parser.nested(Self::array))?,
+            _ => self.list(Self::expr)?,
+        };
+        self.expect("]").map(|()| Expr::Form(Form::Array, elements))
     }
 
     fn word(&mut self) -> Result<Expr> {
@@ -408,14 +452,7 @@ impl Parser<'_> {
             "default" => Expr::Default,
             "case" => self.case()?,
             "array" if self.peek() == "(" => self.subquery(SubqueryKind::Array)?,
-            "array" if self.eat("[ ]") => Expr::Form(Form::Array, Vec::new()),
-            "array" if self.eat("[ [") => return unsupported("an array with several dimensions"),
-            "array" => {
-                self.expect("[")?;
-                let elements = self.list(Self::expr)?;
-                self.expect("]")?;
-                Expr::Form(Form::Array, elements)
-            }
+            "array" => self.array()?,
             "current_timestamp" | "current_time" | "localtimestamp" | "localtime"
                 if self.peek() == "(" =>
             {
@@ -477,11 +514,7 @@ impl Parser<'_> {
             }
             "normalize" => {
                 let mut arguments = vec![self.expr()?];
-                if self.eat(",") {
-                    let forms =
-                        [("nfc", "NFC"), ("nfd", "NFD"), ("nfkc", "NFKC"), ("nfkd", "NFKD")];
-                    arguments.push(Expr::String(self.one_of(&forms)?.to_owned(), Place::default()));
-                }
+                arguments.extend(self.after(",", Self::normal_form)?);
                 call(name, arguments)
             }
             "trim" => {

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use palisade_sql_values::{
     encoding::utf8,
-    error::{Error, Field, Result, unsupported},
+    error::{Error, Field, Result},
     limits::MAX_TOKENS,
     memory::check_growth,
 };
@@ -14,6 +14,8 @@ pub(super) enum Kind {
     Word,
     QuotedName(String),
     String(String),
+    /// With its letter, as in `x1F`.
+    Bits(String),
     Number,
     Parameter,
     Operator,
@@ -65,7 +67,7 @@ pub fn normalized(text: &str) -> String {
         let Some(kind) = lexer.token().ok().filter(|it| *it != Kind::End) else { break };
         out.extend((start > end && end > 0).then_some(' '));
         end = text.len() - lexer.rest.len();
-        if matches!(kind, Kind::Number | Kind::String(_)) {
+        if matches!(kind, Kind::Number | Kind::String(_) | Kind::Bits(_)) {
             // Signs and the lengths of lists do not tell statements apart.
             let before =
                 out.strip_suffix('-').filter(|it| it.ends_with([' ', '(', '='])).unwrap_or(&out);
@@ -155,7 +157,10 @@ impl<'a> Lexer<'a> {
                 self.take(1);
                 Kind::String(self.quoted(true)?)
             }
-            [b'b' | b'B' | b'x' | b'X', b'\'', ..] => return unsupported("a bit string"),
+            [letter @ (b'b' | b'B' | b'x' | b'X'), b'\'', ..] => {
+                self.take(1);
+                Kind::Bits(format!("{}{}", char::from(*letter), self.quoted(false)?))
+            }
             [b'u' | b'U', b'&', b'\'', ..] => Kind::String(self.unicode_quoted()?),
             [b'u' | b'U', b'&', b'"', ..] => quoted_name(self.unicode_quoted()?)?,
             [b'"', ..] => quoted_name(self.quoted(false)?)?,

@@ -4,6 +4,7 @@ mod alterations;
 pub mod ast;
 mod copy;
 mod cursors;
+mod databases;
 mod ddl;
 mod expressions;
 mod lexer;
@@ -11,8 +12,10 @@ mod parser;
 mod queries;
 mod settings;
 mod statements;
+mod storage;
 mod tables;
 mod type_names;
+mod user_types;
 mod windows;
 
 pub use lexer::normalized;

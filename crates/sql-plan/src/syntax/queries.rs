@@ -460,12 +460,14 @@ impl Parser<'_> {
         Ok(key)
     }
 
-    fn assigned_column(&mut self) -> Result<String> {
-        let column = self.identifier()?;
-        if matches!(self.peek(), "[" | ".") {
-            return unsupported("an assignment to a part of a column");
+    fn assigned_column(&mut self) -> Result<Assigned> {
+        let mut assigned = Assigned { column: self.identifier()?, path: Vec::new() };
+        while self.ahead(1) != "*"
+            && let Some(step) = self.step()?
+        {
+            assigned.path.push(step);
         }
-        Ok(column)
+        self.refuse("an assignment", &[". *"]).map(|()| assigned)
     }
 
     fn assignments(&mut self) -> Result<Assignments> {

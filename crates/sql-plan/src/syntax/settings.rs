@@ -66,7 +66,7 @@ impl Parser<'_> {
     }
 
     /// Returns the name of a setting, and its value unless that is the default.
-    fn setting_change(&mut self) -> Result<(String, Option<String>)> {
+    pub(super) fn setting_change(&mut self) -> Result<(String, Option<String>)> {
         const SPECIAL: [(&str, &str); 6] = [
             ("time zone", "timezone"),
             ("session authorization", "session_authorization"),

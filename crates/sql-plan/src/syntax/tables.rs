@@ -19,7 +19,7 @@ const PROPERTIES: [(&str, Property); 9] = [
 impl Parser<'_> {
     /// Parses a `CREATE TABLE` from its beginning on, if its columns are those of a query.
     pub(super) fn create_table_as(&mut self) -> Result<Option<TableFromQuery>> {
-        if !self.eat("create table") {
+        if !self.eat("create table") && !self.eat("create unlogged table") {
             return Ok(None);
         }
         let (may_exist, name) = (self.eat("if not exists"), self.name()?);
@@ -93,19 +93,21 @@ impl Parser<'_> {
         Ok(())
     }
 
-    pub(super) fn storage_hints(&mut self) -> Result<()> {
-        let options = self.after("with", |it| it.tuple(Self::option))?.unwrap_or_default();
-        match options.iter().find(|(name, _)| name != "fillfactor" && !name.contains("autovacuum_"))
-        {
-            Some((name, _)) => unsupported(format_args!("the storage parameter {name}")),
-            None => Ok(()),
-        }
+    pub(super) fn column(&mut self, constraints: &mut Vec<Constraint>) -> Result<ColumnDefinition> {
+        let name = self.identifier()?;
+        self.named_column(name, constraints)
     }
 
-    pub(super) fn column(&mut self, constraints: &mut Vec<Constraint>) -> Result<ColumnDefinition> {
-        let mut collation = None;
-        let (name, ty) = (self.identifier()?, self.type_name()?);
-        let (mut is_nullable, mut value) = (None, None);
+    /// Parses a column from its type on.
+    pub(super) fn named_column(
+        &mut self,
+        name: String,
+        constraints: &mut Vec<Constraint>,
+    ) -> Result<ColumnDefinition> {
+        let ty = self.type_name()?;
+        self.after("storage", Self::label)?;
+        self.after("compression", Self::label)?;
+        let (mut is_nullable, mut value, mut collation) = (None, None, None);
         while !matches!(self.peek(), "," | ")" | ";" | "") {
             let constraint = self.after("constraint", Self::identifier)?;
             if let Some(wanted) = self.choose(&[("null", true), ("not null", false)]) {
@@ -179,14 +181,11 @@ impl Parser<'_> {
         }
         let columns = columns(self)?;
         let included = if column.is_none() { self.included()? } else { Vec::new() };
-        let options = IndexOptions { included, has_equal_nulls };
         self.storage_hints()?;
         self.eat("using index tablespace pg_default");
         self.refuse("a constraint", &["using index tablespace"])?;
-        match self.deferral()? {
-            Deferral::NotDeferrable => Ok(Rule::Key { is_primary, columns, options }),
-            _ => unsupported("a deferrable unique key"),
-        }
+        let options = IndexOptions { included, has_equal_nulls, deferral: self.deferral()? };
+        Ok(Rule::Key { is_primary, columns, options })
     }
 
     pub(super) fn included(&mut self) -> Result<Vec<String>> {

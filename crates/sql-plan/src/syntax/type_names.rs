@@ -12,7 +12,7 @@ use super::{
 };
 
 /// The names that the standard gives to types. Longer ones come first.
-const STANDARD_NAMES: [(&str, &str); 20] = [
+const STANDARD_NAMES: [(&str, &str); 27] = [
     ("int", "int4"),
     ("integer", "int4"),
     ("smallint", "int2"),
@@ -26,10 +26,17 @@ const STANDARD_NAMES: [(&str, &str); 20] = [
     ("boolean", "bool"),
     ("character varying", "varchar"),
     ("char varying", "varchar"),
+    ("nchar varying", "varchar"),
+    ("national character varying", "varchar"),
+    ("national char varying", "varchar"),
     ("varchar", "varchar"),
+    ("national character", "bpchar"),
+    ("national char", "bpchar"),
     ("character", "bpchar"),
     ("char", "bpchar"),
     ("nchar", "bpchar"),
+    ("bit varying", "varbit"),
+    ("bit", "bit"),
     ("timestamp", "timestamp"),
     ("time", "time"),
     ("interval", "interval"),
@@ -37,9 +44,9 @@ const STANDARD_NAMES: [(&str, &str); 20] = [
 
 impl Parser<'_> {
     pub fn type_name(&mut self) -> Result<TypeName> {
-        self.refuse("a type", &["national", "bit", "setof"])?;
+        self.refuse("a type", &["setof"])?;
         let mut ty = match self.standard_type()? {
-            Some(ty) if ty.name.name == "bpchar" && ty.modifiers.is_empty() => {
+            Some(ty) if matches!(&*ty.name.name, "bpchar" | "bit") && ty.modifiers.is_empty() => {
                 TypeName { modifiers: vec![1], ..ty }
             }
             Some(ty) => self.with_interval_fields(ty)?,

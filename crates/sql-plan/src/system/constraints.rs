@@ -4,7 +4,7 @@ use palisade_sql_values::types::{Oid, Value};
 
 use super::declaration::{NULL, SystemTable, column_numbers, node_tree, system_table};
 use crate::{
-    catalog::{ForeignKey, Object},
+    catalog::{Body, ForeignKey, Object},
     syntax::ast::{Deferral, ReferentialAction},
 };
 
@@ -16,11 +16,11 @@ const PG_CONSTRAINT: SystemTable = system_table!(2606 pg_constraint |source|
         conname: Name = constraint.name,
         connamespace: Oid = table.schema,
         contype: Char = constraint.kind,
-        condeferrable: Bool = constraint.deferral() != Deferral::NotDeferrable,
-        condeferred: Bool = constraint.deferral() == Deferral::InitiallyDeferred,
+        condeferrable: Bool = constraint.deferral != Deferral::NotDeferrable,
+        condeferred: Bool = constraint.deferral == Deferral::InitiallyDeferred,
         convalidated: Bool = constraint.is_valid,
-        conrelid: Oid = table.id,
-        contypid: Oid = 0,
+        conrelid: Oid = if table.body == Body::Domain { 0 } else { table.id },
+        contypid: Oid = if table.body == Body::Domain { table.id } else { 0 },
         conindid: Oid = constraint.index,
         conparentid: Oid = 0,
         confrelid: Oid = constraint.foreign.map_or(0, |key| key.parent),
@@ -49,6 +49,7 @@ struct Constraint<'a> {
     name: &'a str,
     kind: char,
     is_valid: bool,
+    deferral: Deferral,
     /// Their numbers.
     columns: Value,
     /// The index of a key, that of a foreign key's parent, or 0.
@@ -59,10 +60,6 @@ struct Constraint<'a> {
 }
 
 impl Constraint<'_> {
-    fn deferral(&self) -> Deferral {
-        self.foreign.map_or(Deferral::NotDeferrable, |key| key.options.deferral)
-    }
-
     /// Returns a letter of a foreign key, and a space for another constraint.
     fn letter(&self, of_key: fn(&ForeignKey) -> char) -> char {
         self.foreign.map_or(' ', of_key)
@@ -79,6 +76,7 @@ fn constraints(table: &Object) -> impl Iterator<Item = (&Object, Constraint<'_>)
         name: &index.name,
         kind: if index.is_primary() { 'p' } else { 'u' },
         is_valid: index.is_valid,
+        deferral: index.deferral,
         columns: column_numbers(index.columns()),
         index: index.id,
         foreign: None,
@@ -89,6 +87,7 @@ fn constraints(table: &Object) -> impl Iterator<Item = (&Object, Constraint<'_>)
         name: &key.name,
         kind: 'f',
         is_valid: key.is_valid,
+        deferral: key.options.deferral,
         columns: column_numbers(key.columns.iter().copied()),
         index: key.parent_index,
         foreign: Some(key),
@@ -99,7 +98,10 @@ fn constraints(table: &Object) -> impl Iterator<Item = (&Object, Constraint<'_>)
         name: &check.name,
         kind: 'c',
         is_valid: check.is_valid,
-        columns: column_numbers(check.condition.columns(table.id)),
+        deferral: Deferral::NotDeferrable,
+        columns: column_numbers(
+            check.condition.columns(table.id).filter(|_| table.body != Body::Domain),
+        ),
         index: 0,
         foreign: None,
         condition: Some(node_tree(table.id, "check", position)),

@@ -6,7 +6,7 @@ use palisade_sql_values::{
 };
 
 use crate::{
-    catalog::{Namespace, Object},
+    catalog::{Namespace, Object, Properties},
     functions::Procedure,
 };
 
@@ -28,11 +28,21 @@ pub struct SystemTable {
 pub struct Source<'a> {
     /// That of the statement.
     pub namespace: &'a Namespace,
-    /// The name and the id of each database, if the table [lists
-    /// them](SystemTable::lists_databases).
-    pub databases: Vec<(String, Oid)>,
+    /// All databases, if the table [lists them](SystemTable::lists_databases).
+    pub databases: Vec<Database>,
     /// The long statements of this process in the database, each with the id of its session.
     pub progress: Vec<(u32, Progress)>,
+}
+
+/// A database of the cluster.
+#[derive(Debug)]
+pub struct Database {
+    /// The number in its keys.
+    pub id: Oid,
+    /// Unique in the cluster.
+    pub name: String,
+    /// `None` if the user may not read it.
+    pub properties: Option<Properties>,
 }
 
 impl Source<'_> {

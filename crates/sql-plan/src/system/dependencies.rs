@@ -1,12 +1,12 @@
 //! Dependencies and comments. Both name an item by its address.
 
-use palisade_sql_values::types::{Oid, Type};
+use palisade_sql_values::{functions::EXTENSIONS, types::Oid};
 
 use super::{
     declaration::{Source, SystemTable, system_table},
     relations::default_id,
 };
-use crate::catalog::{Body, Catalog, Column, Dependency, Index, Item, Object};
+use crate::catalog::{Body, Catalog, Column, DataType, Dependency, Index, Item, Object};
 
 pub(super) const TABLES: &[SystemTable] = &[PG_DEPEND, PG_DESCRIPTION];
 
@@ -55,10 +55,12 @@ impl Address {
     }
 
     fn of(item: Item, catalog: &Catalog) -> Self {
+        let is_domain = |id| catalog.get(id).is_some_and(|object| object.body == Body::Domain);
         match item {
+            Item::Column(id, _) | Item::Default(id, _) if is_domain(id) => Self::new(PG_TYPE, id),
             Item::Object(id) => match catalog.get(id).map(|object| &object.body) {
                 Some(Body::Schema) => Self::new(PG_NAMESPACE, id),
-                Some(Body::Enum(_)) => Self::new(PG_TYPE, id),
+                Some(Body::Enum(_) | Body::Composite | Body::Domain) => Self::new(PG_TYPE, id),
                 Some(Body::Extension) => Self::new(PG_EXTENSION, id),
                 _ => Self::new(PG_CLASS, id),
             },
@@ -79,6 +81,8 @@ enum Kind {
     Automatic = b'a',
     /// It is a part of the other item.
     Internal = b'i',
+    /// The other item is the extension that has made it.
+    Extension = b'e',
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -97,10 +101,11 @@ fn edges(source: &Source<'_>) -> Vec<Edge> {
     let (catalog, mut all) = (&source.namespace.catalog, Vec::new());
     for object in source.objects().filter(|object| !object.is_system()) {
         all.extend(internal_edges(object));
-        let dependencies = object.dependencies();
+        let dependencies = catalog.dependencies_of(object);
         let shown = dependencies.iter().filter(|dependency| is_shown(dependency, object, catalog));
         all.extend(shown.map(|dependency| edge(dependency, object, catalog)));
     }
+    all.retain(|edge| edge.item != edge.on);
     all.sort();
     all.dedup();
     all
@@ -109,13 +114,23 @@ fn edges(source: &Source<'_>) -> Vec<Edge> {
 /// Returns those of the items that PostgreSQL creates with an object: its types, and a view's rule.
 fn internal_edges(object: &Object) -> Vec<Edge> {
     let (relation, mut edges) = (Address::new(PG_CLASS, object.id), Vec::new());
+    let extension = EXTENSIONS.iter().find(|extension| extension.name == object.name);
+    let of_extension =
+        extension.and_then(|found| found.ty).filter(|_| object.body == Body::Extension);
+    if let Some(ty) = of_extension {
+        let (item, on) = (Address::new(PG_TYPE, ty.oid()), Address::new(PG_EXTENSION, object.id));
+        edges.push(Edge { item, on, kind: Kind::Extension });
+    }
     let mut add = |item, on| edges.push(Edge { item, on, kind: Kind::Internal });
-    if let Some(ty) = object.as_type() {
-        let (own, array) =
-            (Address::new(PG_TYPE, ty.oid()), ty.array_if_any().map_or(0, Type::oid));
-        add(Address::new(PG_TYPE, array), own);
-        if ty.is_row() {
-            add(own, relation);
+    if let Some(declared) = object.as_data_type().or(of_extension.map(DataType::from)) {
+        let own = Address::new(PG_TYPE, declared.oid());
+        if let Ok(array) = declared.array() {
+            add(Address::new(PG_TYPE, array.oid()), own);
+        }
+        match object.body {
+            Body::Table | Body::View(_) => add(own, relation),
+            Body::Composite => add(relation, own),
+            _ => {}
         }
     }
     if let Body::View(_) = object.body {

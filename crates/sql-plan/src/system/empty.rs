@@ -19,9 +19,6 @@ pub(super) const TABLES: &[SystemTable] = &[
         oid: Oid, conname: Name, connamespace: Oid, conowner: Oid, conforencoding: Int4,
         contoencoding: Int4, conproc: Regproc, condefault: Bool,
     }),
-    system_table!(2964 pg_db_role_setting {
-        setdatabase: Oid, setrole: Oid, setconfig: [Text],
-    }),
     system_table!(826 pg_default_acl {
         oid: Oid, defaclrole: Oid, defaclnamespace: Oid, defaclobjtype: Char, defaclacl: [Aclitem],
     }),

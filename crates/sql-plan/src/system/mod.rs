@@ -22,5 +22,5 @@ mod server;
 mod types;
 
 pub use access_methods::OperatorClass;
-pub use declaration::{Progress, Source, SystemTable};
+pub use declaration::{Database, Progress, Source, SystemTable};
 pub use registry::{new_catalog, table};

@@ -15,10 +15,10 @@ use super::{
 use crate::{
     binder::columns_of_view,
     catalog::{
-        Body, Column, Index, IndexKey, Object, PUBLIC_SCHEMA,
+        Body, Column, Domain, Index, IndexKey, Object, PUBLIC_SCHEMA,
         builtin::{BTREE, DATABASE_OWNER, HEAP, OWNER, collation_of},
     },
-    syntax::ast::{Identity, ObjectKind},
+    syntax::ast::{Deferral, Identity, ObjectKind},
 };
 
 pub(super) const TABLES: &[SystemTable] =
@@ -63,6 +63,7 @@ const PG_CLASS: SystemTable = system_table!(1259 pg_class |source|
             ObjectKind::Table => 'r',
             ObjectKind::Index => 'i',
             ObjectKind::View => 'v',
+            ObjectKind::Type => 'c',
             _ => 'S',
         },
         relnatts: Int2 = columns.len(),
@@ -89,13 +90,13 @@ const PG_ATTRIBUTE: SystemTable = system_table!(1249 pg_attribute |source|
     for (relation, number, column) in relations(source)?.iter().flat_map(Relation::attributes) => {
         attrelid: Oid = relation,
         attname: Name = &*column.name,
-        atttypid: Oid = if column.is_dropped { 0 } else { column.ty.oid() },
+        atttypid: Oid = if column.is_dropped { 0 } else { column.data_type().oid() },
         attstattarget: Int4 = -1,
         attlen: Int2 = column.ty.layout().bytes,
         attnum: Int2 = number,
-        attndims: Int4 = column.ty.is_array(),
+        attndims: Int4 = column.domain.map_or(column.ty.is_array(), Domain::is_array),
         attcacheoff: Int4 = -1,
-        atttypmod: Int4 = column.modifier.0,
+        atttypmod: Int4 = column.data_type().shown_modifier().0,
         attbyval: Bool = column.ty.layout().is_passed_by_value(),
         attalign: Char = column.ty.layout().alignment,
         attstorage: Char = column.ty.layout().storage,
@@ -112,7 +113,7 @@ const PG_ATTRIBUTE: SystemTable = system_table!(1249 pg_attribute |source|
         attisdropped: Bool = column.is_dropped,
         attislocal: Bool = true,
         attinhcount: Int4 = 0,
-        attcollation: Oid = column.collation.unwrap_or(collation_of(column.ty)),
+        attcollation: Oid = source.namespace.catalog.collation_of(column),
         attacl: [Aclitem] = NULL,
         attoptions: [Text] = NULL,
         attfdwoptions: [Text] = NULL,
@@ -121,7 +122,7 @@ const PG_ATTRIBUTE: SystemTable = system_table!(1249 pg_attribute |source|
 );
 
 const PG_ATTRDEF: SystemTable = system_table!(2604 pg_attrdef |source|
-    for (table, position) in source.objects().flat_map(defaults) => {
+    for (table, position) in source.objects().filter(|object| object.body != Body::Domain).flat_map(defaults) => {
         oid: Oid = default_id(table, position),
         adrelid: Oid = table,
         adnum: Int2 = position + 1,
@@ -139,7 +140,7 @@ const PG_INDEX: SystemTable = system_table!(2610 pg_index |source|
         indnullsnotdistinct: Bool = index.has_equal_nulls,
         indisprimary: Bool = index.is_primary(),
         indisexclusion: Bool = false,
-        indimmediate: Bool = true,
+        indimmediate: Bool = index.deferral == Deferral::NotDeferrable,
         indisclustered: Bool = false,
         indisvalid: Bool = index.is_valid,
         indcheckxmin: Bool = false,
@@ -225,7 +226,7 @@ fn relations<'a>(source: &'a Source<'_>) -> Result<Vec<Relation<'a>>> {
     for object in source.objects() {
         let (id, name, kind) = (object.id, &*object.name, object.kind());
         let columns = match object.body {
-            Body::Schema | Body::Enum(_) | Body::Extension => continue,
+            Body::Schema | Body::Enum(_) | Body::Extension | Body::Domain => continue,
             Body::View(_) if object.is_system() => Columns::Derived(view_columns(source, id)?),
             _ => Columns::Stored(&object.columns),
         };

@@ -99,7 +99,7 @@ fn body(procedure: &Procedure) -> Option<Body> {
 }
 
 fn returns_set(procedure: &Procedure) -> bool {
-    matches!(body(procedure), Some(Body::Set(_)))
+    body(procedure).is_some_and(Body::is_set)
 }
 
 fn inputs(procedure: &Procedure) -> &'static [Parameter] {

@@ -1,8 +1,12 @@
 //! Databases, roles, settings, and the progress of long statements.
 
-use palisade_sql_values::{encoding::Encoding, types::Value};
+use palisade_sql_values::{
+    encoding::Encoding,
+    time::Zone,
+    types::{Oid, Value},
+};
 
-use super::declaration::{NULL, SystemTable, system_table};
+use super::declaration::{Database, NULL, SystemTable, system_table};
 use crate::{
     catalog::builtin::{DATABASE_OWNER, DEFAULT_TABLESPACE, OWNER},
     settings::Effect,
@@ -10,15 +14,17 @@ use crate::{
 
 pub(super) const TABLES: &[SystemTable] = &[
     SystemTable { lists_databases: true, ..PG_DATABASE },
+    SystemTable { lists_databases: true, ..PG_DB_ROLE_SETTING },
     PG_TABLESPACE,
     PG_ROLES,
     PG_SETTINGS,
+    PG_TIMEZONE_NAMES,
     PG_STAT_PROGRESS_COPY,
     PG_STAT_PROGRESS_CREATE_INDEX,
 ];
 
 const PG_DATABASE: SystemTable = system_table!(1262 pg_database |source|
-    for (name, id) in &source.databases => {
+    for Database { id, name, properties } in &source.databases => {
         oid: Oid = *id,
         datname: Name = &**name,
         datdba: Oid = OWNER,
@@ -31,10 +37,37 @@ const PG_DATABASE: SystemTable = system_table!(1262 pg_database |source|
         datminmxid: Xid = 0,
         dattablespace: Oid = DEFAULT_TABLESPACE.oid,
         datcollate: Text = "C",
-        datctype: Text = "C",
+        datctype: Text = properties.as_ref().map(|properties| properties.rules.locale()),
         daticulocale: Text = NULL,
-        datcollversion: Text = NULL,
+        datcollversion: Text = properties
+            .as_ref()
+            .map(|properties| &*properties.unicode_version)
+            .filter(|version| !version.is_empty()),
         datacl: [Aclitem] = NULL,
+    }
+);
+
+const PG_DB_ROLE_SETTING: SystemTable = system_table!(2964 pg_db_role_setting |source|
+    for (id, settings) in source.databases.iter().filter_map(settings_of) => {
+        setdatabase: Oid = id,
+        setrole: Oid = 0,
+        setconfig: [Text] = settings,
+    }
+);
+
+/// Returns the id of a database that has settings, and each of them as `name=value`.
+fn settings_of(database: &Database) -> Option<(Oid, Value)> {
+    let settings = &database.properties.as_ref()?.settings;
+    let texts = settings.iter().map(|(name, value)| format!("{name}={value}"));
+    (!settings.is_empty()).then(|| (database.id, texts.collect()))
+}
+
+const PG_TIMEZONE_NAMES: SystemTable = system_table!(12126 pg_timezone_names |source|
+    for (name, now) in Zone::all_at(source.namespace.now_us) => {
+        name: Text = name,
+        abbrev: Text = now.abbreviation,
+        utc_offset: Interval = now.offset,
+        is_dst: Bool = now.is_daylight_saving,
     }
 );
 

@@ -2,53 +2,61 @@
 
 use palisade_sql_values::{
     encoding::Encoding,
+    error::Result,
+    functions::Extension,
     types::{Cast, CastMethod, Category, Coercion, FIRST_OID, Oid, Type, Value},
 };
 
-use super::declaration::{NULL, Source, SystemTable, function, no_function, system_table};
+use super::declaration::{
+    NULL, Source, SystemTable, function, no_function, node_tree, system_table,
+};
 use crate::{
+    binder::{Role, show_definition},
     catalog::{
-        Object, SYSTEM_SCHEMA,
-        builtin::{DEFAULT_COLLATION, OWNER, collation_of},
+        Column, DataType, Domain, Object, SYSTEM_SCHEMA,
+        builtin::{DEFAULT_COLLATION, OWNER},
     },
+    functions::{DOMAIN_IN, DOMAIN_RECV},
     syntax::ast::COLLATIONS,
 };
 
 pub(super) const TABLES: &[SystemTable] = &[PG_TYPE, PG_ENUM, PG_CAST, PG_COLLATION];
 
 const PG_TYPE: SystemTable = system_table!(1247 pg_type |source|
-    for NamedType { ty, name, schema } in types(source) => {
-        oid: Oid = ty.oid(),
-        typname: Name = name,
-        typnamespace: Oid = schema,
+    for row @ NamedType { declared: DataType { ty, domain, .. }, base, .. } in &types(source)? => {
+        oid: Oid = row.declared.oid(),
+        typname: Name = &*row.name,
+        typnamespace: Oid = row.schema,
         typowner: Oid = OWNER,
         typlen: Int2 = ty.layout().bytes,
         typbyval: Bool = ty.layout().is_passed_by_value(),
-        typtype: Char = kind(ty),
-        typcategory: Char = char::from(category(ty) as u8),
-        typispreferred: Bool = ty.is_preferred(),
+        typtype: Char = if base.is_some() { 'd' } else { kind(*ty) },
+        typcategory: Char = char::from(category(*ty) as u8),
+        typispreferred: Bool = ty.is_preferred() && domain.is_none(),
         typisdefined: Bool = true,
         typdelim: Char = ',',
-        typrelid: Oid = if let Type::Composite(id) = ty { id } else { 0 },
+        typrelid: Oid = if let (Type::Composite(id), None) = (ty, domain) { *id } else { 0 },
         typsubscript: Regproc = no_function(),
-        typelem: Oid = element(ty).map_or(0, Type::oid),
-        typarray: Oid = ty.array_if_any().map_or(0, Type::oid),
-        typinput: Regproc = routine(ty, 0),
-        typoutput: Regproc = routine(ty, 1),
-        typreceive: Regproc = routine(ty, 2),
-        typsend: Regproc = routine(ty, 3),
+        typelem: Oid = element(row.declared).unwrap_or(0),
+        typarray: Oid = array(row.declared).map_or(0, DataType::oid),
+        typinput: Regproc = if base.is_some() { function(DOMAIN_IN.oid) } else { routine(*ty, 0) },
+        typoutput: Regproc = routine(*ty, 1),
+        typreceive: Regproc =
+            if base.is_some() { function(DOMAIN_RECV.oid) } else { routine(*ty, 2) },
+        typsend: Regproc = routine(*ty, 3),
         typmodin: Regproc = no_function(),
         typmodout: Regproc = no_function(),
         typanalyze: Regproc = no_function(),
         typalign: Char = ty.layout().alignment,
         typstorage: Char = ty.layout().storage,
-        typnotnull: Bool = false,
-        typbasetype: Oid = 0,
-        typtypmod: Int4 = -1,
-        typndims: Int4 = 0,
-        typcollation: Oid = collation_of(ty),
-        typdefaultbin: NodeTree = NULL,
-        typdefault: Text = NULL,
+        typnotnull: Bool = base.is_some_and(|base| !base.is_nullable),
+        typbasetype: Oid = base.map_or(0, |base| base.data_type().oid()),
+        typtypmod: Int4 = base.map_or(-1, |base| base.data_type().shown_modifier().0),
+        typndims: Int4 = base.is_some() && ty.is_array(),
+        typcollation: Oid = source.namespace.catalog.collation_of(&Column::of_type("", row.declared)),
+        typdefaultbin: NodeTree =
+            row.default.as_ref().map(|_| node_tree(row.declared.oid(), "default", 0)),
+        typdefault: Text = row.default.as_deref(),
         typacl: [Aclitem] = NULL,
     }
 );
@@ -97,23 +105,47 @@ const PG_COLLATION: SystemTable = system_table!(3456 pg_collation |_|
     }
 );
 
-struct NamedType {
-    ty: Type,
+struct NamedType<'a> {
+    declared: DataType,
     name: String,
     schema: Oid,
+    /// The column `value` of a domain.
+    base: Option<&'a Column>,
+    /// The text of a domain's default.
+    default: Option<String>,
 }
 
-fn types(source: &Source<'_>) -> Vec<NamedType> {
-    let builtin = |ty: Type| NamedType { ty, name: ty.name(), schema: SYSTEM_SCHEMA };
-    let mut all: Vec<_> = Type::builtins().map(builtin).collect();
-    for object in source.objects() {
-        let Some(ty) = object.as_type() else { continue };
-        let array = ty.array_if_any().expect("a user's type has an array");
-        let array_name = source.namespace.catalog.array_name(object);
-        all.push(NamedType { ty, name: object.name.clone(), schema: object.schema });
-        all.push(NamedType { ty: array, name: array_name, schema: object.schema });
+impl NamedType<'_> {
+    fn new(declared: DataType, name: String, schema: Oid) -> Self {
+        Self { declared, name, schema, base: None, default: None }
     }
-    all
+}
+
+fn types<'a>(source: &'a Source<'_>) -> Result<Vec<NamedType<'a>>> {
+    let (namespace, mut all) = (source.namespace, Vec::new());
+    for ty in Type::builtins() {
+        let schema = match Extension::of_type(ty) {
+            Some(_) => namespace.schema_of_extension_type(ty),
+            None => Some(SYSTEM_SCHEMA),
+        };
+        all.extend(schema.map(|schema| NamedType::new(ty.into(), ty.name(), schema)));
+    }
+    for object in source.objects() {
+        let Some(declared) = object.as_data_type() else { continue };
+        let base = object.domain_value();
+        let default = base.and_then(|value| Some((value.default.as_ref()?, Role::Value(value))));
+        let default = default.map(|default| show_definition(namespace, object, default, false));
+        let own = NamedType::new(declared, object.name.clone(), object.schema);
+        all.push(NamedType { base, default: default.transpose()?, ..own });
+        let array_name = namespace.catalog.array_name(object);
+        all.extend(array(declared).map(|array| NamedType::new(array, array_name, object.schema)));
+    }
+    Ok(all)
+}
+
+fn array(declared: DataType) -> Option<DataType> {
+    let ty = declared.ty.array_if_any()?;
+    Some(DataType { ty, domain: declared.domain.map(Domain::array), ..declared })
 }
 
 fn category(ty: Type) -> Category {
@@ -130,8 +162,12 @@ fn kind(ty: Type) -> char {
 }
 
 /// A name can be subscripted like an array of its bytes.
-fn element(ty: Type) -> Option<Type> {
-    if ty == Type::Name { Some(Type::Char) } else { ty.element() }
+fn element(declared: DataType) -> Option<Oid> {
+    match declared {
+        DataType { domain: Some(domain), .. } => domain.is_array().then(|| domain.id()),
+        DataType { ty: Type::Name, .. } => Some(Type::Char.oid()),
+        DataType { ty, .. } => ty.element().map(Type::oid),
+    }
 }
 
 fn routine(ty: Type, position: usize) -> Value {
@@ -147,9 +183,12 @@ fn labels(object: &Object) -> impl Iterator<Item = (Oid, u32, &str)> {
     labels.zip(1..).map(|(label, number)| (object.id, number, label.as_str()))
 }
 
-/// Returns each cast with its target.
+/// Returns each cast with its target, except for those of extensions.
 fn casts() -> impl Iterator<Item = (Type, &'static Cast)> {
-    Type::SCALARS.iter().flat_map(|to| to.declaration().casts.iter().map(|cast| (*to, cast)))
+    Type::SCALARS
+        .iter()
+        .flat_map(|to| to.declaration().casts.iter().map(|cast| (*to, cast)))
+        .filter(|(_, cast)| cast.oid != 0)
 }
 
 fn locale(collation: &str) -> Option<&str> {

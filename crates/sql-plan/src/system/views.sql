@@ -52,23 +52,29 @@ CREATE VIEW information_schema.columns AS
 SELECT current_database() table_catalog, n.nspname table_schema, c.relname table_name, attname
   column_name, attnum::int ordinal_position,
   CASE attgenerated WHEN '' THEN pg_get_expr(adbin, adrelid) END::varchar column_default,
-  CASE WHEN NOT attnotnull THEN 'YES' ELSE 'NO' END::varchar(3) is_nullable,
-  CASE typcategory WHEN 'A' THEN 'ARRAY' WHEN 'E' THEN 'USER-DEFINED' ELSE format_type(t.oid, NULL)
-    END::varchar data_type,
-  information_schema._pg_char_max_length(t.oid, atttypmod) character_maximum_length,
-  information_schema._pg_char_octet_length(t.oid, atttypmod) character_octet_length,
-  information_schema._pg_numeric_precision(t.oid, atttypmod) numeric_precision,
-  information_schema._pg_numeric_precision_radix(t.oid, atttypmod) numeric_precision_radix,
-  information_schema._pg_numeric_scale(t.oid, atttypmod) numeric_scale,
-  information_schema._pg_datetime_precision(t.oid, atttypmod) datetime_precision,
+  CASE WHEN attnotnull OR d.typnotnull THEN 'NO' ELSE 'YES' END::varchar(3) is_nullable,
+  CASE WHEN t.typcategory = 'A' THEN 'ARRAY' WHEN u.nspname <> 'pg_catalog' THEN 'USER-DEFINED'
+    ELSE format_type(t.oid, NULL) END::varchar data_type,
+  information_schema._pg_char_max_length(t.oid, coalesce(d.typtypmod, atttypmod))
+    character_maximum_length,
+  information_schema._pg_char_octet_length(t.oid, coalesce(d.typtypmod, atttypmod))
+    character_octet_length,
+  information_schema._pg_numeric_precision(t.oid, coalesce(d.typtypmod, atttypmod))
+    numeric_precision,
+  information_schema._pg_numeric_precision_radix(t.oid, coalesce(d.typtypmod, atttypmod))
+    numeric_precision_radix,
+  information_schema._pg_numeric_scale(t.oid, coalesce(d.typtypmod, atttypmod))
+    numeric_scale,
+  information_schema._pg_datetime_precision(t.oid, coalesce(d.typtypmod, atttypmod))
+    datetime_precision,
   NULL::varchar interval_type, NULL::int interval_precision, NULL::name character_set_catalog,
   NULL::name character_set_schema, NULL::name character_set_name,
   CASE WHEN attcollation > 100 THEN current_database() END collation_catalog,
   CASE WHEN attcollation > 100 THEN 'pg_catalog' END::name collation_schema,
   (SELECT collname FROM pg_collation o WHERE o.oid = nullif(attcollation, 100)) collation_name,
-  NULL::name domain_catalog,
-  NULL::name domain_schema, NULL::name domain_name,
-  current_database() udt_catalog, u.nspname udt_schema, typname udt_name,
+  CASE WHEN d.oid IS NOT NULL THEN current_database() END domain_catalog,
+  dn.nspname domain_schema, d.typname domain_name,
+  current_database() udt_catalog, u.nspname udt_schema, t.typname udt_name,
   NULL::name scope_catalog, NULL::name scope_schema, NULL::name scope_name,
   NULL::int maximum_cardinality, attnum::name dtd_identifier, 'NO'::varchar(3) is_self_referencing,
   CASE WHEN attidentity <> '' THEN 'YES' ELSE 'NO' END::varchar(3) is_identity,
@@ -81,7 +87,10 @@ SELECT current_database() table_catalog, n.nspname table_schema, c.relname table
   CASE attgenerated WHEN 's' THEN pg_get_expr(adbin, adrelid) END::varchar generation_expression,
   CASE WHEN relkind = 'r' THEN 'YES' ELSE 'NO' END::varchar(3) is_updatable
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
-  JOIN pg_type t ON t.oid = atttypid JOIN pg_namespace u ON u.oid = typnamespace
+  LEFT JOIN pg_type d ON d.oid = atttypid AND d.typtype = 'd'
+  LEFT JOIN pg_namespace dn ON dn.oid = d.typnamespace
+  JOIN pg_type t ON t.oid = coalesce(d.typbasetype, atttypid)
+  JOIN pg_namespace u ON u.oid = t.typnamespace
   LEFT JOIN pg_attrdef ON adrelid = c.oid AND adnum = attnum
   LEFT JOIN pg_depend ON refobjid = c.oid AND refobjsubid = attnum AND deptype = 'i'
   LEFT JOIN pg_sequence ON seqrelid = objid
@@ -231,21 +240,32 @@ WHERE privilege_type IN ('INSERT', 'SELECT', 'UPDATE', 'REFERENCES');
 CREATE VIEW information_schema.role_column_grants AS
 SELECT * FROM information_schema.column_privileges;
 
--- These are about objects that Palisade lacks.
+-- A view with `WHERE false` is about objects that Palisade lacks.
 
 CREATE VIEW information_schema.attributes AS
-SELECT NULL::name udt_catalog, NULL::name udt_schema, NULL::name udt_name,
-  NULL::name attribute_name, NULL::int ordinal_position, NULL::varchar attribute_default,
-  NULL::varchar(3) is_nullable, NULL::varchar data_type, NULL::int character_maximum_length,
-  NULL::int character_octet_length, NULL::name character_set_catalog,
-  NULL::name character_set_schema, NULL::name character_set_name, NULL::name collation_catalog,
-  NULL::name collation_schema, NULL::name collation_name, NULL::int numeric_precision,
-  NULL::int numeric_precision_radix, NULL::int numeric_scale, NULL::int datetime_precision,
-  NULL::varchar interval_type, NULL::int interval_precision, NULL::name attribute_udt_catalog,
-  NULL::name attribute_udt_schema, NULL::name attribute_udt_name, NULL::name scope_catalog,
-  NULL::name scope_schema, NULL::name scope_name, NULL::int maximum_cardinality,
-  NULL::name dtd_identifier, NULL::varchar(3) is_derived_reference_attribute
-WHERE false;
+SELECT current_database() udt_catalog, n.nspname udt_schema, relname udt_name,
+  attname attribute_name, attnum::int ordinal_position, NULL::varchar attribute_default,
+  CASE WHEN t.typnotnull THEN 'NO' ELSE 'YES' END::varchar(3) is_nullable,
+  CASE WHEN t.typcategory = 'A' THEN 'ARRAY' WHEN u.nspname <> 'pg_catalog' THEN 'USER-DEFINED'
+    ELSE format_type(t.oid, NULL) END::varchar data_type,
+  information_schema._pg_char_max_length(t.oid, atttypmod) character_maximum_length,
+  information_schema._pg_char_octet_length(t.oid, atttypmod) character_octet_length,
+  NULL::name character_set_catalog, NULL::name character_set_schema, NULL::name character_set_name,
+  CASE WHEN attcollation > 100 THEN current_database() END collation_catalog,
+  CASE WHEN attcollation > 100 THEN 'pg_catalog' END::name collation_schema,
+  (SELECT collname FROM pg_collation o WHERE o.oid = nullif(attcollation, 100)) collation_name,
+  information_schema._pg_numeric_precision(t.oid, atttypmod) numeric_precision,
+  information_schema._pg_numeric_precision_radix(t.oid, atttypmod) numeric_precision_radix,
+  information_schema._pg_numeric_scale(t.oid, atttypmod) numeric_scale,
+  information_schema._pg_datetime_precision(t.oid, atttypmod) datetime_precision,
+  NULL::varchar interval_type, NULL::int interval_precision,
+  current_database() attribute_udt_catalog, u.nspname attribute_udt_schema,
+  t.typname attribute_udt_name, NULL::name scope_catalog, NULL::name scope_schema,
+  NULL::name scope_name, NULL::int maximum_cardinality, attnum::name dtd_identifier,
+  'NO'::varchar(3) is_derived_reference_attribute
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
+  JOIN pg_type t ON t.oid = atttypid JOIN pg_namespace u ON u.oid = t.typnamespace
+WHERE relkind = 'c';
 
 CREATE VIEW information_schema.check_constraint_routine_usage AS
 SELECT NULL::name constraint_catalog, NULL::name constraint_schema, NULL::name constraint_name,
@@ -253,9 +273,9 @@ SELECT NULL::name constraint_catalog, NULL::name constraint_schema, NULL::name c
 WHERE false;
 
 CREATE VIEW information_schema.column_domain_usage AS
-SELECT NULL::name domain_catalog, NULL::name domain_schema, NULL::name domain_name,
-  NULL::name table_catalog, NULL::name table_schema, NULL::name table_name, NULL::name column_name
-WHERE false;
+SELECT domain_catalog, domain_schema, domain_name, table_catalog, table_schema, table_name,
+  column_name
+FROM information_schema.columns WHERE domain_name IS NOT NULL;
 
 CREATE VIEW information_schema.column_options AS
 SELECT NULL::name table_catalog, NULL::name table_schema, NULL::name table_name,
@@ -263,15 +283,14 @@ SELECT NULL::name table_catalog, NULL::name table_schema, NULL::name table_name,
 WHERE false;
 
 CREATE VIEW information_schema.domain_constraints AS
-SELECT NULL::name constraint_catalog, NULL::name constraint_schema, NULL::name constraint_name,
-  NULL::name domain_catalog, NULL::name domain_schema, NULL::name domain_name,
-  NULL::varchar(3) is_deferrable, NULL::varchar(3) initially_deferred
-WHERE false;
+SELECT current_database() constraint_catalog, nspname constraint_schema, conname constraint_name,
+  current_database() domain_catalog, nspname domain_schema, typname domain_name,
+  'NO'::varchar(3) is_deferrable, 'NO'::varchar(3) initially_deferred
+FROM pg_constraint JOIN pg_type t ON t.oid = contypid JOIN pg_namespace n ON n.oid = typnamespace;
 
 CREATE VIEW information_schema.domain_udt_usage AS
-SELECT NULL::name udt_catalog, NULL::name udt_schema, NULL::name udt_name,
-  NULL::name domain_catalog, NULL::name domain_schema, NULL::name domain_name
-WHERE false;
+SELECT udt_catalog, udt_schema, udt_name, domain_catalog, domain_schema, domain_name
+FROM information_schema.domains;
 
 CREATE VIEW information_schema.foreign_data_wrapper_options AS
 SELECT NULL::name foreign_data_wrapper_catalog, NULL::name foreign_data_wrapper_name,
@@ -352,9 +371,9 @@ SELECT NULL::name trigger_catalog, NULL::name trigger_schema, NULL::name trigger
 WHERE false;
 
 CREATE VIEW information_schema.user_defined_types AS
-SELECT NULL::name user_defined_type_catalog, NULL::name user_defined_type_schema,
-  NULL::name user_defined_type_name, NULL::varchar user_defined_type_category,
-  NULL::varchar(3) is_instantiable, NULL::varchar(3) is_final, NULL::varchar ordering_form,
+SELECT current_database() user_defined_type_catalog, nspname user_defined_type_schema,
+  relname user_defined_type_name, 'STRUCTURED'::varchar user_defined_type_category,
+  'YES'::varchar(3) is_instantiable, NULL::varchar(3) is_final, NULL::varchar ordering_form,
   NULL::varchar ordering_category, NULL::name ordering_routine_catalog,
   NULL::name ordering_routine_schema, NULL::name ordering_routine_name,
   NULL::varchar reference_type, NULL::varchar data_type, NULL::int character_maximum_length,
@@ -364,7 +383,7 @@ SELECT NULL::name user_defined_type_catalog, NULL::name user_defined_type_schema
   NULL::int numeric_precision_radix, NULL::int numeric_scale, NULL::int datetime_precision,
   NULL::varchar interval_type, NULL::int interval_precision, NULL::name source_dtd_identifier,
   NULL::name ref_dtd_identifier
-WHERE false;
+FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'c';
 
 CREATE VIEW information_schema.user_mapping_options AS
 SELECT NULL::name authorization_identifier, NULL::name foreign_server_catalog,
@@ -382,16 +401,25 @@ SELECT NULL::name table_catalog, NULL::name table_schema, NULL::name table_name,
 WHERE false;
 
 CREATE VIEW information_schema.domains AS
-SELECT NULL::name domain_catalog, NULL::name domain_schema, NULL::name domain_name,
-  NULL::varchar data_type, NULL::int character_maximum_length, NULL::int character_octet_length,
+SELECT current_database() domain_catalog, n.nspname domain_schema, d.typname domain_name,
+  CASE WHEN t.typcategory = 'A' THEN 'ARRAY' WHEN u.nspname <> 'pg_catalog' THEN 'USER-DEFINED'
+    ELSE format_type(t.oid, NULL) END::varchar data_type,
+  information_schema._pg_char_max_length(t.oid, d.typtypmod) character_maximum_length,
+  information_schema._pg_char_octet_length(t.oid, d.typtypmod) character_octet_length,
   NULL::name character_set_catalog, NULL::name character_set_schema, NULL::name character_set_name,
-  NULL::name collation_catalog, NULL::name collation_schema, NULL::name collation_name,
-  NULL::int numeric_precision, NULL::int numeric_precision_radix, NULL::int numeric_scale,
-  NULL::int datetime_precision, NULL::varchar interval_type, NULL::int interval_precision,
-  NULL::varchar domain_default, NULL::name udt_catalog, NULL::name udt_schema, NULL::name udt_name,
-  NULL::name scope_catalog, NULL::name scope_schema, NULL::name scope_name,
-  NULL::int maximum_cardinality, NULL::name dtd_identifier
-WHERE false;
+  CASE WHEN d.typcollation > 100 THEN current_database() END collation_catalog,
+  CASE WHEN d.typcollation > 100 THEN 'pg_catalog' END::name collation_schema,
+  (SELECT collname FROM pg_collation o WHERE o.oid = nullif(d.typcollation, 100)) collation_name,
+  information_schema._pg_numeric_precision(t.oid, d.typtypmod) numeric_precision,
+  information_schema._pg_numeric_precision_radix(t.oid, d.typtypmod) numeric_precision_radix,
+  information_schema._pg_numeric_scale(t.oid, d.typtypmod) numeric_scale,
+  information_schema._pg_datetime_precision(t.oid, d.typtypmod) datetime_precision,
+  NULL::varchar interval_type, NULL::int interval_precision,
+  d.typdefault::varchar domain_default, current_database() udt_catalog, u.nspname udt_schema,
+  t.typname udt_name, NULL::name scope_catalog, NULL::name scope_schema, NULL::name scope_name,
+  NULL::int maximum_cardinality, '1'::name dtd_identifier
+FROM pg_type d JOIN pg_namespace n ON n.oid = d.typnamespace
+  JOIN pg_type t ON t.oid = d.typbasetype JOIN pg_namespace u ON u.oid = t.typnamespace;
 
 CREATE VIEW information_schema.administrable_role_authorizations AS
 SELECT NULL::name grantee, NULL::name role_name, NULL::varchar(3) is_grantable

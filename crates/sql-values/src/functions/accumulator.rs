@@ -6,7 +6,7 @@ use bigdecimal::{BigDecimal, Zero};
 
 use super::{call::Call, declaration::Aggregate, regression::Moments};
 use crate::{
-    decimal,
+    decimal::{self, NonFinite, Numeric},
     encoding::utf8,
     error::Result,
     limits::check_size,
@@ -83,9 +83,10 @@ impl Accumulator {
     /// Floats follow the algorithm of Youngs and Cramer, as in PostgreSQL.
     fn add_to_variance(&mut self, value: &Value, ty: Type) -> Result<()> {
         let Value::Float(number) = *value else {
-            let number = value.numeric();
-            self.value = unchecked_plus(&self.value, number.clone());
-            self.squares = unchecked_plus(&self.squares, number.square());
+            self.value = unchecked_plus(&self.value, value.numeric());
+            if let Numeric::Finite(number) = value.numeric() {
+                self.squares = unchecked_plus(&self.squares, Numeric::Finite(&number.square()));
+            }
             return Ok(());
         };
         self.value = plus(&self.value, value, ty)?;
@@ -135,7 +136,8 @@ impl Accumulator {
             // The addition makes a negative zero positive.
             Value::Float(sum) => ((sum + 0.0) / self.count as f64).into(),
             Value::Interval(sum) => sum.scaled(|part| part / self.count as f64)?.into(),
-            sum => decimal::divide(sum.numeric(), &self.count.into())?.into(),
+            Value::NonFinite(sum) => (*sum).into(),
+            sum => decimal::divide(sum.finite(), &self.count.into())?.into(),
         })
     }
 
@@ -148,9 +150,10 @@ impl Accumulator {
             let variance = squares / divisor as f64;
             return Ok(if takes_root { variance.sqrt() } else { variance }.into());
         }
-        let (count, sum) = (BigDecimal::from(self.count), self.value.numeric());
+        let Numeric::Finite(sum) = self.value.numeric() else { return Ok(NonFinite::NaN.into()) };
+        let count = BigDecimal::from(self.count);
         let numerator =
-            (&count * self.squares.numeric() - sum.square()).with_scale(2 * decimal::scale(sum));
+            (&count * self.squares.finite() - sum.square()).with_scale(2 * decimal::scale(sum));
         if numerator.is_zero() {
             return Ok(BigDecimal::zero().into());
         }
@@ -163,10 +166,13 @@ impl Accumulator {
 }
 
 /// Only the result of an aggregate has to fit `numeric`, so the sums on the way are not checked.
-fn unchecked_plus(sum: &Value, number: BigDecimal) -> Value {
-    let Value::Numeric(sum) = sum else { return number.into() };
-    let scale = decimal::scale(sum).max(decimal::scale(&number));
-    let total = &**sum + number;
+fn unchecked_plus(sum: &Value, number: Numeric<'_>) -> Value {
+    let Some(sum) = sum.non_null().map(Value::numeric) else { return number.into() };
+    let (Numeric::Finite(sum), Numeric::Finite(number)) = (sum, number) else {
+        return NonFinite::of(sum.as_operand() + number.as_operand()).into();
+    };
+    let scale = decimal::scale(sum).max(decimal::scale(number));
+    let total = sum + number;
     if decimal::scale(&total) == scale { total } else { total.with_scale(scale) }.into()
 }
 
@@ -179,6 +185,6 @@ fn plus(sum: &Value, value: &Value, ty: Type) -> Result<Value> {
             checked_float(sum + value.float(), ty, may_be_infinite, true)?.into()
         }
         Value::Interval(sum) => sum.plus(value.interval())?.into(),
-        _ => unchecked_plus(sum, value.numeric().clone()),
+        _ => unchecked_plus(sum, value.numeric()),
     })
 }

@@ -42,6 +42,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2142 min(value: Timestamp) -> Timestamp => MIN;
         2143 min(value: Timestamptz) -> Timestamptz => MIN;
         2144 min(value: Interval) -> Interval => MIN;
+        2140 min(value: Timetz) -> Timetz => MIN;
+        3565 min(value: Inet) -> Inet => MIN;
+        0 min(value: Citext) -> Citext => MIN;
         2051 min(value: AnyArray) -> AnyArray => MIN;
         3527 min(value: AnyEnum) -> AnyEnum => MIN;
         2117 max(value: Int2) -> Int2 => MAX;
@@ -58,6 +61,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2126 max(value: Timestamp) -> Timestamp => MAX;
         2127 max(value: Timestamptz) -> Timestamptz => MAX;
         2128 max(value: Interval) -> Interval => MAX;
+        2124 max(value: Timetz) -> Timetz => MAX;
+        3564 max(value: Inet) -> Inet => MAX;
+        0 max(value: Citext) -> Citext => MAX;
         2050 max(value: AnyArray) -> AnyArray => MAX;
         3526 max(value: AnyEnum) -> AnyEnum => MAX;
 
@@ -75,6 +81,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         6166 bit_xor(value: Int8) -> Int8 => XOR;
 
         2335 array_agg(value: AnyNonArray) -> AnyArray => ARRAY;
+        4053 array_agg(value: AnyArray) -> AnyArray => STACK;
         3538 string_agg(value: Text, separator: Text) -> Text => Join;
         3545 string_agg(value: Bytea, separator: Bytea) -> Bytea => Join;
 
@@ -128,9 +135,6 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2827 covar_pop(y: Float8, x: Float8) -> Float8 => Pairs(|all| Some(all.xy / all.count));
         2828 covar_samp(y: Float8, x: Float8) -> Float8 => Pairs(Moments::sample_covariance);
     }
-    Immutable Unsupported {
-        4053 array_agg(a: AnyArray) -> AnyArray => ();
-    }
 };
 
 /// Of equal values such as `1.0` and `1.00`, these return the last one.
@@ -142,6 +146,7 @@ const OR: Aggregate = Fold(|all, next| (all.int() | next.int()).into());
 const XOR: Aggregate = Fold(|all, next| (all.int() ^ next.int()).into());
 
 const ARRAY: Aggregate = Collect(|call| Ok(Value::Array(call.arguments.into())));
+const STACK: Aggregate = Collect(|call| Value::stack_rows(call.arguments));
 
 const POPULATION_VARIANCE: Aggregate = Variance { is_sample: false, takes_root: false };
 const SAMPLE_VARIANCE: Aggregate = Variance { is_sample: true, takes_root: false };

@@ -1,7 +1,5 @@
 //! Functions of arrays.
 
-use std::{iter, ops::RangeInclusive, slice};
-
 use super::{
     call::{Call, Typed},
     declaration::{Column, Function},
@@ -11,22 +9,24 @@ use crate::{
     error::{Result, unsupported},
     functions,
     limits::{check_size, check_work},
-    types::{Record, Type, Value, row_bytes},
+    types::{Bounds, Dimension, Record, Type, Value, row_bytes, slice},
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
         3179 cardinality(array: AnyArray) -> Int4 => array.len();
-        748 array_ndims(array: AnyArray) -> Int4 => subscripts(call, 1).map(|_| 1);
+        748 array_ndims(array: AnyArray) -> Int4
+            => (!array.is_empty()).then(|| dimensions(call).len());
         2176 array_length(array: AnyArray, dimension: Int4) -> Int4
-            => subscripts(call, dimension).map(|_| array.len());
+            => numbered_dimension(call, dimension).map(|found| found.length);
         2091 array_lower(array: AnyArray, dimension: Int4) -> Int4
-            => subscripts(call, dimension).map(|all| *all.start());
+            => numbered_dimension(call, dimension).map(|found| found.lower);
         2092 array_upper(array: AnyArray, dimension: Int4) -> Int4
-            => subscripts(call, dimension).map(|all| *all.end());
-        747 array_dims(array: AnyArray) -> Text
-            => subscripts(call, 1).map(|all| format!("[{}:{}]", all.start(), all.end()));
-        6172 trim_array(array: AnyArray, count: Int4) -> AnyArray => without_last(array, count)?;
+            => numbered_dimension(call, dimension).map(Dimension::upper);
+        747 array_dims(array: AnyArray) -> Text => (!array.is_empty())
+            .then(|| dimensions(call).iter().map(Dimension::to_string).collect::<String>());
+        6172 trim_array(array: AnyArray, count: Int4) -> AnyArray
+            => without_last(&call.arguments[0], count)?;
         2748 arraycontains(a: AnyArray, b: AnyArray) -> Bool, operator(2751, "@>")
             => common(b, a)? == b.len();
         2749 arraycontained(a: AnyArray, b: AnyArray) -> Bool, operator(2752, "<@")
@@ -37,28 +37,28 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable CalledOnNull {
         383 array_cat(a: CompatibleArray, b: CompatibleArray)
             -> CompatibleArray, operator(375, "||")
-            => a.or(b).map(|_| concatenate(a, b)).transpose()?;
+            => concatenate(&call.arguments[0], &call.arguments[1])?;
         378 array_append(array: CompatibleArray, element: Compatible)
             -> CompatibleArray, operator(349, "||")
-            => concatenate(array, Some(only(element)))?;
+            => extended(&call.arguments[0], &[], &call.arguments[1..])?;
         379 array_prepend(element: Compatible, array: CompatibleArray)
             -> CompatibleArray, operator(374, "||")
-            => concatenate(Some(only(element)), array)?;
+            => extended(&call.arguments[1], &call.arguments[..1], &[])?;
         3277 array_position(array: CompatibleArray, element: Compatible) -> Int4
-            => positions(call).next();
+            => positions(call)?.next();
         3278 array_position(array: CompatibleArray, element: Compatible, start: Int4) -> Int4
             => position_from(call, start)?;
         3279 array_positions(array: CompatibleArray, element: Compatible) -> [Int4]
             => array.map(|_| all_positions(call)).transpose()?;
         3168 array_replace(array: CompatibleArray, old: Compatible, new: Compatible)
             -> CompatibleArray
-            => array.map(|array| replaced(call, array, or_null(old), or_null(new))).transpose()?;
+            => array.map(|_| replaced(call, or_null(old), or_null(new))).transpose()?;
         1193 array_fill(element: AnyElement, lengths: [Int4]) -> AnyArray
-            => filled(element, lengths)?;
+            => filled(or_null(element), &call.arguments[1], None)?;
         1286 array_fill(element: AnyElement, lengths: [Int4], lower_bounds: [Int4]) -> AnyArray
-            => filled_from(element, lengths, lower_bounds)?;
+            => filled(or_null(element), &call.arguments[1], Some(&call.arguments[2]))?;
         3167 array_remove(array: CompatibleArray, element: Compatible) -> CompatibleArray
-            => array.map(|array| without(array, element));
+            => array.map(|_| without(call, or_null(element))).transpose()?;
         394 string_to_array(text: Text, separator: Text) -> [Text]
             => text.map(|text| split_to_array(text, separator, None)).transpose()?;
         376 string_to_array(text: Text, separator: Text, null_text: Text) -> [Text]
@@ -75,25 +75,34 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Set {
         2331 unnest(array: AnyArray) -> AnyElement => Vec::from(array);
         1192 generate_subscripts(array: AnyArray, dimension: Int4) -> Int4
-            => subscripts(call, dimension).into_iter().flatten();
+            => subscripts(call, dimension, false);
         1191 generate_subscripts(array: AnyArray, dimension: Int4, reverse: Bool) -> Int4
-            => ordered_subscripts(call, dimension, reverse);
+            => subscripts(call, dimension, reverse);
         13208 _pg_expandarray(array: AnyArray) -> Record, columns(NUMBERED), in_information_schema()
             => numbered(call, array)?;
+    }
+    Immutable SetCalledOnNull {
+        6160 string_to_table(text: Text, separator: Text) -> Text
+            => split_to_array(text.unwrap_or(""), separator, None)?.array().to_vec();
+        6161 string_to_table(text: Text, separator: Text, null_text: Text) -> Text
+            => split_to_array(text.unwrap_or(""), separator, null_text)?.array().to_vec();
     }
 };
 
 const NUMBERED: &[Column] = &[Column { name: "x", ty: None }, Column::new("n", Type::Int4)];
 
-/// Returns the subscripts of the first argument in a dimension. An empty array has no dimension.
-fn subscripts(call: &Call<'_>, dimension: i64) -> Option<RangeInclusive<i64>> {
-    let Typed { value, ty } = call.typed(0);
-    let (first, length) = (ty.first_subscript(), value.array().len() as i64);
-    (dimension == 1 && length > 0).then_some(first..=first + length - 1)
+/// Returns the dimensions of the first argument.
+fn dimensions(call: &Call<'_>) -> Vec<Dimension> {
+    call.types[0].dimensions_of(&call.arguments[0])
 }
 
-fn ordered_subscripts(call: &Call<'_>, dimension: i64, is_reversed: bool) -> Vec<i64> {
-    let all = subscripts(call, dimension).into_iter().flatten();
+/// The first dimension has the number 1.
+fn numbered_dimension(call: &Call<'_>, number: i64) -> Option<Dimension> {
+    dimensions(call).get(usize::try_from(number - 1).ok()?).copied()
+}
+
+fn subscripts(call: &Call<'_>, number: i64, is_reversed: bool) -> Vec<i64> {
+    let all = numbered_dimension(call, number).into_iter().flat_map(|all| all.lower..=all.upper());
     if is_reversed { all.rev().collect() } else { all.collect() }
 }
 
@@ -107,15 +116,42 @@ fn or_null(element: Option<&Value>) -> &Value {
     element.unwrap_or(&Value::Null)
 }
 
-fn only(element: Option<&Value>) -> &[Value] {
-    slice::from_ref(or_null(element))
+/// Returns the first subscript of an array, or `None` if it has several dimensions.
+fn lower_bound_of_list(array: &Value) -> Option<i64> {
+    match array.dimensions()[..] {
+        [] => Some(1),
+        [only] => Some(only.lower),
+        _ => None,
+    }
 }
 
-/// A NULL counts as an empty array.
-fn concatenate(first: Option<&[Value]>, second: Option<&[Value]>) -> Result<Value> {
-    let (first, second) = (first.unwrap_or_default(), second.unwrap_or_default());
-    check_size(row_bytes(first) + row_bytes(second))?;
-    Ok(first.iter().chain(second).collect())
+fn list_from(lower: i64, elements: Vec<Value>) -> Result<Value> {
+    Value::with_dimensions(vec![Dimension { lower, length: elements.len() }], elements)
+}
+
+/// Adds elements at both ends of an array, which keeps its first subscript. NULL counts as empty.
+fn extended(array: &Value, before: &[Value], after: &[Value]) -> Result<Value> {
+    let Some(lower) = lower_bound_of_list(array) else {
+        fail!(DataException, "argument must be empty or one-dimensional array")
+    };
+    list_from(lower, [before, array.array(), after].concat())
+}
+
+/// Joins arrays along their first dimension. One with a dimension less is one part of the other.
+fn concatenate(first: &Value, second: &Value) -> Result<Value> {
+    let (left, right) = (first.dimensions(), second.dimensions());
+    let (mut dimensions, added) = match (&left[..], &right[..]) {
+        ([], []) => return Ok(first.non_null().unwrap_or(second).clone()),
+        ([], _) => return Ok(second.clone()),
+        (_, []) => return Ok(first.clone()),
+        ([_, inner @ ..], [outer, other @ ..]) if inner == other => (left.clone(), outer.length),
+        ([_, inner @ ..], _) if inner == right => (left.clone(), 1),
+        (_, [_, inner @ ..]) if inner == left => (right.clone(), 1),
+        _ => fail!(ArraySubscript, "cannot concatenate incompatible arrays"),
+    };
+    dimensions[0].length += added;
+    check_size(row_bytes(first.array()) + row_bytes(second.array()))?;
+    Value::with_dimensions(dimensions, [first.array(), second.array()].concat())
 }
 
 /// Fails if the first argument has elements, and their type has no equality.
@@ -124,85 +160,88 @@ fn check_comparable(call: &Call<'_>) -> Result<()> {
 }
 
 /// Returns the subscripts at which the first argument has the second. NULL equals NULL here.
-fn positions<'a>(call: &Call<'a>) -> impl Iterator<Item = i64> + 'a {
-    let (array, wanted) = (call.arguments[0].array(), &call.arguments[1]);
-    (1..).zip(array).filter(move |(_, element)| *element == wanted).map(|(subscript, _)| subscript)
+fn positions<'a>(call: &Call<'a>) -> Result<impl Iterator<Item = i64> + 'a> {
+    let (array, wanted) = (&call.arguments[0], &call.arguments[1]);
+    let Some(lower) = lower_bound_of_list(array) else {
+        return unsupported("searching for elements in multidimensional arrays");
+    };
+    let found = (lower..).zip(array.array()).filter(move |(_, element)| *element == wanted);
+    Ok(found.map(|(subscript, _)| subscript))
 }
 
 fn all_positions(call: &Call<'_>) -> Result<Value> {
     check_comparable(call)?;
-    Ok(positions(call).collect())
+    Ok(positions(call)?.collect())
 }
 
 fn position_from(call: &Call<'_>, start: Option<i64>) -> Result<Option<i64>> {
-    let array = call.arguments[0].array();
+    let (array, mut positions) = (call.arguments[0].array(), positions(call)?);
     // PostgreSQL returns these results before it checks the start.
     if array.is_empty() || call.arguments[1].is_null() && !array.iter().any(Value::is_null) {
         return Ok(None);
     }
     let Some(start) = start else { fail!(NullNotAllowed, "initial position must not be null") };
     check_comparable(call)?;
-    Ok(positions(call).find(|subscript| *subscript >= start))
+    Ok(positions.find(|subscript| *subscript >= start))
 }
 
-fn replaced(call: &Call<'_>, array: &[Value], old: &Value, new: &Value) -> Result<Value> {
+fn replaced(call: &Call<'_>, old: &Value, new: &Value) -> Result<Value> {
     check_comparable(call)?;
-    let elements = array.iter().map(|element| if element == old { new } else { element });
-    check_size(elements.clone().map(Value::memory_bytes).sum())?;
-    Ok(elements.collect())
+    let mut bytes = 0;
+    call.arguments[0].map_elements(|element| {
+        let element = if element == old { new } else { element };
+        bytes += element.memory_bytes();
+        check_size(bytes).map(|()| element.clone())
+    })
 }
 
-fn without_last(array: &[Value], count: i64) -> Result<Value> {
-    let length = array.len();
-    match usize::try_from(count) {
-        Ok(count) if count <= length => Ok(array[..length - count].iter().collect()),
-        _ => fail!(ArraySubscript, "number of elements to trim must be between 0 and {length}"),
+fn without_last(array: &Value, count: i64) -> Result<Value> {
+    let outer = array.dimensions().first().copied().unwrap_or(Dimension::from_one(0));
+    let length = outer.length;
+    if !(0..=length as i64).contains(&count) {
+        fail!(ArraySubscript, "number of elements to trim must be between 0 and {length}");
     }
+    slice(array, &[Bounds { lower: None, upper: Some(outer.upper() - count) }])
 }
 
 /// Returns the lengths or the lower bounds for `array_fill`, with one for each dimension.
-fn dimensions(numbers: Option<&[Value]>) -> Result<Vec<i64>> {
-    match numbers {
-        None => fail!(NullNotAllowed, "dimension array or low bound array cannot be null"),
-        Some(numbers) if numbers.iter().any(Value::is_null) => {
-            fail!(NullNotAllowed, "dimension values cannot be null")
-        }
-        Some(numbers) => Ok(numbers.iter().map(Value::int).collect()),
+fn numbers_of_dimensions(numbers: &Value) -> Result<Vec<i64>> {
+    if numbers.is_null() {
+        fail!(NullNotAllowed, "dimension array or low bound array cannot be null");
     }
-}
-
-fn filled(element: Option<&Value>, lengths: Option<&[Value]>) -> Result<Value> {
-    let (element, lengths) = (or_null(element), dimensions(lengths)?);
-    let length = match lengths[..] {
-        _ if lengths.iter().any(|length| *length < 0) => {
-            fail!(LimitExceeded, "the length of an array must not be negative")
-        }
-        [length] => length as usize,
-        _ if lengths.is_empty() || lengths.contains(&0) => 0,
-        _ => return unsupported("an array with several dimensions"),
-    };
-    check_size(length.saturating_mul(element.memory_bytes()))?;
-    Ok(iter::repeat_n(element, length).collect())
-}
-
-fn filled_from(
-    element: Option<&Value>,
-    lengths: Option<&[Value]>,
-    lower_bounds: Option<&[Value]>,
-) -> Result<Value> {
-    let lower_bounds = dimensions(lower_bounds)?;
-    if lower_bounds.len() != dimensions(lengths)?.len() {
+    if numbers.dimensions().len() > 1 {
         fail!(ArraySubscript, "wrong number of array subscripts");
     }
-    let array = filled(element, lengths)?;
-    if !array.array().is_empty() && lower_bounds != [1] {
-        return unsupported("an array with its own lower bound");
+    if numbers.array().iter().any(Value::is_null) {
+        fail!(NullNotAllowed, "dimension values cannot be null");
     }
-    Ok(array)
+    Ok(numbers.array().iter().map(Value::int).collect())
 }
 
-fn without(array: &[Value], unwanted: Option<&Value>) -> Value {
-    array.iter().filter(|element| *element != or_null(unwanted)).collect()
+fn filled(element: &Value, lengths: &Value, lower_bounds: Option<&Value>) -> Result<Value> {
+    let lengths = numbers_of_dimensions(lengths)?;
+    let lower_bounds = lower_bounds.map_or(Ok(vec![1; lengths.len()]), numbers_of_dimensions)?;
+    if lower_bounds.len() != lengths.len() {
+        fail!(ArraySubscript, "wrong number of array subscripts");
+    }
+    let mut dimensions = Vec::new();
+    for (lower, length) in lower_bounds.into_iter().zip(lengths) {
+        let Ok(length) = usize::try_from(length) else {
+            fail!(LimitExceeded, "the length of an array must not be negative")
+        };
+        dimensions.push(Dimension { lower, length });
+    }
+    let count = Dimension::count_elements(&dimensions)?;
+    check_size(count.saturating_mul(element.memory_bytes()))?;
+    Value::with_dimensions(dimensions, vec![element.clone(); count])
+}
+
+fn without(call: &Call<'_>, unwanted: &Value) -> Result<Value> {
+    let array = &call.arguments[0];
+    let Some(lower) = lower_bound_of_list(array) else {
+        return unsupported("removing elements from multidimensional arrays");
+    };
+    list_from(lower, array.array().iter().filter(|element| *element != unwanted).cloned().collect())
 }
 
 /// Without a separator, each character is an element.

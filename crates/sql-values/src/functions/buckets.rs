@@ -1,10 +1,15 @@
 //! `width_bucket`, which returns the number of a value's bucket in a histogram. The bucket 0 lies
 //! before the first bound, and one more bucket lies behind the last.
 
-use bigdecimal::{BigDecimal, ToPrimitive};
+use bigdecimal::ToPrimitive;
 
 use super::{call::Call, declaration::Function};
-use crate::{decimal, error::Result, functions, types::Value};
+use crate::{
+    decimal::{self, Numeric},
+    error::Result,
+    functions,
+    types::Value,
+};
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
@@ -35,13 +40,18 @@ fn outer_bucket<T: PartialOrd + Copy>(x: T, first: T, last: T, count: i64) -> Re
     })
 }
 
-fn float_bucket(x: f64, first: f64, last: f64, count: i64) -> Result<i64> {
+fn check_finite(x: f64, first: f64, last: f64) -> Result<()> {
     if x.is_nan() || first.is_nan() || last.is_nan() {
         fail!(InvalidBucket, "operand, lower bound, and upper bound cannot be NaN");
     }
     if first.is_infinite() || last.is_infinite() {
         fail!(InvalidBucket, "lower and upper bounds must be finite");
     }
+    Ok(())
+}
+
+fn float_bucket(x: f64, first: f64, last: f64, count: i64) -> Result<i64> {
+    check_finite(x, first, last)?;
     if let Some(bucket) = outer_bucket(x, first, last, count)? {
         return Ok(bucket);
     }
@@ -50,14 +60,16 @@ fn float_bucket(x: f64, first: f64, last: f64, count: i64) -> Result<i64> {
 }
 
 fn numeric_bucket(
-    x: &BigDecimal,
-    first: &BigDecimal,
-    last: &BigDecimal,
+    x: Numeric<'_>,
+    first: Numeric<'_>,
+    last: Numeric<'_>,
     count: i64,
 ) -> Result<i64> {
+    check_finite(x.as_operand(), first.as_operand(), last.as_operand())?;
     if let Some(bucket) = outer_bucket(x, first, last, count)? {
         return Ok(bucket);
     }
+    let [x, first, last] = [x, first, last].map(|number| number.finite().expect("it is bounded"));
     let (offset, width) = (decimal::subtract(x, first)?, decimal::subtract(last, first)?);
     let before = decimal::divide(&decimal::multiply(&offset, &count.into())?, &width)?;
     Ok(before.with_scale(0).to_i64().expect("it is at most the count") + 1)
@@ -65,6 +77,9 @@ fn numeric_bucket(
 
 /// The thresholds should be sorted. For others, the result follows from the order of the probes.
 fn bucket_among(call: &Call<'_>, x: &Value, thresholds: &[Value]) -> Result<usize> {
+    if call.arguments[1].dimensions().len() > 1 {
+        fail!(ArraySubscript, "thresholds must be one-dimensional array");
+    }
     if thresholds.iter().any(Value::is_null) {
         fail!(NullNotAllowed, "thresholds array must not contain NULLs");
     }

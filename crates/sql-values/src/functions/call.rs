@@ -3,6 +3,7 @@
 use std::{borrow::Cow, ops::Range};
 
 use crate::{
+    characters::CharacterRules,
     error::Result,
     types::{Context, Row, Style, Type, Value, cast, checked_integer},
 };
@@ -21,6 +22,8 @@ pub struct Call<'a> {
     pub result: Type,
     /// True if one array has all arguments of a variadic parameter.
     pub is_packed: bool,
+    /// The meaning of the characters beyond ASCII.
+    pub rules: CharacterRules,
     /// The session and the catalog.
     pub context: &'a dyn Context,
 }

@@ -127,6 +127,26 @@ pub(super) const FUNCTIONS: &[Function] = comparisons! {
         3240 4043 jsonb_eq, 3241 4038 jsonb_ne, 3242 4039 jsonb_lt,
         3244 4041 jsonb_le, 3243 4040 jsonb_gt, 3245 4042 jsonb_ge,
     }
+    Timetz Timetz {
+        1550 1352 timetz_eq, 1551 1353 timetz_ne, 1552 1354 timetz_lt,
+        1553 1355 timetz_le, 1554 1357 timetz_gt, 1555 1356 timetz_ge,
+    }
+    Inet Inet {
+        1201 920 network_eq, 1202 925 network_ne, 1203 921 network_lt,
+        1204 922 network_le, 1205 923 network_gt, 1206 924 network_ge,
+    }
+    Bit Bit {
+        1784 1581 biteq, 1785 1582 bitne, 1786 1595 bitlt,
+        1788 1594 bitle, 1787 1593 bitgt, 1789 1592 bitge,
+    }
+    Varbit Varbit {
+        1804 1666 varbiteq, 1805 1667 varbitne, 1806 1671 varbitlt,
+        1808 1670 varbitle, 1807 1669 varbitgt, 1809 1668 varbitge,
+    }
+    Citext Citext {
+        0 0 citext_eq, 0 0 citext_ne, 0 0 citext_lt,
+        0 0 citext_le, 0 0 citext_gt, 0 0 citext_ge,
+    }
     AnyArray AnyArray {
         1070 744 array_eq, 1071 390 array_ne, 1072 391 array_lt,
         1074 393 array_le, 1073 392 array_gt, 1075 396 array_ge,

@@ -33,6 +33,8 @@ pub struct Function {
     pub follows_arguments: bool,
     /// True if it can read any descriptor, so that a plan relies on the whole catalog.
     pub reads_catalog: bool,
+    /// True if its result depends on the [rules](Call::rules) for characters beyond ASCII.
+    pub classifies_characters: bool,
     /// True with the attribute `named()`.
     has_argument_names: bool,
     /// True if it is written without parentheses, such as `CURRENT_DATE`.
@@ -66,6 +68,7 @@ impl Function {
             operator: None,
             follows_arguments: false,
             reads_catalog: false,
+            classifies_characters: false,
             has_argument_names: false,
             is_keyword: false,
             is_in_information_schema: false,
@@ -115,6 +118,17 @@ impl Function {
     }
 }
 
+/// Marks all functions of a table as those that
+/// [classify characters](Function::classifies_characters).
+pub(super) const fn classifying_characters<const N: usize>(table: &[Function; N]) -> [Function; N] {
+    let (mut marked, mut position) = (*table, 0);
+    while position < N {
+        marked[position].classifies_characters = true;
+        position += 1;
+    }
+    marked
+}
+
 /// An extension of PostgreSQL that is built in.
 #[derive(Debug)]
 pub struct Extension {
@@ -124,6 +138,8 @@ pub struct Extension {
     pub version: &'static str,
     /// The one that it has when it is created.
     pub comment: &'static str,
+    /// The type that it adds to its schema.
+    pub ty: Option<Type>,
 }
 
 impl Function {
@@ -233,6 +249,8 @@ pub enum Body {
     CalledOnNull(Scalar),
     /// It returns a set, which is empty if an argument is NULL.
     Set(fn(&Call<'_>) -> Result<Values>),
+    /// It returns a set for any arguments.
+    SetCalledOnNull(fn(&Call<'_>) -> Result<Values>),
     /// An [`Accumulator`](super::Accumulator) computes it from the rows of a group.
     Aggregate(Aggregate),
     /// It needs `OVER`.
@@ -245,6 +263,11 @@ pub enum Body {
 }
 
 impl Body {
+    /// Returns true if it returns a set.
+    pub fn is_set(self) -> bool {
+        matches!(self, Self::Set(_) | Self::SetCalledOnNull(_))
+    }
+
     /// Returns true if an argument that is NULL makes the result NULL or empty, without a call.
     pub fn is_strict(self) -> bool {
         matches!(self, Self::Strict(_) | Self::Set(_) | Self::Effect(_))
@@ -303,5 +326,6 @@ pub enum Effect {
     Lock { waits: bool, is_of_session: bool },
     Unlock,
     UnlockAll,
+    DatabaseSize,
     Size { of_own: bool, of_indexes: bool },
 }

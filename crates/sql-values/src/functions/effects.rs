@@ -30,6 +30,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2890 pg_advisory_unlock(key1: Int4, key2: Int4) -> Bool => Effect::Unlock;
         2892 pg_advisory_unlock_all() -> Void => Effect::UnlockAll;
 
+        2324 pg_database_size(database: Oid) -> Int8 => Effect::DatabaseSize;
+        2168 pg_database_size(database: Name) -> Int8 => Effect::DatabaseSize;
         2325 pg_relation_size(relation: Regclass) -> Int8, reads_catalog() => OWN_SIZE;
         2997 pg_table_size(table: Regclass) -> Int8, reads_catalog() => OWN_SIZE;
         2998 pg_indexes_size(table: Regclass) -> Int8, reads_catalog() => INDEXES_SIZE;

@@ -6,19 +6,34 @@ use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use super::declaration::{Effect, Extension, Function};
-use crate::{error::Result, functions};
+use crate::{error::Result, functions, types::Type};
 
 const UUID: &Extension = &Extension {
     name: "uuid-ossp",
     version: "1.1",
     comment: "generate universally unique identifiers (UUIDs)",
+    ty: None,
 };
 
 const CRYPTO: &Extension =
-    &Extension { name: "pgcrypto", version: "1.3", comment: "cryptographic functions" };
+    &Extension { name: "pgcrypto", version: "1.3", comment: "cryptographic functions", ty: None };
+
+const CITEXT: &Extension = &Extension {
+    name: "citext",
+    version: "1.6",
+    comment: "data type for case-insensitive character strings",
+    ty: Some(Type::Citext),
+};
 
 /// All that can be created.
-pub const EXTENSIONS: &[&Extension] = &[CRYPTO, UUID];
+pub const EXTENSIONS: &[&Extension] = &[CITEXT, CRYPTO, UUID];
+
+impl Extension {
+    /// Returns the extension that has a type, or the elements of an array.
+    pub fn of_type(ty: Type) -> Option<&'static Self> {
+        EXTENSIONS.iter().copied().find(|extension| extension.ty == Some(ty.scalar()))
+    }
+}
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {

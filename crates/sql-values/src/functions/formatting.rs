@@ -8,7 +8,7 @@ use super::{
     strings::try_join,
 };
 use crate::{
-    decimal,
+    decimal::{self, Numeric},
     error::Result,
     functions,
     keywords::{quote_identifier, quote_literal},
@@ -20,7 +20,10 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1282 quote_ident(name: Text) -> Text => quote_identifier(name);
         1283 quote_literal(text: Text) -> Text => quote_literal(text);
         2288 pg_size_pretty(bytes: Int8) -> Text => pretty_size(&bytes.into())?;
-        3166 pg_size_pretty(bytes: Numeric) -> Text => pretty_size(bytes)?;
+        3166 pg_size_pretty(bytes: Numeric) -> Text => match bytes {
+            Numeric::Finite(bytes) => pretty_size(bytes)?,
+            Numeric::NonFinite(bytes) => format!("{} bytes", bytes.text()),
+        };
     }
     Immutable CalledOnNull {
         438 num_nulls(values: [..Any]) -> Int4 => nulls(values);

@@ -8,7 +8,7 @@ use super::{
 use crate::{
     error::Result,
     functions, json,
-    types::{Record, Style, Type, Value},
+    types::{Dimension, Record, Style, Type, Value},
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -79,6 +79,10 @@ fn convert_with_lines(call: &Call<'_>, is_pretty: bool) -> Result<Value> {
 }
 
 fn object_of_pairs(call: &Call<'_>, keys_and_values: &[Value]) -> Result<Value> {
+    match call.arguments[0].dimensions()[..] {
+        [] | [_] | [_, Dimension { length: 2, .. }] => {}
+        _ => fail!(ArraySubscript, "array must have one dimension, or two columns"),
+    }
     let (pairs, []) = keys_and_values.as_chunks() else {
         fail!(ArraySubscript, "array must have even number of elements")
     };
@@ -86,7 +90,7 @@ fn object_of_pairs(call: &Call<'_>, keys_and_values: &[Value]) -> Result<Value> 
 }
 
 fn object_of_arrays(call: &Call<'_>, keys: &[Value], values: &[Value]) -> Result<Value> {
-    if keys.len() != values.len() {
+    if keys.len() != values.len() || call.arguments.iter().any(|list| list.dimensions().len() > 1) {
         fail!(ArraySubscript, "mismatched array dimensions");
     }
     object_of_texts(call, keys.iter().zip(values))
@@ -167,7 +171,7 @@ fn encode(call: &Call<'_>, Typed { value, ty }: Typed<'_>) -> Result<String> {
         (Value::Null | Value::Numeric(_), _)
         | (_, Type::Int2 | Type::Int4 | Type::Int8 | Type::Json | Type::Jsonb) => text()?.into(),
         (Value::Float(number), _) if number.is_finite() => text()?.into(),
-        (Value::Array(_), _) => encode_array(call, Typed { value, ty }, ",")?,
+        (Value::Array(_) | Value::Shaped(_), _) => encode_array(call, Typed { value, ty }, ",")?,
         (Value::Record(record), _) => encode_record(call, record, ",")?,
         (_, Type::Bool) => value.is_true().to_string(),
         (_, Type::Date) => json::quote(&ty.format_text(value, &Style::DEFAULT)?),
@@ -181,8 +185,24 @@ fn encode(call: &Call<'_>, Typed { value, ty }: Typed<'_>) -> Result<String> {
 
 fn encode_array(call: &Call<'_>, array: Typed<'_>, separator: &str) -> Result<String> {
     let ty = array.ty.element().expect("the value has this type");
-    let elements = array.value.array().iter().map(|value| encode(call, Typed { value, ty }));
-    Ok(format!("[{}]", try_join(separator, elements)?))
+    encode_list(call, array.value.array(), &array.value.dimensions(), ty, separator)
+}
+
+/// Only the outermost list has the separator.
+fn encode_list(
+    call: &Call<'_>,
+    elements: &[Value],
+    dimensions: &[Dimension],
+    ty: Type,
+    separator: &str,
+) -> Result<String> {
+    let inner = dimensions.get(1..).unwrap_or_default();
+    let parts = elements.chunks(inner.iter().map(|dimension| dimension.length).product());
+    let texts = parts.map(|part| match inner {
+        [] => encode(call, Typed { value: &part[0], ty }),
+        _ => encode_list(call, part, inner, ty, ","),
+    });
+    Ok(format!("[{}]", try_join(separator, texts)?))
 }
 
 fn encode_record(call: &Call<'_>, record: &Record, separator: &str) -> Result<String> {

@@ -5,7 +5,7 @@ use crate::{
     error::Result,
     functions,
     json::{self, Json, Member},
-    limits::check_work,
+    limits::{check_size, check_work},
     types::Value,
 };
 
@@ -171,6 +171,49 @@ fn changed(text: &str, path: &[Value], change: Change<'_>) -> Result<Value> {
         Json::Object(members) => Json::Object(change_member(members, step, change)?),
         Json::Array(elements) => Json::Array(change_element(elements, index_of(step)?, change)),
         scalar => scalar,
+    })
+}
+
+/// Returns a `jsonb` in which a path leads to a new value, as after `SET json['a'][0] = new`.
+///
+/// A missing part of the path becomes an array if its subscript is an integer, and else an object.
+/// Nulls fill an array up to the subscript.
+///
+/// # Errors
+///
+/// `22023` if the path leads through a scalar, and `22P02` for a name as the subscript of an array.
+pub fn with_json_part(json: &Value, path: &[Value], new: &Value) -> Result<Value> {
+    json::check_depth(path.len())?;
+    let text = json.non_null().map(Value::text);
+    check_work(text.map_or(0, str::len), path.len().pow(2))?;
+    with_part(text, path, new.non_null().map_or("null", Value::text))
+}
+
+fn with_part(text: Option<&str>, path: &[Value], new: &str) -> Result<Value> {
+    let Some((step, rest)) = path.split_first() else { return Ok(Value::Jsonb(new.into())) };
+    let name = if let Value::Int(index) = step { &index.to_string() } else { step.text() };
+    let empty = if let Value::Int(_) = step { "[]" } else { "{}" };
+    let json = Json::open(text.unwrap_or(empty))?;
+    let old = match &json {
+        Json::Array(_) => json.element(index_of(name)?),
+        Json::Object(_) => json.member(name),
+        _ => fail!(InvalidParameter, "cannot replace existing key"),
+    };
+    let part = with_part(old, rest, new)?;
+    let change = Change::Set { replacement: part.text(), create_if_missing: true };
+    jsonb(match json {
+        Json::Array(mut elements) => {
+            let index = index_of(name)?;
+            if index < -(elements.len() as i64) {
+                fail!(InvalidParameter, "path element {index} is out of range");
+            }
+            let length = elements.len().max(index.max(0) as usize);
+            check_size(length * size_of::<&str>())?;
+            elements.resize(length, "null");
+            Json::Array(change_element(elements, index, change))
+        }
+        Json::Object(members) => Json::Object(change_member(members, name, change)?),
+        _ => unreachable!("a scalar was refused"),
     })
 }
 

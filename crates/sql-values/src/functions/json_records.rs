@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::{call::Call, declaration::Function};
 use crate::{
-    error::{Result, unsupported},
+    error::{Code, Result, unsupported},
     functions,
     json::{self, Json},
     limits::{check_size, check_work},
@@ -20,6 +20,14 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3209 jsonb_populate_record(base: AnyElement, from_json: Jsonb) -> AnyElement
             => populate(call, base, from_json)?;
     }
+    Stable SetCalledOnNull {
+        3961 json_populate_recordset(
+            base: AnyElement, from_json: Json, use_json_as_text: Bool = "false",
+        ) -> AnyElement, named()
+            => populate_each(call, base, from_json)?;
+        3475 jsonb_populate_recordset(base: AnyElement, from_json: Jsonb) -> AnyElement
+            => populate_each(call, base, from_json)?;
+    }
 };
 
 fn populate(call: &Call<'_>, base: Option<&Value>, json: Option<&str>) -> Result<Value> {
@@ -29,6 +37,22 @@ fn populate(call: &Call<'_>, base: Option<&Value>, json: Option<&str>) -> Result
         Some(json) => reader.record(fields, base, json, 0),
         None => Ok(base.into()),
     }
+}
+
+/// Returns a row for each object of an array.
+fn populate_each(call: &Call<'_>, base: Option<&Value>, json: Option<&str>) -> Result<Vec<Value>> {
+    let reader = Reader { context: call.context };
+    let fields = reader.fields(call.result, base)?;
+    let Json::Array(objects) = Json::open(json.unwrap_or("[]"))? else {
+        fail!(InvalidParameter, "cannot fill rows from a JSON value that is no array")
+    };
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    for object in objects {
+        let row = rows.push_mut(reader.record(fields.clone(), base, object, 0)?);
+        bytes += row.memory_bytes();
+        check_size(bytes)?;
+    }
+    Ok(rows)
 }
 
 struct Reader<'a> {
@@ -94,15 +118,25 @@ impl Reader<'_> {
     }
 
     fn array(&self, field: &Field, elements: &[&str], depth: usize) -> Result<Value> {
-        if elements.first().is_some_and(|first| first.starts_with('[')) {
-            return unsupported("an array with several dimensions");
-        }
+        json::check_depth(depth)?;
+        let is_nested = elements.first().is_some_and(|first| first.starts_with('['));
         let mut bytes = 0;
         let element = |json: &&str| {
-            let value = self.value(field, field.ty.scalar(), None, json, depth)?;
+            let value = match Json::open(json)? {
+                Json::Array(inner) if is_nested => self.array(field, &inner, depth + 1)?,
+                _ if is_nested => fail!(InvalidText, "expected JSON array"),
+                _ => self.value(field, field.ty.scalar(), None, json, depth)?,
+            };
             bytes += value.memory_bytes();
             check_size(bytes).map(|()| value)
         };
-        elements.iter().map(element).collect()
+        let array: Value = elements.iter().map(element).collect::<Result<_>>()?;
+        if !is_nested {
+            return Ok(array);
+        }
+        Value::stack(array.array()).map_err(|error| match error.code {
+            Code::ArraySubscript => error!(InvalidText, "malformed JSON array: {error}"),
+            _ => error,
+        })
     }
 }

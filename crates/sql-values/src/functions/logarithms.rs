@@ -5,11 +5,19 @@ use std::f64::consts::LOG10_E;
 
 use bigdecimal::{BigDecimal, One, Signed, ToPrimitive, Zero};
 
-use super::{call::Call, declaration::Function, floats::checked};
+use super::{
+    call::Call,
+    declaration::Function,
+    floats::checked,
+    numerics::{binary, unary},
+};
 use crate::{
-    decimal::{self, FirstGroup, MAX_INEXACT_SCALE, MIN_SIGNIFICANT, magnitude, round, scale},
+    decimal::{
+        self, FirstGroup, MAX_INEXACT_SCALE, MIN_SIGNIFICANT, Numeric, magnitude, round, scale,
+    },
     error::{Result, unsupported},
     functions,
+    types::Value,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -27,16 +35,19 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1346 pow(base: Float8, exponent: Float8) -> Float8 => float_power(call, base, exponent)?;
         1368 power(base: Float8, exponent: Float8) -> Float8 => float_power(call, base, exponent)?;
 
-        1730 sqrt(x: Numeric) -> Numeric => root(call, x)?;
-        1732 exp(x: Numeric) -> Numeric => exp(x, |weight| result_scale(call, weight))?;
-        1734 ln(x: Numeric) -> Numeric => natural_logarithm(call, x)?;
-        1741 log(x: Numeric) -> Numeric => logarithm(call, &10.into(), x)?;
-        1481 log10(x: Numeric) -> Numeric => logarithm(call, &10.into(), x)?;
-        1736 log(base: Numeric, x: Numeric) -> Numeric => logarithm(call, base, x)?;
+        1730 sqrt(x: Numeric) -> Numeric => unary(x, |x| root(call, x), float_root)?;
+        1732 exp(x: Numeric) -> Numeric
+            => unary(x, |x| exp(x, |weight| result_scale(call, weight)), |x| Ok(x.exp()))?;
+        1734 ln(x: Numeric) -> Numeric => unary(x, |x| natural_logarithm(call, x), float_ln)?;
+        1741 log(x: Numeric) -> Numeric => unary(x, |x| logarithm(call, &10.into(), x), float_ln)?;
+        1481 log10(x: Numeric) -> Numeric
+            => unary(x, |x| logarithm(call, &10.into(), x), float_ln)?;
+        1736 log(base: Numeric, x: Numeric) -> Numeric
+            => binary(base, x, |base, x| logarithm(call, base, x), non_finite_logarithm)?;
         1739 numeric_power(base: Numeric, exponent: Numeric) -> Numeric, operator(1038, "^")
-            => power(call, base, exponent)?;
-        1738 pow(base: Numeric, exponent: Numeric) -> Numeric => power(call, base, exponent)?;
-        2169 power(base: Numeric, exponent: Numeric) -> Numeric => power(call, base, exponent)?;
+            => any_power(call, base, exponent)?;
+        1738 pow(base: Numeric, exponent: Numeric) -> Numeric => any_power(call, base, exponent)?;
+        2169 power(base: Numeric, exponent: Numeric) -> Numeric => any_power(call, base, exponent)?;
     }
 };
 
@@ -86,6 +97,26 @@ fn float_logarithm(x: f64, function: fn(f64) -> f64) -> Result<f64> {
     Ok(function(x))
 }
 
+fn float_ln(x: f64) -> Result<f64> {
+    float_logarithm(x, f64::ln)
+}
+
+/// The logarithm of infinity is positive for each finite base, as in PostgreSQL.
+fn non_finite_logarithm(base: f64, x: f64) -> Result<f64> {
+    if base.is_nan() || x.is_nan() {
+        return Ok(f64::NAN);
+    }
+    Ok((float_ln(x)? / float_ln(base)?).abs())
+}
+
+fn any_power(call: &Call<'_>, base: Numeric<'_>, exponent: Numeric<'_>) -> Result<Value> {
+    let of_floats = |base: f64, exponent: f64| {
+        check_power(base == 0.0 && exponent < 0.0, base < 0.0 && exponent.floor() < exponent)?;
+        Ok(base.powf(exponent))
+    };
+    binary(base, exponent, |base, exponent| power(call, base, exponent), of_floats)
+}
+
 fn float_power(call: &Call<'_>, base: f64, exponent: f64) -> Result<f64> {
     check_power(base == 0.0 && exponent < 0.0, base < 0.0 && exponent.floor() < exponent)?;
     let may_be_zero = base == 0.0 || base.is_infinite() || exponent.is_infinite();
@@ -94,7 +125,7 @@ fn float_power(call: &Call<'_>, base: f64, exponent: f64) -> Result<f64> {
 
 /// Returns the scale for a result of about ten to the power of `weight`.
 fn result_scale(call: &Call<'_>, weight: i64) -> i64 {
-    let scales = call.arguments.iter().map(|argument| scale(argument.numeric()));
+    let scales = call.arguments.iter().map(|argument| scale(argument.finite()));
     scales.fold(MIN_SIGNIFICANT - weight, i64::max).clamp(0, MAX_INEXACT_SCALE)
 }
 

@@ -22,8 +22,8 @@
 ///   variadic. `= "text"` gives a parameter a default.
 /// - The attributes behind the result are the methods of `Function`.
 /// - The body sees each parameter as a value of Rust: a number, a `&str`, a `&[u8]`, a
-///   `&BigDecimal`, an `Interval`, the `&[Value]` of an array, a `Typed` for `Any`, a `Rest` if it
-///   is variadic, and else a `&Value`. In a section `CalledOnNull`, all but a `Typed` and a `Rest`
+///   `Numeric`, an `Interval`, the `&[Value]` of an array, a `Typed` for `Any`, a `Rest` if it
+///   is variadic, and else a `&Value`. If a body is called on NULL, all but a `Typed` and a `Rest`
 ///   are optional.
 /// - It also sees the [`Call`](crate::functions::Call), or the `Position` in a section `Window`.
 /// - It returns anything that converts to a `Value`, or a list of those in a section `Set`, and may
@@ -95,6 +95,12 @@ macro_rules! function_part {
             Ok(Box::new(IntoIterator::into_iter($body).map($crate::types::Value::from)))
         })
     };
+    (body SetCalledOnNull $call:ident $parameters:tt $body:expr) => {
+        $crate::functions::Body::SetCalledOnNull(|$call| {
+            $crate::function_part!(bind optional $call $parameters);
+            Ok(Box::new(IntoIterator::into_iter($body).map($crate::types::Value::from)))
+        })
+    };
     (body Window $call:ident $parameters:tt $body:expr) => {
         $crate::functions::Body::Window(|$call| Ok($crate::types::Value::from($body)))
     };
@@ -140,6 +146,12 @@ macro_rules! function_part {
     (native Numeric $value:expr) => { $value.numeric() };
     (native Text $value:expr) => { $value.text() };
     (native Bpchar $value:expr) => { $value.text() };
+    (native Citext $value:expr) => { $value.text() };
+    (native Bit $value:expr) => { $value.text() };
+    (native Varbit $value:expr) => { $value.text() };
+    (native Inet $value:expr) => { $crate::types::Address::of($value) };
+    (native Cidr $value:expr) => { $crate::types::Address::of($value) };
+    (native Timetz $value:expr) => { $crate::time::ZonedTime::unpack($value.int()) };
     (native Name $value:expr) => { $value.text() };
     (native Char $value:expr) => { $value.text() };
     (native Json $value:expr) => { $value.text() };

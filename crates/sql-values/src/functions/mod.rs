@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! Immutable Strict {
-//!     870 lower(text: Text) -> Text => text.to_ascii_lowercase();
+//!     870 lower(text: Text) -> Text => call.rules.lower(text);
 //!     177 int4pl(a: Int4, b: Int4) -> Int4, operator(551, "+") => call.integer(a.checked_add(b))?;
 //! }
 //! ```
@@ -16,9 +16,11 @@
 mod accumulator;
 mod aggregates;
 mod arrays;
+mod bits;
 mod buckets;
 mod bytes;
 mod call;
+mod citext;
 mod comparisons;
 mod declaration;
 mod effects;
@@ -33,6 +35,7 @@ mod json_reading;
 mod json_records;
 mod logarithms;
 mod macros;
+mod networks;
 mod numerics;
 mod patterns;
 mod periods;
@@ -46,8 +49,10 @@ mod time_fields;
 mod times;
 mod to_char;
 mod trigonometry;
+mod unicode;
 mod unquoting;
 mod windows;
+mod zoned_times;
 
 pub use accumulator::Accumulator;
 pub use call::{Arguments, Call, Position, Rest, Typed, Values};
@@ -56,6 +61,7 @@ pub use declaration::{
     Scalar,
 };
 pub use extensions::{EXTENSIONS, uuid_with_version};
+pub use json_changes::with_json_part;
 pub use patterns::like_prefix;
 pub use regression::Moments;
 pub use resolution::{Callee, Notation, common_type, resolve};
@@ -64,8 +70,10 @@ pub use resolution::{Callee, Notation, common_type, resolve};
 pub const TABLES: &[&[Function]] = &[
     aggregates::FUNCTIONS,
     arrays::FUNCTIONS,
+    bits::FUNCTIONS,
     buckets::FUNCTIONS,
     bytes::FUNCTIONS,
+    citext::FUNCTIONS,
     comparisons::FUNCTIONS,
     comparisons::OF_RECORDS,
     effects::FUNCTIONS,
@@ -79,8 +87,10 @@ pub const TABLES: &[&[Function]] = &[
     json_reading::FUNCTIONS,
     json_records::FUNCTIONS,
     logarithms::FUNCTIONS,
+    networks::FUNCTIONS,
     numerics::FUNCTIONS,
     patterns::FUNCTIONS,
+    patterns::IN_ANY_CASE,
     regex_functions::FUNCTIONS,
     similar::FUNCTIONS,
     periods::FUNCTIONS,
@@ -89,6 +99,9 @@ pub const TABLES: &[&[Function]] = &[
     times::FUNCTIONS,
     to_char::FUNCTIONS,
     trigonometry::FUNCTIONS,
+    unicode::OF_CASE,
+    unicode::OF_FORMS,
     unquoting::FUNCTIONS,
     windows::FUNCTIONS,
+    zoned_times::FUNCTIONS,
 ];

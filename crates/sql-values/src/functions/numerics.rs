@@ -1,4 +1,4 @@
-//! The exact arithmetic of `numeric`.
+//! The exact arithmetic of `numeric`. NaN and the infinities follow the rules of floats.
 
 use bigdecimal::{
     BigDecimal,
@@ -12,33 +12,42 @@ use super::{
     declaration::Function,
     integers::series,
 };
-use crate::{decimal, error::Result, functions, limits::check_work, types::Value};
+use crate::{
+    decimal::{self, NonFinite, Numeric},
+    error::Result,
+    functions,
+    limits::check_work,
+    types::Value,
+};
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
         1724 numeric_add(a: Numeric, b: Numeric) -> Numeric, operator(1758, "+")
-            => decimal::add(a, b)?;
+            => binary(a, b, decimal::add, |a, b| Ok(a + b))?;
         1725 numeric_sub(a: Numeric, b: Numeric) -> Numeric, operator(1759, "-")
-            => decimal::subtract(a, b)?;
+            => binary(a, b, decimal::subtract, |a, b| Ok(a - b))?;
         1726 numeric_mul(a: Numeric, b: Numeric) -> Numeric, operator(1760, "*")
-            => decimal::multiply(a, b)?;
+            => binary(a, b, decimal::multiply, |a, b| Ok(a * b))?;
         1727 numeric_div(a: Numeric, b: Numeric) -> Numeric, operator(1761, "/")
-            => decimal::divide(a, b)?;
+            => binary(a, b, decimal::divide, float_quotient)?;
         1729 numeric_mod(a: Numeric, b: Numeric) -> Numeric, operator(1762, "%")
-            => decimal::remainder(a, b)?;
-        1728 mod(a: Numeric, b: Numeric) -> Numeric => decimal::remainder(a, b)?;
+            => remainder(a, b)?;
+        1728 mod(a: Numeric, b: Numeric) -> Numeric => remainder(a, b)?;
         1973 div(a: Numeric, b: Numeric) -> Numeric
-            => decimal::round(decimal::truncated_quotient(a, b, 0)?, 0)?;
-        1915 numeric_uplus(x: Numeric) -> Numeric, operator(1921, "+") => x.clone();
-        1771 numeric_uminus(x: Numeric) -> Numeric, operator(1751, "-") => -x;
-        1704 numeric_abs(x: Numeric) -> Numeric, operator(1763, "@") => x.abs();
-        1705 abs(x: Numeric) -> Numeric => x.abs();
-        1706 sign(x: Numeric) -> Numeric => x.signum();
-        3281 scale(x: Numeric) -> Int4 => decimal::scale(x);
-        5042 min_scale(x: Numeric) -> Int4 => least_scale(x);
-        5043 trim_scale(x: Numeric) -> Numeric => x.with_scale(least_scale(x));
-        5048 gcd(a: Numeric, b: Numeric) -> Numeric => gcd(a, b)?;
-        5049 lcm(a: Numeric, b: Numeric) -> Numeric => lcm(a, b)?;
+            => binary(a, b, whole_quotient, float_quotient)?;
+        1915 numeric_uplus(x: Numeric) -> Numeric, operator(1921, "+") => x;
+        1771 numeric_uminus(x: Numeric) -> Numeric, operator(1751, "-")
+            => unary(x, |x| Ok(-x), |x| Ok(-x))?;
+        1704 numeric_abs(x: Numeric) -> Numeric, operator(1763, "@")
+            => unary(x, |x| Ok(x.abs()), |x| Ok(x.abs()))?;
+        1705 abs(x: Numeric) -> Numeric => unary(x, |x| Ok(x.abs()), |x| Ok(x.abs()))?;
+        1706 sign(x: Numeric) -> Numeric => unary(x, |x| Ok(x.signum()), |x| Ok(x.signum()))?;
+        3281 scale(x: Numeric) -> Int4 => x.finite().map(decimal::scale);
+        5042 min_scale(x: Numeric) -> Int4 => x.finite().map(least_scale);
+        5043 trim_scale(x: Numeric) -> Numeric
+            => unary(x, |x| Ok(x.with_scale(least_scale(x))), Ok)?;
+        5048 gcd(a: Numeric, b: Numeric) -> Numeric => binary(a, b, gcd, |_, _| Ok(f64::NAN))?;
+        5049 lcm(a: Numeric, b: Numeric) -> Numeric => binary(a, b, lcm, |_, _| Ok(f64::NAN))?;
         1376 factorial(n: Int8) -> Numeric => factorial(n)?;
 
         1708 round(x: Numeric) -> Numeric => rounded(x, 0, HalfUp)?;
@@ -51,19 +60,71 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
     Immutable Set {
         3260 generate_series(start: Numeric, stop: Numeric) -> Numeric
-            => numeric_series(call, 1.into())?;
+            => numeric_series(call)?;
         3259 generate_series(start: Numeric, stop: Numeric, step: Numeric) -> Numeric
-            => numeric_series(call, step.clone())?;
+            => numeric_series(call)?;
     }
 };
+
+/// Applies `exact` to a finite number, and `of_float` to any other.
+#[inline]
+pub(super) fn unary(
+    x: Numeric<'_>,
+    exact: impl FnOnce(&BigDecimal) -> Result<BigDecimal>,
+    of_float: fn(f64) -> Result<f64>,
+) -> Result<Value> {
+    match x {
+        Numeric::Finite(x) => exact(x).map(Value::from),
+        Numeric::NonFinite(_) => of_float(x.as_operand()).map(from_float_result),
+    }
+}
+
+/// Applies `exact` to finite numbers, and else `of_floats` to [floats](Numeric::as_operand).
+#[inline]
+pub(super) fn binary(
+    a: Numeric<'_>,
+    b: Numeric<'_>,
+    exact: impl FnOnce(&BigDecimal, &BigDecimal) -> Result<BigDecimal>,
+    of_floats: fn(f64, f64) -> Result<f64>,
+) -> Result<Value> {
+    match (a, b) {
+        (Numeric::Finite(a), Numeric::Finite(b)) => exact(a, b).map(Value::from),
+        _ => of_floats(a.as_operand(), b.as_operand()).map(from_float_result),
+    }
+}
+
+/// An operand that is not finite leaves only -1, 0 and 1 as finite results.
+fn from_float_result(result: f64) -> Value {
+    NonFinite::of(result).map_or_else(|| BigDecimal::from(result as i64).into(), Value::from)
+}
+
+fn float_quotient(dividend: f64, divisor: f64) -> Result<f64> {
+    if divisor == 0.0 && !dividend.is_nan() {
+        return Err(decimal::division_by_zero());
+    }
+    Ok(dividend / divisor)
+}
+
+fn whole_quotient(dividend: &BigDecimal, divisor: &BigDecimal) -> Result<BigDecimal> {
+    decimal::round(decimal::truncated_quotient(dividend, divisor, 0)?, 0)
+}
+
+fn remainder(dividend: Numeric<'_>, divisor: Numeric<'_>) -> Result<Value> {
+    if let (Numeric::Finite(_), Numeric::NonFinite(infinite)) = (dividend, divisor)
+        && infinite != NonFinite::NaN
+    {
+        return Ok(dividend.into());
+    }
+    binary(dividend, divisor, decimal::remainder, |a, b| float_quotient(a, b).map(|_| f64::NAN))
+}
 
 /// The factorial of the next number has more than [`decimal::MAX_DIGITS`] digits.
 const MAX_FACTORIAL: i64 = 32_177;
 
-fn rounded(number: &BigDecimal, scale: i64, mode: RoundingMode) -> Result<BigDecimal> {
+fn rounded(number: Numeric<'_>, scale: i64, mode: RoundingMode) -> Result<Value> {
     // At the least of these scales, each number rounds to zero.
     let scale = scale.clamp(-decimal::MAX_DIGITS - 1, decimal::MAX_SCALE);
-    decimal::round(number.with_scale_round(scale, mode), scale)
+    unary(number, |number| decimal::round(number.with_scale_round(scale, mode), scale), Ok)
 }
 
 /// Returns the scale without the zeros at the end.
@@ -102,7 +163,11 @@ fn factorial(n: i64) -> Result<BigDecimal> {
     }
 }
 
-fn numeric_series(call: &Call<'_>, step: BigDecimal) -> Result<Values> {
+fn numeric_series(call: &Call<'_>) -> Result<Values> {
+    if call.arguments.iter().any(|argument| argument.numeric().finite().is_none()) {
+        fail!(InvalidParameter, "the bounds and the step of a series must be finite");
+    }
+    let step = call.arguments.get(2).map_or_else(|| 1.into(), |step| step.finite().clone());
     let sign = step.signum().to_i64().expect("a sign is small");
-    series(call, sign, move |last| decimal::add(last.numeric(), &step).ok().map(Value::from))
+    series(call, sign, move |last| decimal::add(last.finite(), &step).ok().map(Value::from))
 }

@@ -2,8 +2,12 @@
 
 use std::{cmp::Ordering, iter};
 
-use super::{call::Call, declaration::Function};
+use super::{
+    call::Call,
+    declaration::{Function, classifying_characters},
+};
 use crate::{
+    characters::CharacterRules,
     error::Result,
     functions,
     limits::{check_size, check_work},
@@ -12,35 +16,23 @@ use crate::{
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
         850 textlike(text: Text, pattern: Text) -> Bool, operator(1209, "~~")
-            => like(text, pattern, u8::eq)?;
+            => like(text, pattern)?;
         1631 bpcharlike(text: Bpchar, pattern: Text) -> Bool, operator(1211, "~~")
-            => like(text, pattern, u8::eq)?;
+            => like(text, pattern)?;
         858 namelike(text: Name, pattern: Text) -> Bool, operator(1207, "~~")
-            => like(text, pattern, u8::eq)?;
+            => like(text, pattern)?;
         851 textnlike(text: Text, pattern: Text) -> Bool, operator(1210, "!~~")
-            => !like(text, pattern, u8::eq)?;
+            => !like(text, pattern)?;
         1632 bpcharnlike(text: Bpchar, pattern: Text) -> Bool, operator(1212, "!~~")
-            => !like(text, pattern, u8::eq)?;
+            => !like(text, pattern)?;
         859 namenlike(text: Name, pattern: Text) -> Bool, operator(1208, "!~~")
-            => !like(text, pattern, u8::eq)?;
-        1633 texticlike(text: Text, pattern: Text) -> Bool, operator(1627, "~~*")
-            => like(text, pattern, u8::eq_ignore_ascii_case)?;
-        1660 bpchariclike(text: Bpchar, pattern: Text) -> Bool, operator(1629, "~~*")
-            => like(text, pattern, u8::eq_ignore_ascii_case)?;
-        1635 nameiclike(text: Name, pattern: Text) -> Bool, operator(1625, "~~*")
-            => like(text, pattern, u8::eq_ignore_ascii_case)?;
-        1634 texticnlike(text: Text, pattern: Text) -> Bool, operator(1628, "!~~*")
-            => !like(text, pattern, u8::eq_ignore_ascii_case)?;
-        1661 bpcharicnlike(text: Bpchar, pattern: Text) -> Bool, operator(1630, "!~~*")
-            => !like(text, pattern, u8::eq_ignore_ascii_case)?;
-        1636 nameicnlike(text: Name, pattern: Text) -> Bool, operator(1626, "!~~*")
-            => !like(text, pattern, u8::eq_ignore_ascii_case)?;
+            => !like(text, pattern)?;
         1637 like_escape(pattern: Text, escape: Text) -> Text
             => with_backslashes::<_, String>(pattern.chars(), escape.chars())?;
-        1569 like(text: Text, pattern: Text) -> Bool => like(text, pattern, u8::eq)?;
-        1571 like(text: Name, pattern: Text) -> Bool => like(text, pattern, u8::eq)?;
-        1570 notlike(text: Text, pattern: Text) -> Bool => !like(text, pattern, u8::eq)?;
-        1572 notlike(text: Name, pattern: Text) -> Bool => !like(text, pattern, u8::eq)?;
+        1569 like(text: Text, pattern: Text) -> Bool => like(text, pattern)?;
+        1571 like(text: Name, pattern: Text) -> Bool => like(text, pattern)?;
+        1570 notlike(text: Text, pattern: Text) -> Bool => !like(text, pattern)?;
+        1572 notlike(text: Name, pattern: Text) -> Bool => !like(text, pattern)?;
 
         2005 bytealike(bytes: Bytea, pattern: Bytea) -> Bool, operator(2016, "~~")
             => bytes_like(bytes, pattern)?;
@@ -51,7 +43,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2009 like_escape(pattern: Bytea, escape: Bytea) -> Bytea
             => with_backslashes::<_, Vec<u8>>(pattern.iter().copied(), escape.iter().copied())?;
 
-        // These ignore the collation, which makes no difference in the C locale.
+        // These ignore the collation, and each collation has the order of bytes.
         2160 text_pattern_lt(a: Text, b: Text) -> Bool, operator(2314, "~<~")
             => order(call).is_lt();
         2161 text_pattern_le(a: Text, b: Text) -> Bool, operator(2315, "~<=~")
@@ -71,17 +63,38 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
 };
 
+pub(super) const IN_ANY_CASE: &[Function] = &classifying_characters(functions! { |call|
+    Immutable Strict {
+        1633 texticlike(text: Text, pattern: Text) -> Bool, operator(1627, "~~*")
+            => like_in_any_case(call.rules, text, pattern)?;
+        1660 bpchariclike(text: Bpchar, pattern: Text) -> Bool, operator(1629, "~~*")
+            => like_in_any_case(call.rules, text, pattern)?;
+        1635 nameiclike(text: Name, pattern: Text) -> Bool, operator(1625, "~~*")
+            => like_in_any_case(call.rules, text, pattern)?;
+        1634 texticnlike(text: Text, pattern: Text) -> Bool, operator(1628, "!~~*")
+            => !like_in_any_case(call.rules, text, pattern)?;
+        1661 bpcharicnlike(text: Bpchar, pattern: Text) -> Bool, operator(1630, "!~~*")
+            => !like_in_any_case(call.rules, text, pattern)?;
+        1636 nameicnlike(text: Name, pattern: Text) -> Bool, operator(1626, "!~~*")
+            => !like_in_any_case(call.rules, text, pattern)?;
+    }
+});
+
 fn order(call: &Call<'_>) -> Ordering {
     call.arguments[0].cmp(&call.arguments[1])
 }
 
-fn like(text: &str, pattern: &str, are_equal: fn(&u8, &u8) -> bool) -> Result<bool> {
+fn like(text: &str, pattern: &str) -> Result<bool> {
     let character_bytes = |first: u8| first.leading_ones().max(1) as usize;
-    matches(text.as_bytes(), pattern.as_bytes(), are_equal, character_bytes)
+    matches(text.as_bytes(), pattern.as_bytes(), character_bytes)
+}
+
+pub(super) fn like_in_any_case(rules: CharacterRules, text: &str, pattern: &str) -> Result<bool> {
+    like(&rules.lower(text), &rules.lower(pattern))
 }
 
 fn bytes_like(bytes: &[u8], pattern: &[u8]) -> Result<bool> {
-    matches(bytes, pattern, u8::eq, |_| 1)
+    matches(bytes, pattern, |_| 1)
 }
 
 /// Matches from left to right, and after a mismatch lets the last `%` take one more character.
@@ -89,7 +102,6 @@ fn bytes_like(bytes: &[u8], pattern: &[u8]) -> Result<bool> {
 fn matches(
     mut text: &[u8],
     mut pattern: &[u8],
-    are_equal: fn(&u8, &u8) -> bool,
     character_bytes: impl Fn(u8) -> usize,
 ) -> Result<bool> {
     check_work(text.len(), pattern.len())?;
@@ -104,7 +116,7 @@ fn matches(
             (
                 [first, others @ ..],
                 [b'\\', wanted, rest @ ..] | [wanted @ (..b'\\' | b']'..), rest @ ..],
-            ) if are_equal(first, wanted) => (others, rest),
+            ) if first == wanted => (others, rest),
             _ => match retry {
                 Some((text @ [first, ..], pattern)) => {
                     *retry.insert((&text[character_bytes(*first)..], pattern))

@@ -13,6 +13,8 @@ use crate::{
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable CalledOnNull {
+        1271 overlaps(a: Timetz, a_end: Timetz, b: Timetz, b_end: Timetz) -> Bool
+            => overlaps(call)?;
         1308 overlaps(a: Time, a_end: Time, b: Time, b_end: Time) -> Bool => overlaps(call)?;
         2041 overlaps(a: Timestamp, a_end: Timestamp, b: Timestamp, b_end: Timestamp) -> Bool
             => overlaps(call)?;

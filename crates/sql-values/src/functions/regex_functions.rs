@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use super::{
-    declaration::Function,
+    call::Call,
+    declaration::{Function, classifying_characters},
     regex::{Matches, Options, Regex},
     similar,
 };
@@ -14,111 +15,111 @@ use crate::{
     types::Value,
 };
 
-pub(super) const FUNCTIONS: &[Function] = functions! { |call|
+pub(super) const FUNCTIONS: &[Function] = &classifying_characters(functions! { |call|
     Immutable Strict {
         1254 textregexeq(text: Text, pattern: Text) -> Bool, operator(641, "~")
-            => is_match(text, pattern, "")?;
+            => is_match(call, text, pattern, "")?;
         1658 bpcharregexeq(text: Bpchar, pattern: Text) -> Bool, operator(1055, "~")
-            => is_match(text, pattern, "")?;
+            => is_match(call, text, pattern, "")?;
         79 nameregexeq(text: Name, pattern: Text) -> Bool, operator(639, "~")
-            => is_match(text, pattern, "")?;
+            => is_match(call, text, pattern, "")?;
         1256 textregexne(text: Text, pattern: Text) -> Bool, operator(642, "!~")
-            => !is_match(text, pattern, "")?;
+            => !is_match(call, text, pattern, "")?;
         1659 bpcharregexne(text: Bpchar, pattern: Text) -> Bool, operator(1056, "!~")
-            => !is_match(text, pattern, "")?;
+            => !is_match(call, text, pattern, "")?;
         1252 nameregexne(text: Name, pattern: Text) -> Bool, operator(640, "!~")
-            => !is_match(text, pattern, "")?;
+            => !is_match(call, text, pattern, "")?;
         1238 texticregexeq(text: Text, pattern: Text) -> Bool, operator(1228, "~*")
-            => is_match(text, pattern, "i")?;
+            => is_match(call, text, pattern, "i")?;
         1656 bpcharicregexeq(text: Bpchar, pattern: Text) -> Bool, operator(1234, "~*")
-            => is_match(text, pattern, "i")?;
+            => is_match(call, text, pattern, "i")?;
         1240 nameicregexeq(text: Name, pattern: Text) -> Bool, operator(1226, "~*")
-            => is_match(text, pattern, "i")?;
+            => is_match(call, text, pattern, "i")?;
         1239 texticregexne(text: Text, pattern: Text) -> Bool, operator(1229, "!~*")
-            => !is_match(text, pattern, "i")?;
+            => !is_match(call, text, pattern, "i")?;
         1657 bpcharicregexne(text: Bpchar, pattern: Text) -> Bool, operator(1235, "!~*")
-            => !is_match(text, pattern, "i")?;
+            => !is_match(call, text, pattern, "i")?;
         1241 nameicregexne(text: Name, pattern: Text) -> Bool, operator(1227, "!~*")
-            => !is_match(text, pattern, "i")?;
-        6263 regexp_like(text: Text, pattern: Text) -> Bool => is_match(text, pattern, "")?;
+            => !is_match(call, text, pattern, "i")?;
+        6263 regexp_like(text: Text, pattern: Text) -> Bool => is_match(call, text, pattern, "")?;
         6264 regexp_like(text: Text, pattern: Text, flags: Text) -> Bool
-            => is_match(text, pattern, flags)?;
-        3396 regexp_match(text: Text, pattern: Text) -> [Text] => first_groups(text, pattern, "")?;
+            => is_match(call, text, pattern, flags)?;
+        3396 regexp_match(text: Text, pattern: Text) -> [Text] => first_groups(call, text, pattern, "")?;
         3397 regexp_match(text: Text, pattern: Text, flags: Text) -> [Text]
-            => first_groups(text, pattern, flags)?;
+            => first_groups(call, text, pattern, flags)?;
         2073 substring(text: Text, pattern: Text) -> Text
-            => first_groups(text, pattern, "")?.array().first();
+            => first_groups(call, text, pattern, "")?.array().first();
         2074 substring(text: Text, pattern: Text, escape: Text) -> Text
-            => first_groups(text, &similar::translate(pattern, escape)?, "")?.array().first();
+            => first_groups(call, text, &similar::translate(pattern, escape)?, "")?.array().first();
         2767 regexp_split_to_array(text: Text, pattern: Text) -> [Text]
-            => Value::from_iter(split(text, pattern, "")?);
+            => Value::from_iter(split(call, text, pattern, "")?);
         2768 regexp_split_to_array(text: Text, pattern: Text, flags: Text) -> [Text]
-            => Value::from_iter(split(text, pattern, flags)?);
+            => Value::from_iter(split(call, text, pattern, flags)?);
 
         2284 regexp_replace(text: Text, pattern: Text, replacement: Text) -> Text
-            => replace(text, pattern, replacement, Search::FIRST)?;
+            => replace(call, text, pattern, replacement, Search::FIRST)?;
         2285 regexp_replace(text: Text, pattern: Text, replacement: Text, flags: Text) -> Text
-            => replace(text, pattern, replacement, Search::first_or_all(flags))?;
+            => replace(call, text, pattern, replacement, Search::first_or_all(flags))?;
         6253 regexp_replace(text: Text, pattern: Text, replacement: Text, start: Int4) -> Text
-            => replace(text, pattern, replacement, Search { start, ..Search::FIRST })?;
+            => replace(call, text, pattern, replacement, Search { start, ..Search::FIRST })?;
         6252 regexp_replace(text: Text, pattern: Text, replacement: Text, start: Int4, n: Int4)
             -> Text
-            => replace(text, pattern, replacement, Search { start, n, flags: "" })?;
+            => replace(call, text, pattern, replacement, Search { start, n, flags: "" })?;
         6251 regexp_replace(
             text: Text, pattern: Text, replacement: Text, start: Int4, n: Int4, flags: Text,
         ) -> Text
-            => replace(text, pattern, replacement, Search { start, n, flags })?;
+            => replace(call, text, pattern, replacement, Search { start, n, flags })?;
 
         6254 regexp_count(text: Text, pattern: Text) -> Int4
-            => count(text, pattern, Search::FIRST)?;
+            => count(call, text, pattern, Search::FIRST)?;
         6255 regexp_count(text: Text, pattern: Text, start: Int4) -> Int4
-            => count(text, pattern, Search { start, ..Search::FIRST })?;
+            => count(call, text, pattern, Search { start, ..Search::FIRST })?;
         6256 regexp_count(text: Text, pattern: Text, start: Int4, flags: Text) -> Int4
-            => count(text, pattern, Search { start, flags, ..Search::FIRST })?;
+            => count(call, text, pattern, Search { start, flags, ..Search::FIRST })?;
 
         6265 regexp_substr(text: Text, pattern: Text) -> Text
-            => substring(text, pattern, Search::FIRST, 0)?;
+            => substring(call, text, pattern, Search::FIRST, 0)?;
         6266 regexp_substr(text: Text, pattern: Text, start: Int4) -> Text
-            => substring(text, pattern, Search { start, ..Search::FIRST }, 0)?;
+            => substring(call, text, pattern, Search { start, ..Search::FIRST }, 0)?;
         6267 regexp_substr(text: Text, pattern: Text, start: Int4, n: Int4) -> Text
-            => substring(text, pattern, Search { start, n, ..Search::FIRST }, 0)?;
+            => substring(call, text, pattern, Search { start, n, ..Search::FIRST }, 0)?;
         6268 regexp_substr(text: Text, pattern: Text, start: Int4, n: Int4, flags: Text) -> Text
-            => substring(text, pattern, Search { start, n, flags }, 0)?;
+            => substring(call, text, pattern, Search { start, n, flags }, 0)?;
         6269 regexp_substr(
             text: Text, pattern: Text, start: Int4, n: Int4, flags: Text, group: Int4,
         ) -> Text
-            => substring(text, pattern, Search { start, n, flags }, group)?;
+            => substring(call, text, pattern, Search { start, n, flags }, group)?;
 
         6257 regexp_instr(text: Text, pattern: Text) -> Int4
-            => position(text, pattern, Search::FIRST, 0, 0)?;
+            => position(call, text, pattern, Search::FIRST, 0, 0)?;
         6258 regexp_instr(text: Text, pattern: Text, start: Int4) -> Int4
-            => position(text, pattern, Search { start, ..Search::FIRST }, 0, 0)?;
+            => position(call, text, pattern, Search { start, ..Search::FIRST }, 0, 0)?;
         6259 regexp_instr(text: Text, pattern: Text, start: Int4, n: Int4) -> Int4
-            => position(text, pattern, Search { start, n, ..Search::FIRST }, 0, 0)?;
+            => position(call, text, pattern, Search { start, n, ..Search::FIRST }, 0, 0)?;
         6260 regexp_instr(text: Text, pattern: Text, start: Int4, n: Int4, end: Int4) -> Int4
-            => position(text, pattern, Search { start, n, ..Search::FIRST }, end, 0)?;
+            => position(call, text, pattern, Search { start, n, ..Search::FIRST }, end, 0)?;
         6261 regexp_instr(text: Text, pattern: Text, start: Int4, n: Int4, end: Int4, flags: Text)
             -> Int4
-            => position(text, pattern, Search { start, n, flags }, end, 0)?;
+            => position(call, text, pattern, Search { start, n, flags }, end, 0)?;
         6262 regexp_instr(
             text: Text, pattern: Text, start: Int4, n: Int4, end: Int4, flags: Text, group: Int4,
         ) -> Int4
-            => position(text, pattern, Search { start, n, flags }, end, group)?;
+            => position(call, text, pattern, Search { start, n, flags }, end, group)?;
     }
     Immutable Set {
         2763 regexp_matches(text: Text, pattern: Text) -> [Text]
-            => groups_of_matches(text, pattern, "")?;
+            => groups_of_matches(call, text, pattern, "")?;
         2764 regexp_matches(text: Text, pattern: Text, flags: Text) -> [Text]
-            => groups_of_matches(text, pattern, flags)?;
-        2765 regexp_split_to_table(text: Text, pattern: Text) -> Text => split(text, pattern, "")?;
+            => groups_of_matches(call, text, pattern, flags)?;
+        2765 regexp_split_to_table(text: Text, pattern: Text) -> Text => split(call, text, pattern, "")?;
         2766 regexp_split_to_table(text: Text, pattern: Text, flags: Text) -> Text
-            => split(text, pattern, flags)?;
+            => split(call, text, pattern, flags)?;
     }
-};
+});
 
 /// The optional arguments that select matches.
 #[derive(Clone, Copy)]
-struct Search<'a> {
+pub(super) struct Search<'a> {
     /// The number of the character at which the search begins, from 1 on.
     start: i64,
     /// The number of the match, from 1 on. For `regexp_replace`, 0 stands for all.
@@ -129,7 +130,7 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     const FIRST: Self = Self { start: 1, n: 1, flags: "" };
 
-    fn first_or_all(flags: &'a str) -> Self {
+    pub(super) fn first_or_all(flags: &'a str) -> Self {
         Self { start: 1, n: (!flags.contains('g')).into(), flags }
     }
 
@@ -156,19 +157,31 @@ fn without_global(flags: &str) -> Result<Options> {
     Options::of_flags(flags)
 }
 
-fn is_match(text: &str, pattern: &str, flags: &str) -> Result<bool> {
-    Regex::with(pattern, without_global(flags)?, |regex| regex.is_match(text))
+pub(super) fn is_match(call: &Call<'_>, text: &str, pattern: &str, flags: &str) -> Result<bool> {
+    Regex::with(pattern, without_global(flags)?.for_text(text, call.rules), |regex| {
+        regex.is_match(text)
+    })
 }
 
-fn first_groups(text: &str, pattern: &str, flags: &str) -> Result<Value> {
+pub(super) fn first_groups(
+    call: &Call<'_>,
+    text: &str,
+    pattern: &str,
+    flags: &str,
+) -> Result<Value> {
     without_global(flags)?;
-    Ok(groups_of_matches(text, pattern, flags)?.pop().into())
+    Ok(groups_of_matches(call, text, pattern, flags)?.pop().into())
 }
 
 /// Returns an array for the first match, or for each with the flag `g`. It has the groups, or the
 /// whole match if the pattern has none.
-fn groups_of_matches(text: &str, pattern: &str, flags: &str) -> Result<Vec<Value>> {
-    Regex::with(pattern, Options::of_flags(flags)?, |regex| {
+pub(super) fn groups_of_matches(
+    call: &Call<'_>,
+    text: &str,
+    pattern: &str,
+    flags: &str,
+) -> Result<Vec<Value>> {
+    Regex::with(pattern, Options::of_flags(flags)?.for_text(text, call.rules), |regex| {
         let mut matches = regex.matches(text, Some(0));
         let (mut arrays, mut bytes) = (Vec::new(), 0);
         while let Some(found) = matches.next()? {
@@ -186,9 +199,9 @@ fn groups_of_matches(text: &str, pattern: &str, flags: &str) -> Result<Vec<Value
     })
 }
 
-fn count(text: &str, pattern: &str, search: Search<'_>) -> Result<usize> {
+fn count(call: &Call<'_>, text: &str, pattern: &str, search: Search<'_>) -> Result<usize> {
     let start = search.start_offset(text)?;
-    Regex::with(pattern, without_global(search.flags)?, |regex| {
+    Regex::with(pattern, without_global(search.flags)?.for_text(text, call.rules), |regex| {
         let (mut matches, mut count) = (regex.matches(text, start), 0);
         while matches.next()?.is_some() {
             count += 1;
@@ -209,6 +222,7 @@ fn skip_to(matches: &mut Matches<'_>, n: i64) -> Result<()> {
 
 /// Returns the bytes of a group of one match. Without groups, the group 1 is the whole match.
 fn locate(
+    call: &Call<'_>,
     text: &str,
     pattern: &str,
     search: Search<'_>,
@@ -217,7 +231,7 @@ fn locate(
     let start = search.start_offset(text)?;
     check_parameter("n", search.n, search.n > 0)?;
     check_parameter("subexpr", group, group >= 0)?;
-    Regex::with(pattern, without_global(search.flags)?, |regex| {
+    Regex::with(pattern, without_global(search.flags)?.for_text(text, call.rules), |regex| {
         let mut matches = regex.matches(text, start);
         skip_to(&mut matches, search.n)?;
         let Some(found) = matches.next()? else { return Ok(None) };
@@ -231,24 +245,43 @@ fn locate(
     })
 }
 
-fn substring(text: &str, pattern: &str, search: Search<'_>, group: i64) -> Result<Value> {
-    Ok(locate(text, pattern, search, group)?.map(|found| &text[found]).into())
+fn substring(
+    call: &Call<'_>,
+    text: &str,
+    pattern: &str,
+    search: Search<'_>,
+    group: i64,
+) -> Result<Value> {
+    Ok(locate(call, text, pattern, search, group)?.map(|found| &text[found]).into())
 }
 
 /// Returns the number of the first character of a match, or 0. If `end` is 1, it returns that of
 /// the character behind the match.
-fn position(text: &str, pattern: &str, search: Search<'_>, end: i64, group: i64) -> Result<usize> {
+fn position(
+    call: &Call<'_>,
+    text: &str,
+    pattern: &str,
+    search: Search<'_>,
+    end: i64,
+    group: i64,
+) -> Result<usize> {
     check_parameter("endoption", end, matches!(end, 0 | 1))?;
-    let Some(found) = locate(text, pattern, search, group)? else { return Ok(0) };
+    let Some(found) = locate(call, text, pattern, search, group)? else { return Ok(0) };
     Ok(text[..if end == 1 { found.end } else { found.start }].chars().count() + 1)
 }
 
-fn replace(text: &str, pattern: &str, replacement: &str, search: Search<'_>) -> Result<String> {
+pub(super) fn replace(
+    call: &Call<'_>,
+    text: &str,
+    pattern: &str,
+    replacement: &str,
+    search: Search<'_>,
+) -> Result<String> {
     let start = search.start_offset(text)?;
     check_parameter("n", search.n, search.n >= 0)?;
     let needs_groups =
         replacement.as_bytes().windows(2).any(|pair| matches!(pair, [b'\\', b'1'..=b'9']));
-    Regex::with(pattern, Options::of_flags(search.flags)?, |regex| {
+    Regex::with(pattern, Options::of_flags(search.flags)?.for_text(text, call.rules), |regex| {
         let mut matches = regex.matches(text, start);
         skip_to(&mut matches, search.n)?;
         let (mut out, mut copied, mut read_bytes) = (String::new(), 0, 0);
@@ -290,8 +323,8 @@ fn write_replacement<'a>(
 }
 
 /// An empty match at the beginning of a part, or at the end of the text, separates nothing.
-fn split(text: &str, pattern: &str, flags: &str) -> Result<Vec<Value>> {
-    Regex::with(pattern, without_global(flags)?, |regex| {
+pub(super) fn split(call: &Call<'_>, text: &str, pattern: &str, flags: &str) -> Result<Vec<Value>> {
+    Regex::with(pattern, without_global(flags)?.for_text(text, call.rules), |regex| {
         let mut matches = regex.matches(text, Some(0));
         let (mut parts, mut start) = (Vec::new(), 0);
         while let Some(found) = matches.next()? {

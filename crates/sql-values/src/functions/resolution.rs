@@ -12,6 +12,7 @@ use super::{
     declaration::{Function, Parameter, ParameterType},
 };
 use crate::{
+    characters::CharacterRules,
     error::Result,
     types::{Category, Context, TextDependency, Type, Value, Volatility, is_implicit},
 };
@@ -43,6 +44,8 @@ pub struct Callee {
     pub named: Box<[usize]>,
     /// The type of its result.
     pub result: Type,
+    /// The binder sets them if the function [depends on them](Function::classifies_characters).
+    pub rules: CharacterRules,
 }
 
 impl PartialEq for Callee {
@@ -50,6 +53,7 @@ impl PartialEq for Callee {
         ptr::eq(self.function, other.function)
             && self.types == other.types
             && self.is_packed() == other.is_packed()
+            && self.rules == other.rules
     }
 }
 
@@ -98,8 +102,8 @@ impl Callee {
     /// Returns the input of its body.
     #[inline]
     pub fn call<'a>(&'a self, arguments: &'a [Value], context: &'a dyn Context) -> Call<'a> {
-        let is_packed = self.is_packed();
-        Call { arguments, types: &self.types, result: self.result, is_packed, context }
+        let (is_packed, result, rules) = (self.is_packed(), self.result, self.rules);
+        Call { arguments, types: &self.types, result, is_packed, rules, context }
     }
 }
 
@@ -112,7 +116,7 @@ pub fn common_type(types: impl IntoIterator<Item = Type>, construct: &str) -> Re
     let mut known = types.into_iter().filter(|ty| *ty != Type::Unknown);
     let mut best = known.next().unwrap_or(Type::Text);
     for ty in known {
-        if best.category() != ty.category() {
+        if best.category() != ty.category() && !(best.is_row() && ty.is_row()) {
             fail!(DatatypeMismatch, "{construct} types {best} and {ty} cannot be matched");
         }
         if !best.is_preferred() && is_implicit(best, ty) && !is_implicit(ty, best) {
@@ -214,7 +218,8 @@ impl Candidate<'_> {
         let Self { function, notation, positional, .. } = self;
         let named = (positional..arguments.len()).map(|argument| self.position(argument)).collect();
         let result = bindings.actual(function.result)?;
-        Some(Callee { function, notation, types, defaults, named, result })
+        let rules = CharacterRules::Ascii;
+        Some(Callee { function, notation, types, defaults, named, result, rules })
     }
 }
 

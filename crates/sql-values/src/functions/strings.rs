@@ -1,4 +1,4 @@
-//! Functions of strings, in the C locale: only ASCII letters have a case.
+//! Functions of strings. Their positions and lengths count characters.
 
 use std::ops::Range;
 
@@ -25,9 +25,6 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1620 ascii(text: Text) -> Int4 => text.chars().next().map_or(0, u32::from);
         1621 chr(code: Int4) -> Text => character(code)?;
 
-        870 lower(text: Text) -> Text => text.to_ascii_lowercase();
-        871 upper(text: Text) -> Text => text.to_ascii_uppercase();
-        872 initcap(text: Text) -> Text => capitalized(text);
         3062 reverse(text: Text) -> Text => text.chars().rev().collect::<String>();
 
         885 btrim(text: Text) -> Text => text.trim_matches(' ');
@@ -116,20 +113,6 @@ fn character(code: i64) -> Result<String> {
     }
 }
 
-fn capitalized(text: &str) -> String {
-    let mut is_within_word = false;
-    let convert = |character: char| {
-        let converted = if is_within_word {
-            character.to_ascii_lowercase()
-        } else {
-            character.to_ascii_uppercase()
-        };
-        is_within_word = character.is_ascii_alphanumeric();
-        converted
-    };
-    text.chars().map(convert).collect()
-}
-
 /// Returns the test for the characters that are trimmed from a text.
 fn one_of(text: &str, characters: &str) -> Result<impl Fn(char) -> bool> {
     // A search for one character covers about 16 bytes in a step.
@@ -138,7 +121,7 @@ fn one_of(text: &str, characters: &str) -> Result<impl Fn(char) -> bool> {
 }
 
 /// Returns the characters with these numbers, as far as they exist. The first one is 0.
-fn characters(text: &str, Range { start, end }: Range<i64>) -> &str {
+pub(super) fn characters(text: &str, Range { start, end }: Range<i64>) -> &str {
     let offset = |number: i64| {
         text.char_indices().nth(number.max(0) as usize).map_or(text.len(), |(offset, _)| offset)
     };
@@ -195,18 +178,18 @@ impl Kept {
     }
 }
 
-fn overlay(text: &str, new: &str, start: i64, count: i64) -> Result<String> {
+pub(super) fn overlay(text: &str, new: &str, start: i64, count: i64) -> Result<String> {
     let Kept { before, after } = Kept::around(start, count)?;
     join("", [characters(text, before), new, characters(text, after)])
 }
 
 /// Returns the number of the character at which a part begins, or 0.
-fn position(text: &str, part: &str) -> i64 {
+pub(super) fn position(text: &str, part: &str) -> i64 {
     text.find(part).map_or(0, |offset| length(&text[..offset]) + 1)
 }
 
 /// A character of `from` without a partner in `to` is removed.
-fn translate(text: &str, from: &str, to: &str) -> Result<String> {
+pub(super) fn translate(text: &str, from: &str, to: &str) -> Result<String> {
     check_work(text.len(), 4 * from.len())?;
     let translated = |old| match from.chars().position(|character| character == old) {
         Some(position) => to.chars().nth(position),
@@ -216,7 +199,7 @@ fn translate(text: &str, from: &str, to: &str) -> Result<String> {
 }
 
 /// A negative number counts from the end.
-fn split_part<'a>(text: &'a str, separator: &'a str, number: i64) -> Result<&'a str> {
+pub(super) fn split_part<'a>(text: &'a str, separator: &'a str, number: i64) -> Result<&'a str> {
     let position = match number {
         0 => fail!(InvalidParameter, "field position must not be zero"),
         1.. => number - 1,

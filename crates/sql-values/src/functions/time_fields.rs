@@ -8,11 +8,11 @@ use super::{
     times::zone_of,
 };
 use crate::{
-    decimal::{self, scaled},
+    decimal::{self, NonFinite, scaled},
     error::{Error, Result, unsupported},
     functions,
     time::{
-        Interval, Unit, Zone,
+        Interval, Unit, Zone, ZonedTime,
         calendar::{
             self, DAY_US, Date, FIRST_DAY, HOUR_US, IsoWeek, MINUTE_US, Moment, SECOND_US,
             UNIX_EPOCH_US, is_finite,
@@ -25,9 +25,12 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
         6199 extract(field: Text, source: Date) -> Numeric => extract(call, field)?;
         6200 extract(field: Text, source: Time) -> Numeric => extract(call, field)?;
+        6201 extract(field: Text, source: Timetz) -> Numeric => extract(call, field)?;
         6202 extract(field: Text, source: Timestamp) -> Numeric => extract(call, field)?;
         6204 extract(field: Text, source: Interval) -> Numeric => extract(call, field)?;
         1385 date_part(field: Text, source: Time) -> Float8
+            => date_part(call, field, call.typed(1))?;
+        1273 date_part(field: Text, source: Timetz) -> Float8
             => date_part(call, field, call.typed(1))?;
         2021 date_part(field: Text, source: Timestamp) -> Float8
             => date_part(call, field, call.typed(1))?;
@@ -170,12 +173,13 @@ enum Part {
     Undefined,
 }
 
-fn extract(call: &Call<'_>, field: &str) -> Result<Option<BigDecimal>> {
-    match part(field, call.typed(1), zone_of(call, 1))? {
-        Part::Finite(number) => Ok(Some(number)),
-        Part::Infinite => unsupported("an infinite result of extract"),
-        Part::Undefined => Ok(None),
-    }
+fn extract(call: &Call<'_>, field: &str) -> Result<Value> {
+    Ok(match part(field, call.typed(1), zone_of(call, 1))? {
+        Part::Finite(number) => number.into(),
+        Part::Infinite if call.arguments[1].int() < 0 => NonFinite::NegativeInfinity.into(),
+        Part::Infinite => NonFinite::Infinity.into(),
+        Part::Undefined => Value::Null,
+    })
 }
 
 fn date_part(call: &Call<'_>, field: &str, source: Typed<'_>) -> Result<Value> {
@@ -196,6 +200,7 @@ fn part(name: &str, Typed { value, ty }: Typed<'_>, zone: &Zone) -> Result<Part>
     let found = match ty {
         Type::Interval => part_of_interval(field, value.interval()),
         Type::Time => part_of_time(field, value.int()),
+        Type::Timetz => part_of_zoned_time(field, ZonedTime::unpack(value.int())),
         Type::Date if part_of_day(field, 0).is_none() => None,
         _ if !is_finite(value.int()) => {
             return Ok(if field.is_monotonic() { Part::Infinite } else { Part::Undefined });
@@ -219,12 +224,28 @@ fn part_of_timestamp(
             let fraction = decimal::divide(&local.time_us.into(), &DAY_US.into())?;
             Some(decimal::add(&(local.days - FIRST_DAY).into(), &fraction)?)
         }
-        Field::Offset => east_s.map(BigDecimal::from),
-        Field::OffsetHours => east_s.map(|east_s| (east_s / 3600).into()),
-        Field::OffsetMinutes => east_s.map(|east_s| (east_s / 60 % 60).into()),
+        Field::Offset | Field::OffsetHours | Field::OffsetMinutes => {
+            east_s.and_then(|east_s| part_of_offset(field, east_s))
+        }
         Field::Unit(Unit::Micros(_)) => part_of_time(field, local.time_us),
         _ => part_of_day(field, local.days).map(BigDecimal::from),
     })
+}
+
+fn part_of_offset(field: Field, east_s: i64) -> Option<BigDecimal> {
+    match field {
+        Field::Offset => Some(east_s.into()),
+        Field::OffsetHours => Some((east_s / 3600).into()),
+        Field::OffsetMinutes => Some((east_s / 60 % 60).into()),
+        _ => None,
+    }
+}
+
+fn part_of_zoned_time(field: Field, time: ZonedTime) -> Option<BigDecimal> {
+    match field {
+        Field::Epoch => Some(scaled(time.utc_us(), 6)),
+        _ => part_of_offset(field, time.east_s).or_else(|| part_of_time(field, time.local_us)),
+    }
 }
 
 /// The units of a second or less include the fraction.

@@ -131,6 +131,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2647 transaction_timestamp() -> Timestamptz => now(call)?;
         0 current_timestamp() -> Timestamptz, keyword() => now(call)?;
         0 localtimestamp() -> Timestamp, keyword() => now(call)?;
+        0 current_time() -> Timetz, keyword() => now(call)?;
         0 localtime() -> Time, keyword() => now(call)?;
         0 current_date() -> Date, keyword() => now(call)?;
     }
@@ -141,11 +142,6 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Stable Set {
         939 generate_series(start: Timestamptz, stop: Timestamptz, step: Interval) -> Timestamptz
             => timestamp_series(call, step)?;
-    }
-    Immutable Unsupported {
-        // PostgreSQL casts the time to `timetz` for these.
-        0 timezone(zone: Text, time: Time) -> Time => ();
-        0 timezone(offset: Interval, time: Time) -> Time => ();
     }
 };
 

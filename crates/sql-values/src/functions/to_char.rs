@@ -22,12 +22,13 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1774 to_char(number: Int8, template: Text) -> Text
             => write_number(Number::Exact(&number.into()), template)?;
         1772 to_char(number: Numeric, template: Text) -> Text
-            => write_number(Number::Exact(number), template)?;
+            => match number.finite() {
+                Some(finite) => write_number(Number::Exact(finite), template)?,
+                None => write_number(Number::Float8(number.as_operand()), template)?,
+            };
         1775 to_char(number: Float4, template: Text) -> Text
-
             => write_number(Number::Float4(number as f32), template)?;
         1776 to_char(number: Float8, template: Text) -> Text
-
             => write_number(Number::Float8(number), template)?;
 
         1778 to_timestamp(text: Text, template: Text) -> Timestamptz

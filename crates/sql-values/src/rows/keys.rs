@@ -11,9 +11,10 @@ use bigdecimal::{BigDecimal, num_bigint::Sign};
 use bytes::BufMut;
 
 use crate::{
-    decimal,
+    characters::CharacterRules,
+    decimal::{self, NonFinite},
     integer_encoding::{ZERO, read_integer, write_integer},
-    types::{Storage, Type, Value, WithoutCatalog, jsonb_key},
+    types::{Record, Storage, Type, Value, WithoutCatalog, jsonb_key},
 };
 
 /// The key of a NULL that comes first. Any other value begins with a higher byte.
@@ -27,6 +28,13 @@ const START: u8 = ZERO;
 
 /// Ends bytes or a list. It is lower than each continuation.
 const END: u8 = 0;
+
+/// Follows the elements of an array that has its own dimensions. It lies between [`END`] and each
+/// further element.
+const DIMENSIONS: u8 = 1;
+
+/// Ends a record, in place of the NULLs at its end. So a key stays when its type gains a field.
+const ONLY_NULLS: u8 = 0xff;
 
 /// Within bytes, this comes before 0 and before 1, which then become 1 and 2.
 const ESCAPE: u8 = 1;
@@ -65,28 +73,19 @@ pub fn write_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
             out.put_u64(Value::ordered_bits(*number));
         }
         Value::Numeric(number) => write_numeric(number, out),
+        Value::NonFinite(NonFinite::NegativeInfinity) => out.push(ZERO - 2),
+        Value::NonFinite(NonFinite::Infinity) => out.push(ZERO + 2),
+        Value::NonFinite(NonFinite::NaN) => out.push(ZERO + 3),
         Value::Text(_) | Value::Bytes(_) => write_bytes(value.bytes(), out),
+        Value::Caseless(text) => write_bytes(CharacterRules::Unicode.lower(text).as_bytes(), out),
         Value::Padded(text) => write_bytes(text.trim_end_matches(' ').as_bytes(), out),
         Value::Jsonb(text) => write_key(&jsonb_key(text), Direction::default(), out),
         Value::Interval(interval) => {
             out.push(START);
             out.put_i128(interval.total_us() ^ i128::MIN);
         }
-        Value::Array(elements) => {
-            out.push(START);
-            for element in elements.iter() {
-                write_key(element, Direction::default(), out);
-            }
-            out.push(END);
-        }
-        Value::Record(record) => {
-            out.push(START);
-            for (field, value) in record.entries() {
-                write_integer(field.ty.oid().into(), out);
-                write_key(value, Direction::default(), out);
-            }
-            out.push(END);
-        }
+        Value::Array(_) | Value::Shaped(_) => write_array(value, out),
+        Value::Record(record) => write_record(record, out),
     }
     if direction.is_descending {
         invert(&mut out[start..]);
@@ -113,6 +112,28 @@ fn invert(bytes: &mut [u8]) {
     for byte in bytes {
         *byte = !*byte;
     }
+}
+
+fn write_array(array: &Value, out: &mut Vec<u8>) {
+    out.push(START);
+    for element in array.array() {
+        write_key(element, Direction::default(), out);
+    }
+    let shape = array.shape_order();
+    out.push(if shape.is_empty() { END } else { DIMENSIONS });
+    for number in shape {
+        write_integer(number, out);
+    }
+}
+
+fn write_record(record: &Record, out: &mut Vec<u8>) {
+    out.push(START);
+    let last = record.values().iter().rposition(|value| !value.is_null());
+    for (field, value) in record.entries().take(last.map_or(0, |last| last + 1)) {
+        write_integer(field.ty.oid().into(), out);
+        write_key(value, Direction::default(), out);
+    }
+    out.push(ONLY_NULLS);
 }
 
 fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {

@@ -3,5 +3,5 @@
 mod columns;
 mod keys;
 
-pub use columns::{Stored, read_column, write_column};
+pub use columns::{Composite, Stored, read_column, write_column};
 pub use keys::{Direction, NULL_FIRST, NULL_LAST, is_kept_by_key, read_key, write_key};

@@ -23,6 +23,7 @@ use super::{
         self, Decimal, Flaw, Pair, Parsed, Subject, Word, parse_clock, parse_int, parse_offset,
     },
     zone::Zone,
+    zoned_time::ZonedTime,
 };
 
 /// All that the meaning of a text depends on.
@@ -57,19 +58,39 @@ pub(crate) fn parse_timestamp(text: &str, session: Session<'_>) -> Parsed<Input>
 
 /// Returns the time of day in a text, which may also have a date and a zone.
 pub(crate) fn parse_time(text: &str, session: Session<'_>) -> Parsed<i64> {
+    read_time_of_day(text, session).map(|(time_us, _)| time_us)
+}
+
+/// Like [`parse_time`], with the offset that the zone has at that time. Without a date, that is on
+/// the present day.
+pub(crate) fn parse_zoned_time(text: &str, session: Session<'_>) -> Parsed<ZonedTime> {
+    let (local_us, fields) = read_time_of_day(text, session)?;
+    let written_days = fields.days()?.filter(|_| !fields.is_date_assumed);
+    let is_place = matches!(fields.zone, Some(WrittenZone::Rules(_))) && text.contains('/');
+    let days = match written_days {
+        Some(days) => days,
+        None if is_place => return Err(Flaw::Syntax),
+        None => Moment::of(session.zone.to_local(session.now_us)).days,
+    };
+    let zone = fields.zone()?.unwrap_or_else(|| session.zone.clone());
+    let utc_us = zone.resolve(days, local_us).map_err(|_| Flaw::Range)?;
+    Ok(ZonedTime { local_us, east_s: zone.offset_s(utc_us) })
+}
+
+fn read_time_of_day(text: &str, session: Session<'_>) -> Parsed<(i64, Fields)> {
     let text = text.to_ascii_lowercase();
     let words = words::split(&text, Subject::DateOrTime)?;
     let read = |mut fields: Fields| {
         fields.read(&words, session)?;
         fields.days()?;
         fields.hours.ok_or(Flaw::Syntax)?;
-        fields.clock()?.time_of_day().ok_or(Flaw::Range)
+        Ok((fields.clock()?.time_of_day().ok_or(Flaw::Range)?, fields))
     };
     if matches!(words[..], [Word::Date(_), Word::Time(_), ..]) {
         return read(Fields::default());
     }
     // If the date counts as known, a number such as `040506` is a time.
-    let mut with_date = Fields::default();
+    let mut with_date = Fields { is_date_assumed: true, ..Fields::default() };
     with_date.set_days(0)?;
     read(with_date).or_else(|flaw| read(Fields::default()).map_err(|_| flaw))
 }
@@ -101,6 +122,8 @@ struct Fields {
     month: Option<i64>,
     day: Option<i64>,
     is_month_named: bool,
+    /// True if the text has only a time, and its date was filled beforehand.
+    is_date_assumed: bool,
     /// True if the day counts from the beginning of the year. The month is then January.
     is_day_of_year: bool,
     hours: Option<i64>,

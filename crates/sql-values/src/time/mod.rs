@@ -22,10 +22,12 @@ mod unit;
 pub(crate) mod words;
 mod zone;
 mod zone_setting;
+mod zoned_time;
 
 pub use interval::Interval;
 pub use interval_fields::IntervalFields;
 pub use style::{DateFormat, DateOrder, DateStyle, IntervalStyle};
 pub(crate) use unit::Unit;
-pub use zone::Zone;
+pub use zone::{LocalTime, Zone};
 pub use zone_setting::ZoneSetting;
+pub use zoned_time::ZonedTime;

@@ -11,6 +11,7 @@ use super::{
     abbreviations,
     calendar::{self, CYCLE_DAYS, DAY_US, SECOND_US, UNIX_EPOCH_US, is_finite},
     clock::{Clock, write_padded},
+    interval::Interval,
 };
 use crate::error::{Result, unsupported};
 
@@ -28,6 +29,17 @@ const MOSCOW_TIME: &str = "MSK";
 pub struct Zone {
     rules: TimeZone,
     kind: Kind,
+}
+
+/// The time that a zone keeps for a part of the year.
+#[derive(Clone, Debug)]
+pub struct LocalTime {
+    /// Its short name, such as `CEST`.
+    pub abbreviation: String,
+    /// East of Greenwich.
+    pub offset: Interval,
+    /// True in summer.
+    pub is_daylight_saving: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,6 +128,23 @@ impl Zone {
     /// Makes `MSK` stand for its place, with the daylight saving time of that.
     pub(crate) fn with_daylight_saving(self) -> Self {
         if self.kind == Kind::MoscowTime { Self { kind: Kind::Named, ..self } } else { self }
+    }
+
+    /// Returns the name of each zone of the IANA, with its local time at some instant.
+    pub fn all_at(utc_us: i64) -> Vec<(String, LocalTime)> {
+        let database = TimeZoneDatabase::bundled();
+        let described = database.available().filter_map(|name| {
+            let rules = database.get(name.as_str()).ok()?;
+            let info = rules.to_offset_info(instant(utc_us));
+            let micros = i64::from(info.offset().seconds()) * SECOND_US;
+            let local = LocalTime {
+                abbreviation: info.abbreviation().to_owned(),
+                offset: Interval { months: 0, days: 0, micros },
+                is_daylight_saving: info.dst().is_dst(),
+            };
+            Some((name.to_string(), local))
+        });
+        described.collect()
     }
 
     /// Returns its name in the database of the IANA, if it has one.

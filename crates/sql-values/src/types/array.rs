@@ -1,6 +1,6 @@
 //! Arrays, and the vectors of the catalog. A vector has no NULLs, and its subscripts begin at 0.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, mem};
 
 use bytes::{Buf, BufMut};
 
@@ -8,10 +8,11 @@ use super::{
     context::{Context, Style},
     data_type::Type,
     declaration::{Category, Declaration, Layout, invalid_binary, routines},
-    value::Value,
+    dimensions::check_dimension_count,
+    value::{Dimension, Value},
 };
 use crate::{
-    error::{Result, unsupported},
+    error::{Error, Result},
     limits::check_size,
 };
 
@@ -58,15 +59,6 @@ pub(super) static OIDVECTOR: Declaration = Declaration {
     ..VECTOR
 };
 
-const OTHER_SHAPES: &str = "an array with several dimensions or its own lower bound";
-
-impl Type {
-    /// Returns the subscript of the first element of an array or a vector.
-    pub fn first_subscript(self) -> i64 {
-        self.is_array().into()
-    }
-}
-
 fn element_of(ty: Type) -> Type {
     ty.element().expect("the type is an array or a vector")
 }
@@ -77,36 +69,107 @@ pub(super) fn is_space(character: char) -> bool {
 }
 
 fn parse_text(text: &str, ty: Type, context: &dyn Context) -> Result<Value> {
-    let malformed = || error!(InvalidText, "malformed array literal: \"{text}\"");
-    if text.starts_with('[') && text.contains("]=") {
-        return unsupported(OTHER_SHAPES);
+    let mut reader = Reader { text, rest: text, lengths: Vec::new(), elements: Vec::new() };
+    let stated = reader.bounds()?;
+    reader.list(0)?;
+    let mut dimensions: Vec<_> = reader.lengths.iter().copied().map(Dimension::from_one).collect();
+    let has_stated_lengths = stated.iter().map(|dimension| &dimension.length).eq(&reader.lengths);
+    if !reader.rest.chars().all(is_space) || !stated.is_empty() && !has_stated_lengths {
+        return Err(reader.malformed());
     }
-    let after_brace = text.trim_matches(is_space).strip_prefix('{').ok_or_else(malformed)?;
-    let mut rest =
-        after_brace.strip_suffix('}').ok_or_else(malformed)?.trim_start_matches(is_space);
-    if rest.starts_with('{') {
-        return unsupported(OTHER_SHAPES);
+    if !stated.is_empty() {
+        dimensions = stated;
     }
-    let mut elements = Vec::new();
-    let mut has_more = !rest.is_empty();
-    while has_more {
-        let (element, after) = split_element(rest).ok_or_else(malformed)?;
-        let written = rest[..rest.len() - after.len()].trim_end_matches(is_space);
-        if written.eq_ignore_ascii_case("null") {
-            elements.push(Value::Null);
-        } else {
-            elements.push(element_of(ty).parse_text(&element, context)?);
-        }
-        check_size(size_of_val(&elements[..]))?;
-        has_more = !after.is_empty();
-        if has_more {
-            rest = after.strip_prefix(',').ok_or_else(malformed)?.trim_start_matches(is_space);
-        }
+    if Dimension::count_elements(&dimensions)? != reader.elements.len() {
+        return Err(reader.malformed());
     }
-    Ok(Value::Array(elements.into()))
+    let parse = |element: &Option<String>| match element {
+        Some(text) => element_of(ty).parse_text(text, context),
+        None => Ok(Value::Null),
+    };
+    Value::with_dimensions(dimensions, reader.elements.iter().map(parse).collect::<Result<_>>()?)
 }
 
-/// Returns the first element without its quotes and escapes, and the text from its comma on.
+/// Splits a text such as `[0:1][1:2]={{a,"b c"},{NULL,d}}`.
+struct Reader<'a> {
+    text: &'a str,
+    rest: &'a str,
+    /// The length of the lists at each depth. It is 0 until the first of them has ended.
+    lengths: Vec<usize>,
+    elements: Vec<Option<String>>,
+}
+
+impl Reader<'_> {
+    fn malformed(&self) -> Error {
+        error!(InvalidText, "malformed array literal: \"{}\"", self.text)
+    }
+
+    /// Skips spaces, and takes a character if it comes next.
+    fn eat(&mut self, character: char) -> bool {
+        self.rest = self.rest.trim_start_matches(is_space);
+        self.rest.strip_prefix(character).map(|after| self.rest = after).is_some()
+    }
+
+    fn expect(&mut self, character: char) -> Result<()> {
+        if self.eat(character) { Ok(()) } else { Err(self.malformed()) }
+    }
+
+    /// Takes the dimensions before the `=`, if the text states them.
+    fn bounds(&mut self) -> Result<Vec<Dimension>> {
+        let mut dimensions = Vec::new();
+        while self.eat('[') {
+            check_dimension_count(dimensions.len() + 1)?;
+            let (bounds, after) = self.rest.split_once(']').ok_or_else(|| self.malformed())?;
+            let (lower, upper) = bounds.split_once(':').unwrap_or(("1", bounds));
+            let (Ok(lower), Ok(upper)) = (lower.parse::<i32>(), upper.parse::<i32>()) else {
+                return Err(self.malformed());
+            };
+            if upper < lower {
+                fail!(ArraySubscript, "upper bound cannot be less than lower bound");
+            }
+            dimensions.push(Dimension::between(lower.into(), upper.into()));
+            self.rest = after;
+        }
+        if !dimensions.is_empty() {
+            self.expect('=')?;
+        }
+        Ok(dimensions)
+    }
+
+    /// Takes a list in braces. All lists of one depth must have one length.
+    fn list(&mut self, depth: usize) -> Result<()> {
+        self.expect('{')?;
+        check_dimension_count(depth + 1)?;
+        if depth == self.lengths.len() {
+            if !self.elements.is_empty() {
+                return Err(self.malformed());
+            }
+            self.lengths.push(0);
+        }
+        let mut length = 0;
+        while !self.eat('}') {
+            if length > 0 {
+                self.expect(',')?;
+            }
+            self.rest = self.rest.trim_start_matches(is_space);
+            if self.rest.starts_with('{') { self.list(depth + 1) } else { self.element(depth) }?;
+            length += 1;
+        }
+        let known = mem::replace(&mut self.lengths[depth], length);
+        if known != 0 && known != length { Err(self.malformed()) } else { Ok(()) }
+    }
+
+    fn element(&mut self, depth: usize) -> Result<()> {
+        let split = split_element(self.rest).filter(|_| depth + 1 == self.lengths.len());
+        let (element, after) = split.ok_or_else(|| self.malformed())?;
+        let written = self.rest[..self.rest.len() - after.len()].trim_end_matches(is_space);
+        self.elements.push((!written.eq_ignore_ascii_case("null")).then_some(element));
+        self.rest = after;
+        check_size(size_of_val(&self.elements[..]))
+    }
+}
+
+/// Returns the first element without its quotes and escapes, and the text behind it.
 fn split_element(text: &str) -> Option<(String, &str)> {
     let after_quote = text.strip_prefix('"');
     let is_quoted = after_quote.is_some();
@@ -122,11 +185,11 @@ fn split_element(text: &str) -> Option<(String, &str)> {
             Some('"') if is_quoted => {
                 return Some((element, characters.as_str().trim_start_matches(is_space)));
             }
-            None | Some(',') if !is_quoted => {
+            Some(',' | '}') if !is_quoted => {
                 element.truncate(kept_bytes);
                 return (kept_bytes > 0).then_some((element, rest));
             }
-            Some('"' | '{' | '}') if !is_quoted => return None,
+            Some('"' | '{') if !is_quoted => return None,
             Some(character) => element.push(character),
             None => return None,
         }
@@ -137,21 +200,40 @@ fn split_element(text: &str) -> Option<(String, &str)> {
 }
 
 fn format_text<'a>(value: &'a Value, ty: Type, style: &Style) -> Result<Cow<'a, str>> {
-    let mut out = String::from("{");
-    for (position, element) in value.array().iter().enumerate() {
+    let (dimensions, mut out) = (value.dimensions(), String::new());
+    if dimensions.iter().any(|dimension| dimension.lower != 1) {
+        out.extend(dimensions.iter().map(Dimension::to_string));
+        out.push('=');
+    }
+    write_list(value.array(), &dimensions, element_of(ty), style, &mut out)?;
+    Ok(out.into())
+}
+
+fn write_list(
+    elements: &[Value],
+    dimensions: &[Dimension],
+    ty: Type,
+    style: &Style,
+    out: &mut String,
+) -> Result<()> {
+    let inner = dimensions.get(1..).unwrap_or_default();
+    let part_length = inner.iter().map(|dimension| dimension.length).product();
+    out.push('{');
+    for (position, part) in elements.chunks(part_length).enumerate() {
         if position > 0 {
             out.push(',');
         }
-        if element.is_null() {
-            out += "NULL";
-        } else {
-            write_element(&element_of(ty).format_text(element, style)?, &mut out);
+        match part {
+            _ if !inner.is_empty() => write_list(part, inner, ty, style, out)?,
+            [Value::Null] => *out += "NULL",
+            _ => write_element(&ty.format_text(&part[0], style)?, out),
         }
-        if ty.scalar().is_row() {
+        if ty.is_row() {
             check_size(out.len())?;
         }
     }
-    Ok((out + "}").into())
+    out.push('}');
+    Ok(())
 }
 
 fn write_element(element: &str, out: &mut String) {
@@ -178,35 +260,38 @@ fn format_vector<'a>(value: &'a Value, _: Type, _: &Style) -> Result<Cow<'a, str
 /// dimension then has its length and its first subscript.
 fn parse_binary(bytes: &mut &[u8], ty: Type, context: &dyn Context) -> Result<Value> {
     let element = element_of(ty);
-    let (dimensions, _has_nulls) = (bytes.try_get_u32()?, bytes.try_get_u32()?);
+    let (dimension_count, _has_nulls) = (bytes.try_get_u32()?, bytes.try_get_u32()?);
+    check_dimension_count(dimension_count as usize)?;
     let oid = bytes.try_get_u32()?;
     if oid != element.oid() {
         fail!(DatatypeMismatch, "binary data has array element type {oid} instead of {element}");
     }
-    if dimensions == 0 {
-        return Ok(Value::Array([].into()));
+    let mut dimensions = Vec::new();
+    for _ in 0..dimension_count {
+        let (length, lower) = (bytes.try_get_u32()? as usize, bytes.try_get_i32()?.into());
+        dimensions.push(Dimension { lower, length });
     }
-    let (count, first_subscript) = (bytes.try_get_u32()?, bytes.try_get_i32()?);
-    if dimensions > 1 || count > 0 && i64::from(first_subscript) != ty.first_subscript() {
-        return unsupported(OTHER_SHAPES);
-    }
-    check_size(count as usize * size_of::<Value>())?;
-    let array: Value =
+    let count = Dimension::count_elements(&dimensions)?;
+    let elements: Vec<_> =
         (0..count).map(|_| element.parse_binary_part(bytes, context)).collect::<Result<_>>()?;
-    if !ty.is_array() && array.array().iter().any(Value::is_null) {
+    if ty.is_array() {
+        return Value::with_dimensions(dimensions, elements);
+    }
+    let is_list = matches!(dimensions[..], [] | [Dimension { lower: 0, .. }]);
+    if !is_list || elements.iter().any(Value::is_null) {
         return Err(invalid_binary(ty));
     }
-    Ok(array)
+    Ok(Value::Array(elements.into()))
 }
 
 fn write_binary(value: &Value, ty: Type, out: &mut Vec<u8>) {
-    let elements = value.array();
-    out.put_u32((!elements.is_empty()).into());
+    let (dimensions, elements) = (ty.dimensions_of(value), value.array());
+    out.put_u32(dimensions.len() as u32);
     out.put_u32(elements.iter().any(Value::is_null).into());
     out.put_u32(element_of(ty).oid());
-    if !elements.is_empty() {
-        out.put_u32(elements.len() as u32);
-        out.put_i32(ty.first_subscript() as i32);
+    for Dimension { lower, length } in dimensions {
+        out.put_u32(length as u32);
+        out.put_i32(lower as i32);
     }
     for element in elements {
         element_of(ty).write_binary_part(element, out);

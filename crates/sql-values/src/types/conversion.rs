@@ -4,13 +4,13 @@
 //! - A constant without a type becomes any type by its text.
 //! - An array is cast element by element, also to a vector of the catalog.
 //! - Any type can be assigned to a string, and a string can be cast to any type, by its text.
-//! - A composite value is a `record`.
+//! - A composite value is a `record`, and a `record` is cast to a composite type field by field.
 
 use super::{
     context::Context,
     data_type::{Modifier, Type},
     declaration::{Cast, Category, Coercion, TextDependency, Volatility},
-    value::Value,
+    value::{Record, Value},
 };
 use crate::{error::Result, limits::check_size};
 
@@ -20,6 +20,7 @@ enum Path {
     Declared(&'static Cast),
     Elements { from: Type, to: Type },
     Vector { from: Type, to: Type },
+    Fields,
     Text(Coercion),
 }
 
@@ -32,6 +33,7 @@ fn path(from: Type, to: Type) -> Option<Path> {
     }
     Some(match from.element() {
         _ if from == Type::Unknown => Path::Text(Coercion::Implicit),
+        None if from == Type::Record && to.is_row() => Path::Fields,
         Some(element) if to.is_array() => Path::Elements { from: element, to: to.scalar() },
         Some(element) if let Some(to) = to.element() => Path::Vector { from: element, to },
         _ if to.category() == Category::String => Path::Text(Coercion::Assignment),
@@ -43,7 +45,7 @@ fn path(from: Type, to: Type) -> Option<Path> {
 /// Returns the first place that allows a cast, or `None` if there is no such cast.
 pub fn coercion(from: Type, to: Type) -> Option<Coercion> {
     match path(from, to)? {
-        Path::Relabel => Some(Coercion::Implicit),
+        Path::Relabel | Path::Fields => Some(Coercion::Implicit),
         Path::Declared(cast) => Some(cast.coercion),
         Path::Elements { from, to } => coercion(from, to),
         Path::Vector { from, to } => coercion(from, to).map(|_| Coercion::Explicit),
@@ -68,6 +70,7 @@ pub fn cast_volatility(from: Type, to: Type) -> Volatility {
         Some(Path::Declared(cast)) => cast.volatility,
         Some(Path::Elements { from, to } | Path::Vector { from, to }) => cast_volatility(from, to),
         Some(Path::Text(_)) if varies(from) || varies(to) => Volatility::Stable,
+        Some(Path::Fields) => Volatility::Stable,
         Some(Path::Text(_) | Path::Relabel) | None => Volatility::Immutable,
     }
 }
@@ -88,12 +91,30 @@ pub fn cast(value: &Value, from: Type, to: Type, context: &dyn Context) -> Resul
             fail!(DatatypeMismatch, "array is not a valid {to}")
         }
         Some(Path::Declared(Cast { convert: Some(convert), .. })) => convert(value, to, context),
-        Some(Path::Elements { from, to } | Path::Vector { from, to }) => {
+        Some(Path::Elements { from: element, to }) => {
+            let elements = value.array().iter().map(|value| cast(value, element, to, context));
+            Value::with_dimensions(from.dimensions_of(value), elements.collect::<Result<_>>()?)
+        }
+        Some(Path::Vector { from, to }) => {
             value.array().iter().map(|element| cast(element, from, to, context)).collect()
         }
+        Some(Path::Fields) => cast_fields(value.record(), to, context),
         Some(Path::Text(_)) => to.parse_text(&from.format_text(value, context.style())?, context),
         None => fail!(CannotCoerce, "cannot cast type {from} to {to}"),
     }
+}
+
+fn cast_fields(record: &Record, to: Type, context: &dyn Context) -> Result<Value> {
+    let fields = context.fields(to.oid())?;
+    if fields.len() != record.fields().len() {
+        fail!(CannotCoerce, "cannot cast a record to a type with another number of fields");
+    }
+    let mut values = Vec::new();
+    for ((old, value), new) in record.entries().zip(fields.iter()) {
+        let value = cast(value, old.ty, new.ty, context)?;
+        values.push(fit(value, new.ty, new.modifier, Coercion::Assignment)?);
+    }
+    Record::new(fields, values).map(Value::from)
 }
 
 /// Pads, cuts or rounds a value for the modifier of its type.
@@ -105,13 +126,11 @@ pub fn fit(value: Value, ty: Type, modifier: Modifier, coercion: Coercion) -> Re
     let Some(rules) = ty.scalar().declaration().modifier else { return Ok(value) };
     match &value {
         _ if value.is_null() || modifier == Modifier::NONE => Ok(value),
-        Value::Array(elements) => {
-            if ty.scalar() == Type::Bpchar {
-                check_size(elements.len() * modifier.length().unwrap_or(0))?;
+        Value::Array(_) | Value::Shaped(_) => {
+            if matches!(ty.scalar(), Type::Bpchar | Type::Bit) {
+                check_size(value.array().len().saturating_mul(modifier.0 as usize))?;
             }
-            let fit_element =
-                |element: &Value| fit(element.clone(), ty.scalar(), modifier, coercion);
-            elements.iter().map(fit_element).collect()
+            value.map_elements(|element| fit(element.clone(), ty.scalar(), modifier, coercion))
         }
         _ => (rules.fit)(value, ty, modifier, coercion),
     }

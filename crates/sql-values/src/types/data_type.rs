@@ -16,11 +16,11 @@ macro_rules! types {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Type {
             $(#[doc = concat!("The built-in type `", stringify!($name), "`.")] $name,)*
-            /// An array of one dimension, whose subscripts begin at 1.
+            /// An array with any number of dimensions.
             Array(Element),
             /// An enum, with the id of its descriptor.
             Enum(Oid),
-            /// The row of a relation, with the id of its descriptor.
+            /// A composite type or the row of a relation, with the id of its descriptor.
             Composite(Oid),
         }
 
@@ -43,10 +43,10 @@ macro_rules! types {
 
 types! {
     Bool Bytea Char Name Int8 Int2 Int2vector Int4 Regproc Text Oid Xid Oidvector Json NodeTree
-    Float4 Float8 Unknown Aclitem Bpchar Varchar Date Time Timestamp Timestamptz Interval Numeric
-    Regprocedure Regoper Regoperator Regclass Regtype Record Cstring Any Anyarray Void Trigger
-    Internal Anyelement Anynonarray Uuid Anyenum Regconfig Regdictionary Jsonb EventTrigger
-    Regnamespace Regrole Regcollation Anycompatible Anycompatiblearray
+    Cidr Float4 Float8 Unknown Inet Aclitem Bpchar Varchar Date Time Timestamp Timestamptz Interval
+    Timetz Bit Varbit Numeric Regprocedure Regoper Regoperator Regclass Regtype Record Cstring Any
+    Anyarray Void Trigger Internal Anyelement Anynonarray Uuid Anyenum Regconfig Regdictionary Jsonb
+    EventTrigger Regnamespace Regrole Regcollation Anycompatible Anycompatiblearray Citext
 }
 
 /// The type of an array's elements.

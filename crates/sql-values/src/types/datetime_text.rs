@@ -10,6 +10,7 @@ use super::{
 use crate::{
     error::{Error, Result},
     time::{
+        ZonedTime,
         calendar::{self, DAY_US, UNIX_EPOCH_US},
         input::{self, Input, Session},
         keywords::Special,
@@ -22,6 +23,7 @@ pub(super) fn format_text<'a>(value: &'a Value, ty: Type, style: &Style) -> Resu
     Ok(Cow::Owned(match ty {
         Type::Date => format_date(value.int(), style.dates),
         Type::Time => format_time(value.int()),
+        Type::Timetz => ZonedTime::unpack(value.int()).text(),
         Type::Timestamp => format_timestamp(value.int(), None, style.dates),
         _ => format_timestamp(value.int(), Some(&style.zone), style.dates),
     }))
@@ -33,6 +35,9 @@ pub(super) fn parse_text(text: &str, ty: Type, context: &dyn Context) -> Result<
     let explain = |flaw| error_of(flaw, text, ty);
     if ty == Type::Time {
         return input::parse_time(text, session).map(Value::from).map_err(explain);
+    }
+    if ty == Type::Timetz {
+        return Ok(input::parse_zoned_time(text, session).map_err(explain)?.pack().into());
     }
     Ok(Value::Int(match input::parse_timestamp(text, session).map_err(explain)? {
         Input::Special(Special::Infinity) => i64::MAX,

@@ -84,11 +84,13 @@ pub enum Category {
     Composite = b'C',
     Datetime = b'D',
     Enum = b'E',
+    Network = b'I',
     Number = b'N',
     Pseudo = b'P',
     String = b'S',
     Timespan = b'T',
     User = b'U',
+    BitString = b'V',
     Unknown = b'X',
     Internal = b'Z',
 }
@@ -199,7 +201,7 @@ pub(super) type Convert = fn(&Value, Type, &dyn Context) -> Result<Value>;
 /// A row of `pg_cast`. The declaration of its target lists it.
 #[derive(Clone, Copy, Debug)]
 pub struct Cast {
-    /// Its OID in PostgreSQL 15.
+    /// Its OID in PostgreSQL 15, or 0 if it belongs to an extension.
     pub oid: Oid,
     /// The type of its argument.
     pub from: Type,

@@ -16,7 +16,10 @@ use super::{
     json::number_of_jsonb,
     value::Value,
 };
-use crate::{decimal, error::Result};
+use crate::{
+    decimal::{self, Numeric},
+    error::Result,
+};
 
 /// What the integers have in common, also with `oid`.
 pub(super) const INTEGER: Declaration = Declaration {
@@ -62,6 +65,7 @@ pub(super) static INT4: Declaration = Declaration {
         Cast::new(10017, Type::Float4, Assignment, from_float).by(319, "int4"),
         Cast::new(10022, Type::Float8, Assignment, from_float).by(317, "int4"),
         Cast::new(10027, Type::Numeric, Assignment, from_numeric).by(1744, "int4"),
+        Cast::new(10188, Type::Bit, Explicit, from_bit_string).by(1684, "int4"),
         Cast::new(10035, Type::Bool, Explicit, from_integer).by(2558, "int4"),
         Cast::new(10143, Type::Char, Explicit, from_char).by(77, "int4"),
         Cast::new(10219, Type::Jsonb, Explicit, from_jsonb).by(3451, "int4"),
@@ -96,6 +100,7 @@ pub(super) static INT8: Declaration = Declaration {
         Cast::new(10015, Type::Float4, Assignment, from_float).by(653, "int8"),
         Cast::new(10020, Type::Float8, Assignment, from_float).by(483, "int8"),
         Cast::new(10025, Type::Numeric, Assignment, from_numeric).by(1779, "int8"),
+        Cast::new(10187, Type::Bit, Explicit, from_bit_string).by(2076, "int8"),
         Cast::new(10220, Type::Jsonb, Explicit, from_jsonb).by(3452, "int8"),
         Cast::new(10040, Type::Oid, Assignment, from_integer).by(1288, "int8"),
         Cast::new(10079, Type::Regclass, Assignment, from_integer).by(1288, "int8"),
@@ -157,7 +162,22 @@ fn from_float(value: &Value, to: Type, _: &dyn Context) -> Result<Value> {
 }
 
 fn from_numeric(value: &Value, to: Type, _: &dyn Context) -> Result<Value> {
-    checked_integer(decimal::round(value.numeric().clone(), 0)?.to_i64(), to)
+    match value.numeric() {
+        Numeric::Finite(number) => checked_integer(decimal::round(number.clone(), 0)?.to_i64(), to),
+        Numeric::NonFinite(number) => {
+            fail!(NotSupported, "cannot convert {} to {to}", number.text())
+        }
+    }
+}
+
+/// A string that has all bits of the type begins with the sign.
+fn from_bit_string(value: &Value, to: Type, _: &dyn Context) -> Result<Value> {
+    let digits = value.bytes();
+    if digits.len() > 8 * to.layout().bytes as usize {
+        return checked_integer(None, to);
+    }
+    let bits = digits.iter().fold(0_i64, |bits, digit| bits << 1 | i64::from(*digit == b'1'));
+    Ok(if to == Type::Int4 { (bits as i32).into() } else { bits.into() })
 }
 
 fn from_jsonb(value: &Value, to: Type, context: &dyn Context) -> Result<Value> {

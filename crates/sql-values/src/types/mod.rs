@@ -7,6 +7,7 @@
 
 mod alias;
 mod array;
+mod bit;
 mod boolean;
 mod bytea;
 mod context;
@@ -15,11 +16,13 @@ mod data_type;
 mod date;
 mod datetime_text;
 mod declaration;
+mod dimensions;
 mod enumeration;
 mod float;
 mod integer;
 mod interval;
 mod json;
+mod network;
 mod numeric;
 mod oid;
 mod pseudo;
@@ -27,8 +30,10 @@ mod record;
 mod registry;
 mod string;
 mod style;
+mod subscripts;
 mod time;
 mod timestamp;
+mod timetz;
 mod uuid;
 mod value;
 
@@ -41,15 +46,18 @@ pub(crate) use declaration::Storage;
 pub use declaration::{
     Cast, CastMethod, Category, Coercion, Declaration, Layout, Routine, TextDependency, Volatility,
 };
+pub use dimensions::check_dimension_count;
 pub(crate) use float::checked_float;
 pub(crate) use integer::checked_integer;
 pub use interval::parse_interval;
+pub use network::Address;
 pub(crate) use record::check_comparable_fields;
 pub use registry::write_with_length;
 pub use string::truncate_name;
 pub use style::{ByteaOutput, ExtraFloatDigits};
+pub use subscripts::{Bounds, element, slice, with_element, with_slice};
 pub(crate) use value::jsonb_key;
-pub use value::{Field, Record, Row, Value, row_bytes};
+pub use value::{Dimension, Field, Record, Row, ShapedArray, Value, row_bytes};
 
 #[cfg(test)]
 mod style_tests;

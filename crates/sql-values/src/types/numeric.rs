@@ -15,8 +15,8 @@ use super::{
     value::Value,
 };
 use crate::{
-    decimal,
-    error::{Result, unsupported},
+    decimal::{self, NonFinite, Numeric},
+    error::Result,
     integer_encoding::{read_integer, write_integer},
 };
 
@@ -29,7 +29,10 @@ pub(super) static NUMERIC: Declaration = Declaration {
     routines: routines![1701 numeric_in, 1702 numeric_out, 2460 numeric_recv, 2461 numeric_send],
     category: Category::Number,
     parse_text,
-    format_text: |value, _, _| Ok(value.numeric().to_plain_string().into()),
+    format_text: |value, _, _| match value.numeric() {
+        Numeric::Finite(number) => Ok(number.to_plain_string().into()),
+        Numeric::NonFinite(number) => Ok(number.text().into()),
+    },
     parse_binary,
     write_binary,
     storage: Storage::Own { write: write_stored, read: read_stored },
@@ -48,20 +51,32 @@ pub(super) static NUMERIC: Declaration = Declaration {
 /// The binary format has the digits in this base.
 const BASE: u16 = 10_000;
 
-/// The signs in the binary format. Those of NaN and the infinities are at least `SPECIAL`.
+/// The signs in the binary format.
 const POSITIVE: u16 = 0;
 const NEGATIVE: u16 = 0x4000;
-const SPECIAL: u16 = 0xc000;
+
+fn sign_of(number: NonFinite) -> u16 {
+    match number {
+        NonFinite::NaN => 0xc000,
+        NonFinite::Infinity => 0xd000,
+        NonFinite::NegativeInfinity => 0xf000,
+    }
+}
 
 fn parse_text(text: &str, ty: Type, _: &dyn Context) -> Result<Value> {
-    decimal::parse(text.trim_ascii())?.map(Value::from).ok_or_else(|| invalid_text(text, ty))
+    match decimal::parse(text.trim_ascii())? {
+        Some(number) => Ok(number.into()),
+        None => {
+            Ok(NonFinite::parse(text.trim_ascii()).ok_or_else(|| invalid_text(text, ty))?.into())
+        }
+    }
 }
 
 fn parse_binary(bytes: &mut &[u8], ty: Type, _: &dyn Context) -> Result<Value> {
     let (count, weight) = (bytes.try_get_u16()?, bytes.try_get_i16()?);
     let (sign, scale) = (bytes.try_get_u16()?, i64::from(bytes.try_get_u16()?));
-    if sign >= SPECIAL {
-        return unsupported("NaN or infinity of type numeric");
+    if let Some(number) = NonFinite::ALL.into_iter().find(|number| sign_of(*number) == sign) {
+        return Ok(number.into());
     }
     let mut is_valid = matches!(sign, POSITIVE | NEGATIVE) && scale <= decimal::MAX_SCALE;
     let mut digits = BigInt::ZERO;
@@ -80,7 +95,15 @@ fn parse_binary(bytes: &mut &[u8], ty: Type, _: &dyn Context) -> Result<Value> {
 }
 
 fn write_binary(value: &Value, _: Type, out: &mut Vec<u8>) {
-    let number = value.numeric();
+    let number = match value.numeric() {
+        Numeric::Finite(number) => number,
+        Numeric::NonFinite(number) => {
+            // PostgreSQL sends a part of the sign as the scale too.
+            let scale = if number == NonFinite::NaN { 0 } else { 32 };
+            return out
+                .extend([0, 0, sign_of(number), scale].into_iter().flat_map(u16::to_be_bytes));
+        }
+    };
     let scale = decimal::scale(number);
     let fraction_groups = (scale + 3) / 4;
     let (digits, _) = number.with_scale(4 * fraction_groups).into_bigint_and_scale();
@@ -99,16 +122,30 @@ fn write_binary(value: &Value, _: Type, out: &mut Vec<u8>) {
     }
 }
 
-/// A row has the scale, and then the digits as a binary number.
+/// A row has the scale, and then the digits as a binary number. A value that is not finite has only
+/// a negative number in place of the scale.
 fn write_stored(value: &Value, out: &mut Vec<u8>) {
-    let (digits, scale) = value.numeric().as_bigint_and_scale();
-    write_integer(scale, out);
-    out.extend(digits.to_signed_bytes_be());
+    match value.numeric() {
+        Numeric::Finite(number) => {
+            let (digits, scale) = number.as_bigint_and_scale();
+            write_integer(scale, out);
+            out.extend(digits.to_signed_bytes_be());
+        }
+        Numeric::NonFinite(NonFinite::NaN) => write_integer(-1, out),
+        Numeric::NonFinite(NonFinite::Infinity) => write_integer(-2, out),
+        Numeric::NonFinite(NonFinite::NegativeInfinity) => write_integer(-3, out),
+    }
 }
 
 fn read_stored(mut bytes: &[u8]) -> Option<Value> {
-    let scale = read_integer(&mut bytes)?.try_into().ok()?;
-    Some(decimal::scaled(BigInt::from_signed_bytes_be(bytes), scale).into())
+    Some(match read_integer(&mut bytes)? {
+        -1 => NonFinite::NaN.into(),
+        -2 => NonFinite::Infinity.into(),
+        -3 => NonFinite::NegativeInfinity.into(),
+        scale => {
+            decimal::scaled(BigInt::from_signed_bytes_be(bytes), scale.try_into().ok()?).into()
+        }
+    })
 }
 
 fn parse_modifier(numbers: &[i32]) -> Result<Option<Modifier>> {
@@ -128,7 +165,11 @@ fn format_modifier(declaration: &Declaration, modifier: Modifier) -> String {
 
 fn fit(value: Value, _: Type, modifier: Modifier, _: Coercion) -> Result<Value> {
     let Some((precision, scale)) = modifier.digits() else { return Ok(value) };
-    let rounded = decimal::round(value.numeric().clone(), scale)?;
+    let rounded = match value.numeric() {
+        Numeric::Finite(number) => decimal::round(number.clone(), scale)?,
+        Numeric::NonFinite(NonFinite::NaN) => return Ok(value),
+        Numeric::NonFinite(_) => fail!(OutOfRange, "numeric field overflow"),
+    };
     if !rounded.is_zero() && decimal::magnitude(&rounded) > precision - scale {
         fail!(OutOfRange, "numeric field overflow");
     }
@@ -149,8 +190,11 @@ fn from_float8(value: &Value, _: Type, context: &dyn Context) -> Result<Value> {
 
 /// Keeps only the digits that every float of the type has exactly, without trailing zeros.
 fn from_float(number: f64, digits: u32, context: &dyn Context) -> Result<Value> {
+    if let Some(number) = NonFinite::of(number) {
+        return Ok(number.into());
+    }
     let text = format!("{number:.*e}", digits as usize - 1);
-    let shortest = parse_text(&text, Type::Numeric, context)?.numeric().normalized();
+    let shortest = parse_text(&text, Type::Numeric, context)?.finite().normalized();
     let scale = decimal::scale(&shortest).max(0);
     decimal::round(shortest, scale).map(Value::from)
 }

@@ -12,6 +12,7 @@ use super::{
         Coercion::{self, Assignment, Explicit, Implicit},
         Declaration, Layout, ModifierRules, Storage, routines,
     },
+    network::Address,
     value::Value,
 };
 use crate::{
@@ -47,6 +48,9 @@ pub(super) static TEXT: Declaration = Declaration {
         Cast::new(10131, Type::Char, Implicit, from_string).by(946, "text"),
         Cast::new(10145, Type::NodeTree, Implicit, from_string),
         Cast::new(10191, Type::Bool, Assignment, from_bool).by(2971, "text"),
+        Cast::new(10190, Type::Inet, Assignment, from_address).by(730, "text"),
+        Cast::new(10189, Type::Cidr, Assignment, from_address).by(730, "text"),
+        Cast::new(0, Type::Citext, Implicit, from_string),
     ],
     ..STRING
 };
@@ -64,6 +68,9 @@ pub(super) static VARCHAR: Declaration = Declaration {
         Cast::new(10128, Type::Bpchar, Implicit, from_padded).by(401, "text"),
         Cast::new(10133, Type::Char, Assignment, from_string).by(946, "text"),
         Cast::new(10196, Type::Bool, Assignment, from_bool).by(2971, "text"),
+        Cast::new(10194, Type::Cidr, Assignment, from_address).by(730, "text"),
+        Cast::new(10195, Type::Inet, Assignment, from_address).by(730, "text"),
+        Cast::new(0, Type::Citext, Implicit, from_string),
     ],
     ..STRING
 };
@@ -82,6 +89,9 @@ pub(super) static BPCHAR: Declaration = Declaration {
         Cast::new(10135, Type::Name, Assignment, from_string).by(408, "bpchar"),
         Cast::new(10132, Type::Char, Assignment, from_string).by(860, "bpchar"),
         Cast::new(10201, Type::Bool, Assignment, from_bool).by(2971, "text"),
+        Cast::new(10199, Type::Cidr, Assignment, from_address).by(730, "text"),
+        Cast::new(10200, Type::Inet, Assignment, from_address).by(730, "text"),
+        Cast::new(0, Type::Citext, Assignment, from_string),
     ],
     ..STRING
 };
@@ -98,6 +108,22 @@ pub(super) static NAME: Declaration = Declaration {
         Cast::new(10140, Type::Text, Implicit, from_string).by(407, "name"),
         Cast::new(10142, Type::Varchar, Implicit, from_string).by(1400, "name"),
         Cast::new(10141, Type::Bpchar, Implicit, from_padded).by(409, "name"),
+    ],
+    ..STRING
+};
+
+/// The type of the extension `citext`. In PostgreSQL its OIDs differ between databases.
+pub(super) static CITEXT: Declaration = Declaration {
+    oid: 16_000,
+    array_oid: 16_001,
+    name: "citext",
+    sql_name: "citext",
+    routines: routines![16_002 citextin, 16_003 citextout, 16_004 citextrecv, 16_005 citextsend],
+    parse_text: |text, _, _| Ok(Value::Caseless(text.into())),
+    casts: &[
+        Cast::new(0, Type::Bpchar, Assignment, from_padded),
+        Cast::new(0, Type::Bool, Assignment, from_bool),
+        Cast::new(0, Type::Inet, Assignment, from_address),
     ],
     ..STRING
 };
@@ -226,6 +252,11 @@ fn from_padded(value: &Value, to: Type, context: &dyn Context) -> Result<Value> 
 
 fn from_bool(value: &Value, to: Type, context: &dyn Context) -> Result<Value> {
     to.parse_text(if value.is_true() { "true" } else { "false" }, context)
+}
+
+/// Unlike the text of an `inet`, this always has the length of the mask.
+fn from_address(value: &Value, to: Type, context: &dyn Context) -> Result<Value> {
+    to.parse_text(&Address::of(value).to_string(), context)
 }
 
 fn char_from_integer(value: &Value, _: Type, _: &dyn Context) -> Result<Value> {

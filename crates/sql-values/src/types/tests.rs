@@ -6,7 +6,10 @@ use std::{
 use super::*;
 use crate::{
     error::Code,
-    rows::{Direction, Stored, is_kept_by_key, read_column, read_key, write_column, write_key},
+    rows::{
+        Composite, Direction, Stored, is_kept_by_key, read_column, read_key, write_column,
+        write_key,
+    },
 };
 
 const CONTEXT: &WithoutCatalog = &WithoutCatalog::DEFAULT;
@@ -27,6 +30,13 @@ const SAMPLES: &[(Type, &[&str])] = &[
     (Type::Float4, &["-Infinity", "-1.5", "0", "1e-05", "1e+06", "Infinity", "NaN"]),
     (Type::Float8, &["-1e+300", "-0", "0.0001", "100000000000000", "1e+15", "NaN"]),
     (Type::Numeric, &["-100", "-99.90", "-0.01", "0.000", "0.00001", "10000", "10000.5"]),
+    (Type::Numeric, &["-Infinity", "-1", "0", "1", "Infinity", "NaN"]),
+    (Type::Citext, &["", "a", "Ab", "b", "É"]),
+    (Type::Varbit, &["", "0", "000000000", "01", "1", "10", "100000001", "11"]),
+    (Type::Inet, &["0.0.0.0/0", "10.200.0.1/8", "10.0.0.0/9", "10.0.0.1", "::", "::1.2.3.4/127"]),
+    (Type::Cidr, &["10.0.0.0/8", "10.1.0.0/16", "10.1.0.0/32", "2001:db8::/32"]),
+    (Type::Timetz, &["00:00:00+15:59", "01:00:00+01", "00:00:00+00", "24:00:00-15:59:59"]),
+    (Type::TEXT_ARRAY, &["{a,b}", "[2:3]={a,b}", "{{a,b}}", "{{a},{b}}", "{a,b,c}", "{{a,NULL}}"]),
     (Type::Date, &["-infinity", "0001-01-01 BC", "2000-01-01", "5874897-12-31", "infinity"]),
     (Type::Time, &["00:00:00", "04:05:06.789", "24:00:00"]),
     (Type::Timestamp, &["-infinity", "1999-12-31 23:59:59.999999", "infinity"]),
@@ -55,6 +65,10 @@ impl Stored for NoEnums {
     fn enum_value(&self, _: Oid, _: u32) -> Option<Value> {
         None
     }
+
+    fn composite(&self, _: Oid) -> Option<&Composite> {
+        None
+    }
 }
 
 #[test]
@@ -74,7 +88,7 @@ fn binary_and_stored_values_are_read_back() {
             let (mut binary, mut stored) = (Vec::new(), Vec::new());
             ty.write_binary(&value, &mut binary);
             assert!(ty.parse_binary(&binary, CONTEXT).unwrap().is_identical(&value), "{value:?}");
-            write_column(&value, ty, &mut stored);
+            write_column(&value, ty, &NoEnums, &mut stored);
             let mut rest = &stored[..];
             assert!(read_column(&mut rest, ty, true, &NoEnums).unwrap().is_identical(&value));
             assert!(rest.is_empty());

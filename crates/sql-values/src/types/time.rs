@@ -15,7 +15,10 @@ use super::{
 };
 use crate::{
     error::Result,
-    time::calendar::{self, DAY_US, Moment},
+    time::{
+        ZonedTime,
+        calendar::{self, DAY_US, Moment},
+    },
 };
 
 pub(super) static TIME: Declaration = Declaration {
@@ -37,6 +40,7 @@ pub(super) static TIME: Declaration = Declaration {
         Cast::new(10157, Type::Timestamp, Assignment, from_timestamp).by(1316, "time"),
         Cast::new(10160, Type::Timestamptz, Assignment, from_timestamptz).by(2019, "time").stable(),
         Cast::new(10163, Type::Interval, Assignment, from_interval).by(1419, "time"),
+        Cast::new(10164, Type::Timetz, Assignment, from_timetz).by(2046, "time"),
     ],
     ..Declaration::USUAL
 };
@@ -60,4 +64,8 @@ fn from_timestamptz(value: &Value, to: Type, context: &dyn Context) -> Result<Va
 
 fn from_interval(value: &Value, _: Type, _: &dyn Context) -> Result<Value> {
     Ok(value.interval().micros.rem_euclid(DAY_US).into())
+}
+
+fn from_timetz(value: &Value, _: Type, _: &dyn Context) -> Result<Value> {
+    Ok(ZonedTime::unpack(value.int()).local_us.into())
 }

@@ -10,6 +10,8 @@ use bigdecimal::BigDecimal;
 
 use super::data_type::{Modifier, Oid, Type};
 use crate::{
+    characters::lowercase,
+    decimal::{NonFinite, Numeric},
     error::Result,
     json::{Json, Member},
     limits::{MAX_NESTED_RECORDS, check_size},
@@ -34,22 +36,45 @@ pub enum Value {
     Float(f64),
     /// Its scale is never negative, and is the number of digits that are shown.
     Numeric(Rc<BigDecimal>),
-    /// A string, or a `json`.
+    /// A `numeric` that is NaN or infinite.
+    NonFinite(NonFinite),
+    /// A string, a `json`, or the digits of a bit string.
     Text(Rc<str>),
+    /// A `citext`, in which the case of letters does not count.
+    Caseless(Rc<str>),
     /// A `character(n)`, whose trailing spaces do not count.
     Padded(Rc<str>),
     /// The normal text of a `jsonb`.
     Jsonb(Rc<str>),
-    /// A `bytea` or a `uuid`.
+    /// A `bytea`, a `uuid`, or a network address.
     Bytes(Rc<[u8]>),
     /// An `interval`.
     Interval(Interval),
     /// An OID with the name of its object, or the rank of an enum's label with that label.
     Named(u32, Rc<str>),
-    /// An array, or a vector of the catalog.
+    /// An array that is empty, or has one dimension from 1 on. Also a vector of the catalog.
     Array(Rc<[Value]>),
+    /// Any other array.
+    Shaped(Rc<ShapedArray>),
     /// A row as one value.
     Record(Rc<Record>),
+}
+
+/// The subscripts of an array in one of its dimensions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Dimension {
+    /// The first subscript.
+    pub lower: i64,
+    /// The number of subscripts.
+    pub length: usize,
+}
+
+/// An array with several dimensions, or with a first subscript other than 1. It is never empty.
+#[derive(Debug)]
+pub struct ShapedArray {
+    pub(super) dimensions: Box<[Dimension]>,
+    /// The last subscript changes fastest.
+    pub(super) elements: Box<[Value]>,
 }
 
 /// The name and the type of a part of a [`Record`].
@@ -116,7 +141,7 @@ impl Record {
 fn nested_records(values: &[Value]) -> usize {
     let depth_of = |value: &Value| match value {
         Value::Record(record) => record.depth,
-        Value::Array(elements) => nested_records(elements),
+        Value::Array(_) | Value::Shaped(_) => nested_records(value.array()),
         _ => 0,
     };
     values.iter().map(depth_of).max().unwrap_or(0)
@@ -144,17 +169,27 @@ impl Value {
         /// Returns a float of either size.
         float -> f64 { Self::Float(number) => *number }
         /// Returns a `numeric`.
-        numeric -> &BigDecimal { Self::Numeric(number) => number }
+        numeric -> Numeric<'_> {
+            Self::Numeric(number) => Numeric::Finite(number),
+            Self::NonFinite(number) => Numeric::NonFinite(*number)
+        }
+        /// Returns a `numeric` that is known to be finite.
+        finite -> &BigDecimal { Self::Numeric(number) => number }
         /// Returns the text of a value that is kept as one.
         text -> &str {
-            Self::Text(text) | Self::Padded(text) | Self::Jsonb(text) | Self::Named(_, text) => text
+            Self::Text(text) | Self::Padded(text) | Self::Caseless(text) => text,
+            Self::Jsonb(text) | Self::Named(_, text) => text
         }
         /// Returns bytes, or those of a text.
         bytes -> &[u8] { Self::Bytes(bytes) => bytes, Self::Text(text) => text.as_bytes() }
         /// Returns an `interval`.
         interval -> Interval { Self::Interval(interval) => *interval }
-        /// Returns the elements of an array, and none for NULL.
-        array -> &[Self] { Self::Array(elements) => elements, Self::Null => &[] }
+        /// Returns the elements of an array in all its dimensions, and none for NULL.
+        array -> &[Self] {
+            Self::Array(elements) => elements,
+            Self::Shaped(array) => &array.elements,
+            Self::Null => &[]
+        }
         /// Returns a row.
         record -> &Record { Self::Record(record) => record }
     }
@@ -187,9 +222,14 @@ impl Value {
             (Self::Numeric(a), Self::Numeric(b)) => {
                 a.as_bigint_and_scale() == b.as_bigint_and_scale()
             }
-            (Self::Padded(a), Self::Padded(b)) | (Self::Jsonb(a), Self::Jsonb(b)) => a == b,
+            (Self::Padded(a) | Self::Caseless(a) | Self::Jsonb(a), _) if !other.is_null() => {
+                **a == *other.text()
+            }
             (Self::Interval(a), Self::Interval(b)) => a.parts() == b.parts(),
             (Self::Array(a), Self::Array(b)) => are_identical(a, b),
+            (Self::Shaped(a), Self::Shaped(b)) => {
+                a.dimensions == b.dimensions && are_identical(&a.elements, &b.elements)
+            }
             (Self::Record(a), Self::Record(b)) => {
                 a.fields == b.fields && are_identical(&a.values, &b.values)
             }
@@ -202,19 +242,32 @@ impl Value {
         const COUNTERS_BYTES: usize = 16;
         const DECIMAL_BYTES: usize = 64;
         let heap_bytes = match self {
-            Self::Null | Self::Int(_) | Self::Float(_) | Self::Interval(_) => 0,
+            Self::Null | Self::Int(_) | Self::Float(_) | Self::NonFinite(_) => 0,
+            Self::Interval(_) => 0,
             Self::Numeric(number) => {
                 let (digits, _) = number.as_bigint_and_scale();
                 DECIMAL_BYTES + digits.bits() as usize / 8
             }
-            Self::Text(text) | Self::Padded(text) | Self::Jsonb(text) | Self::Named(_, text) => {
-                COUNTERS_BYTES + text.len()
-            }
+            Self::Text(text)
+            | Self::Padded(text)
+            | Self::Caseless(text)
+            | Self::Jsonb(text)
+            | Self::Named(_, text) => COUNTERS_BYTES + text.len(),
             Self::Bytes(bytes) => COUNTERS_BYTES + bytes.len(),
             Self::Array(elements) => row_bytes(elements),
+            Self::Shaped(array) => size_of_val(&*array.dimensions) + row_bytes(&array.elements),
             Self::Record(record) => record.memory_bytes,
         };
         size_of::<Self>() + heap_bytes
+    }
+
+    /// Returns what orders the arrays with equal elements: the number of dimensions, their lengths,
+    /// and their first subscripts. A plain array has none of those, and comes first.
+    pub(crate) fn shape_order(&self) -> Vec<i64> {
+        let Self::Shaped(array) = self else { return Vec::new() };
+        let lengths = array.dimensions.iter().map(|dimension| dimension.length as i64);
+        let lowers = array.dimensions.iter().map(|dimension| dimension.lower);
+        [array.dimensions.len() as i64].into_iter().chain(lengths).chain(lowers).collect()
     }
 
     /// Returns bits that have the order of floats in SQL: the zeros are equal, and NaN is highest.
@@ -240,14 +293,20 @@ impl Ord for Value {
             (Self::Float(number), _) => {
                 Self::ordered_bits(*number).cmp(&Self::ordered_bits(other.float()))
             }
-            (Self::Numeric(_), _) => self.numeric().cmp(other.numeric()),
+            (Self::Numeric(_) | Self::NonFinite(_), _) => self.numeric().cmp(&other.numeric()),
+            (Self::Caseless(text), _) => {
+                text.chars().map(lowercase).cmp(other.text().chars().map(lowercase))
+            }
             (Self::Text(_) | Self::Bytes(_), _) => self.bytes().cmp(other.bytes()),
             (Self::Padded(text), _) => {
                 text.trim_end_matches(' ').cmp(other.text().trim_end_matches(' '))
             }
             (Self::Jsonb(text), _) => jsonb_key(text).cmp(&jsonb_key(other.text())),
             (Self::Interval(interval), _) => interval.total_us().cmp(&other.interval().total_us()),
-            (Self::Array(_), _) => self.array().cmp(other.array()),
+            (Self::Array(_) | Self::Shaped(_), _) => {
+                let by_elements = self.array().cmp(other.array());
+                by_elements.then_with(|| self.shape_order().cmp(&other.shape_order()))
+            }
             (Self::Record(record), _) => record.ordered().cmp(other.record().ordered()),
         }
     }
@@ -274,11 +333,13 @@ impl Hash for Value {
             Self::Int(_) | Self::Named(..) => self.int().hash(hasher),
             Self::Float(number) => Self::ordered_bits(*number).hash(hasher),
             Self::Numeric(number) => number.normalized().as_bigint_and_scale().hash(hasher),
+            Self::NonFinite(number) => number.hash(hasher),
             Self::Text(_) | Self::Bytes(_) => self.bytes().hash(hasher),
+            Self::Caseless(text) => String::from_iter(text.chars().map(lowercase)).hash(hasher),
             Self::Padded(text) => text.trim_end_matches(' ').hash(hasher),
             Self::Interval(interval) => interval.total_us().hash(hasher),
             Self::Jsonb(text) => jsonb_key(text).hash(hasher),
-            Self::Array(elements) => elements.hash(hasher),
+            Self::Array(_) | Self::Shaped(_) => self.array().hash(hasher),
             Self::Record(record) => record.values.hash(hasher),
         }
     }
@@ -299,6 +360,7 @@ conversions! {
     Int: bool, i16, i32, u32, i64;
     Float: f64;
     Numeric: BigDecimal;
+    NonFinite: NonFinite;
     Text: &str, String;
     Bytes: &[u8], Vec<u8>;
     Interval: Interval;
@@ -308,6 +370,15 @@ conversions! {
 impl From<usize> for Value {
     fn from(count: usize) -> Self {
         Self::Int(count as i64)
+    }
+}
+
+impl From<Numeric<'_>> for Value {
+    fn from(number: Numeric<'_>) -> Self {
+        match number {
+            Numeric::Finite(number) => number.clone().into(),
+            Numeric::NonFinite(number) => number.into(),
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, slice};
 
 use palisade_sql_plan::{
     binder::{Role, define},
-    catalog::{Definition, Item, Object, Oid},
+    catalog::{Body, Definition, Item, Object, Oid},
     syntax::ast::{Alteration, ColumnChange, Name, ObjectKind, Part, Rule, TableChange},
 };
 use palisade_sql_values::error::{Code, Result, unsupported};
@@ -13,7 +13,7 @@ use super::{constraints::check_name, definer::Definer};
 
 /// Removals come first, and foreign keys last, as in PostgreSQL.
 fn pass(action: &Alteration) -> u8 {
-    let Alteration::Table(change) = action else { return 0 };
+    let (Alteration::Table(change) | Alteration::Fields(change)) = action else { return 0 };
     match change {
         TableChange::Drop { .. }
         | TableChange::Column(
@@ -69,7 +69,11 @@ impl Definer<'_, '_> {
         for action in actions {
             match action {
                 Alteration::Rename(name) => self.rename(id, name).await?,
+                Alteration::Hint(None) => {}
                 _ if self.object(id).id != id => return unsupported("this change of an index"),
+                Alteration::Hint(Some(column)) => _ = self.object(id).column(column)?,
+                Alteration::Domain(change) => Box::pin(self.change_domain(id, change)).await?,
+                Alteration::Fields(change) => Box::pin(self.change_fields(id, change)).await?,
                 Alteration::SetSchema(name) => self.set_schema(id, name).await?,
                 Alteration::RenamePart(part, name) => self.rename_part(id, part, name).await?,
                 Alteration::Sequence(options) => self.alter_sequence(id, options).await?,
@@ -141,7 +145,7 @@ impl Definer<'_, '_> {
         Ok(())
     }
 
-    async fn change_table(&mut self, id: Oid, change: &TableChange) -> Result<()> {
+    pub(super) async fn change_table(&mut self, id: Oid, change: &TableChange) -> Result<()> {
         let table = self.object(id);
         match change {
             TableChange::Drop { part, may_be_absent, cascades } => {
@@ -195,7 +199,13 @@ impl Definer<'_, '_> {
 
     async fn rename_part(&mut self, id: Oid, part: &Part, name: &str) -> Result<()> {
         let table = self.object(id);
+        if table.body == Body::Composite {
+            self.refuse_definitions(&table)?;
+        }
         match part {
+            Part::Column(_) if table.body == Body::Domain => {
+                fail!(WrongObjectType, "\"{}\" is no composite type", table.name)
+            }
             Part::Column(old) => match (table.column(old)?, table.column(name)) {
                 (_, Ok(_)) => fail!(DuplicateColumn, "column \"{name}\" already exists"),
                 (at, _) => self.update(id, |it| it.columns[at].name = name.to_owned()).await,
@@ -236,7 +246,11 @@ impl Definer<'_, '_> {
         text: &str,
     ) -> Result<()> {
         let id = self.find_to_change(kind, name, false)?.expect("it may not be absent");
-        self.check_kind(id, kind, part.is_some() && self.object(id).id == id)?;
+        let is_field =
+            matches!(part, Some(Part::Column(_))) && self.object(id).body == Body::Composite;
+        if !is_field {
+            self.check_kind(id, kind, part.is_some() && self.object(id).id == id)?;
+        }
         let item = part.map_or(Ok(Item::Object(id)), |part| item_of(&self.object(id), part))?;
         let set = |object: &mut Object| match text {
             "" => _ = object.comments.remove(&item),

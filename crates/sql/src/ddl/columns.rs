@@ -1,9 +1,11 @@
 //! New and changed columns.
 
 use palisade_sql_plan::{
-    binder::{Role, bind_definition, copy_definition, define},
-    catalog::{Column, Definition, Item, KeyValue, Object, Oid, PartId},
-    plan::Evaluation,
+    binder::{Role, bind_default, copy_definition, define},
+    catalog::{
+        Column, DataType, Definition, Item, KeyValue, Object, Oid, PartId, stored::new_feature_of,
+    },
+    plan::{Evaluation, Kind},
     syntax::ast::{
         ColumnChange, ColumnDefinition, ColumnValue, Constraint, Identity, ObjectKind,
         SequenceOptions, TypeName,
@@ -14,7 +16,7 @@ use palisade_sql_values::{
     keywords::{quote_identifier, quote_literal},
     limits::MAX_COLUMNS,
     rows::write_column,
-    types::{Category, Modifier, Type, is_relabeling},
+    types::{Category, Modifier, Type, Value, is_relabeling},
 };
 
 use super::definer::Definer;
@@ -62,18 +64,20 @@ fn is_widening(old: &Column, new: &Column) -> bool {
         (Some(_), Some(_)) => new.ty == Type::Varchar && old.modifier.0 <= new.modifier.0,
         _ => false,
     };
-    old.ty != Type::Name && is_relabeling(old.ty, new.ty) && has_room
+    let has_new_checks = new.domain.is_some() && new.domain != old.domain;
+    old.ty != Type::Name && is_relabeling(old.ty, new.ty) && has_room && !has_new_checks
 }
 
 impl Definer<'_, '_> {
-    fn column_type(&self, name: &TypeName) -> Result<(Type, Modifier)> {
-        let (ty, modifier) = self.outer.data_type(name)?;
-        self.check_storable(ty).map(|()| (ty, modifier))
+    pub(super) fn column_type(&self, name: &TypeName) -> Result<DataType> {
+        let declared = self.outer.data_type(name)?;
+        self.check_storable(declared.ty).map(|()| declared)
     }
 
     /// Fails if no table can have a column of a type.
     pub(super) fn check_storable(&self, ty: Type) -> Result<()> {
-        if ty.descriptor().is_some() && !matches!(ty, Type::Enum(_)) {
+        let described = ty.descriptor().map(|id| self.object(id));
+        if described.is_some_and(|object| !object.kind().is_type()) {
             return unsupported(format_args!(
                 "a column of type {}",
                 self.outer.type_name(ty, None)
@@ -90,12 +94,20 @@ impl Definer<'_, '_> {
         Ok(())
     }
 
+    /// Returns a field of a composite type, or the value of a domain without its default.
+    pub(super) fn plain_column(&self, definition: &ColumnDefinition) -> Result<Column> {
+        Ok(Column {
+            is_nullable: definition.is_nullable.unwrap_or(true),
+            collation: definition.collation,
+            ..Column::of_type(&definition.name, self.column_type(&definition.ty)?)
+        })
+    }
+
     /// Returns a column that has no default yet.
     pub(super) fn new_column(&self, definition: &ColumnDefinition) -> Result<Column> {
         let ColumnDefinition { name, ty, is_nullable, value, collation } = definition;
         let serial = serial_type(definition);
-        let (ty, modifier) =
-            serial.map_or_else(|| self.column_type(ty), |ty| Ok((ty, Modifier::NONE)))?;
+        let declared = serial.map_or_else(|| self.column_type(ty), |ty| Ok(ty.into()))?;
         let has_sequence = serial.is_some() || matches!(value, Some(ColumnValue::Identity(..)));
         if serial.is_some() && value.is_some() || has_sequence && *is_nullable == Some(true) {
             fail!(Syntax, "conflicting declarations for column \"{name}\"");
@@ -104,7 +116,7 @@ impl Definer<'_, '_> {
             is_nullable: is_nullable.unwrap_or(!has_sequence),
             is_generated: matches!(value, Some(ColumnValue::Generated(_))),
             collation: *collation,
-            ..Column::new(name, ty, modifier)
+            ..Column::of_type(name, declared)
         })
     }
 
@@ -142,8 +154,9 @@ impl Definer<'_, '_> {
         if default.columns(table.id).any(|at| table.columns[at].is_generated) {
             fail!(InvalidObjectDefinition, "a generated column cannot use a generated column");
         }
-        Ok(Some(default)
-            .filter(|_| column.is_generated || !bound.as_constant().is_some_and(|it| it.is_null())))
+        // `DEFAULT NULL` has a meaning only where it overrides the default of a domain.
+        let is_null = bound.as_constant().is_some_and(Value::is_null);
+        Ok((!is_null || column.is_generated || column.domain.is_some()).then_some(default))
     }
 
     pub(super) async fn add_sequence(
@@ -187,38 +200,45 @@ impl Definer<'_, '_> {
         self.update(id, |it| it.columns.push(column)).await?;
         check_columns(&self.object(id).columns)?;
         self.define_value(id, at, definition).await?;
-        let (table, namespace, mut missing) = (self.object(id), self.namespace(), Vec::new());
+        let (table, namespace) = (self.object(id), self.namespace());
         let column = &table.columns[at];
-        let default = column
-            .default
-            .as_ref()
-            .map(|it| bind_definition(&namespace, &table, it, Role::Value(column)));
-        match default.transpose()? {
-            Some(default) if column.is_generated || default.is_volatile() => {
-                self.rewrite(&old, None).await?;
+        let default = bind_default(&namespace, column)?;
+        // The constraints of a domain fail only if the table has rows.
+        let is_constrained = default.any(&mut |part| matches!(part.kind, Kind::Constrained(..)));
+        if column.is_generated || default.is_volatile() || is_constrained {
+            self.rewrite(&old, None).await?;
+        } else {
+            let value = Evaluation::without_inputs(&namespace).immediate(&default)?;
+            if value.is_null() && !column.is_nullable {
+                self.refuse_nulls(&table, at).await?;
             }
-            default => {
-                let value = default.map(|it| Evaluation::without_inputs(&namespace).immediate(&it));
-                write_column(&value.transpose()?.into(), column.ty, &mut missing);
-                if missing.is_empty() && !column.is_nullable {
-                    self.refuse_nulls(&table, at).await?;
-                }
-                self.update(id, |it| it.columns[at].missing = missing.into()).await?;
+            if let Some(feature) = new_feature_of(&value) {
+                self.transaction.admit(feature).await?;
             }
+            let mut missing = Vec::new();
+            write_column(&value, column.ty, &*namespace.catalog, &mut missing);
+            self.update(id, |it| it.columns[at].missing = missing.into()).await?;
         }
         self.add_constraints(id, constraints, true).await
     }
 
-    async fn refuse_nulls(&mut self, table: &Object, at: usize) -> Result<()> {
-        let name = &table.columns[at].name;
-        if !self.has_row(table.id, &format!("{} IS NULL", quote_identifier(name))).await? {
+    pub(super) async fn refuse_nulls(&mut self, table: &Object, at: usize) -> Result<()> {
+        let Column { name, ty, .. } = &table.columns[at];
+        let quoted = quote_identifier(name);
+        // `IS NULL` is also true for a row whose fields are all NULL.
+        let is_null = if ty.is_row() {
+            format!("num_nulls({quoted}) = 1")
+        } else {
+            format!("{quoted} IS NULL")
+        };
+        if !self.has_row(table.id, &is_null).await? {
             return Ok(());
         }
         let error = error!(
             NotNullViolation,
             "column \"{name}\" of \"{}\" contains null values", table.name
         );
-        Err(error.with(Field::Table, &table.name).with(Field::Column, name))
+        Err(self.outer.catalog.with_table(error, table).with(Field::Column, name))
     }
 
     pub(super) async fn change_column(
@@ -262,7 +282,7 @@ impl Definer<'_, '_> {
             ColumnChange::Type { name, collation, using } => {
                 self.change_type(id, at, (name, *collation), using.as_deref()).await
             }
-            ColumnChange::AddIdentity(..) if !column.ty.is_integer() => {
+            ColumnChange::AddIdentity(..) if !column.ty.is_integer() || column.domain.is_some() => {
                 fail!(InvalidParameter, "identity column type must be smallint, integer, or bigint")
             }
             ColumnChange::AddIdentity(..) if column.is_nullable || column.default.is_some() => {
@@ -305,8 +325,8 @@ impl Definer<'_, '_> {
             fail!(NotSupported, "cannot alter type of a column that a view or a column uses");
         }
         let mut new = (*old).clone();
-        (new.columns[at].ty, new.columns[at].modifier) = self.column_type(name)?;
-        new.columns[at].collation = collation;
+        let DataType { ty, modifier, domain } = self.column_type(name)?;
+        new.columns[at] = Column { ty, modifier, domain, collation, ..old.columns[at].clone() };
         check_columns(&new.columns)?;
         let has_expressions = self.redefine(&old, &mut new, at)?;
         let rewrites =
@@ -314,7 +334,6 @@ impl Definer<'_, '_> {
         if rewrites {
             new.columns[at].missing = Box::default();
         }
-        let ty = new.columns[at].ty;
         self.transaction.put_object(new).await?;
         if let Some(sequence) = old.columns[at].identity_sequence() {
             self.alter_sequence_to(sequence, Some(ty), &SequenceOptions::default()).await?;

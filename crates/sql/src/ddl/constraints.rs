@@ -86,7 +86,8 @@ impl Definer<'_, '_> {
         let is_same = |index: &Index| {
             index.columns().eq(columns.iter().copied())
                 && index.included == included
-                && index.has_equal_nulls == options.has_equal_nulls
+                && (index.has_equal_nulls, index.deferral)
+                    == (options.has_equal_nulls, options.deferral)
         };
         if !has_rows && !is_primary && name.is_none() && table.indexes.iter().any(is_same) {
             return Ok(());
@@ -94,11 +95,17 @@ impl Definer<'_, '_> {
         let keys = columns.iter().copied().map(IndexKey::of_column).collect();
         let kind = if is_primary { IndexKind::PrimaryKey } else { IndexKind::UniqueConstraint };
         let mut index = self.new_index(table, name, kind, keys, options).await?;
-        index.is_valid = !has_rows || !self.is_built_online(table, is_primary).await?;
+        if options.deferral == Deferral::NotDeferrable {
+            index.is_valid = !has_rows || !self.is_built_online(table, is_primary).await?;
+        } else if is_primary && has_rows {
+            for position in columns {
+                self.refuse_nulls(table, *position).await?;
+            }
+        }
         self.add_index(table, index, has_rows).await
     }
 
-    async fn add_check(
+    pub(super) async fn add_check(
         &mut self,
         table: &Object,
         name: Option<&str>,
@@ -142,15 +149,22 @@ impl Definer<'_, '_> {
                 && it.columns().all(|at| parent_columns.contains(&at))
                 && parent_columns.iter().all(|at| it.columns().any(|it| it == *at))
         };
-        let Some(index) =
-            parent.indexes.iter().find(fits).filter(|_| columns.len() == parent_columns.len())
-        else {
+        let fitting = parent.indexes.iter().filter(fits);
+        let index = fitting.min_by_key(|index| index.is_checked_later());
+        let Some(index) = index.filter(|_| columns.len() == parent_columns.len()) else {
             fail!(
                 InvalidForeignKey,
                 "no unique constraint of \"{}\" matches the given keys",
                 parent.name
             )
         };
+        if index.is_checked_later() {
+            fail!(
+                WrongState,
+                "cannot use a deferrable key of referenced table \"{}\"",
+                parent.name
+            );
+        }
         let name = name.map_or_else(
             || self.choose_name(table, &reference.columns.join("_"), "fkey"),
             str::to_owned,
@@ -215,7 +229,7 @@ impl Definer<'_, '_> {
             return Ok(());
         }
         let error = error!(CheckViolation, "check constraint \"{name}\" is violated by some row");
-        Err(error.with(Field::Table, &table.name).with(Field::Constraint, name))
+        Err(self.outer.catalog.with_table(error, &table).with(Field::Constraint, name))
     }
 
     pub(super) async fn validate_constraint(&mut self, table: &Object, name: &str) -> Result<()> {
@@ -267,11 +281,7 @@ impl Definer<'_, '_> {
             let Some(found) = found.find(|it| !it.is_empty()) else {
                 fail!(UndefinedObject, "constraint \"{name}\" does not exist")
             };
-            let is_fixed = |id: &Oid| {
-                catalog
-                    .foreign_key(*id)
-                    .is_none_or(|it| it.1.options.deferral == Deferral::NotDeferrable)
-            };
+            let is_fixed = |id: &Oid| catalog.deferral_of(*id) == Deferral::NotDeferrable;
             if is_deferred && found.iter().any(is_fixed) {
                 fail!(WrongObjectType, "constraint \"{name}\" is not deferrable");
             }

@@ -72,7 +72,7 @@ impl Definer<'_, '_> {
             Some(id) => {
                 let old = self.outer.object(id, ObjectKind::View)?;
                 let is_kept = |(old, new): (&Column, &Column)| {
-                    (&old.name, old.ty, old.modifier) == (&new.name, new.ty, new.modifier)
+                    old.name == new.name && old.data_type() == new.data_type()
                 };
                 if columns.len() < old.columns.len()
                     || !old.columns.iter().zip(&columns).all(is_kept)

@@ -46,7 +46,8 @@ impl Definer<'_, '_> {
         );
         match ddl {
             Ddl::Build(BuildStep { phase: BuildPhase::Fill(_), .. })
-            | Ddl::CreateDatabase(_)
+            | Ddl::CreateDatabase { .. }
+            | Ddl::AlterDatabase { .. }
             | Ddl::Drop { kind: ObjectKind::Database, .. } => {}
             Ddl::SetConstraints { .. } | Ddl::Lock { .. } | Ddl::Hint(_) => {
                 self.transaction.rely_on(&[], true);
@@ -54,7 +55,12 @@ impl Definer<'_, '_> {
             _ => self.transaction.lock_catalog().await?,
         }
         match ddl {
-            Ddl::CreateDatabase(name) => self.transaction.create_database(name).await,
+            Ddl::CreateDatabase { name, rules } => {
+                self.transaction.create_database(name, *rules).await
+            }
+            Ddl::AlterDatabase { name, change } => {
+                self.transaction.alter_database(name, change).await
+            }
             Ddl::CreateExtension { name, may_exist, version } => {
                 self.create_extension(name, *may_exist, version.as_deref()).await
             }
@@ -77,6 +83,10 @@ impl Definer<'_, '_> {
             Ddl::Build(step) => self.build(step).await,
             Ddl::Lock { tables, is_exclusive } => self.lock(tables, *is_exclusive).await,
             Ddl::CreateEnum { name, labels } => self.create_enum(name, labels).await,
+            Ddl::CreateComposite { name, fields } => self.create_composite(name, fields).await,
+            Ddl::CreateDomain { name, value, constraints } => {
+                self.create_domain(name, value, constraints).await
+            }
             Ddl::CreateSequence { name, may_exist, options } => {
                 match self.schema_for(name, *may_exist)? {
                     Some(schema) => {
@@ -179,7 +189,12 @@ impl Definer<'_, '_> {
         using: Option<(usize, &str)>,
     ) -> Result<()> {
         let plan = bind_rewrite(&self.namespace(), old, &self.object(old.id), using)?;
-        Box::pin(self.nested().replace_rows(&plan)).await
+        Box::pin(self.nested().replace_rows(&plan)).await?;
+        let table = self.object(old.id);
+        for index in table.indexes.iter().filter(|index| index.is_checked_later()) {
+            self.nested().validate_key(&table, index).await?;
+        }
+        Ok(())
     }
 
     /// Returns the id for a name. It may be that of another kind of relation.
@@ -198,7 +213,9 @@ impl Definer<'_, '_> {
                 let extension = self.outer.catalog.extension(&name.to_string());
                 (extension.map(|object| object.id), Code::UndefinedObject)
             }
-            ObjectKind::Index | ObjectKind::Type => (self.outer.find(name)?, Code::UndefinedObject),
+            ObjectKind::Index | ObjectKind::Type | ObjectKind::Domain => {
+                (self.outer.find(name)?, Code::UndefinedObject)
+            }
             _ => (self.outer.find(name)?, Code::UndefinedTable),
         };
         let absence = || match self.outer.schema_of(name) {
@@ -238,16 +255,15 @@ impl Definer<'_, '_> {
 
     /// Fails if a change of the table's rows awaits its check.
     pub(super) fn refuse_pending(&self, table: Oid) -> Result<()> {
+        let catalog = &self.transaction.catalog;
         let mut written = self.transaction.deferred.pending().filter_map(|check| {
-            let (child, key) = self.transaction.catalog.foreign_key(check.foreign_key)?;
-            Some(if check.is_removal { key.parent } else { child.id })
+            Some(match catalog.foreign_key(check.constraint) {
+                Some((_, key)) if check.is_removal => key.parent,
+                _ => catalog.table_of_constraint(check.constraint)?.id,
+            })
         });
         if written.any(|id| id == table) {
-            fail!(
-                ObjectInUse,
-                "table \"{}\" has pending checks of foreign keys",
-                self.object(table).name
-            );
+            fail!(ObjectInUse, "table \"{}\" has pending checks of keys", self.object(table).name);
         }
         Ok(())
     }

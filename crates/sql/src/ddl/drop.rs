@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use palisade_sql_plan::{
     binder::bind_over_keys,
-    catalog::{Catalog, Column, Item, Object, Oid},
+    catalog::{Body, Catalog, Column, Item, Object, Oid},
     syntax::ast::{Name, ObjectKind},
 };
 use palisade_sql_values::{
@@ -31,7 +31,12 @@ fn without(mut table: Object, doomed: &BTreeSet<Item>) -> Object {
         column.default.take_if(|_| doomed.contains(&Item::Default(table.id, at)));
         if doomed.contains(&Item::Column(table.id, at)) {
             let name = format!("........pg.dropped.{}........", at + 1);
-            let ty = if let Type::Enum(_) = column.ty { Type::Int8 } else { column.ty };
+            // The type may be dropped too, and its values are skipped like those of these.
+            let ty = match column.ty {
+                Type::Enum(_) => Type::Int8,
+                ty if ty.descriptor().is_some() => Type::Bytea,
+                ty => ty,
+            };
             *column = Column { is_dropped: true, ..Column::new(&name, ty, Modifier::NONE) };
         }
     }
@@ -87,15 +92,22 @@ impl Definer<'_, '_> {
             ids.into_iter().partition(|id| doomed.contains(&Item::Object(*id)));
         whole.iter().try_for_each(|id| self.refuse_pending(*id))?;
         // A rewrite still needs the types of the old columns.
-        for id in partly {
-            self.drop_parts(id, &doomed).await?;
+        for id in &partly {
+            self.drop_parts(*id, &doomed).await?;
         }
+        let is_composite = |id: &Oid| self.object(*id).body == Body::Composite;
+        let composites = Vec::from_iter(partly.into_iter().filter(is_composite));
         for id in whole {
             let object = self.object(id);
             if object.kind() == ObjectKind::Table {
                 self.transaction.clear_table(id).await?;
             }
             self.transaction.remove_object(&object).await?;
+        }
+        for id in composites {
+            self.refuse_definitions(&self.object(id))?;
+            self.refuse_keys(&self.object(id))?;
+            self.check_constants(id)?;
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use palisade_sql_plan::{
-    catalog::{Body, Item, Object, Oid},
+    catalog::{Body, Object, Oid},
     syntax::ast::Name,
 };
 use palisade_sql_values::{error::Result, types::truncate_name};
@@ -44,17 +44,18 @@ fn insert(labels: &mut Labels, label: &str, next: Option<u32>) -> Result<()> {
 
 impl Definer<'_, '_> {
     pub(super) async fn create_enum(&mut self, name: &Name, all: &[String]) -> Result<()> {
-        let (schema, mut labels) = (self.schema_of(name)?, Labels::new());
-        if self.outer.catalog.find(schema, &name.name).is_some() {
-            fail!(DuplicateObject, "type \"{name}\" already exists");
-        }
+        let (schema, mut labels) = (self.schema_for_type(name)?, Labels::new());
         all.iter().try_for_each(|label| insert(&mut labels, label, None))?;
         let object = Object::new(self.new_id().await?, schema, &name.name, Body::Enum(labels));
         self.transaction.put_object(object).await
     }
 
-    fn labels(&self, id: Oid) -> Labels {
-        self.object(id).labels().expect("the caller has checked it").clone()
+    fn labels(&self, id: Oid) -> Result<Labels> {
+        let object = self.object(id);
+        object
+            .labels()
+            .cloned()
+            .ok_or_else(|| error!(WrongObjectType, "{} is no enum", object.name))
     }
 
     pub(super) async fn add_label(
@@ -64,7 +65,7 @@ impl Definer<'_, '_> {
         may_exist: bool,
         neighbour: Option<&(String, bool)>,
     ) -> Result<()> {
-        let mut labels = self.labels(id);
+        let mut labels = self.labels(id)?;
         if may_exist && rank_of(&labels, label).is_ok() {
             return self.unless_skipped(check_new(&labels, label), true).map(drop);
         }
@@ -75,21 +76,15 @@ impl Definer<'_, '_> {
             None => None,
         };
         insert(&mut labels, label, next)?;
-        self.set_labels(id, labels).await
+        self.update(id, |object| object.body = Body::Enum(labels)).await
     }
 
     pub(super) async fn rename_label(&mut self, id: Oid, old: &str, new: &str) -> Result<()> {
-        let mut labels = self.labels(id);
+        let mut labels = self.labels(id)?;
         let rank = rank_of(&labels, old)?;
         check_new(&labels, new)?;
         labels.insert(rank, new.to_owned());
-        self.set_labels(id, labels).await
-    }
-
-    /// The guard of a table covers the labels of its columns.
-    async fn set_labels(&mut self, id: Oid, labels: Labels) -> Result<()> {
-        let users = self.outer.catalog.objects().filter(|it| it.uses(Item::Object(id)));
-        self.transaction.invalidate(users.map(|it| it.id).collect()).await?;
-        self.update(id, |it| it.body = Body::Enum(labels)).await
+        self.update(id, |object| object.body = Body::Enum(labels)).await?;
+        self.check_constants(id)
     }
 }

@@ -151,6 +151,7 @@ impl Definer<'_, '_> {
             is_valid: true,
             included,
             has_equal_nulls: options.has_equal_nulls,
+            deferral: options.deferral,
         })
     }
 
@@ -181,8 +182,11 @@ impl Definer<'_, '_> {
         mut index: Index,
         has_rows: bool,
     ) -> Result<()> {
-        let (id, is_valid, holds_rows) =
-            (index.id, index.is_valid, index.is_valid && index.is_primary());
+        let (id, is_valid, holds_rows) = (
+            index.id,
+            index.is_valid,
+            index.is_valid && index.is_primary() && index.has_unique_entries(),
+        );
         if holds_rows {
             index.number = ROWS;
         }
@@ -271,10 +275,13 @@ impl Definer<'_, '_> {
             tokio::task::yield_now().await;
         }
         // The checks of uniqueness need no reads in a span that the transaction has cleared.
-        if index.is_valid && index.is_unique() && rows > 0 {
+        if index.is_valid && index.has_unique_entries() && rows > 0 {
             self.transaction.clear_index(object.id, index.number).await?;
         }
         Batch::apply(&mut [batch], self.transaction).await?;
+        if index.is_checked_later() {
+            self.nested().validate_key(&object, index).await?;
+        }
         Ok((rows, last.filter(|_| !cursor.has_ended()).map(Vec::from)))
     }
 }

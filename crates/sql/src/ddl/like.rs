@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use palisade_sql_plan::{
     binder::{Role, copy_definition},
-    catalog::{Column, Definition, Index, IndexKey, Item, KeyValue, Object, Oid},
-    syntax::ast::{Constraint, IndexOptions, Like, ObjectKind, Property, Rule, SequenceOptions},
+    catalog::{Body, Column, Definition, Index, IndexKey, Item, KeyValue, Object, Oid},
+    syntax::ast::{Constraint, IndexOptions, Like, Property, Rule, SequenceOptions},
 };
 use palisade_sql_values::{
     error::{Result, unsupported},
@@ -36,7 +36,7 @@ impl Original<'_> {
             collation: column.collation,
             is_nullable: column.is_nullable,
             is_generated: column.is_generated && self.includes(Property::Generated),
-            ..Column::new(&column.name, column.ty, column.modifier)
+            ..Column::of_type(&column.name, column.data_type())
         })
     }
 }
@@ -45,7 +45,9 @@ impl Definer<'_, '_> {
     pub(super) fn original<'a>(&self, like: &'a Like) -> Result<Original<'a>> {
         let id = self.outer.relation(&like.relation)?;
         let relation = self.object(id);
-        if relation.id != id || !matches!(relation.kind(), ObjectKind::Table | ObjectKind::View) {
+        if relation.id != id
+            || !matches!(relation.body, Body::Table | Body::View(_) | Body::Composite)
+        {
             fail!(WrongObjectType, "relation \"{}\" is invalid in LIKE clause", like.relation);
         }
         if relation.is_system() {
@@ -138,7 +140,8 @@ impl Definer<'_, '_> {
             keys.push(IndexKey { value: self.key_value(&table, &text)?, ..key.clone() });
         }
         let included = index.included.iter().map(name_of).collect();
-        let options = IndexOptions { included, has_equal_nulls: index.has_equal_nulls };
+        let Index { has_equal_nulls, deferral, .. } = *index;
+        let options = IndexOptions { included, has_equal_nulls, deferral };
         let mut copy = self.new_index(&table, None, index.kind, keys, &options).await?;
         if let Some(predicate) = &index.predicate {
             let text = self.text_of(original, predicate, Role::Condition)?;

@@ -2,9 +2,11 @@
 
 mod alter;
 mod columns;
+mod composites;
 mod constraints;
 mod create;
 mod definer;
+mod domains;
 mod drop;
 mod enums;
 mod extensions;
@@ -14,6 +16,7 @@ mod query_table;
 mod reindex;
 mod schemas;
 mod sequences;
+mod user_types;
 
 pub(crate) use definer::Definer;
 pub(crate) use query_table::Query;

@@ -37,7 +37,11 @@ pub(super) fn copy_of<'a>(table: &'a Object, index: &Index) -> Option<&'a Index>
     table.indexes.iter().find(|other| {
         let is_alike = (&other.keys, &other.predicate, other.is_unique(), other.has_equal_nulls)
             == (&index.keys, &index.predicate, index.is_unique(), index.has_equal_nulls);
-        other.name == name && !other.is_valid && other.id != index.id && is_alike
+        other.name == name
+            && !other.is_valid
+            && other.id != index.id
+            && other.deferral == index.deferral
+            && is_alike
     })
 }
 

@@ -50,7 +50,7 @@ fn configured(
 
 impl Definer<'_, '_> {
     fn sequence_type(&self, options: &SequenceOptions) -> Result<Option<Type>> {
-        options.ty.as_ref().map(|it| Ok(self.outer.data_type(it)?.0)).transpose()
+        options.ty.as_ref().map(|it| Ok(self.outer.data_type(it)?.ty)).transpose()
     }
 
     fn owner(

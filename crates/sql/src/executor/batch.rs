@@ -8,7 +8,10 @@ use std::{
 use bytes::Bytes;
 use palisade_client::MAX_KEY_BYTES;
 use palisade_sql_plan::{
-    catalog::{ForeignKey, Namespace, Oid},
+    catalog::{
+        ForeignKey, Index, Namespace, Object, Oid,
+        stored::{NewFeature, new_feature_of},
+    },
     plan::Target,
     syntax::ast::Lock,
 };
@@ -21,16 +24,18 @@ use palisade_wire::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS};
 
 use crate::store::Transaction;
 
-/// A change of a row that a foreign key must follow.
+/// A change of a row that a foreign key or a deferrable key must follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum KeyEvent {
     ParentDeleted,
     /// Its values are the old key, followed by the new one.
     ParentUpdated,
     ChildWritten,
+    /// A deferrable key has got the values.
+    KeyWritten,
 }
 
-/// The values of the events of each foreign key.
+/// The values of the events of each constraint.
 pub(crate) type KeyEvents = BTreeMap<(Oid, KeyEvent), Vec<Row>>;
 
 pub(crate) struct Batch<'a> {
@@ -47,14 +52,47 @@ pub(crate) struct Batch<'a> {
     /// another row with the same values, and then stays.
     doubtful: Vec<(Bytes, Bytes)>,
     bytes: usize,
+    /// That of a value which release 4 can't read.
+    new_feature: Option<NewFeature>,
+}
+
+/// Returns the error for the values of a unique index that another row has too.
+pub(super) fn duplicate_key<'a>(
+    namespace: &Namespace,
+    table: &Object,
+    index: &Index,
+    values: impl IntoIterator<Item = &'a Value>,
+) -> Error {
+    let columns = index.keys.iter().map(|key| key.described(table));
+    let (names, values): (Vec<_>, Vec<_>) = columns
+        .zip(values)
+        .map(|(column, value)| (column.name, column.ty.describe(value, &namespace.style)))
+        .unzip();
+    let detail = format!("Key ({})=({}) already exists.", names.join(", "), values.join(", "));
+    let error = error!(
+        UniqueViolation,
+        "duplicate key value violates unique constraint \"{}\"", index.name
+    );
+    let error = namespace.catalog.with_table(error.with(Field::Detail, detail), table);
+    error.with(Field::Constraint, &index.name)
 }
 
 impl<'a> Batch<'a> {
     pub(crate) fn new(target: &'a Target, namespace: &'a Namespace) -> Self {
         let referring =
             namespace.catalog.references_to(target.table.object.id).map(|it| it.1).collect();
-        let (events, writes, unique, doubtful) = Default::default();
-        Self { target, namespace, referring, events, writes, unique, doubtful, bytes: 0 }
+        let (events, writes, unique, doubtful, new_feature) = Default::default();
+        Self {
+            target,
+            namespace,
+            referring,
+            events,
+            writes,
+            unique,
+            doubtful,
+            bytes: 0,
+            new_feature,
+        }
     }
 
     /// Returns the value that it gives a key, if it writes the key.
@@ -80,6 +118,7 @@ impl<'a> Batch<'a> {
         }
         if let Some((key, row)) = new {
             self.add(primary, (key.clone(), table.encode(row)), (key, row))?;
+            self.new_feature = self.new_feature.or_else(|| row.iter().find_map(new_feature_of));
         }
         for index in (0..target.indexes.len()).filter(|at| Some(*at) != primary) {
             let entry =
@@ -109,6 +148,15 @@ impl<'a> Batch<'a> {
                 new.map(|row| values(&key.columns, row)).filter(|it| key.applies_to(it))
             {
                 self.events.entry((key.id, KeyEvent::ChildWritten)).or_default().push(new);
+            }
+        }
+        let indexes = &self.target.table.object.indexes;
+        for index in indexes.iter().filter(|index| index.is_checked_later()) {
+            let columns = Vec::from_iter(index.columns());
+            if let Some(new) = new.filter(|_| !stays(&columns)).map(|row| values(&columns, row))
+                && (index.has_equal_nulls || !new.iter().any(Value::is_null))
+            {
+                self.events.entry((index.id, KeyEvent::KeyWritten)).or_default().push(new);
             }
         }
         for key in self.referring.iter().filter(|it| !stays(&it.parent_columns)) {
@@ -145,7 +193,7 @@ impl<'a> Batch<'a> {
     ) -> Result<()> {
         let row_key = key.slice_ref(self.target.table.row_key(key));
         let own = &self.target.table.object.indexes[index];
-        if own.is_primary() && !is_unique {
+        if own.is_primary() && own.has_unique_entries() && !is_unique {
             fail!(NotNullViolation, "a column of primary key \"{}\" is null", own.name);
         }
         self.add(is_unique.then_some(index), (entry, row_key), (key, row))
@@ -201,25 +249,18 @@ impl<'a> Batch<'a> {
     }
 
     fn duplicate(&self, at: usize, row: &[Value]) -> Error {
-        let (table, style) = (&self.target.table.object, &self.namespace.style);
-        let (index, values) = (&table.indexes[at], self.target.indexed(at, row, self.namespace));
-        let columns =
-            index.keys.iter().map(|it| it.described(table)).zip(values.iter().flatten().flatten());
-        let (names, values): (Vec<_>, Vec<_>) =
-            columns.map(|(it, value)| (it.name, it.ty.describe(value, style))).unzip();
-        error!(UniqueViolation, "duplicate key value violates unique constraint \"{}\"", index.name)
-            .with(
-                Field::Detail,
-                format_args!("Key ({})=({}) already exists.", names.join(", "), values.join(", ")),
-            )
-            .with(Field::Table, &table.name)
-            .with(Field::Constraint, &index.name)
+        let (table, values) =
+            (&self.target.table.object, self.target.indexed(at, row, self.namespace));
+        duplicate_key(self.namespace, table, &table.indexes[at], values.iter().flatten().flatten())
     }
 
     /// Writes the batches of distinct tables. Their checks of uniqueness share a round trip.
     pub(crate) async fn apply(batches: &mut [Self], transaction: &mut Transaction) -> Result<()> {
         for batch in &mut *batches {
             transaction.rely_on(&[batch.target.table.object.id], false);
+            if let Some(feature) = batch.new_feature {
+                Box::pin(transaction.admit(feature)).await?;
+            }
             if !batch.doubtful.is_empty() {
                 batch.remove_doubtful(transaction).await?;
             }

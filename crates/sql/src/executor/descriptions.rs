@@ -5,7 +5,7 @@ use palisade_sql_plan::{
     catalog::{Definition, ForeignKey, Index, IndexKey, Namespace, Object, Oid},
     functions,
     plan::Kind,
-    syntax::ast::{Deferral, Form, ReferentialAction},
+    syntax::ast::{Form, ReferentialAction},
 };
 use palisade_sql_values::{error::Result, keywords::quote_identifier, types::Value};
 
@@ -70,13 +70,7 @@ impl<'a> Describer<'a> {
                 .find(|it| it.1 == action && action != ReferentialAction::NoAction);
             text.extend(named.map(|(words, _)| format!(" ON {event} {}", words.to_uppercase())));
         }
-        Some(
-            text + match options.deferral {
-                Deferral::NotDeferrable => "",
-                Deferral::InitiallyImmediate => " DEFERRABLE",
-                Deferral::InitiallyDeferred => " DEFERRABLE INITIALLY DEFERRED",
-            },
-        )
+        Some(format!("{text}{}", options.deferral))
     }
 }
 
@@ -147,7 +141,8 @@ pub(super) fn constraint(namespace: &Namespace, arguments: &[Value]) -> Result<V
     Ok(if let Some(index) = table.index(id) {
         let kind = if index.is_primary() { "PRIMARY KEY" } else { "UNIQUE" };
         let keys = columns(table, index.columns());
-        format!("{kind}{} ({keys}){}", nulls(index), included(table, index)).into()
+        format!("{kind}{} ({keys}){}{}", nulls(index), included(table, index), index.deferral)
+            .into()
     } else if let Some(check) = table.checks.iter().find(|it| it.id == id) {
         format!(
             "CHECK ({}){}",

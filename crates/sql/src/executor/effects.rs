@@ -3,7 +3,7 @@
 use std::{iter, rc::Rc, time::Duration};
 
 use palisade_sql_plan::{
-    catalog::{Namespace, Object, Oid, ROWS, Sequence},
+    catalog::{Namespace, Object, Oid, ROWS, Sequence, keys::Keys},
     syntax::ast::ObjectKind,
 };
 use palisade_sql_values::{
@@ -78,6 +78,7 @@ impl Execution<'_> {
             Effect::Size { of_own, of_indexes } => {
                 effects.once(key, self.size(arguments[0].int() as Oid, of_own, of_indexes)).await
             }
+            Effect::DatabaseSize => effects.once(key, self.database_size(&arguments[0])).await,
             Effect::ShowExpression => descriptions::expression(self.namespace, arguments),
             Effect::ShowIndex => descriptions::index(self.namespace, arguments),
             Effect::ShowConstraint => descriptions::constraint(self.namespace, arguments),
@@ -133,6 +134,20 @@ impl Execution<'_> {
                     .await?[1];
             }
         }
+        Ok(bytes.into())
+    }
+
+    /// Returns the committed bytes of the database with a name or an id.
+    async fn database_size(&self, database: &Value) -> Result<Value> {
+        let store = self.transaction.borrow().store.clone();
+        let keys = match database {
+            Value::Text(name) => store.keys(name).await?,
+            id if store.databases().await?.ids().values().any(|own| *own == id.int() as Oid) => {
+                Keys(id.int() as Oid)
+            }
+            _ => return Ok(Value::Null),
+        };
+        let [_, bytes] = store.measure(keys.prefix(&[]), [usize::MAX; 2]).await?;
         Ok(bytes.into())
     }
 

@@ -112,6 +112,7 @@ impl Execution<'_> {
                 "more than one row returned by a subquery used as an expression"
             ),
             SubqueryKind::Scalar => values.pop().into(),
+            SubqueryKind::Array if columns[0].ty.is_array() => Value::stack_rows(&values)?,
             SubqueryKind::Array => Value::Array(values.into()),
             SubqueryKind::Set => {
                 let is_row = columns.len() > 1;

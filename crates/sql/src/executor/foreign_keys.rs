@@ -119,10 +119,11 @@ impl Link {
         let names = Vec::from_iter(columns.clone().map(|it| &*it.name)).join(", ");
         let values =
             Vec::from_iter(columns.zip(values).map(|(it, value)| it.ty.describe(value, style)));
-        error!(ForeignKeyViolation, "{message}")
-            .with(Field::Detail, format_args!("Key ({names})=({}) is {reason}.", values.join(", ")))
-            .with(Field::Table, child)
-            .with(Field::Constraint, name)
+        let error = error!(ForeignKeyViolation, "{message}").with(
+            Field::Detail,
+            format_args!("Key ({names})=({}) is {reason}.", values.join(", ")),
+        );
+        self.namespace.catalog.with_table(error, &self.child).with(Field::Constraint, name)
     }
 }
 
@@ -142,7 +143,7 @@ pub(crate) async fn check_deferred(transaction: &mut Transaction) -> Result<()> 
 }
 
 impl Nested<'_> {
-    /// Returns `None` for a foreign key that was dropped.
+    /// Returns `None` for a foreign key that was dropped, and for a unique key.
     fn link(&mut self, id: Oid) -> Option<Link> {
         let (child, key) = self.namespace.catalog.foreign_key(id)?;
         let parent = self.namespace.catalog.get(key.parent)?.clone();
@@ -157,12 +158,24 @@ impl Nested<'_> {
 
     pub(super) async fn enforce(&mut self, events: Vec<((Oid, KeyEvent), Vec<Row>)>) -> Result<()> {
         let (mut events, mut checks) = (VecDeque::from(events), Vec::new());
-        while let Some(((foreign_key, event), mut keys)) = events.pop_front() {
-            let link = self.link(foreign_key).expect("the catalog is that of the event");
+        while let Some(((constraint, event), mut keys)) = events.pop_front() {
+            let deferral = self.namespace.catalog.deferral_of(constraint);
+            let is_deferred = self.transaction.deferred.defers(constraint, deferral);
+            let Some(link) = self.link(constraint) else {
+                assert_eq!(event, KeyEvent::KeyWritten, "the catalog is that of the event");
+                let keys = self.duplicates(constraint, keys).await?;
+                let check = KeyCheck { constraint, is_removal: false, keys };
+                if !is_deferred {
+                    checks.push(check);
+                } else if !check.keys.is_empty() {
+                    self.transaction.deferred.push(check)?;
+                }
+                continue;
+            };
             let action = match event {
-                KeyEvent::ChildWritten => ReferentialAction::NoAction,
                 KeyEvent::ParentDeleted => link.key.options.on_delete,
                 KeyEvent::ParentUpdated => link.key.options.on_update,
+                KeyEvent::ChildWritten | KeyEvent::KeyWritten => ReferentialAction::NoAction,
             };
             events.extend(self.act(&link, action, event, &keys).await?);
             // A default, or a new key after its rounding, may be the key that has gone.
@@ -173,10 +186,8 @@ impl Nested<'_> {
             ) {
                 keys.iter_mut().for_each(|it| it.truncate(link.key.columns.len()));
                 let check =
-                    KeyCheck { foreign_key, is_removal: event != KeyEvent::ChildWritten, keys };
-                if action == ReferentialAction::NoAction
-                    && self.transaction.deferred.defers(&link.key)
-                {
+                    KeyCheck { constraint, is_removal: event != KeyEvent::ChildWritten, keys };
+                if action == ReferentialAction::NoAction && is_deferred {
                     self.transaction.deferred.push(check)?;
                 } else {
                     checks.push(check);
@@ -221,17 +232,17 @@ impl Nested<'_> {
         Ok(self.run(&text, &link.types(), keys.to_vec()).await?.1)
     }
 
-    /// Does the deferred checks of one foreign key, or of all.
+    /// Does the deferred checks of one constraint, or of all.
     pub(crate) fn check_pending(
         &mut self,
-        foreign_key: Option<Oid>,
+        constraint: Option<Oid>,
     ) -> LocalBoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let due = self
                 .transaction
                 .deferred
                 .pending()
-                .filter(|it| foreign_key.is_none_or(|id| id == it.foreign_key));
+                .filter(|it| constraint.is_none_or(|id| id == it.constraint));
             let checks = due.cloned().collect();
             self.check_all(checks).await
         })
@@ -239,11 +250,14 @@ impl Nested<'_> {
 
     async fn check_all(&mut self, checks: Vec<KeyCheck>) -> Result<()> {
         let mut merged = BTreeMap::<_, Vec<Row>>::new();
-        for KeyCheck { foreign_key, is_removal, keys } in checks {
-            merged.entry((foreign_key, is_removal)).or_default().extend(keys);
+        for KeyCheck { constraint, is_removal, keys } in checks {
+            merged.entry((constraint, is_removal)).or_default().extend(keys);
         }
-        for ((foreign_key, is_removal), keys) in merged {
-            let Some(link) = self.link(foreign_key) else { continue };
+        for ((constraint, is_removal), keys) in merged {
+            let Some(link) = self.link(constraint) else {
+                self.refuse_duplicates(constraint, keys).await?;
+                continue;
+            };
             if is_removal || !self.transaction.store.planted.is(Fault::UncheckedParent) {
                 let orphaned = self.without_parent(&link, keys).await?;
                 self.refuse_children(&link, orphaned, is_removal).await?;

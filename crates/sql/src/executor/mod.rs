@@ -9,6 +9,7 @@
 )]
 
 mod batch;
+mod deferrable_keys;
 mod descriptions;
 mod effects;
 mod evaluation;

@@ -129,9 +129,10 @@ impl Execution<'_> {
         let mut sets = Vec::<Values>::new();
         for (_, expr) in calls {
             let arguments = self.eval_all(&expr.operands).await?;
-            sets.push(match &expr.kind {
-                _ if arguments.iter().any(Value::is_null) => Box::new([].into_iter()),
-                Kind::Call(callee) if let Body::Set(body) = callee.function.body => {
+            let Kind::Call(callee) = &expr.kind else { unreachable!("only a call returns a set") };
+            sets.push(match callee.function.body {
+                Body::Set(_) if arguments.iter().any(Value::is_null) => Box::new([].into_iter()),
+                Body::Set(body) | Body::SetCalledOnNull(body) => {
                     Box::new(body(&self.call(callee, &arguments))?.fuse())
                 }
                 _ => unreachable!("it returns a set"),

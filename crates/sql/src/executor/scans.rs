@@ -151,7 +151,7 @@ impl Execution<'_> {
             let progress = store.shared.progress(self.namespace.catalog.keys.0);
             let mut source = Source { namespace: self.namespace, databases: Vec::new(), progress };
             if declaration.lists_databases {
-                source.databases.extend(store.databases().await?.ids().clone());
+                source.databases = store.described_databases().await?;
             }
             let mut grouped = Grouped::new();
             for mut row in (declaration.rows)(&source)? {

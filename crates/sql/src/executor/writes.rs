@@ -140,17 +140,17 @@ impl Execution<'_> {
     async fn complete(&self, write: &Write, row: &mut [Value]) -> Result<()> {
         let table = &write.target.table.object;
         write.target.generate(row, self.namespace)?;
-        write.target.table.check_nulls(row)?;
+        write.target.table.check_nulls(row, &self.namespace.style)?;
         for (check, condition) in table.checks.iter().zip(&write.target.checks) {
             if self.eval_over(condition, Some(row)).await? == false.into() {
-                return Err(error!(
+                let error = error!(
                     CheckViolation,
                     "new row for relation \"{}\" violates check constraint \"{}\"",
                     table.name,
                     check.name
-                )
-                .with(Field::Table, &table.name)
-                .with(Field::Constraint, &check.name));
+                );
+                let error = write.target.table.with_failing_row(error, row, &self.namespace.style);
+                return Err(error.with(Field::Constraint, &check.name));
             }
         }
         Ok(())

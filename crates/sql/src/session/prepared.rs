@@ -31,7 +31,7 @@ impl Session {
             None => self.store.current(&self.catalog).await?,
         };
         let namespace = Namespace::new(catalog, self.settings.present.clone(), 0);
-        let oids = types.iter().map(|it| Ok(namespace.data_type(it)?.0.oid()));
+        let oids = types.iter().map(|it| Ok(namespace.data_type(it)?.oid()));
         self.prepare(&mut statement, &oids.collect::<Result<Vec<_>>>()?).await?;
         let types = statement.prepared.expect("it was prepared").parameters.clone();
         self.prepared

@@ -109,7 +109,9 @@ impl Session {
         process_id: u32,
     ) -> Result<Self> {
         settings.clock = Some(Arc::new(store.environment.clone()));
-        let (catalog, defaults) = (store.open(database).await?, Rc::new(settings));
+        let (catalog, properties) = store.open(database).await?;
+        settings.enter_database(properties.rules, &properties.settings);
+        let defaults = Rc::new(settings);
         let (settings, values) = (
             ScopedSettings::new(defaults.clone()),
             SessionValues { process_id, ..SessionValues::default() },
@@ -331,6 +333,16 @@ impl Session {
         self.end(false);
         self.values.locks.unlock(None);
         self.release_locks().await;
+    }
+
+    /// Returns true if it has a cursor with this name.
+    pub fn has_cursor(&self, name: &str) -> bool {
+        self.cursors.plan(name).is_some()
+    }
+
+    /// Closes a cursor, if it exists.
+    pub fn close_cursor(&mut self, name: &str) {
+        self.cursors.close(Some(name));
     }
 
     /// Returns the columns of a cursor.

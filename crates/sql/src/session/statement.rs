@@ -12,7 +12,7 @@ use palisade_sql_plan::{
     catalog::Namespace,
     plan::Plan,
     syntax::{
-        ast::{self, Control, Ddl},
+        ast::{self, Control, Ddl, Movement},
         normalized, parse,
     },
 };
@@ -52,6 +52,22 @@ pub struct Description<'a> {
     pub modifier: i32,
 }
 
+/// What a statement does with the cursor that it names.
+#[derive(Clone, Copy, Debug)]
+pub enum CursorUse {
+    /// `DECLARE`.
+    Declare,
+    /// It moves over the next rows.
+    Forward {
+        /// Their number, at most.
+        rows: u64,
+        /// True for `FETCH`, and false for `MOVE`.
+        returns_rows: bool,
+    },
+    /// It moves backward, or to a position.
+    Scroll,
+}
+
 /// Returns `None` for a plan without a result.
 pub(super) fn describe(plan: &Plan) -> Option<Vec<Description<'_>>> {
     let columns = plan.columns.as_ref()?;
@@ -79,6 +95,25 @@ impl Statement {
             parsed.push((ast::Statement::Control("", Control::Nothing), String::new()));
         }
         Ok(parsed.into_iter().map(|(syntax, text)| Self::new(Rc::new(syntax), text)).collect())
+    }
+
+    /// Returns a `FETCH` of the next rows of a cursor.
+    pub fn fetch(cursor: &str, max_rows: u64) -> Self {
+        let movement = Movement::Rows(max_rows.min(i32::MAX as u64) as i64);
+        let syntax = ast::Statement::Fetch(cursor.to_owned(), movement, true);
+        Self::new(Rc::new(syntax), "FETCH".to_owned())
+    }
+
+    /// Returns the name of the cursor that it declares or moves.
+    pub fn cursor_use(&self) -> Option<(&str, CursorUse)> {
+        match &*self.syntax {
+            ast::Statement::Declare { name, .. } => Some((name, CursorUse::Declare)),
+            ast::Statement::Fetch(name, Movement::Rows(rows @ 1..), returns_rows) => {
+                Some((name, CursorUse::Forward { rows: *rows as u64, returns_rows: *returns_rows }))
+            }
+            ast::Statement::Fetch(name, ..) => Some((name, CursorUse::Scroll)),
+            _ => None,
+        }
     }
 
     pub(super) fn new(syntax: Rc<ast::Statement>, text: String) -> Self {
@@ -113,8 +148,13 @@ impl Statement {
 
     /// Binds it with the types of parameters that a client has given. The OID 0 gives none.
     pub(super) fn bind_with_oids(&self, oids: &[u32], namespace: &Namespace) -> Result<Plan> {
-        let ty =
-            |oid: &u32| if *oid == 0 { Ok(Type::Unknown) } else { namespace.type_with_oid(*oid) };
+        let ty = |oid: &u32| {
+            if *oid == 0 {
+                Ok(Type::Unknown)
+            } else {
+                namespace.type_with_oid(*oid).map(|declared| declared.ty)
+            }
+        };
         self.bind(Some(&oids.iter().map(ty).collect::<Result<Vec<_>>>()?), namespace)
     }
 

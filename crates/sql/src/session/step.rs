@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use palisade_sql_plan::{
-    catalog::Namespace,
+    catalog::{Index, Namespace},
     copy::CopyData,
     plan::{Action, Plan},
     settings::Settings,
@@ -427,7 +427,8 @@ fn shortcut(plan: &Plan, settings: &Settings) -> Option<Shortcut> {
                 && settings.timeout("statement_timeout").is_none()
                 && write.on_conflict.is_none()
                 && plan.cte_writes.is_empty()
-                && write.target.table.object.foreign_keys.is_empty() =>
+                && write.target.table.object.foreign_keys.is_empty()
+                && !write.target.table.object.indexes.iter().any(Index::is_checked_later) =>
         {
             Some(Shortcut::BlindInsert)
         }

@@ -3,20 +3,21 @@
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, try_join_all};
 use palisade_access::SqlDatabases;
 use palisade_base::Planted;
 use palisade_client::{Client, ClientError, Prefix, Rejection, Snapshot, Timestamp};
 use palisade_sql_plan::{
     catalog::{
-        Body, Catalog, Item, Object, Oid, PUBLIC_SCHEMA,
+        Body, Catalog, Item, Object, Oid, PUBLIC_SCHEMA, Properties,
         keys::Keys,
         stored::{Format, decode},
     },
-    system::new_catalog,
+    system::{Database, new_catalog},
 };
 use palisade_sql_values::{
-    error::{Error, Field, Result, Retry},
+    characters::CharacterRules,
+    error::{Code, Error, Field, Result, Retry},
     types::{FIRST_OID, LAST_OID},
 };
 use palisade_wire::{ClusterVersion, SQL_PREFIX};
@@ -90,21 +91,9 @@ pub(super) async fn lock_databases(
         .transpose()
 }
 
-pub(super) fn add_database(
-    tx: &mut palisade_client::Transaction,
-    mut databases: SqlDatabases,
-    name: &str,
-    version: u64,
-) -> Result<()> {
-    let Some(keys) = databases.add(name).map(Keys) else {
-        fail!(DuplicateDatabase, "database \"{name}\" already exists")
-    };
-    tx.put(SqlDatabases::key(), databases.to_bytes()).map_err(of_client)?;
-    tx.put(keys.version(), version_bytes(version)).map_err(of_client)?;
-    let mut public = Object::new(PUBLIC_SCHEMA, 0, "public", Body::Schema);
-    public.comments.insert(Item::Object(PUBLIC_SCHEMA), "standard public schema".to_owned());
-    let descriptor = Format::Release4.encode(&public).expect("a schema has no new feature");
-    tx.put(keys.descriptor(PUBLIC_SCHEMA), descriptor).map_err(of_client)
+pub(super) fn keys_of(databases: &SqlDatabases, name: &str) -> Result<Keys> {
+    let id = databases.ids().get(name).copied();
+    id.map(Keys).ok_or_else(|| error!(UndefinedDatabase, "database \"{name}\" does not exist"))
 }
 
 impl Store {
@@ -155,15 +144,15 @@ impl Store {
         self.client.get(SqlDatabases::key()).await.map(drop).map_err(of_client)
     }
 
+    /// Returns true once no node of release 4 can be in the cluster.
+    async fn is_finalized(&self) -> Result<bool> {
+        let version = ClusterVersion::TAGGED_DESCRIPTORS;
+        self.client.internal().has_version(version).await.map_err(of_client)
+    }
+
     /// Checks that the cluster may store a feature that the nodes of release 4 can't read.
     pub(super) async fn check_finalized(&self, feature: &str) -> Result<()> {
-        if !self
-            .client
-            .internal()
-            .has_version(ClusterVersion::TAGGED_DESCRIPTORS)
-            .await
-            .map_err(of_client)?
-        {
+        if !self.is_finalized().await? {
             let error = error!(NotSupported, "{feature} needs all nodes upgraded");
             return Err(error.with(Field::Hint, "Run `palisade upgrade finalize`."));
         }
@@ -179,10 +168,48 @@ impl Store {
         Ok(self.keys(database).await?.prefix(&[]).into())
     }
 
-    async fn keys(&self, database: &str) -> Result<Keys> {
-        let id = self.databases().await?.ids().get(database).copied();
-        id.map(Keys)
-            .ok_or_else(|| error!(UndefinedDatabase, "database \"{database}\" does not exist"))
+    pub(crate) async fn keys(&self, database: &str) -> Result<Keys> {
+        keys_of(&self.databases().await?, database)
+    }
+
+    async fn properties(&self, keys: Keys) -> Result<Properties> {
+        let stored = self.client.get(keys.properties()).await.map_err(of_client)?;
+        Properties::decode(&stored.map(|record| record.value).unwrap_or_default())
+    }
+
+    /// Returns all databases, with the properties of those that the user may read.
+    pub(crate) async fn described_databases(&self) -> Result<Vec<Database>> {
+        let describe = async |(name, id): (&String, &Oid)| {
+            let properties = match self.properties(Keys(*id)).await {
+                Err(error) if error.code == Code::InsufficientPrivilege => None,
+                found => Some(found?),
+            };
+            Ok(Database { id: *id, name: name.clone(), properties })
+        };
+        try_join_all(self.databases().await?.ids().iter().map(describe)).await
+    }
+
+    /// Writes a new database. Before the finalization, it is one of release 4.
+    pub(super) async fn add_database(
+        &self,
+        tx: &mut palisade_client::Transaction,
+        mut databases: SqlDatabases,
+        name: &str,
+        rules: Option<CharacterRules>,
+    ) -> Result<()> {
+        let Some(keys) = databases.add(name).map(Keys) else {
+            fail!(DuplicateDatabase, "database \"{name}\" already exists")
+        };
+        if self.is_finalized().await? {
+            let properties = Properties::new(rules.unwrap_or(CharacterRules::Unicode));
+            tx.put(keys.properties(), properties.encode()).map_err(of_client)?;
+        }
+        tx.put(SqlDatabases::key(), databases.to_bytes()).map_err(of_client)?;
+        tx.put(keys.version(), version_bytes(self.environment.random_u64())).map_err(of_client)?;
+        let mut public = Object::new(PUBLIC_SCHEMA, 0, "public", Body::Schema);
+        public.comments.insert(Item::Object(PUBLIC_SCHEMA), "standard public schema".to_owned());
+        let descriptor = Format::Release4.encode(&public).expect("a schema has no new feature");
+        tx.put(keys.descriptor(PUBLIC_SCHEMA), descriptor).map_err(of_client)
     }
 
     /// The first use creates the database `postgres`.
@@ -211,8 +238,7 @@ impl Store {
         if lock_databases(&mut tx).await?.is_none() {
             let is_free =
                 tx.scan(Prefix(SQL_PREFIX)).limit(1).all().await.map_err(of_client)?.is_empty();
-            let version = self.environment.random_u64();
-            add_database(&mut tx, SqlDatabases::default(), "postgres", version)?;
+            self.add_database(&mut tx, SqlDatabases::default(), "postgres", None).await?;
             if !is_free {
                 fail!(
                     CannotConnect,
@@ -223,8 +249,12 @@ impl Store {
         tx.commit().await.map(drop).map_err(of_client)
     }
 
-    pub(crate) async fn open(&self, database: &str) -> Result<Rc<Catalog>> {
-        self.current(&Rc::new(new_catalog(database, self.keys(database).await?, 0))).await
+    pub(crate) async fn open(&self, database: &str) -> Result<(Rc<Catalog>, Properties)> {
+        let keys = self.keys(database).await?;
+        let properties = self.properties(keys).await?;
+        let mut empty = new_catalog(database, keys, 0);
+        empty.rules = properties.rules;
+        Ok((self.current(&Rc::new(empty)).await?, properties))
     }
 
     /// Returns the latest catalog of the same database that this thread has seen.
@@ -260,6 +290,7 @@ impl Store {
                 fail!(UndefinedDatabase, "database \"{}\" does not exist", known.database)
             };
             let mut catalog = new_catalog(&known.database, keys, u64::from_be_bytes(version));
+            catalog.rules = known.rules;
             for row in &rows[1..] {
                 if row.key == keys.format() {
                     catalog.format = Format::of(&row.value)?;

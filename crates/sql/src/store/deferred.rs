@@ -1,12 +1,9 @@
-//! The checks of foreign keys that wait for the commit.
+//! The checks of keys and foreign keys that wait for the commit.
 //!
 //! Both lists only grow, so a savepoint is their lengths. A check is done once a later
 //! `SET CONSTRAINTS` has made its key immediate.
 
-use palisade_sql_plan::{
-    catalog::{ForeignKey, Oid},
-    syntax::ast::Deferral,
-};
+use palisade_sql_plan::{catalog::Oid, syntax::ast::Deferral};
 use palisade_sql_values::{
     error::Result,
     limits::MAX_DEFERRED_BYTES,
@@ -14,10 +11,11 @@ use palisade_sql_values::{
     types::{Row, row_bytes},
 };
 
-/// Values of a foreign key that may have a child and no parent.
+/// Values of a foreign key that may have a child and no parent, or those of a unique key that
+/// several rows may have.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyCheck {
-    pub(crate) foreign_key: Oid,
+    pub(crate) constraint: Oid,
     /// True if parents have lost the values, and false if children have got them.
     pub(crate) is_removal: bool,
     pub(crate) keys: Vec<Row>,
@@ -27,7 +25,7 @@ pub(crate) struct KeyCheck {
 pub(crate) struct Deferred {
     /// Each has the number of the modes before it.
     checks: Vec<(KeyCheck, usize)>,
-    /// A foreign key, or `None` for all, with true if it is deferred.
+    /// A constraint, or `None` for all, with true if it is deferred.
     modes: Vec<(Option<Oid>, bool)>,
     bytes: usize,
 }
@@ -40,18 +38,18 @@ pub(super) struct Mark {
 }
 
 impl Deferred {
-    fn modes_of(&self, foreign_key: Oid, from: usize) -> impl DoubleEndedIterator<Item = bool> {
+    fn modes_of(&self, constraint: Oid, from: usize) -> impl DoubleEndedIterator<Item = bool> {
         self.modes[from..]
             .iter()
-            .filter(move |it| it.0.is_none_or(|id| id == foreign_key))
+            .filter(move |it| it.0.is_none_or(|id| id == constraint))
             .map(|it| it.1)
     }
 
-    pub(crate) fn defers(&self, key: &ForeignKey) -> bool {
-        match key.options.deferral {
+    pub(crate) fn defers(&self, constraint: Oid, deferral: Deferral) -> bool {
+        match deferral {
             Deferral::NotDeferrable => false,
             initial => self
-                .modes_of(key.id, 0)
+                .modes_of(constraint, 0)
                 .next_back()
                 .unwrap_or(initial == Deferral::InitiallyDeferred),
         }
@@ -66,8 +64,8 @@ impl Deferred {
     }
 
     /// The caller has done the pending checks of keys that become immediate.
-    pub(crate) fn set_mode(&mut self, foreign_key: Option<Oid>, is_deferred: bool) -> Result<()> {
-        self.modes.push((foreign_key, is_deferred));
+    pub(crate) fn set_mode(&mut self, constraint: Option<Oid>, is_deferred: bool) -> Result<()> {
+        self.modes.push((constraint, is_deferred));
         self.grow(size_of_val(&self.modes[0]))
     }
 
@@ -81,7 +79,7 @@ impl Deferred {
 
     pub(crate) fn pending(&self) -> impl Iterator<Item = &KeyCheck> {
         let is_pending =
-            |it: &&(KeyCheck, usize)| self.modes_of(it.0.foreign_key, it.1).all(|defers| defers);
+            |it: &&(KeyCheck, usize)| self.modes_of(it.0.constraint, it.1).all(|defers| defers);
         self.checks.iter().filter(is_pending).map(|it| &it.0)
     }
 

@@ -3,20 +3,15 @@
 use std::{collections::BTreeSet, rc::Rc};
 
 use bytes::Bytes;
-use palisade_access::SqlDatabases;
 use palisade_client::Prefix;
 use palisade_sql_plan::catalog::{
     Object, Oid,
-    keys::Keys,
     stored::{Format, NewFeature},
 };
 use palisade_sql_values::error::{Result, Retry};
 
 use super::{
-    databases::{add_database, lock_databases, version_bytes},
-    errors::of_client,
-    guards::Guards,
-    transaction::Transaction,
+    databases::version_bytes, errors::of_client, guards::Guards, transaction::Transaction,
 };
 
 impl Transaction {
@@ -75,6 +70,15 @@ impl Transaction {
         }
     }
 
+    /// Makes sure that no program of release 4 reads a value that the transaction is to store.
+    pub(crate) async fn admit(&mut self, feature: NewFeature) -> Result<()> {
+        if self.catalog.format == Format::Release4 {
+            self.lock_catalog().await?;
+            self.change_to_tagged_format(feature).await?;
+        }
+        Ok(())
+    }
+
     /// Stores all descriptors again. That replaces all guards, so a program of release 4 has to
     /// read the catalog before it uses any object, also in an open session. It then fails.
     async fn change_to_tagged_format(&mut self, NewFeature(feature): NewFeature) -> Result<()> {
@@ -102,13 +106,16 @@ impl Transaction {
     }
 
     /// Returns the other objects that a change affects: those that a new name may hide, the owner
-    /// of a sequence, and the parents of changed foreign keys.
+    /// of a sequence, the users of a type, and the parents of changed foreign keys.
     fn affected(&self, id: Oid, new: Option<&Object>) -> BTreeSet<Oid> {
         let (old, mut ids) = (self.catalog.get(id).map(|it| &**it), BTreeSet::new());
         if let Some(new) = new.filter(|it| it.schema != 0) {
             let names =
                 new.names().filter(|(id, name)| self.catalog.find(new.schema, name) != Some(*id));
             ids.extend(names.flat_map(|(_, name)| self.catalog.namesakes(name)));
+        }
+        if old.zip(new).is_some_and(|(old, _)| old.kind().is_type()) {
+            ids.extend(self.catalog.users_of_type(id));
         }
         for (one, other) in [(old, new), (new, old)] {
             let keys = one.into_iter().flat_map(|it| &it.foreign_keys);
@@ -145,24 +152,5 @@ impl Transaction {
         let span =
             self.catalog.keys.prefix(&[table, 1])..self.catalog.keys.prefix(&[table, u32::MAX]);
         self.locking().await?.clear_span(span).map_err(of_client)
-    }
-
-    pub(crate) async fn create_database(&mut self, name: &str) -> Result<()> {
-        let version = self.store.environment.random_u64();
-        let tx = self.locking().await?;
-        let databases = lock_databases(tx).await?.unwrap_or_default();
-        add_database(tx, databases, name, version)
-    }
-
-    /// Returns false if it does not exist.
-    pub(crate) async fn drop_database(&mut self, name: &str) -> Result<bool> {
-        if name == self.catalog.database {
-            fail!(ObjectInUse, "cannot drop the currently open database");
-        }
-        let tx = self.locking().await?;
-        let mut databases = lock_databases(tx).await?.unwrap_or_default();
-        let Some(id) = databases.remove(name) else { return Ok(false) };
-        tx.put(SqlDatabases::key(), databases.to_bytes()).map_err(of_client)?;
-        tx.clear_span(Prefix(Keys(id).prefix(&[]))).map(|()| true).map_err(of_client)
     }
 }

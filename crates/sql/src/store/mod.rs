@@ -4,6 +4,7 @@ mod advisory;
 mod claim;
 mod commit;
 mod counters;
+mod database_changes;
 mod databases;
 mod deferred;
 mod descriptors;

@@ -7,7 +7,7 @@
 //!   lacks.
 //!
 //! So a database keeps the [format of release 4](release_4) as long as that can hold all its
-//! descriptors, and then changes to the [tagged format](tagged) for good.
+//! descriptors and values, and then changes to the [tagged format](tagged) for good.
 
 mod release_4;
 mod tagged;
@@ -16,7 +16,8 @@ mod tags;
 use bytes::Bytes;
 use palisade_sql_values::error::{Error, Result};
 
-use super::descriptors::Object;
+use super::{descriptors::Object, properties::Properties};
+pub use release_4::new_feature_of;
 use tagged::{Malformed, Tagged};
 
 /// A stored format of descriptors. Each value is their first byte.
@@ -70,6 +71,20 @@ pub fn decode(bytes: &[u8]) -> Result<Object> {
         Format::Release4 => release_4::read(&bytes[1..]).ok_or(Malformed::Damaged)?,
         Format::Tagged => Object::read(&bytes[1..])?,
     })
+}
+
+impl Properties {
+    /// Returns their stored bytes.
+    pub fn encode(&self) -> Bytes {
+        let mut bytes = Vec::new();
+        self.write(&mut bytes);
+        bytes.into()
+    }
+
+    /// Reads them. No bytes stand for the default. The errors are those of [`decode`].
+    pub fn decode(bytes: &[u8]) -> Result<Self> {
+        Ok(Self::read(bytes)?)
+    }
 }
 
 impl From<Malformed> for Error {

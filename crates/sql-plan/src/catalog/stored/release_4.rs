@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use palisade_sql_values::{
     rows::Direction as CurrentDirection,
-    types::{FIRST_OID, Modifier, Oid, Type},
+    types::{FIRST_OID, Modifier, Oid, Type, Value},
 };
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +29,20 @@ pub(super) fn write(object: &current::Object, out: &mut Vec<u8>) -> Result<(), N
 
 pub(super) fn read(bytes: &[u8]) -> Option<current::Object> {
     postcard::from_bytes::<Object>(bytes).ok()?.thaw()
+}
+
+/// Returns the feature for which release 4 can't read a value, although it knows the type.
+#[inline]
+pub fn new_feature_of(value: &Value) -> Option<NewFeature> {
+    let is_non_finite = |value: &Value| matches!(value, Value::NonFinite(_));
+    match value {
+        Value::Shaped(_) => Some(NewFeature("an array with several dimensions or its own bounds")),
+        Value::Array(elements) if !elements.iter().any(is_non_finite) => None,
+        Value::Array(_) | Value::NonFinite(_) => {
+            Some(NewFeature("NaN or infinity of type numeric"))
+        }
+        _ => None,
+    }
 }
 
 /// A type of release 4, which stands for one of today.
@@ -162,6 +176,7 @@ frozen_struct! {
         is_dropped: bool,
         missing: Box<[u8]>,
     }
+    domain: "a domain",
 }
 
 frozen_struct! {
@@ -176,6 +191,7 @@ frozen_struct! {
     }
     included: "INCLUDE",
     has_equal_nulls: "NULLS NOT DISTINCT",
+    deferral: "a deferrable unique key",
 }
 
 frozen_struct! {
@@ -235,6 +251,7 @@ frozen_struct! {
     }
     date_order: "a definition under another DateStyle",
     has_standard_intervals: "a definition under the IntervalStyle sql_standard",
+    rules: "a definition with the rules of Unicode",
 }
 
 frozen_struct! {
@@ -309,6 +326,8 @@ impl Frozen for Body {
             current::Body::Sequence(sequence) => Self::Sequence(Frozen::freeze(sequence)?),
             current::Body::Enum(labels) => Self::Enum(labels),
             current::Body::Extension => return Err(NewFeature("an extension")),
+            current::Body::Composite => return Err(NewFeature("a composite type")),
+            current::Body::Domain => return Err(NewFeature("a domain")),
         })
     }
 

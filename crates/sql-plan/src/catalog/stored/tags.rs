@@ -7,6 +7,7 @@
 use std::ops::Range;
 
 use palisade_sql_values::{
+    characters::CharacterRules,
     rows::Direction,
     time::DateOrder,
     types::{Modifier, Oid, Type},
@@ -14,9 +15,13 @@ use palisade_sql_values::{
 
 use super::tagged::{Fields, Malformed, Tagged, choice, record, write_field, write_variant};
 use crate::{
-    catalog::descriptors::{
-        Body, Check, Column, Definition, ForeignKey, Index, IndexKey, IndexKind, Item, KeyValue,
-        Mention, NamedObject, NamedPart, Object, PartId, Sequence,
+    catalog::{
+        data_types::Domain,
+        descriptors::{
+            Body, Check, Column, Definition, ForeignKey, Index, IndexKey, IndexKind, Item,
+            KeyValue, Mention, NamedObject, NamedPart, Object, PartId, Sequence,
+        },
+        properties::Properties,
     },
     syntax::ast::{Deferral, Identity, Name, ReferenceOptions, ReferentialAction},
 };
@@ -40,18 +45,20 @@ choice! { Body {
     3: Sequence { 1: 0 sequence },
     4: Enum { 1: 0 labels },
     5: Extension,
+    6: Composite,
+    7: Domain,
 }}
 
 record! { Column {
     1: name, 2: ty, 3: modifier, 4: collation, 5: is_nullable, 6: default, 7: identity,
-    8: is_generated, 9: is_dropped, 10: missing,
+    8: is_generated, 9: is_dropped, 10: missing, 11: domain,
 }}
 
 choice! { Identity { 0: Always, 1: ByDefault }}
 
 record! { Index {
     1: id, 2: name, 3: kind, 4: number, 5: keys, 6: predicate, 7: is_valid, 8: included,
-    9: has_equal_nulls,
+    9: has_equal_nulls, 10: deferral,
 }}
 
 choice! { IndexKind { 0: Plain, 1: Unique, 2: UniqueConstraint, 3: PrimaryKey }}
@@ -80,8 +87,12 @@ choice! { Deferral { 0: NotDeferrable, 1: InitiallyImmediate, 2: InitiallyDeferr
 
 record! { Definition {
     1: text, 2: relations, 3: parts, 4: mentions, 5: zone, 6: created_us,
-    7: date_order, 8: has_standard_intervals,
+    7: date_order, 8: has_standard_intervals, 9: rules,
 }}
+
+choice! { CharacterRules { 0: Ascii, 1: Unicode }}
+
+record! { Properties { 1: rules, 2: unicode_version, 3: settings }}
 
 choice! { DateOrder { 0: Mdy, 1: Dmy, 2: Ymd }}
 
@@ -154,6 +165,16 @@ impl Tagged for Type {
             StoredScalar::Composite(id) => Self::Composite(id),
         };
         if is_array { scalar.array_if_any().ok_or(Malformed::UnknownTag) } else { Ok(scalar) }
+    }
+}
+
+impl Tagged for Domain {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.oid().write(out);
+    }
+
+    fn read(bytes: &[u8]) -> Result<Self, Malformed> {
+        Oid::read(bytes)?.try_into().map(Self).map_err(|_| Malformed::Damaged)
     }
 }
 

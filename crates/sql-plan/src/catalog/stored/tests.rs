@@ -52,6 +52,7 @@ fn table() -> Object {
         is_valid: true,
         included: Vec::new(),
         has_equal_nulls: false,
+        deferral: Deferral::NotDeferrable,
     };
     let foreign_key = ForeignKey {
         id: 20_003,

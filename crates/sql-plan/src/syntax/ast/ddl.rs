@@ -2,12 +2,22 @@
 
 use std::fmt;
 
+use palisade_sql_values::characters::CharacterRules;
+
 use super::names::{Direction, Name, TypeName};
 
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "a statement has one")]
 pub enum Ddl {
-    CreateDatabase(String),
+    CreateDatabase {
+        name: String,
+        /// `None` without a locale.
+        rules: Option<CharacterRules>,
+    },
+    AlterDatabase {
+        name: String,
+        change: DatabaseChange,
+    },
     /// The name has the schema of the clause `SCHEMA`.
     CreateExtension {
         name: Name,
@@ -41,6 +51,16 @@ pub enum Ddl {
     CreateEnum {
         name: Name,
         labels: Vec<String>,
+    },
+    CreateComposite {
+        name: Name,
+        fields: Vec<ColumnDefinition>,
+    },
+    CreateDomain {
+        name: Name,
+        /// It has the name [`DOMAIN_VALUE`].
+        value: Box<ColumnDefinition>,
+        constraints: Vec<Constraint>,
     },
     Alter {
         kind: ObjectKind,
@@ -95,6 +115,25 @@ pub enum ObjectKind {
     Sequence,
     Type,
     Extension,
+    Domain,
+}
+
+impl ObjectKind {
+    /// Returns true for the kinds that the word `TYPE` can name.
+    pub fn is_type(self) -> bool {
+        matches!(self, Self::Type | Self::Domain)
+    }
+}
+
+/// The name by which the checks of a domain know its value.
+pub const DOMAIN_VALUE: &str = "value";
+
+#[derive(Debug)]
+pub enum DatabaseChange {
+    /// A setting without a value is reset.
+    Set(String, Option<String>),
+    ResetAll,
+    RefreshVersion,
 }
 
 impl fmt::Display for ObjectKind {
@@ -159,6 +198,12 @@ pub enum Alteration {
     SetSchema(String),
     RenamePart(Part, String),
     Table(TableChange),
+    /// A domain changes like a table with the column [`DOMAIN_VALUE`].
+    Domain(TableChange),
+    /// The fields of a composite type change like the columns of a table.
+    Fields(TableChange),
+    /// A change of PostgreSQL's storage or statistics, with the column that must exist.
+    Hint(Option<String>),
     Sequence(SequenceOptions),
     /// The neighbour has true if the new label comes after it.
     AddLabel {
@@ -267,6 +312,8 @@ pub struct IndexOptions {
     pub included: Vec<String>,
     /// True for `NULLS NOT DISTINCT`.
     pub has_equal_nulls: bool,
+    /// Only a key has another than the default.
+    pub deferral: Deferral,
 }
 
 #[derive(Debug)]
@@ -336,6 +383,17 @@ pub enum Deferral {
     NotDeferrable,
     InitiallyImmediate,
     InitiallyDeferred,
+}
+
+/// Shows the words that differ from the defaults, each after a space.
+impl fmt::Display for Deferral {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotDeferrable => "",
+            Self::InitiallyImmediate => " DEFERRABLE",
+            Self::InitiallyDeferred => " DEFERRABLE INITIALLY DEFERRED",
+        })
+    }
 }
 
 /// An inner `None` stands for the default: `NO MINVALUE`, a plain `RESTART`, or `OWNED BY NONE`.

@@ -13,6 +13,10 @@ pub enum Expr {
     Bool(bool),
     Number(String),
     String(String, Place),
+    /// A bit string with its letter, as in `x1F`.
+    Bits(String),
+    /// A bound that a slice leaves out.
+    OpenBound,
     /// `$1` has the index 0.
     Parameter(usize),
     Default,
@@ -61,10 +65,12 @@ pub enum Form {
     Least,
     Array,
     Row,
+    /// A subscript for each dimension follows the array.
     Subscript,
+    /// A lower and an upper bound for each dimension follow the array.
     Slice,
-    /// A collation that is the order of bytes.
-    Collate,
+    /// With the OID of the collation.
+    Collate(u32),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -307,11 +313,26 @@ pub enum Action {
     },
 }
 
-pub type Assignments = Vec<(String, Expr)>;
+pub type Assignments = Vec<(Assigned, Expr)>;
+
+/// A column that gets a value, or a part of one such as `address.lines[2]`.
+#[derive(Debug, PartialEq)]
+pub struct Assigned {
+    pub column: String,
+    pub path: Vec<Step>,
+}
+
+/// The way from a value to one of its parts.
+#[derive(Debug, PartialEq)]
+pub enum Step {
+    Field(String),
+    /// [`Form::Subscript`] or [`Form::Slice`], with the operands behind the array.
+    Subscripts(Form, Vec<Expr>),
+}
 
 #[derive(Debug, PartialEq)]
 pub struct Insert {
-    pub columns: Vec<String>,
+    pub columns: Vec<Assigned>,
     pub overrides_identity: bool,
     pub rows: Query,
     pub on_conflict: Option<OnConflict>,

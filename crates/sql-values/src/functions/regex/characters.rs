@@ -3,7 +3,13 @@
 //! Each function takes its part from the front of `rest`. Translations have the library's syntax.
 
 use super::options::Options;
-use crate::error::{Error, Result, unsupported};
+use crate::{
+    characters::{is_alphanumeric, is_printable, is_space, lowercase, uppercase},
+    error::{Error, Result, unsupported},
+};
+
+/// Each condition on the border of a word begins with this. It knows only the letters of ASCII.
+pub(super) const ONLY_ASCII: &str = "(?-u:";
 
 pub(super) const WORD_START: &str = r"(?-u:\<)";
 pub(super) const WORD_END: &str = r"(?-u:\>)";
@@ -56,6 +62,10 @@ pub(super) fn literal(character: char, options: Options) -> String {
             format!("[{character}{}]", other_case(character))
         }
         _ if character.is_ascii_alphanumeric() => character.into(),
+        _ if options.ignores_case && options.alphabet.size() > 0 => {
+            let cases = [character, lowercase(character), uppercase(character)];
+            format!("[{}]", String::from_iter(cases.into_iter().flat_map(char::escape_unicode)))
+        }
         _ => character.escape_unicode().to_string(),
     }
 }
@@ -65,7 +75,7 @@ fn other_case(letter: char) -> char {
 }
 
 /// Reads an escape from behind its backslash on. `groups` is the number of groups before it.
-pub(super) fn escape(rest: &mut &str, groups: usize) -> Result<Item> {
+pub(super) fn escape(rest: &mut &str, groups: usize, options: Options) -> Result<Item> {
     if rest.starts_with(|first: char| first.is_ascii_digit()) {
         return numeric_escape(rest, groups);
     }
@@ -73,10 +83,10 @@ pub(super) fn escape(rest: &mut &str, groups: usize) -> Result<Item> {
     Ok(match take(rest).ok_or_else(invalid_escape)? {
         'd' => class("[0-9]"),
         'D' => class("[^0-9]"),
-        's' => class("[[:space:]]"),
-        'S' => class("[^[:space:]]"),
-        'w' => class("[[:word:]]"),
-        'W' => class("[^[:word:]]"),
+        's' => class(&format!("[{}]", named_class("space", options))),
+        'S' => class(&format!("[^{}]", named_class("space", options))),
+        'w' => class(&format!("[{}]", named_class("word", options))),
+        'W' => class(&format!("[^{}]", named_class("word", options))),
         'A' => Item::Constraint(r"\A"),
         'Z' => Item::Constraint(r"\z"),
         'm' => Item::Constraint(WORD_START),
@@ -176,17 +186,27 @@ fn bracket_item(rest: &mut &str, options: Options) -> Result<Item> {
         }
     }
     match take(rest).ok_or_else(unbalanced)? {
-        '\\' => escape(rest, 0),
+        '\\' => escape(rest, 0, options),
         character => Ok(Item::Character(character)),
     }
 }
 
 fn named_class(name: &str, options: Options) -> String {
+    let with_others =
+        |is_member: fn(char) -> bool| format!("[:{name}:]{}", options.alphabet.ranges(is_member));
     match name {
-        "lower" | "upper" if options.ignores_case => "[:alpha:]".to_owned(),
+        "lower" | "upper" if options.ignores_case => named_class("alpha", options),
+        "alnum" | "alpha" | "word" => with_others(is_alphanumeric),
+        "lower" => with_others(|other| other.is_lowercase() || uppercase(other) != other),
+        "upper" => with_others(|other| other.is_uppercase() || lowercase(other) != other),
+        "space" => with_others(is_space),
+        "print" => with_others(is_printable),
+        "graph" => with_others(|other| is_printable(other) && !is_space(other)),
+        "punct" => {
+            with_others(|other| is_printable(other) && !is_space(other) && !is_alphanumeric(other))
+        }
         "cntrl" => r"[:cntrl:]\x80-\x9f".to_owned(),
-        "alnum" | "alpha" | "ascii" | "blank" | "digit" | "graph" | "lower" | "print" | "punct"
-        | "space" | "upper" | "word" | "xdigit" => format!("[:{name}:]"),
+        "ascii" | "blank" | "digit" | "xdigit" => format!("[:{name}:]"),
         // PostgreSQL refuses other names. In release 4 they stand for their characters.
         _ => format!(":{name}").escape_unicode().to_string(),
     }
@@ -196,6 +216,12 @@ fn range(low: char, high: char, options: Options) -> String {
     let mut items = format!("{}-{}", low.escape_unicode(), high.escape_unicode());
     if options.ignores_case {
         items.extend((low..=high.min('z')).filter(char::is_ascii_alphabetic).map(other_case));
+        if !high.is_ascii() {
+            let is_within = |case: char| !case.is_ascii() && (low..=high).contains(&case);
+            let has_case_within =
+                |other| is_within(lowercase(other)) || is_within(uppercase(other));
+            items += &options.alphabet.ranges(has_case_within);
+        }
     }
     items
 }

@@ -4,6 +4,7 @@ use std::{cell::RefCell, ops::Range};
 
 use super::{
     automata::{Automata, Piece, Scan, Span},
+    characters::ONLY_ASCII,
     groups::Divider,
     options::Options,
     parser::{Parsed, parse},
@@ -12,9 +13,15 @@ use super::{
         Preference::{self, Longest, Shortest},
     },
 };
-use crate::error::Result;
+use crate::{
+    error::{Field, Result},
+    limits::check_work,
+};
 
 const MAX_PATTERN_BYTES: usize = 16 << 10;
+
+/// The steps that it takes to find the class of one character.
+const WORK_OF_CLASSIFYING: usize = 32;
 
 const KEPT_PATTERNS: usize = 16;
 
@@ -64,7 +71,19 @@ impl Regex {
             let limit_kib = MAX_PATTERN_BYTES >> 10;
             fail!(LimitExceeded, "a regular expression may have at most {limit_kib} KiB");
         }
+        // Each class or range has one of these signs, and tests each character of the alphabet.
+        let classes = pattern.matches(['\\', '[', '-']).count();
+        check_work(classes * WORK_OF_CLASSIFYING, options.alphabet.size())?;
         let Parsed { translation, root, groups } = parse(pattern, options)?;
+        if options.alphabet.has_letters && translation.contains(ONLY_ASCII) {
+            let error = error!(
+                NotSupported,
+                "the border of a word in a text with letters beyond ASCII is not supported"
+            );
+            return Err(
+                error.with(Field::Hint, "With COLLATE \"C\", words have only ASCII letters.")
+            );
+        }
         let automata = Automata::new(translation);
         Ok(Self { pattern: pattern.to_owned(), options, root, group_count: groups, automata })
     }

@@ -17,6 +17,7 @@
 //! Left out: back references and lookaround, which no DFA can match, and the basic and extended
 //! syntaxes of POSIX. As in the C locale, only ASCII characters have a case or a class.
 
+mod alphabet;
 mod automata;
 mod characters;
 mod compiled;

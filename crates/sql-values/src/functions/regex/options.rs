@@ -1,6 +1,10 @@
 //! The letters that change the meaning of a pattern, as flags of a function or within `(?…)`.
 
-use crate::error::{Result, unsupported};
+use super::alphabet::Alphabet;
+use crate::{
+    characters::CharacterRules,
+    error::{Result, unsupported},
+};
 
 /// The default is the meaning without any letter.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -14,6 +18,8 @@ pub(in crate::functions) struct Options {
     pub(super) is_expanded: bool,
     /// True if no character is special.
     pub(super) is_literal: bool,
+    /// The characters beyond ASCII that have a case and classes.
+    pub(super) alphabet: Alphabet,
 }
 
 impl Options {
@@ -26,6 +32,14 @@ impl Options {
             }
         }
         Ok(options)
+    }
+
+    /// Returns them for a search in a text.
+    pub(in crate::functions) fn for_text(self, text: &str, rules: CharacterRules) -> Self {
+        match rules {
+            CharacterRules::Ascii => self,
+            CharacterRules::Unicode => Self { alphabet: Alphabet::of(text), ..self },
+        }
     }
 
     /// Returns false if the letter is no option. A later letter overrides an earlier one.

@@ -209,7 +209,7 @@ impl Parser<'_> {
     }
 
     fn escape(&mut self) -> Result<String> {
-        match characters::escape(&mut self.rest, self.groups)? {
+        match characters::escape(&mut self.rest, self.groups, self.options)? {
             Item::Character(character) => Ok(characters::literal(character, self.options)),
             Item::Class(translation) => Ok(translation),
             Item::Constraint(translation) => Ok(translation.to_owned()),

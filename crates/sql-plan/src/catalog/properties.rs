@@ -1,0 +1,26 @@
+//! What a database has beside its objects.
+
+use std::collections::BTreeMap;
+
+use palisade_sql_values::characters::{CharacterRules, unicode_version};
+
+/// The properties of a database. Those of a database of release 4 are the default.
+///
+/// Release 4 does not read their key. So a [definition](super::Definition) has its own rules for
+/// characters, and only one that needs those of Unicode keeps the programs of that release out.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Properties {
+    /// They never change.
+    pub rules: CharacterRules,
+    /// The version of the tables of Unicode by which its indexes were built, or an empty text.
+    pub unicode_version: String,
+    /// The values from `ALTER DATABASE … SET`, by the usual spellings of their names.
+    pub settings: BTreeMap<String, String>,
+}
+
+impl Properties {
+    /// Returns those of a new database.
+    pub fn new(rules: CharacterRules) -> Self {
+        Self { rules, unicode_version: unicode_version(), settings: BTreeMap::new() }
+    }
+}

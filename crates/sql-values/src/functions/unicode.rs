@@ -1,0 +1,38 @@
+//! The case of letters, and the normal forms of Unicode.
+
+use unicode_normalization::UnicodeNormalization;
+
+use super::declaration::{Function, classifying_characters};
+use crate::{error::Result, functions, limits::check_size};
+
+pub(super) const OF_CASE: &[Function] = &classifying_characters(functions! { |call|
+    Immutable Strict {
+        870 lower(text: Text) -> Text => call.rules.lower(text);
+        871 upper(text: Text) -> Text => call.rules.upper(text);
+        872 initcap(text: Text) -> Text => call.rules.capitalized(text);
+    }
+});
+
+pub(super) const OF_FORMS: &[Function] = functions! { |call|
+    Immutable Strict {
+        4350 normalize(text: Text, form: Text = "NFC") -> Text => normalize(text, form)?;
+        4351 is_normalized(text: Text, form: Text = "NFC") -> Bool
+            => normalize(text, form)? == text;
+    }
+};
+
+fn normalize(text: &str, form: &str) -> Result<String> {
+    let characters: &mut dyn Iterator<Item = char> = match &*form.to_ascii_uppercase() {
+        "NFC" => &mut text.nfc(),
+        "NFD" => &mut text.nfd(),
+        "NFKC" => &mut text.nfkc(),
+        "NFKD" => &mut text.nfkd(),
+        _ => fail!(InvalidParameter, "invalid normalization form: {form}"),
+    };
+    let mut normal = String::new();
+    for character in characters {
+        normal.push(character);
+        check_size(normal.len())?;
+    }
+    Ok(normal)
+}
