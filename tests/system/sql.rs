@@ -19,7 +19,14 @@ use tokio::{
     net::TcpStream,
 };
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
-use tokio_rustls::TlsConnector;
+use tokio_rustls::{
+    TlsConnector,
+    rustls::{
+        self,
+        pki_types::{CertificateDer, pem::PemObject},
+        version::{TLS12, TLS13},
+    },
+};
 
 use crate::support::{self, job::Job, pause, run, shell::Shell};
 
@@ -106,11 +113,50 @@ fn token_logs_in_over_tls_with_the_rights_of_its_roles() {
             "1"
         );
         assert_eq!(ask(&client, "CREATE DATABASE other").await, "42501");
+        assert_eq!(ask(&client, "ALTER DATABASE shop SET search_path = public").await, "");
+        assert_eq!(ask(&client, "ALTER DATABASE postgres SET search_path = a").await, "42501");
+        assert_eq!(ask(&client, "SELECT pg_database_size('postgres')").await, "42501");
+        assert_eq!(
+            ask(&client, "SELECT count(datctype) || '/' || count(*) FROM pg_database").await,
+            "1/2"
+        );
         shell.run("palisade role revoke shop --write --database shop");
         assert_eq!(
             [ask(&client, "DELETE FROM t").await, ask(&client, "TABLE t").await],
             ["42501", "1"]
         );
+    });
+}
+
+#[test]
+fn port_of_sql_accepts_tls_1_2_and_direct_tls() {
+    let (shell, _node) = Shell::with_secure_node();
+    shell.run("palisade user add root --role admin");
+    let token = shell.run("palisade user token root").remove(0);
+    let login = format!("sslmode=disable user=root password={token} dbname=postgres");
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(shell.file("ca.crt")).unwrap()).unwrap();
+    let directly = async |port, version, protocols: &[&str]| {
+        #[allow(deprecated, reason = "ring has no post-quantum key exchange")]
+        let provider = rustls::crypto::ring::default_provider();
+        let builder = rustls::ClientConfig::builder_with_provider(provider.into());
+        let builder = builder.with_protocol_versions(&[version]).unwrap();
+        let mut config = builder.with_root_certificates(roots.clone()).with_no_client_auth();
+        config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
+        let socket = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+        let connector = TlsConnector::from(std::sync::Arc::new(config));
+        let Ok(socket) = connector.connect(server_name("127.0.0.1").unwrap(), socket).await else {
+            return "no handshake".to_owned();
+        };
+        code(login.parse::<Config>().unwrap().connect_raw(socket, NoTls).await)
+    };
+    run(async {
+        let sql_port = shell.port + 900;
+        assert_eq!(directly(sql_port, &TLS12, &["postgresql"]).await, "ok");
+        assert_eq!(directly(sql_port, &TLS13, &["postgresql"]).await, "ok");
+        assert_eq!(directly(sql_port, &TLS13, &["http/1.1"]).await, "no handshake");
+        assert_ne!(directly(sql_port, &TLS13, &[]).await, "ok");
+        assert_eq!(directly(shell.port, &TLS12, &[]).await, "no handshake");
     });
 }
 

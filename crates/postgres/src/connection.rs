@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use crate::{
     connections::Registration,
     ending::{Ending, Urgency},
-    extended::{Objects, Rest, with_count},
+    extended::{Objects, Rest, duplicate_cursor, with_count},
     interruption::Interruption,
     login::{Login, log_in},
     replies::Signal,
@@ -29,13 +29,13 @@ const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The characters of a slow statement in the log, at most.
 const LOGGED_BYTES: usize = 1000;
 
-struct Connection<'a> {
-    stream: &'a mut Stream,
+pub(crate) struct Connection<'a> {
+    pub(crate) stream: &'a mut Stream,
     worker: &'a Worker,
     registration: &'a Registration,
     interruption: Interruption,
-    session: &'a mut Session,
-    objects: Objects,
+    pub(crate) session: &'a mut Session,
+    pub(crate) objects: Objects,
     /// The settings that the client knows.
     reported: Option<Rc<Settings>>,
 }
@@ -44,7 +44,7 @@ pub(crate) async fn run(socket: &SharedSocket, worker: &Worker) {
     let ending = Rc::new(Ending::default());
     let mut stream = Stream::new(Box::new(socket.clone()), ending.clone());
     let Login { mut session, account, registration, mut is_stopping } =
-        match log_in(&mut stream, worker).await {
+        match log_in(&mut stream, socket, worker).await {
             Ok(Some(login)) => login,
             Ok(None) => return,
             Err(error) => return report_end(&mut stream, worker, &error).await,
@@ -158,7 +158,7 @@ impl Connection<'_> {
     }
 
     /// Returns the encoding of the client, and lets the replies have it.
-    fn follow_encoding(&mut self) -> Encoding {
+    pub(crate) fn follow_encoding(&mut self) -> Encoding {
         self.stream.replies.encoding = self.session.settings().encoding;
         self.stream.replies.encoding
     }
@@ -206,6 +206,9 @@ impl Connection<'_> {
             Request::Parse { name, text, type_oids } => {
                 self.prepare(name, text, &type_oids).await.map(|()| Signal::ParseComplete)?
             }
+            Request::Bind { portal, .. } if self.session.has_cursor(portal) => {
+                return Err(duplicate_cursor(portal));
+            }
             Request::Bind { portal, statement, formats, values, result_formats } => self
                 .objects
                 .bind(portal, statement, (formats, values), result_formats, encoding)
@@ -214,6 +217,9 @@ impl Connection<'_> {
             Request::Execute { portal, max_rows } => return self.execute(portal, max_rows).await,
             Request::Close { is_portal, name } => {
                 self.objects.close(is_portal, name);
+                if is_portal {
+                    self.session.close_cursor(name);
+                }
                 Signal::CloseComplete
             }
             Request::Flush => return self.stream.flush().await,
@@ -230,7 +236,7 @@ impl Connection<'_> {
         let mut statements = Statement::parse(text)?.into_iter();
         while let Some(statement) = statements.next() {
             let portal = Portal::from(statement).for_client(self.follow_encoding());
-            self.run(&portal, None, u64::MAX, statements.len() == 0).await?;
+            self.dispatch(&portal, None, u64::MAX, statements.len() == 0).await?;
         }
         Ok(())
     }
@@ -269,6 +275,9 @@ impl Connection<'_> {
     }
 
     async fn execute(&mut self, name: &str, max_rows: u64) -> Result<(), Error> {
+        if self.session.has_cursor(name) {
+            return Box::pin(self.execute_cursor(name, max_rows)).await;
+        }
         let open = self.objects.portal(name)?;
         self.session.admit(&open.portal.statement)?;
         if let Some(rest) = &mut open.rest {
@@ -279,10 +288,29 @@ impl Connection<'_> {
         let is_atomic_copy =
             portal.statement.receives_data() && self.session.settings().copy_batch_rows().is_none();
         let is_last = self.stream.next_tag() == Some(b'S') && !is_atomic_copy;
-        self.run(&portal, Some(name), max_rows, is_last).await
+        self.dispatch(&portal, Some(name), max_rows, is_last).await
     }
 
-    async fn run(
+    /// Runs a statement, unless it names a portal of the protocol as its cursor.
+    async fn dispatch(
+        &mut self,
+        portal: &Portal,
+        name: Option<&str>,
+        max_rows: u64,
+        is_last: bool,
+    ) -> Result<(), Error> {
+        match portal.statement.cursor_use() {
+            Some((cursor, usage)) if self.objects.has_portal(cursor) => {
+                self.session.admit(&portal.statement)?;
+                Box::pin(self.use_as_cursor(cursor, usage, name.is_none())).await?;
+                if name.is_none() && is_last { self.sync().await } else { Ok(()) }
+            }
+            _ => self.run(portal, name, max_rows, is_last).await,
+        }
+    }
+
+    /// With a `max_rows` of 0, all rows are kept with the portal.
+    pub(crate) async fn run(
         &mut self,
         portal: &Portal,
         name: Option<&str>,
@@ -300,7 +328,7 @@ impl Connection<'_> {
             max_rows,
             since: &since,
             free_bytes: self.objects.free_bytes(),
-            progress: Progress::default(),
+            progress: Progress { rest: (max_rows == 0).then(Vec::new), ..Progress::default() },
         };
         let mut ended = self.session.execute(portal, &mut results, is_last, stop).await;
         let Progress { rows, was_suspended, is_copy, rest, is_cut } = results.progress;

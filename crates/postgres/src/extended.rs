@@ -22,17 +22,38 @@ pub(crate) struct Rest {
 }
 
 impl Rest {
+    /// Removes the next rows. Returns their messages and their number.
+    fn split_rows(&mut self, max_rows: u64) -> (Bytes, u64) {
+        let (mut end, mut rows) = (0, 0);
+        while let Some(mut length) = self.messages.get(end + 1..end + 5).filter(|_| rows < max_rows)
+        {
+            (end, rows) = (end + 1 + length.get_u32() as usize, rows + 1);
+        }
+        (self.messages.split_to(end), rows)
+    }
+
+    /// Answers an `Execute`.
     pub(crate) fn fetch(&mut self, max_rows: u64, replies: &mut Replies) -> Result<(), Error> {
-        for rows in 0..max_rows {
-            let Some(mut length) = self.messages.get(1..5) else {
-                return self.end.clone().map(|tag| replies.complete(&with_count(&tag, rows)));
-            };
-            let end = 1 + length.get_u32() as usize;
-            replies.bytes.extend(&self.messages.split_to(end));
+        let (messages, rows) = self.split_rows(max_rows);
+        replies.bytes.extend(&messages);
+        if rows < max_rows {
+            return self.end.clone().map(|tag| replies.complete(&with_count(&tag, rows)));
         }
         replies.signal(Signal::PortalSuspended);
         Ok(())
     }
+
+    /// Like [`Rest::split_rows`], but fails if the statement has failed before the last of them.
+    pub(crate) fn take(&mut self, max_rows: u64) -> Result<(Bytes, u64), Error> {
+        match (self.split_rows(max_rows), &self.end) {
+            ((_, rows), Err(error)) if rows < max_rows => Err(error.clone()),
+            (taken, _) => Ok(taken),
+        }
+    }
+}
+
+pub(crate) fn duplicate_cursor(name: &str) -> Error {
+    Error::new(Code::DuplicatePortal, format!("cursor \"{name}\" already exists"))
 }
 
 /// The tag of a portal that has paused counts only its last rows.
@@ -95,6 +116,10 @@ impl Objects {
                 format!("prepared statement \"{name}\" does not exist"),
             )
         })
+    }
+
+    pub(crate) fn has_portal(&self, name: &str) -> bool {
+        self.portals.contains_key(name)
     }
 
     pub(crate) fn portal(&mut self, name: &str) -> Result<&mut OpenPortal, Error> {

@@ -13,6 +13,7 @@
 mod account;
 mod connection;
 mod connections;
+mod cursors;
 mod ending;
 mod extended;
 mod interruption;

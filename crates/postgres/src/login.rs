@@ -12,12 +12,16 @@ use crate::{
     account::Account,
     connections::{Owner, Registration},
     requests::{Request, violation},
+    socket::SharedSocket,
     stream::{Stream, lost},
-    worker::Worker,
+    worker::{TlsSource, Worker},
 };
 
 /// The time for the messages of a client, and then for the answers of the store.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The first byte of a client that begins with TLS. No length of a message begins with it.
+const TLS_HANDSHAKE: u8 = 0x16;
 
 const STORE_IS_SILENT: &str = "the store does not answer: a range of the catalog has no quorum, or \
     is busy. See `palisade status`";
@@ -40,11 +44,15 @@ struct Startup {
 }
 
 /// Returns `None` for a connection that has only cancelled a statement.
-pub(crate) async fn log_in(stream: &mut Stream, worker: &Worker) -> Result<Option<Login>, Error> {
+pub(crate) async fn log_in(
+    stream: &mut Stream,
+    socket: &SharedSocket,
+    worker: &Worker,
+) -> Result<Option<Login>, Error> {
     let displaced = worker.pending_logins.enter();
     let too_late = |message| Error::new(Code::CannotConnect, message);
     let steps = async {
-        let startup = timeout(LOGIN_TIMEOUT, read_startup(stream, worker)).await;
+        let startup = timeout(LOGIN_TIMEOUT, read_startup(stream, socket, worker)).await;
         let startup = startup.map_err(|_| too_late("the client has not completed its login"))??;
         let Some(startup) = startup else { return Ok(None) };
         let login = timeout(LOGIN_TIMEOUT, admit(startup, worker)).await;
@@ -82,8 +90,32 @@ fn refuse_if_stopping(is_stopping: bool) -> Result<(), Error> {
     Ok(())
 }
 
-async fn read_startup(stream: &mut Stream, worker: &Worker) -> Result<Option<Startup>, Error> {
+/// Runs the handshake of TLS. Returns true if the client has named the protocol by ALPN.
+async fn start_tls(stream: &mut Stream, tls: &TlsSource) -> Result<bool, Error> {
+    let mut config = (*tls()).clone();
+    config.alpn_protocols = vec![b"postgresql".to_vec()];
+    let handshake = TlsAcceptor::from(Arc::new(config)).accept(stream.take_socket()?);
+    let encrypted = handshake.await.map_err(|error| lost(&error))?;
+    let has_named_protocol = encrypted.get_ref().1.alpn_protocol().is_some();
+    stream.set_socket(Box::new(encrypted));
+    Ok(has_named_protocol)
+}
+
+async fn read_startup(
+    stream: &mut Stream,
+    socket: &SharedSocket,
+    worker: &Worker,
+) -> Result<Option<Startup>, Error> {
     let mut is_encrypted = false;
+    if let Some(tls) = &worker.options.tls
+        && socket.peek().await.map_err(|error| lost(&error))? == Some(TLS_HANDSHAKE)
+    {
+        // Without ALPN, this could be a connection that was meant for another port.
+        if !start_tls(stream, tls).await? {
+            return Err(violation("direct TLS needs the ALPN protocol \"postgresql\""));
+        }
+        is_encrypted = true;
+    }
     // A client may ask for each kind of encryption once.
     for _ in 0..3 {
         let body = stream.take_first().await?;
@@ -91,10 +123,7 @@ async fn read_startup(stream: &mut Stream, worker: &Worker) -> Result<Option<Sta
             (Request::Encrypt { is_tls: true }, Some(tls)) if !is_encrypted => {
                 stream.replies.bytes.push(b'S');
                 stream.flush().await?;
-                let mut config = (*tls()).clone();
-                config.alpn_protocols = vec![b"postgresql".to_vec()];
-                let handshake = TlsAcceptor::from(Arc::new(config)).accept(stream.take_socket()?);
-                stream.set_socket(Box::new(handshake.await.map_err(|error| lost(&error))?));
+                start_tls(stream, tls).await?;
                 is_encrypted = true;
             }
             (Request::Encrypt { .. }, _) => stream.replies.bytes.push(b'N'),

@@ -2,6 +2,7 @@
 
 use std::{
     cell::RefCell,
+    future::poll_fn,
     io, net,
     pin::Pin,
     rc::Rc,
@@ -31,6 +32,15 @@ impl SharedSocket {
             &TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE / 6).with_retries(6),
         )?;
         Ok(Self(Rc::new(RefCell::new(TcpStream::from_std(socket)?))))
+    }
+
+    /// Waits for the next byte, and leaves it to the next read. Returns `None` at the end.
+    pub(crate) async fn peek(&self) -> io::Result<Option<u8>> {
+        let mut byte = [0];
+        let peek =
+            |cx: &mut Context<'_>| self.0.borrow().poll_peek(cx, &mut ReadBuf::new(&mut byte));
+        let count = poll_fn(peek).await?;
+        Ok((count > 0).then_some(byte[0]))
     }
 
     /// Returns true if the client has closed its side, or the connection has failed.

@@ -47,6 +47,28 @@ fn portal_streams_and_keeps_its_rows_beside_other_statements() {
 }
 
 #[test]
+fn portal_is_a_cursor_and_a_cursor_is_a_portal() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("BEGIN; DECLARE c CURSOR FOR SELECT generate_series(1, 5)");
+    wire.execute("c", 2);
+    assert_eq!([wire.sync(), wire.ask("FETCH c")], ["1 2 s", "3"]);
+    wire.execute("c", 0);
+    wire.send(b"C", b"Pc\0");
+    assert_eq!(wire.sync(), "4 5 SELECT 2 3");
+
+    wire.portal("c", "SELECT generate_series(1, 9)");
+    assert_eq!([wire.sync(), wire.ask("FETCH 2 FROM c")], ["1 2", "1 2"]);
+    wire.execute("c", 1);
+    assert_eq!([wire.sync(), wire.ask("MOVE FORWARD 4 c")], ["3 s", "MOVE 4"]);
+    assert_eq!([wire.ask("FETCH ALL c"), wire.ask("SAVEPOINT s")], ["8 9", "SAVEPOINT"]);
+    assert_eq!(wire.ask("FETCH PRIOR c"), "55000");
+    assert_eq!(wire.ask("ROLLBACK TO s; DECLARE c CURSOR FOR SELECT"), "42P03");
+    wire.ask("ROLLBACK TO s; CLOSE c; DECLARE c CURSOR FOR SELECT");
+    wire.portal("c", "SELECT");
+    assert_eq!(wire.sync(), "1 42P03");
+}
+
+#[test]
 fn rows_before_an_error_are_part_of_its_answer() {
     let port = server();
     let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
@@ -147,6 +169,13 @@ fn statements_beyond_a_limit_are_refused() {
     check(&nested("1 UNION SELECT ", "", 50_000), "54001");
     check("SELECT FROM v8 a, v8 b, v8 c", "54001");
     check(&nested("1, ", "", 2000), "54011");
+    let domains = |count: usize| {
+        let domain = |at| format!("; CREATE DOMAIN d{} AS d{at} CHECK (VALUE > {at})", at + 1);
+        format!("CREATE DOMAIN d1 AS int{}", String::from_iter((1..count).map(domain)))
+    };
+    check(&domains(33), "54000");
+    check(&format!("{}; SELECT 40::d32", domains(32)), "40");
+    check("SELECT array_fill(1, '{100000,100000}')", "54000");
     check("SELECT repeat('x', 1000000000)", "54000");
     check("SELECT repeat('x', 9000000) || i FROM generate_series(1, 50) i ORDER BY 1", "53200");
     check("INSERT INTO t VALUES (repeat('k', 5000))", "54000");
@@ -222,6 +251,14 @@ fn mutated_statements_and_messages_end_no_connection() {
         include_str!("answers/windows.txt"),
         include_str!("answers/foreign_keys.txt"),
         include_str!("answers/alterations.txt"),
+        include_str!("answers/arrays.txt"),
+        include_str!("answers/numbers.txt"),
+        include_str!("answers/networks.txt"),
+        include_str!("answers/bits.txt"),
+        include_str!("answers/zoned_times.txt"),
+        include_str!("answers/unicode.txt"),
+        include_str!("answers/domains.txt"),
+        include_str!("answers/composites.txt"),
     ]
     .concat();
     let lines = Vec::from_iter(all.lines().filter(|it| {
