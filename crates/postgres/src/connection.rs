@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use crate::{
     connections::Registration,
     ending::{Ending, Urgency},
-    extended::{Objects, Rest, duplicate_cursor, with_count},
+    extended::{Objects, Rest, with_count},
     interruption::Interruption,
     login::{Login, log_in},
     replies::Signal,
@@ -206,12 +206,9 @@ impl Connection<'_> {
             Request::Parse { name, text, type_oids } => {
                 self.prepare(name, text, &type_oids).await.map(|()| Signal::ParseComplete)?
             }
-            Request::Bind { portal, .. } if self.session.has_cursor(portal) => {
-                return Err(duplicate_cursor(portal));
-            }
             Request::Bind { portal, statement, formats, values, result_formats } => self
                 .objects
-                .bind(portal, statement, (formats, values), result_formats, encoding)
+                .bind(self.session, portal, statement, (formats, values), result_formats)
                 .map(|()| Signal::BindComplete)?,
             Request::Describe { is_portal, name } => return self.describe(is_portal, name),
             Request::Execute { portal, max_rows } => return self.execute(portal, max_rows).await,
@@ -257,7 +254,7 @@ impl Connection<'_> {
             prepared = self.session.prepare(&mut statement, type_oids) => prepared?,
             error = stop => return Err(error),
         }
-        self.objects.add_statement(name, statement)
+        self.objects.add_statement(self.session, name, statement)
     }
 
     fn describe(&mut self, is_portal: bool, name: &str) -> Result<(), Error> {

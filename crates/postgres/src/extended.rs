@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, rc::Rc};
 
 use bytes::{Buf, Bytes};
-use palisade_sql::{Code, Encoding, Error, Portal, Release, Statement, check_growth};
+use palisade_sql::{Code, Error, Listed, Portal, Release, Session, Statement, check_growth};
 
 use crate::{
     replies::{Replies, Signal},
@@ -68,12 +68,13 @@ pub(crate) fn with_count(tag: &str, rows: u64) -> String {
 pub(crate) struct OpenPortal {
     pub(crate) portal: Portal,
     pub(crate) rest: Option<Rest>,
+    _listed: Option<Listed>,
 }
 
-/// Each has its size.
+/// Each has its size. The catalog lists those that have names.
 #[derive(Debug, Default)]
 pub(crate) struct Objects {
-    statements: BTreeMap<String, (Rc<Statement>, usize)>,
+    statements: BTreeMap<String, (Rc<Statement>, usize, Option<Listed>)>,
     portals: BTreeMap<String, (OpenPortal, usize)>,
     bytes: usize,
 }
@@ -128,7 +129,12 @@ impl Objects {
         })
     }
 
-    pub(crate) fn add_statement(&mut self, name: &str, statement: Statement) -> Result<(), Error> {
+    pub(crate) fn add_statement(
+        &mut self,
+        session: &Session,
+        name: &str,
+        statement: Statement,
+    ) -> Result<(), Error> {
         if self.statements.contains_key(name) {
             return Err(Error::new(
                 Code::DuplicateStatement,
@@ -136,26 +142,24 @@ impl Objects {
             ));
         }
         let bytes = self.admit(name.len() + statement.text().len())?;
-        self.statements.insert(name.to_owned(), (Rc::new(statement), bytes));
+        let listed = (!name.is_empty()).then(|| session.list_statement(name, &statement));
+        self.statements.insert(name.to_owned(), (Rc::new(statement), bytes, listed));
         Ok(())
     }
 
     pub(crate) fn bind(
         &mut self,
+        session: &Session,
         name: &str,
         statement: &str,
         (formats, values): (Vec<bool>, Vec<Option<&[u8]>>),
         result_formats: Vec<bool>,
-        encoding: Encoding,
     ) -> Result<(), Error> {
         if name.is_empty() {
             self.close(true, name);
         }
-        if self.portals.contains_key(name) {
-            return Err(Error::new(
-                Code::DuplicatePortal,
-                format!("portal \"{name}\" already exists"),
-            ));
+        if self.portals.contains_key(name) || session.has_cursor(name) {
+            return Err(duplicate_cursor(name));
         }
         let statement = self.statement(statement)?.clone();
         let count = statement.parameter_types().len();
@@ -175,20 +179,14 @@ impl Objects {
         } else {
             Vec::new()
         };
-        let bytes = self.admit(
-            name.len() + values.iter().map(|it| 48 + it.map_or(0, <[u8]>::len)).sum::<usize>(),
-        )?;
-        self.portals.insert(
-            name.to_owned(),
-            (
-                OpenPortal {
-                    portal: Portal { binary_columns, ..Portal::new(statement, parameters) }
-                        .for_client(encoding),
-                    rest: None,
-                },
-                bytes,
-            ),
-        );
+        let listed = (!name.is_empty()).then(|| session.list_portal(name, &statement));
+        let listed_bytes = listed.as_ref().map_or(0, |_| name.len() + statement.text().len());
+        let value_bytes: usize = values.iter().map(|it| 48 + it.map_or(0, <[u8]>::len)).sum();
+        let bytes = self.admit(listed_bytes + value_bytes)?;
+        let portal = Portal { binary_columns, ..Portal::new(statement, parameters) }
+            .for_client(session.settings().encoding);
+        self.portals
+            .insert(name.to_owned(), (OpenPortal { portal, rest: None, _listed: listed }, bytes));
         Ok(())
     }
 

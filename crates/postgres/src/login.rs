@@ -54,7 +54,8 @@ pub(crate) async fn log_in(
     let steps = async {
         let startup = timeout(LOGIN_TIMEOUT, read_startup(stream, socket, worker)).await;
         let startup = startup.map_err(|_| too_late("the client has not completed its login"))??;
-        let Some(startup) = startup else { return Ok(None) };
+        let Some(mut startup) = startup else { return Ok(None) };
+        startup.settings.addresses = socket.addresses();
         let login = timeout(LOGIN_TIMEOUT, admit(startup, worker)).await;
         login.map_err(|_| too_late(STORE_IS_SILENT))?.map(Some)
     };

@@ -11,6 +11,7 @@ use std::{
 };
 
 use futures_util::FutureExt;
+use palisade_sql::Addresses;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncRead, AsyncWrite, Interest, ReadBuf},
@@ -32,6 +33,12 @@ impl SharedSocket {
             &TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE / 6).with_retries(6),
         )?;
         Ok(Self(Rc::new(RefCell::new(TcpStream::from_std(socket)?))))
+    }
+
+    /// Returns `None` once the connection has failed.
+    pub(crate) fn addresses(&self) -> Option<Addresses> {
+        let socket = self.0.borrow();
+        Some(Addresses { client: socket.peer_addr().ok()?, server: socket.local_addr().ok()? })
     }
 
     /// Waits for the next byte, and leaves it to the next read. Returns `None` at the end.

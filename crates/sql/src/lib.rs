@@ -27,7 +27,7 @@ mod session;
 mod store;
 
 pub use environment::default_settings;
-pub use palisade_sql_plan::settings::Settings;
+pub use palisade_sql_plan::settings::{Addresses, Settings};
 pub use palisade_sql_values::{
     encoding::{Encoding, utf8},
     error::{Code, Error, Field, Report},
@@ -35,7 +35,7 @@ pub use palisade_sql_values::{
     memory::{MemoryBudget, MemoryMeter, check_growth},
 };
 pub use session::{
-    Completion, CopyHeader, CursorUse, Description, Header, Output, Portal, Release, Session,
-    Statement, Status,
+    Completion, CopyHeader, CursorUse, Description, Header, Listed, Output, Portal, Release,
+    Session, Statement, Status,
 };
 pub use store::{Fault, Shared, Store, StoredTable, of_client, stored_tables};

@@ -92,6 +92,8 @@ const TRANSCRIPTS: &[&str] = &[
     "composites",
     "deferrable_keys",
     "storage",
+    "refusals",
+    "percentiles",
 ];
 
 #[test]

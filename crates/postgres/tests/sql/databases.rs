@@ -60,3 +60,15 @@ fn size_of_a_database_grows_with_its_rows() {
     assert_eq!(wire.ask(sizes), "postgres|f|t shop|t|t");
     assert_eq!(wire.ask("SELECT pg_database_size('absent')"), "3D000");
 }
+
+#[test]
+fn statements_of_release_4_run_without_strict_checks() {
+    let mut wire = Wire::fresh(server(), "shop");
+    wire.ask("SET palisade.strict_checks = off");
+    let accepted = "CREATE TABLE t (xmin int); CREATE INDEX i ON t (xmin COLLATE \"C\"); \
+        DROP INDEX CONCURRENTLY i; DELETE FROM t USING LATERAL (SELECT xmin) s; SET app.\"a b\" = 1; \
+        CREATE VIEW v AS SELECT coalesce(unnest(ARRAY[1, NULL]), 0); COPY v TO STDOUT";
+    assert_eq!(wire.ask(accepted), "COPY 2");
+    assert_eq!(wire.ask("RESET ALL; TABLE v"), "1 0");
+    assert_eq!(wire.ask("COPY v TO STDOUT"), "42809");
+}

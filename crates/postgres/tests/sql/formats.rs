@@ -137,3 +137,13 @@ fn lone_insert_of_a_new_value_changes_the_format_under_open_transactions() {
     assert_eq!(formats_and_guards(&client).0[0], 3);
     assert_eq!(other.ask("INSERT INTO t VALUES (1); COMMIT; TABLE t"), "1 NaN");
 }
+
+#[test]
+fn clauses_without_an_effect_leave_a_database_of_release_4_as_it_is() {
+    let (port, client) = server_of_release_4();
+    let statements = "CREATE TABLE t (xmin text) WITH (fillfactor = 5); \
+        CREATE INDEX ON t (lower(xmin) COLLATE \"C\") WITH (fillfactor = 50); \
+        SHOW palisade.strict_checks";
+    assert_eq!(Wire::connect(port, "postgres").ask(statements), "off");
+    assert_eq!(formats_and_guards(&client).0[0], 2);
+}

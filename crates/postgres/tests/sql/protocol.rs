@@ -58,6 +58,11 @@ fn portal_is_a_cursor_and_a_cursor_is_a_portal() {
 
     wire.portal("c", "SELECT generate_series(1, 9)");
     assert_eq!([wire.sync(), wire.ask("FETCH 2 FROM c")], ["1 2", "1 2"]);
+    wire.send(b"P", &[strings(&["named", "SELECT $1::int"]), vec![0; 2]].concat());
+    assert_eq!(wire.sync(), "1");
+    let listed =
+        "SELECT c.name, s.name, parameter_types FROM pg_cursors c, pg_prepared_statements s";
+    assert_eq!(wire.ask(listed), "c|named|{integer}");
     wire.execute("c", 1);
     assert_eq!([wire.sync(), wire.ask("MOVE FORWARD 4 c")], ["3 s", "MOVE 4"]);
     assert_eq!([wire.ask("FETCH ALL c"), wire.ask("SAVEPOINT s")], ["8 9", "SAVEPOINT"]);

@@ -181,6 +181,12 @@ impl Binder {
             Some(extension) => self.use_extension(extension, &syntax.name)?,
             None => self.check_schema(&syntax.name, candidates)?,
         }
+        let is_of_windows = |function: &&Function| matches!(function.body, Body::Window(_));
+        if syntax.is_within_group
+            && (syntax.window.is_some() || candidates.iter().any(is_of_windows))
+        {
+            return unsupported("WITHIN GROUP for a window function");
+        }
         if let Some(window) = &syntax.window {
             return self.window_call(syntax, window);
         }
@@ -326,13 +332,21 @@ impl Binder {
     /// Returns the function of an aggregate, with its arguments and then the keys of its `ORDER
     /// BY`.
     fn aggregate_inputs(&mut self, syntax: &ast::Call) -> Result<(Callee, Vec<Expr>)> {
-        let (arguments, keys) = self.in_clause(Clause::Aggregate, |binder| {
+        let (mut arguments, keys) = self.in_clause(Clause::Aggregate, |binder| {
             let arguments = binder.exprs(&syntax.arguments)?;
             let keys = syntax.order.iter().map(|(key, _)| binder.expr(key));
             Ok((arguments, keys.collect::<Result<Vec<_>>>()?))
         })?;
         let has_other_keys = keys.iter().any(|key| !arguments.contains(key));
+        if syntax.is_within_group {
+            arguments.extend(keys.iter().cloned());
+        }
         let (mut callee, mut inputs) = self.apply(Spelling::of_call(syntax), arguments)?;
+        let is_ordered = matches!(callee.function.body, Body::Aggregate(Aggregate::Ordered(_)));
+        if is_ordered != syntax.is_within_group || is_ordered && keys.len() != 1 {
+            let needs = if is_ordered { "needs one key" } else { "can have no key" };
+            fail!(WrongObjectType, "aggregate {} {needs} in WITHIN GROUP", syntax.name);
+        }
         // `count` takes any type, so its argument may still have none.
         if let ([input], Body::Aggregate(Aggregate::Count)) =
             (&mut inputs[..], callee.function.body)

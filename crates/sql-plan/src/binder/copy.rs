@@ -8,7 +8,7 @@ use super::{
     state::Binder,
 };
 use crate::{
-    catalog::Object,
+    catalog::{Body, Object},
     copy::{CopyFormat, Direction},
     plan::{Action, Expr, Node},
     syntax::ast::{self, CopyOption, Name, Query},
@@ -65,7 +65,7 @@ impl Binder {
         }
     }
 
-    /// `table` is given if the query stands for all of it.
+    /// `table` is given if the statement names it in place of a query.
     pub(super) fn copy_to(
         &mut self,
         query: &Query,
@@ -77,7 +77,14 @@ impl Binder {
             let (_, table) = self.object(name)?;
             let is_generated =
                 |name: &str| table.column(name).is_ok_and(|at| table.columns[at].is_generated);
-            rows.columns.retain(|(name, _)| !is_generated(name));
+            if self.is_strict() && table.body != Body::Table {
+                fail!(WrongObjectType, "cannot copy from {} \"{name}\"", table.kind());
+            }
+            if query.selects_all_columns() {
+                rows.columns.retain(|(name, _)| !is_generated(name));
+            } else if self.is_strict() && rows.columns.iter().any(|(name, _)| is_generated(name)) {
+                fail!(InvalidColumnReference, "generated columns cannot be used in COPY");
+            }
         }
         let values = self.result(rows.columns)?;
         let columns = self.plan.columns.take().expect("the result has columns");

@@ -7,7 +7,7 @@ use std::{
 
 use palisade_sql_values::{
     characters::CharacterRules,
-    error::{Code, Result},
+    error::Result,
     rows::Stored,
     time::{IntervalStyle, ZoneSetting},
     types::{Style, Type, Value},
@@ -242,12 +242,7 @@ pub fn define(
     let name = Name { schema, ..table.name.as_str().into() };
     binder.relations.push(NamedObject { name, id: table.id });
     let expr = match role {
-        Role::Value(column) if !column.is_generated => {
-            binder.in_role(text, role).map_err(|error| match error.code {
-                Code::UndefinedColumn => error!(NotSupported, "cannot use a column in a DEFAULT"),
-                _ => error,
-            })
-        }
+        Role::Value(column) if !column.is_generated => binder.in_role(text, role),
         _ => binder.in_table(table, text, role),
     }?;
     let name = column_name(&parse(text, |it| it.expr())?).replace("?column?", "expr");

@@ -58,6 +58,9 @@ impl Binder {
                 Ok(Expr::new(Kind::Parameter(*at), Vec::new(), self.plan.parameters[*at]))
             }
             ast::Expr::Default => fail!(Syntax, "DEFAULT is not allowed in this context"),
+            ast::Expr::Column(..) if self.scope().is_of_default() => {
+                fail!(NotSupported, "cannot use column reference in DEFAULT expression")
+            }
             ast::Expr::Column(parts, place) => {
                 let column = self.column(parts)?;
                 self.restate_column(parts, place, &column);
@@ -72,6 +75,7 @@ impl Binder {
                 }
                 _ => self.exprs(operands).and_then(|operands| self.operator(name, operands)),
             },
+            ast::Expr::Member(member) => self.member(member),
             ast::Expr::Call(call) => self.call(call),
             ast::Expr::Cast(operand, ty) => self.cast(operand, ty),
             ast::Expr::Form(form, operands) => self.form(*form, operands),
@@ -183,6 +187,11 @@ impl Binder {
             ast::Expr::Form(Form::Array, parts) if to.ty.is_array() => {
                 self.array_of_type(parts, to.ty)?
             }
+            ast::Expr::Form(Form::Array, parts)
+                if parts.is_empty() && to.ty.element().is_some() =>
+            {
+                fail!(DatatypeMismatch, "an empty array is not a valid {}", to.ty)
+            }
             ast::Expr::Form(Form::Row, values) if let Type::Composite(_) = to.ty => {
                 let values = self.row_values(values)?;
                 self.row_of_type(values, to.ty, Coercion::Explicit)?
@@ -209,7 +218,14 @@ impl Binder {
             return Ok(bound);
         }
         let construct = format!("{form:?}").to_uppercase();
+        let earlier_sets = self.scope().sets.len();
         let mut operands = self.exprs(operands)?;
+        if matches!(form, Form::Case { .. } | Form::Coalesce)
+            && self.scope().sets.len() > earlier_sets
+            && self.is_strict()
+        {
+            fail!(NotSupported, "set-returning functions are not allowed in CASE or COALESCE");
+        }
         match form {
             Form::And | Form::Or | Form::Not | Form::Is(_) => Ok(Expr::test(
                 form,

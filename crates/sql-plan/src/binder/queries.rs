@@ -2,7 +2,7 @@
 
 use palisade_sql_values::{
     error::{Result, unsupported},
-    types::{Type, Value},
+    types::{Modifier, Type, Value},
 };
 
 use super::{
@@ -358,7 +358,7 @@ impl Binder {
             .zip(&mut right.columns)
             .zip(slots.clone())
             .map(|((left, right), slot)| {
-                let first_type = left.1.ty;
+                let (first_type, modifiers) = (left.1.ty, [left.1.modifier, right.1.modifier]);
                 let DataType { ty, modifier, domain } =
                     self.unify(vec![&mut left.1, &mut right.1], &name)?;
                 if (operator, is_all) != (SetOperator::Union, true) {
@@ -369,6 +369,11 @@ impl Binder {
                         DatatypeMismatch,
                         "a recursive column begins as {first_type}, but is {ty}"
                     );
+                }
+                let differ = modifier == Modifier::NONE && !modifiers.contains(&modifier);
+                if work_table.is_some() && differ && self.is_strict() {
+                    let [first, later] = modifiers.map(|modifier| ty.format(modifier));
+                    fail!(DatatypeMismatch, "a recursive column begins as {first}, but is {later}");
                 }
                 // The rows of a recursion may have left the domain with which it has begun.
                 let domain = domain.filter(|_| work_table.is_none());

@@ -149,6 +149,11 @@ impl Scope {
         &self.relations[self.hidden..]
     }
 
+    /// Returns true for that of a default, which is the only definition without a table.
+    pub(super) fn is_of_default(&self) -> bool {
+        self.clause == Clause::Definition && self.relations.is_empty()
+    }
+
     pub(super) fn window_slots(&self) -> impl Iterator<Item = Slot> {
         self.windows.iter().flat_map(|it| &it.calls).map(|it| it.slot)
     }

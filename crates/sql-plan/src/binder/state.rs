@@ -132,6 +132,12 @@ impl Binder {
         self.scopes.last_mut().expect("there is always one")
     }
 
+    /// Returns true if it refuses what only release 4 has accepted. A stored definition always
+    /// runs.
+    pub(super) fn is_strict(&self) -> bool {
+        self.namespace.settings.is_strict() && !matches!(self.parts, Parts::Stored(_))
+    }
+
     pub(super) fn next_slot(&self) -> Slot {
         self.plan.is_used.len()
     }

@@ -75,6 +75,32 @@ impl Binder {
         ))
     }
 
+    /// Binds the whole row again for each of its members, and keeps one value of it.
+    pub(super) fn member(&mut self, member: &ast::Member) -> Result<Expr> {
+        let pick = |mut values: Vec<Expr>| {
+            if values.len() != member.count {
+                fail!(Syntax, "number of columns does not match number of values");
+            }
+            Ok(values.swap_remove(member.position))
+        };
+        let volatile_calls = self.volatile_calls;
+        let value = match &*member.row {
+            ast::Expr::Subquery(kind, query) => {
+                let (Rows { node, columns }, needs) = self.nested_query(query)?;
+                let column = pick(columns.into_iter().map(|(_, column)| column).collect())?;
+                let declared = column.data_type();
+                let subquery = Subquery { kind: *kind, node, columns: vec![column] };
+                self.add_subquery(subquery, &needs, declared.ty).with_modifier(declared.modifier)
+            }
+            ast::Expr::Form(_, values) => pick(self.row_values(values)?)?,
+            _ => unreachable!("the parser admits no other row"),
+        };
+        if self.volatile_calls > volatile_calls && member.count > 1 {
+            return unsupported("a volatile function in one assignment to several columns");
+        }
+        Ok(value)
+    }
+
     pub(super) fn quantified(
         &mut self,
         name: &str,

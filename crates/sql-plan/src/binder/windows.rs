@@ -4,7 +4,7 @@ use std::{iter::repeat, mem, rc::Rc};
 
 use palisade_sql_values::{
     error::{Result, unsupported},
-    functions::Body,
+    functions::{Aggregate, Body},
     types::{Modifier, Type, is_implicit},
 };
 
@@ -86,6 +86,9 @@ impl Binder {
         match callee.function.body {
             _ if syntax.is_distinct || !syntax.order.is_empty() => {
                 return unsupported("DISTINCT or ORDER BY in a window function");
+            }
+            Body::Aggregate(Aggregate::Ordered(_)) => {
+                fail!(WrongObjectType, "WITHIN GROUP is required for aggregate {name}")
             }
             Body::Window(_) if syntax.filter.is_some() => {
                 return unsupported(format_args!("FILTER for {name}"));

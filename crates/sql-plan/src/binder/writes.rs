@@ -21,7 +21,7 @@ use super::{
     tables::{bind_indexes, bind_target},
 };
 use crate::{
-    catalog::{Column, Object},
+    catalog::{Column, IndexKey, Object, OperatorClass},
     plan::{BoundIndex, Cte, Expr, Node, OnConflict, Slot, Write},
     syntax::ast::{self, Assigned, Identity, Lock, Name, ObjectKind, Step},
 };
@@ -78,9 +78,17 @@ impl Binder {
                 let scan = self.scan(table.clone(), Some(Lock::EXCLUSIVE))?;
                 self.plan.is_used[slots.start..=slots.end].fill(true);
                 self.scope().add(relation(slots.start))?;
-                let source = self
-                    .from(Some(scan), from, &[], None)?
-                    .filter(self.conditions(filter.as_ref(), Clause::Where)?);
+                let earlier_references = self.references.len();
+                let joined = self.from(Some(scan), from, &[], None)?;
+                let read = &self.references[earlier_references..];
+                if read.iter().any(|slot| slots.contains(slot)) && self.is_strict() {
+                    fail!(
+                        InvalidColumnReference,
+                        "invalid reference to FROM-clause entry for table \"{}\"",
+                        table.name
+                    );
+                }
+                let source = joined.filter(self.conditions(filter.as_ref(), Clause::Where)?);
                 let new_row = self.assignments(&table, assignments, &slots)?;
                 Write { has_old_rows: true, ..self.write_of(&table, source, slots, new_row)? }
             }
@@ -276,13 +284,27 @@ impl Binder {
         Ok(Some(row).filter(|_| !assignments.is_empty()))
     }
 
+    /// Returns true if a key of an index has the collation and the class that a clause names.
+    fn is_ordered_as(&self, table: &Object, key: &IndexKey, wanted: &ast::ConflictKey) -> bool {
+        let has_class = |name: &Name| match &key.operator_class {
+            Some(own) => *own == name.name,
+            None => OperatorClass::named(&name.name)
+                .is_some_and(|class| class.is_default_of(key.described(table).ty)),
+        };
+        let collation = self.namespace.catalog.collation_of_key(table, key);
+        wanted.collation.is_none_or(|wanted| wanted == collation)
+            && wanted.operator_class.as_ref().is_none_or(has_class)
+    }
+
     fn on_conflict(
         &mut self,
         table: &Object,
         clause: &ast::OnConflict,
         slots: &Range<Slot>,
     ) -> Result<OnConflict> {
-        let columns = self.in_clause(Clause::OnConflict, |it| it.exprs(&clause.keys))?;
+        let columns: Vec<_> = self.in_clause(Clause::OnConflict, |binder| {
+            clause.keys.iter().map(|key| binder.expr(&key.value)).collect()
+        })?;
         let predicate = self.conditions(clause.predicate.as_ref(), Clause::OnConflict)?;
         let bound = bind_indexes(&self.namespace, table, slots.start)?;
         let has_all = |all: &[Expr], some: &[Expr]| some.iter().all(|it| all.contains(it));
@@ -290,7 +312,11 @@ impl Binder {
             let (index, bound) = (&table.indexes[*at], &bound[*at]);
             let fits = has_all(&columns, &bound.keys)
                 && has_all(&bound.keys, &columns)
-                && bound.covers(&Vec::from_iter(&predicate));
+                && bound.covers(&Vec::from_iter(&predicate))
+                && clause.keys.iter().zip(&columns).all(|(wanted, value)| {
+                    let mut keys = index.keys.iter().zip(&bound.keys);
+                    keys.any(|(key, own)| own == value && self.is_ordered_as(table, key, wanted))
+                });
             index.is_valid
                 && match &clause.constraint {
                     Some(name) => index.is_constraint() && index.name == *name,

@@ -31,6 +31,9 @@ pub const INFORMATION_SCHEMA: Oid = 13_000;
 /// The number of the index that holds the rows.
 pub const ROWS: u32 = 1;
 
+/// The distance between the ranks of new labels. So 18 labels fit between two, in the worst order.
+pub const RANK_STEP: u32 = 1 << 18;
+
 /// A schema, a table, a view, a sequence or a type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Object {
@@ -52,6 +55,8 @@ pub struct Object {
     pub foreign_keys: Vec<ForeignKey>,
     /// Those on itself and on its parts.
     pub comments: BTreeMap<Item, String>,
+    /// The parameters of PostgreSQL's storage, each as `name=value`. Only the catalog shows them.
+    pub storage: Vec<String>,
     /// Its kind, with what only that kind has.
     pub body: Body,
 }
@@ -138,6 +143,8 @@ pub struct Index {
     pub included: Vec<usize>,
     /// True for `NULLS NOT DISTINCT`.
     pub has_equal_nulls: bool,
+    /// Like [`Object::storage`].
+    pub storage: Vec<String>,
     /// The entries of a deferrable key are those of a plain index.
     pub deferral: Deferral,
 }
@@ -151,6 +158,8 @@ pub struct IndexKey {
     pub direction: Direction,
     /// A class such as `text_pattern_ops`. All have the order of bytes.
     pub operator_class: Option<String>,
+    /// One that differs from that of its value. Only the catalog shows it.
+    pub collation: Option<Oid>,
 }
 
 /// How a row gives a key of an index.
@@ -318,6 +327,7 @@ impl Object {
             checks: Vec::new(),
             foreign_keys: Vec::new(),
             comments: BTreeMap::new(),
+            storage: Vec::new(),
             body,
         }
     }
@@ -527,6 +537,7 @@ impl IndexKey {
             value: KeyValue::Column(position),
             direction: Direction::default(),
             operator_class: None,
+            collation: None,
         }
     }
 

@@ -74,7 +74,10 @@ impl Namespace {
     pub fn means_the_same(&self, other: &Self) -> bool {
         let (own, others) = (&self.settings, &other.settings);
         self.catalog.version == other.catalog.version
-            && (Rc::ptr_eq(own, others) || own.path == others.path && own.style == others.style)
+            && (Rc::ptr_eq(own, others)
+                || own.path == others.path
+                    && own.style == others.style
+                    && own.is_strict() == others.is_strict())
     }
 
     /// Returns the schemas of the search path that exist. `pg_catalog` is implicit at its front,
@@ -84,6 +87,14 @@ impl Namespace {
         let has_implicit = with_implicit && path.iter().all(|name| name != "pg_catalog");
         let named = path.iter().filter_map(|name| self.catalog.schema(name));
         has_implicit.then_some(SYSTEM_SCHEMA).into_iter().chain(named)
+    }
+
+    /// Returns the schema of a new object whose name has none. It fails for `pg_temp`.
+    pub fn current_schema(&self) -> Result<Option<Oid>> {
+        let counts = |name: &&String| {
+            self.catalog.schema(name).is_some() || *name == "pg_temp" && self.settings.is_strict()
+        };
+        self.settings.path.iter().find(counts).map(|name| self.schema(name)).transpose()
     }
 
     /// Returns the id of a schema, or `3F000`.

@@ -13,7 +13,8 @@ use palisade_sql_values::{
 };
 
 use super::{
-    Body, Column, ForeignKey, Object, Oid, builtin::collation_of, keys::Keys, stored::Format,
+    Body, Column, ForeignKey, IndexKey, Object, Oid, builtin::collation_of, keys::Keys,
+    stored::Format,
 };
 use crate::syntax::ast::Deferral;
 
@@ -135,6 +136,14 @@ impl Catalog {
     pub fn collation_of(&self, column: &Column) -> Oid {
         let of_domain = || self.get(column.domain?.id())?.domain_value()?.collation;
         column.collation.or_else(of_domain).unwrap_or_else(|| collation_of(column.ty))
+    }
+
+    /// Returns the collation of a key of an index, or 0.
+    pub fn collation_of_key(&self, table: &Object, key: &IndexKey) -> Oid {
+        key.collation.unwrap_or_else(|| match key.column() {
+            Some(position) => self.collation_of(&table.columns[position]),
+            None => collation_of(key.described(table).ty),
+        })
     }
 
     /// Names a table and its schema in an error.

@@ -14,6 +14,8 @@ pub struct Properties {
     pub rules: CharacterRules,
     /// The version of the tables of Unicode by which its indexes were built, or an empty text.
     pub unicode_version: String,
+    /// The default of `palisade.strict_checks`.
+    pub has_strict_checks: bool,
     /// The values from `ALTER DATABASE … SET`, by the usual spellings of their names.
     pub settings: BTreeMap<String, String>,
 }
@@ -21,6 +23,11 @@ pub struct Properties {
 impl Properties {
     /// Returns those of a new database.
     pub fn new(rules: CharacterRules) -> Self {
-        Self { rules, unicode_version: unicode_version(), settings: BTreeMap::new() }
+        Self {
+            rules,
+            unicode_version: unicode_version(),
+            has_strict_checks: true,
+            settings: BTreeMap::new(),
+        }
     }
 }

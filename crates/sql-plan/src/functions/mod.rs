@@ -1,6 +1,7 @@
 //! All functions: those of `palisade-sql-values`, and those about the session and the catalog.
 
 mod addresses;
+mod enums;
 mod information_schema;
 mod privileges;
 mod procedures;
@@ -19,6 +20,7 @@ pub use routines::defaults;
 /// them is also below them.
 const TABLES: &[&[Function]] = &[
     addresses::FUNCTIONS,
+    enums::FUNCTIONS,
     information_schema::FUNCTIONS,
     privileges::FUNCTIONS,
     routines::FUNCTIONS,

@@ -1,14 +1,16 @@
 //! Functions about the session and the server.
 
+use std::net::SocketAddr;
+
 use palisade_sql_values::{
     encoding::Encoding,
     error::{Result, unsupported},
     functions,
     functions::{Call, Function},
-    types::Value,
+    types::{Type, Value},
 };
 
-use crate::catalog::Namespace;
+use crate::{catalog::Namespace, settings::Addresses};
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Stable Strict {
@@ -21,9 +23,15 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         0 current_role() -> Name, keyword() => user(call);
         0 user() -> Name, keyword() => user(call);
         710 getpgusername() -> Name => user(call);
-        1402 current_schema() -> Name, reads_catalog() => schemas(call, false).next();
+        1402 current_schema() -> Name, reads_catalog() => current_schema(Namespace::of(call))?;
         1403 current_schemas(with_implicit: Bool) -> [Name], reads_catalog()
             => schemas(call, with_implicit).collect::<Value>();
+
+        2196 inet_client_addr() -> Inet => host(addresses(call).map(|ends| ends.client), call)?;
+        2198 inet_server_addr() -> Inet => host(addresses(call).map(|ends| ends.server), call)?;
+        2197 inet_client_port() -> Int4 => addresses(call).map(|ends| u32::from(ends.client.port()));
+        2199 inet_server_port() -> Int4 => addresses(call).map(|ends| u32::from(ends.server.port()));
+        3163 pg_trigger_depth() -> Int4 => 0;
 
         // No session has temporary objects.
         2854 pg_my_temp_schema() -> Oid => 0;
@@ -47,6 +55,19 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
 
 fn user<'a>(call: &Call<'a>) -> &'a str {
     &Namespace::of(call).settings.user
+}
+
+fn current_schema(namespace: &Namespace) -> Result<Option<&str>> {
+    Ok(namespace.current_schema()?.and_then(|id| namespace.catalog.name(id)))
+}
+
+fn addresses(call: &Call<'_>) -> Option<Addresses> {
+    Namespace::of(call).settings.addresses
+}
+
+fn host(address: Option<SocketAddr>, call: &Call<'_>) -> Result<Option<Value>> {
+    let text = address.map(|address| address.ip().to_canonical().to_string());
+    text.map(|text| Type::Inet.parse_text(&text, call.context)).transpose()
 }
 
 fn schemas<'a>(call: &Call<'a>, with_implicit: bool) -> impl Iterator<Item = &'a str> {

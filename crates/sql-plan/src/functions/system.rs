@@ -39,6 +39,11 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         6121 pg_relation_is_publishable(table: Regclass) -> Bool, reads_catalog()
             => Namespace::of(call).object(table, ObjectKind::Table).is_ok();
 
+        3842 pg_relation_is_updatable(relation: Regclass, with_triggers: Bool) -> Int4, reads_catalog()
+            => if is_table(Namespace::of(call), relation) { ALL_WRITES } else { 0 };
+        3843 pg_column_is_updatable(relation: Regclass, number: Int2, with_triggers: Bool) -> Bool,
+            reads_catalog() => number > 0 && is_table(Namespace::of(call), relation);
+
         1348 obj_description(object: Oid) -> Text, reads_catalog()
             => object_comment(Namespace::of(call), object, "");
         1215 obj_description(object: Oid, catalog: Name) -> Text, reads_catalog()
@@ -86,6 +91,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2323 pg_tablespace_size(tablespace: Name) -> Int8 => Value::Null;
     }
 };
+
+/// The bits of `UPDATE`, `INSERT` and `DELETE`.
+const ALL_WRITES: i64 = 0b11100;
 
 const KEYWORD: &[Column] = &[
     Column::new("word", Type::Text),
@@ -137,6 +145,10 @@ fn object_or_null(call: &Call<'_>) -> Result<Value> {
 /// Returns true if the first argument is the OID of a built-in object, which is always visible.
 fn exists(call: &Call<'_>, alias: Type) -> Result<Option<bool>> {
     Ok(call.context.object_name(alias, call.arguments[0].oid())?.map(|_| true))
+}
+
+fn is_table(namespace: &Namespace, id: Oid) -> bool {
+    namespace.object(id, ObjectKind::Table).is_ok()
 }
 
 fn type_of(namespace: &Namespace, ty: Type) -> Result<Value> {

@@ -89,6 +89,7 @@ pub(super) const SETTINGS: &[Definition] = &[
     fixed("max_prepared_transactions", "0", Integer(0, 0, Unit::None)),
     works("palisade.copy_batch_rows", "0", COUNT),
     works("palisade.read_time", "", Text),
+    works("palisade.strict_checks", "off", Boolean),
     only("quote_all_identifiers", "off", Boolean),
     works("role", "none", Text),
     works("search_path", "\"$user\", public", Text),

@@ -1,6 +1,6 @@
 //! The values of the settings in one session.
 
-use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
 
 use palisade_sql_values::{
     characters::CharacterRules,
@@ -20,10 +20,21 @@ use crate::missing::{self, Missing};
 /// The size of all names and values that a session has set.
 const MAX_BYTES: usize = 64 << 10;
 
+const STRICT_CHECKS: &str = "palisade.strict_checks";
+
 /// The source of the present time, which a simulation replaces.
 pub trait WallClock: fmt::Debug + Send + Sync {
     /// Returns the time as a value of `timestamptz`.
     fn timestamp_us(&self) -> i64;
+}
+
+/// The two ends of a connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Addresses {
+    /// The end that has connected.
+    pub client: SocketAddr,
+    /// The end that has listened.
+    pub server: SocketAddr,
 }
 
 /// The settings of a session.
@@ -53,6 +64,8 @@ pub struct Settings {
     pub read_time_us: Option<i64>,
     /// The clock from which a relative time counts. Without one, no past time can be set.
     pub clock: Option<Arc<dyn WallClock>>,
+    /// The ends of the session's connection, if it has one.
+    pub addresses: Option<Addresses>,
 }
 
 /// A setting as `pg_settings` and the manual describe it.
@@ -99,6 +112,13 @@ fn unrecognized(name: &str) -> Error {
     error!(UndefinedObject, "unrecognized configuration parameter \"{name}\"")
 }
 
+/// Returns true for a name that needs no quotes, apart from its case.
+fn is_simple_name(name: &str) -> bool {
+    let may_begin = |sign: char| sign.is_ascii_alphabetic() || sign == '_' || !sign.is_ascii();
+    name.starts_with(may_begin)
+        && name.chars().all(|sign| may_begin(sign) || sign.is_ascii_digit() || sign == '$')
+}
+
 /// Compares names such as `UTF8` and `utf-8`.
 fn is_spelling_of(name: &str, value: &str) -> bool {
     let letters =
@@ -116,6 +136,7 @@ impl Settings {
             encoding: Encoding::default(),
             read_time_us: None,
             clock: None,
+            addresses: None,
             path: vec![user.to_owned(), "public".to_owned()],
         }
     }
@@ -160,6 +181,9 @@ impl Settings {
         }
         let (name, value) = match definition {
             Some(definition) => (definition.name.to_owned(), self.accept(definition, value)?),
+            None if self.is_strict() && !name.split('.').all(is_simple_name) => {
+                fail!(InvalidName, "invalid configuration parameter name \"{name}\"")
+            }
             None => (name.to_lowercase(), value.to_owned()),
         };
         self.values.insert(name, value);
@@ -168,7 +192,12 @@ impl Settings {
 
     /// Applies the properties of the database. A value that the client has given wins, and one that
     /// is no longer valid is skipped.
-    pub fn enter_database(&mut self, rules: CharacterRules, defaults: &BTreeMap<String, String>) {
+    pub fn enter_database(
+        &mut self,
+        rules: CharacterRules,
+        has_strict_checks: bool,
+        defaults: &BTreeMap<String, String>,
+    ) {
         if rules != CharacterRules::Ascii {
             self.values.insert("lc_ctype".to_owned(), rules.locale().to_owned());
         }
@@ -176,6 +205,9 @@ impl Settings {
             if !self.values.contains_key(name) {
                 _ = self.set(name, value);
             }
+        }
+        if has_strict_checks {
+            self.values.entry(STRICT_CHECKS.to_owned()).or_insert_with(|| "on".to_owned());
         }
     }
 
@@ -341,6 +373,11 @@ impl Settings {
     /// Returns the rows after which a lone `COPY` commits, unless it is atomic.
     pub fn copy_batch_rows(&self) -> Option<usize> {
         self.values.get("palisade.copy_batch_rows")?.parse().ok().filter(|rows| *rows > 0)
+    }
+
+    /// Returns true if statements fail that PostgreSQL refuses, although release 4 has run them.
+    pub fn is_strict(&self) -> bool {
+        self.values.get(STRICT_CHECKS).is_some_and(|value| value == "on")
     }
 
     /// Returns false in a read-only transaction, and in one that reads the past.

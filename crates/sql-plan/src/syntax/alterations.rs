@@ -6,7 +6,9 @@ use super::{Parser, ast::*};
 
 impl Parser<'_> {
     pub(super) fn alter(&mut self, kind: ObjectKind) -> Result<Ddl> {
-        self.refuse("ALTER", &["all in tablespace"])?;
+        if self.eat("all in tablespace") {
+            return self.all_in_tablespace();
+        }
         let (may_be_absent, name) = (self.eat("if exists"), self.table_name()?);
         if self.after("owner to", Self::label)?.is_some() {
             if self.peek() == "," {
@@ -41,8 +43,10 @@ impl Parser<'_> {
     fn alteration(&mut self, kind: ObjectKind) -> Result<Alteration> {
         Ok(match kind {
             _ if self.eat("rename to") => Alteration::Rename(self.identifier()?),
-            ObjectKind::Index | ObjectKind::Sequence if self.relation_hint()? => {
-                Alteration::Hint(None)
+            ObjectKind::Index | ObjectKind::Sequence
+                if let Some(hint) = self.relation_hint()? =>
+            {
+                hint
             }
             ObjectKind::Schema | ObjectKind::Index => return self.other_action(kind),
             _ if self.eat("set schema") => Alteration::SetSchema(self.identifier()?),
@@ -83,8 +87,8 @@ impl Parser<'_> {
     }
 
     fn table_alteration(&mut self) -> Result<Alteration> {
-        if self.relation_hint()? {
-            return Ok(Alteration::Hint(None));
+        if let Some(hint) = self.relation_hint()? {
+            return Ok(hint);
         }
         if self.ahead(1) == "constraint" || !self.eat("alter column") && !self.eat("alter") {
             return self.table_change().map(Alteration::Table);

@@ -10,7 +10,7 @@ use super::{
 impl Parser<'_> {
     pub(super) fn copy(&mut self) -> Result<Statement> {
         let mut options = Vec::from_iter(self.eat("binary").then(|| format("binary")));
-        let (whole, query) = if self.peek() == "(" {
+        let (table, query) = if self.peek() == "(" {
             (None, self.parenthesized(Self::copied_query)?)
         } else {
             let (table, columns) = (self.name()?, self.optional_columns()?);
@@ -19,11 +19,11 @@ impl Parser<'_> {
                 let filter = self.eat("where").then(|| self.expr()).transpose()?;
                 return Ok(Statement::CopyFrom { table, columns, options, filter });
             }
-            (columns.is_empty().then(|| table.clone()), Self::query_of_table(table, columns))
+            (Some(table.clone()), Self::query_of_table(table, columns))
         };
         self.expect("to")?;
         options.extend(self.copy_options()?);
-        Ok(Statement::CopyTo(Box::new(query), whole, options))
+        Ok(Statement::CopyTo(Box::new(query), table, options))
     }
 
     /// A write becomes `WITH written AS (…) TABLE written`.

@@ -52,17 +52,10 @@ impl Parser<'_> {
                 if replaces && kind != ObjectKind::View {
                     return self.unexpected();
                 }
-                // Dropping an index takes no longer than other DDL.
-                _ = (verb, kind) == ("drop", ObjectKind::Index) && self.eat("concurrently");
                 let ddl = match (verb, kind) {
                     ("alter", ObjectKind::Extension) => return unsupported("ALTER EXTENSION"),
                     ("alter", _) => self.alter(kind)?,
-                    ("drop", _) => Ddl::Drop {
-                        kind,
-                        may_be_absent: self.eat("if exists"),
-                        names: self.list(Self::name)?,
-                        cascades: self.cascades(),
-                    },
+                    ("drop", _) => self.drop(kind)?,
                     (_, ObjectKind::Database) => self.create_database()?,
                     (_, ObjectKind::Schema) => self.create_schema()?,
                     (_, ObjectKind::Extension) => self.create_extension()?,
@@ -82,10 +75,15 @@ impl Parser<'_> {
         };
         let tag = tag.to_uppercase();
         self.refuse(&tag, &["with", "using", "nulls"])?;
-        if tag == "DROP DATABASE" && self.peek() == "(" {
-            return unsupported("an option of DROP DATABASE");
-        }
         Ok((tag, ddl))
+    }
+
+    fn drop(&mut self, kind: ObjectKind) -> Result<Ddl> {
+        let is_concurrent = kind == ObjectKind::Index && self.eat("concurrently");
+        let (may_be_absent, names) = (self.eat("if exists"), self.list(Self::name)?);
+        // No session keeps a database from being dropped.
+        _ = kind == ObjectKind::Database && (self.eat("with ( force )") || self.eat("( force )"));
+        Ok(Ddl::Drop { kind, names, may_be_absent, cascades: self.cascades(), is_concurrent })
     }
 
     fn object_kind(&mut self, verb: &str) -> Result<ObjectKind> {
@@ -259,8 +257,9 @@ impl Parser<'_> {
         }
         let keys = self.tuple(Self::index_key)?;
         let (included, has_equal_nulls) = (self.included()?, self.has_equal_nulls());
-        let options = IndexOptions { included, has_equal_nulls, ..IndexOptions::default() };
-        self.storage_hints()?;
+        let storage = self.storage_hints()?;
+        let options =
+            IndexOptions { included, has_equal_nulls, storage, ..IndexOptions::default() };
         self.eat("tablespace pg_default");
         let predicate = self.after("where", Self::expr_text)?;
         Ok(Ddl::CreateIndex(IndexDefinition {
@@ -277,7 +276,7 @@ impl Parser<'_> {
 
     fn index_key(&mut self) -> Result<KeyDefinition> {
         let (_, text) = self.with_text(Self::primary)?;
-        self.after("collate", Self::collation)?;
+        let collation = self.after("collate", Self::collation)?;
         let has_class = self.is_at_identifier() && self.peek() != "nulls";
         let operator_class = has_class.then(|| self.name()).transpose()?;
         if let Some(class) = &operator_class
@@ -285,7 +284,7 @@ impl Parser<'_> {
         {
             fail!(InvalidParameter, "operator class {class} has no options");
         }
-        Ok(KeyDefinition { text, operator_class, direction: self.direction() })
+        Ok(KeyDefinition { text, collation, operator_class, direction: self.direction() })
     }
 
     pub(super) fn sequence_options(&mut self) -> Result<SequenceOptions> {

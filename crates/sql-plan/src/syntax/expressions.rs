@@ -395,6 +395,13 @@ impl Parser<'_> {
         if let Kind::String(_) = self.kind() {
             return unsupported(format_args!("a constant after {} with a modifier", call.name));
         }
+        if self.eat("within group (") {
+            if call.is_distinct || !call.order.is_empty() {
+                fail!(Syntax, "cannot use DISTINCT or another ORDER BY with WITHIN GROUP");
+            }
+            (call.order, call.is_within_group) = (self.order_by()?, true);
+            self.expect(")")?;
+        }
         if self.eat("filter ( where") {
             call.filter = Some(self.expr()?);
             self.expect(")")?;

@@ -330,7 +330,6 @@ fn unsupported_feature(word: &str) -> Option<String> {
     const CLAUSES: &str = "compression concurrently cycle deferrable exclude inherits initially of \
         partition search tablesample tablespace";
     Some(match word {
-        "within" => "WITHIN GROUP".to_owned(),
         _ => CLAUSES.split(' ').find(|clause| *clause == word)?.to_uppercase(),
     })
 }

@@ -1,5 +1,7 @@
 //! Queries, and the statements that write rows.
 
+use std::rc::Rc;
+
 use palisade_sql_values::{
     error::{Result, unsupported},
     keywords::needs_as,
@@ -196,7 +198,8 @@ impl Parser<'_> {
     /// Parses the table behind the `INTO` of a `SELECT`.
     fn new_table(&mut self) -> Result<Name> {
         if !AFTER_TARGETS.contains(&self.ahead(1)) && self.ahead(1) != "." {
-            self.refuse("SELECT INTO", &["temporary", "temp", "local", "global", "unlogged"])?;
+            self.refuse("SELECT INTO", &["temporary", "temp", "local", "global"])?;
+            self.eat("unlogged");
         }
         self.eat("table");
         self.name()
@@ -247,9 +250,10 @@ impl Parser<'_> {
     }
 
     pub(super) fn direction(&mut self) -> Direction {
+        // The operators for patterns have the order of bytes, as all collations do.
+        let is_ascending = ["asc", "using <", "using ~<~"].iter().any(|words| self.eat(words));
         let is_descending =
-            self.choose(&[("asc", false), ("desc", true), ("using <", false), ("using >", true)])
-                == Some(true);
+            !is_ascending && ["desc", "using >", "using ~>~"].iter().any(|words| self.eat(words));
         let has_nulls_first =
             self.choose(&[("nulls first", true), ("nulls last", false)]).unwrap_or(is_descending);
         Direction { is_descending, has_nulls_first }
@@ -331,6 +335,9 @@ impl Parser<'_> {
             }
         } else if is_lateral || self.is_at_function() {
             let (call, has_ordinality) = (self.primary()?, self.eat("with ordinality"));
+            if matches!(&call, Expr::Call(call) if call.window.is_some()) {
+                fail!(Syntax, "syntax error at or near \"OVER\"");
+            }
             if self.is_at_column_definitions() {
                 if has_ordinality {
                     fail!(Syntax, "WITH ORDINALITY cannot be used with a column definition list");
@@ -452,12 +459,12 @@ impl Parser<'_> {
         Ok(clause)
     }
 
-    fn conflict_key(&mut self) -> Result<Expr> {
-        let key = self.primary()?;
-        if self.peek() == "collate" || self.is_at_identifier() {
-            return unsupported("a collation or an operator class in ON CONFLICT");
-        }
-        Ok(key)
+    fn conflict_key(&mut self) -> Result<ConflictKey> {
+        Ok(ConflictKey {
+            value: self.primary()?,
+            collation: self.after("collate", Self::collation)?,
+            operator_class: self.is_at_identifier().then(|| self.name()).transpose()?,
+        })
     }
 
     fn assigned_column(&mut self) -> Result<Assigned> {
@@ -484,13 +491,18 @@ impl Parser<'_> {
         }
         let columns = self.tuple(Self::assigned_column)?;
         self.expect("=")?;
-        let Expr::Form(Form::Row, values) = self.expr()? else {
-            return unsupported("an assignment of one expression to several columns");
+        let (is_star, count) =
+            (|value: &Expr| matches!(value, Expr::Star(..) | Expr::Fields(_)), columns.len());
+        let values = match self.expr()? {
+            Expr::Form(Form::Row, values) if !values.iter().any(is_star) => values,
+            row @ (Expr::Form(Form::Row, _) | Expr::Subquery(SubqueryKind::Scalar, _)) => {
+                let row = Rc::new(row);
+                let member = |position| Expr::Member(Member { row: row.clone(), position, count });
+                (0..count).map(member).collect()
+            }
+            _ => return unsupported("an assignment of one expression to several columns"),
         };
-        if values.iter().any(|value| matches!(value, Expr::Star(..) | Expr::Fields(_))) {
-            return unsupported("\"*\" in an assignment to several columns");
-        }
-        if values.len() != columns.len() {
+        if values.len() != count {
             fail!(Syntax, "number of columns does not match number of values");
         }
         Ok(columns.into_iter().zip(values).collect())

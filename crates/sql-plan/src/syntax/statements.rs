@@ -15,8 +15,9 @@ fn with_into_as_table(mut statement: Statement) -> Statement {
     if let Statement::Query(query) = &mut statement
         && let Some(name) = query.take_into()
     {
-        let (columns, source) = (Vec::new(), statement);
-        let table = TableFromQuery { name, may_exist: false, columns, source, has_data: true };
+        let (columns, storage, source) = (Vec::new(), Vec::new(), statement);
+        let table =
+            TableFromQuery { name, may_exist: false, columns, storage, source, has_data: true };
         return Statement::CreateTableAs(Box::new(table));
     }
     statement
@@ -72,8 +73,19 @@ impl Parser<'_> {
             return unsupported("an option of EXPLAIN");
         }
         self.refuse("EXPLAIN", &["analyze", "analyse", "verbose"])?;
-        self.refuse("EXPLAIN", &["create", "declare", "execute", "refresh"])?;
-        Ok(Statement::Explain(Box::new(self.query_or_write_in("EXPLAIN")?)))
+        self.refuse("EXPLAIN", &["execute", "refresh"])?;
+        let explained = match self.peek() {
+            "declare" | "create" => self.nested(Self::statement)?,
+            _ => self.query_or_write_in("EXPLAIN")?,
+        };
+        Ok(Statement::Explain(Box::new(match explained {
+            Statement::Declare { query, .. } => Statement::Query(query),
+            Statement::CreateTableAs(table) if matches!(table.source, Statement::Query(_)) => {
+                table.source
+            }
+            Statement::Query(_) | Statement::Write(_) => explained,
+            _ => return unsupported("this statement in EXPLAIN"),
+        })))
     }
 
     fn control(&mut self) -> Result<Option<(&'static str, Control)>> {

@@ -3,7 +3,10 @@
 
 use palisade_sql_values::error::{Result, unsupported};
 
-use super::Parser;
+use super::{
+    Parser,
+    ast::{Alteration, Ddl},
+};
 
 /// The parameters of tables, indexes and columns, except for those of the autovacuum daemon.
 const PARAMETERS: [&str; 11] = [
@@ -22,28 +25,40 @@ const PARAMETERS: [&str; 11] = [
 
 impl Parser<'_> {
     /// Parses an optional `WITH (…)`.
-    pub(super) fn storage_hints(&mut self) -> Result<()> {
-        self.after("with", Self::storage_parameters).map(drop)
+    pub(super) fn storage_hints(&mut self) -> Result<Vec<String>> {
+        Ok(self.after("with", Self::storage_parameters)?.unwrap_or_default())
     }
 
-    fn storage_parameters(&mut self) -> Result<()> {
-        for (name, _) in self.tuple(Self::option)? {
-            let plain_name = name.strip_prefix("toast.").unwrap_or(&name);
-            if !PARAMETERS.contains(&plain_name) && !name.contains("autovacuum_") {
+    /// Returns each as `name=value`, except for those of TOAST, whose tables Palisade lacks.
+    fn storage_parameters(&mut self) -> Result<Vec<String>> {
+        let mut parameters = Vec::new();
+        for (name, value) in self.tuple(Self::option)? {
+            let of_toast = name.strip_prefix("toast.");
+            if !PARAMETERS.contains(&of_toast.unwrap_or(&name)) && !name.contains("autovacuum_") {
                 return unsupported(format_args!("the storage parameter {name}"));
             }
+            if of_toast.is_none() {
+                parameters.push(format!("{name}={}", value.as_deref().unwrap_or("true")));
+            }
         }
-        Ok(())
+        Ok(parameters)
     }
 
-    /// Parses `SET (…)` or `RESET (…)`. Returns false if neither comes next.
-    fn change_of_parameters(&mut self) -> Result<bool> {
-        let is_next = self.ahead(1) == "(" && (self.eat("set") || self.eat("reset"));
-        is_next.then(|| self.storage_parameters()).transpose().map(|_| is_next)
+    /// Parses `SET (…)` or `RESET (…)`, if one comes next.
+    fn change_of_parameters(&mut self) -> Result<Option<Alteration>> {
+        if self.ahead(1) != "(" {
+            return Ok(None);
+        }
+        match self.after("set", Self::storage_parameters)? {
+            Some(parameters) => Ok(Some(Alteration::SetStorage(parameters))),
+            None => {
+                Ok(self.after("reset", Self::storage_parameters)?.map(Alteration::ResetStorage))
+            }
+        }
     }
 
-    /// Parses such an action of `ALTER TABLE` or `ALTER INDEX`. Returns false if none comes next.
-    pub(super) fn relation_hint(&mut self) -> Result<bool> {
+    /// Parses such an action of `ALTER TABLE` or `ALTER INDEX`, if one comes next.
+    pub(super) fn relation_hint(&mut self) -> Result<Option<Alteration>> {
         const FIXED: [&str; 7] = [
             "set logged",
             "set unlogged",
@@ -53,9 +68,24 @@ impl Parser<'_> {
             "set access method heap",
             "replica identity default",
         ];
-        Ok(FIXED.iter().any(|words| self.eat(words))
+        if FIXED.iter().any(|words| self.eat(words))
             || self.after("cluster on", Self::identifier)?.is_some()
-            || self.change_of_parameters()?)
+        {
+            return Ok(Some(Alteration::Hint(None)));
+        }
+        self.change_of_parameters()
+    }
+
+    /// Parses the rest of `ALL IN TABLESPACE`. There is only one, so nothing moves.
+    pub(super) fn all_in_tablespace(&mut self) -> Result<Ddl> {
+        let from = self.identifier()?;
+        self.list_after("owned by", Self::label)?;
+        self.expect("set tablespace")?;
+        if let Some(other) = [from, self.identifier()?].iter().find(|name| *name != "pg_default") {
+            return unsupported(format_args!("the tablespace {other}"));
+        }
+        self.eat("nowait");
+        Ok(Ddl::Hint(Vec::new()))
     }
 
     /// Parses such an action of `ALTER COLUMN`. Returns false if none comes next.
@@ -63,6 +93,6 @@ impl Parser<'_> {
         Ok(self.after("set statistics", Self::number::<i32>)?.is_some()
             || self.after("set storage", Self::label)?.is_some()
             || self.after("set compression", Self::label)?.is_some()
-            || self.change_of_parameters()?)
+            || self.change_of_parameters()?.is_some())
     }
 }

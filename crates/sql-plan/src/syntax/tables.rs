@@ -28,7 +28,7 @@ impl Parser<'_> {
             return Ok(None);
         }
         let columns = self.optional_columns()?;
-        self.table_options()?;
+        let storage = self.table_options()?;
         self.expect("as")?;
         let source = if self.eat("execute") {
             self.execute()?
@@ -36,7 +36,7 @@ impl Parser<'_> {
             Statement::Query(Box::new(self.query()?))
         };
         let has_data = self.eat("with data") || !self.eat("with no data");
-        Ok(Some(TableFromQuery { name, may_exist, columns, source, has_data }))
+        Ok(Some(TableFromQuery { name, may_exist, columns, storage, source, has_data }))
     }
 
     pub(super) fn create_table(&mut self) -> Result<Ddl> {
@@ -55,8 +55,8 @@ impl Parser<'_> {
                 Ok(())
             })?;
         }
-        self.table_options()?;
-        Ok(Ddl::CreateTable { name, may_exist, columns, constraints })
+        let storage = self.table_options()?;
+        Ok(Ddl::CreateTable { name, may_exist, columns, constraints, storage })
     }
 
     /// Of two options for one property, the later one holds.
@@ -76,21 +76,20 @@ impl Parser<'_> {
         Ok(Like { relation, included })
     }
 
-    /// Parses the clauses behind the columns. Only those that state the default are supported.
-    fn table_options(&mut self) -> Result<()> {
+    /// Parses the clauses behind the columns. Returns the parameters of storage.
+    fn table_options(&mut self) -> Result<Vec<String>> {
         if let Some(method) = self.after("using", Self::identifier)?
             && method != "heap"
         {
             return unsupported(format_args!("the table access method {method}"));
         }
-        if !self.eat("without oids") && !self.eat("with ( oids = false )") {
-            self.storage_hints()?;
-        }
+        let names_oids = self.eat("without oids") || self.eat("with ( oids = false )");
+        let storage = if names_oids { Vec::new() } else { self.storage_hints()? };
         if self.eat("on commit") {
             fail!(InvalidTableDefinition, "ON COMMIT can only be used on temporary tables");
         }
         self.eat("tablespace pg_default");
-        Ok(())
+        Ok(storage)
     }
 
     pub(super) fn column(&mut self, constraints: &mut Vec<Constraint>) -> Result<ColumnDefinition> {
@@ -181,10 +180,11 @@ impl Parser<'_> {
         }
         let columns = columns(self)?;
         let included = if column.is_none() { self.included()? } else { Vec::new() };
-        self.storage_hints()?;
+        let storage = self.storage_hints()?;
         self.eat("using index tablespace pg_default");
         self.refuse("a constraint", &["using index tablespace"])?;
-        let options = IndexOptions { included, has_equal_nulls, deferral: self.deferral()? };
+        let options =
+            IndexOptions { included, has_equal_nulls, storage, deferral: self.deferral()? };
         Ok(Rule::Key { is_primary, columns, options })
     }
 

@@ -5,6 +5,7 @@ use palisade_sql_values::{
     types::{Oid, Row, Type, Value},
 };
 
+use super::listing::Listing;
 use crate::{
     catalog::{Namespace, Object, Properties},
     functions::Procedure,
@@ -30,6 +31,8 @@ pub struct Source<'a> {
     pub namespace: &'a Namespace,
     /// All databases, if the table [lists them](SystemTable::lists_databases).
     pub databases: Vec<Database>,
+    /// That of the session.
+    pub listing: &'a Listing,
     /// The long statements of this process in the database, each with the id of its session.
     pub progress: Vec<(u32, Progress)>,
 }

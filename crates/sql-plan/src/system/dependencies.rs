@@ -154,7 +154,6 @@ fn is_shown(&Dependency { item, on, .. }: &Dependency, object: &Object, catalog:
         // The part is the label of an enum.
         (_, Item::Column(id, position)) if column(catalog, id, position).is_none() => false,
         (Item::Default(_, position), _) if !object.columns[position].has_default() => false,
-        (Item::Column(..), Item::Column(..)) => false,
         (
             Item::Column(own, _) | Item::Default(own, _) | Item::Constraint(own),
             Item::Object(id),
@@ -181,6 +180,10 @@ fn edge(
                 == Some(own) =>
         {
             (Address::of(item, catalog), Kind::Internal)
+        }
+        // The expression of a generated column has its row in `pg_attrdef`.
+        (Item::Column(table, position), Item::Column(..)) => {
+            (Address::of(Item::Default(table, position), catalog), own_kind)
         }
         // The columns of a key belong to its constraint, and its index belongs to that.
         (Item::Object(own), _) if is_key(object, own) => {

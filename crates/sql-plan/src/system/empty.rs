@@ -200,4 +200,43 @@ pub(super) const TABLES: &[SystemTable] = &[
     system_table!(12327 pg_user_mappings {
         umid: Oid, srvid: Oid, srvname: Name, umuser: Oid, usename: Name, umoptions: [Text],
     }),
+    system_table!(12138 pg_backend_memory_contexts {
+        name: Text, ident: Text, parent: Text, level: Int4, total_bytes: Int8, total_nblocks: Int8,
+        free_bytes: Int8, free_chunks: Int8, used_bytes: Int8,
+    }),
+    system_table!(12130 pg_config {
+        name: Text, setting: Text,
+    }),
+    system_table!(12110 pg_file_settings {
+        sourcefile: Text, sourceline: Int4, seqno: Int4, name: Text, setting: Text, applied: Bool,
+        error: Text,
+    }),
+    system_table!(12114 pg_hba_file_rules {
+        line_number: Int4, r#type: Text, database: [Text], user_name: [Text], address: Text,
+        netmask: Text, auth_method: Text, options: [Text], error: Text,
+    }),
+    system_table!(12118 pg_ident_file_mappings {
+        line_number: Int4, map_name: Text, sys_name: Text, pg_username: Text, error: Text,
+    }),
+    system_table!(12134 pg_shmem_allocations {
+        name: Text, off: Int8, size: Int8, allocated_size: Int8,
+    }),
+    system_table!(12240 pg_stat_recovery_prefetch {
+        stats_reset: Timestamptz, prefetch: Int8, hit: Int8, skip_init: Int8, skip_new: Int8,
+        skip_fpw: Int8, skip_rep: Int8, wal_distance: Int4, block_distance: Int4, io_depth: Int4,
+    }),
+    system_table!(12236 pg_stat_wal_receiver {
+        pid: Int4, status: Text, receive_start_lsn: Unknown, receive_start_tli: Int4,
+        written_lsn: Unknown, flushed_lsn: Unknown, received_tli: Int4,
+        last_msg_send_time: Timestamptz, last_msg_receipt_time: Timestamptz,
+        latest_end_lsn: Unknown, latest_end_time: Timestamptz, slot_name: Text, sender_host: Text,
+        sender_port: Int4, conninfo: Text,
+    }),
+    system_table!(12063 pg_stats_ext_exprs {
+        schemaname: Name, tablename: Name, statistics_schemaname: Name, statistics_name: Name,
+        statistics_owner: Name, expr: Text, inherited: Bool, null_frac: Float4, avg_width: Int4,
+        n_distinct: Float4, most_common_vals: Anyarray, most_common_freqs: [Float4],
+        histogram_bounds: Anyarray, correlation: Float4, most_common_elems: Anyarray,
+        most_common_elem_freqs: [Float4], elem_count_histogram: [Float4],
+    }),
 ];

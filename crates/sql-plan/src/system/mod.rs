@@ -15,12 +15,14 @@ mod declaration;
 mod dependencies;
 mod empty;
 mod extensions;
+mod listing;
 mod registry;
 mod relations;
 mod routines;
 mod server;
+mod session;
 mod types;
 
-pub use access_methods::OperatorClass;
 pub use declaration::{Database, Progress, Source, SystemTable};
+pub use listing::{Entry, EntryKind, Listing};
 pub use registry::{new_catalog, table};

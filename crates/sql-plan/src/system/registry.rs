@@ -4,7 +4,7 @@ use palisade_sql_values::types::{Modifier, Oid};
 
 use super::{
     access_methods, constraints, declaration::SystemTable, dependencies, empty, extensions,
-    relations, routines, server, types,
+    relations, routines, server, session, types,
 };
 use crate::catalog::{
     Body, Catalog, Column, Definition, INFORMATION_SCHEMA, Object, SYSTEM_SCHEMA, keys::Keys,
@@ -19,6 +19,7 @@ const TABLES: &[&[SystemTable]] = &[
     relations::TABLES,
     routines::TABLES,
     server::TABLES,
+    session::TABLES,
     types::TABLES,
 ];
 

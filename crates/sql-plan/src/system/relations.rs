@@ -8,15 +8,13 @@ use palisade_sql_values::{
     types::{Oid, Type, Value},
 };
 
-use super::{
-    access_methods::operator_class,
-    declaration::{NULL, Source, SystemTable, node_tree, system_table},
-};
+use super::declaration::{NULL, Source, SystemTable, node_tree, system_table};
 use crate::{
     binder::columns_of_view,
     catalog::{
         Body, Column, Domain, Index, IndexKey, Object, PUBLIC_SCHEMA,
-        builtin::{BTREE, DATABASE_OWNER, HEAP, OWNER, collation_of},
+        builtin::{BTREE, DATABASE_OWNER, HEAP, OWNER},
+        operator_classes::operator_class,
     },
     syntax::ast::{Deferral, Identity, ObjectKind},
 };
@@ -81,7 +79,7 @@ const PG_CLASS: SystemTable = system_table!(1259 pg_class |source|
         relfrozenxid: Xid = 0,
         relminmxid: Xid = 0,
         relacl: [Aclitem] = NULL,
-        reloptions: [Text] = NULL,
+        reloptions: [Text] = texts(object.index(id).map_or(&object.storage, |index| &index.storage)),
         relpartbound: NodeTree = NULL,
     }
 );
@@ -148,7 +146,7 @@ const PG_INDEX: SystemTable = system_table!(2610 pg_index |source|
         indislive: Bool = true,
         indisreplident: Bool = false,
         indkey: Int2vector = key_numbers(index),
-        indcollation: Oidvector = each_key(index, |key| collation_of(key.described(table).ty)),
+        indcollation: Oidvector = each_key(index, |key| source.namespace.catalog.collation_of_key(table, key)),
         indclass: Oidvector = each_key(index, |key| {
             operator_class(key.operator_class.as_deref(), key.described(table).ty)
         }),
@@ -256,6 +254,11 @@ fn view_columns(source: &Source<'_>, id: Oid) -> Result<Rc<[Column]>> {
     let columns: Rc<[Column]> = columns_of_view(source.namespace, &query)?.into();
     KNOWN.with_borrow_mut(|known| known.insert(id, columns.clone()));
     Ok(columns)
+}
+
+/// Returns an array, or NULL in place of an empty one.
+fn texts(all: &[String]) -> Option<Value> {
+    (!all.is_empty()).then(|| all.iter().map(String::as_str).collect())
 }
 
 fn has_foreign_keys(source: &Source<'_>, table: &Object) -> bool {

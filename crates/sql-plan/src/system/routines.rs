@@ -1,7 +1,7 @@
 //! Functions, operators and languages.
 
 use palisade_sql_values::{
-    functions::{Body, Column, Function, Operator, Parameter},
+    functions::{Aggregate, Body, Column, Function, Operator, Parameter},
     types::{Oid, Type, Value, Volatility},
 };
 
@@ -14,7 +14,7 @@ use crate::{
     functions::{self, Procedure},
 };
 
-pub(super) const TABLES: &[SystemTable] = &[PG_PROC, PG_OPERATOR, PG_LANGUAGE];
+pub(super) const TABLES: &[SystemTable] = &[PG_PROC, PG_AGGREGATE, PG_OPERATOR, PG_LANGUAGE];
 
 const PG_PROC: SystemTable = system_table!(1255 pg_proc |_|
     for procedure in Procedure::all() => {
@@ -60,6 +60,34 @@ const PG_PROC: SystemTable = system_table!(1255 pg_proc |_|
     }
 );
 
+/// An aggregate is built in as a whole, so it names no functions for its steps.
+const PG_AGGREGATE: SystemTable = system_table!(2600 pg_aggregate |_|
+    for (procedure, is_ordered) in aggregates() => {
+        aggfnoid: Regproc = function(procedure.oid),
+        aggkind: Char = if is_ordered { 'o' } else { 'n' },
+        aggnumdirectargs: Int2 = if is_ordered { procedure.parameters.len() - 1 } else { 0 },
+        aggtransfn: Regproc = no_function(),
+        aggfinalfn: Regproc = no_function(),
+        aggcombinefn: Regproc = no_function(),
+        aggserialfn: Regproc = no_function(),
+        aggdeserialfn: Regproc = no_function(),
+        aggmtransfn: Regproc = no_function(),
+        aggminvtransfn: Regproc = no_function(),
+        aggmfinalfn: Regproc = no_function(),
+        aggfinalextra: Bool = false,
+        aggmfinalextra: Bool = false,
+        aggfinalmodify: Char = 'r',
+        aggmfinalmodify: Char = 'r',
+        aggsortop: Oid = 0,
+        aggtranstype: Oid = 0,
+        aggtransspace: Int4 = 0,
+        aggmtranstype: Oid = 0,
+        aggmtransspace: Int4 = 0,
+        agginitval: Text = NULL,
+        aggminitval: Text = NULL,
+    }
+);
+
 const PG_OPERATOR: SystemTable = system_table!(2617 pg_operator |_|
     for (operator, procedure) in operators() => {
         oid: Oid = operator.oid,
@@ -96,6 +124,14 @@ const PG_LANGUAGE: SystemTable = system_table!(2612 pg_language |_|
 
 fn body(procedure: &Procedure) -> Option<Body> {
     procedure.function.map(|function| function.body)
+}
+
+/// Returns each aggregate, with true if it needs `WITHIN GROUP`.
+fn aggregates() -> impl Iterator<Item = (&'static Procedure, bool)> {
+    Procedure::all().filter_map(|procedure| match body(procedure)? {
+        Body::Aggregate(aggregate) => Some((procedure, matches!(aggregate, Aggregate::Ordered(_)))),
+        _ => None,
+    })
 }
 
 fn returns_set(procedure: &Procedure) -> bool {

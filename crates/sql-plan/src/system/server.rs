@@ -18,6 +18,7 @@ pub(super) const TABLES: &[SystemTable] = &[
     PG_TABLESPACE,
     PG_ROLES,
     PG_SETTINGS,
+    PG_TIMEZONE_ABBREVS,
     PG_TIMEZONE_NAMES,
     PG_STAT_PROGRESS_COPY,
     PG_STAT_PROGRESS_CREATE_INDEX,
@@ -61,6 +62,14 @@ fn settings_of(database: &Database) -> Option<(Oid, Value)> {
     let texts = settings.iter().map(|(name, value)| format!("{name}={value}"));
     (!settings.is_empty()).then(|| (database.id, texts.collect()))
 }
+
+const PG_TIMEZONE_ABBREVS: SystemTable = system_table!(12122 pg_timezone_abbrevs |source|
+    for now in Zone::abbreviations_at(source.namespace.now_us) => {
+        abbrev: Text = now.abbreviation,
+        utc_offset: Interval = now.offset,
+        is_dst: Bool = now.is_daylight_saving,
+    }
+);
 
 const PG_TIMEZONE_NAMES: SystemTable = system_table!(12126 pg_timezone_names |source|
     for (name, now) in Zone::all_at(source.namespace.now_us) => {

@@ -13,7 +13,7 @@ use super::declaration::{
 use crate::{
     binder::{Role, show_definition},
     catalog::{
-        Column, DataType, Domain, Object, SYSTEM_SCHEMA,
+        Column, DataType, Domain, Object, RANK_STEP, SYSTEM_SCHEMA,
         builtin::{DEFAULT_COLLATION, OWNER},
     },
     functions::{DOMAIN_IN, DOMAIN_RECV},
@@ -177,10 +177,21 @@ fn routine(ty: Type, position: usize) -> Value {
         .map_or_else(no_function, |routine| function(routine.oid))
 }
 
-/// Returns each label of an enum, with the id of the enum and its number from 1 on.
-fn labels(object: &Object) -> impl Iterator<Item = (Oid, u32, &str)> {
-    let labels = object.labels().into_iter().flat_map(|labels| labels.values());
-    labels.zip(1..).map(|(label, number)| (object.id, number, label.as_str()))
+/// Returns each label of an enum, with the id of the enum and the number by which it sorts.
+fn labels(object: &Object) -> impl Iterator<Item = (Oid, f32, &str)> {
+    let labels = Vec::from_iter(object.labels().into_iter().flatten());
+    let mut numbers: Vec<_> = labels.iter().map(|(rank, _)| sort_order(**rank)).collect();
+    if !numbers.is_sorted_by(|a, b| a < b) {
+        numbers = (1..=labels.len()).map(|number| number as f32).collect();
+    }
+    labels.into_iter().zip(numbers).map(|((_, label), number)| (object.id, number, label.as_str()))
+}
+
+/// Returns PostgreSQL's number for a rank. Before the first label, it counts down by 1 where the
+/// rank is halved.
+fn sort_order(rank: u32) -> f32 {
+    let halvings = RANK_STEP.ilog2().saturating_sub(rank.max(1).ilog2());
+    (rank << halvings) as f32 / RANK_STEP as f32 - halvings as f32
 }
 
 /// Returns each cast with its target, except for those of extensions.

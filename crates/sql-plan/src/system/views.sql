@@ -657,3 +657,98 @@ SELECT NULL::name character_set_catalog, NULL::name character_set_schema,
 
 CREATE VIEW information_schema.applicable_roles AS
 SELECT current_user grantee, 'pg_database_owner'::name role_name, 'NO'::varchar(3) is_grantable;
+
+-- A role of the catalog has no password: its user logs in with a token.
+
+CREATE VIEW pg_authid AS
+SELECT oid, rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication,
+  rolbypassrls, rolconnlimit, NULL::text rolpassword, rolvaliduntil
+FROM pg_roles;
+
+CREATE VIEW pg_shadow AS
+SELECT usename, usesysid, usecreatedb, usesuper, userepl, usebypassrls, NULL::text passwd, valuntil,
+  useconfig
+FROM pg_user;
+
+CREATE VIEW information_schema.column_column_usage AS
+SELECT current_database() table_catalog, nspname table_schema, relname table_name,
+  used.attname column_name, generated.attname dependent_column
+FROM pg_attrdef d JOIN pg_class c ON c.oid = adrelid JOIN pg_namespace n ON n.oid = relnamespace
+  JOIN pg_attribute generated ON (generated.attrelid, generated.attnum) = (adrelid, adnum)
+  JOIN pg_depend ON classid = 'pg_attrdef'::regclass AND objid = d.oid AND refobjid = adrelid
+  JOIN pg_attribute used ON (used.attrelid, used.attnum) = (adrelid, refobjsubid)
+WHERE used.attnum <> adnum;
+
+CREATE VIEW information_schema.data_type_privileges AS
+SELECT table_catalog object_catalog, table_schema object_schema, table_name object_name,
+  'TABLE'::varchar object_type, dtd_identifier
+FROM information_schema.columns
+UNION ALL SELECT udt_catalog, udt_schema, udt_name, 'USER-DEFINED TYPE', dtd_identifier
+FROM information_schema.attributes
+UNION ALL SELECT domain_catalog, domain_schema, domain_name, 'DOMAIN', dtd_identifier
+FROM information_schema.domains
+UNION ALL SELECT specific_catalog, specific_schema, specific_name, 'ROUTINE', dtd_identifier
+FROM information_schema.parameters
+UNION ALL SELECT specific_catalog, specific_schema, specific_name, 'ROUTINE', dtd_identifier
+FROM information_schema.routines;
+
+CREATE VIEW information_schema.element_types AS
+SELECT current_database() object_catalog, n.nspname object_schema, object_name,
+  object_type::varchar, place::name collection_type_identifier,
+  CASE en.nspname WHEN 'pg_catalog' THEN format_type(e.oid, NULL) ELSE 'USER-DEFINED' END::varchar
+    data_type,
+  NULL::int character_maximum_length, NULL::int character_octet_length,
+  NULL::name character_set_catalog, NULL::name character_set_schema, NULL::name character_set_name,
+  NULL::name collation_catalog, NULL::name collation_schema, NULL::name collation_name,
+  NULL::int numeric_precision, NULL::int numeric_precision_radix, NULL::int numeric_scale,
+  NULL::int datetime_precision, NULL::varchar interval_type, NULL::int interval_precision,
+  NULL::varchar domain_default, current_database() udt_catalog, en.nspname udt_schema,
+  e.typname udt_name, NULL::name scope_catalog, NULL::name scope_schema, NULL::name scope_name,
+  NULL::int maximum_cardinality, ('a' || place)::name dtd_identifier
+FROM (
+  SELECT relnamespace, relname, CASE relkind WHEN 'c' THEN 'USER-DEFINED TYPE' ELSE 'TABLE' END,
+    attnum::int8, atttypid
+  FROM pg_class c JOIN pg_attribute ON attrelid = c.oid WHERE relkind IN ('r', 'v', 'c')
+  UNION ALL SELECT typnamespace, typname, 'DOMAIN', 1, typbasetype FROM pg_type
+  UNION ALL SELECT pronamespace, (proname || '_' || oid)::name, 'ROUTINE', number - 1, type
+  FROM pg_proc,
+    unnest(prorettype || coalesce(proallargtypes, proargtypes::oid[]))
+      WITH ORDINALITY a (type, number)
+) typed (schema, object_name, object_type, place, type)
+  JOIN pg_namespace n ON n.oid = schema JOIN pg_type t ON t.oid = type AND t.typlen = -1
+  JOIN pg_type e ON e.oid = t.typelem JOIN pg_namespace en ON en.oid = e.typnamespace;
+
+CREATE VIEW information_schema.routine_privileges AS
+SELECT current_user grantor, grantee, specific_catalog, specific_schema, specific_name,
+  routine_catalog, routine_schema, routine_name, 'EXECUTE'::varchar privilege_type,
+  is_grantable::varchar(3)
+FROM information_schema.routines,
+  (VALUES (current_user, 'YES'), ('PUBLIC', 'NO')) rights (grantee, is_grantable);
+
+CREATE VIEW information_schema.role_routine_grants AS
+SELECT * FROM information_schema.routine_privileges;
+
+CREATE VIEW information_schema.udt_privileges AS
+SELECT current_user grantor, grantee, current_database() udt_catalog, nspname udt_schema,
+  typname udt_name, 'TYPE USAGE'::varchar privilege_type, is_grantable::varchar(3)
+FROM pg_type JOIN pg_namespace n ON n.oid = typnamespace,
+  (VALUES (current_user, 'YES'), ('PUBLIC', 'NO')) rights (grantee, is_grantable)
+WHERE typtype = 'c';
+
+CREATE VIEW information_schema.role_udt_grants AS
+SELECT * FROM information_schema.udt_privileges;
+
+CREATE VIEW information_schema.usage_privileges AS
+SELECT current_user grantor, grantee::name, current_database() object_catalog, object_schema,
+  object_name, object_type::varchar, 'USAGE'::varchar privilege_type,
+  CASE grantee WHEN 'PUBLIC' THEN 'NO' ELSE 'YES' END::varchar(3) is_grantable
+FROM (
+  SELECT 'PUBLIC', collation_schema, collation_name, 'COLLATION' FROM information_schema.collations
+  UNION ALL SELECT unnest(ARRAY[current_user::text, 'PUBLIC']), domain_schema, domain_name, 'DOMAIN'
+  FROM information_schema.domains
+  UNION ALL SELECT current_user, sequence_schema, sequence_name, 'SEQUENCE'
+  FROM information_schema.sequences
+) rights (grantee, object_schema, object_name, object_type);
+
+CREATE VIEW information_schema.role_usage_grants AS
+SELECT * FROM information_schema.usage_privileges;

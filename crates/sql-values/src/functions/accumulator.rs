@@ -52,7 +52,7 @@ impl Accumulator {
                 return Ok(value.memory_bytes());
             }
             Aggregate::Fold(fold) => self.value = fold(mem::take(&mut self.value), value),
-            Aggregate::Collect(_) => {
+            Aggregate::Collect(_) | Aggregate::Ordered(_) => {
                 self.parts.extend_from_slice(call.arguments);
                 return Ok(arguments_bytes());
             }
@@ -103,7 +103,9 @@ impl Accumulator {
             Aggregate::Count => Ok(self.count.into()),
             _ if self.count == 0 => Ok(Value::Null),
             Aggregate::Fold(_) => Ok(self.value.clone()),
-            Aggregate::Collect(finish) => finish(&Call { arguments: &self.parts, ..*call }),
+            Aggregate::Collect(finish) | Aggregate::Ordered(finish) => {
+                finish(&Call { arguments: &self.parts, ..*call })
+            }
             Aggregate::Join => self.joined(call.result),
             Aggregate::Sum => self.sum(call),
             Aggregate::Average => self.average(),

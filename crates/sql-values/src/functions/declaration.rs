@@ -287,6 +287,8 @@ pub enum Aggregate {
     Fold(fn(Value, &Value) -> Value),
     /// Receives the arguments of all rows in one list.
     Collect(Scalar),
+    /// Like `Collect`, in the order of `WITHIN GROUP`, whose key is the last argument.
+    Ordered(Scalar),
     /// Joins strings or bytes, with the second argument between them.
     Join,
     /// The variance or the standard deviation.
@@ -311,6 +313,8 @@ pub enum Effect {
     Clock,
     StatementTime,
     Sleep,
+    SleepFor,
+    SleepUntil,
     NextValue,
     CurrentValue,
     LastValue,

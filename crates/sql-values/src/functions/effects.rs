@@ -9,6 +9,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3432 gen_random_uuid() -> Uuid => Effect::Uuid;
         2649 clock_timestamp() -> Timestamptz => Effect::Clock;
         2626 pg_sleep(seconds: Float8) -> Void => Effect::Sleep;
+        3935 pg_sleep_for(span: Interval) -> Void => Effect::SleepFor;
+        3936 pg_sleep_until(end: Timestamptz) -> Void => Effect::SleepUntil;
         2078 set_config(name: Text, value: Text, is_local: Bool) -> Text => Effect::SetSetting;
 
         1574 nextval(sequence: Regclass) -> Int8 => Effect::NextValue;
@@ -33,6 +35,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2324 pg_database_size(database: Oid) -> Int8 => Effect::DatabaseSize;
         2168 pg_database_size(database: Name) -> Int8 => Effect::DatabaseSize;
         2325 pg_relation_size(relation: Regclass) -> Int8, reads_catalog() => OWN_SIZE;
+        2332 pg_relation_size(relation: Regclass, fork: Text) -> Int8, reads_catalog() => OWN_SIZE;
         2997 pg_table_size(table: Regclass) -> Int8, reads_catalog() => OWN_SIZE;
         2998 pg_indexes_size(table: Regclass) -> Int8, reads_catalog() => INDEXES_SIZE;
         2286 pg_total_relation_size(table: Regclass) -> Int8, reads_catalog() => TOTAL_SIZE;
@@ -47,6 +50,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1640 pg_get_viewdef(view: Text) -> Text, reads_catalog() => Effect::ShowView;
         2506 pg_get_viewdef(view: Oid, pretty: Bool) -> Text, reads_catalog() => Effect::ShowView;
         2505 pg_get_viewdef(view: Text, pretty: Bool) -> Text, reads_catalog() => Effect::ShowView;
+        3159 pg_get_viewdef(view: Oid, width: Int4) -> Text, reads_catalog() => Effect::ShowView;
         1716 pg_get_expr(tree: NodeTree, table: Oid) -> Text, reads_catalog()
             => Effect::ShowExpression;
         2509 pg_get_expr(tree: NodeTree, table: Oid, pretty: Bool) -> Text, reads_catalog()
@@ -61,10 +65,6 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
     Stable Unsupported {
         1181 age(a: Xid) -> Int4 => ();
-        3159 pg_get_viewdef(a: Oid, b: Int4) -> Text => ();
-    }
-    Volatile Unsupported {
-        2332 pg_relation_size(a: Regclass, b: Text) -> Int8 => ();
     }
 };
 

@@ -9,16 +9,17 @@ use super::{
 };
 use crate::{
     decimal::{self, Numeric},
-    error::Result,
+    error::{Code, Result},
     functions,
     keywords::{quote_identifier, quote_literal},
-    types::{Type, Value},
+    types::{Type, Value, cast},
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
         1282 quote_ident(name: Text) -> Text => quote_identifier(name);
         1283 quote_literal(text: Text) -> Text => quote_literal(text);
+        3334 pg_size_bytes(size: Text) -> Int8 => parse_size(size, call)?;
         2288 pg_size_pretty(bytes: Int8) -> Text => pretty_size(&bytes.into())?;
         3166 pg_size_pretty(bytes: Numeric) -> Text => match bytes {
             Numeric::Finite(bytes) => pretty_size(bytes)?,
@@ -67,4 +68,23 @@ fn pretty_size(bytes: &BigDecimal) -> Result<String> {
         (count, unit) = (decimal::round(exact, 0)?, larger);
     }
     Ok(format!("{} {unit}", count.to_plain_string()))
+}
+
+/// Reads a text such as `1.5 GB`.
+fn parse_size(text: &str, call: &Call<'_>) -> Result<Value> {
+    const UNITS: [&str; 6] = ["bytes", "kb", "mb", "gb", "tb", "pb"];
+    let invalid = || error!(InvalidParameter, "invalid size: \"{text}\"");
+    let size = text.trim_ascii().to_ascii_lowercase();
+    let digits = size.trim_end_matches(|sign: char| sign.is_ascii_alphabetic());
+    let power = match &size[digits.len()..] {
+        "" => 0,
+        unit => UNITS.iter().position(|known| *known == unit).ok_or_else(invalid)?,
+    };
+    let number = match Type::Numeric.parse_text(digits, call.context) {
+        Ok(Value::Numeric(number)) => number,
+        Err(error) if error.code == Code::OutOfRange => return Err(error),
+        _ => return Err(invalid()),
+    };
+    let bytes = Value::from(&*number * BigDecimal::from(1_u64 << (10 * power)));
+    cast(&bytes, Type::Numeric, Type::Int8, call.context)
 }

@@ -29,6 +29,7 @@ mod floats;
 mod format;
 mod formatting;
 mod integers;
+mod internals;
 mod json_building;
 mod json_changes;
 mod json_reading;
@@ -38,6 +39,7 @@ mod macros;
 mod networks;
 mod numerics;
 mod patterns;
+mod percentiles;
 mod periods;
 mod regex;
 mod regex_functions;
@@ -82,6 +84,7 @@ pub const TABLES: &[&[Function]] = &[
     format::FUNCTIONS,
     formatting::FUNCTIONS,
     integers::FUNCTIONS,
+    internals::FUNCTIONS,
     json_building::FUNCTIONS,
     json_changes::FUNCTIONS,
     json_reading::FUNCTIONS,
@@ -93,6 +96,7 @@ pub const TABLES: &[&[Function]] = &[
     patterns::IN_ANY_CASE,
     regex_functions::FUNCTIONS,
     similar::FUNCTIONS,
+    percentiles::FUNCTIONS,
     periods::FUNCTIONS,
     strings::FUNCTIONS,
     time_fields::FUNCTIONS,

@@ -42,6 +42,18 @@ pub struct LocalTime {
     pub is_daylight_saving: bool,
 }
 
+impl LocalTime {
+    fn of(rules: &TimeZone, utc_us: i64) -> Self {
+        let info = rules.to_offset_info(instant(utc_us));
+        let micros = i64::from(info.offset().seconds()) * SECOND_US;
+        Self {
+            abbreviation: info.abbreviation().to_owned(),
+            offset: Interval { months: 0, days: 0, micros },
+            is_daylight_saving: info.dst().is_dst(),
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Kind {
     /// The rules know the abbreviations.
@@ -134,17 +146,27 @@ impl Zone {
     pub fn all_at(utc_us: i64) -> Vec<(String, LocalTime)> {
         let database = TimeZoneDatabase::bundled();
         let described = database.available().filter_map(|name| {
-            let rules = database.get(name.as_str()).ok()?;
-            let info = rules.to_offset_info(instant(utc_us));
-            let micros = i64::from(info.offset().seconds()) * SECOND_US;
-            let local = LocalTime {
-                abbreviation: info.abbreviation().to_owned(),
-                offset: Interval { months: 0, days: 0, micros },
-                is_daylight_saving: info.dst().is_dst(),
-            };
-            Some((name.to_string(), local))
+            Some((name.to_string(), LocalTime::of(&database.get(name.as_str()).ok()?, utc_us)))
         });
         described.collect()
+    }
+
+    /// Returns each abbreviation that an input may have, with its meaning at some instant.
+    pub fn abbreviations_at(utc_us: i64) -> Vec<LocalTime> {
+        let mut all = Vec::new();
+        for (minutes, standard, summer) in abbreviations::FIXED {
+            let offset = Interval { months: 0, days: 0, micros: minutes * 60 * SECOND_US };
+            all.extend(standard.iter().chain(*summer).map(|name| LocalTime {
+                abbreviation: name.to_uppercase(),
+                offset,
+                is_daylight_saving: summer.contains(name),
+            }));
+        }
+        for name in abbreviations::FOLLOWED.iter().flat_map(|(_, names)| *names) {
+            let local = Self::abbreviated(name).map(|zone| LocalTime::of(&zone.rules, utc_us));
+            all.extend(local.map(|local| LocalTime { abbreviation: name.to_uppercase(), ..local }));
+        }
+        all
     }
 
     /// Returns its name in the database of the IANA, if it has one.

@@ -70,6 +70,8 @@ impl Definer<'_, '_> {
             match action {
                 Alteration::Rename(name) => self.rename(id, name).await?,
                 Alteration::Hint(None) => {}
+                Alteration::SetStorage(added) => self.change_storage(id, added, added).await?,
+                Alteration::ResetStorage(removed) => self.change_storage(id, removed, &[]).await?,
                 _ if self.object(id).id != id => return unsupported("this change of an index"),
                 Alteration::Hint(Some(column)) => _ = self.object(id).column(column)?,
                 Alteration::Domain(change) => Box::pin(self.change_domain(id, change)).await?,
@@ -207,6 +209,11 @@ impl Definer<'_, '_> {
                 fail!(WrongObjectType, "\"{}\" is no composite type", table.name)
             }
             Part::Column(old) => match (table.column(old)?, table.column(name)) {
+                _ if table.body == Body::Table
+                    && let Err(error) = self.check_column_name(name) =>
+                {
+                    Err(error)
+                }
                 (_, Ok(_)) => fail!(DuplicateColumn, "column \"{name}\" already exists"),
                 (at, _) => self.update(id, |it| it.columns[at].name = name.to_owned()).await,
             },

@@ -74,6 +74,16 @@ impl Definer<'_, '_> {
         self.check_storable(declared.ty).map(|()| declared)
     }
 
+    /// Fails for the name of a column that each table of PostgreSQL has. No dump could be loaded
+    /// there.
+    pub(super) fn check_column_name(&self, name: &str) -> Result<()> {
+        let is_of_system = matches!(name, "cmax" | "cmin" | "ctid" | "tableoid" | "xmax" | "xmin");
+        if is_of_system && self.outer.settings.is_strict() {
+            fail!(DuplicateColumn, "column name \"{name}\" conflicts with a system column name");
+        }
+        Ok(())
+    }
+
     /// Fails if no table can have a column of a type.
     pub(super) fn check_storable(&self, ty: Type) -> Result<()> {
         let described = ty.descriptor().map(|id| self.object(id));
@@ -196,6 +206,7 @@ impl Definer<'_, '_> {
         constraints: &[Constraint],
     ) -> Result<()> {
         let (old, column) = (self.object(id), self.new_column(definition)?);
+        self.check_column_name(&column.name)?;
         let at = old.columns.len();
         self.update(id, |it| it.columns.push(column)).await?;
         check_columns(&self.object(id).columns)?;
@@ -377,6 +388,9 @@ impl Definer<'_, '_> {
                     && let Some(text) = text_of(definition, Role::Key)?
                 {
                     key.value = self.key_value(&typed, &text)?;
+                }
+                if key.described(&typed).ty.scalar().category() != Category::String {
+                    key.collation = None;
                 }
                 key.check(&typed)?;
             }

@@ -19,6 +19,7 @@ impl Definer<'_, '_> {
         may_exist: bool,
         sources: &[ColumnSource],
         constraints: &[Constraint],
+        storage: &[String],
     ) -> Result<()> {
         let Some(schema) = self.schema_for(name, may_exist)? else { return Ok(()) };
         let mut table = Object::new(self.new_id().await?, schema, &name.name, Body::Table);
@@ -38,6 +39,8 @@ impl Definer<'_, '_> {
             }
         }
         check_columns(&table.columns)?;
+        table.columns.iter().try_for_each(|column| self.check_column_name(&column.name))?;
+        table.storage = self.kept_storage(storage)?;
         let id = table.id;
         self.transaction.put_object(table).await?;
         for (position, definition) in definitions {

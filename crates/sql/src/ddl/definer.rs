@@ -67,8 +67,8 @@ impl Definer<'_, '_> {
             Ddl::CreateSchema { name, may_exist, elements } => {
                 self.create_schema(name, *may_exist, elements).await
             }
-            Ddl::CreateTable { name, may_exist, columns, constraints } => {
-                self.create_table(name, *may_exist, columns, constraints).await
+            Ddl::CreateTable { name, may_exist, columns, constraints, storage } => {
+                self.create_table(name, *may_exist, columns, constraints, storage).await
             }
             Ddl::CreateView { name, replaces, columns, query } => {
                 self.create_view(name, *replaces, columns, query).await
@@ -107,7 +107,7 @@ impl Definer<'_, '_> {
             Ddl::SetConstraints { names, is_deferred } => {
                 self.set_constraints(names, *is_deferred).await
             }
-            Ddl::Drop { kind, names, may_be_absent, cascades } => {
+            Ddl::Drop { kind, names, may_be_absent, cascades, .. } => {
                 self.drop(*kind, names, *may_be_absent, *cascades).await
             }
             Ddl::Truncate { tables, restarts_identity, cascades } => {
@@ -300,7 +300,8 @@ impl Definer<'_, '_> {
     }
 
     pub(super) fn schema_of(&self, name: &Name) -> Result<Oid> {
-        match self.outer.schema_of(name)?.or_else(|| self.outer.path(false).next()) {
+        let named = self.outer.schema_of(name)?;
+        match if named.is_some() { named } else { self.outer.current_schema()? } {
             None => fail!(UndefinedSchema, "no schema has been selected to create in"),
             Some(SYSTEM_SCHEMA | INFORMATION_SCHEMA) => {
                 fail!(InsufficientPrivilege, "permission denied to create \"{name}\"")

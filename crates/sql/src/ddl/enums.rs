@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 
 use palisade_sql_plan::{
-    catalog::{Body, Object, Oid},
+    catalog::{Body, Object, Oid, RANK_STEP},
     syntax::ast::Name,
 };
 use palisade_sql_values::{error::Result, types::truncate_name};
 
 use super::definer::Definer;
-
-/// The distance between the ranks of new labels. So 18 labels fit between two, in the worst order.
-const RANK_STEP: u32 = 1 << 18;
 
 type Labels = BTreeMap<u32, String>;
 

@@ -8,12 +8,13 @@ use std::rc::Rc;
 use palisade_client::MAX_PAGE_ROWS;
 use palisade_sql_plan::{
     binder::{Role, bind_target, define},
-    catalog::{Definition, Index, IndexKey, IndexKind, Item, KeyValue, Object, Oid, ROWS},
+    catalog::{
+        Definition, Index, IndexKey, IndexKind, Item, KeyValue, Object, Oid, OperatorClass, ROWS,
+    },
     plan::Expr,
     syntax::ast::{
         BuildPhase, BuildStep, IndexDefinition, IndexOptions, KeyDefinition, Lock, WaitPolicy,
     },
-    system::OperatorClass,
 };
 use palisade_sql_values::{error::Result, types::Value};
 
@@ -74,7 +75,17 @@ impl Definer<'_, '_> {
     /// A default operator class is stored as no class.
     fn index_key(&self, table: &Object, syntax: &KeyDefinition) -> Result<IndexKey> {
         let value = self.key_value(table, &syntax.text)?;
-        let key = IndexKey { value, direction: syntax.direction, operator_class: None };
+        let mut key = IndexKey { value, direction: syntax.direction, ..IndexKey::of_column(0) };
+        match (syntax.collation, self.outer.catalog.collation_of_key(table, &key)) {
+            (Some(_), 0) if self.outer.settings.is_strict() => {
+                let ty = key.described(table).ty;
+                fail!(DatatypeMismatch, "collations are not supported by type {ty}")
+            }
+            (Some(named), own @ 1..) if named != own && self.keeps_hints() => {
+                key.collation = Some(named)
+            }
+            _ => {}
+        }
         let Some(class) = &syntax.operator_class else { return Ok(key) };
         if !self.outer.is_builtin(class)? {
             fail!(UndefinedObject, "operator class \"{class}\" does not exist");
@@ -151,6 +162,7 @@ impl Definer<'_, '_> {
             is_valid: true,
             included,
             has_equal_nulls: options.has_equal_nulls,
+            storage: self.kept_storage(&options.storage)?,
             deferral: options.deferral,
         })
     }

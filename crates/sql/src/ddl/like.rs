@@ -3,7 +3,7 @@
 //! A stored expression has the ids of its table and its columns. So each one is shown with the
 //! present names of the columns, which the copies have too, and that text is defined again.
 //!
-//! No table has options of compression, statistics or storage, so those properties copy nothing.
+//! No column has options of compression, statistics or storage, so those properties copy nothing.
 
 use std::rc::Rc;
 
@@ -141,7 +141,8 @@ impl Definer<'_, '_> {
         }
         let included = index.included.iter().map(name_of).collect();
         let Index { has_equal_nulls, deferral, .. } = *index;
-        let options = IndexOptions { included, has_equal_nulls, deferral };
+        let options =
+            IndexOptions { included, has_equal_nulls, storage: index.storage.clone(), deferral };
         let mut copy = self.new_index(&table, None, index.kind, keys, &options).await?;
         if let Some(predicate) = &index.predicate {
             let text = self.text_of(original, predicate, Role::Condition)?;

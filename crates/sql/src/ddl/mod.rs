@@ -16,6 +16,7 @@ mod query_table;
 mod reindex;
 mod schemas;
 mod sequences;
+mod storage;
 mod user_types;
 
 pub(crate) use definer::Definer;

@@ -43,9 +43,14 @@ impl Definer<'_, '_> {
             column.name.clone_from(name);
         }
         check_columns(&columns)?;
-        columns.iter().try_for_each(|column| self.check_storable(column.ty))?;
+        for column in &columns {
+            self.check_column_name(&column.name)?;
+            self.check_storable(column.ty)?;
+        }
+        let storage = self.kept_storage(&syntax.storage)?;
         let id = self.new_id().await?;
-        let table = Object { columns, ..Object::new(id, schema, &syntax.name.name, Body::Table) };
+        let table =
+            Object { columns, storage, ..Object::new(id, schema, &syntax.name.name, Body::Table) };
         self.transaction.put_object(table).await?;
         if !syntax.has_data {
             // PostgreSQL reports `SELECT 0` only for `AS EXECUTE`.

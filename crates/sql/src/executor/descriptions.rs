@@ -5,9 +5,13 @@ use palisade_sql_plan::{
     catalog::{Definition, ForeignKey, Index, IndexKey, Namespace, Object, Oid},
     functions,
     plan::Kind,
-    syntax::ast::{Form, ReferentialAction},
+    syntax::ast::{COLLATIONS, Form, ReferentialAction},
 };
-use palisade_sql_values::{error::Result, keywords::quote_identifier, types::Value};
+use palisade_sql_values::{
+    error::Result,
+    keywords::{quote_identifier, quote_literal},
+    types::Value,
+};
 
 struct Describer<'a> {
     namespace: &'a Namespace,
@@ -29,6 +33,18 @@ fn included(table: &Object, index: &Index) -> String {
 
 fn nulls(index: &Index) -> &'static str {
     if index.has_equal_nulls { " NULLS NOT DISTINCT" } else { "" }
+}
+
+fn storage(index: &Index) -> String {
+    let show = |parameter: &String| {
+        let (name, value) = parameter.split_once('=').expect("each has a value");
+        let is_plain = quote_identifier(value) == value;
+        format!("{name}={}", if is_plain { value.to_owned() } else { quote_literal(value) })
+    };
+    if index.storage.is_empty() {
+        return String::new();
+    }
+    format!(" WITH ({})", index.storage.iter().map(show).collect::<Vec<_>>().join(", "))
 }
 
 impl<'a> Describer<'a> {
@@ -115,7 +131,14 @@ pub(super) fn index(namespace: &Namespace, arguments: &[Value]) -> Result<Value>
     }
     let keys = index.keys.iter().map(|key| {
         let class = key.operator_class.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
-        Ok(format!("{}{class}{}", describer.key(key)?, key.direction))
+        let collation = COLLATIONS.iter().find(|(_, oid)| key.collation == Some(*oid));
+        let collation = collation.map(|(name, _)| format!(" COLLATE {}", quote_identifier(name)));
+        Ok(format!(
+            "{}{}{class}{}",
+            describer.key(key)?,
+            collation.unwrap_or_default(),
+            key.direction
+        ))
     });
     let on = if describer.is_pretty { Namespace::shortest_name } else { Namespace::qualified_name };
     let mut text = format!(
@@ -127,6 +150,7 @@ pub(super) fn index(namespace: &Namespace, arguments: &[Value]) -> Result<Value>
     );
     text += &included(table, index);
     text += nulls(index);
+    text += &storage(index);
     if let Some(predicate) = &index.predicate {
         text += &format!(" WHERE {}", describer.show(predicate, Role::Condition)?);
     }

@@ -44,6 +44,14 @@ fn random_bytes(environment: &Environment, count: i64) -> Result<Value> {
     Ok(Vec::from_iter(bytes.take(count as usize)).into())
 }
 
+/// PostgreSQL keeps further files for a table, which Palisade lacks.
+fn size_of_other_fork(name: &str) -> Result<Value> {
+    if !matches!(name, "fsm" | "vm" | "init") {
+        fail!(InvalidParameter, "invalid fork name");
+    }
+    Ok(0.into())
+}
+
 async fn sleep(environment: &Environment, seconds: f64) -> Result<Value> {
     environment.sleep(Duration::try_from_secs_f64(seconds.min(1e9)).unwrap_or_default()).await;
     Ok("".into())
@@ -75,6 +83,20 @@ impl Execution<'_> {
             Effect::StatementTime => Ok(self.inputs.started_us.into()),
             Effect::ProcessId => Ok(effects.session.process_id.into()),
             Effect::Sleep => effects.once(key, sleep(environment, arguments[0].float())).await,
+            Effect::SleepFor => {
+                let seconds = arguments[0].interval().total_us() as f64 / 1e6;
+                effects.once(key, sleep(environment, seconds)).await
+            }
+            Effect::SleepUntil => {
+                let seconds = (arguments[0].int() as f64 - environment.timestamp_us() as f64) / 1e6;
+                effects.once(key, sleep(environment, seconds)).await
+            }
+            Effect::Size { .. }
+                if let Some(fork) = arguments.get(1)
+                    && fork.text() != "main" =>
+            {
+                size_of_other_fork(fork.text())
+            }
             Effect::Size { of_own, of_indexes } => {
                 effects.once(key, self.size(arguments[0].int() as Oid, of_own, of_indexes)).await
             }
@@ -87,11 +109,11 @@ impl Execution<'_> {
             Effect::Lock { .. } | Effect::Unlock | Effect::UnlockAll => {
                 self.advisory(effects, effect, arguments).await
             }
-            Effect::LastValue => effects
-                .session
-                .last
-                .map(|id| effects.session.current[&id].into())
-                .ok_or_else(|| undefined("lastval")),
+            Effect::LastValue => {
+                let last = effects.session.last.filter(|id| !self.is_dropped(*id));
+                last.map(|id| effects.session.current[&id].into())
+                    .ok_or_else(|| undefined("lastval"))
+            }
             Effect::CurrentValue => {
                 let current = effects.session.current.get(&self.sequence(&arguments[0])?.id);
                 current.map(|it| Value::from(*it)).ok_or_else(|| undefined("currval"))
@@ -149,6 +171,14 @@ impl Execution<'_> {
         };
         let [_, bytes] = store.measure(keys.prefix(&[]), [usize::MAX; 2]).await?;
         Ok(bytes.into())
+    }
+
+    /// Returns true if strict checks find that a sequence no longer exists.
+    fn is_dropped(&self, sequence: Oid) -> bool {
+        let is_dropped =
+            self.namespace.catalog.get(sequence).is_none() && self.namespace.settings.is_strict();
+        self.transaction.borrow_mut().rely_on(&[], is_dropped);
+        is_dropped
     }
 
     /// Sees the changes of this statement too.

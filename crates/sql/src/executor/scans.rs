@@ -149,7 +149,9 @@ impl Execution<'_> {
         if !self.caches.borrow().system.contains_key(&(table.id, column)) {
             let declaration = system::table(table.id).expect("the table is one of the system");
             let progress = store.shared.progress(self.namespace.catalog.keys.0);
-            let mut source = Source { namespace: self.namespace, databases: Vec::new(), progress };
+            let listing = &self.effects.borrow().session.listing.clone();
+            let mut source =
+                Source { namespace: self.namespace, databases: Vec::new(), listing, progress };
             if declaration.lists_databases {
                 source.databases = store.described_databases().await?;
             }

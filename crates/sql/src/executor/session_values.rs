@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, rc::Rc};
 
-use palisade_sql_plan::catalog::{Body, Object, Oid, Sequence};
+use palisade_sql_plan::{
+    catalog::{Body, Object, Oid, Sequence},
+    system::Listing,
+};
 use palisade_sql_values::{error::Result, functions::Effect, types::Value};
 
 use super::recorded::Recorded;
@@ -21,6 +24,7 @@ pub(crate) struct SessionValues {
     pub(crate) last: Option<Oid>,
     /// A replay does not set these back.
     pub(crate) locks: Rc<AdvisoryLocks>,
+    pub(crate) listing: Rc<Listing>,
 }
 
 /// A call of `set_config`.

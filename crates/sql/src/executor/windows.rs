@@ -7,6 +7,7 @@ use palisade_sql_plan::{
     syntax::ast::{Edge, FrameUnit},
 };
 use palisade_sql_values::{
+    decimal::NonFinite,
     error::Result,
     functions::{Accumulator, Body, Position},
     types::{Row, Value},
@@ -41,12 +42,14 @@ impl Partition<'_> {
         at: &Position<'_>,
     ) -> Result<usize> {
         let (edge, own) = (call.bounds[side].0, &offsets[at.row][..]);
-        let negative = || error!(InvalidFrameOffset, "frame offset must not be negative");
+        let negative = || error!(InvalidFrameOffset, "frame offset must not be negative or NaN");
         let offset = match (edge, own) {
             (Edge::First, _) => return Ok(0),
             (Edge::Last, _) => return Ok(self.rows.len()),
             (_, []) => 0,
             (_, [Value::Null, ..]) => fail!(NullNotAllowed, "frame offset must not be null"),
+            (_, [Value::NonFinite(NonFinite::NaN), ..]) => return Err(negative()),
+            (_, [Value::Float(offset), ..]) if offset.is_nan() => return Err(negative()),
             (_, [_, key, shifted]) => {
                 let order = |key: &Value| compare(key, shifted, self.window.directions[0]);
                 if order(key)

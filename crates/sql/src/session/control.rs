@@ -3,6 +3,7 @@
 use palisade_sql_plan::{
     catalog::Namespace,
     syntax::ast::{Control, CursorOptions, Discarded},
+    system::EntryKind,
 };
 use palisade_sql_values::error::{Error, Result};
 
@@ -137,6 +138,7 @@ impl Session {
             rows,
             options,
             position: 0,
+            _listed: self.list(name, &portal.statement, EntryKind::Cursor(options)),
             depth: Some(self.savepoints.len()),
         };
         self.cursors.add(name, cursor).map(|()| outcome)

@@ -15,7 +15,7 @@ use palisade_sql_values::{
 
 use super::{
     answer::{Collector, Held, Output, Seen},
-    statement::Portal,
+    statement::{Listed, Portal},
     step::HELD_BYTES,
 };
 
@@ -33,6 +33,7 @@ pub(super) struct Cursor {
     pub(super) position: i64,
     /// The savepoints before its declaration, or `None` once that has committed.
     pub(super) depth: Option<usize>,
+    pub(super) _listed: Listed,
 }
 
 impl Cursors {

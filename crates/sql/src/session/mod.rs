@@ -13,4 +13,4 @@ mod step;
 pub(crate) use answer::Collector;
 pub use answer::{CopyHeader, Header, Output};
 pub use state::{Completion, Release, Session, Status};
-pub use statement::{CursorUse, Description, Portal, Statement};
+pub use statement::{CursorUse, Description, Listed, Portal, Statement};

@@ -2,7 +2,9 @@
 
 use std::rc::Rc;
 
-use palisade_sql_plan::{binder::Prepared, catalog::Namespace, syntax::ast::TypeName};
+use palisade_sql_plan::{
+    binder::Prepared, catalog::Namespace, syntax::ast::TypeName, system::EntryKind,
+};
 use palisade_sql_values::{error::Result, limits::MAX_SESSION_BYTES, memory::check_growth};
 
 use super::{
@@ -21,7 +23,7 @@ impl Session {
             fail!(DuplicateStatement, "prepared statement \"{name}\" already exists");
         }
         let bytes = statement.bytes();
-        let all_bytes = self.prepared.values().map(|it| it.bytes).sum::<usize>() + bytes;
+        let all_bytes = self.prepared.values().map(|(it, _)| it.bytes).sum::<usize>() + bytes;
         if all_bytes > MAX_SESSION_BYTES {
             fail!(LimitExceeded, "the session has too many prepared statements");
         }
@@ -33,16 +35,19 @@ impl Session {
         let namespace = Namespace::new(catalog, self.settings.present.clone(), 0);
         let oids = types.iter().map(|it| Ok(namespace.data_type(it)?.oid()));
         self.prepare(&mut statement, &oids.collect::<Result<Vec<_>>>()?).await?;
+        let oids = statement.parameter_types().collect();
+        let listed =
+            self.list(name, &statement, EntryKind::Statement { types: oids, is_from_sql: true });
         let types = statement.prepared.expect("it was prepared").parameters.clone();
-        self.prepared
-            .insert(name.to_owned(), Rc::new(Prepared { syntax: statement.syntax, types, bytes }));
+        let prepared = Rc::new(Prepared { syntax: statement.syntax, types, bytes });
+        self.prepared.insert(name.to_owned(), (prepared, listed));
         Ok(Completion::of("PREPARE"))
     }
 
     /// Returns the statement that an `EXECUTE` names at present.
     pub(super) fn executed(&self, statement: &Statement) -> Result<Option<Rc<Prepared>>> {
         let Some(name) = statement.syntax.executed_name() else { return Ok(None) };
-        let Some(prepared) = self.prepared.get(name) else {
+        let Some((prepared, _)) = self.prepared.get(name) else {
             fail!(UndefinedStatement, "prepared statement \"{name}\" does not exist")
         };
         Ok(Some(prepared.clone()))

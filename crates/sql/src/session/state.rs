@@ -14,7 +14,8 @@ use palisade_sql_plan::{
     copy::CopyData,
     plan::Plan,
     settings::Settings,
-    syntax::ast,
+    syntax::ast::{self, CursorOptions},
+    system::{Entry, EntryKind},
 };
 use palisade_sql_values::error::{Error, Result, Retry};
 
@@ -22,7 +23,7 @@ use super::{
     answer::{Output, Seen},
     block::{Block, until},
     cursors::Cursors,
-    statement::{Description, Portal, Statement, describe},
+    statement::{Description, Listed, Portal, Statement, describe},
     step::{Outcome, Step, of_time},
 };
 use crate::{
@@ -92,7 +93,7 @@ pub struct Session {
     pub(super) values: SessionValues,
     pub(super) cursors: Cursors,
     /// Those from `PREPARE`. The connection has those of the protocol.
-    pub(super) prepared: BTreeMap<String, Rc<Prepared>>,
+    pub(super) prepared: BTreeMap<String, (Rc<Prepared>, Listed)>,
     replays: u64,
 }
 
@@ -110,7 +111,11 @@ impl Session {
     ) -> Result<Self> {
         settings.clock = Some(Arc::new(store.environment.clone()));
         let (catalog, properties) = store.open(database).await?;
-        settings.enter_database(properties.rules, &properties.settings);
+        settings.enter_database(
+            properties.rules,
+            properties.has_strict_checks,
+            &properties.settings,
+        );
         let defaults = Rc::new(settings);
         let (settings, values) = (
             ScopedSettings::new(defaults.clone()),
@@ -333,6 +338,24 @@ impl Session {
         self.end(false);
         self.values.locks.unlock(None);
         self.release_locks().await;
+    }
+
+    /// Lists a prepared statement of the protocol.
+    pub fn list_statement(&self, name: &str, statement: &Statement) -> Listed {
+        let types = statement.parameter_types().collect();
+        self.list(name, statement, EntryKind::Statement { types, is_from_sql: false })
+    }
+
+    /// Lists a portal of the protocol.
+    pub fn list_portal(&self, name: &str, statement: &Statement) -> Listed {
+        let options = CursorOptions { may_scroll: false, is_held: false };
+        self.list(name, statement, EntryKind::Cursor(options))
+    }
+
+    pub(super) fn list(&self, name: &str, statement: &Statement, kind: EntryKind) -> Listed {
+        let (name, text) = (name.to_owned(), statement.text().to_owned());
+        let created_us = self.store.environment.timestamp_us();
+        Listed(self.values.listing.add(Entry { name, text, created_us, kind }))
     }
 
     /// Returns true if it has a cursor with this name.

@@ -15,6 +15,7 @@ use palisade_sql_plan::{
         ast::{self, Control, Ddl, Movement},
         normalized, parse,
     },
+    system::Entry,
 };
 use palisade_sql_values::{
     encoding::Encoding,
@@ -51,6 +52,12 @@ pub struct Description<'a> {
     /// The modifier of its type, or -1.
     pub modifier: i32,
 }
+
+/// Keeps a statement in `pg_prepared_statements`, or a portal in `pg_cursors`, until it is dropped.
+#[derive(Debug)]
+pub struct Listed(
+    #[expect(dead_code, reason = "the session reads it by a weak reference")] pub(super) Rc<Entry>,
+);
 
 /// What a statement does with the cursor that it names.
 #[derive(Clone, Copy, Debug)]

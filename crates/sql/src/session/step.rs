@@ -411,6 +411,7 @@ impl Step {
         let Statement::Ddl(tag, ddl) = &*self.portal.statement.syntax else { return false };
         match &**ddl {
             Ddl::CreateIndex(index) => index.is_concurrent,
+            Ddl::Drop { is_concurrent: true, .. } => self.settings.is_strict(),
             Ddl::Reindex { scope, is_concurrent, .. } => {
                 *is_concurrent || !matches!(scope, ReindexScope::Index | ReindexScope::Table)
             }

@@ -161,6 +161,7 @@ frozen_struct! {
         comments: Comments,
         body: Body,
     }
+    storage: "a parameter of storage",
 }
 
 frozen_struct! {
@@ -192,6 +193,7 @@ frozen_struct! {
     included: "INCLUDE",
     has_equal_nulls: "NULLS NOT DISTINCT",
     deferral: "a deferrable unique key",
+    storage: "a parameter of storage",
 }
 
 frozen_struct! {
@@ -200,6 +202,7 @@ frozen_struct! {
         direction: Direction,
         operator_class: Option<String>,
     }
+    collation: "a collation in an index",
 }
 
 frozen_struct! {

@@ -28,7 +28,7 @@ use crate::{
 
 record! { Object {
     1: id, 2: version, 3: schema, 4: name, 5: columns, 6: indexes, 7: checks, 8: foreign_keys,
-    9: comments, 10: body,
+    9: comments, 10: body, 11: storage,
 }}
 
 choice! { Item {
@@ -58,12 +58,12 @@ choice! { Identity { 0: Always, 1: ByDefault }}
 
 record! { Index {
     1: id, 2: name, 3: kind, 4: number, 5: keys, 6: predicate, 7: is_valid, 8: included,
-    9: has_equal_nulls, 10: deferral,
+    9: has_equal_nulls, 10: deferral, 11: storage,
 }}
 
 choice! { IndexKind { 0: Plain, 1: Unique, 2: UniqueConstraint, 3: PrimaryKey }}
 
-record! { IndexKey { 1: value, 2: direction, 3: operator_class }}
+record! { IndexKey { 1: value, 2: direction, 3: operator_class, 4: collation }}
 
 choice! { KeyValue {
     1: Column { 1: 0 position },
@@ -92,7 +92,7 @@ record! { Definition {
 
 choice! { CharacterRules { 0: Ascii, 1: Unicode }}
 
-record! { Properties { 1: rules, 2: unicode_version, 3: settings }}
+record! { Properties { 1: rules, 2: unicode_version, 3: settings, 4: has_strict_checks }}
 
 choice! { DateOrder { 0: Mdy, 1: Dmy, 2: Ymd }}
 

@@ -41,6 +41,7 @@ fn table() -> Object {
         value: KeyValue::Expression { definition: definition(), name: "e".into(), ty: Type::Int4 },
         direction: Direction { is_descending: true, has_nulls_first: true },
         operator_class: Some("text_pattern_ops".into()),
+        collation: None,
     };
     let index = Index {
         id: 20_001,
@@ -52,6 +53,7 @@ fn table() -> Object {
         is_valid: true,
         included: Vec::new(),
         has_equal_nulls: false,
+        storage: Vec::new(),
         deferral: Deferral::NotDeferrable,
     };
     let foreign_key = ForeignKey {

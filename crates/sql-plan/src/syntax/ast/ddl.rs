@@ -35,6 +35,8 @@ pub enum Ddl {
         may_exist: bool,
         columns: Vec<ColumnSource>,
         constraints: Vec<Constraint>,
+        /// See [`IndexOptions::storage`].
+        storage: Vec<String>,
     },
     CreateView {
         name: Name,
@@ -79,6 +81,8 @@ pub enum Ddl {
         names: Vec<Name>,
         may_be_absent: bool,
         cascades: bool,
+        /// It changes nothing, because dropping an index takes no longer than other DDL.
+        is_concurrent: bool,
     },
     Truncate {
         tables: Vec<Name>,
@@ -204,6 +208,9 @@ pub enum Alteration {
     Fields(TableChange),
     /// A change of PostgreSQL's storage or statistics, with the column that must exist.
     Hint(Option<String>),
+    /// See [`IndexOptions::storage`].
+    SetStorage(Vec<String>),
+    ResetStorage(Vec<String>),
     Sequence(SequenceOptions),
     /// The neighbour has true if the new label comes after it.
     AddLabel {
@@ -312,6 +319,8 @@ pub struct IndexOptions {
     pub included: Vec<String>,
     /// True for `NULLS NOT DISTINCT`.
     pub has_equal_nulls: bool,
+    /// The parameters of `WITH`, each as `name=value`. Only the catalog shows them.
+    pub storage: Vec<String>,
     /// Only a key has another than the default.
     pub deferral: Deferral,
 }
@@ -319,6 +328,7 @@ pub struct IndexOptions {
 #[derive(Debug)]
 pub struct KeyDefinition {
     pub text: String,
+    pub collation: Option<u32>,
     pub operator_class: Option<Name>,
     pub direction: Direction,
 }
@@ -412,5 +422,5 @@ pub struct SequenceOptions {
 }
 
 /// The collations with their OIDs. All are the order of bytes.
-pub(crate) const COLLATIONS: [(&str, u32); 4] =
+pub const COLLATIONS: [(&str, u32); 4] =
     [("default", 100), ("C", 950), ("POSIX", 951), ("ucs_basic", 12340)];

@@ -15,6 +15,7 @@ pub enum Expr {
     String(String, Place),
     /// A bit string with its letter, as in `x1F`.
     Bits(String),
+    Member(Member),
     /// A bound that a slice leaves out.
     OpenBound,
     /// `$1` has the index 0.
@@ -93,6 +94,8 @@ pub struct Call {
     pub has_star: bool,
     pub is_distinct: bool,
     pub order: Vec<(Expr, Direction)>,
+    /// True if that order follows `WITHIN GROUP`. Its keys are then the last arguments.
+    pub is_within_group: bool,
     pub filter: Option<Expr>,
     pub window: Option<Window>,
 }
@@ -135,6 +138,7 @@ impl Call {
             argument_names: Vec::new(),
             is_variadic: false,
             has_star: false,
+            is_within_group: false,
             is_distinct: false,
             order: Vec::new(),
             filter: None,
@@ -162,6 +166,11 @@ impl From<Body> for Query {
 }
 
 impl Query {
+    /// Returns true for a `SELECT *`.
+    pub fn selects_all_columns(&self) -> bool {
+        matches!(&self.body, Body::Select(select) if matches!(select.targets[..], [(Expr::Star(..), _)]))
+    }
+
     /// Removes the `INTO` of its first `SELECT`, and returns that table.
     pub fn take_into(&mut self) -> Option<Name> {
         match &mut self.body {
@@ -315,6 +324,16 @@ pub enum Action {
 
 pub type Assignments = Vec<(Assigned, Expr)>;
 
+/// The value of one column in an assignment such as `(a, b) = (SELECT …)`.
+#[derive(Debug, PartialEq)]
+pub struct Member {
+    /// A subquery, or a row with a `*`.
+    pub row: Rc<Expr>,
+    pub position: usize,
+    /// The number of assigned columns.
+    pub count: usize,
+}
+
 /// A column that gets a value, or a part of one such as `address.lines[2]`.
 #[derive(Debug, PartialEq)]
 pub struct Assigned {
@@ -341,12 +360,19 @@ pub struct Insert {
 #[derive(Debug, Default, PartialEq)]
 pub struct OnConflict {
     /// The keys of an index, and a condition that implies its predicate.
-    pub keys: Vec<Expr>,
+    pub keys: Vec<ConflictKey>,
     pub predicate: Option<Expr>,
     pub constraint: Option<String>,
     /// `DO NOTHING` has none.
     pub assignments: Assignments,
     pub filter: Option<Expr>,
+}
+
+#[derive(Debug, PartialEq)]
+pub struct ConflictKey {
+    pub value: Expr,
+    pub collation: Option<u32>,
+    pub operator_class: Option<Name>,
 }
 
 /// Names with optional values.
@@ -362,7 +388,7 @@ pub enum Statement {
         options: Vec<CopyOption>,
         filter: Option<Expr>,
     },
-    /// With the table, if the query stands for all of it.
+    /// With the table, if the statement names it in place of a query.
     CopyTo(Box<Query>, Option<Name>, Vec<CopyOption>),
     Explain(Box<Statement>),
     /// Shows a setting, or all.
@@ -404,6 +430,8 @@ pub struct TableFromQuery {
     pub may_exist: bool,
     /// Other names for the first columns.
     pub columns: Vec<String>,
+    /// See [`IndexOptions::storage`](super::IndexOptions::storage).
+    pub storage: Vec<String>,
     /// A query, or an `EXECUTE`.
     pub source: Statement,
     /// False for `WITH NO DATA`.

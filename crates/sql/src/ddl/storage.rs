@@ -1,0 +1,56 @@
+//! The parameters that tune PostgreSQL's storage. They have no effect, and dumps keep them.
+
+use palisade_sql_plan::catalog::{Oid, stored::Format};
+use palisade_sql_values::error::Result;
+
+use super::definer::Definer;
+
+fn name_of(parameter: &str) -> &str {
+    parameter.split_once('=').map_or(parameter, |(name, _)| name)
+}
+
+impl Definer<'_, '_> {
+    /// Returns true if the catalog keeps the clauses that have no effect. Release 4 has accepted
+    /// them without storing them, so they must not keep its programs out of its databases.
+    pub(super) fn keeps_hints(&self) -> bool {
+        self.outer.settings.is_strict() || self.transaction.catalog.format == Format::Tagged
+    }
+
+    /// Returns those of some parameters that the catalog keeps.
+    pub(super) fn kept_storage(&self, parameters: &[String]) -> Result<Vec<String>> {
+        if !self.keeps_hints() {
+            return Ok(Vec::new());
+        }
+        for (position, parameter) in parameters.iter().enumerate() {
+            let name = name_of(parameter);
+            if parameters[..position].iter().any(|earlier| name_of(earlier) == name) {
+                fail!(InvalidParameter, "parameter \"{name}\" specified more than once");
+            }
+            let is_percentage =
+                |text: &str| text.parse().is_ok_and(|it| (10.0..=100.0).contains(&it));
+            if !parameter.strip_prefix("fillfactor=").is_none_or(is_percentage) {
+                fail!(InvalidParameter, "fillfactor must be a number from 10 to 100");
+            }
+        }
+        Ok(parameters.to_vec())
+    }
+
+    /// Removes the parameters with some names from a table or an index, and adds others.
+    pub(super) async fn change_storage(
+        &mut self,
+        id: Oid,
+        removed: &[String],
+        added: &[String],
+    ) -> Result<()> {
+        let added = self.kept_storage(added)?;
+        self.update(id, |table| {
+            let storage = match table.indexes.iter_mut().find(|index| index.id == id) {
+                Some(index) => &mut index.storage,
+                None => &mut table.storage,
+            };
+            storage.retain(|old| removed.iter().all(|other| name_of(other) != name_of(old)));
+            storage.extend(added);
+        })
+        .await
+    }
+}
