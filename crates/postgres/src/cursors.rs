@@ -46,7 +46,13 @@ impl Connection<'_> {
     ) -> Result<(), Error> {
         let (count, returns_rows) = match usage {
             CursorUse::Declare => return Err(duplicate_cursor(name)),
-            CursorUse::Scroll => {
+            CursorUse::Jump => {
+                return Err(Error::new(
+                    Code::NotSupported,
+                    "a position in a portal is not supported",
+                ));
+            }
+            CursorUse::Backward => {
                 return Err(Error::new(Code::WrongState, "cursor can only scan forward"));
             }
             CursorUse::Forward { rows, returns_rows } => (rows, returns_rows),

@@ -67,6 +67,7 @@ fn portal_is_a_cursor_and_a_cursor_is_a_portal() {
     assert_eq!([wire.sync(), wire.ask("MOVE FORWARD 4 c")], ["3 s", "MOVE 4"]);
     assert_eq!([wire.ask("FETCH ALL c"), wire.ask("SAVEPOINT s")], ["8 9", "SAVEPOINT"]);
     assert_eq!(wire.ask("FETCH PRIOR c"), "55000");
+    assert_eq!(wire.ask("ROLLBACK TO s; FETCH ABSOLUTE 9 c"), "0A000");
     assert_eq!(wire.ask("ROLLBACK TO s; DECLARE c CURSOR FOR SELECT"), "42P03");
     wire.ask("ROLLBACK TO s; CLOSE c; DECLARE c CURSOR FOR SELECT");
     wire.portal("c", "SELECT");

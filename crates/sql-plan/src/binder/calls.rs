@@ -177,7 +177,11 @@ impl Binder {
     pub(super) fn call(&mut self, syntax: &ast::Call) -> Result<Expr> {
         let name = &*syntax.name.name;
         let candidates = functions::named(name);
-        match candidates.first().and_then(|function| function.extension) {
+        // A call with another schema than `pg_catalog` may mean the signatures for `citext`.
+        let is_foreign = syntax.name.schema.as_deref().is_some_and(|schema| schema != "pg_catalog");
+        let of_type =
+            || candidates.iter().find_map(|function| function.home()).filter(|_| is_foreign);
+        match candidates.first().and_then(|function| function.extension).or_else(of_type) {
             Some(extension) => self.use_extension(extension, &syntax.name)?,
             None => self.check_schema(&syntax.name, candidates)?,
         }
@@ -290,13 +294,13 @@ impl Binder {
         if !matches!(clause, Clause::Select | Clause::OrderBy | Clause::GroupBy | Clause::From) {
             fail!(NotSupported, "set-returning functions are not allowed in {clause}");
         }
-        let (ty, modifier) = (call.ty, call.modifier);
         if let Some((slot, _)) = self.scope().sets.iter().find(|(_, known)| *known == call) {
-            return Ok(Expr::slot(*slot, ty, modifier));
+            return Ok(call.stand_in(Kind::Slot(*slot)));
         }
         let slot = self.new_slots(1).start;
+        let rows = call.stand_in(Kind::Slot(slot));
         self.scope().sets.push((slot, call));
-        Ok(Expr::slot(slot, ty, modifier))
+        Ok(rows)
     }
 
     fn aggregate(&mut self, syntax: &ast::Call) -> Result<Expr> {
@@ -320,13 +324,13 @@ impl Binder {
             is_distinct: syntax.is_distinct,
             filter,
         };
-        let ty = call.callee.result;
+        let (ty, collation) = (call.callee.result, Expr::common_collation(&call.inputs));
         if let Some(known) = self.scope().aggregates.iter().find(|known| known.can_serve(&call)) {
-            return Ok(Expr::slot(known.slot, ty, Modifier::NONE));
+            return Ok(Expr::slot(known.slot, ty, Modifier::NONE).collated(collation));
         }
         let slot = self.new_slots(1).start;
         self.scope().aggregates.push(call);
-        Ok(Expr::slot(slot, ty, Modifier::NONE))
+        Ok(Expr::slot(slot, ty, Modifier::NONE).collated(collation))
     }
 
     /// Returns the function of an aggregate, with its arguments and then the keys of its `ORDER

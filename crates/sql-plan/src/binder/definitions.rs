@@ -16,7 +16,7 @@ use palisade_sql_values::{
 use super::{
     expressions::column_name,
     queries::Rows,
-    scope::{Clause, Relation, Scope},
+    scope::{Clause, Relation, Scope, value_of},
     state::{Binder, Candidate, Parts},
 };
 use crate::{
@@ -186,6 +186,11 @@ impl Binder {
     fn in_table(&mut self, table: &Object, text: &str, role: Role<'_>) -> Result<Expr> {
         let first_slot = self.new_slots(table.columns.len()).start;
         let mut relation = Relation::of_table(table, first_slot, &self.namespace.catalog);
+        if let Some(value) = table.domain_value() {
+            // The checks of a domain see the collation of its base type.
+            let base = Column::of_type(&value.name, value.data_type());
+            relation.columns[0].1 = value_of(&base, first_slot, &self.namespace.catalog);
+        }
         relation.name = Some(self.relations[0].name.name.clone());
         self.name_columns(table, &mut relation, false);
         self.scope().add(relation)?;

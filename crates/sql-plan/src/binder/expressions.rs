@@ -10,11 +10,11 @@ use palisade_sql_values::{
 };
 
 use super::{
-    scope::{Clause, Named},
+    scope::{Clause, Named, collation_of},
     state::Binder,
 };
 use crate::{
-    catalog::{Body, DataType, builtin::DEFAULT_COLLATION},
+    catalog::{Body, Column, DataType, builtin::DEFAULT_COLLATION},
     plan::{Collation, Expr, Kind, OPEN_BOUND},
     syntax::ast::{self, Form, Name, SubqueryKind, TypeName},
 };
@@ -75,6 +75,7 @@ impl Binder {
                 }
                 _ => self.exprs(operands).and_then(|operands| self.operator(name, operands)),
             },
+            ast::Expr::InSchema(schema, applied) => self.operator_of_extension(schema, applied),
             ast::Expr::Member(member) => self.member(member),
             ast::Expr::Call(call) => self.call(call),
             ast::Expr::Cast(operand, ty) => self.cast(operand, ty),
@@ -198,7 +199,10 @@ impl Binder {
             }
             _ => self.expr(operand)?,
         };
-        self.explicit(operand, to)
+        let cast = self.explicit(operand, to)?;
+        let of_type = collation_of(&Column::of_type("", to), &self.namespace.catalog);
+        let collation = cast.collation.max(of_type);
+        Ok(cast.collated(collation))
     }
 
     pub(super) fn explicit(&mut self, expr: Expr, to: DataType) -> Result<Expr> {

@@ -3,15 +3,42 @@
 //! An extension is an object in a schema, and its functions are visible wherever that schema is. A
 //! stored definition lists it among its relations, so it can't be dropped while it is in use.
 
-use palisade_sql_values::{error::Result, functions::Extension, keywords::quote_identifier};
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    functions::Extension,
+    keywords::quote_identifier,
+};
 
 use super::{
     edits::Edit,
     state::{Binder, Parts},
 };
-use crate::syntax::ast::Name;
+use crate::{
+    plan::{Expr, Kind},
+    syntax::ast::{self, Name},
+};
 
 impl Binder {
+    /// Binds an operator that names its schema. Only an extension has any outside of `pg_catalog`.
+    pub(super) fn operator_of_extension(
+        &mut self,
+        schema: &str,
+        applied: &ast::Expr,
+    ) -> Result<Expr> {
+        let bound = self.expr(applied)?;
+        let own_schema = match &bound.kind {
+            Kind::Call(callee) | Kind::Quantified { operator: callee, .. } => {
+                self.namespace.schema_of_extension_type(callee.types[0])
+            }
+            _ => return unsupported("this use of an operator outside of pg_catalog"),
+        };
+        let is_stored = matches!(self.parts, Parts::Stored(_));
+        if !is_stored && own_schema != Some(self.namespace.schema(schema)?) {
+            fail!(UndefinedFunction, "operator does not exist in schema \"{schema}\"");
+        }
+        Ok(bound)
+    }
+
     /// Checks that a function or a type of an extension is visible under a name, and relies on
     /// that.
     pub(super) fn use_extension(&mut self, extension: &Extension, function: &Name) -> Result<()> {

@@ -269,7 +269,7 @@ impl Binder {
         for array in arrays {
             let array = self.in_clause(Clause::FunctionArguments, |binder| binder.expr(array))?;
             let (call, slot) = (self.function("unnest", vec![array])?, self.new_slots(1).start);
-            results.push(Expr::slot(slot, call.ty, Modifier::NONE));
+            results.push(call.stand_in(Kind::Slot(slot)));
             self.scope().sets.push((slot, call));
         }
         Ok(results)

@@ -333,7 +333,10 @@ impl Binder {
             .map(|(at, slot)| {
                 let common =
                     self.unify(rows.iter_mut().map(|row| &mut row[at]).collect(), "VALUES")?;
-                let column = Expr::slot(slot, common.ty, common.modifier).declared_as(common);
+                let collation = rows.iter().map(|row| row[at].collation).max().unwrap_or_default();
+                let column = Expr::slot(slot, common.ty, common.modifier)
+                    .declared_as(common)
+                    .collated(collation);
                 Ok((format!("column{}", at + 1), column))
             })
             .collect::<Result<_>>()?;
@@ -377,7 +380,8 @@ impl Binder {
                 }
                 // The rows of a recursion may have left the domain with which it has begun.
                 let domain = domain.filter(|_| work_table.is_none());
-                Ok((left.0.clone(), Expr { domain, ..Expr::slot(slot, ty, modifier) }))
+                let column = Expr { domain, ..Expr::slot(slot, ty, modifier) };
+                Ok((left.0.clone(), column.collated(left.1.collation.max(right.1.collation))))
             })
             .collect::<Result<_>>()?;
         let sides = [left, right].map(|side| {

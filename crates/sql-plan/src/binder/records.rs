@@ -14,7 +14,7 @@ use palisade_sql_values::{
 };
 
 use super::{
-    scope::Named,
+    scope::{Named, collation_of},
     state::{Binder, Parts},
 };
 use crate::{
@@ -160,7 +160,10 @@ impl Binder {
         let column = composite.and_then(|composite| composite.live_columns().nth(position));
         let kind = Kind::Field { position, field: Rc::new(field.clone()) };
         let domain = column.and_then(|(_, column)| column.domain);
-        Expr { modifier: field.modifier, domain, ..Expr::new(kind, vec![row], field.ty) }
+        let collation = column.map(|(_, column)| collation_of(column, &self.namespace.catalog));
+        let selected =
+            Expr { modifier: field.modifier, domain, ..Expr::new(kind, vec![row], field.ty) };
+        selected.collated(collation.unwrap_or_default())
     }
 
     pub(super) fn record_of(&mut self, columns: Vec<Named>, ty: Type) -> Expr {
@@ -168,8 +171,12 @@ impl Binder {
             name: name.clone(),
             ty: if value.ty == Type::Unknown { Type::Text } else { value.ty },
             modifier: value.modifier,
+            domain_oid: None,
         };
-        let fields: Rc<[Field]> = columns.iter().map(field).collect();
+        let fields = match self.namespace.catalog.composite(ty.oid()) {
+            Some(composite) => composite.fields.clone(),
+            None => columns.iter().map(field).collect(),
+        };
         let modifier = if ty == Type::Record { self.shape(fields.clone()) } else { Modifier::NONE };
         let operands = columns.into_iter().map(|(_, value)| value).collect();
         Expr::new(Kind::Row(fields), operands, ty).with_modifier(modifier)

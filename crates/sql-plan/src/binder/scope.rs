@@ -212,10 +212,11 @@ pub(super) fn rename(columns: &mut [Named], names: &[String], table: &str) -> Re
 
 /// Returns the slot that holds a column, with all that is known about its values.
 pub(super) fn value_of(column: &Column, slot: Slot, catalog: &Catalog) -> Expr {
+    let value = Expr { domain: column.domain, ..Expr::slot(slot, column.ty, column.modifier) };
+    value.collated(collation_of(column, catalog))
+}
+
+pub(super) fn collation_of(column: &Column, catalog: &Catalog) -> Collation {
     let is_ascii = catalog.collation_of(column) > DEFAULT_COLLATION;
-    Expr {
-        domain: column.domain,
-        collation: if is_ascii { Collation::ImplicitAscii } else { Collation::Default },
-        ..Expr::slot(slot, column.ty, column.modifier)
-    }
+    if is_ascii { Collation::ImplicitAscii } else { Collation::Default }
 }

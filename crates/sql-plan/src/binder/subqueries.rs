@@ -39,12 +39,14 @@ impl Binder {
     }
 
     fn add_subquery(&mut self, subquery: Subquery, needs: &[Slot], ty: Type) -> Expr {
+        let collation = Expr::common_collation(&subquery.columns);
         self.plan.subqueries.push(subquery);
         Expr::new(
             Kind::Subquery(self.plan.subqueries.len() - 1),
             needs.iter().map(|it| Expr::slot(*it, Type::Void, Modifier::NONE)).collect(),
             ty,
         )
+        .collated(collation)
     }
 
     /// Also returns the name of its first column.

@@ -67,7 +67,9 @@ impl Binder {
         let named = self.scope().named_windows.clone();
         let clauses = Clauses::of(window, &named)?;
         let new = self.in_clause(Clause::Window, |it| it.window_of(syntax, &clauses))?;
-        let column = Expr::slot(new.calls[0].slot, new.calls[0].callee.result, Modifier::NONE);
+        let WindowCall { slot, callee, arguments, .. } = &new.calls[0];
+        let column = Expr::slot(*slot, callee.result, Modifier::NONE)
+            .collated(Expr::common_collation(arguments));
         let windows = &mut self.scope().windows;
         let is_same = |it: &&mut Window| {
             (&it.partition, &it.order, &it.directions)

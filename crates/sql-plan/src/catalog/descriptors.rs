@@ -516,7 +516,8 @@ impl Column {
 
     /// Returns it as a field of its relation's row.
     pub fn field(&self) -> Field {
-        Field { name: self.name.clone(), ty: self.ty, modifier: self.modifier }
+        let domain_oid = self.domain.filter(|domain| !domain.is_array()).map(Domain::oid);
+        Field { name: self.name.clone(), ty: self.ty, modifier: self.modifier, domain_oid }
     }
 
     /// Returns true if it has a default. That of an identity does not count.

@@ -210,6 +210,7 @@ impl<'a> Deparser<'a> {
     fn quantified(&self, expr: &Expr, name: &str, is_all: bool, subject: Option<&Text>) -> Text {
         let (sides, word) =
             (self.list(expr, Precedence::Atom, subject), if is_all { "ALL" } else { "ANY" });
+        let name = self.symbol(name, expr.operands[0].ty);
         Text(format!("{} {name} {word} ({})", sides[0], sides[1]), Precedence::Other)
     }
 
@@ -232,7 +233,7 @@ impl<'a> Deparser<'a> {
             _ if callee.notation != Notation::Operator => {
                 let arguments = written_arguments(callee, &list(Precedence::Or));
                 let catalog = &self.namespace.catalog;
-                let extension = callee.function.extension.and_then(|of| catalog.extension(of.name));
+                let extension = callee.function.home().and_then(|of| catalog.extension(of.name));
                 let schema = extension.map(|object| self.namespace.qualifier(object.schema));
                 let name = schema.unwrap_or_default() + &quote_identifier(name);
                 return Text::atom(format!("{name}({arguments})"));
@@ -251,7 +252,16 @@ impl<'a> Deparser<'a> {
         let show = if widens { Self::bare } else { Self::typed };
         let [left, right] =
             [0, 1].map(|at| self.operand(show(self, &expr.operands[at], subject), sides[at]));
-        Text(format!("{left} {name} {right}"), own)
+        Text(format!("{left} {} {right}", self.symbol(name, callee.types[0])), own)
+    }
+
+    /// The operators of an extension's type lie in its schema, which the search path may lack.
+    fn symbol(&self, name: &str, operand: Type) -> String {
+        let schema = self.namespace.schema_of_extension_type(operand);
+        match schema.map(|schema| self.namespace.qualifier(schema)) {
+            Some(qualifier) if !qualifier.is_empty() => format!("OPERATOR({qualifier}{name})"),
+            _ => name.to_owned(),
+        }
     }
 
     fn form(&self, form: Form, expr: &Expr, subject: Option<&Text>) -> Text {

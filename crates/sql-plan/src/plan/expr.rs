@@ -150,6 +150,12 @@ impl Expr {
         operands.iter().map(|operand| operand.collation).max().unwrap_or_default()
     }
 
+    /// Gives it the collation of the values from which it stems, if its type has collations.
+    pub(crate) fn collated(self, collation: Collation) -> Self {
+        let has_collation = self.ty.scalar().category() == Category::String;
+        if has_collation { Self { collation, ..self } } else { self }
+    }
+
     pub(crate) fn with_modifier(self, modifier: Modifier) -> Self {
         Self { modifier, ..self }
     }
@@ -161,6 +167,11 @@ impl Expr {
 
     pub fn data_type(&self) -> DataType {
         DataType { ty: self.ty, modifier: self.modifier, domain: self.domain }
+    }
+
+    /// Returns true if it checks the constraints of a domain anywhere.
+    pub fn has_constraints(&self) -> bool {
+        self.any(&mut |part| matches!(part.kind, Kind::Constrained(..)))
     }
 
     /// Returns the value whose domain it checks, or itself.

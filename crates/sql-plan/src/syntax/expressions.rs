@@ -98,8 +98,23 @@ impl Parser<'_> {
         }
     }
 
+    /// Parses the `OPERATOR(schema.` of an operator outside of `pg_catalog`, if that comes next.
+    fn schema_of_operator(&mut self) -> Result<Option<String>> {
+        if self.ahead(3) != "." || self.ahead(2) == "pg_catalog" || !self.eat("operator (") {
+            return Ok(None);
+        }
+        let schema = self.identifier()?;
+        self.expect(".").map(|()| Some(schema))
+    }
+
     pub(super) fn operator(&mut self) -> Result<String> {
-        let is_qualified = self.eat("operator ( pg_catalog .") || self.eat("operator (");
+        self.operator_in(false)
+    }
+
+    /// `has_schema` states that [`Parser::schema_of_operator`] has read its beginning.
+    fn operator_in(&mut self, has_schema: bool) -> Result<String> {
+        let is_qualified =
+            has_schema || self.eat("operator ( pg_catalog .") || self.eat("operator (");
         if is_qualified && self.ahead(1) == "." {
             return unsupported("an operator outside of pg_catalog");
         }
@@ -174,8 +189,13 @@ impl Parser<'_> {
                 Expr::Cast(Box::new(left), Box::new(self.type_name()?))
             }
             _ => {
-                let operator = self.operator()?;
-                self.right_side(left, operator, precedence)?
+                let schema = self.schema_of_operator()?;
+                let operator = self.operator_in(schema.is_some())?;
+                let applied = self.right_side(left, operator, precedence)?;
+                match schema {
+                    Some(schema) => Expr::InSchema(schema, Box::new(applied)),
+                    None => applied,
+                }
             }
         })
     }

@@ -118,6 +118,16 @@ impl Function {
     }
 }
 
+impl Function {
+    /// Returns the extension in whose schema it lies. That may be the one of a parameter's type.
+    pub fn home(&self) -> Option<&'static Extension> {
+        self.extension.or_else(|| match self.parameters.first()?.ty {
+            ParameterType::Exact(ty) => Extension::of_type(ty),
+            _ => None,
+        })
+    }
+}
+
 /// Marks all functions of a table as those that
 /// [classify characters](Function::classifies_characters).
 pub(super) const fn classifying_characters<const N: usize>(table: &[Function; N]) -> [Function; N] {
@@ -232,6 +242,7 @@ impl Column {
             name: column.name.to_owned(),
             ty: column.ty.or_else(|| arguments[0].element()).expect("the argument is an array"),
             modifier: Modifier::NONE,
+            domain_oid: None,
         };
         columns.iter().map(field).collect()
     }

@@ -23,7 +23,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2288 pg_size_pretty(bytes: Int8) -> Text => pretty_size(&bytes.into())?;
         3166 pg_size_pretty(bytes: Numeric) -> Text => match bytes {
             Numeric::Finite(bytes) => pretty_size(bytes)?,
-            Numeric::NonFinite(bytes) => format!("{} bytes", bytes.text()),
+            Numeric::NonFinite(bytes) => format!("{} PB", bytes.text()),
         };
     }
     Immutable CalledOnNull {

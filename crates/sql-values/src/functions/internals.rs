@@ -27,6 +27,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         68 xideq(a: Xid, b: Xid) -> Bool, operator(352, "=") => a == b;
         3308 xidneq(a: Xid, b: Xid) -> Bool, operator(3315, "<>") => a != b;
     }
+    Stable Strict {
+        2403 record_send(value: Record) -> Bytea => binary(call);
+    }
 };
 
 fn binary(call: &Call<'_>) -> Vec<u8> {

@@ -18,6 +18,9 @@ pub struct ZonedTime {
 }
 
 impl ZonedTime {
+    /// Each offset is smaller.
+    pub(crate) const OFFSET_LIMIT_S: i64 = OFFSET_BIAS_S;
+
     /// Returns the time since midnight in UTC. It may lie on the day before or after.
     pub(crate) fn utc_us(self) -> i64 {
         self.local_us - self.east_s * SECOND_US

@@ -6,7 +6,7 @@ use bytes::{Buf, BufMut};
 
 use super::{
     context::{Context, Style},
-    data_type::Type,
+    data_type::{FIRST_OID, Oid, Type},
     declaration::{Category, Declaration, Layout, invalid_binary, routines},
     dimensions::check_dimension_count,
     value::{Dimension, Value},
@@ -256,6 +256,14 @@ fn format_vector<'a>(value: &'a Value, _: Type, _: &Style) -> Result<Cow<'a, str
     Ok(numbers.join(" ").into())
 }
 
+impl Type {
+    /// Returns true if binary data may name it by an OID. That of a user's type differs between
+    /// databases, and may be that of a domain, so only those of built-in types are compared.
+    pub(super) fn may_have_oid(self, oid: Oid) -> bool {
+        oid == self.oid() || oid >= FIRST_OID || self.oid() >= FIRST_OID
+    }
+}
+
 /// The header has the number of dimensions, a flag for NULLs, and the type of the elements. Each
 /// dimension then has its length and its first subscript.
 fn parse_binary(bytes: &mut &[u8], ty: Type, context: &dyn Context) -> Result<Value> {
@@ -263,7 +271,7 @@ fn parse_binary(bytes: &mut &[u8], ty: Type, context: &dyn Context) -> Result<Va
     let (dimension_count, _has_nulls) = (bytes.try_get_u32()?, bytes.try_get_u32()?);
     check_dimension_count(dimension_count as usize)?;
     let oid = bytes.try_get_u32()?;
-    if oid != element.oid() {
+    if !element.may_have_oid(oid) {
         fail!(DatatypeMismatch, "binary data has array element type {oid} instead of {element}");
     }
     let mut dimensions = Vec::new();

@@ -131,7 +131,7 @@ fn parse_binary(bytes: &mut &[u8], ty: Type, context: &dyn Context) -> Result<Va
     let mut values = Vec::new();
     for field in fields.iter() {
         let oid = bytes.try_get_u32()?;
-        if oid != field.ty.oid() {
+        if !field.ty.may_have_oid(oid) {
             fail!(DatatypeMismatch, "binary data has type {oid} instead of {}", field.ty);
         }
         values.push(fit_field(field.ty.parse_binary_part(bytes, context)?, field)?);
@@ -142,7 +142,7 @@ fn parse_binary(bytes: &mut &[u8], ty: Type, context: &dyn Context) -> Result<Va
 fn write_binary(value: &Value, _: Type, out: &mut Vec<u8>) {
     out.put_u32(value.record().fields().len() as u32);
     for (field, value) in value.record().entries() {
-        out.put_u32(field.ty.oid());
+        out.put_u32(field.domain_oid.unwrap_or(field.ty.oid()));
         field.ty.write_binary_part(value, out);
     }
 }

@@ -166,7 +166,8 @@ fn no_cast_of_a_sample_panics_or_leaves_its_type() {
 }
 
 fn record_of(value: Value, ty: Type) -> crate::error::Result<Value> {
-    let fields = Rc::new([Field { name: "f1".into(), ty, modifier: Modifier::NONE }]);
+    let fields =
+        Rc::new([Field { name: "f1".into(), ty, modifier: Modifier::NONE, domain_oid: None }]);
     Record::new(fields, vec![value]).map(Value::from)
 }
 

@@ -47,16 +47,14 @@ pub(super) static TIMETZ: Declaration = Declaration {
     ..Declaration::USUAL
 };
 
-/// An offset in the binary format is below 16 hours.
-const OFFSET_LIMIT_S: i64 = 16 * 3600;
-
 /// The binary format has the local time, and then the seconds west of Greenwich.
 fn parse_binary(bytes: &mut &[u8], _: Type, _: &dyn Context) -> Result<Value> {
     let (local_us, east_s) = (bytes.try_get_i64()?, -i64::from(bytes.try_get_i32()?));
     if !(0..=DAY_US).contains(&local_us) {
         fail!(DatetimeOverflow, "time out of range");
     }
-    if east_s.abs() >= OFFSET_LIMIT_S {
+    // An array is stored in this format, so it must take each offset that a zone can give.
+    if east_s.abs() >= ZonedTime::OFFSET_LIMIT_S {
         fail!(InvalidZoneOffset, "time zone displacement out of range");
     }
     Ok(ZonedTime { local_us, east_s }.pack().into())

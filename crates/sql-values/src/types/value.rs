@@ -86,6 +86,8 @@ pub struct Field {
     pub ty: Type,
     /// The modifier of that type.
     pub modifier: Modifier,
+    /// The OID of its domain, which the binary format has in place of that of the type.
+    pub domain_oid: Option<Oid>,
 }
 
 /// A row that knows its fields, because the type `record` does not state them.

@@ -5,7 +5,7 @@ use palisade_sql_plan::{
     catalog::{
         Column, DataType, Definition, Item, KeyValue, Object, Oid, PartId, stored::new_feature_of,
     },
-    plan::{Evaluation, Kind},
+    plan::Evaluation,
     syntax::ast::{
         ColumnChange, ColumnDefinition, ColumnValue, Constraint, Identity, ObjectKind,
         SequenceOptions, TypeName,
@@ -215,8 +215,7 @@ impl Definer<'_, '_> {
         let column = &table.columns[at];
         let default = bind_default(&namespace, column)?;
         // The constraints of a domain fail only if the table has rows.
-        let is_constrained = default.any(&mut |part| matches!(part.kind, Kind::Constrained(..)));
-        if column.is_generated || default.is_volatile() || is_constrained {
+        if column.is_generated || default.is_volatile() || default.has_constraints() {
             self.rewrite(&old, None).await?;
         } else {
             let value = Evaluation::without_inputs(&namespace).immediate(&default)?;

@@ -55,13 +55,19 @@ impl Definer<'_, '_> {
         self.check_constants(id)
     }
 
-    /// Fails if a stored expression or a view names the type. Its text would change its meaning.
+    /// Fails if a definition names the type, because its text would change its meaning. Also fails
+    /// if a stored result was computed from a value of the type, as for `WHERE value IS NULL`.
     pub(super) fn refuse_definitions(&self, composite: &Object) -> Result<()> {
         let catalog = &self.transaction.catalog;
         let types = catalog.types_containing(composite.id);
         for user in catalog.users_of_type(composite.id).into_iter().map(|id| self.object(id)) {
             let mut named = user.definitions().flat_map(|definition| &definition.relations);
-            if named.any(|relation| types.contains(&relation.id)) {
+            let defaults = user.columns.iter().flat_map(|column| &column.default);
+            let stored = user.indexes.iter().flat_map(Index::definitions).chain(defaults);
+            let mut read = stored.flat_map(|definition| definition.columns(user.id));
+            if named.any(|relation| types.contains(&relation.id))
+                || read.any(|position| user.columns[position].is_of_any(&types))
+            {
                 return unsupported(format_args!(
                     "a change of the fields of {}, which a definition of {} uses,",
                     composite.name, user.name

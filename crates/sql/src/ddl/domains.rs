@@ -8,7 +8,6 @@ use std::rc::Rc;
 use palisade_sql_plan::{
     binder::{Role, copy_definition, define},
     catalog::{Body, Catalog, Column, Object, Oid},
-    plan::Kind,
     syntax::ast::{ColumnChange, ColumnDefinition, Constraint, Name, Rule, TableChange},
 };
 use palisade_sql_values::{
@@ -101,7 +100,7 @@ impl Definer<'_, '_> {
         if condition.is_volatile() {
             return unsupported("a volatile function in the check of a domain");
         }
-        if condition.any(&mut |part| matches!(part.kind, Kind::Constrained(..))) {
+        if condition.has_constraints() {
             return unsupported("a cast to a domain in the check of a domain");
         }
         self.add_check(&domain, Some(&name), text, constraint.is_valid).await

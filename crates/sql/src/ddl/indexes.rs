@@ -16,7 +16,10 @@ use palisade_sql_plan::{
         BuildPhase, BuildStep, IndexDefinition, IndexOptions, KeyDefinition, Lock, WaitPolicy,
     },
 };
-use palisade_sql_values::{error::Result, types::Value};
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    types::Value,
+};
 
 use super::definer::Definer;
 use crate::{
@@ -110,6 +113,10 @@ impl Definer<'_, '_> {
         match define(&self.namespace(), table, text, role)? {
             (_, bound, _) if !bound.is_immutable() => {
                 fail!(InvalidObjectDefinition, "functions in an index must be immutable")
+            }
+            // A later check of the domain would keep the entries of old rows from being removed.
+            (_, bound, _) if bound.has_constraints() => {
+                unsupported("a cast to a domain in an index")
             }
             defined => Ok(defined),
         }

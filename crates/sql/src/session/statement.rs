@@ -71,8 +71,10 @@ pub enum CursorUse {
         /// True for `FETCH`, and false for `MOVE`.
         returns_rows: bool,
     },
-    /// It moves backward, or to a position.
-    Scroll,
+    /// It moves backward.
+    Backward,
+    /// It moves to a position.
+    Jump,
 }
 
 /// Returns `None` for a plan without a result.
@@ -118,7 +120,10 @@ impl Statement {
             ast::Statement::Fetch(name, Movement::Rows(rows @ 1..), returns_rows) => {
                 Some((name, CursorUse::Forward { rows: *rows as u64, returns_rows: *returns_rows }))
             }
-            ast::Statement::Fetch(name, ..) => Some((name, CursorUse::Scroll)),
+            ast::Statement::Fetch(name, Movement::Rows(rows), _) if *rows < 0 => {
+                Some((name, CursorUse::Backward))
+            }
+            ast::Statement::Fetch(name, ..) => Some((name, CursorUse::Jump)),
             _ => None,
         }
     }

@@ -16,6 +16,8 @@ pub enum Expr {
     /// A bit string with its letter, as in `x1F`.
     Bits(String),
     Member(Member),
+    /// The use of an operator that is written as `OPERATOR(schema.=)`.
+    InSchema(String, Box<Expr>),
     /// A bound that a slice leaves out.
     OpenBound,
     /// `$1` has the index 0.
