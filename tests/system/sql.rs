@@ -116,6 +116,7 @@ fn token_logs_in_over_tls_with_the_rights_of_its_roles() {
         assert_eq!(ask(&client, "ALTER DATABASE shop SET search_path = public").await, "");
         assert_eq!(ask(&client, "ALTER DATABASE postgres SET search_path = a").await, "42501");
         assert_eq!(ask(&client, "SELECT pg_database_size('postgres')").await, "42501");
+        assert_eq!(ask(&client, "SELECT has_database_privilege('postgres', 'CONNECT')").await, "f");
         assert_eq!(
             ask(&client, "SELECT count(datctype) || '/' || count(*) FROM pg_database").await,
             "1/2"

@@ -516,7 +516,7 @@ impl Column {
 
     /// Returns it as a field of its relation's row.
     pub fn field(&self) -> Field {
-        let domain_oid = self.domain.filter(|domain| !domain.is_array()).map(Domain::oid);
+        let domain_oid = self.domain.map(Domain::oid);
         Field { name: self.name.clone(), ty: self.ty, modifier: self.modifier, domain_oid }
     }
 

@@ -19,4 +19,4 @@ pub use descriptors::*;
 pub use namespace::Namespace;
 pub use objects::Catalog;
 pub use operator_classes::OperatorClass;
-pub use properties::Properties;
+pub use properties::{Database, Properties};

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use palisade_sql_values::characters::{CharacterRules, unicode_version};
+use palisade_sql_values::{
+    characters::{CharacterRules, unicode_version},
+    types::Oid,
+};
 
 /// The properties of a database. Those of a database of release 4 are the default.
 ///
@@ -30,4 +33,15 @@ impl Properties {
             settings: BTreeMap::new(),
         }
     }
+}
+
+/// A database of the cluster.
+#[derive(Debug)]
+pub struct Database {
+    /// The number in its keys.
+    pub id: Oid,
+    /// Unique in the cluster.
+    pub name: String,
+    /// `None` if the user may not read it.
+    pub properties: Option<Properties>,
 }

@@ -11,6 +11,7 @@ mod session;
 mod system;
 
 use palisade_sql_values::functions::Function;
+pub use privileges::has_database_right;
 pub use procedures::Procedure;
 pub(crate) use procedures::{DOMAIN_IN, DOMAIN_RECV};
 pub use registry::{all, named, with_symbol};

@@ -6,14 +6,14 @@
 use palisade_sql_values::{
     error::{Result, unsupported},
     functions,
-    functions::{Call, Column, Function},
+    functions::{Call, Column, Effect, Function},
     keywords::quote_identifier,
     types::{Oid, Record, Type, Value},
 };
 
 use super::procedures::Procedure;
 use crate::catalog::{
-    Namespace,
+    Database, Namespace,
     builtin::{DATABASE_OWNER, DEFAULT_TABLESPACE, LANGUAGES, OWNER},
 };
 
@@ -70,18 +70,6 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => has_right(call, Kind::Schema)?;
         2271 has_schema_privilege(user: Oid, object: Oid, rights: Text) -> Bool, reads_catalog()
             => has_right(call, Kind::Schema)?;
-        2254 has_database_privilege(object: Text, rights: Text) -> Bool, reads_catalog()
-            => has_right(call, Kind::Database)?;
-        2255 has_database_privilege(object: Oid, rights: Text) -> Bool, reads_catalog()
-            => has_right(call, Kind::Database)?;
-        2250 has_database_privilege(user: Name, object: Text, rights: Text) -> Bool, reads_catalog()
-            => has_right(call, Kind::Database)?;
-        2251 has_database_privilege(user: Name, object: Oid, rights: Text) -> Bool, reads_catalog()
-            => has_right(call, Kind::Database)?;
-        2252 has_database_privilege(user: Oid, object: Text, rights: Text) -> Bool, reads_catalog()
-            => has_right(call, Kind::Database)?;
-        2253 has_database_privilege(user: Oid, object: Oid, rights: Text) -> Bool, reads_catalog()
-            => has_right(call, Kind::Database)?;
         2260 has_function_privilege(object: Text, rights: Text) -> Bool, reads_catalog()
             => has_right(call, Kind::Function)?;
         2261 has_function_privilege(object: Oid, rights: Text) -> Bool, reads_catalog()
@@ -188,6 +176,20 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Stable Set {
         1689 aclexplode(acl: [Aclitem]) -> Record, columns(GRANT), named() => grants(call, acl)?;
     }
+    Stable Effect {
+        2254 has_database_privilege(object: Text, rights: Text) -> Bool, reads_catalog()
+            => Effect::DatabaseRight;
+        2255 has_database_privilege(object: Oid, rights: Text) -> Bool, reads_catalog()
+            => Effect::DatabaseRight;
+        2250 has_database_privilege(user: Name, object: Text, rights: Text) -> Bool, reads_catalog()
+            => Effect::DatabaseRight;
+        2251 has_database_privilege(user: Name, object: Oid, rights: Text) -> Bool, reads_catalog()
+            => Effect::DatabaseRight;
+        2252 has_database_privilege(user: Oid, object: Text, rights: Text) -> Bool, reads_catalog()
+            => Effect::DatabaseRight;
+        2253 has_database_privilege(user: Oid, object: Oid, rights: Text) -> Bool, reads_catalog()
+            => Effect::DatabaseRight;
+    }
 };
 
 const GRANT: &[Column] = &[
@@ -262,6 +264,27 @@ fn has_right(call: &Call<'_>, kind: Kind) -> Result<Option<bool>> {
     holds(call, object > 0, owner, kind)
 }
 
+/// Answers `has_database_privilege`. A user may connect to another database if it may read that.
+pub fn has_database_right(call: &Call<'_>, databases: &[Database]) -> Result<Option<bool>> {
+    let [.., named, rights] = call.arguments else { unreachable!("each signature has both") };
+    let is_meant = |database: &&Database| match named {
+        Value::Text(name) => database.name == **name,
+        id => database.id == id.oid(),
+    };
+    match (databases.iter().find(is_meant), named) {
+        (None, Value::Text(name)) => fail!(UndefinedDatabase, "database \"{name}\" does not exist"),
+        (None, _) => Ok(None),
+        (Some(any), _) if rights.text().eq_ignore_ascii_case("connect") => {
+            has_right(call, Kind::Database)?;
+            Ok(Some(any.properties.is_some()))
+        }
+        (Some(own), _) if own.id == Namespace::of(call).catalog.keys.0 => {
+            has_right(call, Kind::Database)
+        }
+        (Some(_), _) => unsupported("this right on another database"),
+    }
+}
+
 /// Like [`has_right`], with a column behind the table.
 fn has_column_right(call: &Call<'_>) -> Result<Option<bool>> {
     let position = call.arguments.len() - 3;
@@ -288,6 +311,10 @@ fn holds(
         let right = written.trim().to_uppercase();
         let plain =
             right.trim_end_matches(" WITH GRANT OPTION").trim_end_matches(" WITH ADMIN OPTION");
+        // PostgreSQL still knows this right, which no role has.
+        if plain == "RULE" && kind == Kind::Table {
+            continue;
+        }
         if !kind.rights().contains(&plain) {
             fail!(InvalidParameter, "unrecognized privilege type: \"{}\"", written.trim());
         }
@@ -335,8 +362,7 @@ fn owner_of(call: &Call<'_>, position: usize, kind: Kind) -> Result<Option<Owner
             None => None,
         },
         Kind::Role => namespace.role_name(role_of(call, position)?).map(|_| Owner::User),
-        Kind::Database if is_named(catalog.keys.0, &catalog.database) => Some(Owner::User),
-        Kind::Database => return unsupported("the rights on another database"),
+        Kind::Database => Some(Owner::User),
         Kind::Language | Kind::Tablespace => {
             let known = if kind == Kind::Language { &LANGUAGES[..] } else { &[DEFAULT_TABLESPACE] };
             match argument {

@@ -88,11 +88,18 @@ impl Parser<'_> {
         Ok(Ddl::Hint(Vec::new()))
     }
 
+    pub(super) fn compression(&mut self) -> Result<()> {
+        match &*self.label()? {
+            "default" | "lz4" | "pglz" => Ok(()),
+            other => fail!(InvalidParameter, "invalid compression method \"{other}\""),
+        }
+    }
+
     /// Parses such an action of `ALTER COLUMN`. Returns false if none comes next.
     pub(super) fn column_hint(&mut self) -> Result<bool> {
         Ok(self.after("set statistics", Self::number::<i32>)?.is_some()
             || self.after("set storage", Self::label)?.is_some()
-            || self.after("set compression", Self::label)?.is_some()
+            || self.after("set compression", Self::compression)?.is_some()
             || self.change_of_parameters()?.is_some())
     }
 }

@@ -105,7 +105,7 @@ impl Parser<'_> {
     ) -> Result<ColumnDefinition> {
         let ty = self.type_name()?;
         self.after("storage", Self::label)?;
-        self.after("compression", Self::label)?;
+        self.after("compression", Self::compression)?;
         let (mut is_nullable, mut value, mut collation) = (None, None, None);
         while !matches!(self.peek(), "," | ")" | ";" | "") {
             let constraint = self.after("constraint", Self::identifier)?;

@@ -7,7 +7,7 @@ use palisade_sql_values::{
 
 use super::listing::Listing;
 use crate::{
-    catalog::{Namespace, Object, Properties},
+    catalog::{Database, Namespace, Object},
     functions::Procedure,
 };
 
@@ -35,17 +35,6 @@ pub struct Source<'a> {
     pub listing: &'a Listing,
     /// The long statements of this process in the database, each with the id of its session.
     pub progress: Vec<(u32, Progress)>,
-}
-
-/// A database of the cluster.
-#[derive(Debug)]
-pub struct Database {
-    /// The number in its keys.
-    pub id: Oid,
-    /// Unique in the cluster.
-    pub name: String,
-    /// `None` if the user may not read it.
-    pub properties: Option<Properties>,
 }
 
 impl Source<'_> {

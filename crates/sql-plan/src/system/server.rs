@@ -6,9 +6,12 @@ use palisade_sql_values::{
     types::{Oid, Value},
 };
 
-use super::declaration::{Database, NULL, SystemTable, system_table};
+use super::declaration::{NULL, SystemTable, system_table};
 use crate::{
-    catalog::builtin::{DATABASE_OWNER, DEFAULT_TABLESPACE, OWNER},
+    catalog::{
+        Database,
+        builtin::{DATABASE_OWNER, DEFAULT_TABLESPACE, OWNER},
+    },
     settings::Effect,
 };
 

@@ -336,11 +336,13 @@ pub enum Effect {
     ShowExpression,
     ShowIndex,
     ShowConstraint,
+    ShowRule,
     ShowView,
     ReservedValue,
     Lock { waits: bool, is_of_session: bool },
     Unlock,
     UnlockAll,
+    DatabaseRight,
     DatabaseSize,
     Size { of_own: bool, of_indexes: bool },
 }

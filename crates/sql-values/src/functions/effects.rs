@@ -51,6 +51,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2506 pg_get_viewdef(view: Oid, pretty: Bool) -> Text, reads_catalog() => Effect::ShowView;
         2505 pg_get_viewdef(view: Text, pretty: Bool) -> Text, reads_catalog() => Effect::ShowView;
         3159 pg_get_viewdef(view: Oid, width: Int4) -> Text, reads_catalog() => Effect::ShowView;
+        1573 pg_get_ruledef(rule: Oid) -> Text, reads_catalog() => Effect::ShowRule;
+        2504 pg_get_ruledef(rule: Oid, pretty: Bool) -> Text, reads_catalog() => Effect::ShowRule;
         1716 pg_get_expr(tree: NodeTree, table: Oid) -> Text, reads_catalog()
             => Effect::ShowExpression;
         2509 pg_get_expr(tree: NodeTree, table: Oid, pretty: Bool) -> Text, reads_catalog()

@@ -69,6 +69,8 @@ pub(crate) fn parse_zoned_time(text: &str, session: Session<'_>) -> Parsed<Zoned
     let is_place = matches!(fields.zone, Some(WrittenZone::Rules(_))) && text.contains('/');
     let days = match written_days {
         Some(days) => days,
+        // The text has named a part of a date, as `m2` does.
+        None if !fields.is_date_assumed => return Err(Flaw::Syntax),
         None if is_place => return Err(Flaw::Syntax),
         None => Moment::of(session.zone.to_local(session.now_us)).days,
     };

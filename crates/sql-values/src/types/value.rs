@@ -86,7 +86,7 @@ pub struct Field {
     pub ty: Type,
     /// The modifier of that type.
     pub modifier: Modifier,
-    /// The OID of its domain, which the binary format has in place of that of the type.
+    /// The OID of its domain or of an array of one, which the binary format has for it.
     pub domain_oid: Option<Oid>,
 }
 

@@ -4,11 +4,12 @@ use std::{iter, rc::Rc, time::Duration};
 
 use palisade_sql_plan::{
     catalog::{Namespace, Object, Oid, ROWS, Sequence, keys::Keys},
+    functions::has_database_right,
     syntax::ast::ObjectKind,
 };
 use palisade_sql_values::{
     error::{Code, Result},
-    functions::{Effect, uuid_with_version},
+    functions::{Call, Effect, uuid_with_version},
     types::Value,
 };
 
@@ -58,7 +59,8 @@ async fn sleep(environment: &Environment, seconds: f64) -> Result<Value> {
 }
 
 impl Execution<'_> {
-    pub(super) async fn effect(&self, effect: Effect, arguments: &[Value]) -> Result<Value> {
+    pub(super) async fn effect(&self, effect: Effect, call: &Call<'_>) -> Result<Value> {
+        let arguments = call.arguments;
         if arguments.iter().any(Value::is_null) {
             return Ok(Value::Null);
         }
@@ -100,10 +102,15 @@ impl Execution<'_> {
             Effect::Size { of_own, of_indexes } => {
                 effects.once(key, self.size(arguments[0].int() as Oid, of_own, of_indexes)).await
             }
+            Effect::DatabaseRight => {
+                let store = self.transaction.borrow().store.clone();
+                Ok(has_database_right(call, &store.described_databases().await?)?.into())
+            }
             Effect::DatabaseSize => effects.once(key, self.database_size(&arguments[0])).await,
             Effect::ShowExpression => descriptions::expression(self.namespace, arguments),
             Effect::ShowIndex => descriptions::index(self.namespace, arguments),
             Effect::ShowConstraint => descriptions::constraint(self.namespace, arguments),
+            Effect::ShowRule => view_text::of_rule(self.namespace, arguments),
             Effect::ShowView => view_text::of_view(self.namespace, arguments),
             Effect::ReservedValue => self.reserved_value(effects, &arguments[0]).await,
             Effect::Lock { .. } | Effect::Unlock | Effect::UnlockAll => {

@@ -80,7 +80,7 @@ impl Execution<'_> {
         Box::pin(async move {
             match part.kind {
                 Kind::Call(ref callee) if let Body::Effect(effect) = callee.function.body => {
-                    self.effect(effect, &arguments).await
+                    self.effect(effect, &self.call(callee, &arguments)).await
                 }
                 Kind::Subquery(number) => self.subquery(number, part.operands.is_empty()).await,
                 _ => unreachable!("nothing else is awaited"),

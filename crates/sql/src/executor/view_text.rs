@@ -48,6 +48,16 @@ pub(super) fn of_view(namespace: &Namespace, arguments: &[Value]) -> Result<Valu
     Ok(format!(" {text};").into())
 }
 
+/// The only rule of a view has the id of that view.
+pub(super) fn of_rule(namespace: &Namespace, arguments: &[Value]) -> Result<Value> {
+    let (query, name) =
+        (of_view(namespace, arguments)?, namespace.shortest_name(arguments[0].oid()));
+    let show = |(query, name): (&Value, String)| {
+        format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {}", query.text())
+    };
+    Ok(query.non_null().zip(name).map(show).into())
+}
+
 fn equivalent_text(
     namespace: &Namespace,
     view: &Object,

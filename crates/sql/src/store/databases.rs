@@ -9,11 +9,11 @@ use palisade_base::Planted;
 use palisade_client::{Client, ClientError, Prefix, Rejection, Snapshot, Timestamp};
 use palisade_sql_plan::{
     catalog::{
-        Body, Catalog, Item, Object, Oid, PUBLIC_SCHEMA, Properties,
+        Body, Catalog, Database, Item, Object, Oid, PUBLIC_SCHEMA, Properties,
         keys::Keys,
         stored::{Format, decode},
     },
-    system::{Database, new_catalog},
+    system::new_catalog,
 };
 use palisade_sql_values::{
     characters::CharacterRules,
