@@ -32,8 +32,8 @@ impl Binder {
 
     fn cast_to(&mut self, mut expr: Expr, to: Type) -> Result<Expr> {
         let from = expr.ty;
-        let is_name = |it: &Value| {
-            from == Type::Unknown && !it.is_null() && it.text().parse::<u32>().is_err()
+        let is_name = |value: &Value| {
+            from == Type::Unknown && !value.is_null() && value.text().parse::<u32>().is_err()
         };
         match (&expr.kind, to) {
             _ if from == to => return Ok(expr),
@@ -157,7 +157,7 @@ impl Binder {
     /// Converts expressions to their common type. It has a modifier or a domain if they all have
     /// it.
     pub(super) fn unify(&mut self, exprs: Vec<&mut Expr>, construct: &str) -> Result<DataType> {
-        let ty = common_type(exprs.iter().map(|it| it.ty), construct)?;
+        let ty = common_type(exprs.iter().map(|expr| expr.ty), construct)?;
         let mut common = None;
         for expr in exprs {
             if !is_implicit(expr.ty, ty) {

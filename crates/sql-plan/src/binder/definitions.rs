@@ -102,8 +102,8 @@ impl Binder {
             Parts::Stored(names) if has_own_columns => relation.columns.retain_mut(|column| {
                 parts
                     .next()
-                    .and_then(|it| names.get(&it))
-                    .inspect(|it| column.0.clone_from(it))
+                    .and_then(|part| names.get(&part))
+                    .inspect(|name| column.0.clone_from(name))
                     .is_some()
             }),
             _ => {}
@@ -144,7 +144,9 @@ impl Binder {
     }
 
     pub(super) fn view(&mut self, definition: &Definition, lock: Option<Lock>) -> Result<Rows> {
-        self.stored(definition, |it| it.query(&parse(&definition.text, |it| it.query())?, lock))
+        self.stored(definition, |binder| {
+            binder.query(&parse(&definition.text, |parser| parser.query())?, lock)
+        })
     }
 
     /// A column without a default has that of its domain. A generated column is NULL until its row
@@ -167,8 +169,9 @@ impl Binder {
     }
 
     pub(super) fn in_role(&mut self, text: &str, role: Role<'_>) -> Result<Expr> {
-        let expr =
-            self.in_clause(Clause::Definition, |it| it.expr(&parse(text, |it| it.expr())?))?;
+        let expr = self.in_clause(Clause::Definition, |binder| {
+            binder.expr(&parse(text, |parser| parser.expr())?)
+        })?;
         match role {
             // PostgreSQL does not show the casts of the assignment.
             Role::Value(_) if self.keeps_constants && expr.ty != Type::Unknown => Ok(expr),
@@ -207,8 +210,8 @@ impl Binder {
         let Parts::Noted { candidates, mut mentions } = self.parts else {
             unreachable!("it was defining")
         };
-        mentions.sort_by_key(|it| it.bytes.start);
-        mentions.dedup_by_key(|it| it.bytes.start);
+        mentions.sort_by_key(|mention| mention.bytes.start);
+        mentions.dedup_by_key(|mention| mention.bytes.start);
         let first_uses = BTreeMap::from_iter(
             self.references.iter().enumerate().rev().map(|(at, slot)| (slot, at)),
         );
@@ -250,7 +253,7 @@ pub fn define(
         Role::Value(column) if !column.is_generated => binder.in_role(text, role),
         _ => binder.in_table(table, text, role),
     }?;
-    let name = column_name(&parse(text, |it| it.expr())?).replace("?column?", "expr");
+    let name = column_name(&parse(text, |parser| parser.expr())?).replace("?column?", "expr");
     Ok((binder.into_definition(text)?, expr, name))
 }
 
@@ -261,7 +264,8 @@ pub fn bind_definition(
     definition: &Definition,
     role: Role<'_>,
 ) -> Result<Expr> {
-    Binder::new(namespace).stored(definition, |it| it.in_table(table, &definition.text, role))
+    Binder::new(namespace)
+        .stored(definition, |binder| binder.in_table(table, &definition.text, role))
 }
 
 /// Returns an expression with the present names.
@@ -274,7 +278,8 @@ pub fn show_definition(
     let (mut binder, mut deparser) = (Binder::new(namespace), Deparser::new(namespace, is_pretty));
     binder.keeps_constants = true;
     deparser.add_table(table, 0);
-    Ok(deparser.show(&binder.stored(definition, |it| it.in_table(table, &definition.text, role))?))
+    Ok(deparser
+        .show(&binder.stored(definition, |binder| binder.in_table(table, &definition.text, role))?))
 }
 
 /// Returns a text from which an expression can be defined again, in any style.
@@ -289,7 +294,7 @@ pub fn copy_definition(
 /// Checks the query of a new view, and also returns its columns.
 pub fn define_view(namespace: &Namespace, text: &str) -> Result<(Definition, Vec<Column>)> {
     let mut binder = Binder::defining(namespace);
-    let rows = binder.query(&parse(text, |it| it.query())?, None)?;
+    let rows = binder.query(&parse(text, |parser| parser.query())?, None)?;
     let (rows, _) = binder.store_all(rows, 0)?;
     let columns = rows.columns.iter().map(|(name, value)| described(name, value));
     Ok((binder.into_definition(text)?, columns.collect()))

@@ -83,12 +83,12 @@ impl Binder {
             ast::Expr::Quantified { operator, is_all, operands } => {
                 self.quantified(operator, *is_all, operands)
             }
-            ast::Expr::Subquery(kind, query) => self.subquery(*kind, query).map(|it| it.1),
+            ast::Expr::Subquery(kind, query) => self.subquery(*kind, query).map(|(_, bound)| bound),
         }
     }
 
     pub(super) fn exprs(&mut self, exprs: &[ast::Expr]) -> Result<Vec<Expr>> {
-        exprs.iter().map(|it| self.expr(it)).collect()
+        exprs.iter().map(|expr| self.expr(expr)).collect()
     }
 
     /// Returns the conjuncts of an optional clause.
@@ -98,7 +98,7 @@ impl Binder {
         clause: Clause,
     ) -> Result<Vec<Expr>> {
         let Some(expr) = expr else { return Ok(Vec::new()) };
-        let bound = self.in_clause(clause, |it| it.expr(expr))?;
+        let bound = self.in_clause(clause, |binder| binder.expr(expr))?;
         Ok(self.argument(bound, Type::Bool, clause.name())?.conjuncts())
     }
 
@@ -235,7 +235,7 @@ impl Binder {
                 form,
                 operands
                     .into_iter()
-                    .map(|it| self.argument(it, Type::Bool, &construct))
+                    .map(|operand| self.argument(operand, Type::Bool, &construct))
                     .collect::<Result<_>>()?,
             )),
             Form::IsNull | Form::IsNotNull => Ok(Expr::test(form, operands)),
@@ -251,20 +251,23 @@ impl Binder {
                 self.convert(expr, if is_kept { own } else { ty })
             }
             Form::Between { is_symmetric } => {
-                self.with_subject(operands.remove(0), |it, subject| {
+                self.with_subject(operands.remove(0), |binder, subject| {
                     let mut between = |low: &Expr, high: &Expr| {
                         Ok(Expr::test(
                             Form::And,
                             vec![
-                                it.operator(">=", vec![subject.clone(), low.clone()])?,
-                                it.operator("<=", vec![subject.clone(), high.clone()])?,
+                                binder.operator(">=", vec![subject.clone(), low.clone()])?,
+                                binder.operator("<=", vec![subject.clone(), high.clone()])?,
                             ],
                         ))
                     };
                     if !is_symmetric {
                         return between(&operands[0], &operands[1]);
                     }
-                    if operands.iter().any(|it| it.any(&mut |it| it.kind == Kind::Form(Form::Or))) {
+                    if operands
+                        .iter()
+                        .any(|bound| bound.any(&mut |part| part.kind == Kind::Form(Form::Or)))
+                    {
                         return unsupported("BETWEEN SYMMETRIC with conditions in its bounds");
                     }
                     Ok(Expr::test(
@@ -280,7 +283,7 @@ impl Binder {
             Form::Case { has_subject: false } => self.case(operands, None),
             Form::Case { has_subject: true } => {
                 let subject = self.known(operands.remove(0))?;
-                self.with_subject(subject, |it, subject| it.case(operands, Some(subject)))
+                self.with_subject(subject, |binder, subject| binder.case(operands, Some(subject)))
             }
             Form::Coalesce | Form::Greatest | Form::Least => {
                 let common = self.unify(operands.iter_mut().collect(), &construct)?;
@@ -357,20 +360,24 @@ impl Binder {
     }
 
     fn in_list(&mut self, mut operands: Vec<Expr>) -> Result<Expr> {
-        let ty = common_type(operands.iter().map(|it| it.ty), "IN")
-            .ok()
-            .filter(|ty| ty.array().is_ok() && operands.iter().all(|it| is_implicit(it.ty, *ty)));
+        let ty = common_type(operands.iter().map(|operand| operand.ty), "IN").ok().filter(|ty| {
+            ty.array().is_ok() && operands.iter().all(|operand| is_implicit(operand.ty, *ty))
+        });
         let left = operands.remove(0);
         match ty {
-            Some(ty) if operands.len() > 1 && !operands.iter().any(|it| it.uses(|_| true)) => {
-                let elements =
-                    operands.into_iter().map(|it| self.convert(it, ty)).collect::<Result<_>>()?;
+            Some(ty)
+                if operands.len() > 1 && !operands.iter().any(|operand| operand.uses(|_| true)) =>
+            {
+                let elements = operands
+                    .into_iter()
+                    .map(|element| self.convert(element, ty))
+                    .collect::<Result<_>>()?;
                 self.compare_with_array("=", false, left, self.array(elements, ty.array()?)?)
             }
-            _ => self.with_subject(left, |it, left| {
+            _ => self.with_subject(left, |binder, left| {
                 let mut tests: Vec<_> = operands
                     .into_iter()
-                    .map(|right| it.operator("=", vec![left.clone(), right]))
+                    .map(|right| binder.operator("=", vec![left.clone(), right]))
                     .collect::<Result<_>>()?;
                 Ok(if tests.len() == 1 { tests.remove(0) } else { Expr::test(Form::Or, tests) })
             }),
@@ -408,8 +415,9 @@ impl Binder {
         if pairs.is_empty() {
             return unsupported("a comparison of rows without fields");
         }
-        if pairs.iter().flatten().any(|it| {
-            it.is_volatile() || it.any(&mut |it| it.ty == Type::Bool && !it.operands.is_empty())
+        if pairs.iter().flatten().any(|value| {
+            value.is_volatile()
+                || value.any(&mut |value| value.ty == Type::Bool && !value.operands.is_empty())
         }) {
             return unsupported("a condition or a volatile function in a row");
         }

@@ -34,8 +34,8 @@ impl Binder {
         let lock_of = |name: &str| {
             let own = clauses
                 .iter()
-                .filter(|(_, tables)| tables.is_empty() || tables.iter().any(|it| it == name))
-                .map(|it| it.0);
+                .filter(|(_, tables)| tables.is_empty() || tables.iter().any(|table| table == name))
+                .map(|(lock, _)| *lock);
             own.chain(inherited).reduce(|a, b| Lock {
                 is_exclusive: a.is_exclusive || b.is_exclusive,
                 policy: a.policy.max(b.policy),
@@ -51,8 +51,8 @@ impl Binder {
         let relations = &self.scope().relations;
         if let Some(name) = clauses
             .iter()
-            .flat_map(|it| &it.1)
-            .find(|name| relations.iter().all(|it| it.name.as_ref() != Some(name)))
+            .flat_map(|(_, tables)| tables)
+            .find(|name| relations.iter().all(|relation| relation.name.as_ref() != Some(name)))
         {
             fail!(UndefinedTable, "relation \"{name}\" in locking clause not found in FROM clause");
         }
@@ -61,7 +61,7 @@ impl Binder {
 
     fn item(&mut self, FromItem { source, alias }: &FromItem, locks: Locks<'_>) -> Result<Node> {
         self.count_relation()?;
-        let name = alias.as_ref().map(|it| &*it.name);
+        let name = alias.as_ref().map(|alias| &*alias.name);
         let (start, first_slot) = (self.scope().relations.len(), self.next_slot());
         let (node, mut relation) = match source {
             Source::Relation(table) => {
@@ -69,11 +69,11 @@ impl Binder {
             }
             Source::Query { query, is_lateral } => {
                 self.scope().hidden = if *is_lateral { 0 } else { start };
-                let ((rows, _), needs) = self.with_needs(|it| {
-                    it.loops -= usize::from(!is_lateral);
-                    let rows = it.query(query, name.and_then(locks))?;
-                    it.loops += usize::from(!is_lateral);
-                    it.store_all(rows, first_slot)
+                let ((rows, _), needs) = self.with_needs(|binder| {
+                    binder.loops -= usize::from(!is_lateral);
+                    let rows = binder.query(query, name.and_then(locks))?;
+                    binder.loops += usize::from(!is_lateral);
+                    binder.store_all(rows, first_slot)
                 })?;
                 self.scope().hidden = 0;
                 (
@@ -83,7 +83,7 @@ impl Binder {
             }
             Source::Function { call, has_ordinality } => {
                 let ((node, relation), needs) =
-                    self.with_needs(|it| it.function_item(call, name, *has_ordinality))?;
+                    self.with_needs(|binder| binder.function_item(call, name, *has_ordinality))?;
                 (lateral(node, needs), relation)
             }
             Source::Record { call, fields } => {
@@ -126,7 +126,7 @@ impl Binder {
         alias: Option<&ast::Alias>,
     ) -> Result<(Node, Relation)> {
         if let Some(at) =
-            self.ctes.iter().rposition(|it| name.schema.is_none() && it.name == name.name)
+            self.ctes.iter().rposition(|cte| name.schema.is_none() && cte.name == name.name)
         {
             let slots = self.new_slots(self.ctes[at].columns.len());
             let cte = &mut self.ctes[at];
@@ -145,11 +145,10 @@ impl Binder {
                 return unsupported("a second use of a volatile, correlated query of WITH");
             }
             self.references.extend(&cte.needs);
-            let columns = cte
-                .columns
-                .iter()
-                .zip(slots.clone())
-                .map(|((name, it), slot)| (name.clone(), it.stand_in(Kind::Slot(slot))));
+            let columns =
+                cte.columns.iter().zip(slots.clone()).map(|((name, column), slot)| {
+                    (name.clone(), column.stand_in(Kind::Slot(slot)))
+                });
             return Ok((
                 Node::Cte(number, slots),
                 Relation {
@@ -182,7 +181,7 @@ impl Binder {
                     .columns
                     .iter_mut()
                     .zip(&object.columns)
-                    .for_each(|(it, own)| it.0.clone_from(&own.name));
+                    .for_each(|((name, _), own)| name.clone_from(&own.name));
                 node
             }
             Body::Composite => fail!(WrongObjectType, "\"{name}\" is a composite type"),
@@ -190,7 +189,7 @@ impl Binder {
         };
         relation.name = Some(name.name.clone());
         self.mention(name, id, alias.is_none());
-        let is_positional = alias.is_some_and(|it| !it.columns.is_empty());
+        let is_positional = alias.is_some_and(|alias| !alias.columns.is_empty());
         self.name_columns(&object, &mut relation, is_positional);
         Ok((node, relation))
     }
@@ -199,12 +198,12 @@ impl Binder {
         let slots = self.next_slot()..self.next_slot() + object.columns.len();
         self.plan.is_used.resize(slots.end + 2, false);
         self.origins.add_table(object.id, slots.clone());
-        if lock.is_some_and(|it| it.policy == WaitPolicy::SkipLocked) {
+        if lock.is_some_and(|lock| lock.policy == WaitPolicy::SkipLocked) {
             self.plan.is_used[slots.end..].fill(true);
             self.scope().skipped.push(slots.end);
         }
         self.plan.scans += 1;
-        self.plan.locks_in_order |= lock.is_some_and(|it| it.policy != WaitPolicy::Wait);
+        self.plan.locks_in_order |= lock.is_some_and(|lock| lock.policy != WaitPolicy::Wait);
         self.plan.needs_locks |= lock.is_some();
         Ok(Node::Scan(Box::new(Scan {
             indexes: bind_indexes(&self.namespace, &object, slots.start)?,
@@ -301,17 +300,19 @@ impl Binder {
         } else {
             let relations = &self.scope().relations;
             let sides = [&relations[start..middle], &relations[middle..]]
-                .map(|it| Vec::from_iter(scope::unqualified(it).cloned()));
+                .map(|side| Vec::from_iter(scope::unqualified(side).cloned()));
             let names = match condition {
                 JoinCondition::Using(names) => names.clone(),
                 _ => sides[0]
                     .iter()
-                    .map(|it| it.0.clone())
-                    .filter(|name| sides[1].iter().any(|it| it.0 == *name))
+                    .map(|(name, _)| name.clone())
+                    .filter(|name| sides[1].iter().any(|(other, _)| *other == *name))
                     .collect(),
             };
             let (conditions, columns) = self.using(kind, sides, &names)?;
-            self.scope().relations[start..].iter_mut().for_each(|it| it.is_joined = true);
+            self.scope().relations[start..]
+                .iter_mut()
+                .for_each(|relation| relation.is_joined = true);
             self.scope().add(Relation { columns, ..Relation::default() })?;
             conditions
         };
@@ -327,7 +328,7 @@ impl Binder {
     ) -> Result<(Vec<Expr>, Vec<Named>)> {
         let (mut conditions, mut columns) = (Vec::new(), Vec::<Named>::new());
         for name in names {
-            if columns.iter().any(|it| it.0 == *name) {
+            if columns.iter().any(|(earlier, _)| *earlier == *name) {
                 fail!(
                     DuplicateColumn,
                     "column name \"{name}\" appears more than once in USING clause"
@@ -355,7 +356,7 @@ impl Binder {
             };
             columns.push((name.clone(), Expr { modifier, ..merged }));
         }
-        columns.extend(sides.into_iter().flatten().filter(|it| !names.contains(&it.0)));
+        columns.extend(sides.into_iter().flatten().filter(|(name, _)| !names.contains(name)));
         Ok((conditions, columns))
     }
 }

@@ -21,13 +21,13 @@ struct Groups {
 impl Groups {
     /// Replaces each key by its slot. Returns a slot that differs within a group.
     fn rewrite(&self, expr: &mut Expr) -> Result<(), Slot> {
-        if let Some((slot, _)) = self.keys.iter().find(|it| it.1 == *expr) {
+        if let Some((slot, _)) = self.keys.iter().find(|(_, key)| *key == *expr) {
             (expr.kind, expr.operands) = (Kind::Slot(*slot), Vec::new());
             return Ok(());
         }
         match expr.as_slot() {
             Some(slot) if slot >= self.first_slot && !self.readable.contains(&slot) => Err(slot),
-            _ => expr.operands.iter_mut().try_for_each(|it| self.rewrite(it)),
+            _ => expr.operands.iter_mut().try_for_each(|operand| self.rewrite(operand)),
         }
     }
 }
@@ -52,13 +52,13 @@ impl Binder {
                     Self::result_column(key, (columns, &select.targets), "GROUP BY")?
                 };
                 let key = named.map_or_else(
-                    || self.in_clause(Clause::GroupBy, |it| it.expr(key)),
+                    || self.in_clause(Clause::GroupBy, |binder| binder.expr(key)),
                     |at| Ok(columns[at].1.clone()),
                 )?;
-                if self.scope().aggregates.iter().any(|it| key.uses(|slot| slot == it.slot)) {
+                if self.scope().aggregates.iter().any(|call| key.uses(|slot| slot == call.slot)) {
                     fail!(Grouping, "aggregate functions are not allowed in GROUP BY");
                 }
-                if self.scope().window_slots().any(|it| key.uses(|slot| slot == it)) {
+                if self.scope().window_slots().any(|window| key.uses(|slot| slot == window)) {
                     fail!(Windowing, "window functions are not allowed in GROUP BY");
                 }
                 key.ty.check_comparable().map(|()| key)
@@ -76,7 +76,7 @@ impl Binder {
         let early = self
             .scope()
             .sets
-            .extract_if(.., |(set, _)| keys.iter().any(|key| key.uses(|it| it == *set)))
+            .extract_if(.., |(set, _)| keys.iter().any(|key| key.uses(|slot| slot == *set)))
             .collect();
         let (input, first_slot, mut stored) =
             (self.expand(input, early), self.scope().first_slot, Vec::new());
@@ -90,34 +90,38 @@ impl Binder {
             .relations
             .iter()
             .filter(|relation| relation.has_key_in(&slots))
-            .flat_map(|it| &it.columns)
-            .filter_map(|it| it.1.as_slot());
+            .flat_map(|relation| &relation.columns)
+            .filter_map(|(_, column)| column.as_slot());
         let readable = determined
-            .chain(calls.iter().map(|it| it.slot))
-            .chain(scope.sets.iter().map(|it| it.0))
+            .chain(calls.iter().map(|call| call.slot))
+            .chain(scope.sets.iter().map(|(slot, _)| *slot))
             .chain(scope.window_slots())
             .collect();
-        let keys =
-            slots.iter().copied().zip(keys).filter(|it| it.1.as_constant().is_none()).collect();
+        let keys = slots
+            .iter()
+            .copied()
+            .zip(keys)
+            .filter(|(_, key)| key.as_constant().is_none())
+            .collect();
         let groups = Groups { keys, first_slot, readable };
         let mut having = Expr::test(ast::Form::And, having);
         let rewritten = columns
             .iter_mut()
-            .map(|it| &mut it.1)
+            .map(|(_, column)| column)
             .chain([&mut having])
             .chain(scope.windows.iter_mut().flat_map(Window::exprs_mut))
-            .chain(scope.sets.iter_mut().flat_map(|it| &mut it.1.operands))
-            .try_for_each(|it| groups.rewrite(it));
+            .chain(scope.sets.iter_mut().flat_map(|(_, call)| &mut call.operands))
+            .try_for_each(|expr| groups.rewrite(expr));
         if let Err(slot) = rewritten {
             let found = scope
                 .relations
                 .iter()
-                .flat_map(|it| &it.columns)
-                .find(|it| it.1.as_slot() == Some(slot));
+                .flat_map(|relation| &relation.columns)
+                .find(|(_, column)| column.as_slot() == Some(slot));
             fail!(
                 Grouping,
                 "column \"{}\" must appear in the GROUP BY clause or in an aggregate",
-                found.map_or("?column?", |it| &it.0)
+                found.map_or("?column?", |(name, _)| name)
             );
         }
         Ok(Node::Aggregate { input: Box::new(input.project(stored)), keys: slots, calls }

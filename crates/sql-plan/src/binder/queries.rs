@@ -24,35 +24,37 @@ pub(super) struct Rows {
 impl Binder {
     /// `lock` is that of an enclosing query.
     pub(super) fn query(&mut self, query: &ast::Query, lock: Option<Lock>) -> Result<Rows> {
-        self.in_scope(|it| {
-            it.with(&query.with)?;
+        self.in_scope(|binder| {
+            binder.with(&query.with)?;
             let mut rows = match &query.body {
-                Body::Select(select) => it.select(select, query, lock)?,
-                Body::Values(_) if query.locks.is_empty() => it.order_result(query)?,
+                Body::Select(select) => binder.select(select, query, lock)?,
+                Body::Values(_) if query.locks.is_empty() => binder.order_result(query)?,
                 Body::Set { .. } if query.locks.is_empty() && lock.is_none() => {
-                    it.order_result(query)?
+                    binder.order_result(query)?
                 }
                 _ => fail!(
                     NotSupported,
                     "a locking clause is not allowed with VALUES or a set operation"
                 ),
             };
-            let skipped = std::mem::take(&mut it.scope().skipped);
+            let skipped = std::mem::take(&mut binder.scope().skipped);
             if !skipped.is_empty() {
                 rows.node = Node::SkipLocked(Box::new(rows.node), skipped);
             }
             // Volatile functions also run for the rows that `OFFSET` skips.
             let mut stored = Vec::new();
-            for (_, column) in
-                rows.columns.iter_mut().filter(|it| query.offset.is_some() && it.1.is_volatile())
+            for (_, column) in rows
+                .columns
+                .iter_mut()
+                .filter(|(_, column)| query.offset.is_some() && column.is_volatile())
             {
-                it.store(column, 0, &mut stored)?;
+                binder.store(column, 0, &mut stored)?;
             }
             rows.node = rows.node.project(stored);
             if query.limit.is_some() || query.offset.is_some() {
                 let bounds = Box::new([
-                    it.bound(query.limit.as_ref(), Clause::Limit)?,
-                    it.bound(query.offset.as_ref(), Clause::Offset)?,
+                    binder.bound(query.limit.as_ref(), Clause::Limit)?,
+                    binder.bound(query.offset.as_ref(), Clause::Offset)?,
                 ]);
                 rows.node = Node::Limit { input: Box::new(rows.node), bounds };
             }
@@ -68,7 +70,7 @@ impl Binder {
 
     pub(super) fn without_variables(&mut self, expr: &ast::Expr, clause: Clause) -> Result<Expr> {
         let (bound, first_slot) =
-            (self.in_clause(clause, |it| it.expr(expr))?, self.scope().first_slot);
+            (self.in_clause(clause, |binder| binder.expr(expr))?, self.scope().first_slot);
         if bound.uses(|slot| slot >= first_slot) {
             fail!(InvalidColumnReference, "argument of {clause} must not contain variables");
         }
@@ -82,7 +84,7 @@ impl Binder {
         first_slot: Slot,
         stored: &mut Vec<(Slot, Expr)>,
     ) -> Result<Slot> {
-        if let Some(slot) = expr.as_slot().filter(|it| *it >= first_slot) {
+        if let Some(slot) = expr.as_slot().filter(|slot| *slot >= first_slot) {
             return Ok(slot);
         }
         let (value, slot) = (self.known(expr.clone())?, self.new_slots(1).start);
@@ -101,7 +103,7 @@ impl Binder {
         let slots = rows
             .columns
             .iter_mut()
-            .map(|it| self.store(&mut it.1, first_slot, &mut stored))
+            .map(|(_, column)| self.store(column, first_slot, &mut stored))
             .collect::<Result<_>>()?;
         Ok((Rows { node: rows.node.project(stored), ..rows }, slots))
     }
@@ -120,7 +122,8 @@ impl Binder {
         }
         let node = self.from(None, &select.from, &query.locks, lock)?;
         self.name_windows(&select.windows)?;
-        let mut columns = self.in_clause(Clause::Select, |it| it.targets(&select.targets))?;
+        let mut columns =
+            self.in_clause(Clause::Select, |binder| binder.targets(&select.targets))?;
         let node = node.filter(self.conditions(select.filter.as_ref(), Clause::Where)?);
         let (count, having) =
             (columns.len(), self.conditions(select.having.as_ref(), Clause::Having)?);
@@ -158,7 +161,7 @@ impl Binder {
         }
         let mut rows = Rows { node: self.expand(node, sets), columns };
         if select.is_distinct {
-            rows.columns.iter().try_for_each(|it| it.1.ty.check_comparable())?;
+            rows.columns.iter().try_for_each(|(_, column)| column.ty.check_comparable())?;
             let first_slot = self.scope().first_slot;
             let (Rows { node, columns }, slots) = self.store_all(rows, first_slot)?;
             rows = Rows { node: Node::Distinct(Box::new(node), slots), columns };
@@ -176,11 +179,11 @@ impl Binder {
         let keys = select
             .distinct_on
             .iter()
-            .map(|it| self.sort_column(it, &select.targets, (columns, count)));
+            .map(|key| self.sort_column(key, &select.targets, (columns, count)));
         let keys: Vec<_> = keys.collect::<Result<_>>()?;
         for &key in &keys {
-            let first = order.iter().take_while(|it| keys.contains(&it.0));
-            if first.clone().any(|it| it.0 == key) {
+            let first = order.iter().take_while(|(position, _)| keys.contains(position));
+            if first.clone().any(|(position, _)| *position == key) {
                 continue;
             }
             if first.count() < order.len() {
@@ -225,15 +228,17 @@ impl Binder {
             }
             ast::Expr::Column(parts, _)
                 if let [name] = &parts[..]
-                    && let Some(at) = columns.iter().position(|it| it.0 == *name) =>
+                    && let Some(at) = columns.iter().position(|(own, _)| *own == *name) =>
             {
-                if columns.iter().any(|it| it.0 == *name && it.1 != columns[at].1) {
+                if columns.iter().any(|(own, column)| *own == *name && *column != columns[at].1) {
                     fail!(AmbiguousColumn, "{clause} \"{name}\" is ambiguous");
                 }
                 Ok(Some(at))
             }
             // Subqueries are equal only by their syntax. A star would shift the positions.
-            _ if targets.len() == columns.len() => Ok(targets.iter().position(|it| it.0 == *expr)),
+            _ if targets.len() == columns.len() => {
+                Ok(targets.iter().position(|(target, _)| *target == *expr))
+            }
             _ => Ok(None),
         }
     }
@@ -262,8 +267,8 @@ impl Binder {
         if let Some(at) = Self::result_column(key, (&columns[..count], targets), "ORDER BY")? {
             return Ok(at);
         }
-        let key = self.in_clause(Clause::OrderBy, |it| it.expr(key))?;
-        let at = columns.iter().position(|it| it.1 == key).unwrap_or(columns.len());
+        let key = self.in_clause(Clause::OrderBy, |binder| binder.expr(key))?;
+        let at = columns.iter().position(|(_, column)| *column == key).unwrap_or(columns.len());
         columns.extend((at == columns.len()).then(|| (String::new(), key)));
         Ok(at)
     }
@@ -299,7 +304,9 @@ impl Binder {
     fn order_result(&mut self, query: &ast::Query) -> Result<Rows> {
         let mut rows = match &query.body {
             Body::Values(rows) => self
-                .in_clause(Clause::Values, |it| rows.iter().map(|row| it.exprs(row)).collect())
+                .in_clause(Clause::Values, |binder| {
+                    rows.iter().map(|row| binder.exprs(row)).collect()
+                })
                 .and_then(|rows| self.values(rows))?,
             Body::Set { operator, is_all, sides } => {
                 let sides = [self.query(&sides[0], None)?, self.query(&sides[1], None)?];
@@ -385,7 +392,9 @@ impl Binder {
             })
             .collect::<Result<_>>()?;
         let sides = [left, right].map(|side| {
-            side.node.project(slots.clone().zip(side.columns.into_iter().map(|it| it.1)).collect())
+            side.node.project(
+                slots.clone().zip(side.columns.into_iter().map(|(_, column)| column)).collect(),
+            )
         });
         Ok(Rows {
             node: Node::Set { operator, is_all, sides: Box::new(sides), slots, work_table },
@@ -399,7 +408,7 @@ impl Binder {
             self.ctes.push(NamedCte { name: alias.name.clone(), ..NamedCte::default() });
         }
         for (at, (alias, query)) in with.queries.iter().enumerate() {
-            if with.queries[..at].iter().any(|it| it.0.name == alias.name) {
+            if with.queries[..at].iter().any(|(earlier, _)| earlier.name == alias.name) {
                 fail!(
                     DuplicateAlias,
                     "WITH query name \"{}\" specified more than once",
@@ -424,16 +433,16 @@ impl Binder {
 
     fn cte_query(&mut self, alias: &Alias, query: &ast::Query, is_recursive: bool) -> Result<()> {
         let first_slot = self.next_slot();
-        let ((rows, columns), needs) = self.with_needs(|it| {
+        let ((rows, columns), needs) = self.with_needs(|binder| {
             // It runs once, however often it is read.
-            it.loops -= 1;
+            binder.loops -= 1;
             let rows = if is_recursive {
-                it.in_scope(|it| it.recursive(alias, query))
+                binder.in_scope(|binder| binder.recursive(alias, query))
             } else {
-                it.query(query, None)
+                binder.query(query, None)
             }?;
-            it.loops += 1;
-            it.store_all(rows, first_slot)
+            binder.loops += 1;
+            binder.store_all(rows, first_slot)
         })?;
         let is_correlated = !needs.is_empty();
         let cte = Cte { node: Some(rows.node), columns, is_shared: false, is_correlated };
@@ -480,16 +489,16 @@ impl Binder {
         // All that reads the work table reads this slot, and so counts as correlated.
         let needs = self.new_slots(1).collect();
         self.name_cte(alias, Cte::default(), left.columns.clone(), needs)?;
-        let (right, _) = self.with_needs(|it| it.query(&sides[1], None))?;
-        let work_table = self.ctes.pop().filter(|it| it.uses > 0);
-        if work_table.as_ref().is_some_and(|it| it.uses > 1) {
+        let (right, _) = self.with_needs(|binder| binder.query(&sides[1], None))?;
+        let work_table = self.ctes.pop().filter(|cte| cte.uses > 0);
+        if work_table.as_ref().is_some_and(|cte| cte.uses > 1) {
             fail!(
                 InvalidRecursion,
                 "recursive reference to query \"{}\" must not appear more than once",
                 alias.name
             );
         }
-        let work_table = work_table.and_then(|it| it.number);
+        let work_table = work_table.and_then(|cte| cte.number);
         if let Some(number) = work_table
             && !allows_recursion(&right.node, number)
         {
@@ -517,5 +526,5 @@ fn allows_recursion(node: &Node, work_table: usize) -> bool {
         Node::Aggregate { calls, .. } if !calls.is_empty() => &[],
         _ => node.inputs(),
     };
-    inputs.iter().any(|it| allows_recursion(it, work_table))
+    inputs.iter().any(|input| allows_recursion(input, work_table))
 }

@@ -130,7 +130,8 @@ impl Binder {
             return;
         }
         let slots = Vec::from_iter(keys.iter().filter_map(Expr::as_slot));
-        let relations = self.scope().relations.iter().filter(|it| it.has_key_in(&slots));
+        let relations =
+            self.scope().relations.iter().filter(|relation| relation.has_key_in(&slots));
         let determined = Vec::from_iter(relations.flat_map(qualified_columns));
         let restatement = self.restatement.as_mut().expect("it was checked");
         let mut text = String::new();

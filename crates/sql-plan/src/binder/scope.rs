@@ -121,10 +121,10 @@ impl Relation {
     pub(super) fn of_table(table: &Object, first_slot: Slot, catalog: &Catalog) -> Self {
         let columns = table
             .live_columns()
-            .map(|(at, it)| (it.name.clone(), value_of(it, first_slot + at, catalog)));
+            .map(|(at, column)| (column.name.clone(), value_of(column, first_slot + at, catalog)));
         let key = table
             .primary_key()
-            .filter(|it| it.is_valid && it.has_unique_entries())
+            .filter(|key| key.is_valid && key.has_unique_entries())
             .into_iter()
             .flat_map(Index::columns)
             .map(|at| first_slot + at);
@@ -155,7 +155,7 @@ impl Scope {
     }
 
     pub(super) fn window_slots(&self) -> impl Iterator<Item = Slot> {
-        self.windows.iter().flat_map(|it| &it.calls).map(|it| it.slot)
+        self.windows.iter().flat_map(|window| &window.calls).map(|call| call.slot)
     }
 
     pub(super) fn columns(&self) -> impl Iterator<Item = &Named> {
@@ -163,12 +163,16 @@ impl Scope {
     }
 
     pub(super) fn find(&self, name: &str) -> Result<Option<&Named>> {
-        find(self.columns().chain(self.visible().iter().flat_map(|it| &it.hidden)), name)
+        find(
+            self.columns().chain(self.visible().iter().flat_map(|relation| &relation.hidden)),
+            name,
+        )
     }
 
     pub(super) fn add(&mut self, relation: Relation) -> Result<()> {
-        let collides = |it: &Relation| {
-            it.name == relation.name && it.schema.zip(relation.schema).is_none_or(|(a, b)| a == b)
+        let collides = |other: &Relation| {
+            other.name == relation.name
+                && other.schema.zip(relation.schema).is_none_or(|(a, b)| a == b)
         };
         if let Some(name) = &relation.name
             && self.relations[self.first_rival..].iter().any(collides)
@@ -182,14 +186,14 @@ impl Scope {
 
 /// Returns the columns that `*` stands for.
 pub(super) fn unqualified(relations: &[Relation]) -> impl Iterator<Item = &Named> {
-    relations.iter().filter(|it| !it.is_joined).flat_map(|it| &it.columns)
+    relations.iter().filter(|relation| !relation.is_joined).flat_map(|relation| &relation.columns)
 }
 
 pub(super) fn find<'a>(
     columns: impl IntoIterator<Item = &'a Named>,
     name: &str,
 ) -> Result<Option<&'a Named>> {
-    let mut found = columns.into_iter().filter(|it| it.0 == name);
+    let mut found = columns.into_iter().filter(|(own, _)| *own == name);
     match (found.next(), found.next()) {
         (first, None) => Ok(first),
         _ => fail!(AmbiguousColumn, "column reference \"{name}\" is ambiguous"),

@@ -194,7 +194,7 @@ impl Binder {
         let bound = bind(self)?;
         self.loops -= 1;
         let mut needs: Vec<_> =
-            self.references[start..].iter().copied().filter(|it| *it < first_slot).collect();
+            self.references[start..].iter().copied().filter(|slot| *slot < first_slot).collect();
         needs.sort_unstable();
         needs.dedup();
         Ok((bound, needs))
@@ -250,19 +250,19 @@ impl Binder {
     pub(super) fn qualified(&self, parts: &[String]) -> Result<&Relation> {
         let (name, path) = parts.split_last().expect("the name is qualified");
         // The table of a stored definition may have moved to another schema.
-        let named = self.relations.iter().filter(|NamedObject { name: it, .. }| {
-            it.name == *name && (it.schema.is_none() || it.schema.as_ref() == path.last())
+        let named = self.relations.iter().filter(|NamedObject { name: own, .. }| {
+            own.name == *name && (own.schema.is_none() || own.schema.as_ref() == path.last())
         });
         let moved = named
-            .max_by_key(|it| it.name.schema.is_some())
+            .max_by_key(|known| known.name.schema.is_some())
             .filter(|_| matches!(self.parts, Parts::Stored(_)))
-            .and_then(|it| self.namespace.catalog.get(it.id));
-        let schema = path
-            .last()
-            .map(|it| moved.map(|it| it.schema).or_else(|| self.namespace.catalog.schema(it)));
-        let is_meant = |it: &&Relation| {
-            it.name.as_ref() == Some(name)
-                && schema.is_none_or(|id| id.is_some() && id == it.schema)
+            .and_then(|known| self.namespace.catalog.get(known.id));
+        let schema = path.last().map(|schema| {
+            moved.map(|object| object.schema).or_else(|| self.namespace.catalog.schema(schema))
+        });
+        let is_meant = |relation: &&Relation| {
+            relation.name.as_ref() == Some(name)
+                && schema.is_none_or(|id| id.is_some() && id == relation.schema)
         };
         match self.scopes.iter().rev().flat_map(Scope::visible).find(is_meant) {
             _ if path.len() > 1 => unsupported("a column with the name of its database"),
@@ -280,9 +280,9 @@ impl Binder {
                 .rev()
                 .find_map(|scope| scope.find(name).transpose())
                 .transpose()?,
-            _ => self
-                .qualified(table)
-                .and_then(|it| super::scope::find(it.columns.iter().chain(&it.hidden), name))?,
+            _ => self.qualified(table).and_then(|relation| {
+                super::scope::find(relation.columns.iter().chain(&relation.hidden), name)
+            })?,
         };
         match found.cloned() {
             Some(column) => self.refer(&column),
@@ -311,7 +311,7 @@ impl Binder {
         } else {
             self.qualified(table)?.columns.clone()
         };
-        columns.iter().try_for_each(|it| self.refer(it).map(drop)).map(|()| columns)
+        columns.iter().try_for_each(|column| self.refer(column).map(drop)).map(|()| columns)
     }
 
     /// Counts the memory of some parts of the plan, before they are built.

@@ -97,7 +97,7 @@ pub fn bind_over_keys(text: &str, types: &[Type], namespace: &Namespace) -> Resu
         .zip(0..)
         .map(|(ty, at)| (format!("k{at}"), Expr::slot(at, *ty, Modifier::NONE)));
     binder.name_cte(&alias, Cte::default(), columns.collect(), Vec::new())?;
-    binder.plan.action = binder.statement(&parse(text, |it| it.statements())?[0].0)?;
+    binder.plan.action = binder.statement(&parse(text, |parser| parser.statements())?[0].0)?;
     finish(&mut binder.plan, namespace);
     Ok(binder.plan)
 }
@@ -203,8 +203,10 @@ impl Binder {
         if arguments.len() != prepared.types.len() {
             fail!(Syntax, "wrong number of parameters for prepared statement");
         }
-        let arguments = self.in_clause(Clause::Execute, |it| it.exprs(arguments))?;
-        if arguments.iter().any(|it| it.is_volatile() || it.size() > MAX_ARGUMENT_NODES)
+        let arguments = self.in_clause(Clause::Execute, |binder| binder.exprs(arguments))?;
+        if arguments
+            .iter()
+            .any(|argument| argument.is_volatile() || argument.size() > MAX_ARGUMENT_NODES)
             || !self.plan.subqueries.is_empty()
         {
             return unsupported("a volatile or large argument of EXECUTE, or a subquery in one,");
@@ -212,7 +214,7 @@ impl Binder {
         let typed = arguments
             .into_iter()
             .zip(&prepared.types)
-            .map(|(it, ty)| self.argument(it, *ty, "EXECUTE"));
+            .map(|(argument, ty)| self.argument(argument, *ty, "EXECUTE"));
         self.arguments = typed.collect::<Result<_>>()?;
         self.statement(&prepared.syntax)
     }
@@ -221,7 +223,7 @@ impl Binder {
         self.plan.origins = columns.iter().map(|(_, value)| self.origins.of(value)).collect();
         let (described, exprs) = columns
             .into_iter()
-            .map(|(name, expr)| self.known(expr).map(|it| (described(&name, &it), it)))
+            .map(|(name, expr)| self.known(expr).map(|known| (described(&name, &known), known)))
             .collect::<Result<_>>()?;
         self.plan.columns = Some(described);
         Ok(exprs)

@@ -31,7 +31,7 @@ impl Binder {
         if clause == Clause::Definition {
             fail!(NotSupported, "cannot use subquery in {clause}");
         }
-        let (mut rows, needs) = self.with_needs(|it| it.query(query, None))?;
+        let (mut rows, needs) = self.with_needs(|binder| binder.query(query, None))?;
         for (_, column) in &mut rows.columns {
             *column = self.known(column.clone())?;
         }
@@ -43,7 +43,7 @@ impl Binder {
         self.plan.subqueries.push(subquery);
         Expr::new(
             Kind::Subquery(self.plan.subqueries.len() - 1),
-            needs.iter().map(|it| Expr::slot(*it, Type::Void, Modifier::NONE)).collect(),
+            needs.iter().map(|slot| Expr::slot(*slot, Type::Void, Modifier::NONE)).collect(),
             ty,
         )
         .collated(collation)

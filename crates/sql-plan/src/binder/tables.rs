@@ -32,13 +32,13 @@ pub(super) fn bind_indexes(
         let predicate = index
             .predicate
             .as_ref()
-            .map(|it| bind_definition(namespace, table, it, Role::Condition));
+            .map(|predicate| bind_definition(namespace, table, predicate, Role::Condition));
         let mut bound = BoundIndex {
             is_of_other_style: false,
             keys: index.keys.iter().map(key).collect::<Result<_>>()?,
             predicate: predicate.transpose()?.map(Expr::conjuncts).unwrap_or_default(),
         };
-        bound.exprs_mut().for_each(|it| it.shift_slots(first_slot));
+        bound.exprs_mut().for_each(|expr| expr.shift_slots(first_slot));
         if !namespace.style.has_default_formats() {
             let depends = bound.exprs_mut().any(|expr| expr.depends_on(&namespace.style));
             bound.is_of_other_style = depends;
@@ -50,17 +50,18 @@ pub(super) fn bind_indexes(
 
 /// Binds the generated columns, the checks and the indexes of a table.
 pub fn bind_target(namespace: &Namespace, table: &Rc<Object>) -> Result<Target> {
-    let generated =
-        table.live_columns().filter(|it| it.1.is_generated).filter_map(|(at, column)| {
+    let generated = table.live_columns().filter(|(_, column)| column.is_generated).filter_map(
+        |(at, column)| {
             Some(
                 bind_definition(namespace, table, column.default.as_ref()?, Role::Value(column))
-                    .map(|it| (at, it)),
+                    .map(|value| (at, value)),
             )
-        });
+        },
+    );
     let checks = table
         .checks
         .iter()
-        .map(|it| bind_definition(namespace, table, &it.condition, Role::Condition));
+        .map(|check| bind_definition(namespace, table, &check.condition, Role::Condition));
     Ok(Target {
         table: Table { object: table.clone(), catalog: namespace.catalog.clone() },
         generated: generated.collect::<Result<_>>()?,
@@ -89,11 +90,11 @@ pub fn bind_rewrite(
     let (row, slots) = (values.collect::<Result<_>>()?, binder.new_slots(new.columns.len()));
     let mut write = binder.write_of(new, source, slots, Some(row))?;
     for (condition, _) in
-        write.target.checks.iter_mut().zip(&new.checks).filter(|it| !it.1.is_valid)
+        write.target.checks.iter_mut().zip(&new.checks).filter(|(_, check)| !check.is_valid)
     {
         *condition = Expr::constant(true, condition.ty);
     }
-    write.target.generated.retain(|it| it.0 >= old.columns.len());
+    write.target.generated.retain(|(position, _)| *position >= old.columns.len());
     binder.plan.action = Action::Write(Box::new(write));
     finish(&mut binder.plan, namespace);
     Ok(binder.plan)

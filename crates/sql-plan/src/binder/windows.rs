@@ -29,7 +29,7 @@ impl<'a> Clauses<'a> {
             frame: window.frame.as_ref(),
         };
         let Some(name) = &window.base else { return Ok(own) };
-        let Some(at) = named.iter().position(|it| it.0 == *name) else {
+        let Some(at) = named.iter().position(|(own, _)| *own == *name) else {
             fail!(UndefinedObject, "window \"{name}\" does not exist")
         };
         let base = Self::of(&named[at].1, &named[..at])?;
@@ -47,7 +47,7 @@ impl Binder {
     pub(super) fn name_windows(&mut self, named: &[(String, Rc<ast::Window>)]) -> Result<()> {
         for (at, (name, window)) in named.iter().enumerate() {
             self.count_relation()?;
-            if named[..at].iter().any(|it| it.0 == *name) {
+            if named[..at].iter().any(|(earlier, _)| *earlier == *name) {
                 fail!(Windowing, "window \"{name}\" is already defined");
             }
             Clauses::of(window, &named[..at])?;
@@ -66,13 +66,13 @@ impl Binder {
         }
         let named = self.scope().named_windows.clone();
         let clauses = Clauses::of(window, &named)?;
-        let new = self.in_clause(Clause::Window, |it| it.window_of(syntax, &clauses))?;
+        let new = self.in_clause(Clause::Window, |binder| binder.window_of(syntax, &clauses))?;
         let WindowCall { slot, callee, arguments, .. } = &new.calls[0];
         let column = Expr::slot(*slot, callee.result, Modifier::NONE)
             .collated(Expr::common_collation(arguments));
         let windows = &mut self.scope().windows;
-        let is_same = |it: &&mut Window| {
-            (&it.partition, &it.order, &it.directions)
+        let is_same = |known: &&mut Window| {
+            (&known.partition, &known.order, &known.directions)
                 == (&new.partition, &new.order, &new.directions)
         };
         match windows.iter_mut().find(is_same) {
@@ -101,11 +101,11 @@ impl Binder {
             }
         }
         let mut key =
-            |expr| self.expr(expr).and_then(|it| it.ty.check_comparable().and(self.known(it)));
+            |expr| self.expr(expr).and_then(|key| key.ty.check_comparable().and(self.known(key)));
         let mut window = Window {
             partition: clauses.partition.iter().map(&mut key).collect::<Result<_>>()?,
-            order: clauses.order.iter().map(|it| key(&it.0)).collect::<Result<_>>()?,
-            directions: clauses.order.iter().map(|it| it.1).collect(),
+            order: clauses.order.iter().map(|(expr, _)| key(expr)).collect::<Result<_>>()?,
+            directions: clauses.order.iter().map(|(_, direction)| *direction).collect(),
             calls: Vec::new(),
         };
         let usual = (FrameUnit::Range, [(Edge::First, None), (Edge::Current, None)]);

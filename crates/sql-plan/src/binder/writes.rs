@@ -40,7 +40,7 @@ impl Binder {
     }
 
     pub(super) fn cte_write(&mut self, alias: &ast::Alias, syntax: &ast::Write) -> Result<()> {
-        let (mut write, mut columns) = self.in_scope(|it| it.write(syntax))?;
+        let (mut write, mut columns) = self.in_scope(|binder| binder.write(syntax))?;
         for (_, column) in &mut columns {
             *column = self.known(column.clone())?;
             write.returning.push(column.clone());
@@ -69,7 +69,7 @@ impl Binder {
                 write.on_conflict = insert
                     .on_conflict
                     .as_ref()
-                    .map(|it| self.on_conflict(&table, it, &write.slots))
+                    .map(|clause| self.on_conflict(&table, clause, &write.slots))
                     .transpose()?;
                 write
             }
@@ -93,7 +93,7 @@ impl Binder {
                 Write { has_old_rows: true, ..self.write_of(&table, source, slots, new_row)? }
             }
         };
-        Ok((write, self.in_clause(Clause::Returning, |it| it.targets(&syntax.returning))?))
+        Ok((write, self.in_clause(Clause::Returning, |binder| binder.targets(&syntax.returning))?))
     }
 
     pub(super) fn write_of(
@@ -117,7 +117,7 @@ impl Binder {
     /// Returns the positions of some columns, or of all.
     pub(super) fn listed(table: &Object, names: &[String]) -> Result<Vec<usize>> {
         if names.is_empty() {
-            return Ok(table.live_columns().map(|it| it.0).collect());
+            return Ok(table.live_columns().map(|(position, _)| position).collect());
         }
         let position = |(at, name): (usize, &String)| {
             if names[..at].contains(name) {
@@ -178,7 +178,11 @@ impl Binder {
                 // Its values and the defaults are evaluated in the order of the table.
                 1 => Rows {
                     node: Node::default(),
-                    columns: rows.remove(0).into_iter().map(|it| (String::new(), it)).collect(),
+                    columns: rows
+                        .remove(0)
+                        .into_iter()
+                        .map(|value| (String::new(), value))
+                        .collect(),
                 },
                 _ => self.values(rows)?,
             }
@@ -223,7 +227,7 @@ impl Binder {
             (ast::Expr::Default, _) => return unsupported("DEFAULT for a part of a column"),
             _ => {}
         }
-        let bound = self.in_clause(clause, |it| it.expr(value))?;
+        let bound = self.in_clause(clause, |binder| binder.expr(value))?;
         check_identity(column, overrides_identity).and_then(|()| self.assign(bound, column))
     }
 
@@ -238,7 +242,7 @@ impl Binder {
             .columns
             .iter()
             .enumerate()
-            .map(|(at, column)| match listed.iter().position(|it| *it == at) {
+            .map(|(at, column)| match listed.iter().position(|position| *position == at) {
                 Some(given) => self.assign(rows.columns[given].1.clone(), column),
                 None => self.default(column),
             })
@@ -258,11 +262,11 @@ impl Binder {
             .columns
             .iter()
             .zip(slots.clone())
-            .map(|(it, slot)| {
-                if it.is_dropped {
-                    Expr::constant(Value::Null, it.ty)
+            .map(|(column, slot)| {
+                if column.is_dropped {
+                    Expr::constant(Value::Null, column.ty)
                 } else {
-                    Expr::slot(slot, it.ty, it.modifier)
+                    Expr::slot(slot, column.ty, column.modifier)
                 }
             })
             .collect();
@@ -307,7 +311,7 @@ impl Binder {
         })?;
         let predicate = self.conditions(clause.predicate.as_ref(), Clause::OnConflict)?;
         let bound = bind_indexes(&self.namespace, table, slots.start)?;
-        let has_all = |all: &[Expr], some: &[Expr]| some.iter().all(|it| all.contains(it));
+        let has_all = |all: &[Expr], some: &[Expr]| some.iter().all(|expr| all.contains(expr));
         let arbiters = Vec::from_iter((0..bound.len()).filter(|at| {
             let (index, bound) = (&table.indexes[*at], &bound[*at]);
             let fits = has_all(&columns, &bound.keys)

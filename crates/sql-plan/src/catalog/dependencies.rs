@@ -29,7 +29,7 @@ impl Object {
         let (own, column, mut all) =
             (Item::Object(self.id), |at| Item::Column(self.id, at), Vec::new());
         let mut add = |item, on, is_automatic| all.push(Dependency { item, on, is_automatic });
-        let is_own = |it| matches!(it, Item::Object(id) | Item::Column(id, _) if id == self.id);
+        let is_own = |item| matches!(item, Item::Object(id) | Item::Column(id, _) if id == self.id);
         add(own, Item::Object(self.schema), false);
         if let Body::View(query) = &self.body {
             query.needs().for_each(|on| add(own, on, false));
@@ -37,29 +37,35 @@ impl Object {
         if let Some(owner) = self.sequence().and_then(|sequence| sequence.owner) {
             add(own, Item::Column(owner.object, owner.position), true);
         }
-        for (at, it) in self.live_columns() {
+        for (at, own_column) in self.live_columns() {
             add(column(at), own, true);
             add(Item::Default(self.id, at), column(at), true);
-            if let Some((user, id)) = self.user_of_type(at).zip(it.data_type().descriptor()) {
+            if let Some((user, id)) = self.user_of_type(at).zip(own_column.data_type().descriptor())
+            {
                 add(user, Item::Object(id), false);
             }
-            let user = if it.is_generated { column(at) } else { Item::Default(self.id, at) };
-            it.default.iter().flat_map(Definition::needs).for_each(|on| add(user, on, false));
+            let user =
+                if own_column.is_generated { column(at) } else { Item::Default(self.id, at) };
+            own_column
+                .default
+                .iter()
+                .flat_map(Definition::needs)
+                .for_each(|on| add(user, on, false));
         }
-        for it in &self.indexes {
-            add(Item::Object(it.id), Item::Constraint(it.id), true);
-            add(Item::Constraint(it.id), Item::Object(it.id), true);
-            let columns = it.columns().chain(it.included.iter().copied());
-            for on in columns.map(column).chain(it.definitions().flat_map(Definition::needs)) {
-                add(Item::Object(it.id), on, is_own(on));
+        for index in &self.indexes {
+            add(Item::Object(index.id), Item::Constraint(index.id), true);
+            add(Item::Constraint(index.id), Item::Object(index.id), true);
+            let columns = index.columns().chain(index.included.iter().copied());
+            for on in columns.map(column).chain(index.definitions().flat_map(Definition::needs)) {
+                add(Item::Object(index.id), on, is_own(on));
             }
         }
-        for it in &self.checks {
-            it.condition.needs().for_each(|on| add(Item::Constraint(it.id), on, is_own(on)));
+        for check in &self.checks {
+            check.condition.needs().for_each(|on| add(Item::Constraint(check.id), on, is_own(on)));
         }
-        for it in &self.foreign_keys {
-            it.columns.iter().for_each(|at| add(Item::Constraint(it.id), column(*at), true));
-            add(Item::Constraint(it.id), Item::Object(it.parent_index), false);
+        for key in &self.foreign_keys {
+            key.columns.iter().for_each(|at| add(Item::Constraint(key.id), column(*at), true));
+            add(Item::Constraint(key.id), Item::Object(key.parent_index), false);
         }
         all
     }
@@ -75,7 +81,7 @@ impl Object {
 
     /// Returns true if it or one of its parts depends on an item.
     pub fn uses(&self, item: Item) -> bool {
-        self.dependencies().iter().any(|it| it.on == item)
+        self.dependencies().iter().any(|dependency| dependency.on == item)
     }
 }
 
@@ -129,10 +135,13 @@ impl Catalog {
     /// Returns some items with all that are dropped with them.
     pub fn with_dependents(&self, items: &[Item], cascades: bool) -> BTreeSet<Item> {
         let mut dependents = BTreeMap::<_, Vec<_>>::new();
-        let all =
-            self.objects().filter(|it| !it.is_system()).flat_map(|it| self.dependencies_of(it));
-        all.filter(|it| cascades || it.is_automatic)
-            .for_each(|it| dependents.entry(it.on).or_default().push(it.item));
+        let all = self
+            .objects()
+            .filter(|object| !object.is_system())
+            .flat_map(|object| self.dependencies_of(object));
+        all.filter(|dependency| cascades || dependency.is_automatic).for_each(|dependency| {
+            dependents.entry(dependency.on).or_default().push(dependency.item)
+        });
         let (mut found, mut pending) = (BTreeSet::new(), items.to_vec());
         while let Some(item) = pending.pop() {
             found.insert(item);

@@ -42,7 +42,8 @@ impl Namespace {
         {
             return Ok(ty.into());
         }
-        let found = self.find(name)?.and_then(|id| self.catalog.get(id).filter(|it| it.id == id));
+        let found =
+            self.find(name)?.and_then(|id| self.catalog.get(id).filter(|object| object.id == id));
         match found {
             Some(object) if let Some(ty) = object.as_data_type() => Ok(ty),
             Some(object) if object.is_system() => unsupported(format_args!("the type {name}")),

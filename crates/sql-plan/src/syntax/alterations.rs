@@ -152,9 +152,9 @@ impl Parser<'_> {
                 ColumnChange::Type { name, collation, using: self.after("using", Self::expr_text)? }
             }
             _ if let Some(change) = self.default_or_nulls()? => change,
-            _ if self.eat("add generated") => {
-                self.identity().map(|it| ColumnChange::AddIdentity(it.0, it.1))?
-            }
+            _ if self.eat("add generated") => self
+                .identity()
+                .map(|(identity, options)| ColumnChange::AddIdentity(identity, options))?,
             _ if self.eat("drop identity") => {
                 ColumnChange::DropIdentity { may_be_absent: self.eat("if exists") }
             }

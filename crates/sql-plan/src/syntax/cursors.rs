@@ -61,7 +61,7 @@ impl Parser<'_> {
                 let count = if self.eat("all") {
                     Some(i32::MAX)
                 } else {
-                    self.attempt(|it| Ok(it.number().ok()))?
+                    self.attempt(|parser| Ok(parser.number().ok()))?
                 };
                 Movement::Rows(sign * i64::from(count.unwrap_or(1)))
             }

@@ -133,7 +133,7 @@ impl Parser<'_> {
     fn lock(&mut self) -> Result<Ddl> {
         self.eat("table");
         let tables = self.list(Self::table_name)?;
-        let weak = ["access share", "row share", "row exclusive"].map(|it| (it, false));
+        let weak = ["access share", "row share", "row exclusive"].map(|mode| (mode, false));
         let strong = [
             "share update exclusive",
             "share row exclusive",
@@ -141,9 +141,10 @@ impl Parser<'_> {
             "exclusive",
             "access exclusive",
         ];
-        let mode = |it: &mut Self| {
-            let is_exclusive = it.one_of(&[&weak[..], &strong.map(|it| (it, true))].concat())?;
-            it.expect("mode").map(|()| is_exclusive)
+        let mode = |parser: &mut Self| {
+            let is_exclusive =
+                parser.one_of(&[&weak[..], &strong.map(|mode| (mode, true))].concat())?;
+            parser.expect("mode").map(|()| is_exclusive)
         };
         let is_exclusive = self.after("in", mode)?.unwrap_or(true);
         self.refuse("LOCK", &["nowait"]).map(|()| Ddl::Lock { tables, is_exclusive })
@@ -235,7 +236,9 @@ impl Parser<'_> {
         while ["full", "freeze", "verbose", "analyze", "analyse"].iter().any(|word| self.eat(word))
         {
         }
-        let table = |it: &mut Self| it.name().and_then(|name| it.optional_columns().map(|_| name));
+        let table = |parser: &mut Self| {
+            parser.name().and_then(|name| parser.optional_columns().map(|_| name))
+        };
         Ok(Ddl::Hint(if self.is_at_end() { Vec::new() } else { self.list(table)? }))
     }
 
@@ -252,7 +255,9 @@ impl Parser<'_> {
         let name = (may_exist || self.peek() != "on").then(|| self.identifier()).transpose()?;
         self.expect("on")?;
         let table = self.table_name()?;
-        if let Some(method) = self.after("using", Self::identifier)?.filter(|it| it != "btree") {
+        if let Some(method) =
+            self.after("using", Self::identifier)?.filter(|method| method != "btree")
+        {
             return unsupported(format_args!("the index method {method}"));
         }
         let keys = self.tuple(Self::index_key)?;
@@ -295,9 +300,9 @@ impl Parser<'_> {
 
     /// Returns false if no option comes next.
     pub(super) fn sequence_option(&mut self, options: &mut SequenceOptions) -> Result<bool> {
-        let number = |it: &mut Self| {
-            _ = it.eat("with") || it.eat("by");
-            it.number()
+        let number = |parser: &mut Self| {
+            _ = parser.eat("with") || parser.eat("by");
+            parser.number()
         };
         let is_repeated = match self.peek() {
             _ if self.eat("as") => options.ty.replace(self.type_name()?).is_some(),
@@ -317,7 +322,7 @@ impl Parser<'_> {
                 options.owner.replace(Some(self.table_and_column()?)).is_some()
             }
             _ if self.eat("restart") => {
-                options.restart.replace(self.attempt(|it| Ok(number(it).ok()))?).is_some()
+                options.restart.replace(self.attempt(|parser| Ok(number(parser).ok()))?).is_some()
             }
             _ => return Ok(false),
         };

@@ -67,11 +67,11 @@ impl Parser<'_> {
 
     /// Parses an expression whose operators all bind more tightly than `least`.
     pub(super) fn above(&mut self, least: Precedence) -> Result<Expr> {
-        self.nested(|it| {
-            let mut left = it.prefixed()?;
-            while it.precedence() > least {
-                it.deepen()?;
-                left = it.infix(left)?;
+        self.nested(|parser| {
+            let mut left = parser.prefixed()?;
+            while parser.precedence() > least {
+                parser.deepen()?;
+                left = parser.infix(left)?;
             }
             Ok(left)
         })
@@ -500,7 +500,7 @@ impl Parser<'_> {
             "greatest" => Expr::Form(Form::Greatest, self.tuple(Self::expr)?),
             "least" => Expr::Form(Form::Least, self.tuple(Self::expr)?),
             "cast" | "nullif" | "extract" | "position" | "substring" | "overlay" | "trim"
-            | "normalize" => self.parenthesized(|it| it.special_arguments(word))?,
+            | "normalize" => self.parenthesized(|parser| parser.special_arguments(word))?,
             _ if matches!(word, "grouping" | "treat") || word.starts_with("xml") => {
                 return unsupported(word.to_uppercase());
             }
@@ -523,7 +523,7 @@ impl Parser<'_> {
 
     /// Parses the arguments of a function that has keywords between them.
     fn special_arguments(&mut self, name: &str) -> Result<Expr> {
-        let second = |it: &mut Self, word| it.expect(word).and_then(|()| it.expr());
+        let second = |parser: &mut Self, word| parser.expect(word).and_then(|()| parser.expr());
         Ok(match name {
             "cast" => {
                 let operand = Box::new(self.expr()?);

@@ -64,13 +64,15 @@ pub fn normalized(text: &str) -> String {
     let mut out = String::with_capacity(text.len().min(MAX_BYTES));
     while out.len() < MAX_BYTES && lexer.skip_space().is_ok() {
         let start = text.len() - lexer.rest.len();
-        let Some(kind) = lexer.token().ok().filter(|it| *it != Kind::End) else { break };
+        let Some(kind) = lexer.token().ok().filter(|kind| *kind != Kind::End) else { break };
         out.extend((start > end && end > 0).then_some(' '));
         end = text.len() - lexer.rest.len();
         if matches!(kind, Kind::Number | Kind::String(_) | Kind::Bits(_)) {
             // Signs and the lengths of lists do not tell statements apart.
-            let before =
-                out.strip_suffix('-').filter(|it| it.ends_with([' ', '(', '='])).unwrap_or(&out);
+            let before = out
+                .strip_suffix('-')
+                .filter(|before| before.ends_with([' ', '(', '=']))
+                .unwrap_or(&out);
             out.truncate(before.trim_end().strip_suffix("?,").unwrap_or(before).len());
             out.push('?');
         } else {
@@ -218,8 +220,10 @@ impl<'a> Lexer<'a> {
             fail!(Syntax, "operator too long")
         };
         let is_standard = self.rest[..length].iter().all(|byte| b"+-*/<>=".contains(byte));
-        let signs =
-            self.rest[1..length].iter().rev().take_while(|it| is_standard && b"+-".contains(it));
+        let signs = self.rest[1..length]
+            .iter()
+            .rev()
+            .take_while(|byte| is_standard && b"+-".contains(byte));
         Ok(self.take(length - signs.count()))
     }
 
@@ -242,7 +246,7 @@ impl<'a> Lexer<'a> {
                     // Two strings on different lines are one.
                     self.rest = rest;
                     let has_newline =
-                        self.take_while(|it| it.is_ascii_whitespace()).contains(&b'\n');
+                        self.take_while(|byte| byte.is_ascii_whitespace()).contains(&b'\n');
                     if quote != b'\'' || !has_newline || self.rest.split_off_first() != Some(&quote)
                     {
                         self.rest = rest;
@@ -298,8 +302,10 @@ impl<'a> Lexer<'a> {
     }
 
     fn dollar_quoted(&mut self) -> Result<String> {
-        let name_bytes =
-            self.rest[1..].iter().take_while(|it| is_letter(**it) || it.is_ascii_digit()).count();
+        let name_bytes = self.rest[1..]
+            .iter()
+            .take_while(|byte| is_letter(**byte) || byte.is_ascii_digit())
+            .count();
         if self.rest.get(name_bytes + 1) != Some(&b'$') {
             fail!(Syntax, "syntax error at or near \"$\"");
         }

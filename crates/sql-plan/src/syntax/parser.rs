@@ -59,7 +59,7 @@ impl<'a> Parser<'a> {
                     {
                         *is_query = ") union intersect except order limit offset fetch for"
                             .split(' ')
-                            .any(|it| it == next);
+                            .any(|word| word == next);
                     }
                 }
                 _ => {}
@@ -193,7 +193,7 @@ impl<'a> Parser<'a> {
 
     /// Parses a list in parentheses.
     pub(super) fn tuple<T>(&mut self, rule: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
-        self.parenthesized(|it| it.list(rule))
+        self.parenthesized(|parser| parser.list(rule))
     }
 
     pub(super) fn optional_tuple<T>(&mut self, rule: fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {

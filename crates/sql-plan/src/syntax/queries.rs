@@ -39,7 +39,7 @@ const AFTER_TARGETS: [&str; 19] = [
 
 impl Parser<'_> {
     pub fn query(&mut self) -> Result<Query> {
-        self.nested(|it| it.with().and_then(|with| it.query_after(with)))
+        self.nested(|parser| parser.with().and_then(|with| parser.query_after(with)))
     }
 
     pub(super) fn query_or_write(&mut self) -> Result<Statement> {
@@ -56,11 +56,11 @@ impl Parser<'_> {
             return Ok(With::default());
         }
         let is_recursive = self.eat("recursive");
-        let queries = self.list(|it| {
-            let alias = Alias { name: it.identifier()?, columns: it.optional_columns()? };
-            it.expect("as")?;
-            _ = it.eat("materialized") || it.eat("not materialized");
-            Ok((alias, it.parenthesized(Self::query_or_write_in_with)?))
+        let queries = self.list(|parser| {
+            let alias = Alias { name: parser.identifier()?, columns: parser.optional_columns()? };
+            parser.expect("as")?;
+            _ = parser.eat("materialized") || parser.eat("not materialized");
+            Ok((alias, parser.parenthesized(Self::query_or_write_in_with)?))
         })?;
         Ok(With { is_recursive, queries })
     }
@@ -75,8 +75,8 @@ impl Parser<'_> {
     }
 
     fn query_after(&mut self, with: With) -> Result<Query> {
-        let intersection = |it: &mut Self| {
-            it.set_operations(&[("intersect", SetOperator::Intersect)], Self::simple_query)
+        let intersection = |parser: &mut Self| {
+            parser.set_operations(&[("intersect", SetOperator::Intersect)], Self::simple_query)
         };
         let mut query = self.set_operations(
             &[("union", SetOperator::Union), ("except", SetOperator::Except)],
@@ -149,7 +149,7 @@ impl Parser<'_> {
         if self.eat("select") {
             Ok(Body::Select(Box::new(self.select()?)).into())
         } else if self.eat("values") {
-            Ok(Body::Values(self.list(|it| it.tuple(Self::expr))?).into())
+            Ok(Body::Values(self.list(|parser| parser.tuple(Self::expr))?).into())
         } else if self.eat("table") {
             let star = Expr::Star(Vec::new(), self.place_of_last(1));
             Ok(Self::select_from(self.table_name()?, vec![star]))
@@ -276,14 +276,14 @@ impl Parser<'_> {
     }
 
     fn joined_item(&mut self) -> Result<FromItem> {
-        self.nested(|it| {
-            let mut left = it.simple_item()?;
+        self.nested(|parser| {
+            let mut left = parser.simple_item()?;
             while matches!(
-                it.peek(),
+                parser.peek(),
                 "join" | "cross" | "natural" | "inner" | "left" | "right" | "full"
             ) {
-                it.deepen()?;
-                left = FromItem { source: it.join(left)?, alias: None };
+                parser.deepen()?;
+                left = FromItem { source: parser.join(left)?, alias: None };
             }
             Ok(left)
         })

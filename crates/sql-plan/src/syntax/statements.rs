@@ -29,7 +29,7 @@ impl Parser<'_> {
         let mut statements = Vec::new();
         loop {
             if !self.is_at_end() {
-                statements.push(self.with_text(|it| it.nested(Self::statement))?);
+                statements.push(self.with_text(|parser| parser.nested(Self::statement))?);
             }
             if !self.eat(";") {
                 return Ok(statements);
@@ -94,8 +94,9 @@ impl Parser<'_> {
             self.refuse("a transaction", &["prepared"])?;
             _ = self.eat("work") || self.eat("transaction");
         }
-        let name_or_all =
-            |it: &mut Self| (!it.eat("all") && !it.eat("*")).then(|| it.identifier()).transpose();
+        let name_or_all = |parser: &mut Self| {
+            (!parser.eat("all") && !parser.eat("*")).then(|| parser.identifier()).transpose()
+        };
         Ok(Some(match word {
             "begin" => ("BEGIN", Control::Begin(self.transaction_modes("")?)),
             "start" if self.eat("transaction") => {

@@ -130,7 +130,9 @@ impl Parser<'_> {
 
     fn column_value(&mut self) -> Result<ColumnValue> {
         if self.next() == "default" {
-            return Ok(ColumnValue::Default(self.with_text(|it| it.above(Precedence::Is))?.1));
+            return Ok(ColumnValue::Default(
+                self.with_text(|parser| parser.above(Precedence::Is))?.1,
+            ));
         }
         match self.after("always as (", Self::expr_text)? {
             Some(text) => self.expect(") stored").map(|()| ColumnValue::Generated(text)),
@@ -161,10 +163,10 @@ impl Parser<'_> {
 
     /// A constraint of a column has no list of columns.
     fn rule(&mut self, column: Option<&String>) -> Result<Rule> {
-        let columns = |it: &mut Self| {
-            column.map_or_else(|| it.tuple(Self::identifier), |it| Ok(vec![it.clone()]))
+        let columns = |parser: &mut Self| {
+            column.map_or_else(|| parser.tuple(Self::identifier), |parser| Ok(vec![parser.clone()]))
         };
-        if let Some(text) = self.after("check", |it| it.parenthesized(Self::expr_text))? {
+        if let Some(text) = self.after("check", |parser| parser.parenthesized(Self::expr_text))? {
             self.refuse("a check", &["no inherit", "not valid no inherit"])?;
             return Ok(Rule::Check(text));
         }
@@ -172,7 +174,7 @@ impl Parser<'_> {
             if column.is_none() {
                 self.expect("foreign key")?;
             }
-            return columns(self).and_then(|it| self.reference(it)).map(Rule::Foreign);
+            return columns(self).and_then(|columns| self.reference(columns)).map(Rule::Foreign);
         };
         let has_equal_nulls = !is_primary && self.has_equal_nulls();
         if column.is_none() {

@@ -119,7 +119,10 @@ impl Parser<'_> {
     /// Parses the name of a collation, which must be the order of bytes. Returns its OID.
     pub(super) fn collation(&mut self) -> Result<u32> {
         let name = self.name()?.name;
-        let found = COLLATIONS.iter().find(|it| it.0 == name);
-        found.map_or_else(|| unsupported(format_args!("the collation \"{name}\"")), |it| Ok(it.1))
+        let found = COLLATIONS.iter().find(|(known, _)| *known == name);
+        found.map_or_else(
+            || unsupported(format_args!("the collation \"{name}\"")),
+            |(_, oid)| Ok(*oid),
+        )
     }
 }

@@ -34,7 +34,10 @@ impl Parser<'_> {
             is_reference: false,
             partition: self.list_after("partition by", Self::expr)?,
             order: self.order_by()?,
-            frame: self.choose(&UNITS).map(|unit| self.frame().map(|it| (unit, it))).transpose()?,
+            frame: self
+                .choose(&UNITS)
+                .map(|unit| self.frame().map(|bounds| (unit, bounds)))
+                .transpose()?,
         })
     }
 
