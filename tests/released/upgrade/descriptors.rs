@@ -96,6 +96,19 @@ fn released_engine_works_until_a_database_has_a_new_feature() {
         }
         assert!(connect(engine.address, "postgres").await.is_err());
         assert_eq!([count(&new, "notes").await, count(&new, "log").await], [1, 300]);
-        open(engine.address, "other").await.batch_execute("CREATE TABLE t ()").await.unwrap();
+
+        // A value can have the same effect.
+        let (old, new) = (open(engine.address, "other").await, open(node_address, "other").await);
+        old.batch_execute("CREATE TABLE t (a numeric); INSERT INTO t VALUES (1)").await.unwrap();
+        new.batch_execute("INSERT INTO t VALUES ('NaN')").await.unwrap();
+        assert!(old.batch_execute("DELETE FROM t").await.is_err());
+
+        // A new database serves both until an index needs the rules of Unicode.
+        new.batch_execute("CREATE DATABASE later").await.unwrap();
+        let (old, new) = (open(engine.address, "later").await, open(node_address, "later").await);
+        old.batch_execute("CREATE TABLE t (a text); INSERT INTO t VALUES ('Ä')").await.unwrap();
+        new.batch_execute("CREATE INDEX ON t (lower(a))").await.unwrap();
+        assert!(old.batch_execute("INSERT INTO t VALUES ('Ö')").await.is_err());
+        assert_eq!(count(&new, "t WHERE lower(a) IN ('ä', 'ö')").await, 1);
     });
 }
