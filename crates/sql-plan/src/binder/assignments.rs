@@ -23,7 +23,7 @@ use crate::{
 /// Returns the position of each target's column. Only the parts of a column may be named twice.
 pub(super) fn positions<'a>(
     table: &Object,
-    targets: impl Iterator<Item = &'a Assigned> + Clone,
+    targets: &(impl Iterator<Item = &'a Assigned> + Clone),
     repeated: impl Fn(&str) -> Result<usize>,
 ) -> Result<Vec<usize>> {
     // Each part of one column adds a level to its expression.

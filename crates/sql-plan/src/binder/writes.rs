@@ -135,7 +135,7 @@ impl Binder {
             |name: &str| fail!(DuplicateColumn, "column \"{name}\" specified more than once");
         let mut listed = match &insert.columns[..] {
             [] => Self::listed(table, &[])?,
-            targets => positions(table, targets.iter(), repeated)?,
+            targets => positions(table, &targets.iter(), repeated)?,
         };
         let mut targets = Vec::with_capacity(listed.len());
         for (number, position) in listed.iter().enumerate() {
@@ -271,7 +271,7 @@ impl Binder {
             })
             .collect();
         let repeated = |name: &str| fail!(Syntax, "multiple assignments to same column \"{name}\"");
-        let positions = positions(table, assignments.iter().map(|(target, _)| target), repeated)?;
+        let positions = positions(table, &assignments.iter().map(|(target, _)| target), repeated)?;
         for ((Assigned { path, .. }, value), position) in assignments.iter().zip(&positions) {
             let target = self.target_at(&table.columns[*position], path)?;
             let value = self.value(value, &target, false, Clause::Update)?;

@@ -140,7 +140,7 @@ impl Catalog {
             .filter(|object| !object.is_system())
             .flat_map(|object| self.dependencies_of(object));
         all.filter(|dependency| cascades || dependency.is_automatic).for_each(|dependency| {
-            dependents.entry(dependency.on).or_default().push(dependency.item)
+            dependents.entry(dependency.on).or_default().push(dependency.item);
         });
         let (mut found, mut pending) = (BTreeSet::new(), items.to_vec());
         while let Some(item) = pending.pop() {

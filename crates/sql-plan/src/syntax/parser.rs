@@ -329,7 +329,5 @@ impl<'a> Parser<'a> {
 fn unsupported_feature(word: &str) -> Option<String> {
     const CLAUSES: &str = "compression concurrently cycle deferrable exclude inherits initially of \
         partition search tablesample tablespace";
-    Some(match word {
-        _ => CLAUSES.split(' ').find(|clause| *clause == word)?.to_uppercase(),
-    })
+    CLAUSES.split(' ').find(|clause| *clause == word).map(str::to_uppercase)
 }

@@ -66,6 +66,7 @@ fn write_binary(value: &Value, _: Type, out: &mut Vec<u8>) {
     out.put_i32(-east_s as i32);
 }
 
+#[expect(clippy::needless_pass_by_value, reason = "each declaration has this signature")]
 fn fit(value: Value, _: Type, Modifier(precision): Modifier, _: Coercion) -> Result<Value> {
     let time = ZonedTime::unpack(value.int());
     let local_us = clock::round(time.local_us, precision).expect("it is at most a day");

@@ -85,7 +85,7 @@ impl Definer<'_, '_> {
                 fail!(DatatypeMismatch, "collations are not supported by type {ty}")
             }
             (Some(named), own @ 1..) if named != own && self.keeps_hints() => {
-                key.collation = Some(named)
+                key.collation = Some(named);
             }
             _ => {}
         }

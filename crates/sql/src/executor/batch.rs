@@ -262,7 +262,7 @@ impl<'a> Batch<'a> {
                 Box::pin(transaction.admit(feature)).await?;
             }
             if !batch.doubtful.is_empty() {
-                batch.remove_doubtful(transaction).await?;
+                Box::pin(batch.remove_doubtful(transaction)).await?;
             }
             batch.unique.retain(|(_, key, _)| !batch.writes[key].1);
         }

@@ -104,9 +104,11 @@ impl Execution<'_> {
             }
             Effect::DatabaseRight => {
                 let store = self.transaction.borrow().store.clone();
-                Ok(has_database_right(call, &store.described_databases().await?)?.into())
+                Ok(has_database_right(call, &Box::pin(store.described_databases()).await?)?.into())
             }
-            Effect::DatabaseSize => effects.once(key, self.database_size(&arguments[0])).await,
+            Effect::DatabaseSize => {
+                effects.once(key, Box::pin(self.database_size(&arguments[0]))).await
+            }
             Effect::ShowExpression => descriptions::expression(self.namespace, arguments),
             Effect::ShowIndex => descriptions::index(self.namespace, arguments),
             Effect::ShowConstraint => descriptions::constraint(self.namespace, arguments),

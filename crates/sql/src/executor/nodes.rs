@@ -30,7 +30,8 @@ impl Execution<'_> {
                 }
                 Ok(())
             }),
-            Node::Scan(scan) => Box::pin(self.scan(scan, demand)),
+            Node::Scan(scan) if scan.is_by_key() => Box::pin(self.scan_keys(scan)),
+            Node::Scan(scan) => Box::pin(self.scan_spans(scan, demand)),
             Node::System(table, slots, lookup) => {
                 Box::pin(self.system_table(table, slots, lookup.as_deref()))
             }

@@ -20,20 +20,21 @@ use super::execution::{Demand, Execution, Grouped};
 use crate::store::{Pair, of_client};
 
 impl Execution<'_> {
-    pub(super) async fn scan(&self, scan: &Scan, demand: Demand) -> Result<()> {
-        let mut page_rows = demand.rows.clamp(1, MAX_PAGE_ROWS as usize);
-        if scan.is_by_key() {
-            for keys in self.keys(scan).await?.chunks(MAX_PAGE_ROWS as usize) {
-                let rows = if let Some(rows) = self.prefetched(scan, keys) {
-                    rows
-                } else {
-                    let values = self.transaction.borrow_mut().get_many(keys, scan.lock).await?;
-                    self.rows_of_keys(scan, keys, &mut values.into_iter()).await?
-                };
-                self.emit_rows(scan, rows.into_iter().flatten()).await?;
-            }
-            return Ok(());
+    pub(super) async fn scan_keys(&self, scan: &Scan) -> Result<()> {
+        for keys in self.keys(scan).await?.chunks(MAX_PAGE_ROWS as usize) {
+            let rows = if let Some(rows) = self.prefetched(scan, keys) {
+                rows
+            } else {
+                let values = self.transaction.borrow_mut().get_many(keys, scan.lock).await?;
+                self.rows_of_keys(scan, keys, &mut values.into_iter()).await?
+            };
+            self.emit_rows(scan, rows.into_iter().flatten()).await?;
         }
+        Ok(())
+    }
+
+    pub(super) async fn scan_spans(&self, scan: &Scan, demand: Demand) -> Result<()> {
+        let mut page_rows = demand.rows.clamp(1, MAX_PAGE_ROWS as usize);
         for mut cursor in self.cursors(scan).await? {
             while !cursor.has_ended() {
                 let page = self

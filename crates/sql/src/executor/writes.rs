@@ -125,12 +125,8 @@ impl Execution<'_> {
             }
         }
         for rows in proposed.chunks(CONFLICT_ROWS) {
-            self.upsert(
-                &mut changes,
-                write.on_conflict.as_ref().expect("it has proposed rows"),
-                rows,
-            )
-            .await?;
+            let clause = write.on_conflict.as_ref().expect("it has proposed rows");
+            Box::pin(self.upsert(&mut changes, clause, rows)).await?;
         }
         changes.memory.keep();
         Ok((changes.count, changes.returned))

@@ -93,7 +93,7 @@ impl Counters {
             let is_busy = block.reserved_at.is_some_and(|at| environment.now() - at < SHORT_TIME);
             let size = if is_busy { MAX_BLOCK.min(2 * block.size) } else { 1.max(block.size / 2) };
             *block = Block {
-                left: reserve(client, key, size).await?,
+                left: Box::pin(reserve(client, key, size)).await?,
                 size,
                 reserved_at: Some(environment.now()),
                 tag: environment.random_u64() as u32,

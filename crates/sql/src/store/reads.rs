@@ -145,26 +145,25 @@ impl Transaction {
                     .await
                     .map_err(of_client)
             }
-            _ => {
-                let (tx, mut values) = (self.locking().await?, Vec::new());
-                for key in keys {
-                    values.push(match policy {
-                        WaitPolicy::NoWait => {
-                            tx.try_get_for_update(key.clone()).await.map_err(of_client)?
-                        }
-                        _ => tx
-                            .scan(key.clone()..=key.clone())
-                            .without_locks()
-                            .all()
-                            .await
-                            .map_err(of_client)?
-                            .pop()
-                            .map(|it| it.1),
-                    });
-                }
-                Ok(values)
-            }
+            _ => Box::pin(self.get_without_waiting(keys, policy)).await,
         }
+    }
+
+    async fn get_without_waiting(
+        &mut self,
+        keys: &[Bytes],
+        policy: WaitPolicy,
+    ) -> Result<Vec<Option<Bytes>>> {
+        let (tx, mut values) = (self.locking().await?, Vec::new());
+        for key in keys {
+            values.push(if policy == WaitPolicy::NoWait {
+                tx.try_get_for_update(key.clone()).await.map_err(of_client)?
+            } else {
+                let scan = tx.scan(key.clone()..=key.clone()).without_locks();
+                scan.all().await.map_err(of_client)?.pop().map(|(_, value)| value)
+            });
+        }
+        Ok(values)
     }
 
     /// Returns the values of `shared`, followed by those of `exclusive`.
