@@ -5,9 +5,9 @@
 //! measure: each part of a session that grows reports to [`check_growth`].
 //!
 //! Invariants:
-//! - Only a part that holds more than [`SMALL_BYTES`] is refused. So short statements, commits and
+//! - Only a part that holds more than `SMALL_BYTES` is refused. So short statements, commits and
 //!   the statements that free memory go on while the budget is used up.
-//! - Such parts grow by at most [`STEP_BYTES`] and one value between two measurements of a thread.
+//! - Such parts grow by at most `STEP_BYTES` and one value between two measurements of a thread.
 
 use std::cell::Cell;
 

@@ -1,6 +1,6 @@
 //! The tables and views of `pg_catalog` and `information_schema`.
 //!
-//! A table is one [declaration](declaration::system_table), which gives each column its value. Its
+//! A table is one declaration, which gives each column its value. Its
 //! rows are computed from the descriptors and from the declarations of types and functions, once
 //! for each statement that reads it. A view is a query in `views.sql`.
 //!

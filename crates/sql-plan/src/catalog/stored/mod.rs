@@ -6,8 +6,8 @@
 //! - A descriptor stays readable for an older program until it needs a field that the program
 //!   lacks.
 //!
-//! So a database keeps the [format of release 4](release_4) as long as that can hold all its
-//! descriptors and values, and then changes to the [tagged format](tagged) for good.
+//! So a database keeps the format of release 4 as long as that can hold all its
+//! descriptors and values, and then changes to the tagged format for good.
 
 mod release_4;
 mod tagged;
