@@ -1,8 +1,8 @@
 //! The faults that the checks of a run must catch, each with a seed that does.
 //!
-//! The tests replay each seed. A change of the simulator or of the shard may turn a seed into
-//! another run: `palisade sim --planted all`, of a build with the feature `planted-faults`,
-//! searches the seeds again.
+//! A change of the simulator, of the shard or of SQL may turn a seed into another run. The tests
+//! then search for another one, and so does `palisade sim --planted all` of a build with the
+//! feature `planted-faults`.
 
 use std::{
     num::NonZero,
@@ -532,15 +532,15 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
     fault("sql-ignored-settings", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredSettings)),
-    fault("sql-unfenced-commit", "advisory lock", 78, |p| sql(p, SqlFault::UnfencedCommit)),
+    fault("sql-unfenced-commit", "advisory lock", 9, |p| sql(p, SqlFault::UnfencedCommit)),
     fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 0, |p| sql(p, SqlFault::WriteWithoutReplay)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 7, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-unlocked-build", "", 78, |p| sql(p, SqlFault::UnlockedBuild)),
     fault("sql-repeated-commit", SQL_ORDER, 2, |p| sql(p, SqlFault::RepeatedCommit)),
     fault("sql-unbound-session", "after a restore", 12, |p| sql(p, SqlFault::UnboundSession)),
-    fault("sql-lock-never-expires", "SQL works again", 4, |p| {
+    fault("sql-lock-never-expires", "SQL works again", 3, |p| {
         *p = Parameters::draw_sql(p.seed);
         p.reaper_fault = Planted::new(ReaperFault::NoScan);
     }),

@@ -1,39 +1,37 @@
 //! Proves that the simulator's checks can fail: each fault that is planted on purpose violates an
-//! invariant, at the seed that is recorded with it.
+//! invariant at some seed.
 
 use std::{num::NonZero, thread};
 
 use palisade_replication::Planted;
 use palisade_shard::{StorageFault, TestFault};
-use palisade_simulator::{PLANTED_FAULTS, PlantedFault, simulate_storage, simulate_time};
+use palisade_simulator::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault, simulate_storage, simulate_time};
 use palisade_timekeeping::TimeFault;
 
-/// Returns why a fault is not caught, or `None` if it is.
-fn missed(fault: &PlantedFault) -> Option<String> {
-    let PlantedFault { name, seed, .. } = fault;
-    match fault.run(*seed) {
-        None => Some(format!("{name}: not caught at seed {seed}")),
-        Some(failure) if fault.is_caught(&failure) => None,
-        Some(failure) => Some(format!("{name}: caught as {}", failure.violation)),
-    }
-}
-
+/// A recorded seed only shortens the search. It can't be required, because any change of the
+/// requests that a statement of SQL sends turns that seed into another run.
 #[test]
 #[ignore = "the step `planted` of the gate"]
-fn planted_faults_are_detected_at_recorded_seeds() {
+fn planted_faults_are_detected() {
     let threads = thread::available_parallelism().map_or(1, NonZero::get);
-    let part = |first: usize| {
+    let missed_in_part = |first: usize| {
         let faults = PLANTED_FAULTS.iter().skip(first).step_by(threads);
-        faults.filter_map(missed).collect::<Vec<_>>()
+        faults.filter(|fault| !is_detected(fault)).map(|fault| fault.name).collect::<Vec<_>>()
     };
-    let all_missed: Vec<_> = thread::scope(|scope| {
-        let parts: Vec<_> = (0..threads).map(|first| scope.spawn(move || part(first))).collect();
+    let missed: Vec<_> = thread::scope(|scope| {
+        let parts: Vec<_> =
+            (0..threads).map(|first| scope.spawn(move || missed_in_part(first))).collect();
         parts.into_iter().flat_map(|part| part.join().expect("runs catch panics")).collect()
     });
-    assert!(
-        all_missed.is_empty(),
-        "run `palisade sim --planted all` for new seeds: {all_missed:#?}"
-    );
+    assert!(missed.is_empty(), "not caught within {MAX_SEEDS} seeds: {missed:?}");
+}
+
+fn is_detected(fault: &PlantedFault) -> bool {
+    let Some((seed, _)) = fault.search() else { return false };
+    if seed != fault.seed {
+        println!("{}: record seed {seed} in place of {}, to save time", fault.name, fault.seed);
+    }
+    true
 }
 
 /// Each invariant of the storage has a fault that violates it: see `docs/design/tables.md`.
