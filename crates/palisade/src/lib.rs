@@ -45,6 +45,7 @@
 //!
 //! The features `embedded` and `remote` are on by default, and each can stand alone. `serde` adds
 //! structs in tables. `backup`, `mergeable`, `recipes` and `sql` each add the module of that name.
+//! `icu` adds the collations of languages to SQL.
 //!
 //! A program that builds with this release builds with all later ones.
 #![warn(clippy::missing_errors_doc, clippy::missing_panics_doc)]

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use palisade_sql_values::{
+    collation::Collation,
     error::{Result, unsupported},
     functions::{Function, Operator},
     keywords::quote_identifier,
@@ -14,7 +15,7 @@ use crate::{
     catalog::{DataType, Namespace, SYSTEM_SCHEMA},
     functions::{self, Procedure},
     missing::{self, Missing},
-    syntax::{ast::COLLATIONS, parse},
+    syntax::parse,
 };
 
 impl Context for Namespace {
@@ -70,10 +71,9 @@ impl Context for Namespace {
     fn object_name(&self, alias: Type, id: Oid) -> Result<Option<String>> {
         Ok(match alias {
             Type::Regclass => self.shortest_name(id),
-            Type::Regcollation => COLLATIONS
-                .iter()
-                .find(|(_, oid)| *oid == id)
-                .map(|(name, _)| quote_identifier(name)),
+            Type::Regcollation => {
+                Collation::with_oid(id).map(|found| quote_identifier(&found.name()))
+            }
             Type::Regnamespace => self.catalog.schema_name(id).map(quote_identifier),
             Type::Regoper => operator(id).map(|(_, Operator { symbol, .. })| {
                 let is_overloaded = functions::with_symbol(symbol).len() > 1;
@@ -179,8 +179,8 @@ impl Namespace {
 
     fn collation_id(&self, text: &str) -> Result<Oid> {
         let name = Self::parse_name(text)?;
-        match COLLATIONS.iter().find(|(known, _)| *known == name.name) {
-            Some((_, oid)) if self.is_builtin(&name)? => Ok(*oid),
+        match Collation::named(&name.name) {
+            Some(collation) if self.is_builtin(&name)? => Ok(collation.oid()),
             _ => fail!(UndefinedObject, "collation \"{name}\" does not exist"),
         }
     }

@@ -127,6 +127,8 @@ codes! {
     InvalidObjectDefinition "42P17",
     IndeterminateType "42P18",
     InvalidRecursion "42P19",
+    CollationMismatch "42P21",
+    IndeterminateCollation "42P22",
     Windowing "42P20",
     InsufficientResources "53000",
     DiskFull "53100",

@@ -1,8 +1,8 @@
 //! The types and the functions of SQL, without a catalog and without I/O.
 //!
 //! ```text
-//! error, limits, memory ── characters, decimal, json, time ── types ── rows
-//!                                                               └───── functions
+//! error, limits, memory ── characters, collation, decimal, json, time
+//!     ── types ── rows ── linguistic ── functions
 //! ```
 //!
 //! A type is one [declaration](types::Declaration), and so is a [function](functions::Function).
@@ -19,6 +19,7 @@
 pub mod error;
 
 pub mod characters;
+pub mod collation;
 pub mod decimal;
 pub mod encoding;
 pub mod functions;
@@ -26,6 +27,7 @@ pub mod integer_encoding;
 mod json;
 pub mod keywords;
 pub mod limits;
+pub mod linguistic;
 pub mod memory;
 pub mod rows;
 mod templates;

@@ -89,6 +89,7 @@ const TRANSCRIPTS: &[&str] = &[
     "zoned_times",
     "unicode",
     "domains",
+    "collations",
     "composites",
     "deferrable_keys",
     "storage",

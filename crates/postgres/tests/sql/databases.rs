@@ -52,6 +52,18 @@ fn locale_decides_which_characters_have_a_case() {
 }
 
 #[test]
+fn collations_of_later_versions_work_and_record_their_version() {
+    let port = server();
+    Wire::connect(port, "postgres").ask("CREATE DATABASE plain LOCALE 'C'");
+    let mut wire = Wire::connect(port, "plain");
+    let query = "SELECT 'ä' < 'b' COLLATE unicode, upper('ä' COLLATE pg_c_utf8), upper('ä')";
+    assert_eq!(wire.ask(query), "t|Ä|ä");
+    let versions = "SELECT count(*) FROM pg_collation \
+                    WHERE collversion = pg_collation_actual_version(oid) AND collname = 'unicode'";
+    assert_eq!(wire.ask(versions), "1");
+}
+
+#[test]
 fn size_of_a_database_grows_with_its_rows() {
     let mut wire = Wire::fresh(server(), "shop");
     wire.ask("CREATE TABLE t AS SELECT repeat('x', 100000) AS a");

@@ -147,3 +147,21 @@ fn clauses_without_an_effect_leave_a_database_of_release_4_as_it_is() {
     assert_eq!(Wire::connect(port, "postgres").ask(statements), "off");
     assert_eq!(formats_and_guards(&client).0[0], 2);
 }
+
+#[test]
+fn column_with_the_collation_of_a_language_changes_the_format() {
+    let (port, client) = server_of_release_4();
+    let mut wire = Wire::connect(port, "postgres");
+    wire.ask("CREATE TABLE t (a text COLLATE \"C\"); INSERT INTO t VALUES ('b'), ('ä')");
+    assert_eq!(wire.ask("SELECT a FROM t ORDER BY a COLLATE \"de-x-icu\""), "ä b");
+    assert_eq!(formats_and_guards(&client).0, [2; 2]);
+
+    wire.ask("ALTER TABLE t ALTER a TYPE text COLLATE \"de-x-icu\"");
+    assert_eq!(formats_and_guards(&client).0, [3; 3]);
+    assert_eq!(Wire::connect(port, "postgres").ask("SELECT a FROM t ORDER BY a"), "ä b");
+
+    let version = "SELECT collversion IS NULL FROM pg_collation WHERE collname = 'de-x-icu'";
+    assert_eq!(wire.ask(version), "t");
+    wire.ask("ALTER DATABASE postgres REFRESH COLLATION VERSION");
+    assert_eq!(wire.ask(version), "f");
+}

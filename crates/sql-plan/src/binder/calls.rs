@@ -1,7 +1,6 @@
 //! Calls of operators, functions and aggregates.
 
 use palisade_sql_values::{
-    characters::CharacterRules,
     error::{Code, Result, unsupported},
     functions::{
         Aggregate, Body, Callee, Column, Effect, Function, Notation, Parameter, ParameterType,
@@ -15,7 +14,7 @@ use crate::{
     catalog::{DataType, INFORMATION_SCHEMA, SYSTEM_SCHEMA},
     functions,
     missing::{self, Missing},
-    plan::{AggregateCall, Collation, Expr, Kind},
+    plan::{AggregateCall, Expr, Kind},
     syntax::ast,
 };
 
@@ -117,22 +116,13 @@ impl Binder {
         }
         let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
         let mut callee = spelling.callee(&types)?;
-        self.choose_rules(&mut callee, Expr::common_collation(&arguments));
+        self.collate_call(&mut callee, arguments.iter())?;
         let mut converted = Vec::with_capacity(callee.types.len());
         for (argument, &ty) in arranged(&callee, arguments).into_iter().zip(&callee.types) {
             converted.push(self.convert(argument, ty)?);
         }
         self.plan.reads_catalog |= callee.function.reads_catalog;
         Ok((callee, converted))
-    }
-
-    /// Gives a call the rules for characters, by the collation of its arguments.
-    pub(super) fn choose_rules(&mut self, callee: &mut Callee, collation: Collation) {
-        let is_default = matches!(collation, Collation::Default | Collation::ExplicitDefault);
-        if callee.function.classifies_characters && is_default {
-            callee.rules = self.rules;
-            self.needs_unicode |= self.rules == CharacterRules::Unicode;
-        }
     }
 
     /// Makes one array of the arguments of a variadic parameter that has a fixed type.
@@ -315,7 +305,8 @@ impl Binder {
         let Body::Aggregate(aggregate) = callee.function.body else {
             unreachable!("all functions of a name have one kind")
         };
-        let call = AggregateCall {
+        let derivation = Expr::common_derivation(&inputs[..callee.types.len()]);
+        let mut call = AggregateCall {
             slot: self.next_slot(),
             aggregate,
             callee,
@@ -324,13 +315,29 @@ impl Binder {
             is_distinct: syntax.is_distinct,
             filter,
         };
-        let (ty, collation) = (call.callee.result, Expr::common_collation(&call.inputs));
+        self.order_distinct_inputs(&mut call)?;
+        let ty = call.callee.result;
         if let Some(known) = self.scope().aggregates.iter().find(|known| known.can_serve(&call)) {
-            return Ok(Expr::slot(known.slot, ty, Modifier::NONE).collated(collation));
+            return Ok(Expr::slot(known.slot, ty, Modifier::NONE).collated(derivation));
         }
         let slot = self.new_slots(1).start;
         self.scope().aggregates.push(call);
-        Ok(Expr::slot(slot, ty, Modifier::NONE).collated(collation))
+        Ok(Expr::slot(slot, ty, Modifier::NONE).collated(derivation))
+    }
+
+    /// PostgreSQL finds distinct inputs by a sort, and programs rely on its order.
+    fn order_distinct_inputs(&self, call: &mut AggregateCall) -> Result<()> {
+        let shows_order = matches!(call.aggregate, Aggregate::Collect(_) | Aggregate::Join);
+        if call.is_distinct
+            && shows_order
+            && call.order.is_empty()
+            && self.collation_of_sort(&call.inputs[0])?.is_some()
+            && !call.inputs[0].is_volatile()
+        {
+            call.inputs.push(self.sort_key(call.inputs[0].clone())?);
+            call.order.push(Default::default());
+        }
+        Ok(())
     }
 
     /// Returns the function of an aggregate, with its arguments and then the keys of its `ORDER
@@ -372,7 +379,8 @@ impl Binder {
         }
         for key in keys {
             key.ty.check_comparable()?;
-            inputs.push(self.known(key)?);
+            let key = self.known(key)?;
+            inputs.push(self.sort_key(key)?);
         }
         if syntax.is_distinct {
             inputs.iter().try_for_each(|input| input.ty.check_comparable())?;

@@ -12,17 +12,17 @@ use palisade_sql_values::{
 use super::state::Binder;
 use crate::{
     catalog::{Column, DataType, Namespace},
-    plan::{Collation, Expr, Kind},
+    plan::{Derivation, Expr, Kind},
     syntax::ast::Form,
 };
 
 impl Binder {
     /// A cast must exist.
     pub(super) fn convert(&mut self, expr: Expr, to: Type) -> Result<Expr> {
-        let (place, collation) = (self.place_of_literal(&expr), expr.collation);
+        let (place, derivation) = (self.place_of_literal(&expr), expr.derivation);
         let mut converted = self.cast_to(expr, to)?;
-        if collation != Collation::Default && to.scalar().category() == Category::String {
-            converted.collation = collation;
+        if derivation != Derivation::Default && to.scalar().category() == Category::String {
+            converted.derivation = derivation;
         }
         if let Some(place) = place {
             self.restate_literal(place, &converted);

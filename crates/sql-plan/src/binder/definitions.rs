@@ -7,6 +7,7 @@ use std::{
 
 use palisade_sql_values::{
     characters::CharacterRules,
+    collation::Collation,
     error::Result,
     rows::Stored,
     time::{IntervalStyle, ZoneSetting},
@@ -308,7 +309,8 @@ pub(crate) fn columns_of_view(namespace: &Namespace, query: &Definition) -> Resu
 
 /// Returns the column of a view or a result that an expression fills.
 pub(super) fn described(name: &str, value: &Expr) -> Column {
-    Column::of_type(name, value.data_type())
+    let collation = value.derivation.collation().ok().filter(|own| *own != Collation::DEFAULT);
+    Column { collation, ..Column::of_type(name, value.data_type()) }
 }
 
 /// Returns the value that a column has in a new row, or in the rows that are older than it.

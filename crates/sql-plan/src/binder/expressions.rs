@@ -1,6 +1,6 @@
 //! Expressions other than calls and subqueries.
 
-use std::rc::Rc;
+use std::{cmp::Ordering, rc::Rc};
 
 use palisade_sql_values::{
     error::{Result, unsupported},
@@ -10,12 +10,12 @@ use palisade_sql_values::{
 };
 
 use super::{
-    scope::{Clause, Named, collation_of},
+    scope::{Clause, Named, derivation_of},
     state::Binder,
 };
 use crate::{
-    catalog::{Body, Column, DataType, builtin::DEFAULT_COLLATION},
-    plan::{Collation, Expr, Kind, OPEN_BOUND},
+    catalog::{Body, Column, DataType},
+    plan::{Derivation, Expr, Kind, OPEN_BOUND},
     syntax::ast::{self, Form, Name, SubqueryKind, TypeName},
 };
 
@@ -200,9 +200,15 @@ impl Binder {
             _ => self.expr(operand)?,
         };
         let cast = self.explicit(operand, to)?;
-        let of_type = collation_of(&Column::of_type("", to), &self.namespace.catalog);
-        let collation = cast.collation.max(of_type);
-        Ok(cast.collated(collation))
+        // The collation of a domain replaces that of the operand, unless that is explicit.
+        let derivation = match (
+            derivation_of(&Column::of_type("", to), &self.namespace.catalog),
+            cast.derivation,
+        ) {
+            (Derivation::Default, own) | (_, own @ Derivation::Explicit(_)) => own,
+            (of_type, _) => of_type,
+        };
+        Ok(cast.collated(derivation))
     }
 
     pub(super) fn explicit(&mut self, expr: Expr, to: DataType) -> Result<Expr> {
@@ -285,27 +291,29 @@ impl Binder {
                 let subject = self.known(operands.remove(0))?;
                 self.with_subject(subject, |binder, subject| binder.case(operands, Some(subject)))
             }
-            Form::Coalesce | Form::Greatest | Form::Least => {
+            Form::Coalesce => {
                 let common = self.unify(operands.iter_mut().collect(), &construct)?;
-                if form != Form::Coalesce {
-                    common.ty.check_comparable()?;
-                }
                 Ok(Expr::new(Kind::Form(form), operands, common.ty).declared_as(common))
+            }
+            Form::Greatest | Form::Least => {
+                let common = self.unify(operands.iter_mut().collect(), &construct)?;
+                common.ty.check_comparable()?;
+                let wanted = if form == Form::Least { Ordering::Less } else { Ordering::Greater };
+                let collation = self.order_of(common.ty, Expr::common_derivation(&operands))?;
+                Ok(Expr::new(Kind::Extreme(wanted, collation), operands, common.ty)
+                    .declared_as(common))
             }
             Form::Array => self.array_of_parts(operands),
             Form::Subscript | Form::Slice => self.subscript(form, operands.remove(0), operands),
-            Form::Collate(oid) => match self.known(operands.remove(0))? {
+            Form::Collate(collation) => match self.known(operands.remove(0))? {
                 text if text.ty.scalar().category() == Category::String => {
-                    let collation = match oid {
-                        DEFAULT_COLLATION => Collation::ExplicitDefault,
-                        _ => Collation::ExplicitAscii,
-                    };
-                    Ok(Expr { collation, ..text })
+                    Ok(text.collated(Derivation::Explicit(collation)))
                 }
                 other => {
                     fail!(DatatypeMismatch, "collations are not supported by type {}", other.ty)
                 }
             },
+            Form::ByteOrder => self.in_byte_order(operands.remove(0)),
             Form::Row => unreachable!("it is a form of rows"),
         }
     }

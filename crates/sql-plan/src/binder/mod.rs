@@ -3,6 +3,7 @@
 mod assignments;
 mod calls;
 mod coercion;
+mod collations;
 mod copy;
 mod definitions;
 mod depth;

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     catalog::DataType,
     plan::{Cte, Expr, Kind, Node, Slot, SortKey},
-    syntax::ast::{self, Alias, Body, JoinKind, Lock, SetOperator},
+    syntax::ast::{self, Alias, Body, Form, JoinKind, Lock, SetOperator},
 };
 
 /// The result of a query. Its columns are expressions over the slots of the node.
@@ -264,11 +264,20 @@ impl Binder {
         targets: &[ast::Target],
         (columns, count): (&mut Vec<Named>, usize),
     ) -> Result<usize> {
-        if let Some(at) = Self::result_column(key, (&columns[..count], targets), "ORDER BY")? {
-            return Ok(at);
-        }
-        let key = self.in_clause(Clause::OrderBy, |binder| binder.expr(key))?;
-        let at = columns.iter().position(|(_, column)| *column == key).unwrap_or(columns.len());
+        let (named, is_by_bytes) = match key {
+            ast::Expr::Form(Form::ByteOrder, operands) => (&operands[0], true),
+            _ => (key, false),
+        };
+        let key = match Self::result_column(named, (&columns[..count], targets), "ORDER BY")? {
+            Some(at) if is_by_bytes => self.in_byte_order(columns[at].1.clone())?,
+            Some(at) => return Ok(at),
+            None => self.in_clause(Clause::OrderBy, |binder| binder.expr(key))?,
+        };
+        let collation = self.collation_of_sort(&key)?;
+        let serves = |(_, column): &Named| {
+            *column == key && self.collation_of_sort(column).is_ok_and(|own| own == collation)
+        };
+        let at = columns.iter().position(serves).unwrap_or(columns.len());
         columns.extend((at == columns.len()).then(|| (String::new(), key)));
         Ok(at)
     }
@@ -282,14 +291,15 @@ impl Binder {
         count: usize,
     ) -> Result<Rows> {
         let (mut stored, first_slot) = (Vec::new(), self.scope().first_slot);
-        let keys: Vec<_> = order
-            .iter()
-            .map(|&(at, direction)| {
-                columns[at].1.ty.check_comparable()?;
-                Ok((self.store(&mut columns[at].1, first_slot, &mut stored)?, direction))
-            })
-            .collect::<Result<_>>()?;
-        let mut node = node.project(stored).sort(keys);
+        let (mut keys, mut sort_keys) = (Vec::with_capacity(order.len()), Vec::new());
+        for &(at, direction) in order {
+            let column = &mut columns[at].1;
+            column.ty.check_comparable()?;
+            self.store(column, first_slot, &mut stored)?;
+            let mut key = self.sort_key(column.clone())?;
+            keys.push((self.store(&mut key, first_slot, &mut sort_keys)?, direction));
+        }
+        let mut node = node.project(stored).project(sort_keys).sort(keys);
         if !distinct_on.is_empty() {
             node = Node::Distinct(
                 Box::new(node),
@@ -340,10 +350,10 @@ impl Binder {
             .map(|(at, slot)| {
                 let common =
                     self.unify(rows.iter_mut().map(|row| &mut row[at]).collect(), "VALUES")?;
-                let collation = rows.iter().map(|row| row[at].collation).max().unwrap_or_default();
+                let derivation = Expr::common_derivation(rows.iter().map(|row| &row[at]));
                 let column = Expr::slot(slot, common.ty, common.modifier)
                     .declared_as(common)
-                    .collated(collation);
+                    .collated(derivation);
                 Ok((format!("column{}", at + 1), column))
             })
             .collect::<Result<_>>()?;
@@ -388,7 +398,7 @@ impl Binder {
                 // The rows of a recursion may have left the domain with which it has begun.
                 let domain = domain.filter(|_| work_table.is_none());
                 let column = Expr { domain, ..Expr::slot(slot, ty, modifier) };
-                Ok((left.0.clone(), column.collated(left.1.collation.max(right.1.collation))))
+                Ok((left.0.clone(), column.collated(left.1.derivation.and(right.1.derivation))))
             })
             .collect::<Result<_>>()?;
         let sides = [left, right].map(|side| {

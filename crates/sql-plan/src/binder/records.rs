@@ -8,18 +8,19 @@
 use std::rc::Rc;
 
 use palisade_sql_values::{
+    collation::Collation,
     error::{Result, unsupported},
     rows::Stored,
     types::{Coercion, Context, Field, Modifier, Oid, Type, Value},
 };
 
 use super::{
-    scope::{Named, collation_of},
+    scope::Named,
     state::{Binder, Parts},
 };
 use crate::{
     catalog::DataType,
-    plan::{Expr, Kind},
+    plan::{Derivation, Expr, Kind},
     syntax::ast::{self, Form},
 };
 
@@ -160,10 +161,9 @@ impl Binder {
         let column = composite.and_then(|composite| composite.live_columns().nth(position));
         let kind = Kind::Field { position, field: Rc::new(field.clone()) };
         let domain = column.and_then(|(_, column)| column.domain);
-        let collation = column.map(|(_, column)| collation_of(column, &self.namespace.catalog));
         let selected =
             Expr { modifier: field.modifier, domain, ..Expr::new(kind, vec![row], field.ty) };
-        selected.collated(collation.unwrap_or_default())
+        selected.collated(Derivation::implicit(field.collation))
     }
 
     pub(super) fn record_of(&mut self, columns: Vec<Named>, ty: Type) -> Expr {
@@ -172,6 +172,7 @@ impl Binder {
             ty: if value.ty == Type::Unknown { Type::Text } else { value.ty },
             modifier: value.modifier,
             domain_oid: None,
+            collation: value.derivation.collation().unwrap_or(Collation::DEFAULT),
         };
         let fields = match self.namespace.catalog.composite(ty.oid()) {
             Some(composite) => composite.fields.clone(),

@@ -5,8 +5,8 @@ use std::{fmt, rc::Rc};
 use palisade_sql_values::{error::Result, types::Type};
 
 use crate::{
-    catalog::{Catalog, Column, Index, Object, Oid, builtin::DEFAULT_COLLATION},
-    plan::{AggregateCall, Collation, Expr, Slot, Window},
+    catalog::{Catalog, Column, Index, Object, Oid},
+    plan::{AggregateCall, Derivation, Expr, Slot, Window},
     syntax::ast,
 };
 
@@ -169,7 +169,10 @@ impl Scope {
         )
     }
 
-    pub(super) fn add(&mut self, relation: Relation) -> Result<()> {
+    pub(super) fn add(&mut self, mut relation: Relation) -> Result<()> {
+        for (_, column) in &mut relation.columns {
+            column.derivation = column.derivation.of_column();
+        }
         let collides = |other: &Relation| {
             other.name == relation.name
                 && other.schema.zip(relation.schema).is_none_or(|(a, b)| a == b)
@@ -217,10 +220,9 @@ pub(super) fn rename(columns: &mut [Named], names: &[String], table: &str) -> Re
 /// Returns the slot that holds a column, with all that is known about its values.
 pub(super) fn value_of(column: &Column, slot: Slot, catalog: &Catalog) -> Expr {
     let value = Expr { domain: column.domain, ..Expr::slot(slot, column.ty, column.modifier) };
-    value.collated(collation_of(column, catalog))
+    value.collated(derivation_of(column, catalog))
 }
 
-pub(super) fn collation_of(column: &Column, catalog: &Catalog) -> Collation {
-    let is_ascii = catalog.collation_of(column) > DEFAULT_COLLATION;
-    if is_ascii { Collation::ImplicitAscii } else { Collation::Default }
+pub(super) fn derivation_of(column: &Column, catalog: &Catalog) -> Derivation {
+    catalog.collation_of(column).map(Derivation::implicit).unwrap_or_default()
 }

@@ -20,7 +20,7 @@ impl Binder {
         if operator.result != Type::Bool {
             fail!(WrongObjectType, "ANY and ALL require an operator that yields boolean");
         }
-        self.choose_rules(&mut operator, sides[0].collation.max(sides[1].collation));
+        self.collate_call(&mut operator, sides.into_iter())?;
         Ok(operator)
     }
 
@@ -34,19 +34,20 @@ impl Binder {
         let (mut rows, needs) = self.with_needs(|binder| binder.query(query, None))?;
         for (_, column) in &mut rows.columns {
             *column = self.known(column.clone())?;
+            column.derivation = column.derivation.of_column();
         }
         Ok((rows, needs))
     }
 
     fn add_subquery(&mut self, subquery: Subquery, needs: &[Slot], ty: Type) -> Expr {
-        let collation = Expr::common_collation(&subquery.columns);
+        let derivation = Expr::common_derivation(&subquery.columns);
         self.plan.subqueries.push(subquery);
         Expr::new(
             Kind::Subquery(self.plan.subqueries.len() - 1),
             needs.iter().map(|slot| Expr::slot(*slot, Type::Void, Modifier::NONE)).collect(),
             ty,
         )
-        .collated(collation)
+        .collated(derivation)
     }
 
     /// Also returns the name of its first column.

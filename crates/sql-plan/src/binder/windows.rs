@@ -69,7 +69,7 @@ impl Binder {
         let new = self.in_clause(Clause::Window, |binder| binder.window_of(syntax, &clauses))?;
         let WindowCall { slot, callee, arguments, .. } = &new.calls[0];
         let column = Expr::slot(*slot, callee.result, Modifier::NONE)
-            .collated(Expr::common_collation(arguments));
+            .collated(Expr::common_derivation(arguments));
         let windows = &mut self.scope().windows;
         let is_same = |known: &&mut Window| {
             (&known.partition, &known.order, &known.directions)
@@ -108,6 +108,8 @@ impl Binder {
             directions: clauses.order.iter().map(|(_, direction)| *direction).collect(),
             calls: Vec::new(),
         };
+        let order = mem::take(&mut window.order).into_iter().map(|key| self.sort_key(key));
+        window.order = order.collect::<Result<_>>()?;
         let usual = (FrameUnit::Range, [(Edge::First, None), (Edge::Current, None)]);
         let (unit, [start, end]) = clauses.frame.unwrap_or(&usual);
         if *unit == FrameUnit::Groups && window.order.is_empty() {

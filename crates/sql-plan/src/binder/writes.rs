@@ -296,7 +296,7 @@ impl Binder {
                 .is_some_and(|class| class.is_default_of(key.described(table).ty)),
         };
         let collation = self.namespace.catalog.collation_of_key(table, key);
-        wanted.collation.is_none_or(|wanted| wanted == collation)
+        wanted.collation.is_none_or(|wanted| Some(wanted) == collation)
             && wanted.operator_class.as_ref().is_none_or(has_class)
     }
 

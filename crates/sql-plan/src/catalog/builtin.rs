@@ -1,6 +1,9 @@
 //! The built-in objects that have no descriptor, with PostgreSQL's OIDs.
 
-use palisade_sql_values::types::{Category, Oid, Type};
+use palisade_sql_values::{
+    collation::Collation,
+    types::{Category, Oid, Type},
+};
 
 /// The role that owns all objects. It has the name of the session's user.
 pub const OWNER: Oid = 10;
@@ -32,19 +35,13 @@ pub const HEAP: Builtin = Builtin { oid: 2, name: "heap" };
 /// The access method of indexes.
 pub const BTREE: Builtin = Builtin { oid: 403, name: "btree" };
 
-/// The collation of strings, unless they name another.
-pub const DEFAULT_COLLATION: Oid = 100;
-
-/// The collation `C`, which names have.
-const C_COLLATION: Oid = 950;
-
-/// Returns the collation that a type has by itself, or 0 if it has none.
-pub fn collation_of(ty: Type) -> Oid {
+/// Returns the collation that a type has by itself, if it has collations.
+pub fn collation_of(ty: Type) -> Option<Collation> {
     match ty.scalar() {
-        Type::Name => C_COLLATION,
+        Type::Name => Some(Collation::C),
         scalar if scalar == Type::NodeTree || scalar.category() == Category::String => {
-            DEFAULT_COLLATION
+            Some(Collation::DEFAULT)
         }
-        _ => 0,
+        _ => None,
     }
 }

@@ -10,13 +10,17 @@ use std::{
 pub use palisade_sql_values::types::Oid;
 use palisade_sql_values::{
     characters::CharacterRules,
+    collation::Collation,
     error::{Result, unsupported},
     rows::Direction,
     time::DateOrder,
     types::{FIRST_OID, Field, Modifier, Type, Value},
 };
 
-use super::data_types::{DataType, Domain};
+use super::{
+    builtin::collation_of,
+    data_types::{DataType, Domain},
+};
 use crate::syntax::ast::{Deferral, Identity, Name, ObjectKind, ReferenceOptions};
 
 /// The id of `pg_catalog`.
@@ -106,8 +110,8 @@ pub struct Column {
     pub modifier: Modifier,
     /// The domain to which that type and that modifier belong.
     pub domain: Option<Domain>,
-    /// All collations have the order of bytes, and all but the default have the rules of ASCII.
-    pub collation: Option<Oid>,
+    /// The one that it names, or that of its domain.
+    pub collation: Option<Collation>,
     /// False for `NOT NULL`.
     pub is_nullable: bool,
     /// For an identity, it draws from the sequence.
@@ -158,8 +162,9 @@ pub struct IndexKey {
     pub direction: Direction,
     /// A class such as `text_pattern_ops`. All have the order of bytes.
     pub operator_class: Option<String>,
-    /// One that differs from that of its value. Only the catalog shows it.
-    pub collation: Option<Oid>,
+    /// One that differs from that of its value. Only the catalog shows it, because each index
+    /// has the order of bytes.
+    pub collation: Option<Collation>,
 }
 
 /// How a row gives a key of an index.
@@ -517,7 +522,14 @@ impl Column {
     /// Returns it as a field of its relation's row.
     pub fn field(&self) -> Field {
         let domain_oid = self.domain.map(Domain::oid);
-        Field { name: self.name.clone(), ty: self.ty, modifier: self.modifier, domain_oid }
+        let collation = self.collation.or(collation_of(self.ty)).unwrap_or(Collation::DEFAULT);
+        Field {
+            name: self.name.clone(),
+            ty: self.ty,
+            modifier: self.modifier,
+            domain_oid,
+            collation,
+        }
     }
 
     /// Returns true if it has a default. That of an identity does not count.

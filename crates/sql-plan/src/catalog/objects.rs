@@ -7,6 +7,7 @@ use std::{
 
 use palisade_sql_values::{
     characters::CharacterRules,
+    collation::Collation,
     error::{Error, Field},
     rows::{Composite, Stored},
     types::{Value, truncate_name},
@@ -132,15 +133,15 @@ impl Catalog {
         of_foreign_key.or_else(of_index).unwrap_or_default()
     }
 
-    /// Returns the collation of a column, which may be that of its domain or of its type, or 0.
-    pub fn collation_of(&self, column: &Column) -> Oid {
+    /// Returns the collation of a column, which may be that of its domain or of its type.
+    pub fn collation_of(&self, column: &Column) -> Option<Collation> {
         let of_domain = || self.get(column.domain?.id())?.domain_value()?.collation;
-        column.collation.or_else(of_domain).unwrap_or_else(|| collation_of(column.ty))
+        column.collation.or_else(of_domain).or_else(|| collation_of(column.ty))
     }
 
-    /// Returns the collation of a key of an index, or 0.
-    pub fn collation_of_key(&self, table: &Object, key: &IndexKey) -> Oid {
-        key.collation.unwrap_or_else(|| match key.column() {
+    /// Returns the collation of a key of an index.
+    pub fn collation_of_key(&self, table: &Object, key: &IndexKey) -> Option<Collation> {
+        key.collation.or_else(|| match key.column() {
             Some(position) => self.collation_of(&table.columns[position]),
             None => collation_of(key.described(table).ty),
         })

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use palisade_sql_values::{
     characters::{CharacterRules, unicode_version},
+    collation::ICU_VERSION,
     types::Oid,
 };
 
@@ -17,6 +18,8 @@ pub struct Properties {
     pub rules: CharacterRules,
     /// The version of the tables of Unicode by which its indexes were built, or an empty text.
     pub unicode_version: String,
+    /// The same for the library of the linguistic collations.
+    pub icu_version: String,
     /// The default of `palisade.strict_checks`.
     pub has_strict_checks: bool,
     /// The values from `ALTER DATABASE … SET`, by the usual spellings of their names.
@@ -29,6 +32,7 @@ impl Properties {
         Self {
             rules,
             unicode_version: unicode_version(),
+            icu_version: ICU_VERSION.to_owned(),
             has_strict_checks: true,
             settings: BTreeMap::new(),
         }

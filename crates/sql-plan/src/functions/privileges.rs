@@ -264,14 +264,11 @@ fn has_right(call: &Call<'_>, kind: Kind) -> Result<Option<bool>> {
     holds(call, object > 0, owner, kind)
 }
 
-/// Answers `has_database_privilege`. A user may connect to another database if it may read that.
-pub fn has_database_right(call: &Call<'_>, databases: &[Database]) -> Result<Option<bool>> {
+/// Answers `has_database_privilege`, with the database that the call names. A user may connect to
+/// another database if it may read that.
+pub fn has_database_right(call: &Call<'_>, database: Option<&Database>) -> Result<Option<bool>> {
     let [.., named, rights] = call.arguments else { unreachable!("each signature has both") };
-    let is_meant = |database: &&Database| match named {
-        Value::Text(name) => database.name == **name,
-        id => database.id == id.oid(),
-    };
-    match (databases.iter().find(is_meant), named) {
+    match (database, named) {
         (None, Value::Text(name)) => fail!(UndefinedDatabase, "database \"{name}\" does not exist"),
         (None, _) => Ok(None),
         (Some(any), _) if rights.text().eq_ignore_ascii_case("connect") => {

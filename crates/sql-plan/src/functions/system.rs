@@ -2,6 +2,7 @@
 
 use palisade_sql_values::{
     characters::unicode_version,
+    collation::{Collation, ICU_VERSION},
     error::{Code, Result},
     functions::{Call, Column, EXTENSIONS, Extension, Function},
     keywords::{Usable, needs_as, usable},
@@ -86,6 +87,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
     Volatile Strict {
         6249 pg_database_collation_actual_version(database: Oid) -> Text => unicode_version();
+        3448 pg_collation_actual_version(collation: Oid) -> Text
+            => Collation::with_oid(collation).and_then(Collation::locale).map(|_| ICU_VERSION);
         // Nothing counts the bytes of all databases together.
         2322 pg_tablespace_size(tablespace: Oid) -> Int8 => Value::Null;
         2323 pg_tablespace_size(tablespace: Name) -> Int8 => Value::Null;

@@ -244,6 +244,7 @@ impl Scan {
             Kind::Quantified { operator, is_all: false, .. } if operator.symbol() == Some("=") => {
                 ("in", [&condition.operands[0], &condition.operands[1]])
             }
+            _ if condition.is_linguistic() => return None,
             _ => condition.as_binary()?,
         };
         let mirrored = match name {

@@ -3,12 +3,16 @@
 use std::collections::BTreeMap;
 
 use palisade_sql_values::{
+    collation::Collation,
     functions::{Callee, Notation},
     keywords::quote_identifier,
     types::{Modifier, Type, Value},
 };
 
-use super::expr::{Collation, Expr, Kind, OPEN_BOUND, Slot};
+use super::{
+    derivation::Derivation,
+    expr::{Expr, Kind, OPEN_BOUND, Slot},
+};
 use crate::{
     catalog::{Column, DataType, Namespace, Object},
     syntax::ast::Form,
@@ -118,9 +122,8 @@ impl<'a> Deparser<'a> {
             Kind::Field { field, .. } => field.ty,
             Kind::Constrained(..) => expr.operands[0].ty,
             Kind::Form(Form::Subscript) => expr.operands[0].ty.element().unwrap_or(expr.ty),
-            Kind::Form(
-                Form::Case { .. } | Form::Coalesce | Form::NullIf | Form::Greatest | Form::Least,
-            )
+            Kind::Form(Form::Case { .. } | Form::Coalesce | Form::NullIf)
+            | Kind::Extreme(..)
             | Kind::Let => expr.operands.last().map_or(expr.ty, |it| it.ty),
             _ => expr.ty,
         }
@@ -131,13 +134,16 @@ impl<'a> Deparser<'a> {
         if self.own_type(expr) != expr.ty {
             text = self.cast(text, expr.ty, Modifier::NONE);
         }
-        let is_inherited = Expr::common_collation(&expr.operands) == expr.collation;
-        let collation = match expr.collation {
-            Collation::ExplicitAscii if !is_inherited => "C",
-            Collation::ExplicitDefault if !is_inherited => "default",
-            _ => return text,
-        };
-        Text::atom(format!("({} COLLATE \"{collation}\")", self.operand(text, Precedence::Atom)))
+        let is_inherited = Expr::common_derivation(&expr.operands) == expr.derivation;
+        match expr.derivation {
+            Derivation::Explicit(collation) if !is_inherited => self.collate(text, collation),
+            _ => text,
+        }
+    }
+
+    fn collate(&self, text: Text, collation: Collation) -> Text {
+        let operand = self.operand(text, Precedence::Atom);
+        Text::atom(format!("({operand} COLLATE {})", quote_identifier(&collation.name())))
     }
 
     fn bare(&self, expr: &Expr, subject: Option<&Text>) -> Text {
@@ -163,6 +169,19 @@ impl<'a> Deparser<'a> {
                 self.quantified(expr, operator.name(), *is_all, subject)
             }
             Kind::Call(callee) => self.call(callee, expr, subject),
+            Kind::Extreme(wanted, _) => {
+                let name = if wanted.is_lt() { "LEAST" } else { "GREATEST" };
+                Text::atom(format!(
+                    "{name}({})",
+                    self.list(expr, Precedence::Or, subject).join(", ")
+                ))
+            }
+            &Kind::SortKey(collation)
+                if expr.operands[0].derivation == Derivation::Implicit(collation) =>
+            {
+                self.collate(first(), collation)
+            }
+            Kind::SortKey(_) => first(),
             Kind::Row(_) => {
                 Text::atom(format!("ROW({})", self.list(expr, Precedence::Or, subject).join(", ")))
             }

@@ -1,11 +1,13 @@
 //! Evaluates expressions, as far as that needs no future.
 
-use std::{collections::BTreeMap, ptr, slice};
+use std::{cmp::Ordering, collections::BTreeMap, ptr, slice};
 
 use palisade_sql_values::{
+    collation::Collation,
     error::{self, Error, Result},
     functions::{Body, Callee},
     limits::{check_memory, check_size},
+    linguistic,
     types::{Oid, Record, Row, Value, fit, row_bytes},
 };
 
@@ -131,6 +133,8 @@ impl<'a> Evaluation<'a> {
                 )?,
             },
             Kind::Form(form) => self.form(*form, expr)?,
+            &Kind::Extreme(wanted, collation) => extreme(self.operands(expr)?, wanted, collation)?,
+            Kind::SortKey(collation) => linguistic::sort_key(*collation, &operand(0)?)?,
             Kind::Row(fields) => Record::new(fields.clone(), self.operands(expr)?)?.into(),
             Kind::Field { position, field } => field_of(&operand(0)?, *position, field)?,
             Kind::Replace(part) => replace(part, &self.operands(expr)?)?,
@@ -227,10 +231,6 @@ impl<'a> Evaluation<'a> {
                 value => value,
             },
             Form::Coalesce => all.find(|it| !matches!(it, Ok(Value::Null))).transpose()?.into(),
-            Form::Greatest => {
-                self.operands(expr)?.into_iter().filter(|it| !it.is_null()).rev().max().into()
-            }
-            Form::Least => self.operands(expr)?.into_iter().min().into(),
             Form::Case { .. } => {
                 let mut at = 0;
                 while at + 1 < expr.operands.len() && !operand(at)?.is_true() {
@@ -249,11 +249,27 @@ impl<'a> Evaluation<'a> {
                 select(form, expr.operands[0].ty, &self.operands(expr)?)?
             }
             Form::In => row_in(&operand(0)?, operand(1)?.array()),
-            Form::Between { .. } | Form::Row | Form::Collate(_) => {
+            Form::Between { .. }
+            | Form::Row
+            | Form::Collate(_)
+            | Form::ByteOrder
+            | Form::Greatest
+            | Form::Least => {
                 unreachable!("the binder has rewritten it")
             }
         })
     }
+}
+
+/// Returns the first of the least or of the greatest values, and ignores NULLs.
+fn extreme(values: Row, wanted: Ordering, collation: Collation) -> Result<Value> {
+    let mut best = Value::Null;
+    for value in values.into_iter().filter(|value| !value.is_null()) {
+        if best.is_null() || linguistic::compare(collation, &value, &best)? == wanted {
+            best = value;
+        }
+    }
+    Ok(best)
 }
 
 pub fn has_null(row: &Value) -> bool {

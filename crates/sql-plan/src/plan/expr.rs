@@ -1,14 +1,16 @@
 //! Expressions with types.
 
-use std::rc::Rc;
+use std::{cmp::Ordering, rc::Rc};
 
 use palisade_sql_values::{
+    collation::Collation,
     functions::{Body, Callee},
     types::{
         Category, Coercion, Field, Modifier, Oid, Style, Type, Value, Volatility, cast_volatility,
     },
 };
 
+use super::derivation::Derivation;
 use crate::{
     catalog::{DataType, Domain},
     syntax::ast::Form,
@@ -24,20 +26,7 @@ pub struct Expr {
     pub modifier: Modifier,
     /// The domain whose constraints its values are known to meet.
     pub domain: Option<Domain>,
-    pub collation: Collation,
-}
-
-/// The collation of a string, as far as it matters: all but the default have the rules of ASCII.
-/// Among the operands of an expression, a later variant wins.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Collation {
-    #[default]
-    Default,
-    /// From a column, or from the type `name`.
-    ImplicitAscii,
-    /// From `COLLATE`.
-    ExplicitDefault,
-    ExplicitAscii,
+    pub derivation: Derivation,
 }
 
 /// The constant that stands for a bound that a slice leaves out. No `integer` has this value.
@@ -92,6 +81,10 @@ pub enum Kind {
     /// Applies the modifier of a type.
     Fit(Type, Modifier, Coercion),
     Form(Form),
+    /// `LEAST` with `Less`, and `GREATEST` with `Greater`.
+    Extreme(Ordering, Collation),
+    /// Returns bytes whose order is that of its operand in a collation.
+    SortKey(Collation),
     /// Makes a row of its operands.
     Row(Rc<[Field]>),
     /// Selects a field of a row.
@@ -139,21 +132,23 @@ impl PartialEq for Expr {
 
 impl Expr {
     pub fn new(kind: Kind, operands: Vec<Self>, ty: Type) -> Self {
-        let collation = match ty.scalar().category() {
-            Category::String => Self::common_collation(&operands),
-            _ => Collation::Default,
+        let derivation = match ty.scalar().category() {
+            Category::String => Self::common_derivation(&operands),
+            _ => Derivation::Default,
         };
-        Self { kind, operands, ty, modifier: Modifier::NONE, domain: None, collation }
+        Self { kind, operands, ty, modifier: Modifier::NONE, domain: None, derivation }
     }
 
-    pub(crate) fn common_collation(operands: &[Self]) -> Collation {
-        operands.iter().map(|operand| operand.collation).max().unwrap_or_default()
+    pub(crate) fn common_derivation<'a>(
+        operands: impl IntoIterator<Item = &'a Self>,
+    ) -> Derivation {
+        operands.into_iter().fold(Derivation::Default, |all, operand| all.and(operand.derivation))
     }
 
     /// Gives it the collation of the values from which it stems, if its type has collations.
-    pub(crate) fn collated(self, collation: Collation) -> Self {
+    pub(crate) fn collated(self, derivation: Derivation) -> Self {
         let has_collation = self.ty.scalar().category() == Category::String;
-        if has_collation { Self { collation, ..self } } else { self }
+        if has_collation { Self { derivation, ..self } } else { self }
     }
 
     pub(crate) fn with_modifier(self, modifier: Modifier) -> Self {
@@ -190,8 +185,8 @@ impl Expr {
     }
 
     pub fn slot(slot: Slot, ty: Type, modifier: Modifier) -> Self {
-        let (kind, collation) = (Kind::Slot(slot), Collation::Default);
-        Self { kind, operands: Vec::new(), ty, modifier, domain: None, collation }
+        let (kind, derivation) = (Kind::Slot(slot), Derivation::Default);
+        Self { kind, operands: Vec::new(), ty, modifier, domain: None, derivation }
     }
 
     pub fn test(form: Form, operands: Vec<Self>) -> Self {
@@ -212,6 +207,11 @@ impl Expr {
             (Kind::Call(callee), [left, right]) => Some((callee.name(), [left, right])),
             _ => None,
         }
+    }
+
+    /// Returns true if it compares in a linguistic collation, whose order no index has.
+    pub(super) fn is_linguistic(&self) -> bool {
+        matches!(&self.kind, Kind::Call(callee) if callee.collation.is_linguistic())
     }
 
     pub fn any(&self, holds: &mut impl FnMut(&Self) -> bool) -> bool {

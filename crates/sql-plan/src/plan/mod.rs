@@ -6,6 +6,7 @@
 
 mod access;
 mod deparse;
+mod derivation;
 mod display;
 mod evaluation;
 mod expr;
@@ -18,10 +19,11 @@ mod table;
 
 pub use access::{Access, Restriction, Scan, Span};
 pub(crate) use deparse::Deparser;
+pub use derivation::Derivation;
 pub(crate) use display::explain;
 pub use evaluation::{Evaluation, Stop, has_null};
 pub(crate) use expr::OPEN_BOUND;
-pub use expr::{Collation, Expr, Kind, Part, Rule, Rules, Slot};
+pub use expr::{Expr, Kind, Part, Rule, Rules, Slot};
 pub(crate) use folding::finish;
 pub use node::{AggregateCall, Join, Node, SortKey, Window, WindowCall};
 pub use statement::{Action, Cte, OnConflict, Plan, Subquery, Write};

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use palisade_sql_values::types::Type;
+use palisade_sql_values::{functions::Aggregate, types::Type};
 
 use super::{
     access::{Order, Span, TABLE_ROWS},
@@ -104,15 +104,15 @@ fn limited(node: Node) -> Node {
 
 /// A lone `min` or `max` needs only one end of an index.
 fn plan_aggregated(input: Node, keys: &[Slot], calls: &[AggregateCall]) -> Node {
-    let ([], [AggregateCall { callee, inputs, filter: None, .. }]) = (keys, calls) else {
-        return optimize(input);
-    };
-    let (name @ ("min" | "max"), Some(slot)) =
-        (callee.function.name, inputs.first().and_then(Expr::as_slot))
+    let ([], [AggregateCall { aggregate, callee, inputs, filter: None, .. }]) = (keys, calls)
     else {
         return optimize(input);
     };
-    let direction = Direction { is_descending: name == "max", has_nulls_first: name == "max" };
+    let slot = inputs.first().and_then(Expr::as_slot).filter(|_| !callee.collation.is_linguistic());
+    let (Aggregate::Extreme(wanted), Some(slot)) = (aggregate, slot) else {
+        return optimize(input);
+    };
+    let direction = Direction { is_descending: wanted.is_gt(), has_nulls_first: wanted.is_gt() };
     let mut order = Order { keys: &[(slot, direction)], is_limited: true, is_met: false };
     let input = plan(input, vec![Expr::test(Form::IsNotNull, vec![inputs[0].clone()])], &mut order);
     if order.is_met { input.limit(1) } else { input }

@@ -241,7 +241,11 @@ impl Parser<'_> {
 
     pub(super) fn order_by(&mut self) -> Result<Vec<(Expr, Direction)>> {
         self.list_after("order by", |parser| {
-            let (key, direction) = (parser.expr()?, parser.direction());
+            let mut key = parser.expr()?;
+            if parser.peek() == "using" && matches!(parser.ahead(1), "~<~" | "~>~") {
+                key = Expr::Form(Form::ByteOrder, vec![key]);
+            }
+            let direction = parser.direction();
             if parser.eat("using") {
                 return unsupported(format_args!("ORDER BY with USING {}", parser.operator()?));
             }
@@ -250,7 +254,6 @@ impl Parser<'_> {
     }
 
     pub(super) fn direction(&mut self) -> Direction {
-        // The operators for patterns have the order of bytes, as all collations do.
         let is_ascending = ["asc", "using <", "using ~<~"].iter().any(|words| self.eat(words));
         let is_descending =
             !is_ascending && ["desc", "using >", "using ~>~"].iter().any(|words| self.eat(words));

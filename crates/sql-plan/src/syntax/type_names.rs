@@ -1,13 +1,14 @@
 //! The names of types, and the constants that begin with one.
 
 use palisade_sql_values::{
+    collation::Collation,
     error::{Result, unsupported},
     time::IntervalFields,
 };
 
 use super::{
     Parser,
-    ast::{COLLATIONS, Expr, Name, TypeName},
+    ast::{Expr, Name, TypeName},
     lexer::Kind,
 };
 
@@ -116,13 +117,10 @@ impl Parser<'_> {
         Expr::Cast(Box::new(expr), Box::new(TypeName { name, modifiers, is_array: false }))
     }
 
-    /// Parses the name of a collation, which must be the order of bytes. Returns its OID.
-    pub(super) fn collation(&mut self) -> Result<u32> {
+    /// Any other name may be that of a locale of the C library, or of a user's collation.
+    pub(super) fn collation(&mut self) -> Result<Collation> {
         let name = self.name()?.name;
-        let found = COLLATIONS.iter().find(|(known, _)| *known == name);
-        found.map_or_else(
-            || unsupported(format_args!("the collation \"{name}\"")),
-            |(_, oid)| Ok(*oid),
-        )
+        Collation::named(&name)
+            .map_or_else(|| unsupported(format_args!("the collation \"{name}\"")), Ok)
     }
 }

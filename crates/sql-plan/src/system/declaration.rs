@@ -1,13 +1,14 @@
 //! The declaration of a table of the catalog.
 
 use palisade_sql_values::{
+    collation::Collation,
     error::Result,
     types::{Oid, Row, Type, Value},
 };
 
 use super::listing::Listing;
 use crate::{
-    catalog::{Database, Namespace, Object},
+    catalog::{Column, Database, Namespace, Object},
     functions::Procedure,
 };
 
@@ -18,10 +19,21 @@ pub struct SystemTable {
     pub(super) name: &'static str,
     /// A column whose type Palisade lacks has [`Type::Unknown`], and can't be read.
     pub(super) columns: &'static [(&'static str, Type)],
-    /// True if its rows need [`Source::databases`].
-    pub lists_databases: bool,
+    /// Those that its rows need in [`Source::databases`].
+    pub databases: Databases,
     /// Returns all its rows.
     pub rows: fn(&Source<'_>) -> Result<Vec<Row>>,
+}
+
+/// The databases whose properties must be read for a table of the catalog.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Databases {
+    /// The descriptors suffice.
+    None,
+    /// That of the session.
+    Own,
+    /// All of the cluster.
+    All,
 }
 
 /// All from which the rows of the catalog are computed.
@@ -29,7 +41,7 @@ pub struct SystemTable {
 pub struct Source<'a> {
     /// That of the statement.
     pub namespace: &'a Namespace,
-    /// All databases, if the table [lists them](SystemTable::lists_databases).
+    /// Those that the table [needs](SystemTable::databases).
     pub databases: Vec<Database>,
     /// That of the session.
     pub listing: &'a Listing,
@@ -40,6 +52,11 @@ pub struct Source<'a> {
 impl Source<'_> {
     pub(super) fn objects(&self) -> impl Iterator<Item = &Object> {
         self.namespace.catalog.objects().map(|object| &**object)
+    }
+
+    /// Returns the OID of a column's collation, or 0.
+    pub(super) fn collation_of(&self, column: &Column) -> Oid {
+        self.namespace.catalog.collation_of(column).map_or(0, Collation::oid)
     }
 }
 
@@ -72,7 +89,7 @@ macro_rules! system_table {
             id: $id,
             name: stringify!($name),
             columns: &[$((stringify!($column), system_table!(@type $ty))),*],
-            lists_databases: false,
+            databases: $crate::system::declaration::Databases::None,
             rows: |_| Ok(Vec::new()),
         }
     };

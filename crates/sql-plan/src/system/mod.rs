@@ -23,6 +23,6 @@ mod server;
 mod session;
 mod types;
 
-pub use declaration::{Progress, Source, SystemTable};
+pub use declaration::{Databases, Progress, Source, SystemTable};
 pub use listing::{Entry, EntryKind, Listing};
 pub use registry::{new_catalog, table};

@@ -2,6 +2,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
+use palisade_sql_values::collation::Collation;
 use palisade_sql_values::{
     error::Result,
     rows::Direction,
@@ -111,7 +112,7 @@ const PG_ATTRIBUTE: SystemTable = system_table!(1249 pg_attribute |source|
         attisdropped: Bool = column.is_dropped,
         attislocal: Bool = true,
         attinhcount: Int4 = 0,
-        attcollation: Oid = source.namespace.catalog.collation_of(column),
+        attcollation: Oid = source.collation_of(column),
         attacl: [Aclitem] = NULL,
         attoptions: [Text] = NULL,
         attfdwoptions: [Text] = NULL,
@@ -146,7 +147,9 @@ const PG_INDEX: SystemTable = system_table!(2610 pg_index |source|
         indislive: Bool = true,
         indisreplident: Bool = false,
         indkey: Int2vector = key_numbers(index),
-        indcollation: Oidvector = each_key(index, |key| source.namespace.catalog.collation_of_key(table, key)),
+        indcollation: Oidvector = each_key(index, |key| {
+            source.namespace.catalog.collation_of_key(table, key).map_or(0, Collation::oid)
+        }),
         indclass: Oidvector = each_key(index, |key| {
             operator_class(key.operator_class.as_deref(), key.described(table).ty)
         }),

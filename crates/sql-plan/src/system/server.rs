@@ -6,7 +6,7 @@ use palisade_sql_values::{
     types::{Oid, Value},
 };
 
-use super::declaration::{NULL, SystemTable, system_table};
+use super::declaration::{Databases, NULL, SystemTable, system_table};
 use crate::{
     catalog::{
         Database,
@@ -16,8 +16,8 @@ use crate::{
 };
 
 pub(super) const TABLES: &[SystemTable] = &[
-    SystemTable { lists_databases: true, ..PG_DATABASE },
-    SystemTable { lists_databases: true, ..PG_DB_ROLE_SETTING },
+    SystemTable { databases: Databases::All, ..PG_DATABASE },
+    SystemTable { databases: Databases::All, ..PG_DB_ROLE_SETTING },
     PG_TABLESPACE,
     PG_ROLES,
     PG_SETTINGS,

@@ -1,6 +1,7 @@
 //! Types, the labels of enums, casts and collations.
 
 use palisade_sql_values::{
+    collation::Collation,
     encoding::Encoding,
     error::Result,
     functions::Extension,
@@ -8,16 +9,12 @@ use palisade_sql_values::{
 };
 
 use super::declaration::{
-    NULL, Source, SystemTable, function, no_function, node_tree, system_table,
+    Databases, NULL, Source, SystemTable, function, no_function, node_tree, system_table,
 };
 use crate::{
     binder::{Role, show_definition},
-    catalog::{
-        Column, DataType, Domain, Object, RANK_STEP, SYSTEM_SCHEMA,
-        builtin::{DEFAULT_COLLATION, OWNER},
-    },
+    catalog::{Column, DataType, Domain, Object, RANK_STEP, SYSTEM_SCHEMA, builtin::OWNER},
     functions::{DOMAIN_IN, DOMAIN_RECV},
-    syntax::ast::COLLATIONS,
 };
 
 pub(super) const TABLES: &[SystemTable] = &[PG_TYPE, PG_ENUM, PG_CAST, PG_COLLATION];
@@ -53,7 +50,7 @@ const PG_TYPE: SystemTable = system_table!(1247 pg_type |source|
         typbasetype: Oid = base.map_or(0, |base| base.data_type().oid()),
         typtypmod: Int4 = base.map_or(-1, |base| base.data_type().shown_modifier().0),
         typndims: Int4 = base.is_some() && ty.is_array(),
-        typcollation: Oid = source.namespace.catalog.collation_of(&Column::of_type("", row.declared)),
+        typcollation: Oid = source.collation_of(&Column::of_type("", row.declared)),
         typdefaultbin: NodeTree =
             row.default.as_ref().map(|_| node_tree(row.declared.oid(), "default", 0)),
         typdefault: Text = row.default.as_deref(),
@@ -89,21 +86,22 @@ const PG_CAST: SystemTable = system_table!(2605 pg_cast |_|
     }
 );
 
-const PG_COLLATION: SystemTable = system_table!(3456 pg_collation |_|
-    for (name, oid) in COLLATIONS => {
-        oid: Oid = oid,
-        collname: Name = name,
+const PG_COLLATION: SystemTable = SystemTable {
+    databases: Databases::Own,
+    ..system_table!(3456 pg_collation |source| for collation in Collation::all() => {
+        oid: Oid = collation.oid(),
+        collname: Name = &*collation.name(),
         collnamespace: Oid = SYSTEM_SCHEMA,
         collowner: Oid = OWNER,
-        collprovider: Char = if oid == DEFAULT_COLLATION { 'd' } else { 'c' },
+        collprovider: Char = provider(collation),
         collisdeterministic: Bool = true,
-        collencoding: Int4 = if name == "ucs_basic" { Encoding::default().number() } else { -1 },
-        collcollate: Text = locale(name),
-        collctype: Text = locale(name),
-        colliculocale: Text = NULL,
-        collversion: Text = NULL,
-    }
-);
+        collencoding: Int4 = encoding_of(collation),
+        collcollate: Text = c_locale(collation),
+        collctype: Text = c_locale(collation),
+        colliculocale: Text = collation.locale(),
+        collversion: Text = collation.locale().and_then(|_| icu_version(source)),
+    })
+};
 
 struct NamedType<'a> {
     declared: DataType,
@@ -202,10 +200,35 @@ fn casts() -> impl Iterator<Item = (Type, &'static Cast)> {
         .filter(|(_, cast)| cast.oid != 0)
 }
 
-fn locale(collation: &str) -> Option<&str> {
+/// Returns the version that the database has recorded.
+fn icu_version<'a>(source: &'a Source<'_>) -> Option<&'a str> {
+    let properties = source.databases.first()?.properties.as_ref()?;
+    Some(&*properties.icu_version).filter(|version| !version.is_empty())
+}
+
+fn provider(collation: Collation) -> char {
     match collation {
-        "default" => None,
-        "POSIX" => Some(collation),
-        _ => Some("C"),
+        Collation::DEFAULT => 'd',
+        _ if collation.is_linguistic() => 'i',
+        _ => 'c',
+    }
+}
+
+/// -1 stands for any encoding.
+fn encoding_of(collation: Collation) -> i64 {
+    match collation {
+        Collation::DEFAULT | Collation::C | Collation::POSIX => -1,
+        _ if collation.is_linguistic() => -1,
+        _ => Encoding::default().number(),
+    }
+}
+
+/// Returns the locale of the C library that behaves like a collation.
+fn c_locale(collation: Collation) -> Option<&'static str> {
+    match collation {
+        Collation::POSIX => Some("POSIX"),
+        _ if collation.is_linguistic() => None,
+        _ if collation.is_of_release_4() => collation.rules().map(|_| "C"),
+        _ => Some("C.utf8"),
     }
 }

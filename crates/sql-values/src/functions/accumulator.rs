@@ -47,9 +47,14 @@ impl Accumulator {
         let arguments_bytes = || call.arguments.iter().map(Value::memory_bytes).sum();
         match aggregate {
             Aggregate::Count => {}
-            Aggregate::Fold(_) if self.count == 1 => {
+            Aggregate::Extreme(_) | Aggregate::Fold(_) if self.count == 1 => {
                 self.value = value.clone();
                 return Ok(value.memory_bytes());
+            }
+            Aggregate::Extreme(wanted) => {
+                if call.compare(&self.value, value)? != wanted {
+                    self.value = value.clone();
+                }
             }
             Aggregate::Fold(fold) => self.value = fold(mem::take(&mut self.value), value),
             Aggregate::Collect(_) | Aggregate::Ordered(_) => {
@@ -102,7 +107,7 @@ impl Accumulator {
         match aggregate {
             Aggregate::Count => Ok(self.count.into()),
             _ if self.count == 0 => Ok(Value::Null),
-            Aggregate::Fold(_) => Ok(self.value.clone()),
+            Aggregate::Extreme(_) | Aggregate::Fold(_) => Ok(self.value.clone()),
             Aggregate::Collect(finish) | Aggregate::Ordered(finish) => {
                 finish(&Call { arguments: &self.parts, ..*call })
             }

@@ -1,8 +1,10 @@
 //! The aggregates, other than those that build JSON.
 
+use std::cmp::Ordering;
+
 use super::{
     declaration::{
-        Aggregate::{self, Average, Collect, Count, Fold, Join, Pairs, Sum, Variance},
+        Aggregate::{self, Average, Collect, Count, Extreme, Fold, Join, Pairs, Sum, Variance},
         Function,
     },
     regression::Moments,
@@ -137,9 +139,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
 };
 
-/// Of equal values such as `1.0` and `1.00`, these return the last one.
-const MIN: Aggregate = Fold(|least, next| if least < *next { least } else { next.clone() });
-const MAX: Aggregate = Fold(|most, next| if most > *next { most } else { next.clone() });
+const MIN: Aggregate = Extreme(Ordering::Less);
+const MAX: Aggregate = Extreme(Ordering::Greater);
 
 const AND: Aggregate = Fold(|all, next| (all.int() & next.int()).into());
 const OR: Aggregate = Fold(|all, next| (all.int() | next.int()).into());

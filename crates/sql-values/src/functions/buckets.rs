@@ -17,7 +17,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => call.integer(Some(float_bucket(x, first, last, count)?))?;
         2170 width_bucket(x: Numeric, first: Numeric, last: Numeric, count: Int4) -> Int4
             => call.integer(Some(numeric_bucket(x, first, last, count)?))?;
-        3218 width_bucket(x: Compatible, thresholds: CompatibleArray) -> Int4
+        3218 width_bucket(x: Compatible, thresholds: CompatibleArray) -> Int4, orders_values()
             => bucket_among(call, x, thresholds)?;
     }
 };
@@ -87,7 +87,7 @@ fn bucket_among(call: &Call<'_>, x: &Value, thresholds: &[Value]) -> Result<usiz
     let (mut low, mut high) = (0, thresholds.len());
     while low < high {
         let middle = low.midpoint(high);
-        if *x < thresholds[middle] {
+        if call.compare(x, &thresholds[middle])?.is_lt() {
             high = middle;
         } else {
             low = middle + 1;

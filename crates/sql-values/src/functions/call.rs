@@ -1,10 +1,12 @@
 //! What the body of a function receives.
 
-use std::{borrow::Cow, ops::Range};
+use std::{borrow::Cow, cmp::Ordering, ops::Range};
 
 use crate::{
     characters::CharacterRules,
+    collation::Collation,
     error::Result,
+    linguistic,
     types::{Context, Row, Style, Type, Value, cast, checked_integer},
 };
 
@@ -24,6 +26,8 @@ pub struct Call<'a> {
     pub is_packed: bool,
     /// The meaning of the characters beyond ASCII.
     pub rules: CharacterRules,
+    /// A linguistic collation of the arguments, or else the default.
+    pub collation: Collation,
     /// The session and the catalog.
     pub context: &'a dyn Context,
 }
@@ -42,6 +46,20 @@ impl<'a> Call<'a> {
     /// Casts an argument.
     pub fn cast(&self, position: usize, to: Type) -> Result<Value> {
         cast(&self.arguments[position], self.types[position], to, self.context)
+    }
+
+    /// Compares two values in the collation of the call.
+    #[inline]
+    pub(super) fn compare(&self, left: &Value, right: &Value) -> Result<Ordering> {
+        linguistic::compare(self.collation, left, right)
+    }
+
+    /// Returns a text in lower case, by the collation of the call.
+    pub(super) fn lower(&self, text: &str) -> Result<String> {
+        if self.collation.is_linguistic() {
+            return linguistic::lower(self.collation, text);
+        }
+        Ok(self.rules.lower(text))
     }
 
     /// Checks that a result fits its integer type. `None` stands for an overflow.

@@ -12,45 +12,40 @@ use super::{
 };
 use crate::{characters::CharacterRules::Unicode, error::Result, functions, types::Value};
 
+/// Declares the operators for patterns of a type. With only those for `citext`, a pattern of type
+/// `text` would reach the operators that mind the case.
+macro_rules! pattern_operators {
+    ($pattern:ident) => {
+        functions! { |call| Immutable Strict {
+            0 citext_like(text: Citext, pattern: $pattern) -> Bool, operator(0, "~~")
+                => like_in_any_case(&unicode(call), text, pattern)?;
+            0 citext_not_like(text: Citext, pattern: $pattern) -> Bool, operator(0, "!~~")
+                => !like_in_any_case(&unicode(call), text, pattern)?;
+            0 citext_ilike(text: Citext, pattern: $pattern) -> Bool, operator(0, "~~*")
+                => like_in_any_case(&unicode(call), text, pattern)?;
+            0 citext_not_ilike(text: Citext, pattern: $pattern) -> Bool, operator(0, "!~~*")
+                => !like_in_any_case(&unicode(call), text, pattern)?;
+            0 citext_match(text: Citext, pattern: $pattern) -> Bool, operator(0, "~")
+                => is_match(&unicode(call), text, pattern, "i")?;
+            0 citext_not_match(text: Citext, pattern: $pattern) -> Bool, operator(0, "!~")
+                => !is_match(&unicode(call), text, pattern, "i")?;
+            0 citext_imatch(text: Citext, pattern: $pattern) -> Bool, operator(0, "~*")
+                => is_match(&unicode(call), text, pattern, "i")?;
+            0 citext_not_imatch(text: Citext, pattern: $pattern) -> Bool, operator(0, "!~*")
+                => !is_match(&unicode(call), text, pattern, "i")?;
+        }}
+    };
+}
+
+pub(super) const WITH_CITEXT_PATTERNS: &[Function] = pattern_operators!(Citext);
+pub(super) const WITH_TEXT_PATTERNS: &[Function] = pattern_operators!(Text);
+
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
-        0 citext_like(text: Citext, pattern: Citext) -> Bool, operator(0, "~~")
-            => like_in_any_case(Unicode, text, pattern)?;
-        0 citext_not_like(text: Citext, pattern: Citext) -> Bool, operator(0, "!~~")
-            => !like_in_any_case(Unicode, text, pattern)?;
-        0 citext_ilike(text: Citext, pattern: Citext) -> Bool, operator(0, "~~*")
-            => like_in_any_case(Unicode, text, pattern)?;
-        0 citext_not_ilike(text: Citext, pattern: Citext) -> Bool, operator(0, "!~~*")
-            => !like_in_any_case(Unicode, text, pattern)?;
-        0 citext_match(text: Citext, pattern: Citext) -> Bool, operator(0, "~")
-            => is_match(&unicode(call), text, pattern, "i")?;
-        0 citext_not_match(text: Citext, pattern: Citext) -> Bool, operator(0, "!~")
-            => !is_match(&unicode(call), text, pattern, "i")?;
-        0 citext_imatch(text: Citext, pattern: Citext) -> Bool, operator(0, "~*")
-            => is_match(&unicode(call), text, pattern, "i")?;
-        0 citext_not_imatch(text: Citext, pattern: Citext) -> Bool, operator(0, "!~*")
-            => !is_match(&unicode(call), text, pattern, "i")?;
-        0 citext_like(text: Citext, pattern: Text) -> Bool, operator(0, "~~")
-            => like_in_any_case(Unicode, text, pattern)?;
-        0 citext_not_like(text: Citext, pattern: Text) -> Bool, operator(0, "!~~")
-            => !like_in_any_case(Unicode, text, pattern)?;
-        0 citext_ilike(text: Citext, pattern: Text) -> Bool, operator(0, "~~*")
-            => like_in_any_case(Unicode, text, pattern)?;
-        0 citext_not_ilike(text: Citext, pattern: Text) -> Bool, operator(0, "!~~*")
-            => !like_in_any_case(Unicode, text, pattern)?;
-        0 citext_match(text: Citext, pattern: Text) -> Bool, operator(0, "~")
-            => is_match(&unicode(call), text, pattern, "i")?;
-        0 citext_not_match(text: Citext, pattern: Text) -> Bool, operator(0, "!~")
-            => !is_match(&unicode(call), text, pattern, "i")?;
-        0 citext_imatch(text: Citext, pattern: Text) -> Bool, operator(0, "~*")
-            => is_match(&unicode(call), text, pattern, "i")?;
-        0 citext_not_imatch(text: Citext, pattern: Text) -> Bool, operator(0, "!~*")
-            => !is_match(&unicode(call), text, pattern, "i")?;
-
         0 regexp_match(text: Citext, pattern: Citext, flags: Text = "") -> [Text]
             => first_groups(&unicode(call), text, pattern, &in_any_case(flags))?;
         0 regexp_replace(text: Citext, pattern: Citext, new: Text, flags: Text = "") -> Text
-            => replace(&unicode(call), text, pattern, new, Search::first_or_all(&in_any_case(flags)))?;
+            => replace_in_any_case(call, text, pattern, new, flags)?;
         0 regexp_split_to_array(text: Citext, pattern: Citext, flags: Text = "") -> [Text]
             => Value::from_iter(split(&unicode(call), text, pattern, &in_any_case(flags))?);
         0 strpos(text: Citext, part: Citext) -> Int4
@@ -79,6 +74,16 @@ fn in_any_case(flags: &str) -> String {
     format!("i{flags}")
 }
 
+fn replace_in_any_case(
+    call: &Call<'_>,
+    text: &str,
+    pattern: &str,
+    new: &str,
+    flags: &str,
+) -> Result<String> {
+    replace(&unicode(call), text, pattern, new, Search::first_or_all(&in_any_case(flags)))
+}
+
 fn replace_literal(call: &Call<'_>, text: &str, from: &str, to: &str) -> Result<String> {
-    replace(&unicode(call), text, from, &to.replace('\\', "\\\\"), Search::first_or_all("giq"))
+    replace_in_any_case(call, text, from, &to.replace('\\', "\\\\"), "gq")
 }

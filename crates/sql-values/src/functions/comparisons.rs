@@ -1,4 +1,5 @@
-//! The six comparisons of each type. All follow the order of [`Value`](crate::types::Value).
+//! The six comparisons of each type. All follow the order of [`Value`](crate::types::Value), except
+//! for strings with a linguistic collation.
 
 use std::cmp::Ordering;
 
@@ -13,23 +14,26 @@ use crate::{
 /// operator, and the OID and the name of its function.
 macro_rules! comparisons {
     ($($left:ident $right:ident {
-        $eq_operator:literal $eq_oid:literal $eq:ident, $ne_operator:literal $ne_oid:literal $ne:ident,
-        $lt_operator:literal $lt_oid:literal $lt:ident, $le_operator:literal $le_oid:literal $le:ident,
-        $gt_operator:literal $gt_oid:literal $gt:ident, $ge_operator:literal $ge_oid:literal $ge:ident,
+        $eq_operator:literal $eq_oid:literal $eq:ident,
+        $ne_operator:literal $ne_oid:literal $ne:ident,
+        $lt_operator:literal $lt_oid:literal $lt:ident,
+        $le_operator:literal $le_oid:literal $le:ident,
+        $gt_operator:literal $gt_oid:literal $gt:ident,
+        $ge_operator:literal $ge_oid:literal $ge:ident,
     })*) => {
         functions! { |call| Immutable Strict {$(
             $eq_oid $eq(a: $left, b: $right) -> Bool, operator($eq_operator, "=")
-                => order(call).is_eq();
+                => call.arguments[0] == call.arguments[1];
             $ne_oid $ne(a: $left, b: $right) -> Bool, operator($ne_operator, "<>")
-                => order(call).is_ne();
-            $lt_oid $lt(a: $left, b: $right) -> Bool, operator($lt_operator, "<")
-                => order(call).is_lt();
-            $le_oid $le(a: $left, b: $right) -> Bool, operator($le_operator, "<=")
-                => order(call).is_le();
-            $gt_oid $gt(a: $left, b: $right) -> Bool, operator($gt_operator, ">")
-                => order(call).is_gt();
-            $ge_oid $ge(a: $left, b: $right) -> Bool, operator($ge_operator, ">=")
-                => order(call).is_ge();
+                => call.arguments[0] != call.arguments[1];
+            $lt_oid $lt(a: $left, b: $right) -> Bool, operator($lt_operator, "<"), orders_values()
+                => order(call)?.is_lt();
+            $le_oid $le(a: $left, b: $right) -> Bool, operator($le_operator, "<="), orders_values()
+                => order(call)?.is_le();
+            $gt_oid $gt(a: $left, b: $right) -> Bool, operator($gt_operator, ">"), orders_values()
+                => order(call)?.is_gt();
+            $ge_oid $ge(a: $left, b: $right) -> Bool, operator($ge_operator, ">="), orders_values()
+                => order(call)?.is_ge();
         )*}}
     };
 }
@@ -161,25 +165,30 @@ pub(super) const FUNCTIONS: &[Function] = comparisons! {
 pub(super) const OF_RECORDS: &[Function] = functions! { |call|
     Immutable Strict {
         2981 record_eq(a: Record, b: Record) -> Bool, operator(2988, "=")
-            => order_of_records(call, a, b)?.is_eq();
+            => are_equal(call, a, b)?;
         2982 record_ne(a: Record, b: Record) -> Bool, operator(2989, "<>")
-            => order_of_records(call, a, b)?.is_ne();
-        2983 record_lt(a: Record, b: Record) -> Bool, operator(2990, "<")
+            => !are_equal(call, a, b)?;
+        2983 record_lt(a: Record, b: Record) -> Bool, operator(2990, "<"), orders_values()
             => order_of_records(call, a, b)?.is_lt();
-        2985 record_le(a: Record, b: Record) -> Bool, operator(2992, "<=")
+        2985 record_le(a: Record, b: Record) -> Bool, operator(2992, "<="), orders_values()
             => order_of_records(call, a, b)?.is_le();
-        2984 record_gt(a: Record, b: Record) -> Bool, operator(2991, ">")
+        2984 record_gt(a: Record, b: Record) -> Bool, operator(2991, ">"), orders_values()
             => order_of_records(call, a, b)?.is_gt();
-        2986 record_ge(a: Record, b: Record) -> Bool, operator(2993, ">=")
+        2986 record_ge(a: Record, b: Record) -> Bool, operator(2993, ">="), orders_values()
             => order_of_records(call, a, b)?.is_ge();
     }
 };
 
-fn order(call: &Call<'_>) -> Ordering {
-    call.arguments[0].cmp(&call.arguments[1])
+fn order(call: &Call<'_>) -> Result<Ordering> {
+    call.compare(&call.arguments[0], &call.arguments[1])
 }
 
 fn order_of_records(call: &Call<'_>, left: &Record, right: &Record) -> Result<Ordering> {
     check_comparable_fields(left, right)?;
-    Ok(order(call))
+    order(call)
+}
+
+fn are_equal(call: &Call<'_>, left: &Record, right: &Record) -> Result<bool> {
+    check_comparable_fields(left, right)?;
+    Ok(call.arguments[0] == call.arguments[1])
 }

@@ -1,12 +1,13 @@
 //! What a line of a table of functions declares.
 
-use std::rc::Rc;
+use std::{cmp::Ordering, rc::Rc};
 
 use super::{
     call::{Call, Position, Values},
     regression::Moments,
 };
 use crate::{
+    collation::Collation,
     error::Result,
     types::{Field, Modifier, Oid, Type, Value, Volatility},
 };
@@ -35,6 +36,9 @@ pub struct Function {
     pub reads_catalog: bool,
     /// True if its result depends on the [rules](Call::rules) for characters beyond ASCII.
     pub classifies_characters: bool,
+    /// True if its result depends on the order of strings, and so on their
+    /// [collation](Call::collation).
+    pub orders_values: bool,
     /// True with the attribute `named()`.
     has_argument_names: bool,
     /// True if it is written without parentheses, such as `CURRENT_DATE`.
@@ -69,6 +73,7 @@ impl Function {
             follows_arguments: false,
             reads_catalog: false,
             classifies_characters: false,
+            orders_values: matches!(body, Body::Aggregate(Aggregate::Extreme(_))),
             has_argument_names: false,
             is_keyword: false,
             is_in_information_schema: false,
@@ -95,6 +100,11 @@ impl Function {
     /// See [`Function::reads_catalog`](#structfield.reads_catalog).
     pub const fn reads_catalog(self) -> Self {
         Self { reads_catalog: true, ..self }
+    }
+
+    /// See [`Function::orders_values`](#structfield.orders_values).
+    pub const fn orders_values(self) -> Self {
+        Self { orders_values: true, ..self }
     }
 
     /// See [`Function::has_argument_names`].
@@ -243,6 +253,7 @@ impl Column {
             ty: column.ty.or_else(|| arguments[0].element()).expect("the argument is an array"),
             modifier: Modifier::NONE,
             domain_oid: None,
+            collation: Collation::DEFAULT,
         };
         columns.iter().map(field).collect()
     }
@@ -294,6 +305,9 @@ pub enum Aggregate {
     Sum,
     /// The sum divided by the count.
     Average,
+    /// The value that is `Less` or `Greater` than the others. Of equal values such as `1.0` and
+    /// `1.00`, it is the last one.
+    Extreme(Ordering),
     /// Combines the result so far with the next value.
     Fold(fn(Value, &Value) -> Value),
     /// Receives the arguments of all rows in one list.

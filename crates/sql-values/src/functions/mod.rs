@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! Immutable Strict {
-//!     870 lower(text: Text) -> Text => call.rules.lower(text);
+//!     870 lower(text: Text) -> Text => call.lower(text)?;
 //!     177 int4pl(a: Int4, b: Int4) -> Int4, operator(551, "+") => call.integer(a.checked_add(b))?;
 //! }
 //! ```
@@ -76,6 +76,8 @@ pub const TABLES: &[&[Function]] = &[
     buckets::FUNCTIONS,
     bytes::FUNCTIONS,
     citext::FUNCTIONS,
+    citext::WITH_CITEXT_PATTERNS,
+    citext::WITH_TEXT_PATTERNS,
     comparisons::FUNCTIONS,
     comparisons::OF_RECORDS,
     effects::FUNCTIONS,

@@ -7,7 +7,6 @@ use super::{
     declaration::{Function, classifying_characters},
 };
 use crate::{
-    characters::CharacterRules,
     error::Result,
     functions,
     limits::{check_size, check_work},
@@ -43,7 +42,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2009 like_escape(pattern: Bytea, escape: Bytea) -> Bytea
             => with_backslashes::<_, Vec<u8>>(pattern.iter().copied(), escape.iter().copied())?;
 
-        // These ignore the collation, and each collation has the order of bytes.
+        // These have the order of bytes in each collation.
         2160 text_pattern_lt(a: Text, b: Text) -> Bool, operator(2314, "~<~")
             => order(call).is_lt();
         2161 text_pattern_le(a: Text, b: Text) -> Bool, operator(2315, "~<=~")
@@ -66,17 +65,17 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
 pub(super) const IN_ANY_CASE: &[Function] = &classifying_characters(functions! { |call|
     Immutable Strict {
         1633 texticlike(text: Text, pattern: Text) -> Bool, operator(1627, "~~*")
-            => like_in_any_case(call.rules, text, pattern)?;
+            => like_in_any_case(call, text, pattern)?;
         1660 bpchariclike(text: Bpchar, pattern: Text) -> Bool, operator(1629, "~~*")
-            => like_in_any_case(call.rules, text, pattern)?;
+            => like_in_any_case(call, text, pattern)?;
         1635 nameiclike(text: Name, pattern: Text) -> Bool, operator(1625, "~~*")
-            => like_in_any_case(call.rules, text, pattern)?;
+            => like_in_any_case(call, text, pattern)?;
         1634 texticnlike(text: Text, pattern: Text) -> Bool, operator(1628, "!~~*")
-            => !like_in_any_case(call.rules, text, pattern)?;
+            => !like_in_any_case(call, text, pattern)?;
         1661 bpcharicnlike(text: Bpchar, pattern: Text) -> Bool, operator(1630, "!~~*")
-            => !like_in_any_case(call.rules, text, pattern)?;
+            => !like_in_any_case(call, text, pattern)?;
         1636 nameicnlike(text: Name, pattern: Text) -> Bool, operator(1626, "!~~*")
-            => !like_in_any_case(call.rules, text, pattern)?;
+            => !like_in_any_case(call, text, pattern)?;
     }
 });
 
@@ -89,8 +88,8 @@ fn like(text: &str, pattern: &str) -> Result<bool> {
     matches(text.as_bytes(), pattern.as_bytes(), character_bytes)
 }
 
-pub(super) fn like_in_any_case(rules: CharacterRules, text: &str, pattern: &str) -> Result<bool> {
-    like(&rules.lower(text), &rules.lower(pattern))
+pub(super) fn like_in_any_case(call: &Call<'_>, text: &str, pattern: &str) -> Result<bool> {
+    like(&call.lower(text)?, &call.lower(pattern)?)
 }
 
 fn bytes_like(bytes: &[u8], pattern: &[u8]) -> Result<bool> {

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     characters::CharacterRules,
+    collation::Collation,
     error::Result,
     types::{Category, Context, TextDependency, Type, Value, Volatility, is_implicit},
 };
@@ -46,6 +47,8 @@ pub struct Callee {
     pub result: Type,
     /// The binder sets them if the function [depends on them](Function::classifies_characters).
     pub rules: CharacterRules,
+    /// A linguistic collation on which the result depends, or else the default.
+    pub collation: Collation,
 }
 
 impl PartialEq for Callee {
@@ -54,6 +57,7 @@ impl PartialEq for Callee {
             && self.types == other.types
             && self.is_packed() == other.is_packed()
             && self.rules == other.rules
+            && self.collation == other.collation
     }
 }
 
@@ -102,8 +106,16 @@ impl Callee {
     /// Returns the input of its body.
     #[inline]
     pub fn call<'a>(&'a self, arguments: &'a [Value], context: &'a dyn Context) -> Call<'a> {
-        let (is_packed, result, rules) = (self.is_packed(), self.result, self.rules);
-        Call { arguments, types: &self.types, result, is_packed, rules, context }
+        let Self { result, rules, collation, .. } = *self;
+        Call {
+            arguments,
+            types: &self.types,
+            result,
+            is_packed: self.is_packed(),
+            rules,
+            collation,
+            context,
+        }
     }
 }
 
@@ -218,8 +230,8 @@ impl Candidate<'_> {
         let Self { function, notation, positional, .. } = self;
         let named = (positional..arguments.len()).map(|argument| self.position(argument)).collect();
         let result = bindings.actual(function.result)?;
-        let rules = CharacterRules::Ascii;
-        Some(Callee { function, notation, types, defaults, named, result, rules })
+        let (rules, collation) = (CharacterRules::Ascii, Collation::DEFAULT);
+        Some(Callee { function, notation, types, defaults, named, result, rules, collation })
     }
 }
 

@@ -2,14 +2,17 @@
 
 use unicode_normalization::UnicodeNormalization;
 
-use super::declaration::{Function, classifying_characters};
-use crate::{error::Result, functions, limits::check_size};
+use super::{
+    call::Call,
+    declaration::{Function, classifying_characters},
+};
+use crate::{error::Result, functions, limits::check_size, linguistic};
 
 pub(super) const OF_CASE: &[Function] = &classifying_characters(functions! { |call|
     Immutable Strict {
-        870 lower(text: Text) -> Text => call.rules.lower(text);
-        871 upper(text: Text) -> Text => call.rules.upper(text);
-        872 initcap(text: Text) -> Text => call.rules.capitalized(text);
+        870 lower(text: Text) -> Text => call.lower(text)?;
+        871 upper(text: Text) -> Text => upper(call, text)?;
+        872 initcap(text: Text) -> Text => capitalized(call, text)?;
     }
 });
 
@@ -20,6 +23,20 @@ pub(super) const OF_FORMS: &[Function] = functions! { |call|
             => normalize(text, form)? == text;
     }
 };
+
+fn upper(call: &Call<'_>, text: &str) -> Result<String> {
+    if call.collation.is_linguistic() {
+        return linguistic::upper(call.collation, text);
+    }
+    Ok(call.rules.upper(text))
+}
+
+fn capitalized(call: &Call<'_>, text: &str) -> Result<String> {
+    if call.collation.is_linguistic() {
+        return linguistic::capitalized(call.collation, text);
+    }
+    Ok(call.rules.capitalized(text))
+}
 
 fn normalize(text: &str, form: &str) -> Result<String> {
     let characters: &mut dyn Iterator<Item = char> = match &*form.to_ascii_uppercase() {

@@ -166,8 +166,13 @@ fn no_cast_of_a_sample_panics_or_leaves_its_type() {
 }
 
 fn record_of(value: Value, ty: Type) -> crate::error::Result<Value> {
-    let fields =
-        Rc::new([Field { name: "f1".into(), ty, modifier: Modifier::NONE, domain_oid: None }]);
+    let fields = Rc::new([Field {
+        name: "f1".into(),
+        ty,
+        modifier: Modifier::NONE,
+        domain_oid: None,
+        collation: crate::collation::Collation::DEFAULT,
+    }]);
     Record::new(fields, vec![value]).map(Value::from)
 }
 

@@ -11,6 +11,7 @@ use bigdecimal::BigDecimal;
 use super::data_type::{Modifier, Oid, Type};
 use crate::{
     characters::lowercase,
+    collation::Collation,
     decimal::{NonFinite, Numeric},
     error::Result,
     json::{Json, Member},
@@ -88,6 +89,8 @@ pub struct Field {
     pub modifier: Modifier,
     /// The OID of its domain or of an array of one, which the binary format has for it.
     pub domain_oid: Option<Oid>,
+    /// That of its strings, by which records are ordered.
+    pub collation: Collation,
 }
 
 /// A row that knows its fields, because the type `record` does not state them.

@@ -12,6 +12,7 @@ use palisade_sql_plan::{
     },
 };
 use palisade_sql_values::{
+    collation::Collation,
     error::{Field, Result, unsupported},
     keywords::{quote_identifier, quote_literal},
     limits::MAX_COLUMNS,
@@ -104,12 +105,26 @@ impl Definer<'_, '_> {
         Ok(())
     }
 
+    /// Returns a column that has only a type. It gets the collation of its domain as its own,
+    /// because a row knows the collations of its fields without the catalog.
+    pub(super) fn typed_column(
+        &self,
+        name: &str,
+        ty: &TypeName,
+        collation: Option<Collation>,
+    ) -> Result<Column> {
+        let column = Column::of_type(name, self.column_type(ty)?);
+        let of_domain =
+            column.domain.and_then(|domain| self.object(domain.id()).columns[0].collation);
+        Ok(Column { collation: collation.or(of_domain), ..column })
+    }
+
     /// Returns a field of a composite type, or the value of a domain without its default.
     pub(super) fn plain_column(&self, definition: &ColumnDefinition) -> Result<Column> {
+        let ColumnDefinition { name, ty, is_nullable, collation, .. } = definition;
         Ok(Column {
-            is_nullable: definition.is_nullable.unwrap_or(true),
-            collation: definition.collation,
-            ..Column::of_type(&definition.name, self.column_type(&definition.ty)?)
+            is_nullable: is_nullable.unwrap_or(true),
+            ..self.typed_column(name, ty, *collation)?
         })
     }
 
@@ -117,7 +132,10 @@ impl Definer<'_, '_> {
     pub(super) fn new_column(&self, definition: &ColumnDefinition) -> Result<Column> {
         let ColumnDefinition { name, ty, is_nullable, value, collation } = definition;
         let serial = serial_type(definition);
-        let declared = serial.map_or_else(|| self.column_type(ty), |ty| Ok(ty.into()))?;
+        let column = match serial {
+            Some(ty) => Column { collation: *collation, ..Column::of_type(name, ty.into()) },
+            None => self.typed_column(name, ty, *collation)?,
+        };
         let has_sequence = serial.is_some() || matches!(value, Some(ColumnValue::Identity(..)));
         if serial.is_some() && value.is_some() || has_sequence && *is_nullable == Some(true) {
             fail!(Syntax, "conflicting declarations for column \"{name}\"");
@@ -125,8 +143,7 @@ impl Definer<'_, '_> {
         Ok(Column {
             is_nullable: is_nullable.unwrap_or(!has_sequence),
             is_generated: matches!(value, Some(ColumnValue::Generated(_))),
-            collation: *collation,
-            ..Column::of_type(name, declared)
+            ..column
         })
     }
 
@@ -322,7 +339,7 @@ impl Definer<'_, '_> {
         &mut self,
         id: Oid,
         at: usize,
-        (name, collation): (&TypeName, Option<Oid>),
+        (name, collation): (&TypeName, Option<Collation>),
         using: Option<&str>,
     ) -> Result<()> {
         let (old, catalog) = (self.object(id), self.transaction.catalog.clone());
@@ -335,7 +352,8 @@ impl Definer<'_, '_> {
             fail!(NotSupported, "cannot alter type of a column that a view or a column uses");
         }
         let mut new = (*old).clone();
-        let DataType { ty, modifier, domain } = self.column_type(name)?;
+        let Column { ty, modifier, domain, collation, .. } =
+            self.typed_column("", name, collation)?;
         new.columns[at] = Column { ty, modifier, domain, collation, ..old.columns[at].clone() };
         check_columns(&new.columns)?;
         let has_expressions = self.redefine(&old, &mut new, at)?;

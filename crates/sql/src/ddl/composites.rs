@@ -3,7 +3,7 @@
 //! No change of a type rewrites a row, because a stored value has the position of each field.
 
 use palisade_sql_plan::{
-    catalog::{Body, Column, Index, Object, Oid},
+    catalog::{Body, Index, Object, Oid},
     syntax::ast::{ColumnChange, ColumnDefinition, Name, TableChange},
 };
 use palisade_sql_values::error::{Result, unsupported};
@@ -45,8 +45,7 @@ impl Definer<'_, '_> {
             TableChange::Column(field, ColumnChange::Type { name, collation, .. }) => {
                 let position = composite.column(field)?;
                 self.refuse_stored_values(&composite)?;
-                let column = Column::of_type(field, self.column_type(name)?);
-                composite.columns[position] = Column { collation: *collation, ..column };
+                composite.columns[position] = self.typed_column(field, name, *collation)?;
             }
             _ => return self.change_table(id, change).await,
         }

@@ -36,12 +36,11 @@ impl Definer<'_, '_> {
         definition: &ColumnDefinition,
         constraints: &[Constraint],
     ) -> Result<()> {
-        let (schema, mut value) = (self.schema_for_type(name)?, self.plain_column(definition)?);
+        let (schema, value) = (self.schema_for_type(name)?, self.plain_column(definition)?);
         if matches!(value.ty.scalar().category(), Category::Unknown | Category::Pseudo) {
             fail!(DatatypeMismatch, "\"{}\" is not a valid base type for a domain", value.ty);
         }
         let base = domain_of(&self.outer.catalog, &value);
-        value.collation = value.collation.or(base.and_then(|base| base.columns[0].collation));
         let id = self.new_id().await?;
         let domain =
             Object { columns: vec![value], ..Object::new(id, schema, &name.name, Body::Domain) };

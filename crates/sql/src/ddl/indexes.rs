@@ -80,11 +80,11 @@ impl Definer<'_, '_> {
         let value = self.key_value(table, &syntax.text)?;
         let mut key = IndexKey { value, direction: syntax.direction, ..IndexKey::of_column(0) };
         match (syntax.collation, self.outer.catalog.collation_of_key(table, &key)) {
-            (Some(_), 0) if self.outer.settings.is_strict() => {
+            (Some(_), None) if self.outer.settings.is_strict() => {
                 let ty = key.described(table).ty;
                 fail!(DatatypeMismatch, "collations are not supported by type {ty}")
             }
-            (Some(named), own @ 1..) if named != own && self.keeps_hints() => {
+            (Some(named), Some(own)) if named != own && self.keeps_hints() => {
                 key.collation = Some(named);
             }
             _ => {}

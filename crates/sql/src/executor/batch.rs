@@ -10,7 +10,7 @@ use palisade_client::MAX_KEY_BYTES;
 use palisade_sql_plan::{
     catalog::{
         ForeignKey, Index, Namespace, Object, Oid,
-        stored::{NewFeature, new_feature_of},
+        stored::{Format, NewFeature, new_feature_of},
     },
     plan::Target,
     syntax::ast::Lock,
@@ -118,7 +118,9 @@ impl<'a> Batch<'a> {
         }
         if let Some((key, row)) = new {
             self.add(primary, (key.clone(), table.encode(row)), (key, row))?;
-            self.new_feature = self.new_feature.or_else(|| row.iter().find_map(new_feature_of));
+            if self.new_feature.is_none() && table.catalog.format == Format::Release4 {
+                self.new_feature = row.iter().find_map(new_feature_of);
+            }
         }
         for index in (0..target.indexes.len()).filter(|at| Some(*at) != primary) {
             let entry =

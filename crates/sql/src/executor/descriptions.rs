@@ -5,7 +5,7 @@ use palisade_sql_plan::{
     catalog::{Definition, ForeignKey, Index, IndexKey, Namespace, Object, Oid},
     functions,
     plan::Kind,
-    syntax::ast::{COLLATIONS, Form, ReferentialAction},
+    syntax::ast::{Form, ReferentialAction},
 };
 use palisade_sql_values::{
     error::Result,
@@ -66,7 +66,7 @@ impl<'a> Describer<'a> {
         );
         Ok(match bound.kind {
             Kind::Call(it) if it.result == bound.ty && it.symbol().is_none() => text,
-            Kind::Form(Form::Coalesce | Form::NullIf | Form::Greatest | Form::Least) => text,
+            Kind::Form(Form::Coalesce | Form::NullIf) | Kind::Extreme(..) => text,
             _ => format!("({text})"),
         })
     }
@@ -131,8 +131,8 @@ pub(super) fn index(namespace: &Namespace, arguments: &[Value]) -> Result<Value>
     }
     let keys = index.keys.iter().map(|key| {
         let class = key.operator_class.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
-        let collation = COLLATIONS.iter().find(|(_, oid)| key.collation == Some(*oid));
-        let collation = collation.map(|(name, _)| format!(" COLLATE {}", quote_identifier(name)));
+        let collation =
+            key.collation.map(|named| format!(" COLLATE {}", quote_identifier(&named.name())));
         Ok(format!(
             "{}{}{class}{}",
             describer.key(key)?,

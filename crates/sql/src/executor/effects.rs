@@ -104,7 +104,12 @@ impl Execution<'_> {
             }
             Effect::DatabaseRight => {
                 let store = self.transaction.borrow().store.clone();
-                Ok(has_database_right(call, &Box::pin(store.described_databases()).await?)?.into())
+                let is_meant = |name: &str, id| match &arguments[arguments.len() - 2] {
+                    Value::Text(meant) => *name == **meant,
+                    meant => id == meant.oid(),
+                };
+                let found = Box::pin(store.described_databases(&is_meant)).await?;
+                Ok(has_database_right(call, found.first())?.into())
             }
             Effect::DatabaseSize => {
                 effects.once(key, Box::pin(self.database_size(&arguments[0]))).await

@@ -9,7 +9,7 @@ use palisade_sql_plan::{
     copy::CopyData,
     plan::{Expr, Node, Scan, Slot},
     syntax::ast::WaitPolicy,
-    system::{self, Source},
+    system::{self, Databases, Source},
 };
 use palisade_sql_values::{
     error::{Error, Field, Result},
@@ -153,8 +153,10 @@ impl Execution<'_> {
             let listing = &self.effects.borrow().session.listing.clone();
             let mut source =
                 Source { namespace: self.namespace, databases: Vec::new(), listing, progress };
-            if declaration.lists_databases {
-                source.databases = store.described_databases().await?;
+            if declaration.databases != Databases::None {
+                let own = self.namespace.catalog.keys.0;
+                let is_wanted = |_: &str, id| declaration.databases == Databases::All || id == own;
+                source.databases = store.described_databases(&is_wanted).await?;
             }
             let mut grouped = Grouped::new();
             for mut row in (declaration.rows)(&source)? {

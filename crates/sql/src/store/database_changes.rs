@@ -9,6 +9,7 @@ use palisade_sql_plan::{
 };
 use palisade_sql_values::{
     characters::{CharacterRules, unicode_version},
+    collation::ICU_VERSION,
     error::Result,
 };
 
@@ -53,7 +54,10 @@ impl Transaction {
                 };
             }
             DatabaseChange::ResetAll => properties.settings.clear(),
-            DatabaseChange::RefreshVersion => properties.unicode_version = unicode_version(),
+            DatabaseChange::RefreshVersion => {
+                properties.unicode_version = unicode_version();
+                properties.icu_version = ICU_VERSION.to_owned();
+            }
         }
         tx.put(key, properties.encode()).map_err(of_client)
     }

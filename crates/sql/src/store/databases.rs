@@ -177,8 +177,12 @@ impl Store {
         Properties::decode(&stored.map(|record| record.value).unwrap_or_default())
     }
 
-    /// Returns all databases, with the properties of those that the user may read.
-    pub(crate) async fn described_databases(&self) -> Result<Vec<Database>> {
+    /// Returns the databases whose name and id are wanted, with the properties of those that the
+    /// user may read.
+    pub(crate) async fn described_databases(
+        &self,
+        is_wanted: &dyn Fn(&str, Oid) -> bool,
+    ) -> Result<Vec<Database>> {
         let describe = async |(name, id): (&String, &Oid)| {
             let properties = match self.properties(Keys(*id)).await {
                 Err(error) if error.code == Code::InsufficientPrivilege => None,
@@ -186,7 +190,9 @@ impl Store {
             };
             Ok(Database { id: *id, name: name.clone(), properties })
         };
-        try_join_all(self.databases().await?.ids().iter().map(describe)).await
+        let all = self.databases().await?;
+        try_join_all(all.ids().iter().filter(|(name, id)| is_wanted(name, **id)).map(describe))
+            .await
     }
 
     /// Writes a new database. Before the finalization, it is one of release 4.

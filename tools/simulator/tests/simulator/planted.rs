@@ -5,7 +5,9 @@ use std::{num::NonZero, thread};
 
 use palisade_replication::Planted;
 use palisade_shard::{StorageFault, TestFault};
-use palisade_simulator::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault, simulate_storage, simulate_time};
+use palisade_simulator::{
+    MAX_SEEDS, PLANTED_FAULTS, PlantedFault, simulate_storage, simulate_time,
+};
 use palisade_timekeeping::TimeFault;
 
 /// A recorded seed only shortens the search. It can't be required, because any change of the

@@ -7,6 +7,7 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use palisade_sql_values::{
+    collation::Collation,
     rows::Direction as CurrentDirection,
     types::{FIRST_OID, Modifier, Oid, Type, Value},
 };
@@ -101,7 +102,10 @@ unchanged!(bool, u32, u64, usize, i64, i128, String, Box<[u8]>, Range<usize>);
 /// Declares a struct whose fields today's type has too. Behind it, each field that was added since
 /// has the name of its feature, which a descriptor uses unless the field has its default.
 macro_rules! frozen_struct {
-    ($name:ident as $current:path { $($field:ident: $ty:ty,)* } $($added:ident: $feature:literal,)*) => {
+    (
+        $name:ident as $current:path { $($field:ident: $ty:ty,)* }
+        $($added:ident: $feature:literal,)*
+    ) => {
         #[derive(Serialize, Deserialize)]
         struct $name { $($field: $ty,)* }
 
@@ -115,7 +119,10 @@ macro_rules! frozen_struct {
             }
 
             fn thaw(self) -> Option<Self::Current> {
-                Some(Self::Current { $($field: self.$field.thaw()?,)* $($added: Default::default(),)* })
+                Some(Self::Current {
+                    $($field: self.$field.thaw()?,)*
+                    $($added: Default::default(),)*
+                })
             }
         }
     };
@@ -169,7 +176,7 @@ frozen_struct! {
         name: String,
         ty: TypeOid,
         modifier: TypeModifier,
-        collation: Option<Oid>,
+        collation: Option<CollationOid>,
         is_nullable: bool,
         default: Option<Definition>,
         identity: Option<Identity>,
@@ -459,6 +466,24 @@ impl Frozen for TypeOid {
 
     fn thaw(self) -> Option<Type> {
         if self.0 >= FIRST_OID { Some(Type::Enum(self.0)) } else { Type::builtin(self.0) }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct CollationOid(Oid);
+
+impl Frozen for CollationOid {
+    type Current = Collation;
+
+    fn freeze(collation: Collation) -> Result<Self, NewFeature> {
+        if !collation.is_of_release_4() {
+            return Err(NewFeature("a collation that knows Unicode"));
+        }
+        Ok(Self(collation.oid()))
+    }
+
+    fn thaw(self) -> Option<Collation> {
+        Collation::with_oid(self.0)
     }
 }
 

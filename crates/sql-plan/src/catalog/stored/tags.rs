@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use palisade_sql_values::{
     characters::CharacterRules,
+    collation::Collation,
     rows::Direction,
     time::DateOrder,
     types::{Modifier, Oid, Type},
@@ -92,7 +93,9 @@ record! { Definition {
 
 choice! { CharacterRules { 0: Ascii, 1: Unicode }}
 
-record! { Properties { 1: rules, 2: unicode_version, 3: settings, 4: has_strict_checks }}
+record! { Properties {
+    1: rules, 2: unicode_version, 3: settings, 4: has_strict_checks, 5: icu_version,
+}}
 
 choice! { DateOrder { 0: Mdy, 1: Dmy, 2: Ymd }}
 
@@ -165,6 +168,16 @@ impl Tagged for Type {
             StoredScalar::Composite(id) => Self::Composite(id),
         };
         if is_array { scalar.array_if_any().ok_or(Malformed::UnknownTag) } else { Ok(scalar) }
+    }
+}
+
+impl Tagged for Collation {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.oid().write(out);
+    }
+
+    fn read(bytes: &[u8]) -> Result<Self, Malformed> {
+        Self::with_oid(Oid::read(bytes)?).ok_or(Malformed::UnknownTag)
     }
 }
 

@@ -29,7 +29,7 @@ fn definition() -> Definition {
 /// Returns a table in which no field of release 4 has its empty value.
 fn table() -> Object {
     let column = Column {
-        collation: Some(950),
+        collation: Some(palisade_sql_values::collation::Collation::C),
         default: Some(definition()),
         identity: Some(Identity::ByDefault),
         is_generated: true,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use palisade_sql_values::characters::CharacterRules;
+use palisade_sql_values::{characters::CharacterRules, collation::Collation};
 
 use super::names::{Direction, Name, TypeName};
 
@@ -237,7 +237,7 @@ pub enum ColumnChange {
     /// With the expression of `USING`.
     Type {
         name: TypeName,
-        collation: Option<u32>,
+        collation: Option<Collation>,
         using: Option<String>,
     },
     Default(Option<String>),
@@ -284,7 +284,7 @@ pub struct ColumnDefinition {
     pub ty: TypeName,
     pub is_nullable: Option<bool>,
     pub value: Option<ColumnValue>,
-    pub collation: Option<u32>,
+    pub collation: Option<Collation>,
 }
 
 #[derive(Debug)]
@@ -328,7 +328,7 @@ pub struct IndexOptions {
 #[derive(Debug)]
 pub struct KeyDefinition {
     pub text: String,
-    pub collation: Option<u32>,
+    pub collation: Option<Collation>,
     pub operator_class: Option<Name>,
     pub direction: Direction,
 }
@@ -420,7 +420,3 @@ pub struct SequenceOptions {
     pub cycles: Option<bool>,
     pub owner: Option<Option<(Name, String)>>,
 }
-
-/// The collations with their OIDs. All are the order of bytes.
-pub const COLLATIONS: [(&str, u32); 4] =
-    [("default", 100), ("C", 950), ("POSIX", 951), ("ucs_basic", 12340)];

@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use palisade_sql_values::collation::Collation;
+
 use super::{
     ddl::Ddl,
     names::{Direction, Name, Place, TypeName},
@@ -72,8 +74,9 @@ pub enum Form {
     Subscript,
     /// A lower and an upper bound for each dimension follow the array.
     Slice,
-    /// With the OID of the collation.
-    Collate(u32),
+    Collate(Collation),
+    /// A key of `ORDER BY … USING ~<~`, which has the order of bytes in each collation.
+    ByteOrder,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -373,7 +376,7 @@ pub struct OnConflict {
 #[derive(Debug, PartialEq)]
 pub struct ConflictKey {
     pub value: Expr,
-    pub collation: Option<u32>,
+    pub collation: Option<Collation>,
     pub operator_class: Option<Name>,
 }
 
