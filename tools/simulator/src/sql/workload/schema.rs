@@ -20,6 +20,7 @@ const TABLES: [&str; 4] = [
 ];
 
 const DROP_FOREIGN_KEY: &str = "ALTER TABLE children DROP CONSTRAINT children_parent";
+const DROP_UNIQUE_KEY: &str = "ALTER TABLE children DROP CONSTRAINT children_tag";
 
 /// The statements of each change form one transaction.
 const CHANGES: &[&[&str]] = &[
@@ -64,9 +65,24 @@ const CHANGES: &[&[&str]] = &[
         "ALTER TABLE children ADD CONSTRAINT children_parent FOREIGN KEY (parent) \
             REFERENCES parents DEFERRABLE INITIALLY DEFERRED",
     ],
+    &[DROP_UNIQUE_KEY, "ALTER TABLE children ADD CONSTRAINT children_tag UNIQUE (tag)"],
+    // Each of the following changes gives the database the tagged format of descriptors.
+    &[DROP_UNIQUE_KEY, "ALTER TABLE children ADD CONSTRAINT children_tag UNIQUE (tag) DEFERRABLE"],
     &[
-        "ALTER TABLE children DROP CONSTRAINT children_tag",
-        "ALTER TABLE children ADD CONSTRAINT children_tag UNIQUE (tag)",
+        DROP_UNIQUE_KEY,
+        "ALTER TABLE children ADD CONSTRAINT children_tag UNIQUE (tag) INITIALLY DEFERRED",
+    ],
+    &[
+        "DROP DOMAIN IF EXISTS positive CASCADE",
+        "DROP TYPE IF EXISTS pair CASCADE",
+        "CREATE DOMAIN positive AS int NOT NULL DEFAULT 1 CHECK (VALUE > 0)",
+        "CREATE TYPE pair AS (a int, b text)",
+        "ALTER TABLE lists ADD COLUMN amount positive, ADD COLUMN parts pair DEFAULT '(1,x)'",
+    ],
+    &[
+        "CREATE TABLE unbounded (amount numeric)",
+        "INSERT INTO unbounded VALUES ('NaN')",
+        "DROP TABLE unbounded",
     ],
 ];
 
