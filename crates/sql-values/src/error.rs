@@ -167,6 +167,8 @@ pub struct Report {
     pub fields: Vec<(Field, String)>,
     /// `None` if another try of the transaction would fail in the same way.
     pub retry: Option<Retry>,
+    /// The byte of the parsed text at which it lies, until that becomes a [`Field::Position`].
+    offset: Option<usize>,
 }
 
 /// An optional part of an error. Its value is its byte in the protocol.
@@ -210,7 +212,13 @@ impl Error {
     /// Returns an error without optional parts.
     #[cold]
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self(Box::new(Report { code, message: message.into(), fields: Vec::new(), retry: None }))
+        Self(Box::new(Report {
+            code,
+            message: message.into(),
+            fields: Vec::new(),
+            retry: None,
+            offset: None,
+        }))
     }
 
     /// Returns the error of a try that contradicts what the client has seen of an earlier one.
@@ -227,6 +235,23 @@ impl Error {
     /// Returns true if it follows from the statement and from what that has read.
     pub fn is_repeatable(&self) -> bool {
         self.retry.is_none() && self.code != Code::LockNotAvailable
+    }
+
+    /// Notes the byte of the parsed text at which it lies, unless an inner part has done that.
+    pub fn at(mut self, offset: usize) -> Self {
+        self.0.offset.get_or_insert(offset);
+        self
+    }
+
+    /// Removes the byte that [`Error::at`] has noted, and returns it.
+    pub fn take_offset(&mut self) -> Option<usize> {
+        self.0.offset.take()
+    }
+
+    /// Returns it for a text other than the one in which it lies.
+    pub fn without_offset(mut self) -> Self {
+        self.0.offset = None;
+        self
     }
 
     /// Adds an optional part.

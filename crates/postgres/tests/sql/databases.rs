@@ -78,9 +78,16 @@ fn statements_of_release_4_run_without_strict_checks() {
     let mut wire = Wire::fresh(server(), "shop");
     wire.ask("SET palisade.strict_checks = off");
     let accepted = "CREATE TABLE t (xmin int); CREATE INDEX i ON t (xmin COLLATE \"C\"); \
-        DROP INDEX CONCURRENTLY i; DELETE FROM t USING LATERAL (SELECT xmin) s; SET app.\"a b\" = 1; \
-        CREATE VIEW v AS SELECT coalesce(unnest(ARRAY[1, NULL]), 0); COPY v TO STDOUT";
+        DROP INDEX CONCURRENTLY i; DELETE FROM t USING LATERAL (SELECT xmin) s; \
+        SET app.\"a b\" = 1; CREATE VIEW v AS SELECT coalesce(unnest(ARRAY[1, NULL]), 0); \
+        COPY v TO STDOUT";
     assert_eq!(wire.ask(accepted), "COPY 2");
+    let frame = "SELECT count(*) OVER (ORDER BY 1.0::float8 \
+        RANGE BETWEEN CURRENT ROW AND 'NaN' FOLLOWING)";
+    assert_eq!(wire.ask(frame), "1");
+    let storage = "CREATE DOMAIN d int; CREATE TABLE s () WITH (fillfactor = 1, fillfactor = 50, \
+        fillfactor = 60); SELECT reloptions FROM pg_class WHERE relname = 's'";
+    assert_eq!(wire.ask(storage), "{fillfactor=50}");
     assert_eq!(wire.ask("RESET ALL; TABLE v"), "1 0");
     assert_eq!(wire.ask("COPY v TO STDOUT"), "42809");
 }

@@ -317,3 +317,35 @@ fn result_names_the_tables_and_columns_that_it_shows() {
         assert_eq!(seen.join(" "), origins, "{query}");
     }
 }
+
+#[test]
+fn errors_point_at_their_place_in_the_message() {
+    let mut wire = Wire::fresh(server(), "positions");
+    wire.ask("CREATE TABLE t (a int); PREPARE p AS SELECT a FROM t; ALTER TABLE t RENAME a TO b");
+    let mut position = |query: &str| {
+        wire.send(b"Q", &strings(&[query]));
+        let messages: Vec<_> = std::iter::from_fn(|| wire.receive_bytes())
+            .take_while(|(tag, _)| *tag != b'Z')
+            .collect();
+        let (_, error) = messages.iter().find(|(tag, _)| *tag == b'E').expect("it fails");
+        let field = error.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(b"P"))?;
+        str::from_utf8(field).unwrap().parse::<usize>().ok()
+    };
+    // The sign ^ stands before the place, and is not sent.
+    for marked in [
+        "SELECT 'ä'; SELECT 'ö', ^absent FROM t",
+        "SELECT b FROM ^public.absent",
+        "SELECT 1 + ^absent(b) FROM t",
+        "UPDATE t SET b = 1 WHERE b ^= 'x'::text",
+        "SELECT b::^absent FROM t",
+        "SELECT 1 FROM t WHERE b < ^'x'",
+        "SELECT (SELECT ^'x'::date)",
+        "SELECT 1 ^2",
+    ] {
+        let expected = marked.chars().position(|character| character == '^').map(|at| at + 1);
+        assert_eq!(position(&marked.replace('^', "")), expected, "{marked}");
+    }
+    // The place lies in another text.
+    assert_eq!(position("EXECUTE p /* a long enough comment to hold that place */"), None);
+    assert_eq!(position("SELECT 'absent'::regclass"), None);
+}

@@ -4,7 +4,7 @@ use palisade_sql_values::{
     error::{Code, Result, unsupported},
     functions::{
         Aggregate, Body, Callee, Column, Effect, Function, Notation, Parameter, ParameterType,
-        resolve,
+        Rank, resolve,
     },
     types::{Modifier, Oid, Type},
 };
@@ -60,6 +60,10 @@ impl<'a> Spelling<'a> {
         let mut found =
             resolve(candidates.iter().copied(), types, self.argument_names, self.notation);
         match found.pop() {
+            // Only columns of the catalog have this type.
+            None if types.contains(&Type::Anyarray) => {
+                unsupported(format_args!("the {}", self.describe(types)))
+            }
             None => fail!(UndefinedFunction, "{} does not exist", self.describe(types)),
             Some(_) if !found.is_empty() => {
                 fail!(AmbiguousFunction, "{} is not unique", self.describe(types))
@@ -86,6 +90,14 @@ fn check_variadic(callee: &Callee) -> Result<()> {
         fail!(DatatypeMismatch, "VARIADIC argument must be an array");
     }
     Ok(())
+}
+
+/// Returns the kind of the hypothetical-set aggregate with a name.
+fn hypothetical_rank(name: &str) -> Option<Rank> {
+    functions::named(name).iter().find_map(|function| match function.body {
+        Body::Aggregate(Aggregate::Hypothetical(kind)) => Some(kind),
+        _ => None,
+    })
 }
 
 /// Puts the written arguments into the order of the parameters, with defaults in the gaps.
@@ -175,16 +187,18 @@ impl Binder {
             Some(extension) => self.use_extension(extension, &syntax.name)?,
             None => self.check_schema(&syntax.name, candidates)?,
         }
-        let is_of_windows = |function: &&Function| matches!(function.body, Body::Window(_));
-        if syntax.is_within_group
-            && (syntax.window.is_some() || candidates.iter().any(is_of_windows))
-        {
-            return unsupported("WITHIN GROUP for a window function");
-        }
         if let Some(window) = &syntax.window {
+            if syntax.is_within_group {
+                return unsupported("WITHIN GROUP for a window function");
+            }
             return self.window_call(syntax, window);
         }
-        if candidates.iter().any(|function| matches!(function.body, Body::Aggregate(_))) {
+        // `rank` is a window function without arguments, and an aggregate with them.
+        let has =
+            |is_meant: fn(Body) -> bool| candidates.iter().any(|function| is_meant(function.body));
+        let is_of_window =
+            has(|body| matches!(body, Body::Window(_))) && syntax.arguments.is_empty();
+        if has(|body| matches!(body, Body::Aggregate(_))) && !is_of_window {
             return self.aggregate(syntax);
         }
         let earlier_sets = self.scope().sets.len();
@@ -303,16 +317,19 @@ impl Binder {
         };
         self.check_place_of_aggregate(inputs.iter().chain(&filter))?;
         let Body::Aggregate(aggregate) = callee.function.body else {
-            unreachable!("all functions of a name have one kind")
+            unreachable!("only an aggregate of this name has such arguments")
         };
         let derivation = Expr::common_derivation(&inputs[..callee.types.len()]);
+        let directions = syntax.order.iter().map(|(_, direction)| *direction);
+        let order = directions.take(inputs.len() - callee.types.len()).collect();
         let mut call = AggregateCall {
             slot: self.next_slot(),
             aggregate,
             callee,
             inputs,
-            order: syntax.order.iter().map(|(_, direction)| *direction).collect(),
-            is_distinct: syntax.is_distinct,
+            order,
+            is_distinct: syntax.is_distinct
+                || matches!(aggregate, Aggregate::Hypothetical(Rank::Dense)),
             filter,
         };
         self.order_distinct_inputs(&mut call)?;
@@ -351,6 +368,13 @@ impl Binder {
         let has_other_keys = keys.iter().any(|key| !arguments.contains(key));
         if syntax.is_within_group {
             arguments.extend(keys.iter().cloned());
+        }
+        if let Some(kind) = hypothetical_rank(&syntax.name.name) {
+            let types = Vec::from_iter(arguments.iter().map(|argument| argument.ty));
+            let mut callee = Spelling::of_call(syntax).callee(&types)?;
+            arguments.truncate(syntax.arguments.len());
+            let inputs = self.rank_inputs(syntax, kind, &mut callee, arguments, keys)?;
+            return Ok((callee, inputs));
         }
         let (mut callee, mut inputs) = self.apply(Spelling::of_call(syntax), arguments)?;
         let is_ordered = matches!(callee.function.body, Body::Aggregate(Aggregate::Ordered(_)));

@@ -1,7 +1,7 @@
 //! Gives an expression the type that its place needs.
 
 use palisade_sql_values::{
-    error::Result,
+    error::{Error, Result},
     functions::common_type,
     types::{
         Category, Coercion, Element, Modifier, TextDependency, Type, Value, coercion, fit,
@@ -38,7 +38,9 @@ impl Binder {
         match (&expr.kind, to) {
             _ if from == to => return Ok(expr),
             (Kind::Constant(_, name), Type::Regclass) if is_name(name) => {
-                let (id, _) = self.object(&Namespace::parse_name(name.text())?)?;
+                let (id, _) = self
+                    .object(&Namespace::parse_name(name.text())?)
+                    .map_err(Error::without_offset)?;
                 return Ok(Expr::constant(self.namespace.cast(&id.into(), Type::Oid, to)?, to));
             }
             (Kind::Constant(Type::Unknown, Value::Text(label)), Type::Enum(id)) => {

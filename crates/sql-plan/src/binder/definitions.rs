@@ -8,7 +8,7 @@ use std::{
 use palisade_sql_values::{
     characters::CharacterRules,
     collation::Collation,
-    error::Result,
+    error::{Error, Result},
     rows::Stored,
     time::{IntervalStyle, ZoneSetting},
     types::{Style, Type, Value},
@@ -67,7 +67,7 @@ impl Binder {
         );
         // Its places are those of the outer text.
         let restatement = self.restatement.take();
-        let bound = bind(self);
+        let bound = bind(self).map_err(Error::without_offset);
         self.restatement = restatement;
         (
             self.scopes,

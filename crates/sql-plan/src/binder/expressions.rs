@@ -10,6 +10,7 @@ use palisade_sql_values::{
 };
 
 use super::{
+    positions::placed_in,
     scope::{Clause, Named, derivation_of},
     state::Binder,
 };
@@ -21,7 +22,7 @@ use crate::{
 
 impl Binder {
     pub(super) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
-        self.nested(|binder| binder.expr_by_kind(expr))
+        self.nested(|binder| binder.expr_by_kind(expr)).map_err(|error| placed_in(error, expr))
     }
 
     fn expr_by_kind(&mut self, expr: &ast::Expr) -> Result<Expr> {
@@ -69,7 +70,7 @@ impl Binder {
             ast::Expr::Star(table, _) => self.whole_row(table),
             ast::Expr::Field(row, name) => self.expr(row).and_then(|row| self.field_of(row, name)),
             ast::Expr::Fields(_) => unsupported("row expansion via \"*\" in this place"),
-            ast::Expr::Operator(name, operands) => match &operands[..] {
+            ast::Expr::Operator(name, operands, _) => match &operands[..] {
                 [ast::Expr::Form(Form::Row, left), ast::Expr::Form(Form::Row, right)] => {
                     self.compare_rows(name, left, right)
                 }

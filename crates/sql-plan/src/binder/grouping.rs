@@ -109,6 +109,7 @@ impl Binder {
             .iter_mut()
             .map(|(_, column)| column)
             .chain([&mut having])
+            .chain(&mut scope.direct_arguments)
             .chain(scope.windows.iter_mut().flat_map(Window::exprs_mut))
             .chain(scope.sets.iter_mut().flat_map(|(_, call)| &mut call.operands))
             .try_for_each(|expr| groups.rewrite(expr));

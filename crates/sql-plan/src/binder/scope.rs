@@ -109,6 +109,8 @@ pub(super) struct Scope {
     pub(super) first_slot: Slot,
     pub(super) clause: Clause,
     pub(super) aggregates: Vec<AggregateCall>,
+    /// The arguments before `WITHIN GROUP`, which must have one value in each group.
+    pub(super) direct_arguments: Vec<Expr>,
     pub(super) windows: Vec<Window>,
     pub(super) named_windows: Vec<(String, Rc<ast::Window>)>,
     /// The calls of functions that return sets.

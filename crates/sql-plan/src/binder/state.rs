@@ -14,6 +14,7 @@ use super::{
     depth::Depth,
     edits::Restatement,
     origins::Origins,
+    positions::placed,
     scope::{Clause, Named, Relation, Scope},
 };
 use crate::{
@@ -205,7 +206,8 @@ impl Binder {
         let id = match self.relations.iter().find(|known| known.name == *name) {
             Some(known) => known.id,
             None => {
-                let id = self.namespace.relation(name)?;
+                let id =
+                    self.namespace.relation(name).map_err(|error| placed(error, &name.bytes))?;
                 self.relations.push(NamedObject { name: name.clone(), id });
                 id
             }

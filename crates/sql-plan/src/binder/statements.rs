@@ -3,7 +3,7 @@
 use std::{mem, rc::Rc};
 
 use palisade_sql_values::{
-    error::{Result, unsupported},
+    error::{Error, Result, unsupported},
     types::{Modifier, Type},
 };
 
@@ -216,7 +216,7 @@ impl Binder {
             .zip(&prepared.types)
             .map(|(argument, ty)| self.argument(argument, *ty, "EXECUTE"));
         self.arguments = typed.collect::<Result<_>>()?;
-        self.statement(&prepared.syntax)
+        self.statement(&prepared.syntax).map_err(Error::without_offset)
     }
 
     pub(super) fn result(&mut self, columns: Vec<Named>) -> Result<Vec<Expr>> {

@@ -89,7 +89,7 @@ impl Binder {
             _ if syntax.is_distinct || !syntax.order.is_empty() => {
                 return unsupported("DISTINCT or ORDER BY in a window function");
             }
-            Body::Aggregate(Aggregate::Ordered(_)) => {
+            Body::Aggregate(Aggregate::Ordered(_) | Aggregate::Hypothetical(_)) => {
                 fail!(WrongObjectType, "WITHIN GROUP is required for aggregate {name}")
             }
             Body::Window(_) if syntax.filter.is_some() => {

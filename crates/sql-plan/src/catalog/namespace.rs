@@ -140,7 +140,13 @@ impl Namespace {
 
     /// Like [`Namespace::find`], but fails with `42P01` if there is none.
     pub fn relation(&self, name: &Name) -> Result<Oid> {
-        self.find(name)?.ok_or_else(|| error!(UndefinedTable, "relation \"{name}\" does not exist"))
+        match self.find(name)? {
+            Some(id) => Ok(id),
+            None if name.schema.as_deref() == Some("pg_toast") => {
+                unsupported("the schema pg_toast")
+            }
+            None => fail!(UndefinedTable, "relation \"{name}\" does not exist"),
+        }
     }
 
     /// Returns an object of a kind that users may change, or the table of such an index.

@@ -29,8 +29,10 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
 
         2196 inet_client_addr() -> Inet => host(addresses(call).map(|ends| ends.client), call)?;
         2198 inet_server_addr() -> Inet => host(addresses(call).map(|ends| ends.server), call)?;
-        2197 inet_client_port() -> Int4 => addresses(call).map(|ends| u32::from(ends.client.port()));
-        2199 inet_server_port() -> Int4 => addresses(call).map(|ends| u32::from(ends.server.port()));
+        2197 inet_client_port() -> Int4
+            => addresses(call).map(|ends| u32::from(ends.client.port()));
+        2199 inet_server_port() -> Int4
+            => addresses(call).map(|ends| u32::from(ends.server.port()));
         3163 pg_trigger_depth() -> Int4 => 0;
 
         // No session has temporary objects.

@@ -40,8 +40,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         6121 pg_relation_is_publishable(table: Regclass) -> Bool, reads_catalog()
             => Namespace::of(call).object(table, ObjectKind::Table).is_ok();
 
-        3842 pg_relation_is_updatable(relation: Regclass, with_triggers: Bool) -> Int4, reads_catalog()
-            => if is_table(Namespace::of(call), relation) { ALL_WRITES } else { 0 };
+        3842 pg_relation_is_updatable(relation: Regclass, with_triggers: Bool) -> Int4,
+            reads_catalog() => if is_table(Namespace::of(call), relation) { ALL_WRITES } else { 0 };
         3843 pg_column_is_updatable(relation: Regclass, number: Int2, with_triggers: Bool) -> Bool,
             reads_catalog() => number > 0 && is_table(Namespace::of(call), relation);
 

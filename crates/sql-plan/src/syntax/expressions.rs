@@ -7,7 +7,7 @@ use palisade_sql_values::{
 
 use super::{
     Parser,
-    ast::{Call, Expr, Form, Name, Place, Step, SubqueryKind},
+    ast::{Call, Expr, Form, Name, Offset, Place, Step, SubqueryKind},
     lexer::Kind,
 };
 
@@ -140,12 +140,13 @@ impl Parser<'_> {
             Precedence::Other => Precedence::Other,
             _ => return self.primary().and_then(|first| self.overlaps(first)),
         };
+        let offset = self.offset();
         Ok(match (self.operator()?, self.above(least)?) {
             // The type of a constant depends on its sign.
             (sign, Expr::Number(digits)) if sign == "-" => {
                 Expr::Number(digits.strip_prefix('-').map_or_else(|| sign + &digits, str::to_owned))
             }
-            (name, operand) => Expr::Operator(name, vec![operand]),
+            (name, operand) => Expr::Operator(name, Box::new([operand]), offset),
         })
     }
 
@@ -189,9 +190,9 @@ impl Parser<'_> {
                 Expr::Cast(Box::new(left), Box::new(self.type_name()?))
             }
             _ => {
-                let schema = self.schema_of_operator()?;
+                let (offset, schema) = (self.offset(), self.schema_of_operator()?);
                 let operator = self.operator_in(schema.is_some())?;
-                let applied = self.right_side(left, operator, precedence)?;
+                let applied = self.right_side(left, operator, offset, precedence)?;
                 match schema {
                     Some(schema) => Expr::InSchema(schema, Box::new(applied)),
                     None => applied,
@@ -200,7 +201,13 @@ impl Parser<'_> {
         })
     }
 
-    fn right_side(&mut self, left: Expr, operator: String, precedence: Precedence) -> Result<Expr> {
+    fn right_side(
+        &mut self,
+        left: Expr,
+        operator: String,
+        offset: Offset,
+        precedence: Precedence,
+    ) -> Result<Expr> {
         if let Some(is_all) = self.choose(&[("any", false), ("some", false), ("all", true)]) {
             let right = if self.is_at_subquery() {
                 self.subquery(SubqueryKind::Set)?
@@ -216,7 +223,7 @@ impl Parser<'_> {
         if precedence <= Precedence::Pattern && self.precedence() == precedence {
             return self.unexpected();
         }
-        Ok(Expr::Operator(operator, vec![left, right]))
+        Ok(Expr::Operator(operator, Box::new([left, right]), offset))
     }
 
     fn test(&mut self, left: Expr) -> Result<Expr> {
@@ -255,11 +262,12 @@ impl Parser<'_> {
     }
 
     fn pattern(&mut self, left: Expr) -> Result<Expr> {
-        let is_negated = self.eat("not");
+        let (offset, is_negated) = (self.offset(), self.eat("not"));
         if let Some(name) = self.choose(&[("like", "~~"), ("ilike", "~~*")]) {
             return self.right_side(
                 left,
                 [if is_negated { "!" } else { "" }, name].concat(),
+                offset,
                 Precedence::Pattern,
             );
         }
@@ -268,7 +276,7 @@ impl Parser<'_> {
             arguments.extend(self.after("escape", |parser| parser.above(Precedence::Pattern))?);
             let operator = if is_negated { "!~" } else { "~" };
             let regex = call("similar_to_escape", arguments);
-            return Ok(Expr::Operator(operator.to_owned(), vec![left, regex]));
+            return Ok(Expr::Operator(operator.to_owned(), Box::new([left, regex]), offset));
         }
         let test = if self.eat("between") {
             let is_symmetric = !self.eat("asymmetric") && self.eat("symmetric");

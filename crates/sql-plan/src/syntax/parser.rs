@@ -10,7 +10,7 @@ use palisade_sql_values::{
 };
 
 use super::{
-    ast::{Name, Place},
+    ast::{Name, Offset, Place},
     lexer::{Kind, Token, located, tokens},
 };
 
@@ -207,6 +207,11 @@ impl<'a> Parser<'a> {
     ) -> Result<(T, String)> {
         let start = self.token(0).span.start;
         Ok((rule(self)?, self.text[start..self.tokens[self.at - 1].span.end].to_owned()))
+    }
+
+    /// Returns the start of the present token.
+    pub(super) fn offset(&self) -> Offset {
+        Offset(self.token(0).span.start)
     }
 
     /// Returns the place of so many tokens before the present one.

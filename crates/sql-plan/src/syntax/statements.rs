@@ -1,10 +1,12 @@
 //! Lists of statements, and those that neither are queries nor define objects.
 
+use std::ops::Range;
+
 use palisade_sql_values::error::{Result, unsupported};
 
 use super::{
     Parser,
-    ast::{Control, Statement, TableFromQuery},
+    ast::{Control, Offset, Statement, TableFromQuery},
 };
 
 const OTHER_STATEMENTS: &str = "call checkpoint cluster do grant import listen load merge notify \
@@ -24,12 +26,14 @@ fn with_into_as_table(mut statement: Statement) -> Statement {
 }
 
 impl Parser<'_> {
-    /// Returns each statement with its text.
-    pub fn statements(&mut self) -> Result<Vec<(Statement, String)>> {
+    /// Returns each statement with its bytes in the text.
+    pub fn statements(&mut self) -> Result<Vec<(Statement, Range<usize>)>> {
         let mut statements = Vec::new();
         loop {
             if !self.is_at_end() {
-                statements.push(self.with_text(|parser| parser.nested(Self::statement))?);
+                let Offset(start) = self.offset();
+                let statement = self.nested(Self::statement)?;
+                statements.push((statement, start..self.place_of_last(1).0.end));
             }
             if !self.eat(";") {
                 return Ok(statements);

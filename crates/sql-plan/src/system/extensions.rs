@@ -33,7 +33,8 @@ const PG_AVAILABLE_EXTENSIONS: SystemTable = system_table!(12081 pg_available_ex
     }
 );
 
-const PG_AVAILABLE_EXTENSION_VERSIONS: SystemTable = system_table!(12085 pg_available_extension_versions |source| for extension in EXTENSIONS => {
+const PG_AVAILABLE_EXTENSION_VERSIONS: SystemTable = system_table!(
+    12085 pg_available_extension_versions |source| for extension in EXTENSIONS => {
     name: Name = extension.name,
     version: Text = extension.version,
     installed: Bool = source.namespace.catalog.extension(extension.name).is_some(),

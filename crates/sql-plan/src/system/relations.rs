@@ -80,7 +80,8 @@ const PG_CLASS: SystemTable = system_table!(1259 pg_class |source|
         relfrozenxid: Xid = 0,
         relminmxid: Xid = 0,
         relacl: [Aclitem] = NULL,
-        reloptions: [Text] = texts(object.index(id).map_or(&object.storage, |index| &index.storage)),
+        reloptions: [Text] =
+            texts(object.index(id).map_or(&object.storage, |index| &index.storage)),
         relpartbound: NodeTree = NULL,
     }
 );
@@ -121,7 +122,8 @@ const PG_ATTRIBUTE: SystemTable = system_table!(1249 pg_attribute |source|
 );
 
 const PG_ATTRDEF: SystemTable = system_table!(2604 pg_attrdef |source|
-    for (table, position) in source.objects().filter(|object| object.body != Body::Domain).flat_map(defaults) => {
+    for (table, position) in
+        source.objects().filter(|object| object.body != Body::Domain).flat_map(defaults) => {
         oid: Oid = default_id(table, position),
         adrelid: Oid = table,
         adnum: Int2 = position + 1,

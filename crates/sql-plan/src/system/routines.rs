@@ -62,10 +62,18 @@ const PG_PROC: SystemTable = system_table!(1255 pg_proc |_|
 
 /// An aggregate is built in as a whole, so it names no functions for its steps.
 const PG_AGGREGATE: SystemTable = system_table!(2600 pg_aggregate |_|
-    for (procedure, is_ordered) in aggregates() => {
+    for (procedure, aggregate) in aggregates() => {
         aggfnoid: Regproc = function(procedure.oid),
-        aggkind: Char = if is_ordered { 'o' } else { 'n' },
-        aggnumdirectargs: Int2 = if is_ordered { procedure.parameters.len() - 1 } else { 0 },
+        aggkind: Char = match aggregate {
+            Aggregate::Ordered(_) => 'o',
+            Aggregate::Hypothetical(_) => 'h',
+            _ => 'n',
+        },
+        aggnumdirectargs: Int2 = match aggregate {
+            Aggregate::Ordered(_) => procedure.parameters.len() - 1,
+            Aggregate::Hypothetical(_) => procedure.parameters.len(),
+            _ => 0,
+        },
         aggtransfn: Regproc = no_function(),
         aggfinalfn: Regproc = no_function(),
         aggcombinefn: Regproc = no_function(),
@@ -127,9 +135,9 @@ fn body(procedure: &Procedure) -> Option<Body> {
 }
 
 /// Returns each aggregate, with true if it needs `WITHIN GROUP`.
-fn aggregates() -> impl Iterator<Item = (&'static Procedure, bool)> {
+fn aggregates() -> impl Iterator<Item = (&'static Procedure, Aggregate)> {
     Procedure::all().filter_map(|procedure| match body(procedure)? {
-        Body::Aggregate(aggregate) => Some((procedure, matches!(aggregate, Aggregate::Ordered(_)))),
+        Body::Aggregate(aggregate) => Some((procedure, aggregate)),
         _ => None,
     })
 }

@@ -148,7 +148,8 @@ const PG_STAT_PROGRESS_COPY: SystemTable = system_table!(12322 pg_stat_progress_
     }
 );
 
-const PG_STAT_PROGRESS_CREATE_INDEX: SystemTable = system_table!(12312 pg_stat_progress_create_index |source|
+const PG_STAT_PROGRESS_CREATE_INDEX: SystemTable = system_table!(
+    12312 pg_stat_progress_create_index |source|
     for (process_id, build) in source.progress.iter().filter(|(_, it)| it.index.is_some()) => {
         pid: Int4 = *process_id,
         datid: Oid = source.namespace.catalog.keys.0,

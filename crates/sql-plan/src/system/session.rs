@@ -14,7 +14,8 @@ use crate::{catalog::Namespace, syntax::ast::CursorOptions};
 pub(super) const TABLES: &[SystemTable] = &[PG_PREPARED_STATEMENTS, PG_CURSORS];
 
 const PG_PREPARED_STATEMENTS: SystemTable = system_table!(12095 pg_prepared_statements |source|
-    for (entry, types, is_from_sql) in source.listing.entries().iter().filter_map(|it| statement(it)) => {
+    for (entry, types, is_from_sql) in
+        source.listing.entries().iter().filter_map(|entry| statement(entry)) => {
         name: Text = &*entry.name,
         statement: Text = &*entry.text,
         prepare_time: Timestamptz = entry.created_us,

@@ -72,7 +72,8 @@ const PG_CAST: SystemTable = system_table!(2605 pg_cast |_|
         oid: Oid = cast.oid,
         castsource: Oid = cast.from.oid(),
         casttarget: Oid = to.oid(),
-        castfunc: Oid = if let CastMethod::Function(routine) = cast.method { routine.oid } else { 0 },
+        castfunc: Oid =
+            if let CastMethod::Function(routine) = cast.method { routine.oid } else { 0 },
         castcontext: Char = match cast.coercion {
             Coercion::Implicit => 'i',
             Coercion::Assignment => 'a',

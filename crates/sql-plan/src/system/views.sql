@@ -752,3 +752,37 @@ FROM (
 
 CREATE VIEW information_schema.role_usage_grants AS
 SELECT * FROM information_schema.usage_privileges;
+
+CREATE VIEW information_schema.sql_parts AS
+SELECT column1::varchar feature_id, column2::varchar feature_name, 'NO'::varchar(3) is_supported,
+  NULL::varchar is_verified_by, NULL::varchar comments
+FROM (VALUES (1, 'Framework (SQL/Framework)'), (2, 'Foundation (SQL/Foundation)'),
+  (3, 'Call-Level Interface (SQL/CLI)'), (4, 'Persistent Stored Modules (SQL/PSM)'),
+  (9, 'Management of External Data (SQL/MED)'), (10, 'Object Language Bindings (SQL/OLB)'),
+  (11, 'Information and Definition Schema (SQL/Schemata)'),
+  (13, 'Routines and Types Using the Java Programming Language (SQL/JRT)'),
+  (14, 'XML-Related Specifications (SQL/XML)'), (15, 'Multi-Dimensional Arrays (SQL/MDA)')) parts;
+
+CREATE VIEW information_schema.sql_sizing AS
+SELECT column1 sizing_id, ('MAXIMUM ' || column2)::varchar sizing_name, column3 supported_value,
+  NULL::varchar comments
+FROM (VALUES (0, 'DRIVER CONNECTIONS', NULL), (1, 'CONCURRENT ACTIVITIES', 0),
+  (30, 'COLUMN NAME LENGTH', 63), (31, 'CURSOR NAME LENGTH', 63), (32, 'SCHEMA NAME LENGTH', 63),
+  (34, 'CATALOG NAME LENGTH', 63), (35, 'TABLE NAME LENGTH', 63), (97, 'COLUMNS IN GROUP BY', 0),
+  (99, 'COLUMNS IN ORDER BY', 0), (100, 'COLUMNS IN SELECT', 1600), (101, 'COLUMNS IN TABLE', 1600),
+  (106, 'TABLES IN SELECT', 2000), (107, 'USER NAME LENGTH', 63), (10005, 'IDENTIFIER LENGTH', 63),
+  (20000, 'STATEMENT OCTETS', 0), (20001, 'STATEMENT OCTETS DATA', 0),
+  (20002, 'STATEMENT OCTETS SCHEMA', 0), (25000, 'CURRENT DEFAULT TRANSFORM GROUP LENGTH', NULL),
+  (25001, 'CURRENT TRANSFORM GROUP LENGTH', NULL), (25002, 'CURRENT PATH LENGTH', 0),
+  (25003, 'CURRENT ROLE LENGTH', NULL), (25004, 'SESSION USER LENGTH', 63),
+  (25005, 'SYSTEM USER LENGTH', 63)) sizes;
+
+CREATE VIEW information_schema.sql_implementation_info AS
+SELECT column1::varchar implementation_info_id, column2::varchar implementation_info_name,
+  column3 integer_value, column4::varchar character_value, NULL::varchar comments
+FROM (VALUES (2, 'DATA SOURCE NAME', NULL, ''), (13, 'SERVER NAME', NULL, ''),
+  (17, 'DBMS NAME', NULL, 'Palisade'), (18, 'DBMS VERSION', NULL, '15.00.0000'),
+  (23, 'CURSOR COMMIT BEHAVIOR', 1, NULL), (26, 'DEFAULT TRANSACTION ISOLATION', 8, NULL),
+  (28, 'IDENTIFIER CASE', 3, NULL), (46, 'TRANSACTION CAPABLE', 2, NULL),
+  (85, 'NULL COLLATION', 0, NULL), (94, 'SPECIAL CHARACTERS', NULL, ''),
+  (10003, 'CATALOG NAME', NULL, 'Y'), (10004, 'COLLATING SEQUENCE', NULL, NULL)) items;

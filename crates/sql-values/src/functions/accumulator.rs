@@ -4,7 +4,7 @@ use std::mem;
 
 use bigdecimal::{BigDecimal, Zero};
 
-use super::{call::Call, declaration::Aggregate, regression::Moments};
+use super::{call::Call, declaration::Aggregate, ranks::rank, regression::Moments};
 use crate::{
     decimal::{self, NonFinite, Numeric},
     encoding::utf8,
@@ -20,7 +20,7 @@ pub struct Accumulator {
     count: i64,
     /// The result of a fold, or the sum of other values than integers.
     value: Value,
-    /// The sum of integers.
+    /// The sum of integers, or the rows before a hypothetical one.
     total: i128,
     /// For floats, the sum of the squared deviations. Otherwise that of the squares.
     squares: Value,
@@ -36,7 +36,7 @@ impl Accumulator {
         // `count(*)` has no argument, and counts each row.
         let value = call.arguments.first().unwrap_or(&Value::Int(0));
         let is_skipped = match aggregate {
-            Aggregate::Collect(_) => false,
+            Aggregate::Collect(_) | Aggregate::Hypothetical(_) => false,
             Aggregate::Join => value.is_null(),
             _ => call.arguments.iter().any(Value::is_null),
         };
@@ -47,6 +47,7 @@ impl Accumulator {
         let arguments_bytes = || call.arguments.iter().map(Value::memory_bytes).sum();
         match aggregate {
             Aggregate::Count => {}
+            Aggregate::Hypothetical(_) => self.total += i128::from(value.is_true()),
             Aggregate::Extreme(_) | Aggregate::Fold(_) if self.count == 1 => {
                 self.value = value.clone();
                 return Ok(value.memory_bytes());
@@ -106,6 +107,7 @@ impl Accumulator {
     pub fn finish(&self, aggregate: Aggregate, call: &Call<'_>) -> Result<Value> {
         match aggregate {
             Aggregate::Count => Ok(self.count.into()),
+            Aggregate::Hypothetical(kind) => Ok(rank(kind, self.total as i64, self.count)),
             _ if self.count == 0 => Ok(Value::Null),
             Aggregate::Extreme(_) | Aggregate::Fold(_) => Ok(self.value.clone()),
             Aggregate::Collect(finish) | Aggregate::Ordered(finish) => {

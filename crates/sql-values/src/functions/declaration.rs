@@ -296,7 +296,8 @@ impl Body {
     }
 }
 
-/// The way in which an aggregate combines its rows. All but `Collect` skip NULLs.
+/// The way in which an aggregate combines its rows. All but `Collect` and `Hypothetical` skip
+/// NULLs.
 #[derive(Clone, Copy, Debug)]
 pub enum Aggregate {
     /// The number of rows.
@@ -314,6 +315,8 @@ pub enum Aggregate {
     Collect(Scalar),
     /// Like `Collect`, in the order of `WITHIN GROUP`, whose key is the last argument.
     Ordered(Scalar),
+    /// The rank that the arguments would have among the keys of `WITHIN GROUP`.
+    Hypothetical(Rank),
     /// Joins strings or bytes, with the second argument between them.
     Join,
     /// The variance or the standard deviation.
@@ -325,6 +328,19 @@ pub enum Aggregate {
     },
     /// A statistic of two floats. It returns `None` where it is not defined.
     Pairs(fn(&Moments) -> Option<f64>),
+}
+
+/// The way in which a hypothetical row is ranked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rank {
+    /// One more than the rows before it.
+    WithGaps,
+    /// One more than the distinct rows before it.
+    Dense,
+    /// The share of the rows that come before it.
+    Percent,
+    /// The share of the rows that do not come after it, counting itself.
+    Cumulative,
 }
 
 /// A function that needs the session, the store or the binder.

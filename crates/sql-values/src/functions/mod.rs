@@ -41,6 +41,7 @@ mod numerics;
 mod patterns;
 mod percentiles;
 mod periods;
+mod ranks;
 mod regex;
 mod regex_functions;
 mod regression;
@@ -59,7 +60,7 @@ mod zoned_times;
 pub use accumulator::Accumulator;
 pub use call::{Arguments, Call, Position, Rest, Typed, Values};
 pub use declaration::{
-    Aggregate, Body, Column, Effect, Extension, Function, Operator, Parameter, ParameterType,
+    Aggregate, Body, Column, Effect, Extension, Function, Operator, Parameter, ParameterType, Rank,
     Scalar,
 };
 pub use extensions::{EXTENSIONS, uuid_with_version};
@@ -99,6 +100,7 @@ pub const TABLES: &[&[Function]] = &[
     regex_functions::FUNCTIONS,
     similar::FUNCTIONS,
     percentiles::FUNCTIONS,
+    ranks::FUNCTIONS,
     periods::FUNCTIONS,
     strings::FUNCTIONS,
     time_fields::FUNCTIONS,

@@ -13,8 +13,10 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3980 percentile_cont(fractions: [Float8], value: Float8) -> [Float8] => Ordered(continuous);
         3982 percentile_cont(fractions: [Float8], value: Interval) -> [Interval]
             => Ordered(continuous);
-        3972 percentile_disc(fraction: Float8, value: AnyElement) -> AnyElement => Ordered(discrete);
-        3978 percentile_disc(fractions: [Float8], value: AnyElement) -> AnyArray => Ordered(discrete);
+        3972 percentile_disc(fraction: Float8, value: AnyElement) -> AnyElement
+            => Ordered(discrete);
+        3978 percentile_disc(fractions: [Float8], value: AnyElement) -> AnyArray
+            => Ordered(discrete);
         3984 mode(value: AnyElement) -> AnyElement => Ordered(|call| Ok(mode(call.arguments)));
     }
 };

@@ -44,7 +44,8 @@ pub(super) const FUNCTIONS: &[Function] = &classifying_characters(functions! { |
         6263 regexp_like(text: Text, pattern: Text) -> Bool => is_match(call, text, pattern, "")?;
         6264 regexp_like(text: Text, pattern: Text, flags: Text) -> Bool
             => is_match(call, text, pattern, flags)?;
-        3396 regexp_match(text: Text, pattern: Text) -> [Text] => first_groups(call, text, pattern, "")?;
+        3396 regexp_match(text: Text, pattern: Text) -> [Text]
+            => first_groups(call, text, pattern, "")?;
         3397 regexp_match(text: Text, pattern: Text, flags: Text) -> [Text]
             => first_groups(call, text, pattern, flags)?;
         2073 substring(text: Text, pattern: Text) -> Text
@@ -111,7 +112,8 @@ pub(super) const FUNCTIONS: &[Function] = &classifying_characters(functions! { |
             => groups_of_matches(call, text, pattern, "")?;
         2764 regexp_matches(text: Text, pattern: Text, flags: Text) -> [Text]
             => groups_of_matches(call, text, pattern, flags)?;
-        2765 regexp_split_to_table(text: Text, pattern: Text) -> Text => split(call, text, pattern, "")?;
+        2765 regexp_split_to_table(text: Text, pattern: Text) -> Text
+            => split(call, text, pattern, "")?;
         2766 regexp_split_to_table(text: Text, pattern: Text, flags: Text) -> Text
             => split(call, text, pattern, flags)?;
     }

@@ -52,9 +52,27 @@ pub(super) static XID: Declaration = Declaration {
     layout: Layout::fixed(4, 'i'),
     routines: routines![50 xidin, 51 xidout, 2440 xidrecv, 2441 xidsend],
     category: Category::User,
-    parse_text: |text, _, context| Type::Oid.parse_text(text, context),
+    parse_text: |text, _, _| Ok(parse_xid(text).into()),
     ..UNSIGNED
 };
+
+/// PostgreSQL 15 reads the longest number in the notation of C, and takes any other text for 0.
+fn parse_xid(text: &str) -> u32 {
+    let signed = text.trim_start().to_ascii_lowercase();
+    let unsigned = signed.strip_prefix(['+', '-']).unwrap_or(&signed);
+    let (digits, radix) = match unsigned.strip_prefix("0x") {
+        Some(digits) => (digits, 16),
+        None => (unsigned, if unsigned.starts_with('0') { 8 } else { 10 }),
+    };
+    let number = digits
+        .chars()
+        .map_while(|digit| digit.to_digit(radix))
+        .try_fold(0_u64, |sum, digit| sum.checked_mul(radix.into())?.checked_add(digit.into()));
+    match number {
+        Some(number) if signed.starts_with('-') => number.wrapping_neg() as u32,
+        number => number.unwrap_or(u64::MAX) as u32,
+    }
+}
 
 /// A negative integer stands for the OID with the same bits.
 fn from_bits(value: &Value, _: Type, _: &dyn Context) -> Result<Value> {

@@ -70,7 +70,8 @@ pub(super) static ANYCOMPATIBLEARRAY: Declaration = Declaration {
     sql_name: "anycompatiblearray",
     layout: Layout { bytes: -1, alignment: 'd', storage: 'x' },
     routines: routines![
-        5088 anycompatiblearray_in, 5089 anycompatiblearray_out, 5090 anycompatiblearray_recv, 5091 anycompatiblearray_send
+        5088 anycompatiblearray_in, 5089 anycompatiblearray_out,
+        5090 anycompatiblearray_recv, 5091 anycompatiblearray_send
     ],
     ..OF_SIGNATURES
 };

@@ -9,6 +9,19 @@ fn name_of(parameter: &str) -> &str {
     parameter.split_once('=').map_or(parameter, |(name, _)| name)
 }
 
+fn check_parameter(parameter: &str, earlier: &[String]) -> Result<()> {
+    let name = name_of(parameter);
+    if earlier.iter().any(|other| name_of(other) == name) {
+        fail!(InvalidParameter, "parameter \"{name}\" specified more than once");
+    }
+    let is_percentage =
+        |text: &str| text.parse().is_ok_and(|number| (10.0..=100.0).contains(&number));
+    if !parameter.strip_prefix("fillfactor=").is_none_or(is_percentage) {
+        fail!(InvalidParameter, "fillfactor must be a number from 10 to 100");
+    }
+    Ok(())
+}
+
 impl Definer<'_, '_> {
     /// Returns true if the catalog keeps the clauses that have no effect. Release 4 has accepted
     /// them without storing them, so they must not keep its programs out of its databases.
@@ -21,18 +34,16 @@ impl Definer<'_, '_> {
         if !self.keeps_hints() {
             return Ok(Vec::new());
         }
-        for (position, parameter) in parameters.iter().enumerate() {
-            let name = name_of(parameter);
-            if parameters[..position].iter().any(|earlier| name_of(earlier) == name) {
-                fail!(InvalidParameter, "parameter \"{name}\" specified more than once");
-            }
-            let is_percentage =
-                |text: &str| text.parse().is_ok_and(|it| (10.0..=100.0).contains(&it));
-            if !parameter.strip_prefix("fillfactor=").is_none_or(is_percentage) {
-                fail!(InvalidParameter, "fillfactor must be a number from 10 to 100");
+        let mut kept = Vec::new();
+        for parameter in parameters {
+            match check_parameter(parameter, &kept) {
+                Ok(()) => kept.push(parameter.clone()),
+                Err(error) if self.outer.settings.is_strict() => return Err(error),
+                // Release 4 has accepted it. A dump with it would not load into PostgreSQL.
+                Err(_) => {}
             }
         }
-        Ok(parameters.to_vec())
+        Ok(kept)
     }
 
     /// Removes the parameters with some names from a table or an index, and adds others.

@@ -25,6 +25,8 @@ struct Partition<'a> {
     /// The first row of each group of peers.
     groups: Vec<usize>,
     memory: Memory<'a>,
+    /// True with `palisade.strict_checks`.
+    is_strict: bool,
 }
 
 impl Partition<'_> {
@@ -49,7 +51,9 @@ impl Partition<'_> {
             (_, []) => 0,
             (_, [Value::Null, ..]) => fail!(NullNotAllowed, "frame offset must not be null"),
             (_, [Value::NonFinite(NonFinite::NaN), ..]) => return Err(negative()),
-            (_, [Value::Float(offset), ..]) if offset.is_nan() => return Err(negative()),
+            (_, [Value::Float(offset), ..]) if offset.is_nan() && self.is_strict => {
+                return Err(negative());
+            }
             (_, [_, key, shifted]) => {
                 let order = |key: &Value| compare(key, shifted, self.window.directions[0]);
                 if order(key)
@@ -87,6 +91,7 @@ impl Execution<'_> {
             rows: Vec::new(),
             groups: Vec::new(),
             memory: self.memory(),
+            is_strict: self.namespace.settings.is_strict(),
         };
         let (mut partition, mut last) = (empty(), None::<[Row; 2]>);
         while rows.next().await? {

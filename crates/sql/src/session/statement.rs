@@ -19,7 +19,7 @@ use palisade_sql_plan::{
 };
 use palisade_sql_values::{
     encoding::Encoding,
-    error::{Field, Result},
+    error::{Error, Field, Result},
     types::{Row, Style, Type, Value},
 };
 
@@ -30,10 +30,19 @@ pub struct Statement {
     /// The statement that an `EXECUTE` names.
     pub(super) executed: Option<Rc<Prepared>>,
     text: String,
+    /// `None` unless the client has sent the text that the places in the syntax refer to.
+    start: Option<Start>,
     normalized: OnceCell<String>,
     /// What the client knows of it, once it is prepared.
     pub(crate) prepared: Option<Rc<Plan>>,
     cached: RefCell<Option<(Namespace, Rc<Plan>)>>,
+}
+
+/// The size of the text before a statement, if a message has several.
+#[derive(Clone, Copy, Debug, Default)]
+struct Start {
+    bytes: usize,
+    characters: usize,
 }
 
 /// A column of a result.
@@ -101,9 +110,15 @@ impl Statement {
     pub fn parse(text: &str) -> Result<Vec<Self>> {
         let mut parsed = parse(text, |it| it.statements())?;
         if parsed.is_empty() {
-            parsed.push((ast::Statement::Control("", Control::Nothing), String::new()));
+            parsed.push((ast::Statement::Control("", Control::Nothing), 0..0));
         }
-        Ok(parsed.into_iter().map(|(syntax, text)| Self::new(Rc::new(syntax), text)).collect())
+        let mut start = Start::default();
+        let statements = parsed.into_iter().map(|(syntax, bytes)| {
+            start.characters += text[start.bytes..bytes.start].chars().count();
+            start.bytes = bytes.start;
+            Self { start: Some(start), ..Self::new(Rc::new(syntax), text[bytes].to_owned()) }
+        });
+        Ok(statements.collect())
     }
 
     /// Returns a `FETCH` of the next rows of a cursor.
@@ -132,6 +147,7 @@ impl Statement {
         Self {
             syntax,
             text,
+            start: None,
             normalized: OnceCell::new(),
             executed: None,
             prepared: None,
@@ -156,6 +172,19 @@ impl Statement {
 
     pub(super) fn bind(&self, parameters: Option<&[Type]>, namespace: &Namespace) -> Result<Plan> {
         bind(&self.syntax, self.executed.as_deref(), parameters, namespace)
+            .map_err(|error| self.with_position(error))
+    }
+
+    /// The protocol counts characters from the start of the message, and from 1 on.
+    fn with_position(&self, mut error: Error) -> Error {
+        let position = error.take_offset().zip(self.start).and_then(|(offset, start)| {
+            let before = self.text.get(..offset.checked_sub(start.bytes)?)?;
+            Some(start.characters + before.chars().count() + 1)
+        });
+        match position {
+            Some(position) => error.with(Field::Position, position),
+            None => error,
+        }
     }
 
     /// Binds it with the types of parameters that a client has given. The OID 0 gives none.

@@ -43,6 +43,16 @@ impl PartialEq for Place {
     }
 }
 
+/// The first byte of a part of a text. Like a [`Place`], it does not count for equality.
+#[derive(Clone, Copy, Debug)]
+pub struct Offset(pub usize);
+
+impl PartialEq for Offset {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
 #[derive(Debug, PartialEq)]
 pub struct TypeName {
     pub name: Name,

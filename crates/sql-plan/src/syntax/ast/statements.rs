@@ -6,7 +6,7 @@ use palisade_sql_values::collation::Collation;
 
 use super::{
     ddl::Ddl,
-    names::{Direction, Name, Place, TypeName},
+    names::{Direction, Name, Offset, Place, TypeName},
 };
 
 #[derive(Debug, PartialEq)]
@@ -32,7 +32,7 @@ pub enum Expr {
     Field(Box<Expr>, String),
     /// `(row).*`.
     Fields(Box<Expr>),
-    Operator(String, Vec<Expr>),
+    Operator(String, Box<[Expr]>, Offset),
     Call(Box<Call>),
     Cast(Box<Expr>, Box<TypeName>),
     Form(Form, Vec<Expr>),
@@ -173,7 +173,8 @@ impl From<Body> for Query {
 impl Query {
     /// Returns true for a `SELECT *`.
     pub fn selects_all_columns(&self) -> bool {
-        matches!(&self.body, Body::Select(select) if matches!(select.targets[..], [(Expr::Star(..), _)]))
+        let Body::Select(select) = &self.body else { return false };
+        matches!(select.targets[..], [(Expr::Star(..), _)])
     }
 
     /// Removes the `INTO` of its first `SELECT`, and returns that table.
