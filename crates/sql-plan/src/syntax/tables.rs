@@ -105,7 +105,7 @@ impl Parser<'_> {
     ) -> Result<ColumnDefinition> {
         let ty = self.type_name()?;
         self.after("storage", Self::label)?;
-        self.after("compression", Self::compression)?;
+        let has_compression = self.after("compression", Self::compression)?.is_some();
         let (mut is_nullable, mut value, mut collation) = (None, None, None);
         while !matches!(self.peek(), "," | ")" | ";" | "") {
             let constraint = self.after("constraint", Self::identifier)?;
@@ -125,7 +125,7 @@ impl Parser<'_> {
                 });
             }
         }
-        Ok(ColumnDefinition { name, ty, is_nullable, value, collation })
+        Ok(ColumnDefinition { name, ty, is_nullable, value, collation, has_compression })
     }
 
     fn column_value(&mut self) -> Result<ColumnValue> {

@@ -21,7 +21,14 @@ impl Parser<'_> {
     fn field(&mut self) -> Result<ColumnDefinition> {
         let (name, ty) = (self.identifier()?, self.type_name()?);
         let collation = self.after("collate", Self::collation)?;
-        Ok(ColumnDefinition { name, ty, is_nullable: None, value: None, collation })
+        Ok(ColumnDefinition {
+            name,
+            ty,
+            is_nullable: None,
+            value: None,
+            collation,
+            has_compression: false,
+        })
     }
 
     pub(super) fn create_domain(&mut self) -> Result<Ddl> {

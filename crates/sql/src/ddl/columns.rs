@@ -130,12 +130,16 @@ impl Definer<'_, '_> {
 
     /// Returns a column that has no default yet.
     pub(super) fn new_column(&self, definition: &ColumnDefinition) -> Result<Column> {
-        let ColumnDefinition { name, ty, is_nullable, value, collation } = definition;
+        let ColumnDefinition { name, ty, is_nullable, value, collation, has_compression } =
+            definition;
         let serial = serial_type(definition);
         let column = match serial {
             Some(ty) => Column { collation: *collation, ..Column::of_type(name, ty.into()) },
             None => self.typed_column(name, ty, *collation)?,
         };
+        if *has_compression && column.ty.layout().bytes >= 0 {
+            fail!(NotSupported, "column data type {} does not support compression", column.ty);
+        }
         let has_sequence = serial.is_some() || matches!(value, Some(ColumnValue::Identity(..)));
         if serial.is_some() && value.is_some() || has_sequence && *is_nullable == Some(true) {
             fail!(Syntax, "conflicting declarations for column \"{name}\"");

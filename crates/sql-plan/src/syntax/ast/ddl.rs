@@ -285,6 +285,7 @@ pub struct ColumnDefinition {
     pub is_nullable: Option<bool>,
     pub value: Option<ColumnValue>,
     pub collation: Option<Collation>,
+    pub has_compression: bool,
 }
 
 #[derive(Debug)]
