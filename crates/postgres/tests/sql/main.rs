@@ -16,6 +16,7 @@ mod large_tables;
 mod protocol;
 mod restores;
 mod rust_api;
+mod sequences;
 mod storage;
 mod support;
 mod transactions;

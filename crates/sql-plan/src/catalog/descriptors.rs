@@ -673,6 +673,18 @@ impl Sequence {
         }
     }
 
+    /// Returns about how many values it has from a count on. If it cycles, that is one round.
+    pub fn values_left(&self, count: i64) -> i64 {
+        let (step, [min, max]) = (i128::from(self.increment), [self.min, self.max].map(i128::from));
+        let left = if self.cycles {
+            (max - min) / step.abs()
+        } else {
+            let end = if step > 0 { max } else { min };
+            (end - self.first) / step - i128::from(count)
+        };
+        left.clamp(0, i64::MAX.into()) as i64
+    }
+
     /// Returns the value for a count from 1 on, or `None` beyond the bounds.
     pub fn value(&self, count: i64) -> Option<i64> {
         // A descending sequence is the negation of an ascending one.

@@ -249,7 +249,9 @@ impl Execution<'_> {
         let sequence = object.sequence().expect("it is one");
         self.transaction.borrow_mut().rely_on_sequence(object.guard());
         let (keys, user) = (self.namespace.catalog.keys, &self.namespace.settings.user);
-        let next = async { Ok(store.count(keys, sequence.counter, user).await?.0.into()) };
+        let left_from = |count| sequence.values_left(count);
+        let next =
+            async { Ok(store.count(keys, sequence.counter, user, left_from).await?.0.into()) };
         let count = effects.once((Effect::NextValue, sequence.counter.into()), next).await?;
         let Some(value) = sequence.value(count.int()) else {
             fail!(SequenceLimit, "nextval: reached the limit of sequence \"{}\"", object.name)

@@ -188,8 +188,9 @@ impl Execution<'_> {
     /// Returns the key for a new row of a table without a primary key.
     async fn hidden_key(&self, table: &Table) -> Result<Bytes> {
         let (store, mut key) = (self.transaction.borrow().store.clone(), table.prefix(ROWS));
+        let user = &self.namespace.settings.user;
         let (count, tag) =
-            store.count(table.catalog.keys, table.object.id, &self.namespace.settings.user).await?;
+            store.count(table.catalog.keys, table.object.id, user, |_| i64::MAX).await?;
         write_integer(count, &mut key);
         key.put_u32(tag);
         Ok(key.into())

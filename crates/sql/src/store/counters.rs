@@ -1,4 +1,7 @@
 //! Numbers that are reserved outside of transactions, in blocks that grow with their use.
+//!
+//! Invariant: a number is higher than each one that any process has drawn over a second before. So
+//! the rest of a block lapses after that time, unless no later block has been reserved.
 
 use std::{
     collections::BTreeMap,
@@ -18,6 +21,13 @@ use crate::environment::Environment;
 /// A block is twice as large as the one before, if that has lasted for less than this.
 const SHORT_TIME: Duration = Duration::from_millis(100);
 const MAX_BLOCK: i64 = 1 << 14;
+
+/// The time for which a block is used without a look at its counter.
+const LIFETIME: Duration = Duration::from_secs(1);
+
+/// A block has at most this part of the numbers that are left, because it may lapse. So the last
+/// 131,071 numbers of a sequence are reserved one by one.
+const MAX_SHARE: i64 = 1 << 16;
 
 /// A further counter makes the process forget all blocks, which leaves gaps.
 const MAX_COUNTERS: usize = 1 << 16;
@@ -42,7 +52,27 @@ struct Block {
     left: Range<i64>,
     size: i64,
     reserved_at: Option<Instant>,
+    /// The last time at which it is known to have been the newest block of its counter.
+    newest_at: Option<Instant>,
     tag: u32,
+}
+
+impl Block {
+    /// Gives up the rest of an old block, if a later one exists.
+    async fn lapse(&mut self, client: &Client, key: &Bytes, now: Instant) -> Result<()> {
+        if last_reserved(client, key).await? < self.left.end {
+            self.newest_at = Some(now);
+        } else {
+            (self.left.start, self.size) = (self.left.end, 0);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the last number that any process has reserved, or 0.
+pub(super) async fn last_reserved(client: &Client, key: &Bytes) -> Result<i64> {
+    let stored = client.get(key).await.map_err(of_client)?;
+    Ok(stored.and_then(|row| row.value.first_chunk().copied()).map_or(0, i64::from_be_bytes))
 }
 
 /// Returns the next numbers of a counter. Its first one is 1.
@@ -69,7 +99,8 @@ impl Counters {
     }
 
     /// Returns a number for a client with a bound, and a random tag of its block. A restore sets
-    /// counters back, so only the two together never repeat.
+    /// counters back, so only the two together never repeat. `left_from` returns how many numbers
+    /// can be used from a given one on.
     pub(super) async fn next(
         &self,
         client: &Client,
@@ -77,6 +108,7 @@ impl Counters {
         bound_ts: Timestamp,
         key: Bytes,
         user: &str,
+        left_from: impl Fn(i64) -> i64,
     ) -> Result<(i64, u32)> {
         let shared = {
             let mut reserved = self.0.lock();
@@ -89,13 +121,19 @@ impl Counters {
             reserved.blocks.entry((key.clone(), user.to_owned())).or_default().clone()
         };
         let mut block = shared.lock().await;
+        let now = environment.now();
+        if !block.left.is_empty() && block.newest_at.is_some_and(|at| now - at >= LIFETIME) {
+            Box::pin(block.lapse(client, &key, now)).await?;
+        }
         if block.left.is_empty() {
-            let is_busy = block.reserved_at.is_some_and(|at| environment.now() - at < SHORT_TIME);
-            let size = if is_busy { MAX_BLOCK.min(2 * block.size) } else { 1.max(block.size / 2) };
+            let is_busy = block.reserved_at.is_some_and(|at| now - at < SHORT_TIME);
+            let wanted = if is_busy { 2 * block.size } else { block.size / 2 };
+            let size = wanted.min(MAX_BLOCK).min(left_from(block.left.end) / MAX_SHARE).max(1);
             *block = Block {
                 left: Box::pin(reserve(client, key, size)).await?,
                 size,
                 reserved_at: Some(environment.now()),
+                newest_at: Some(now),
                 tag: environment.random_u64() as u32,
             };
         }

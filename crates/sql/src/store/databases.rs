@@ -22,7 +22,12 @@ use palisade_sql_values::{
 };
 use palisade_wire::{ClusterVersion, SQL_PREFIX};
 
-use super::{counters::reserve, errors::of_client, lock_queues::LockQueues, shared::Shared};
+use super::{
+    counters::{last_reserved, reserve},
+    errors::of_client,
+    lock_queues::LockQueues,
+    shared::Shared,
+};
 use crate::environment::Environment;
 
 /// The time for which a read waits for a lock, or for a range that is unavailable.
@@ -339,13 +344,20 @@ impl Store {
 
     /// Returns the last number of a counter that any process has reserved.
     pub(crate) async fn reserved(&self, keys: Keys, counter: Oid) -> Result<i64> {
-        let stored = self.client.get(keys.counter(counter)).await.map_err(of_client)?;
-        Ok(stored.and_then(|it| it.value.first_chunk().copied()).map_or(0, i64::from_be_bytes))
+        last_reserved(&self.client, &keys.counter(counter)).await
     }
 
-    pub(crate) async fn count(&self, keys: Keys, counter: Oid, user: &str) -> Result<(i64, u32)> {
-        let Self { client, environment, bound_ts, .. } = self;
-        self.shared.counters.next(client, environment, *bound_ts, keys.counter(counter), user).await
+    /// Returns the next count, and a tag. `left_from` returns how many can be used from a given one
+    /// on.
+    pub(crate) async fn count(
+        &self,
+        keys: Keys,
+        counter: Oid,
+        user: &str,
+        left_from: impl Fn(i64) -> i64,
+    ) -> Result<(i64, u32)> {
+        let (Self { client, environment, bound_ts, .. }, key) = (self, keys.counter(counter));
+        self.shared.counters.next(client, environment, *bound_ts, key, user, left_from).await
     }
 }
 
