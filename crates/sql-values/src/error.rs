@@ -204,6 +204,9 @@ pub enum Retry {
     Conflict,
     /// It has used a descriptor that is not current.
     StaleCatalog,
+    /// A row has changed between the snapshot of a statement and its lock. Only that statement runs
+    /// again.
+    ChangedRow,
     /// The statement fails, and its try can't continue. Only `ROLLBACK TO` leads to another one.
     AfterRollback,
 }

@@ -18,7 +18,7 @@ impl ScopedSettings {
     }
 
     pub(crate) fn set(&mut self, name: &str, value: &str, is_local: bool) -> Result<()> {
-        let was_read_only = self.present.is_read_only();
+        let (was_read_only, level) = (self.present.is_read_only(), self.level());
         Rc::make_mut(&mut self.present).set(name, value)?;
         if Settings::is_of_transaction(name) {
             return Ok(());
@@ -27,13 +27,27 @@ impl ScopedSettings {
             // A value such as `-5 s` or `German` depends on the time, or on the former value.
             Rc::make_mut(&mut self.lasting).set(name, self.present.get(name)?.1)?;
         }
+        self.keep_level(level)?;
         self.keep_read_only(was_read_only)
     }
 
     pub(crate) fn reset_all(&mut self, defaults: Rc<Settings>) -> Result<()> {
-        let was_read_only = self.present.is_read_only();
+        let (was_read_only, level) = (self.present.is_read_only(), self.level());
         *self = Self::new(defaults);
+        self.keep_level(level)?;
         self.keep_read_only(was_read_only)
+    }
+
+    fn level(&self) -> Option<String> {
+        self.present.honoured_isolation().map(str::to_owned)
+    }
+
+    /// A new default does not change the isolation of a transaction that has begun.
+    fn keep_level(&mut self, former: Option<String>) -> Result<()> {
+        match former.filter(|level| self.present.honoured_isolation() != Some(level)) {
+            Some(level) => Rc::make_mut(&mut self.present).set("transaction_isolation", &level),
+            None => Ok(()),
+        }
     }
 
     /// A new default applies to later transactions, and a mode that follows a savepoint ends with

@@ -539,6 +539,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
     fault("sql-unlocked-build", "", 78, |p| sql(p, SqlFault::UnlockedBuild)),
     fault("sql-repeated-commit", SQL_ORDER, 2, |p| sql(p, SqlFault::RepeatedCommit)),
+    fault("sql-ignored-change", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredChange)),
+    fault("sql-reused-snapshot", SQL_ORDER, 0, |p| sql(p, SqlFault::ReusedSnapshot)),
+    fault("sql-unlocked-check", "constraints", 0, |p| sql(p, SqlFault::UnlockedCheck)),
     fault("sql-unbound-session", "after a restore", 12, |p| sql(p, SqlFault::UnboundSession)),
     fault("sql-lock-never-expires", "SQL works again", 3, |p| {
         *p = Parameters::draw_sql(p.seed);

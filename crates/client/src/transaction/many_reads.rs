@@ -14,7 +14,7 @@ use palisade_router::{Call, ReadMode, ScanSpan};
 use palisade_wire::{Basis, BytesLike, Outcome};
 
 use super::Transaction;
-use crate::{ClientError, error::unexpected};
+use crate::{ClientError, Snapshot, error::unexpected};
 
 /// Limit on the pending reads of one call.
 const MAX_WAVE_READS: usize = 1024;
@@ -138,6 +138,23 @@ impl Transaction {
         let mut reads = reads_of(keys, true);
         reads.extend(guard.map(|key| (key, false)));
         self.read_and_cache(&[], &reads, self.call_deadline()).await.map(drop)
+    }
+
+    /// Reads `keys` in a snapshot under the transaction's own writes, and locks nothing. For SQL;
+    /// no part of the public API.
+    #[doc(hidden)]
+    pub async fn get_many_in(
+        &mut self,
+        snapshot: &Snapshot,
+        keys: &[Bytes],
+    ) -> Result<Values, ClientError> {
+        let needed = keys.iter().filter(|key| self.writes.needs_stored(key));
+        let mut stored = snapshot.get_many(needed).await?.into_iter();
+        let resolve = |key: &Bytes| {
+            let row = if self.writes.needs_stored(key) { stored.next().flatten() } else { None };
+            self.writes.resolve(key, row.map(|row| row.value))
+        };
+        keys.iter().map(resolve).collect()
     }
 
     /// Returns true if `get_cached` would take a round trip to a cluster. For typed tables; no part

@@ -5,7 +5,7 @@ use palisade_router::{Call, ReadMode, ScanSpan};
 use palisade_wire::{self as wire, MAX_COMMIT_PARTS, MAX_PAGE_ROWS, Outcome, Row, Span};
 
 use crate::{
-    ClientError, KeySpan, Prefix, Rejection, Transaction, error::unexpected,
+    ClientError, KeySpan, Prefix, Rejection, Snapshot, Transaction, error::unexpected,
     system_rows::SystemRows,
 };
 
@@ -97,6 +97,8 @@ pub struct TransactionScan<'a> {
     max_rows: usize,
     exclusive: bool,
     locking: Locking,
+    /// The source of the stored rows, if they are not the latest ones.
+    snapshot: Option<&'a Snapshot>,
     system_rows: SystemRows,
     /// Whether the bounds have the size of a key.
     checked: Result<(), wire::Rejection>,
@@ -114,7 +116,16 @@ impl<'a> TransactionScan<'a> {
     fn new(transaction: &'a mut Transaction, span: ScanSpan) -> Self {
         let (checked, system_rows, left) = (span.check(), SystemRows::of(&span), Some(span));
         let (max_rows, exclusive, locking) = (usize::MAX, false, Locking::Wait);
-        Self { transaction, checked, left, max_rows, exclusive, locking, system_rows }
+        Self {
+            transaction,
+            checked,
+            left,
+            max_rows,
+            exclusive,
+            locking,
+            snapshot: None,
+            system_rows,
+        }
     }
 
     /// Makes the scan return keys in descending order.
@@ -218,6 +229,15 @@ impl<'a> TransactionScan<'a> {
         self
     }
 
+    /// Reads a snapshot under the transaction's own writes, and locks nothing. For SQL; no part of
+    /// the public API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_snapshot(mut self, snapshot: &'a Snapshot) -> Self {
+        self.snapshot = Some(snapshot);
+        self
+    }
+
     /// Returns the next keys and values, at least one, or `None` at the end of the span. A future
     /// that is dropped loses no row.
     ///
@@ -309,12 +329,18 @@ impl<'a> TransactionScan<'a> {
             return Ok((Vec::new(), bound));
         }
         let span = up_to(&bound);
-        let mode = if matches!(self.locking, Locking::SkipLocked | Locking::Unlocked) {
-            ReadMode::Latest
+        let outcome = if let Some(snapshot) = self.snapshot {
+            // Boxed, so that the futures of all scans stay small.
+            Box::pin(snapshot.page(&span, |span, mode| Call::Scan { span, mode })).await?
         } else {
-            ReadMode::Locked(self.transaction.locks(span.clone(), self.exclusive))
+            let mode = if matches!(self.locking, Locking::SkipLocked | Locking::Unlocked) {
+                ReadMode::Latest
+            } else {
+                ReadMode::Locked(self.transaction.locks(span.clone(), self.exclusive))
+            };
+            self.transaction.call(Call::Scan { span, mode }).await?
         };
-        match self.transaction.call(Call::Scan { span, mode }).await? {
+        match outcome {
             Outcome::Page { page, .. } => Ok((page.rows, page.resume.or(bound))),
             other => Err(unexpected(&other)),
         }

@@ -5,51 +5,58 @@ use palisade_sql::Fault;
 
 use crate::support::{Wire, server, server_of, server_with};
 
+const SCRIPTS: &str = include_str!("scripts.txt");
+const READ_COMMITTED_SCRIPTS: &str = include_str!("read_committed.txt");
+
 /// Runs lines such as `a: SELECT 1 => 1` on connections `a`, `b` and `c`. A line that ends in `&`
-/// waits for a lock, and `a: => 1` takes its answer. Returns the first line with another answer.
+/// waits for a lock, and `a: => 1` takes its answer. One that ends in `...` is repeated until it
+/// has its answer. Returns the first line with another answer.
 fn run(port: u16, script: &str) -> Option<String> {
-    drop(Wire::fresh(port, "script"));
+    let mut first = Wire::fresh(port, "script");
+    first.ask("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 10), (2, 20)");
+    if READ_COMMITTED_SCRIPTS.split("\n\n").any(|known| known == script) {
+        first.ask("ALTER DATABASE script SET default_transaction_isolation = 'READ COMMITTED'");
+    }
     let mut wires = [(); 3].map(|()| Wire::connect(port, "script"));
-    wires[2]
-        .ask("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 10), (2, 20)");
-    script
-        .lines()
-        .map(str::trim)
-        .filter(|line| !line.is_empty() && !line.starts_with('#'))
-        .find_map(|line| {
-            let (wire, (query, expected)) = (
-                &mut wires[usize::from(line.as_bytes()[0] - b'a')],
-                line[2..].split_once("=>").unwrap_or((&line[2..], "")),
-            );
-            if !query.trim().is_empty() {
-                wire.begin(query.trim_end_matches('&'));
-            }
-            let answer = (!query.ends_with('&')).then(|| wire.end())?;
-            let is_error = answer.len() == 5
-                && answer.starts_with(char::is_numeric)
-                && !answer.contains(['|', ' ']);
-            (if expected.is_empty() {
-                is_error
-            } else {
-                answer != expected.trim().replace("none", "")
-            })
-            .then(|| format!("{line}, but it is {answer}"))
-        })
+    let lines = script.lines().map(str::trim);
+    for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let wire = &mut wires[usize::from(line.as_bytes()[0] - b'a')];
+        let (query, expected) = line[2..].split_once("=>").unwrap_or((&line[2..], ""));
+        if let Some(awaited) = expected.strip_suffix("...") {
+            while wire.ask(query) != awaited.trim() {}
+            continue;
+        }
+        if !query.trim().is_empty() {
+            wire.begin(query.trim_end_matches('&'));
+        }
+        if query.ends_with('&') {
+            continue;
+        }
+        let answer = wire.end();
+        let is_error = answer.len() == 5
+            && answer.starts_with(char::is_numeric)
+            && !answer.contains(['|', ' ']);
+        let is_wrong = if expected.is_empty() {
+            is_error
+        } else {
+            answer != expected.trim().replace("none", "")
+        };
+        if is_wrong {
+            return Some(format!("{line}, but it is {answer}"));
+        }
+    }
+    None
 }
 
 fn scripts() -> impl Iterator<Item = &'static str> {
-    include_str!("scripts.txt").split("\n\n").skip(1)
+    [SCRIPTS, READ_COMMITTED_SCRIPTS].into_iter().flat_map(|all| all.split("\n\n").skip(1))
 }
 
 #[test]
 fn scripts_have_their_answers() {
     let port = server();
-    assert_eq!(
-        Vec::from_iter(
-            scripts().filter_map(|script| Some((script.lines().next(), run(port, script)?)))
-        ),
-        []
-    );
+    let failed = scripts().filter_map(|script| Some((script.lines().next(), run(port, script)?)));
+    assert_eq!(Vec::from_iter(failed), []);
 }
 
 #[test]
@@ -60,10 +67,27 @@ fn scripts_catch_planted_faults() {
         (Fault::WriteWithoutReplay, "# G2-item"),
         (Fault::UncheckedParent, "# A child waits"),
         (Fault::IgnoredSettings, "# A setting that a replay would change"),
+        (Fault::UncheckedCatalog, "# The columns of a result without rows"),
+        (Fault::IgnoredChange, "# A write waits for its row"),
+        (Fault::ReusedSnapshot, "# PMP is allowed"),
+        (Fault::UnlockedCheck, "# A check reads the newest parent"),
     ] {
         let script = scripts().find(|it| it.starts_with(title)).unwrap();
         assert!(run(server_with(Planted::new(fault)).0, script).is_some(), "{fault:?}");
     }
+}
+
+#[test]
+fn serialization_failure_names_the_statement_that_avoids_it() {
+    let port = server();
+    let (mut first, mut second) = (Wire::fresh(port, "shop"), Wire::connect(port, "shop"));
+    first.ask("CREATE TABLE t AS SELECT 1 AS v");
+    first.ask("BEGIN; TABLE t");
+    second.ask("UPDATE t SET v = 2");
+    first.begin("DELETE FROM t");
+    let error = String::from_utf8(first.receive_bytes().unwrap().1).unwrap();
+    let advice = "ALTER DATABASE shop SET default_transaction_isolation = 'read committed'";
+    assert!(error.contains("C40001") && error.contains(advice), "{error}");
 }
 
 /// Begins a lone `COPY`, runs some DDL in another session, and then sends a row. Returns the answer

@@ -285,6 +285,15 @@ impl Binder {
 
     fn note_effect(&mut self, effect: Effect) {
         self.volatile_calls += 1;
+        self.plan.has_session_effects |= matches!(
+            effect,
+            Effect::CurrentValue
+                | Effect::LastValue
+                | Effect::SetSetting
+                | Effect::Lock { .. }
+                | Effect::Unlock
+                | Effect::UnlockAll
+        );
         match effect {
             Effect::NextValue | Effect::SetValue => self.plan.needs_locks = true,
             Effect::Lock { .. } => self.plan.locks_in_order = true,

@@ -15,7 +15,8 @@ use super::{
 };
 use crate::{
     catalog::{Body, DataType, Object, rows::Table},
-    plan::{Access, Expr, Kind, Node, Scan},
+    plan::{Access, Expr, Kind, Node, RowLock, Scan},
+    settings::Isolation,
     syntax::ast::{self, Form, FromItem, JoinCondition, JoinKind, Lock, Name, Source, WaitPolicy},
 };
 
@@ -198,9 +199,12 @@ impl Binder {
         let slots = self.next_slot()..self.next_slot() + object.columns.len();
         self.plan.is_used.resize(slots.end + 2, false);
         self.origins.add_table(object.id, slots.clone());
-        if lock.is_some_and(|lock| lock.policy == WaitPolicy::SkipLocked) {
+        // At `READ COMMITTED`, a scan locks nothing, and a later node locks the rows that are left.
+        let scan_locks = self.namespace.isolation == Isolation::Serializable;
+        if let Some(lock) = lock.filter(|lock| !scan_locks || lock.policy == WaitPolicy::SkipLocked)
+        {
             self.plan.is_used[slots.end..].fill(true);
-            self.scope().skipped.push(slots.end);
+            self.row_locks.push(RowLock { key_slot: slots.end, lock });
         }
         self.plan.scans += 1;
         self.plan.locks_in_order |= lock.is_some_and(|lock| lock.policy != WaitPolicy::Wait);
@@ -209,7 +213,7 @@ impl Binder {
             indexes: bind_indexes(&self.namespace, &object, slots.start)?,
             table: Table { object, catalog: self.namespace.catalog.clone() },
             slots,
-            lock,
+            lock: lock.filter(|_| scan_locks),
             access: Access::default(),
         })))
     }

@@ -26,6 +26,7 @@ impl Binder {
     pub(super) fn query(&mut self, query: &ast::Query, lock: Option<Lock>) -> Result<Rows> {
         self.in_scope(|binder| {
             binder.with(&query.with)?;
+            let first_lock = binder.row_locks.len();
             let mut rows = match &query.body {
                 Body::Select(select) => binder.select(select, query, lock)?,
                 Body::Values(_) if query.locks.is_empty() => binder.order_result(query)?,
@@ -37,9 +38,9 @@ impl Binder {
                     "a locking clause is not allowed with VALUES or a set operation"
                 ),
             };
-            let skipped = std::mem::take(&mut binder.scope().skipped);
-            if !skipped.is_empty() {
-                rows.node = Node::SkipLocked(Box::new(rows.node), skipped);
+            let is_limited = query.limit.is_some() || query.offset.is_some();
+            if !query.locks.is_empty() || is_limited {
+                rows.node = rows.node.lock_rows(binder.row_locks.split_off(first_lock));
             }
             // Volatile functions also run for the rows that `OFFSET` skips.
             let mut stored = Vec::new();
@@ -51,7 +52,7 @@ impl Binder {
                 binder.store(column, 0, &mut stored)?;
             }
             rows.node = rows.node.project(stored);
-            if query.limit.is_some() || query.offset.is_some() {
+            if is_limited {
                 let bounds = Box::new([
                     binder.bound(query.limit.as_ref(), Clause::Limit)?,
                     binder.bound(query.offset.as_ref(), Clause::Offset)?,

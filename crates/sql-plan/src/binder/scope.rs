@@ -115,8 +115,6 @@ pub(super) struct Scope {
     pub(super) named_windows: Vec<(String, Rc<ast::Window>)>,
     /// The calls of functions that return sets.
     pub(super) sets: Vec<(Slot, Expr)>,
-    /// The key slots of the scans with `SKIP LOCKED`.
-    pub(super) skipped: Vec<Slot>,
 }
 
 impl Relation {

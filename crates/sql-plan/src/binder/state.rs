@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     catalog::{Mention, NamedObject, NamedPart, Namespace, Object, Oid, PartId},
-    plan::{Expr, Plan, Rules, Slot},
+    plan::{Expr, Plan, RowLock, Rules, Slot},
     syntax::ast::Name,
 };
 
@@ -41,6 +41,8 @@ pub(super) struct Binder {
     /// The number of enclosing subqueries that may run more than once.
     pub(super) loops: usize,
     pub(super) volatile_calls: usize,
+    /// The locks that no node takes yet. Those of a view are taken above the conditions on it.
+    pub(super) row_locks: Vec<RowLock>,
     pub(super) may_add_parameters: bool,
     /// True until the first `WITH`, which alone may have writes.
     pub(super) is_at_top: bool,
@@ -113,6 +115,7 @@ impl Binder {
             origins: Origins::default(),
             loops: 0,
             volatile_calls: 0,
+            row_locks: Vec::new(),
             may_add_parameters: false,
             depth: Depth::default(),
             shapes: Vec::new(),

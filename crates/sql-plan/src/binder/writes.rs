@@ -75,6 +75,7 @@ impl Binder {
             }
             ast::Action::Change { assignments, from, filter } => {
                 let slots = self.next_slot()..self.next_slot() + table.columns.len();
+                let first_lock = self.row_locks.len();
                 let scan = self.scan(table.clone(), Some(Lock::EXCLUSIVE))?;
                 self.plan.is_used[slots.start..=slots.end].fill(true);
                 self.scope().add(relation(slots.start))?;
@@ -89,6 +90,7 @@ impl Binder {
                     );
                 }
                 let source = joined.filter(self.conditions(filter.as_ref(), Clause::Where)?);
+                let source = source.lock_rows(self.row_locks.split_off(first_lock));
                 let new_row = self.assignments(&table, assignments, &slots)?;
                 Write { has_old_rows: true, ..self.write_of(&table, source, slots, new_row)? }
             }

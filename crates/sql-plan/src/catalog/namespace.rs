@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     missing::{self, Missing},
-    settings::Settings,
+    settings::{Isolation, Settings},
     syntax::{
         ast::{Name, ObjectKind},
         parse,
@@ -33,12 +33,20 @@ pub struct Namespace {
     pub style: Style,
     /// The beginning of the transaction, or the time of a stored definition while it is bound.
     pub now_us: i64,
+    /// That of the settings, or `Serializable` for the statements that check constraints.
+    pub isolation: Isolation,
 }
 
 impl Namespace {
     /// Returns the namespace of a transaction that has begun at `now_us`.
     pub fn new(catalog: Rc<Catalog>, settings: Rc<Settings>, now_us: i64) -> Self {
-        Self { catalog, style: settings.style.clone(), settings, now_us }
+        Self {
+            catalog,
+            style: settings.style.clone(),
+            isolation: settings.isolation(),
+            settings,
+            now_us,
+        }
     }
 
     /// Returns the namespace of the statement that makes a call.
@@ -74,6 +82,7 @@ impl Namespace {
     pub fn means_the_same(&self, other: &Self) -> bool {
         let (own, others) = (&self.settings, &other.settings);
         self.catalog.version == other.catalog.version
+            && self.isolation == other.isolation
             && (Rc::ptr_eq(own, others)
                 || own.path == others.path
                     && own.style == others.style

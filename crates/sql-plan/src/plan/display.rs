@@ -112,6 +112,7 @@ fn describe(node: &Node, names: &mut Deparser<'_>) -> Vec<String> {
             .join(", ")
         ),
         Node::SkipLocked(..) => "Skip Locked".to_owned(),
+        Node::LockRows(..) => "Lock Rows".to_owned(),
         Node::Limit { .. } => "Limit".to_owned(),
         Node::Set { work_table: Some(_), .. } => "Recursive Union".to_owned(),
         Node::Set { operator, .. } => format!("{operator:?}"),

@@ -25,6 +25,6 @@ pub use evaluation::{Evaluation, Stop, has_null};
 pub(crate) use expr::OPEN_BOUND;
 pub use expr::{Expr, Kind, Part, Rule, Rules, Slot};
 pub(crate) use folding::finish;
-pub use node::{AggregateCall, Join, Node, SortKey, Window, WindowCall};
+pub use node::{AggregateCall, Join, Node, RowLock, SortKey, Window, WindowCall};
 pub use statement::{Action, Cte, OnConflict, Plan, Subquery, Write};
 pub use table::{BoundIndex, Target};

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     catalog::Object,
-    syntax::ast::{Direction, Edge, FrameUnit, JoinKind, SetOperator},
+    syntax::ast::{Direction, Edge, FrameUnit, JoinKind, Lock, SetOperator, WaitPolicy},
 };
 
 pub type SortKey = (Slot, Direction);
@@ -53,6 +53,8 @@ pub enum Node {
     Window(Box<Node>, Box<Window>),
     /// Locks the rows that these [key slots](Scan::key_slot) name, and skips those that are locked.
     SkipLocked(Box<Node>, Vec<Slot>),
+    /// Locks rows that a snapshot has found. The statement runs again if one has changed since.
+    LockRows(Box<Node>, Vec<RowLock>),
     Limit {
         input: Box<Node>,
         bounds: Box<[Expr; 2]>,
@@ -65,6 +67,14 @@ pub enum Node {
         slots: Range<Slot>,
         work_table: Option<usize>,
     },
+}
+
+/// The lock on each row of one scan that reaches a later node.
+#[derive(Clone, Copy, Debug)]
+pub struct RowLock {
+    /// The [key slot](Scan::key_slot) of that scan.
+    pub key_slot: Slot,
+    pub lock: Lock,
 }
 
 #[derive(Debug)]
@@ -164,6 +174,16 @@ impl Node {
         if keys.is_empty() { self } else { Self::Sort(Box::new(self), keys) }
     }
 
+    /// Locks the rows that it yields. No row that is skipped gets another lock.
+    pub(crate) fn lock_rows(mut self, mut locks: Vec<RowLock>) -> Self {
+        let skips = |row: &mut RowLock| row.lock.policy == WaitPolicy::SkipLocked;
+        let skipped: Vec<_> = locks.extract_if(.., skips).map(|row| row.key_slot).collect();
+        if !skipped.is_empty() {
+            self = Self::SkipLocked(Box::new(self), skipped);
+        }
+        if locks.is_empty() { self } else { Self::LockRows(Box::new(self), locks) }
+    }
+
     pub(super) fn limit(self, rows: i32) -> Self {
         let bounds = Box::new([rows, 0].map(|it| Expr::constant(it, Type::Int8)));
         Self::Limit { input: Box::new(self), bounds }
@@ -179,6 +199,7 @@ impl Node {
             | Self::Sort(input, _)
             | Self::Window(input, _)
             | Self::SkipLocked(input, _)
+            | Self::LockRows(input, _)
             | Self::Limit { input, .. } => std::slice::from_ref(input),
             Self::Join(join) => &join.sides,
             Self::Set { sides, .. } => &sides[..],
@@ -196,6 +217,7 @@ impl Node {
             | Self::Sort(input, _)
             | Self::Window(input, _)
             | Self::SkipLocked(input, _)
+            | Self::LockRows(input, _)
             | Self::Limit { input, .. } => std::slice::from_mut(input),
             Self::Join(join) => &mut join.sides,
             Self::Set { sides, .. } => &mut sides[..],

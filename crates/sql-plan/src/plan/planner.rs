@@ -66,6 +66,10 @@ fn plan(node: Node, mut conditions: Vec<Expr>, order: &mut Order<'_>) -> Node {
         }
         Node::Limit { input, bounds } => Node::Limit { input: Box::new(limited(*input)), bounds },
         Node::SkipLocked(input, keys) => Node::SkipLocked(Box::new(limited(*input)), keys),
+        Node::LockRows(input, locks) => {
+            let own = &mut Order { is_limited: order.is_limited, ..Order::default() };
+            Node::LockRows(Box::new(plan(*input, take_without(&mut conditions, &[]), own)), locks)
+        }
         Node::Aggregate { input, keys, calls } => {
             Node::Aggregate { input: Box::new(plan_aggregated(*input, &keys, &calls)), keys, calls }
         }

@@ -43,6 +43,8 @@ pub struct Plan {
     pub needs_locks: bool,
     /// True with an advisory lock, `NOWAIT` or `SKIP LOCKED`. It then locks no row before its turn.
     pub locks_in_order: bool,
+    /// True if it uses or changes the numbers, the settings or the advisory locks of its session.
+    pub has_session_effects: bool,
     /// The number of its scans of stored tables.
     pub scans: usize,
 }
@@ -129,6 +131,11 @@ impl Plan {
         };
         let ctes = self.ctes.iter().filter_map(|it| it.node.as_ref());
         self.cte_writes(true).map(|it| &it.1.source).chain(ctes).chain(own)
+    }
+
+    /// Returns true if its answer rests on the catalog alone.
+    pub fn is_query_of_catalog(&self) -> bool {
+        self.reads_catalog && self.scans == 0 && !self.needs_locks && !self.has_session_effects
     }
 
     pub fn is_write(&self) -> bool {

@@ -11,4 +11,4 @@ mod tuning;
 mod values;
 
 pub use definition::Effect;
-pub use state::{Addresses, Described, Settings, WallClock};
+pub use state::{Addresses, Described, Isolation, Settings, WallClock};

@@ -22,6 +22,27 @@ const MAX_BYTES: usize = 64 << 10;
 
 const STRICT_CHECKS: &str = "palisade.strict_checks";
 
+const ISOLATION: &str = "transaction_isolation";
+
+/// The isolation level that a transaction gets. It may be higher than the one that it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    /// All its reads and writes take effect at one point in time.
+    Serializable,
+    /// Each statement reads a snapshot of its own.
+    ReadCommitted,
+}
+
+impl Isolation {
+    /// Returns the lowest level that is at least the one with a name.
+    fn at_least(name: &str) -> Self {
+        let is_weak = ["read committed", "read uncommitted"]
+            .iter()
+            .any(|weak| weak.eq_ignore_ascii_case(name));
+        if is_weak { Self::ReadCommitted } else { Self::Serializable }
+    }
+}
+
 /// The source of the present time, which a simulation replaces.
 pub trait WallClock: fmt::Debug + Send + Sync {
     /// Returns the time as a value of `timestamptz`.
@@ -66,6 +87,9 @@ pub struct Settings {
     pub clock: Option<Arc<dyn WallClock>>,
     /// The ends of the session's connection, if it has one.
     pub addresses: Option<Addresses>,
+    /// True in a database that is set to `READ COMMITTED`. In any other, each level is
+    /// serializable.
+    pub honours_isolation: bool,
 }
 
 /// A setting as `pg_settings` and the manual describe it.
@@ -137,6 +161,7 @@ impl Settings {
             read_time_us: None,
             clock: None,
             addresses: None,
+            honours_isolation: false,
             path: vec![user.to_owned(), "public".to_owned()],
         }
     }
@@ -206,6 +231,9 @@ impl Settings {
                 _ = self.set(name, value);
             }
         }
+        let level = defaults.get("default_transaction_isolation");
+        self.honours_isolation =
+            level.is_some_and(|name| Isolation::at_least(name) == Isolation::ReadCommitted);
         if has_strict_checks {
             self.values.entry(STRICT_CHECKS.to_owned()).or_insert_with(|| "on".to_owned());
         }
@@ -294,13 +322,33 @@ impl Settings {
         matches!(definition(name), Ok(Some(Definition { effect: Effect::OfTransaction(_), .. })))
     }
 
-    /// Fails for a change that would let a read-only transaction write.
+    /// Returns the level of the present transaction.
+    #[inline]
+    pub fn isolation(&self) -> Isolation {
+        self.honoured_isolation().map_or(Isolation::Serializable, Isolation::at_least)
+    }
+
+    /// Returns the name of the transaction's level, unless that has no effect.
+    #[inline]
+    pub fn honoured_isolation(&self) -> Option<&str> {
+        self.honours_isolation.then(|| self.get(ISOLATION).expect("it is declared").1)
+    }
+
+    /// Fails for a change that would let a read-only transaction write, or give it another level.
     pub fn check_change_after_query(&self, name: &str, value: &str) -> Result<()> {
         if name.eq_ignore_ascii_case("transaction_read_only")
             && self.is_read_only()
             && parse_bool(value) == Some(false)
         {
             fail!(ActiveTransaction, "transaction read-write mode must be set before any query");
+        }
+        if name.eq_ignore_ascii_case(ISOLATION)
+            && self.honoured_isolation().is_some_and(|level| !level.eq_ignore_ascii_case(value))
+        {
+            fail!(
+                ActiveTransaction,
+                "SET TRANSACTION ISOLATION LEVEL must be called before any query"
+            );
         }
         Ok(())
     }

@@ -21,6 +21,7 @@ mod nested;
 mod nodes;
 mod prefetch;
 mod recorded;
+mod row_locks;
 mod scans;
 mod session_values;
 mod sort;

@@ -1,6 +1,10 @@
 //! Statements that DDL and foreign keys run as a part of their own statement.
+//!
+//! They lock what they read at each isolation level, so that constraints hold.
 
-use palisade_sql_plan::{binder::bind_over_keys, catalog::Namespace, plan::Plan};
+use palisade_sql_plan::{
+    binder::bind_over_keys, catalog::Namespace, plan::Plan, settings::Isolation,
+};
 use palisade_sql_values::{
     error::Result,
     types::{Row, Type},
@@ -25,11 +29,9 @@ impl<'a> Nested<'a> {
         transaction: &'a mut Transaction,
         effects: Effects<'a>,
     ) -> Self {
-        Self {
-            namespace: Namespace { catalog: transaction.catalog.clone(), ..outer.clone() },
-            transaction,
-            effects,
-        }
+        transaction.lock_further_reads();
+        let (catalog, isolation) = (transaction.catalog.clone(), Isolation::Serializable);
+        Self { namespace: Namespace { catalog, isolation, ..outer.clone() }, transaction, effects }
     }
 
     fn execution<'x>(&'x mut self, plan: &'x Plan) -> Result<Execution<'x>> {

@@ -81,6 +81,7 @@ impl Execution<'_> {
             Node::Window(input, window) => Box::pin(self.window(input, window)),
             Node::Sort(input, keys) => Box::pin(self.sort(input, keys, demand)),
             Node::SkipLocked(input, keys) => Box::pin(self.skip_locked(input, keys, demand)),
+            Node::LockRows(input, locks) => Box::pin(self.lock_rows(input, locks, demand)),
             Node::Limit { input, bounds } => Box::pin(self.limit(input, bounds, demand)),
             Node::Set { operator: SetOperator::Union, is_all, sides, slots, work_table } => {
                 Box::pin(self.union(sides, slots, *is_all, *work_table, demand))

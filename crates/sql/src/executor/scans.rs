@@ -3,11 +3,11 @@
 use std::{ops::Range, vec};
 
 use bytes::Bytes;
-use palisade_client::{ClientError, MAX_PAGE_ROWS, Rejection};
+use palisade_client::MAX_PAGE_ROWS;
 use palisade_sql_plan::{
     catalog::{Index, Object},
     copy::CopyData,
-    plan::{Expr, Node, Scan, Slot},
+    plan::{Expr, Scan, Slot},
     syntax::ast::WaitPolicy,
     system::{self, Databases, Source},
 };
@@ -17,7 +17,7 @@ use palisade_sql_values::{
 };
 
 use super::execution::{Demand, Execution, Grouped};
-use crate::store::{Pair, of_client};
+use crate::store::Pair;
 
 impl Execution<'_> {
     pub(super) async fn scan_keys(&self, scan: &Scan) -> Result<()> {
@@ -106,38 +106,6 @@ impl Execution<'_> {
             };
         }
         Ok(entries)
-    }
-
-    /// A row that has changed since its scan was locked in between, and is skipped too.
-    pub(super) async fn skip_locked(
-        &self,
-        input: &Node,
-        keys: &[Slot],
-        demand: Demand,
-    ) -> Result<()> {
-        // Other workers hold the first rows.
-        let mut rows =
-            self.open(input, Demand { rows: demand.rows.saturating_add(16), is_limit: false });
-        'rows: while rows.next().await? {
-            for stored in
-                keys.iter().map(|slot| self.save(*slot..slot + 2)).filter(|it| !it[0].is_null())
-            {
-                match self
-                    .transaction
-                    .borrow_mut()
-                    .locking()
-                    .await?
-                    .try_get_for_update(stored[0].bytes().to_vec())
-                    .await
-                {
-                    Ok(Some(value)) if value == stored[1].bytes() => {}
-                    Ok(_) | Err(ClientError::Rejected(Rejection::LockHeld)) => continue 'rows,
-                    Err(error) => return Err(of_client(error)),
-                }
-            }
-            self.emit().await;
-        }
-        Ok(())
     }
 
     pub(super) async fn system_table(

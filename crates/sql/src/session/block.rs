@@ -2,6 +2,9 @@
 //!
 //! A replay runs the record again in a new try with the old priority. If each answer equals what
 //! the client has seen, the client has seen exactly what that try has produced, and it continues.
+//!
+//! At `READ COMMITTED`, the record begins at the first statement that locks. The reads after that
+//! one are repeated too: the client may rely on a lock to keep them true.
 
 use std::{
     collections::BTreeSet,
@@ -11,7 +14,7 @@ use std::{
 };
 
 use futures_util::future::{Either, LocalBoxFuture, select};
-use palisade_sql_plan::catalog::Catalog;
+use palisade_sql_plan::{catalog::Catalog, settings::Isolation};
 use palisade_sql_values::{
     error::{Error, Result, Retry},
     limits::MAX_RECORD_BYTES,
@@ -33,8 +36,14 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 
 enum Entry {
     Statement(Box<Step>),
+    /// It is outside the serial order. Only the replay after an expired snapshot repeats it, so
+    /// that a dump has one catalog.
+    CatalogQuery(Box<Step>),
     Savepoint,
-    Unwind { depth: usize, rolls_back: bool },
+    Unwind {
+        depth: usize,
+        rolls_back: bool,
+    },
 }
 
 pub(super) struct Block {
@@ -43,6 +52,8 @@ pub(super) struct Block {
     /// `None` once it has grown too large, or has found no memory.
     record: Option<Vec<Entry>>,
     record_bytes: usize,
+    /// True until a statement has had an answer, or a savepoint exists.
+    pub(super) is_empty: bool,
     /// The setting `palisade.read_time` of its statements, once it has one.
     read_time_us: Option<Option<i64>>,
     /// True once a statement may have read, after which the transaction stays read-only if it is.
@@ -65,6 +76,7 @@ impl Block {
             now_us: store.environment.timestamp_us(),
             record: Some(Vec::new()),
             record_bytes: 0,
+            is_empty: true,
             read_time_us: None,
             has_queried: false,
             statements: BTreeSet::new(),
@@ -74,11 +86,8 @@ impl Block {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.record.as_ref().is_some_and(Vec::is_empty)
-    }
-
     fn note(&mut self, entry: Entry, bytes: usize) {
+        self.is_empty = false;
         self.record_bytes += size_of::<Entry>() + bytes;
         self.record.take_if(|_| {
             self.record_bytes > MAX_RECORD_BYTES || check_growth(self.record_bytes, bytes).is_err()
@@ -127,6 +136,9 @@ impl Block {
             } else {
                 store.cached(old)
             };
+            if reason == Retry::StaleCatalog || priority.is_some() {
+                record.retain(|entry| !matches!(entry, Entry::CatalogQuery(_)));
+            }
             self.transaction = Transaction::new(store.clone(), catalog, *priority);
             self.replays += 1;
             session.clone_from(&self.first_values);
@@ -139,7 +151,7 @@ impl Block {
                     Entry::Unwind { depth, rolls_back } => {
                         self.transaction.unwind(*depth, *rolls_back);
                     }
-                    Entry::Statement(step) => {
+                    Entry::Statement(step) | Entry::CatalogQuery(step) => {
                         let cx = Context {
                             transaction: &mut self.transaction,
                             session,
@@ -147,6 +159,7 @@ impl Block {
                             output: None,
                             is_lone: false,
                             is_first_try: false,
+                            has_earlier: false,
                         };
                         step.replay(cx).await?;
                     }
@@ -186,6 +199,7 @@ impl Block {
                     output: Some(output),
                     is_lone,
                     is_first_try: deadline.is_none(),
+                    has_earlier: !self.is_empty,
                 })
                 .await
             };
@@ -221,13 +235,25 @@ impl Block {
         if !is_lone && (step.seen.end.is_some() || step.seen.rows > 0) {
             step.seen.side_effects =
                 result.as_ref().ok().map(|outcome| outcome.side_effects.clone());
-            step.recorded.note_answer();
-            let is_new =
-                self.record.is_some() && self.statements.insert(Rc::as_ptr(&step.portal.statement));
-            let bytes = step.bytes() + if is_new { step.portal.statement.bytes() } else { 0 };
-            self.note(Entry::Statement(Box::new(step)), bytes);
+            self.note_statement(step, session);
         }
         result
+    }
+
+    fn note_statement(&mut self, mut step: Step, session: &SessionValues) {
+        let has_locked = self.transaction.priority.is_some();
+        if !has_locked && step.settings.isolation() == Isolation::ReadCommitted {
+            self.is_empty = false;
+            return self.first_values.clone_from(session);
+        }
+        step.recorded.note_answer();
+        let statement = &step.portal.statement;
+        let is_new = self.record.is_some() && self.statements.insert(Rc::as_ptr(statement));
+        let bytes = step.bytes() + if is_new { statement.bytes() } else { 0 };
+        let is_of_catalog = !self.transaction.has_own_catalog()
+            && step.plan.as_ref().is_some_and(|plan| plan.is_query_of_catalog());
+        let entry = if is_of_catalog { Entry::CatalogQuery } else { Entry::Statement };
+        self.note(entry(Box::new(step)), bytes);
     }
 
     async fn confirm<T>(

@@ -17,7 +17,10 @@ use palisade_sql_plan::{
     syntax::ast::{self, CursorOptions},
     system::{Entry, EntryKind},
 };
-use palisade_sql_values::error::{Error, Result, Retry};
+use palisade_sql_values::{
+    error::{Code, Error, Field, Result, Retry},
+    keywords::quote_identifier,
+};
 
 use super::{
     answer::{Output, Seen},
@@ -287,7 +290,7 @@ impl Session {
 
     /// Returns true if the next statement begins a transaction.
     pub fn is_between_transactions(&self) -> bool {
-        self.status == Status::Idle && self.block.as_ref().is_none_or(Block::is_empty)
+        self.status == Status::Idle && self.block.as_ref().is_none_or(|block| block.is_empty)
     }
 
     /// Runs a statement in the transaction, and commits it if it is lone.
@@ -317,8 +320,8 @@ impl Session {
         if !is_first && step.must_be_alone() {
             fail!(ActiveTransaction, "this statement cannot run inside a transaction block");
         }
-        let mut outcome =
-            block.run(step, &mut self.values, output, is_first && is_last, stop).await?;
+        let outcome = block.run(step, &mut self.values, output, is_first && is_last, stop).await;
+        let mut outcome = outcome.map_err(|error| self.with_advice(error))?;
         if let Some(settings) = outcome.settings.take() {
             self.settings = settings;
         }
@@ -388,7 +391,21 @@ impl Session {
             None => Ok(()),
         };
         self.end(committed.is_ok());
-        committed
+        committed.map_err(|error| self.with_advice(error))
+    }
+
+    /// Programs that were written for PostgreSQL's default level seldom expect `40001`.
+    #[cold]
+    fn with_advice(&self, error: Error) -> Error {
+        if error.code != Code::SerializationFailure || self.defaults.honours_isolation {
+            return error;
+        }
+        let database = quote_identifier(&self.catalog.database);
+        let hint = format!(
+            "Run the transaction again. For a program that can't do that, run ALTER DATABASE \
+             {database} SET default_transaction_isolation = 'read committed'."
+        );
+        error.with(Field::Hint, hint)
     }
 
     pub(super) fn end(&mut self, has_committed: bool) {

@@ -11,7 +11,7 @@ use palisade_sql_plan::{
     catalog::{Index, Namespace},
     copy::CopyData,
     plan::{Action, Plan},
-    settings::Settings,
+    settings::{Isolation, Settings},
     syntax::ast::{BuildStep, Ddl, ReindexScope, Statement},
 };
 use palisade_sql_values::{
@@ -60,6 +60,8 @@ pub(super) struct Context<'a, O> {
     /// True if the statement is the whole transaction.
     pub(super) is_lone: bool,
     pub(super) is_first_try: bool,
+    /// True if a replay would have to repeat earlier statements.
+    pub(super) has_earlier: bool,
 }
 
 /// The result of a try, of which the client has not seen the end yet.
@@ -225,27 +227,44 @@ impl Step {
             + self.recorded.bytes()
     }
 
-    /// No error leaves before the descriptors are known to be current, because it may stem from
-    /// them.
+    /// Runs it until it has an answer, or until the whole try of its transaction must end.
     pub(super) async fn run(&mut self, mut cx: Context<'_, impl Output>) -> Result<Outcome> {
-        let mut unrepeated = self.seen.rows;
-        self.recorded.begin_try();
-        let outcome =
-            self.execute(&mut cx, &mut unrepeated).await.map_err(|it| of_time(it, &self.settings));
-        let needs_check = match &outcome {
-            Ok(_) => !cx.transaction.commits_blindly(),
-            Err(error) => error.is_repeatable() || *error == Error::other_answer(),
-        };
-        if needs_check {
-            cx.transaction.check_guards().await?;
-        }
-        if outcome.as_ref().err().is_none_or(Error::is_repeatable) {
-            self.recorded.end_try(&cx.session.locks, cx.transaction.catalog.keys)?;
-            if unrepeated > 0 {
-                return Err(Error::other_answer());
+        loop {
+            let mut unrepeated = self.seen.rows;
+            self.recorded.begin_try();
+            let mut outcome = self
+                .execute(&mut cx, &mut unrepeated)
+                .await
+                .map_err(|error| of_time(error, &self.settings));
+            // No error leaves before the descriptors are known to be current, because it may stem
+            // from them.
+            let needs_check = match &outcome {
+                Ok(_) => !cx.transaction.commits_blindly(),
+                Err(error) => error.is_repeatable() || *error == Error::other_answer(),
+            };
+            if needs_check && let Err(error) = cx.transaction.check_guards().await {
+                outcome = Err(error);
             }
+            let retry = outcome.as_ref().err().and_then(|error| error.retry);
+            cx.transaction
+                .end_statement(matches!(retry, Some(Retry::ChangedRow | Retry::StaleCatalog)));
+            let runs_again = match retry {
+                Some(Retry::StaleCatalog) if cx.has_earlier => {
+                    Box::pin(cx.transaction.renew_catalog(self.settings.isolation())).await?
+                }
+                _ => retry == Some(Retry::ChangedRow),
+            };
+            if runs_again {
+                continue;
+            }
+            if outcome.as_ref().err().is_none_or(Error::is_repeatable) {
+                self.recorded.end_try(&cx.session.locks, cx.transaction.catalog.keys)?;
+                if unrepeated > 0 {
+                    return Err(Error::other_answer());
+                }
+            }
+            return outcome;
         }
-        outcome
     }
 
     /// Runs a statement that the client has seen, and fails if its answer would be another one.
@@ -303,7 +322,7 @@ impl Step {
         let namespace =
             Namespace::new(cx.transaction.catalog.clone(), self.settings.clone(), cx.now_us);
         let plan = self.plan(&namespace, cx.transaction).await?;
-        cx.transaction.rely_on(&plan.guards, plan.reads_catalog);
+        cx.transaction.begin_statement(&plan, namespace.isolation, cx.is_lone);
         if self.seen.has_header && self.plan.as_ref().is_some_and(|old| !old.has_columns_of(&plan))
         {
             return Err(Error::other_answer());
@@ -343,6 +362,10 @@ impl Step {
             .filter(|_| cx.is_lone && cx.is_first_try && self.settings.read_time_us.is_none());
         if plan.needs_locks && cx.transaction.shortcut.is_none() {
             cx.transaction.locking().await?;
+            // The snapshot must show the writes of a transaction that has locked a table.
+            if namespace.isolation == Isolation::ReadCommitted {
+                cx.transaction.check_guards().await?;
+            }
         }
         let mut settings = StatementSettings::new(ScopedSettings {
             present: self.settings.clone(),

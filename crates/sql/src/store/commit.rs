@@ -53,7 +53,7 @@ impl Transaction {
     }
 
     async fn commit_locked(&self, mut tx: Box<palisade_client::Transaction>) -> Result<()> {
-        assert!(self.guards.unchecked().is_empty(), "each guard is locked or leased");
+        assert!(self.guards.unchecked().next().is_none(), "each guard is locked or leased");
         // With the default limit, a large commit continues while it makes progress.
         tx.set_call_timeout(ClientOptions::default().timeout);
         if self.has_dropped && !self.has_new_rows {
@@ -65,7 +65,7 @@ impl Transaction {
     /// The guards and the leases are conditions. If one fails, the next try locks, and finds out
     /// which.
     async fn commit_blindly(&self, mut commit: Commit, lease_keys: Vec<Bytes>) -> Result<()> {
-        let mut guards = self.guards.unchecked().iter().map(|id| self.guard(*id));
+        let mut guards = self.guards.unchecked().map(|id| self.guard(id));
         let first_guard = guards.next();
         for (key, version) in guards {
             commit = commit.expect(key, Expected::Value(version));

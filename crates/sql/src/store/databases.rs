@@ -25,6 +25,7 @@ use palisade_wire::{ClusterVersion, SQL_PREFIX};
 use super::{
     counters::{last_reserved, reserve},
     errors::of_client,
+    guards::WHOLE_CATALOG,
     lock_queues::LockQueues,
     shared::Shared,
 };
@@ -56,6 +57,14 @@ pub enum Fault {
     UnboundSession,
     /// A transaction runs again if the outcome of its commit is unknown.
     RepeatedCommit,
+    /// At `READ COMMITTED`, a statement goes on although a row has changed before its lock.
+    IgnoredChange,
+    /// At `READ COMMITTED`, a statement reads the snapshot of the one before it.
+    ReusedSnapshot,
+    /// At `READ COMMITTED`, the check of a constraint reads the snapshot of its statement.
+    UnlockedCheck,
+    /// A try takes a newer catalog, although that changes an object which it has used.
+    UncheckedCatalog,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.
@@ -311,6 +320,17 @@ impl Store {
             }
             Ok(Rc::new(catalog))
         })
+    }
+
+    /// Returns true if a read lease shows that a descriptor is current in a snapshot.
+    pub(super) async fn is_leased_in(
+        &self,
+        snapshot: &Snapshot,
+        catalog: &Catalog,
+        id: Oid,
+    ) -> bool {
+        let Some(at_ts) = snapshot.at_ts().filter(|_| id != WHOLE_CATALOG) else { return false };
+        Some(at_ts) < self.leased_until(catalog, id).await
     }
 
     /// Returns the timestamp below which a read lease shows that a descriptor stays current.

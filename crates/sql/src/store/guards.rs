@@ -9,43 +9,53 @@ use palisade_sql_plan::catalog::Oid;
 /// Stands for the version of the whole catalog among the guards.
 pub(super) const WHOLE_CATALOG: Oid = 0;
 
-/// The ids of the objects whose guards must match the try's catalog.
+/// The objects whose guards must match the try's catalog, in the order of their first uses.
 #[derive(Default)]
-pub(super) struct Guards {
-    unchecked: Vec<Oid>,
-    checked: Vec<Oid>,
+pub(super) struct Guards(Vec<Guard>);
+
+struct Guard {
+    id: Oid,
+    is_checked: bool,
 }
 
 impl Guards {
+    /// Queries of the catalog are outside of the serial order, so a check of the whole catalog
+    /// holds only for one statement.
     pub(super) fn add(&mut self, id: Oid) {
-        if !self.checked.contains(&id) && !self.unchecked.contains(&id) {
-            self.unchecked.push(id);
+        match self.0.iter_mut().find(|guard| guard.id == id) {
+            Some(known) => known.is_checked &= id != WHOLE_CATALOG,
+            None => self.0.push(Guard { id, is_checked: false }),
         }
     }
 
-    pub(super) fn unchecked(&self) -> &[Oid] {
-        &self.unchecked
+    /// Returns the objects, without the whole catalog.
+    pub(super) fn objects(&self) -> impl Iterator<Item = Oid> {
+        self.0.iter().map(|guard| guard.id).filter(|id| *id != WHOLE_CATALOG)
     }
 
-    /// Notes that the last of the unchecked guards matches. Queries of the catalog are outside of
-    /// the serial order, so a check of the whole catalog holds only for the present statement.
-    pub(super) fn confirm_last(&mut self) {
-        let id = self.unchecked.pop().expect("a guard was checked");
-        if id != WHOLE_CATALOG {
-            self.checked.push(id);
+    pub(super) fn unchecked(&self) -> impl DoubleEndedIterator<Item = Oid> {
+        self.0.iter().filter(|guard| !guard.is_checked).map(|guard| guard.id)
+    }
+
+    pub(super) fn set_checked(&mut self, id: Oid, is_checked: bool) {
+        if let Some(guard) = self.0.iter_mut().find(|guard| guard.id == id) {
+            guard.is_checked = is_checked;
         }
-    }
-
-    /// Removes the last of the unchecked guards, which the caller checks.
-    pub(super) fn take_last(&mut self) -> Option<Oid> {
-        self.unchecked.pop()
-    }
-
-    pub(super) fn uncheck(&mut self, id: Oid) {
-        self.checked.retain(|checked| *checked != id);
     }
 
     pub(super) fn uncheck_all(&mut self) {
-        self.unchecked.append(&mut self.checked);
+        for guard in self.0.iter_mut().filter(|guard| guard.id != WHOLE_CATALOG) {
+            guard.is_checked = false;
+        }
+    }
+
+    /// Returns a mark for [`Guards::roll_back`].
+    pub(super) fn mark(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Forgets the objects that were added since a mark.
+    pub(super) fn roll_back(&mut self, mark: usize) {
+        self.0.truncate(mark);
     }
 }

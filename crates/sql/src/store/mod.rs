@@ -14,6 +14,7 @@ mod inventory;
 mod lock_queues;
 mod reads;
 mod shared;
+mod statements;
 mod transaction;
 
 pub(crate) use advisory::AdvisoryLocks;

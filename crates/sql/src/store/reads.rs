@@ -106,7 +106,8 @@ impl ReadSet {
 }
 
 impl Transaction {
-    /// With `SKIP LOCKED`, reads the latest values and locks nothing.
+    /// Without a lock, reads the snapshot of the try or of the statement, or else takes a shared
+    /// lock. With `SKIP LOCKED`, reads the latest values and locks nothing.
     pub(crate) async fn get_many(
         &mut self,
         keys: &[Bytes],
@@ -132,13 +133,15 @@ impl Transaction {
                 }
                 Ok(values)
             }
+            (Access::Locking(tx), ..) if let (None, Some(view)) = (lock, &self.view) => {
+                Box::pin(tx.get_many_in(&view.snapshot, keys)).await.map_err(of_client)
+            }
             (_, WaitPolicy::Wait, _) => {
                 let guard = self
                     .guards
                     .unchecked()
-                    .iter()
-                    .find(|id| **id != WHOLE_CATALOG)
-                    .map(|id| self.catalog.keys.guard(*id));
+                    .find(|id| *id != WHOLE_CATALOG)
+                    .map(|id| self.catalog.keys.guard(id));
                 self.locking()
                     .await?
                     .get_guarded(guard.as_ref(), keys, is_exclusive)
@@ -182,9 +185,10 @@ impl Transaction {
     /// before, so it is current for a row that is older than its own check or the end of its lease.
     async fn read_alone(&mut self, key: &Bytes) -> Result<Option<Bytes>> {
         let client = &self.store.client;
-        let Some(id) = self.guards.take_last() else {
+        let Some(id) = self.guards.unchecked().next_back() else {
             return Ok(client.get(key).await.map_err(of_client)?.map(|it| it.value));
         };
+        self.guards.set_checked(id, true);
         let (guard, version) = self.guard(id);
         let is_current = async || {
             if client.get(&guard).await.map_err(of_client)?.is_some_and(|it| it.value == version) {
@@ -235,8 +239,15 @@ impl Transaction {
                 scan.has_ended(),
             )
         } else {
-            let (Lock { is_exclusive, policy }, scan) =
-                (lock.unwrap_or_default(), self.locking().await?.scan(span).page_rows(max_rows));
+            let Lock { is_exclusive, policy } = lock.unwrap_or_default();
+            let Access::Locking(tx) = &mut self.access else {
+                unreachable!("an insert that commits blindly reads nothing")
+            };
+            let scan = match &self.view {
+                Some(view) if lock.is_none() => tx.scan(span).in_snapshot(&view.snapshot),
+                _ => tx.scan(span),
+            };
+            let scan = scan.page_rows(max_rows);
             let scan = if cursor.is_backward { scan.backward() } else { scan };
             let scan = if is_exclusive { scan.for_update() } else { scan };
             let mut scan =

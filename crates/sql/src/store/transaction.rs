@@ -1,5 +1,5 @@
 //! One try of a transaction. It reads a snapshot until it needs a lock, and from then on locks all
-//! that it reads.
+//! that it reads. At `READ COMMITTED`, each [statement](super::statements) has a snapshot instead.
 
 use std::{mem, rc::Rc, time::Duration};
 
@@ -50,6 +50,13 @@ pub(super) struct ReadSet {
     pub(super) is_incomplete: bool,
 }
 
+/// The snapshot of one statement. The try's own writes lie above it.
+pub(super) struct View {
+    pub(super) snapshot: Snapshot,
+    /// Those that only this snapshot must match. `None` if the statement writes or locks.
+    pub(super) guards: Option<Guards>,
+}
+
 pub(crate) struct Transaction {
     pub(crate) store: Rc<Store>,
     /// It was current before the first read, and has the transaction's own changes.
@@ -60,6 +67,10 @@ pub(crate) struct Transaction {
     pub(super) access: Access,
     pub(super) read_set: ReadSet,
     pub(super) guards: Guards,
+    /// At `READ COMMITTED`, what the present statement reads once the try has locks.
+    pub(super) view: Option<Box<View>>,
+    /// `Some` while a statement runs that can be taken back alone.
+    pub(super) statement_mark: Option<usize>,
     /// True once it has given up its snapshot, or its locks and its writes.
     has_ended: bool,
     /// About the memory of its writes.
@@ -72,7 +83,7 @@ pub(crate) struct Transaction {
     pub(crate) deferred: Deferred,
     /// The time of its snapshot and of its catalog, if they are past ones.
     pub(crate) past_us: Option<i64>,
-    savepoints: Vec<(Option<Savepoint>, Rc<Catalog>, Mark)>,
+    pub(super) savepoints: Vec<(Option<Savepoint>, Rc<Catalog>, Mark)>,
 }
 
 impl Transaction {
@@ -89,6 +100,8 @@ impl Transaction {
             priority,
             read_set: ReadSet::default(),
             guards: Guards::default(),
+            view: None,
+            statement_mark: None,
             has_ended: false,
             kept_bytes: 0,
             has_ddl: false,
@@ -106,10 +119,16 @@ impl Transaction {
             .store
             .client
             .snapshot_at(Timestamp::from_physical_us((time_us - UNIX_EPOCH_US) as u64));
-        self.catalog = Store::load(&self.catalog, &snapshot).await?;
-        self.savepoints.iter_mut().for_each(|it| it.1 = self.catalog.clone());
+        self.replace_catalog(Store::load(&self.catalog, &snapshot).await?);
         (self.access, self.past_us) = (Access::Snapshot(snapshot), Some(time_us));
         Ok(())
+    }
+
+    /// No rollback to a savepoint returns to the former one.
+    pub(super) fn replace_catalog(&mut self, catalog: Rc<Catalog>) {
+        assert!(!self.has_ddl, "the try would lose its changes");
+        self.savepoints.iter_mut().for_each(|(_, former, _)| *former = catalog.clone());
+        self.catalog = catalog;
     }
 
     /// Returns true if no other transaction can outdate its catalog.
@@ -169,7 +188,7 @@ impl Transaction {
     /// statement.
     pub(crate) fn rely_on_sequence(&mut self, guard: Oid) {
         if matches!(self.access, Access::Snapshot(_)) {
-            self.guards.uncheck(guard);
+            self.guards.set_checked(guard, false);
         }
         self.rely_on(&[guard], false);
     }
@@ -181,8 +200,10 @@ impl Transaction {
         if self.has_own_catalog() || self.store.planted.is(Fault::UncheckedGuard) {
             return;
         }
+        let of_view = self.view.as_mut().and_then(|view| view.guards.as_mut());
+        let known = of_view.unwrap_or(&mut self.guards);
         for id in guards.iter().copied().chain(whole_catalog.then_some(WHOLE_CATALOG)) {
-            self.guards.add(id);
+            known.add(id);
         }
     }
 
@@ -197,7 +218,10 @@ impl Transaction {
     /// Checks that the descriptors which the try has used are current, so that an answer may leave.
     /// A blind insert can't know that before its commit, so it is tried again with locks.
     pub(crate) async fn check_guards(&mut self) -> Result<()> {
-        while let Some(&id) = self.guards.unchecked().last() {
+        if self.view.is_some() {
+            Box::pin(self.check_guards_of_view()).await?;
+        }
+        while let Some(id) = { self.guards.unchecked().next_back() } {
             let (key, version) = self.guard(id);
             let found = match &mut self.access {
                 Access::Blind(_) => return Err(Retry::Conflict.into()),
@@ -205,21 +229,40 @@ impl Transaction {
                     self.store.client.get(key).await.map_err(of_client)?.map(|it| it.value)
                 }
                 Access::Locking(tx) => tx.get_leased(key).await.map_err(of_client)?,
-                Access::Snapshot(snapshot) => match snapshot.at_ts() {
-                    Some(at_ts)
-                        if id != WHOLE_CATALOG
-                            && Some(at_ts) < self.store.leased_until(&self.catalog, id).await =>
-                    {
-                        Some(version.clone())
-                    }
-                    _ => snapshot.get(key).await.map_err(of_client)?.map(|it| it.value),
-                },
+                Access::Snapshot(snapshot)
+                    if self.store.is_leased_in(snapshot, &self.catalog, id).await =>
+                {
+                    Some(version.clone())
+                }
+                Access::Snapshot(snapshot) => {
+                    snapshot.get(key).await.map_err(of_client)?.map(|it| it.value)
+                }
             };
             if found != Some(version) {
                 return Err(Retry::StaleCatalog.into());
             }
-            self.guards.confirm_last();
+            self.guards.set_checked(id, true);
         }
+        Ok(())
+    }
+
+    async fn check_guards_of_view(&mut self) -> Result<()> {
+        let Some(View { snapshot, guards: Some(guards) }) = self.view.as_deref() else {
+            return Ok(());
+        };
+        for id in guards.unchecked() {
+            let (key, version) = self.guard(id);
+            if !self.store.is_leased_in(snapshot, &self.catalog, id).await
+                && snapshot
+                    .get(key)
+                    .await
+                    .map_err(of_client)?
+                    .is_none_or(|row| row.value != version)
+            {
+                return Err(Retry::StaleCatalog.into());
+            }
+        }
+        self.view.as_mut().expect("it was found above").guards = Some(Guards::default());
         Ok(())
     }
 

@@ -40,6 +40,9 @@ const FETCH_PAUSE_US: u64 = 2_000;
 /// The pause after a login that has failed.
 const LOGIN_PAUSE_US: u64 = 50_000;
 
+pub(super) const SERIALIZABLE: &str = "serializable";
+pub(super) const READ_COMMITTED: &str = "read committed";
+
 pub(super) type Result<T> = std::result::Result<T, Error>;
 
 /// The values of `$1`, `$2` and so on.
@@ -74,17 +77,18 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Logs in. Returns `None` after a pause if that fails.
+    /// Logs in, with a default level of isolation. Returns `None` after a pause if that fails.
     pub(super) async fn open(
         thread: &Thread,
         epoch: usize,
+        level: &str,
         mut random: fastrand::Rng,
     ) -> Option<Self> {
         let (machine, workload) = (thread.machine.clone(), thread.workload.clone());
         let id = u32::try_from(workload.unique_number()).expect("a run is short");
-        match thread.open_session(id).await {
+        match thread.open_session(id, level).await {
             Ok(session) => {
-                workload.trace(format!("session {id} logs in"));
+                workload.trace(format!("session {id} logs in at {level}"));
                 let prepared = random.bool().then(BTreeMap::new);
                 let is_pipelining = false;
                 Some(Self {

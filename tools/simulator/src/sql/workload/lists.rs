@@ -26,7 +26,7 @@ const ADVISORY_LOCK: u32 = 2;
 
 /// One statement that may be a whole transaction.
 #[derive(Clone, Debug)]
-enum Operation {
+pub(super) enum Operation {
     Get(u32),
     GetForUpdate(u32),
     Scan(RangeInclusive<u32>),
@@ -42,9 +42,9 @@ enum Operation {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Append {
-    key: u32,
-    element: u64,
+pub(super) struct Append {
+    pub(super) key: u32,
+    pub(super) element: u64,
 }
 
 impl From<Append> for Step {
@@ -79,7 +79,10 @@ pub(super) async fn append(connection: &mut Connection) -> Result<()> {
     run_lone_operation(connection, &upsert).await
 }
 
-async fn run_lone_operation(connection: &mut Connection, operation: &Operation) -> Result<()> {
+pub(super) async fn run_lone_operation(
+    connection: &mut Connection,
+    operation: &Operation,
+) -> Result<()> {
     let appends = operation.appends().iter().copied().map(Step::from).collect();
     run_lone(connection, appends, async |connection| operation.run(connection).await).await
 }
@@ -117,7 +120,7 @@ pub(super) fn reads(keys: RangeInclusive<u32>, rows: &[Vec<String>]) -> Vec<Step
 }
 
 impl Append {
-    fn draw(connection: &mut Connection) -> Self {
+    pub(super) fn draw(connection: &mut Connection) -> Self {
         let key = draw_key(connection);
         Self::to(key, connection)
     }
@@ -145,7 +148,7 @@ impl Append {
 }
 
 impl Operation {
-    fn draw(connection: &mut Connection) -> Self {
+    pub(super) fn draw(connection: &mut Connection) -> Self {
         match connection.random.u8(0..12) {
             0 | 1 => Self::Get(draw_key(connection)),
             2 => Self::GetForUpdate(draw_key(connection)),
@@ -173,7 +176,7 @@ impl Operation {
     }
 
     /// Returns the steps that its answer shows.
-    async fn run(&self, connection: &mut Connection) -> Result<Vec<Step>> {
+    pub(super) async fn run(&self, connection: &mut Connection) -> Result<Vec<Step>> {
         Ok(match self {
             &Self::Get(key) => {
                 let text = "SELECT k, v FROM lists WHERE k = $1";

@@ -14,6 +14,7 @@ mod families;
 mod history;
 mod lists;
 mod operator;
+mod read_committed;
 mod recording;
 mod schema;
 mod sessions;

@@ -8,7 +8,7 @@ use palisade_backup::{BackupError, create, restore};
 
 use super::{
     audit,
-    connection::{Connection, Result},
+    connection::{Connection, Result, SERIALIZABLE},
     history::Backup,
     lists, schema,
     sessions::log_in,
@@ -37,7 +37,9 @@ pub(crate) async fn run_operator(thread: Thread, mut random: fastrand::Rng) {
     let left_us = thread.workload.end_us.saturating_sub(thread.machine.now_us());
     thread.machine.sleep_us(left_us + SETTLING_US).await;
     loop {
-        let Some(mut connection) = log_in(&thread, random.fork()).await else { continue };
+        let Some(mut connection) = log_in(&thread, SERIALIZABLE, random.fork()).await else {
+            continue;
+        };
         let result = check_at_the_end(&mut connection).await;
         connection.close().await;
         if result.is_ok() {
@@ -49,7 +51,9 @@ pub(crate) async fn run_operator(thread: Thread, mut random: fastrand::Rng) {
 
 /// Returns true if the tables are known to exist.
 async fn create_tables(thread: &Thread, random: fastrand::Rng) -> bool {
-    let Some(mut connection) = Connection::open(thread, 0, random).await else { return false };
+    let Some(mut connection) = Connection::open(thread, 0, SERIALIZABLE, random).await else {
+        return false;
+    };
     let has_tables = schema::create_tables(&mut connection).await.is_ok();
     connection.close().await;
     has_tables

@@ -52,6 +52,16 @@ impl<'a> Block<'a> {
     }
 }
 
+/// Adds the reads of a statement that has just ended, as a transaction of their own.
+pub(super) fn add_reads(connection: &Connection, start_us: u64, reads: Vec<Step>) {
+    let entry = add(connection, start_us, reads);
+    connection.workload.history.borrow_mut().complete(
+        entry,
+        Completion::Ok,
+        connection.machine.now_us(),
+    );
+}
+
 fn add(connection: &Connection, start_us: u64, steps: Vec<Step>) -> Entry {
     connection.workload.history.borrow_mut().add(connection.epoch, connection.id, start_us, steps)
 }

@@ -88,6 +88,10 @@ const CHANGES: &[&[&str]] = &[
 
 pub(super) async fn create_tables(connection: &mut Connection) -> Result<()> {
     run_as_transaction(connection, &TABLES).await?;
+    if connection.workload.honours_isolation {
+        let text = "ALTER DATABASE postgres SET default_transaction_isolation = 'read committed'";
+        connection.run(text, &[]).await?;
+    }
     connection
         .run("INSERT INTO parents VALUES ($1) ON CONFLICT DO NOTHING", &[&FIRST_LASTING])
         .await?;

@@ -4,8 +4,8 @@ use palisade_sql::Code;
 
 use super::{
     audit,
-    connection::{Connection, Result},
-    families, lists, schema,
+    connection::{Connection, READ_COMMITTED, Result, SERIALIZABLE},
+    families, lists, read_committed, schema,
     thread::Thread,
     tickets,
 };
@@ -35,9 +35,10 @@ pub(crate) enum Role {
 /// Runs one session after the other, until the faults end.
 pub(crate) async fn run_sessions(thread: Thread, role: Role, mut random: fastrand::Rng) {
     while thread.has_time_left() {
-        let Some(mut connection) = log_in(&thread, random.fork()).await else { continue };
+        let level = role.draw_level(&mut random);
+        let Some(mut connection) = log_in(&thread, level, random.fork()).await else { continue };
         for _ in 0..random.u32(1..MAX_TRANSACTIONS) {
-            let is_over = match role.act(&mut connection).await {
+            let is_over = match role.act(&mut connection, level).await {
                 Ok(()) => false,
                 Err(_) if role == Role::Tickets => true,
                 // A listener ends the session. It must also be harmless until then.
@@ -53,10 +54,14 @@ pub(crate) async fn run_sessions(thread: Thread, role: Role, mut random: fastran
 
 /// Returns `None` after a pause if the login fails, or if it overlaps a restore. The history would
 /// not know the epoch of such a session.
-pub(super) async fn log_in(thread: &Thread, random: fastrand::Rng) -> Option<Connection> {
+pub(super) async fn log_in(
+    thread: &Thread,
+    level: &str,
+    random: fastrand::Rng,
+) -> Option<Connection> {
     let present_epoch = || thread.workload.history.borrow().epoch();
     let epoch = present_epoch();
-    let connection = Connection::open(thread, epoch.unwrap_or_default(), random).await?;
+    let connection = Connection::open(thread, epoch.unwrap_or_default(), level, random).await?;
     if epoch.is_some() && epoch == present_epoch() {
         return Some(connection);
     }
@@ -65,8 +70,18 @@ pub(super) async fn log_in(thread: &Thread, random: fastrand::Rng) -> Option<Con
 }
 
 impl Role {
-    async fn act(self, connection: &mut Connection) -> Result<()> {
+    /// An audit needs one snapshot.
+    fn draw_level(self, random: &mut fastrand::Rng) -> &'static str {
+        if self != Self::Schema && random.bool() { READ_COMMITTED } else { SERIALIZABLE }
+    }
+
+    async fn act(self, connection: &mut Connection, level: &str) -> Result<()> {
         match self {
+            // In any other database, that level must be serializable.
+            Self::Lists if level == READ_COMMITTED && connection.workload.honours_isolation => {
+                connection.think(connection.workload.think_us).await;
+                read_committed::run_transaction(connection).await
+            }
             Self::Lists => {
                 connection.think(connection.workload.think_us).await;
                 lists::run_transaction(connection).await

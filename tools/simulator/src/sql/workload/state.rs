@@ -47,6 +47,8 @@ pub(crate) struct Workload {
     /// Rows of `lists` that never change. In some runs they are so many that an index is built in
     /// several batches, and that a copy of the table is a large commit.
     pub(super) filler_rows: u64,
+    /// True if the database is set to `READ COMMITTED`, so that sessions of both levels meet.
+    pub(super) honours_isolation: bool,
     pub(super) planted: Planted<Fault>,
     /// True if the run has the fault of a full disk.
     pub(super) has_full_disks: bool,
@@ -71,6 +73,7 @@ impl Workload {
             planted: parameters.sql_fault,
             has_full_disks: parameters.faults.contains(&FaultKind::FullDisk),
             cut_commits_left: Cell::new(if random.u8(0..3) == 0 { 2 } else { 0 }),
+            honours_isolation: random.bool(),
             lasting_tags: RefCell::default(),
             history: RefCell::default(),
             last_number: Cell::new(0),

@@ -34,8 +34,10 @@ impl Thread {
         self.machine.now_us() < self.workload.end_us
     }
 
-    pub(super) async fn open_session(&self, id: u32) -> Result<Session, Error> {
-        Session::open(self.current_store().await?, "postgres", Settings::new("ada"), id).await
+    pub(super) async fn open_session(&self, id: u32, level: &str) -> Result<Session, Error> {
+        let mut settings = Settings::new("ada");
+        settings.set("default_transaction_isolation", level)?;
+        Session::open(self.current_store().await?, "postgres", settings, id).await
     }
 
     /// Returns the store, and replaces it first if a restore has ended it.

@@ -1,0 +1,104 @@
+//! One statement within a try: its snapshot at `READ COMMITTED`, and its repetition.
+//!
+//! A replay gives up all locks. So a statement runs again alone if it has met a changed row, or a
+//! descriptor that is newer than the try's catalog.
+//!
+//! Invariants:
+//! - The try's catalog was current before the snapshot that a statement reads.
+//! - A try takes a newer catalog only if each object that its earlier statements have used is the
+//!   same there.
+
+use palisade_sql_plan::{
+    catalog::Catalog,
+    plan::{Action, Plan},
+    settings::Isolation,
+};
+use palisade_sql_values::error::Result;
+
+use super::{
+    databases::{Fault, Store, version_bytes},
+    errors::of_client,
+    guards::Guards,
+    transaction::{Access, ReadSet, Transaction, View},
+};
+
+impl Transaction {
+    /// Begins a try of a statement, which [`Transaction::end_statement`] ends. A lone one that is
+    /// serializable runs again only with its transaction.
+    pub(crate) fn begin_statement(&mut self, plan: &Plan, isolation: Isolation, is_lone: bool) {
+        assert!(self.statement_mark.is_none(), "the statement before it has ended");
+        if isolation == Isolation::ReadCommitted && self.past_us.is_none() {
+            self.take_new_snapshot(plan);
+        } else if is_lone {
+            return self.rely_on(&plan.guards, plan.reads_catalog);
+        }
+        self.savepoint();
+        self.statement_mark = Some(self.guards.mark());
+        self.rely_on(&plan.guards, plan.reads_catalog);
+    }
+
+    /// DDL locks what it reads at each level.
+    fn take_new_snapshot(&mut self, plan: &Plan) {
+        if let Access::Snapshot(snapshot) = &mut self.access {
+            if !self.store.planted.is(Fault::ReusedSnapshot) {
+                *snapshot = self.store.client.snapshot();
+            }
+            (self.read_set, self.guards) = (ReadSet::default(), Guards::default());
+            if !plan.needs_locks {
+                return;
+            }
+        }
+        if !matches!(plan.action, Action::Ddl(_)) {
+            let guards = (!plan.needs_locks).then(Guards::default);
+            self.view = Some(Box::new(View { snapshot: self.store.client.snapshot(), guards }));
+        }
+    }
+
+    /// Makes the rest of the statement read the newest values, under locks.
+    pub(crate) fn lock_further_reads(&mut self) {
+        if !self.store.planted.is(Fault::UnlockedCheck) {
+            self.view = None;
+        }
+    }
+
+    /// Keeps the writes of the statement, or takes them back. Its locks stay.
+    pub(crate) fn end_statement(&mut self, rolls_back: bool) {
+        self.view = None;
+        let Some(mark) = self.statement_mark.take() else { return };
+        let depth = self.savepoints.len() - 1;
+        if rolls_back {
+            self.unwind(depth, true);
+            self.guards.roll_back(mark);
+        }
+        self.unwind(depth, false);
+    }
+
+    /// Takes a newer catalog between two statements. Returns false if only a replay can do that.
+    pub(crate) async fn renew_catalog(&mut self, isolation: Isolation) -> Result<bool> {
+        if self.has_own_catalog() {
+            return Ok(false);
+        }
+        let mut newer = self.store.current(&self.catalog).await?;
+        if let (Access::Snapshot(snapshot), Isolation::Serializable) = (&self.access, isolation) {
+            let version = snapshot.get(newer.keys.version()).await.map_err(of_client)?;
+            match version.map(|row| row.value) {
+                Some(version) if version == version_bytes(newer.version) => {}
+                Some(version) if version == version_bytes(self.catalog.version) => {
+                    return Ok(false);
+                }
+                _ => newer = Store::load(&self.catalog, snapshot).await?,
+            }
+        }
+        let may_follow = newer.version != self.catalog.version
+            && (self.has_same_objects(&newer) || self.store.planted.is(Fault::UncheckedCatalog));
+        if may_follow {
+            self.replace_catalog(newer);
+        }
+        Ok(may_follow)
+    }
+
+    fn has_same_objects(&self, other: &Catalog) -> bool {
+        let version = |catalog: &Catalog, id| catalog.get(id).map(|object| object.version);
+        self.guards.objects().all(|id| version(&self.catalog, id) == version(other, id))
+    }
+}
