@@ -6,9 +6,10 @@
 //! ```
 //!
 //! Invariants:
-//! - A committed transaction is strictly serializable, and has used the descriptors that are
-//!   current at its timestamp.
-//! - All that a client has received of it is what its last try has produced.
+//! - A committed transaction is strictly serializable, unless its database allows `READ COMMITTED`.
+//!   Its writes have used the descriptors that are current at its timestamp.
+//! - All that a client has received of it is what its last try has produced, apart from queries of
+//!   the catalog, and from those before the first lock at `READ COMMITTED`.
 //! - No clause is ignored. What is not supported fails with `0A000`.
 //! - A session gets its time and its randomness from its client, so the simulator can run it.
 //!

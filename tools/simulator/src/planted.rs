@@ -532,18 +532,18 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
     fault("sql-ignored-settings", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredSettings)),
-    fault("sql-unfenced-commit", "advisory lock", 9, |p| sql(p, SqlFault::UnfencedCommit)),
+    fault("sql-unfenced-commit", "advisory lock", 70, |p| sql(p, SqlFault::UnfencedCommit)),
     fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredDigest)),
-    fault("sql-write-without-replay", SQL_ORDER, 0, |p| sql(p, SqlFault::WriteWithoutReplay)),
+    fault("sql-write-without-replay", SQL_ORDER, 3, |p| sql(p, SqlFault::WriteWithoutReplay)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 78, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-unlocked-build", "", 8, |p| sql(p, SqlFault::UnlockedBuild)),
     fault("sql-repeated-commit", SQL_ORDER, 2, |p| sql(p, SqlFault::RepeatedCommit)),
-    fault("sql-ignored-change", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredChange)),
-    fault("sql-reused-snapshot", SQL_ORDER, 0, |p| sql(p, SqlFault::ReusedSnapshot)),
-    fault("sql-unlocked-check", "constraints", 0, |p| sql(p, SqlFault::UnlockedCheck)),
-    fault("sql-unbound-session", "after a restore", 12, |p| sql(p, SqlFault::UnboundSession)),
-    fault("sql-lock-never-expires", "SQL works again", 3, |p| {
+    fault("sql-ignored-change", SQL_ORDER, 20, |p| sql(p, SqlFault::IgnoredChange)),
+    fault("sql-reused-snapshot", SQL_ORDER, 6, |p| sql(p, SqlFault::ReusedSnapshot)),
+    fault("sql-unlocked-check", "constraints", 47, |p| sql(p, SqlFault::UnlockedCheck)),
+    fault("sql-unbound-session", "after a restore", 4, |p| sql(p, SqlFault::UnboundSession)),
+    fault("sql-lock-never-expires", "SQL works again", 4, |p| {
         *p = Parameters::draw_sql(p.seed);
         p.reaper_fault = Planted::new(ReaperFault::NoScan);
     }),

@@ -1,9 +1,20 @@
 //! Isolation, replay, and changes of the catalog beside other transactions.
 
-use palisade_base::Planted;
-use palisade_sql::Fault;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
 
-use crate::support::{Wire, server, server_of, server_with};
+use palisade::{ClientError, Rejection};
+use palisade_base::Planted;
+use palisade_client::{
+    InProcess,
+    routing::{Call, ReadMode},
+};
+use palisade_sql::Fault;
+use palisade_wire::ReadKind::AsOf;
+
+use crate::support::{Wire, intercepted, server, server_of, server_with};
 
 const SCRIPTS: &str = include_str!("scripts.txt");
 const READ_COMMITTED_SCRIPTS: &str = include_str!("read_committed.txt");
@@ -161,4 +172,27 @@ fn error_does_not_rest_on_a_lock_that_is_lost_in_another_range() {
         a: SELECT pg_sleep(0.2); INSERT INTO u VALUES (1, 1); COMMIT
         b: => INSERT 0 0";
     assert_eq!(run(server_of(&client, Planted::default()), script), None);
+}
+
+#[test]
+fn dump_whose_snapshot_expires_does_not_go_on_with_another_catalog() {
+    let expires = Arc::new(AtomicBool::new(false));
+    let is_due = expires.clone();
+    let (client, _) = intercepted(move |database, command| {
+        let Call::Bound(_, call) = &command.call else { return database.call(command) };
+        let is_of_snapshot =
+            matches!(**call, Call::Get { mode: ReadMode::AtTimestamp { kind: AsOf(_), .. }, .. });
+        if is_of_snapshot && is_due.swap(false, Relaxed) {
+            return Err(ClientError::Rejected(Rejection::Collected));
+        }
+        database.call(command)
+    });
+    // Each server has its own cache of the catalog.
+    let [mut dump, mut other] =
+        [(); 2].map(|()| Wire::connect(server_of(&client, Planted::default()), "postgres"));
+    let query = "SELECT count(*) FROM pg_class WHERE relname = 't'";
+    assert_eq!(dump.ask(&format!("BEGIN READ ONLY; {query}")), "0");
+    other.ask("CREATE TABLE t ()");
+    expires.store(true, Relaxed);
+    assert_eq!(dump.ask(query), "40001");
 }

@@ -14,7 +14,7 @@ use std::{
 };
 
 use futures_util::future::{Either, LocalBoxFuture, select};
-use palisade_sql_plan::{catalog::Catalog, settings::Isolation};
+use palisade_sql_plan::{catalog::Catalog, plan::Action, settings::Isolation};
 use palisade_sql_values::{
     error::{Error, Result, Retry},
     limits::MAX_RECORD_BYTES,
@@ -64,6 +64,8 @@ pub(super) struct Block {
     first_values: SessionValues,
     /// Why the present try can't continue.
     broken: Option<Retry>,
+    /// True from the expiry of a snapshot until a replay has succeeded.
+    has_expired: bool,
     /// The tries after the first one, since the session has last taken the number.
     pub(super) replays: u64,
 }
@@ -82,6 +84,7 @@ impl Block {
             statements: BTreeSet::new(),
             first_values,
             broken: None,
+            has_expired: false,
             replays: 0,
         }
     }
@@ -136,7 +139,8 @@ impl Block {
             } else {
                 store.cached(old)
             };
-            if reason == Retry::StaleCatalog || priority.is_some() {
+            self.has_expired |= reason == Retry::Conflict && priority.is_none();
+            if !self.has_expired && (reason == Retry::StaleCatalog || priority.is_some()) {
                 record.retain(|entry| !matches!(entry, Entry::CatalogQuery(_)));
             }
             self.transaction = Transaction::new(store.clone(), catalog, *priority);
@@ -165,7 +169,7 @@ impl Block {
                     }
                 }
             }
-            self.broken = None;
+            (self.broken, self.has_expired) = (None, false);
             Ok(())
         })
     }
@@ -242,7 +246,9 @@ impl Block {
 
     fn note_statement(&mut self, mut step: Step, session: &SessionValues) {
         let has_locked = self.transaction.priority.is_some();
-        if !has_locked && step.settings.isolation() == Isolation::ReadCommitted {
+        // `SET CONSTRAINTS` locks nothing, and still changes the try.
+        let is_query = step.plan.as_ref().is_none_or(|plan| !matches!(plan.action, Action::Ddl(_)));
+        if !has_locked && is_query && step.settings.isolation() == Isolation::ReadCommitted {
             self.is_empty = false;
             return self.first_values.clone_from(session);
         }

@@ -321,7 +321,9 @@ impl Step {
         }
         let namespace =
             Namespace::new(cx.transaction.catalog.clone(), self.settings.clone(), cx.now_us);
-        let plan = self.plan(&namespace, cx.transaction).await?;
+        let plan = self.plan(&namespace, cx.transaction).await;
+        let plan = plan
+            .inspect_err(|error| cx.transaction.has_unbound_statement |= error.is_repeatable())?;
         cx.transaction.begin_statement(&plan, namespace.isolation, cx.is_lone);
         if self.seen.has_header && self.plan.as_ref().is_some_and(|old| !old.has_columns_of(&plan))
         {

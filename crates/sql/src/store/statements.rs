@@ -75,7 +75,9 @@ impl Transaction {
 
     /// Takes a newer catalog between two statements. Returns false if only a replay can do that.
     pub(crate) async fn renew_catalog(&mut self, isolation: Isolation) -> Result<bool> {
-        if self.has_own_catalog() {
+        if self.has_own_catalog()
+            || self.has_unbound_statement && isolation == Isolation::Serializable
+        {
             return Ok(false);
         }
         let mut newer = self.store.current(&self.catalog).await?;

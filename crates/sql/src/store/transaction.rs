@@ -71,6 +71,8 @@ pub(crate) struct Transaction {
     pub(super) view: Option<Box<View>>,
     /// `Some` while a statement runs that can be taken back alone.
     pub(super) statement_mark: Option<usize>,
+    /// True once a statement has failed for its names or its types. No guard covers that answer.
+    pub(crate) has_unbound_statement: bool,
     /// True once it has given up its snapshot, or its locks and its writes.
     has_ended: bool,
     /// About the memory of its writes.
@@ -102,6 +104,7 @@ impl Transaction {
             guards: Guards::default(),
             view: None,
             statement_mark: None,
+            has_unbound_statement: false,
             has_ended: false,
             kept_bytes: 0,
             has_ddl: false,

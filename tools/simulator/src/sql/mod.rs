@@ -41,8 +41,15 @@ use workload::{Role, Thread, Workload, run_operator, run_sessions};
 const OPERATOR: usize = 0;
 
 /// The roles that each run has. It gets up to four more at random.
-const FIRST_ROLES: [Role; 6] =
-    [Role::Schema, Role::Lists, Role::Lists, Role::Tickets, Role::Tickets, Role::Families];
+const FIRST_ROLES: [Role; 7] = [
+    Role::Schema,
+    Role::Lists,
+    Role::Lists,
+    Role::Tickets,
+    Role::Tickets,
+    Role::Families,
+    Role::Families,
+];
 const FURTHER_ROLES: [Role; 6] =
     [Role::Lists, Role::Lists, Role::Lists, Role::Families, Role::Tickets, Role::Schema];
 
