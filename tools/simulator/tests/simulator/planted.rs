@@ -28,6 +28,7 @@ fn planted_faults_are_detected() {
     assert!(missed.is_empty(), "not caught within {MAX_SEEDS} seeds: {missed:?}");
 }
 
+#[expect(clippy::print_stdout, reason = "a developer records the seed")]
 fn is_detected(fault: &PlantedFault) -> bool {
     let Some((seed, _)) = fault.search() else { return false };
     if seed != fault.seed {
