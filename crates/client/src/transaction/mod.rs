@@ -644,6 +644,13 @@ impl Transaction {
         if self.locks.tokens.len() <= 1 && self.leased.is_empty() && self.speculated.is_empty() {
             return Ok(());
         }
+        self.confirm_locks().await
+    }
+
+    /// Does the same after reads in a snapshot, which do not show that the locks of even one range
+    /// are held. For SQL; no part of the public API.
+    #[doc(hidden)]
+    pub async fn confirm_locks(&mut self) -> Result<(), ClientError> {
         (self.failed, self.writes) = (None, WriteBuffer::default());
         self.commit_writes().await.map(drop)
     }

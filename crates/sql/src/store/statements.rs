@@ -49,6 +49,7 @@ impl Transaction {
             }
         }
         if !matches!(plan.action, Action::Ddl(_)) {
+            self.has_had_view = true;
             let guards = (!plan.needs_locks).then(Guards::default);
             self.view = Some(Box::new(View { snapshot: self.store.client.snapshot(), guards }));
         }

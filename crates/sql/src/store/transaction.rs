@@ -69,6 +69,8 @@ pub(crate) struct Transaction {
     pub(super) guards: Guards,
     /// At `READ COMMITTED`, what the present statement reads once the try has locks.
     pub(super) view: Option<Box<View>>,
+    /// True once a statement has had one, and so may have gone on after the loss of a lock.
+    pub(super) has_had_view: bool,
     /// `Some` while a statement runs that can be taken back alone.
     pub(super) statement_mark: Option<usize>,
     /// True once a statement has failed for its names or its types. No guard covers that answer.
@@ -103,6 +105,7 @@ impl Transaction {
             read_set: ReadSet::default(),
             guards: Guards::default(),
             view: None,
+            has_had_view: false,
             statement_mark: None,
             has_unbound_statement: false,
             has_ended: false,
@@ -341,12 +344,21 @@ impl Transaction {
         if error.is_repeatable()
             && (self.savepoints.is_empty() || error.code == Code::DataCorrupted)
             && let Access::Locking(mut tx) = self.take_access()
-            && let Err(failure) = tx.confirm_reads().await.map_err(of_commit)
+            && let Err(failure) = self.confirm_access(&mut tx).await
             && (failure.retry == Some(Retry::Conflict) || failure.code == Code::CompletionUnknown)
         {
             return Retry::Conflict.into();
         }
         error
+    }
+
+    async fn confirm_access(&self, tx: &mut palisade_client::Transaction) -> Result<()> {
+        let confirmed = if self.has_had_view {
+            Box::pin(tx.confirm_locks()).await
+        } else {
+            tx.confirm_reads().await
+        };
+        confirmed.map_err(of_commit)
     }
 
     /// Releases the locks. The try must not be used again.
