@@ -5,10 +5,10 @@ use palisade_clock::Timestamp;
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_wire::{
     AccessRole, Arithmetic, ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRequest,
-    ChangeFeedStep as Step, Commit, CommitProtocol, CommitRequest, Expected, KeySpan, LockClaim,
-    Locking, MapQuery, NodeId, Operation, Outcome, Participant, PeerAddress, Prefix, Protection,
-    RangeId, ReadKind, Request, RestoreMark, ScanRequest, SessionId, ShardId, Span, StageRequest,
-    TxnId,
+    ChangeFeedStep as Step, Commit, CommitProtocol, CommitRequest, Expected, KeySpan, LockChange,
+    LockClaim, Locking, MapQuery, NodeId, Operation, Outcome, Participant, PeerAddress, Prefix,
+    Protection, RangeId, ReadKind, Request, RestoreMark, ScanRequest, SessionId, ShardId, Span,
+    StageRequest, TxnId,
 };
 
 use crate::support::{
@@ -123,6 +123,10 @@ fn rows() -> Vec<(&'static str, Operation)> {
         }
         Op::Rollback { .. } => { "norwbRWACK" Op::Rollback { range: RANGE, claim: CLAIM }, }
         Op::KeepLocks { .. } => { ".orwbRW.CK" Op::KeepLocks { range: RANGE, claim: CLAIM }, }
+        Op::ChangeLocks { .. } => {
+            "norwbRWACK" Op::ChangeLocks { range: RANGE, owner: TXN, change: LockChange::Wound(1) },
+        }
+        Op::LockWaits => { ".orwbRW.CK" Op::LockWaits, }
         Op::KeepVersions { .. } => {
             ".or.bR..CK" Op::KeepVersions { at_ts: Timestamp::from_bits(1) },
             // The probe of a connection.
@@ -226,7 +230,7 @@ fn get(key: &'static str, kind: ReadKind) -> Operation {
 }
 
 fn lock(exclusive: bool) -> ReadKind {
-    ReadKind::Locking(Locking { claim: CLAIM, exclusive, waits: true, speculates: false })
+    ReadKind::Locking(Locking::new(CLAIM, exclusive))
 }
 
 fn page(span: impl KeySpan, after_ts: Option<Timestamp>) -> ScanRequest {

@@ -66,8 +66,7 @@ fn transaction_passes_behind_requests_that_fill_the_quota_and_wait_for_its_lock(
         let txn = |sequence| TxnId { session: SessionId(1), sequence };
         let claim = |sequence| LockClaim { owner: txn(sequence), start_ts: None, token: None };
         let lock = |claim, exclusive| {
-            let kind =
-                ReadKind::Locking(Locking { claim, exclusive, waits: true, speculates: false });
+            let kind = ReadKind::Locking(Locking::new(claim, exclusive));
             Operation::Get { range: RANGE, key: "key".into(), kind }
         };
         let Outcome::Value { basis: Basis::Locked(grant), .. } = ann.ask(lock(claim(0), true))

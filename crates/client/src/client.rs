@@ -45,6 +45,8 @@ pub struct Client {
     pub(crate) bound_ts: Option<Timestamp>,
     /// True if its commits are steps of a removal, which a full database takes.
     pub(crate) makes_room: bool,
+    /// See [`InternalClient::giving_way`](crate::InternalClient::giving_way).
+    pub(crate) gives_way: bool,
 }
 
 impl Client {
@@ -93,6 +95,7 @@ impl Client {
             commit_protocol,
             is_restore,
             bound_ts: None,
+            gives_way: false,
             makes_room,
         })
     }

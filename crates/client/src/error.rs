@@ -260,6 +260,14 @@ pub enum ClientError {
     /// changed. Not retryable: begin another session.
     #[error("a restore has replaced the data")]
     Restored,
+    /// A transaction of SQL is the victim of a cycle of waits, and keeps its locks. Retryable as a
+    /// new transaction. No call of the public API returns it.
+    #[doc(hidden)]
+    #[error("the transaction waits for locks in a cycle")]
+    Deadlock {
+        /// The label of the transaction that it has waited for, or 0.
+        label: u32,
+    },
     /// A row of a typed table can't be encoded, decoded or indexed. The call has changed nothing,
     /// and its transaction may continue. Not retryable.
     #[error("the row {key} of the table {table:?} is invalid: {cause}")]
@@ -342,6 +350,7 @@ impl ClientError {
             | Self::TooManyCalls
             | Self::TooManyConnections { .. }
             | Self::NoResources(_)
+            | Self::Deadlock { .. }
             | Self::ReadFirst
             | Self::Aborted => true,
             Self::Rejected(rejection) => rejection.is_retryable(),
@@ -409,6 +418,7 @@ impl ClientError {
             | Self::Refused(_)
             | Self::NoEntropy(_)
             | Self::TooManyCalls
+            | Self::Deadlock { .. }
             | Self::Forked
             | Self::Restored
             | Self::InvalidSavepoint
@@ -444,6 +454,7 @@ impl ClientError {
     pub(crate) fn rejected(rejection: wire::Rejection) -> Self {
         match rejection {
             wire::Rejection::Restored => Self::Restored,
+            wire::Rejection::Deadlock { label } => Self::Deadlock { label },
             other => Self::Rejected(Rejection::of(other)),
         }
     }

@@ -50,7 +50,7 @@ impl ClientError {
         match self {
             _ if self.is_outcome_unknown() => ErrorKind::UnknownOutcome,
             Self::Closed | Self::Protocol(_) => ErrorKind::UnknownOutcome,
-            Self::Aborted => ErrorKind::Aborted,
+            Self::Aborted | Self::Deadlock { .. } => ErrorKind::Aborted,
             _ if self.is_retryable() => ErrorKind::Unavailable,
             Self::Deadline { .. }
             | Self::Unreachable { .. }

@@ -122,6 +122,8 @@ pub use state::ClientState;
 pub use tls_failure::TlsFailure;
 #[cfg(feature = "remote")]
 pub use tls_options::TlsOptions;
+#[doc(hidden)]
+pub use transaction::patient::{LockMark, ReadyCommit};
 pub use transaction::{
     Transaction, priority::TransactionPriority, savepoints::Savepoint, scan::TransactionScan,
 };

@@ -212,7 +212,7 @@ impl InProcess for Shards {
     }
 
     fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
-        if let Call::Rollback(locks) = &command.call
+        if let Call::Rollback(locks) | Call::Withdraw(locks, _) = &command.call
             && !locks.unanswered.is_empty()
         {
             // Any router may have a read of the transaction that would take locks later.

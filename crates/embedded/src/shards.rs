@@ -71,15 +71,22 @@ impl Shards {
         now.wall.has_passed(at_ts.saturating_add_us(RENEWAL_US / 2))
     }
 
-    /// Cancels the reads of a transaction that ends, in all shards but the first one, where the
-    /// rollback begins.
+    /// Cancels the reads that a transaction rolls back or withdraws, in all shards but the first
+    /// one, where that call begins.
     pub(crate) fn cancel_reads(&self, locks: &Locks, rollback: &Command) {
         for shard in &self.all[1..] {
             let none = Locks { tokens: Vec::new(), unanswered: Vec::new(), ..locks.clone() };
             let Command { deadline, timeout_us, .. } = *rollback;
-            let call =
-                Command { call: Call::Rollback(none), deadline, timeout_us, is_restore: false };
-            shard.machine.post(Request::Call(call));
+            let call = match &rollback.call {
+                Call::Withdraw(_, numbers) => Call::Withdraw(none, numbers.clone()),
+                _ => Call::Rollback(none),
+            };
+            shard.machine.post(Request::Call(Command {
+                call,
+                deadline,
+                timeout_us,
+                is_restore: false,
+            }));
         }
     }
 

@@ -1,10 +1,12 @@
 //! The calls that a client makes of a cluster, as the router receives them.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use palisade_access::PolicyRequest;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ChangeFeedRequest, Commit, CommitProtocol, KeySpan, LockClaim, LockToken, Locking,
+    ChangeFeedRequest, Commit, CommitProtocol, KeySpan, LockChange, LockClaim, LockToken, Locking,
     MAX_PAGE_ROWS, Mode, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, StageRequest,
     TxnId, check_bounds,
 };
@@ -74,6 +76,20 @@ pub enum Call {
     },
     /// Ends a transaction without a commit, and releases its locks.
     Rollback(Locks),
+    /// Releases the locks that a patient transaction has requested under some numbers, and ends
+    /// those of its reads. Does not wait for the ranges.
+    Withdraw(Locks, Range<u32>),
+    /// Changes the requests and the locks of a patient transaction in one range.
+    ChangeLocks {
+        /// The range.
+        range: RangeId,
+        /// The transaction.
+        owner: TxnId,
+        /// The change.
+        change: LockChange,
+    },
+    /// Fetches the waits for locks at one shard.
+    LockWaits(PeerAddress),
     /// Stages a chunk. The router makes these calls of a large commit.
     Stage {
         /// The range of its keys.
@@ -187,6 +203,9 @@ impl Call {
             Self::Control(request) | Self::Policy(request) => request.len(),
             Self::Bound(_, call) => return call.bytes(),
             Self::Rollback(_)
+            | Self::Withdraw(..)
+            | Self::ChangeLocks { .. }
+            | Self::LockWaits(_)
             | Self::Release { .. }
             | Self::KeepLocks { .. }
             | Self::Topology
@@ -215,6 +234,9 @@ impl Call {
                 matches!(mode, ReadMode::Locked(locks) if !locks.tokens.is_empty())
             }
             Self::Rollback(_)
+            | Self::Withdraw(..)
+            | Self::ChangeLocks { .. }
+            | Self::LockWaits(_)
             | Self::Release { .. }
             | Self::KeepLocks { .. }
             | Self::Topology
@@ -233,15 +255,41 @@ impl Call {
         }
     }
 
-    /// Returns the transaction for which the call is a read that takes locks.
-    pub(crate) fn locks_for(&self) -> Option<TxnId> {
+    /// Returns the locks that it requests, if it is a read.
+    pub(crate) fn locks(&self) -> Option<&Locks> {
         match self {
-            Self::Get { mode, .. } | Self::Scan { mode, .. } => match mode {
-                ReadMode::Locked(locks) => Some(locks.owner),
-                _ => None,
-            },
+            Self::Get { mode: ReadMode::Locked(locks), .. }
+            | Self::Scan { mode: ReadMode::Locked(locks), .. } => Some(locks),
             _ => None,
         }
+    }
+
+    /// Returns the transaction for which the call is a read that takes locks.
+    pub(crate) fn locks_for(&self) -> Option<TxnId> {
+        self.locks().map(|locks| locks.owner)
+    }
+
+    /// Returns true if it requests, relies on or changes the locks of a patient transaction.
+    pub(crate) fn is_patient(&self) -> bool {
+        let owner = match self {
+            Self::Commit { locks, .. } => locks.as_ref().map(|locks| locks.owner),
+            Self::Release { claim, .. } | Self::KeepLocks { claim, .. } => Some(claim.owner),
+            Self::ChangeLocks { owner, .. } => Some(*owner),
+            _ => self.locks_for(),
+        };
+        owner.is_some_and(TxnId::is_patient)
+    }
+
+    /// Returns a release, a renewal or a change of locks for another range.
+    pub(crate) fn for_heir(&self, range: RangeId) -> Option<Self> {
+        Some(match *self {
+            Self::Release { claim, .. } => Self::Release { claim, range },
+            Self::KeepLocks { claim, .. } => Self::KeepLocks { claim, range },
+            Self::ChangeLocks { owner, ref change, .. } => {
+                Self::ChangeLocks { range, owner, change: change.clone() }
+            }
+            _ => return None,
+        })
     }
 
     /// Returns true for a read that waits at its shard for the next change.
@@ -269,7 +317,10 @@ impl Call {
     /// Returns the shard of a call that no other shard can serve.
     pub(crate) fn only_shard(&self) -> Option<PeerAddress> {
         match *self {
-            Self::Status(at) | Self::Compact { at, .. } | Self::Identity(Some(at)) => Some(at),
+            Self::Status(at)
+            | Self::Compact { at, .. }
+            | Self::Identity(Some(at))
+            | Self::LockWaits(at) => Some(at),
             _ => None,
         }
     }
@@ -332,12 +383,14 @@ impl ReadMode {
             Self::Leased => ReadKind::Leased,
             Self::LatestOfKey { .. } => ReadKind::LatestOfKey,
             Self::Locked(locks) => {
-                let Locks { exclusive, waits, speculates, .. } = *locks;
+                let Locks { exclusive, waits, speculates, is_narrow, number, .. } = *locks;
                 ReadKind::Locking(Locking {
                     claim: locks.claim_in(range),
                     exclusive,
                     waits,
                     speculates,
+                    is_narrow,
+                    number,
                 })
             }
             Self::AtTimestamp { kind, .. } => *kind,
@@ -360,12 +413,31 @@ pub struct Locks {
     pub waits: bool,
     /// True if the read of a key may return the value of a pending commit.
     pub speculates: bool,
+    /// See [`Locking::is_narrow`].
+    pub is_narrow: bool,
+    /// See [`Locking::number`].
+    pub number: u32,
     /// The reads that may have taken locks although the transaction has not seen their answers.
     /// Each went to the range in which its span begins, or ends if it is read backward.
     pub unanswered: Vec<ScanSpan>,
 }
 
 impl Locks {
+    /// Returns those of a transaction that has none yet, for a shared read that waits.
+    pub fn new(owner: TxnId, start_ts: Option<Timestamp>) -> Self {
+        Self {
+            owner,
+            start_ts,
+            tokens: Vec::new(),
+            exclusive: false,
+            waits: true,
+            speculates: false,
+            is_narrow: false,
+            number: 0,
+            unanswered: Vec::new(),
+        }
+    }
+
     /// Returns true if the transaction was granted locks.
     pub fn is_any(&self) -> bool {
         !self.tokens.is_empty()

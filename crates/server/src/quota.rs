@@ -80,7 +80,10 @@ impl Usage {
                 let mut claims = participants.iter().map(|part| &part.claim).chain([claim]);
                 if claims.any(|claim| claim.token.is_some()) { Self::Commit } else { Self::Step }
             }
-            Operation::Status | Operation::RangeMap | Operation::MapPart(_) => Self::Inquiry,
+            Operation::Status
+            | Operation::RangeMap
+            | Operation::MapPart(_)
+            | Operation::LockWaits => Self::Inquiry,
             _ => Self::Prompt,
         }
     }

@@ -162,6 +162,8 @@ pub enum TestFault {
     IgnoreReadLeases,
     /// A new leader does not lock the keys with read leases.
     ForgetReadLeases,
+    /// A leader does not pass the locks of patient transactions to other replicas.
+    ForgetPatientLocks,
     /// Snapshots and checkpoints leave out the read leases.
     SnapshotWithoutReadLeases,
     /// Children do not inherit the read leases.

@@ -21,9 +21,9 @@ macro_rules! fail {
 
 macro_rules! codes {
     ($($name:ident $text:literal,)*) => {
-        /// The class of an error. Only `SerializationFailure`, `LockNotAvailable` and
-        /// `InsufficientResources` are retryable. After `CompletionUnknown`, the transaction may
-        /// have committed.
+        /// The class of an error. Only `SerializationFailure`, `DeadlockDetected`,
+        /// `LockNotAvailable` and `InsufficientResources` are retryable. After `CompletionUnknown`,
+        /// the transaction may have committed.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Code { $(#[doc = $text] $name,)* }
 
@@ -93,6 +93,7 @@ codes! {
     UndefinedSchema "3F000",
     SerializationFailure "40001",
     CompletionUnknown "40003",
+    DeadlockDetected "40P01",
     InsufficientPrivilege "42501",
     Syntax "42601",
     InvalidName "42602",
@@ -207,6 +208,10 @@ pub enum Retry {
     /// A row has changed between the snapshot of a statement and its lock. Only that statement runs
     /// again.
     ChangedRow,
+    /// It is the victim of a cycle of waits for keys.
+    Deadlock,
+    /// The statement fails before its end. After `ROLLBACK TO`, its try may continue with its locks.
+    Interrupted,
     /// The statement fails, and its try can't continue. Only `ROLLBACK TO` leads to another one.
     AfterRollback,
 }

@@ -83,7 +83,7 @@ impl Environment {
         }
     }
 
-    async fn sleep_until(&self, end: Instant) {
+    pub(crate) async fn sleep_until(&self, end: Instant) {
         match &self.0 {
             Some(simulation) => simulation.sleep_until(end).await,
             None => tokio::time::sleep_until(end.into()).await,

@@ -3,16 +3,14 @@
 //! The gaps that stay unlocked are those between the least similar keys. So locks on `order/1` to
 //! `order/9999` and on `user/1` to `user/9999` leave `product/` free.
 
-use palisade_wire::Span;
-
-use crate::lock_spans::Strength;
+use palisade_wire::{Span, Strength};
 
 /// Limit on the covering spans of one strength.
 pub(crate) const MAX_SPANS: usize = 16;
 
 /// Returns locks that cover all given ones, each with its strength.
 pub(crate) fn cover(locks: &[(Span, Strength)]) -> impl Iterator<Item = (Span, Strength)> {
-    [Strength::Shared, Strength::Exclusive].into_iter().flat_map(|strength| {
+    Strength::ALL.into_iter().flat_map(|strength| {
         let spans = locks.iter().filter(|(_, it)| *it == strength).map(|(span, _)| span);
         cover_spans(spans.collect()).into_iter().map(move |span| (span, strength))
     })

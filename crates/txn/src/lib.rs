@@ -2,15 +2,15 @@
 //! that makes every commit take effect once, and [two-phase commit](TwoPhaseCommit).
 //!
 //! Invariants:
-//! - A transaction keeps its locks until it ends or loses all of them at once.
-//! - A request for locks waits only for older transactions.
+//! - While a transaction's token is valid, it has all locks that it has not released itself.
+//! - Each cycle of waits has a patient or a prepared member, and ends.
 //! - A transaction id takes effect at most once, however often and by whichever leader it is
 //!   proposed.
 //! - A retry gets the outcome of the first run. Another body under the same id is an error. An id
 //!   that its session has settled never runs again.
 //!
 //! The last two are decided when committed entries are applied. So all replicas decide the same,
-//! and a new leader knows all outcomes. It does not know the locks, which end with a leadership.
+//! and a new leader knows all outcomes. It accepts no token of an earlier one.
 
 mod batch;
 mod batch_builder;
@@ -24,6 +24,7 @@ mod escalation;
 mod fault;
 mod fingerprint;
 mod footprint;
+mod hand_over;
 mod host;
 mod inherited_piece;
 mod key_map;
@@ -58,14 +59,15 @@ pub use distributed_command::Command;
 pub use fault::TxnFault;
 pub use fingerprint::Fingerprint;
 pub use footprint::{Chunk, Footprint};
+pub use hand_over::{HandOver, HandedOwner};
 pub use host::{Admission, Effect, EntryId, Host, MAX_DEFERRAL_US, View};
 pub use inherited_piece::InheritedPiece;
-pub use lock_manager::{Claimed, LockManager, Waiter, Woken};
-pub use lock_request::{LockError, LockEvent, LockRequest, Priority};
-pub use lock_spans::Strength;
+pub use lock_manager::{Claimed, LockManager, ReadLock, Waiter, Woken};
+pub use lock_request::{LockError, LockEvent, LockRequest, Precedence, Priority};
 pub use lock_table::{IDLE_US, LockTable};
 pub use messages::{Ballot, PrepareRequest, ReadOnlyVote, TxnMessage, Vote};
 pub use outcome::{Attempt, OutcomePieces, OutcomeTable, Settled, Verdict};
+pub use palisade_wire::Strength;
 pub use part::{Decide, Prepare};
 pub use pending_commit::{CommitRole, Coordination, PendingCommit};
 pub use prepared::{Installed, Prepared, PreparedTable, Until};

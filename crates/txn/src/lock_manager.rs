@@ -8,14 +8,14 @@
 //! - An entry that writes a key is proposed only while no other transaction has a lock on that key.
 //! - A transaction's locks end as soon as its commit or its decision is proposed. So a locked read
 //!   must wait until the pending writes of its key are applied.
-//! - Locks end with their term, except those of prepared parts. A transaction that shows the token
-//!   of another term is aborted, unless its commit is among the applied entries.
+//! - Tokens end with their term. A transaction that shows the token of another term is aborted,
+//!   unless its commit is among the applied entries.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, LockClaim, LockToken, Rejection, Span, TxnId};
+use palisade_wire::{Commit, LockClaim, LockToken, NewValue, Rejection, Span, TxnId, Write};
 use smallvec::SmallVec;
 
 use crate::{
@@ -25,6 +25,10 @@ use crate::{
 
 /// How long a request may wait for locks, in microseconds.
 const MAX_LOCK_WAIT_US: u64 = 4_000_000;
+
+/// How long the commit of a patient transaction may wait, in microseconds. Its client then waits in
+/// a read, which it can cancel.
+const MAX_PATIENT_COMMIT_WAIT_US: u64 = 50_000;
 
 /// Bytes of commits that may wait for locks at one replica.
 const MAX_WAITING_BYTES: usize = 64 * 1024 * 1024;
@@ -54,6 +58,19 @@ pub enum Waiter<C, R> {
     Read(R),
     /// A commit, or a part of one.
     Commit(PendingCommit<C>),
+}
+
+/// The lock that a read requests.
+#[derive(Debug)]
+pub struct ReadLock {
+    /// `None` if its span is empty.
+    pub lock: Option<(Span, Strength)>,
+    /// See [`LockRequest::priority`].
+    pub priority: Priority,
+    /// See [`LockRequest::may_escalate`].
+    pub may_escalate: bool,
+    /// See [`LockRequest::number`].
+    pub number: u32,
 }
 
 /// A request whose wait has ended.
@@ -125,7 +142,9 @@ impl<C: Copy, R> LockManager<C, R> {
 
     /// Restarts the idle time of a transaction, if it holds locks under this claim.
     pub fn renew(&mut self, claim: LockClaim, now_us: u64) {
-        if claim.token.is_some() {
+        if claim.owner.is_patient() {
+            self.table.renew(claim.owner, now_us);
+        } else if claim.token.is_some() {
             let _ = self.table.enter(claim, Timestamp::ZERO, now_us);
         }
     }
@@ -145,9 +164,9 @@ impl<C: Copy, R> LockManager<C, R> {
         self.table.is_held(owner, token) && !self.table.is_prepared(owner)
     }
 
-    /// Requests exclusive locks on the keys that a commit writes, and shared locks on those that it
-    /// only checks: a prepared transaction may write them. Returns the commit if it has them now,
-    /// or `None` if it waits for them.
+    /// Requests locks on the keys that a commit writes, and shared locks on those that it only
+    /// checks: a prepared transaction may write them. Returns the commit if it has them now, or
+    /// `None` if it waits for them.
     ///
     /// # Errors
     ///
@@ -162,7 +181,11 @@ impl<C: Copy, R> LockManager<C, R> {
     ) -> Result<Option<PendingCommit<C>>, Rejection> {
         // Most transactions have read their keys for update.
         let part = &commit.request.commit;
-        let has_locked = |owner| self.table.has_locked(owner, part.keys().map(|key| &key[..]));
+        let has_locked = |owner: TxnId| {
+            let is_update = owner.is_patient() && part.writes.iter().all(keeps_key);
+            let strength = if is_update { Strength::Update } else { Strength::Exclusive };
+            self.table.has_locked(owner, strength, part.keys().map(|key| &key[..]))
+        };
         if footprint.is_none()
             && part.deleted_spans().is_empty()
             && commit.owner().is_some_and(has_locked)
@@ -192,14 +215,21 @@ impl<C: Copy, R> LockManager<C, R> {
         let written = writes.written_keys();
         let conditions = writes.conditions.iter().map(|condition| &condition.key);
         let checked = conditions.filter(|key| written.binary_search(key).is_err());
-        let keys = written.iter().map(|key| (*key, Strength::Exclusive));
+        let is_patient = commit.priority.txn.is_patient();
+        let least = if is_patient { Strength::Update } else { Strength::Exclusive };
+        let removed = writes.writes.iter().filter(|write| is_patient && !keeps_key(write));
+        let keys = written.iter().map(|key| (*key, least));
+        let keys = keys.chain(removed.map(|write| (&write.key, Strength::Exclusive)));
         let keys = keys.chain(checked.map(|key| (key, Strength::Shared)));
         let unlocked = self.planted.is(TxnFault::UnlockedSpans);
         let spans = writes.deleted_spans().iter().filter(|span| span.is_key() || !unlocked);
         let spans = spans.map(|span| (span.detached(), Strength::Exclusive));
         let wants = keys.map(|(key, strength)| (self.span_arena.of(key), strength)).chain(spans);
         let footprint = footprint.filter(|_| !self.planted.is(TxnFault::UnlockedStages));
-        let request = LockRequest::new(ticket, commit.priority, wants, now_us + MAX_LOCK_WAIT_US);
+        // Its client could not wait for a key that the footprint has only by chance.
+        let gives_way = is_patient && footprint.is_none();
+        let wait_us = if gives_way { MAX_PATIENT_COMMIT_WAIT_US } else { MAX_LOCK_WAIT_US };
+        let request = LockRequest::new(ticket, commit.priority, wants, now_us + wait_us);
         drop(written);
         if self.lock(LockRequest { keeps, footprint, ..request })? {
             return Ok(Some(commit));
@@ -227,14 +257,12 @@ impl<C: Copy, R> LockManager<C, R> {
     pub fn lock_read(
         &mut self,
         read: R,
-        lock: Option<(Span, Strength)>,
-        may_escalate: bool,
-        priority: Priority,
+        ReadLock { lock, priority, may_escalate, number }: ReadLock,
         now_us: u64,
     ) -> Result<Option<R>, Rejection> {
         let ticket = self.ticket();
         let request = LockRequest::new(ticket, priority, lock, now_us + MAX_LOCK_WAIT_US);
-        if self.lock(LockRequest { may_escalate, ..request })? {
+        if self.lock(LockRequest { may_escalate, number, ..request })? {
             return Ok(Some(read));
         }
         self.waiting.insert(ticket, (Waiter::Read(read), now_us));
@@ -244,7 +272,9 @@ impl<C: Copy, R> LockManager<C, R> {
     /// Releases the locks of a transaction that commits nothing.
     pub fn roll_back(&mut self, claim: LockClaim) {
         // A client without a token may own locks: the reply with the token may not have arrived.
-        if claim.token.is_none_or(|token| self.table.is_held(claim.owner, token)) {
+        // A patient one may not know the token of its reserved locks.
+        let token = claim.token.filter(|_| !claim.owner.is_patient());
+        if token.is_none_or(|token| self.table.is_held(claim.owner, token)) {
             self.table.release(claim.owner);
         }
     }
@@ -253,7 +283,7 @@ impl<C: Copy, R> LockManager<C, R> {
     /// part is named by the transaction and the expiry of the request.
     pub(crate) fn cancel_part(&mut self, part: (TxnId, Timestamp)) {
         if let Some(owner) = self.waiting_parts.get(&part) {
-            self.table.release(*owner);
+            self.table.abort_unprepared(*owner);
         }
     }
 
@@ -266,7 +296,10 @@ impl<C: Copy, R> LockManager<C, R> {
         let mut result = match event {
             LockEvent::Granted => Ok(()),
             LockEvent::Wounded => Err(Rejection::Aborted),
-            LockEvent::TimedOut => Err(Rejection::Locked),
+            LockEvent::Deadlock { label } if matches!(waiter, Waiter::Read(_)) => {
+                Err(Rejection::Deadlock { label })
+            }
+            LockEvent::TimedOut | LockEvent::Deadlock { .. } => Err(Rejection::Locked),
         };
         if let Waiter::Commit(commit) = &waiter {
             self.waiting_bytes -= commit.bytes();
@@ -358,6 +391,11 @@ impl<C: Copy, R> LockManager<C, R> {
     }
 }
 
+/// Returns true for a write that leaves its key in place for good.
+fn keeps_key(write: &Write) -> bool {
+    matches!(write.value, NewValue::Bytes(_))
+}
+
 #[cfg(test)]
 mod tests {
     use palisade_wire::{CommitRequest, RangeId, SessionId};
@@ -374,7 +412,8 @@ mod tests {
         let claim = LockClaim { owner: txn, start_ts: None, token: None };
         locks.table.enter(claim, start_ts, 0).unwrap();
         let lock = Some((Span::key(key), Strength::Exclusive));
-        assert_eq!(locks.lock_read((), lock, false, priority, 0), Ok(Some(())));
+        let lock = ReadLock { lock, priority, may_escalate: false, number: 0 };
+        assert_eq!(locks.lock_read((), lock, 0), Ok(Some(())));
     }
 
     #[test]

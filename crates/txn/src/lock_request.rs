@@ -5,10 +5,10 @@ use palisade_wire::{Rejection, Span, TxnId};
 use smallvec::SmallVec;
 use thiserror::Error;
 
-use crate::{
-    Footprint,
-    lock_spans::{Strength, conflict},
-};
+use crate::{Footprint, Strength, lock_spans::conflict};
+
+/// The [number](LockRequest::number) of a request that is no read.
+pub(crate) const OF_COMMIT: u32 = u32::MAX;
 
 /// The age of a transaction. The smaller value is older, and takes precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,7 +25,8 @@ pub struct LockRequest {
     /// Identifies the request in [`LockEvent`]s. Chosen by the caller, and unique among the waiting
     /// requests.
     pub ticket: u64,
-    /// Decides which request waits, and which transaction is wounded.
+    /// Decides which request waits, and which transaction is wounded. The read of a patient
+    /// transaction has the time of its arrival instead of an age.
     pub priority: Priority,
     /// True if `priority.txn` keeps the locks after the grant. False if the caller only needs the
     /// moment at which no conflicting lock is held: the grant then leaves no lock.
@@ -39,6 +40,21 @@ pub struct LockRequest {
     pub footprint: Option<Footprint>,
     /// When waiting ends, in microseconds of the monotonic clock.
     pub deadline_us: u64,
+    /// The [number](palisade_wire::Locking::number) of a patient transaction's read.
+    pub number: u32,
+    /// What it may pass.
+    pub precedence: Precedence,
+}
+
+/// What a request may pass. That of a patient transaction rises to end a cycle of waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Precedence {
+    /// It waits for the conflicting requests before it.
+    InOrder,
+    /// It waits only for holders.
+    BeforeQueue,
+    /// It also wounds the holders that are neither patient nor prepared.
+    BeforeHolders,
 }
 
 impl LockRequest {
@@ -57,6 +73,19 @@ impl LockRequest {
             may_escalate: true,
             footprint: None,
             deadline_us,
+            number: OF_COMMIT,
+            precedence: Precedence::InOrder,
+        }
+    }
+
+    /// Returns true if it takes the locks of a holder that is not prepared.
+    pub(crate) fn wounds(&self, holder: Priority) -> bool {
+        if holder.txn.is_patient() {
+            false
+        } else if self.priority.txn.is_patient() {
+            self.precedence == Precedence::BeforeHolders
+        } else {
+            self.priority <= holder
         }
     }
 
@@ -85,10 +114,15 @@ pub enum LockEvent {
     /// The locks are granted.
     Granted,
     /// The transaction has lost all its locks and requests: an older one took them, or it was
-    /// released.
+    /// released. Or it is patient, and has withdrawn this request.
     Wounded,
     /// The deadline has passed. Locks that the transaction holds are unchanged.
     TimedOut,
+    /// The transaction is the victim of a cycle of waits. Locks that it holds are unchanged.
+    Deadlock {
+        /// The label of the transaction that it has waited for, or 0 if that is not patient.
+        label: u32,
+    },
 }
 
 /// The reason why a transaction gets no locks.

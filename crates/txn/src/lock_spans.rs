@@ -3,22 +3,13 @@
 use std::{collections::BTreeMap, ops::Bound};
 
 use bytes::Bytes;
-use palisade_wire::{Span, TxnId};
+use palisade_wire::{Span, Strength, TxnId};
 use smallvec::SmallVec;
 
 use crate::key_map::KeyMap;
 
 /// The holders of a key or a piece. Most have one, which takes no allocation.
 type Holds = SmallVec<[Hold; 1]>;
-
-/// Which locks of other transactions a lock excludes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Strength {
-    /// Excludes exclusive locks.
-    Shared,
-    /// Excludes all locks.
-    Exclusive,
-}
 
 /// The locks that are held. Most of them cover a single key, and are found by one lookup.
 #[derive(Debug, Default)]
@@ -44,13 +35,6 @@ pub(crate) struct Hold {
     pub(crate) strength: Strength,
 }
 
-impl Strength {
-    /// Returns true if two owners cannot hold these locks on one key.
-    pub(crate) fn conflicts(self, other: Self) -> bool {
-        self == Self::Exclusive || other == Self::Exclusive
-    }
-}
-
 /// Returns true if a lock of one list conflicts with a lock of the other. Both lists must be sorted
 /// by the begin of their spans, so that one walk over both is enough.
 pub(crate) fn conflict(one: &[(Span, Strength)], other: &[(Span, Strength)]) -> bool {
@@ -72,38 +56,28 @@ pub(crate) fn conflict(one: &[(Span, Strength)], other: &[(Span, Strength)]) -> 
     }
 }
 
-/// The spans that reach furthest, among the spans of a list that have begun: of any strength, and
-/// exclusive ones.
+/// For each strength, the span that reaches furthest among those of a list that have begun, and are
+/// at least as strong.
 #[derive(Debug, Default)]
-struct Reach<'a> {
-    any: Option<&'a Span>,
-    exclusive: Option<&'a Span>,
-}
+struct Reach<'a>([Option<&'a Span>; Strength::ALL.len()]);
 
 impl<'a> Reach<'a> {
     fn extend(&mut self, span: &'a Span, strength: Strength) {
-        let further = |known: &mut Option<&'a Span>| {
-            let ends_before = |known: &Span| match (&known.end, &span.end) {
-                (Some(known), Some(end)) => known < end,
-                (known, None) => known.is_some(),
-                (None, Some(_)) => false,
-            };
+        let ends_before = |known: &Span| match (&known.end, &span.end) {
+            (Some(known), Some(end)) => known < end,
+            (known, None) => known.is_some(),
+            (None, Some(_)) => false,
+        };
+        for known in &mut self.0[..=strength as usize] {
             if known.is_none_or(ends_before) {
                 *known = Some(span);
             }
-        };
-        further(&mut self.any);
-        if strength == Strength::Exclusive {
-            further(&mut self.exclusive);
         }
     }
 
     /// Returns true if one of the spans reaches beyond `begin` and conflicts with `strength`.
     fn meets(&self, begin: &Bytes, strength: Strength) -> bool {
-        let furthest = match strength {
-            Strength::Exclusive => self.any,
-            Strength::Shared => self.exclusive,
-        };
+        let furthest = self.0[strength.weakest_excluded() as usize];
         furthest.is_some_and(|span| span.end.as_ref().is_none_or(|end| end > begin))
     }
 }
@@ -247,8 +221,7 @@ mod tests {
                 let lock = |_| {
                     let (begin, length) = (random.u8(0..40), random.u8(1..6));
                     let end = (random.u8(0..30) > 0).then(|| vec![begin + length].into());
-                    let strength =
-                        if random.bool() { Strength::Shared } else { Strength::Exclusive };
+                    let strength = Strength::ALL[random.usize(..Strength::ALL.len())];
                     (Span { begin: vec![begin].into(), end }, strength)
                 };
                 let mut list: Vec<_> = (0..3).map(lock).collect();

@@ -1,47 +1,39 @@
 //! The lock table of a leader: strict two-phase locking with wound-wait.
 //!
-//! The problem: an interactive transaction must not see the partial effects of another one. The
-//! naive way, locks that are granted in the order of the requests, deadlocks when two transactions
-//! want each other's locks. The cost of a search for cycles grows with the number of waiting
-//! requests.
-//!
 //! Wound-wait (Rosenkrantz, Stearns, Lewis 1978): each transaction has a priority, the time of its
 //! first start, which it keeps over retries. A request waits if an older transaction holds a
 //! conflicting lock. Otherwise the younger holders lose all their locks: they are "wounded". Waits
-//! lead only from younger to older, so there are no cycles. The oldest transaction is never blocked
-//! or wounded by others, so every transaction gets its locks in the end.
+//! lead only from younger to older, so there are no cycles, and the oldest transaction always wins.
+//!
+//! Two kinds of transactions are never wounded, so they may wait in a cycle:
+//! - A *prepared* one keeps its locks until another range decides. Its coordinator aborts it once
+//!   [`LockTable::blocks_older`] reports that an older transaction waits.
+//! - A *patient* one queues in the order of arrival: see `patient`. `cycles` ends its cycles.
 //!
 //! A request is granted all of its locks at once, or none. It also waits for conflicting older
 //! requests, or a stream of readers could keep a writer out for ever. Each waiting request is
-//! queued behind exactly one [`Obstacle`], so the end of an obstacle wakes few requests.
+//! queued behind exactly one [`Obstacle`], so the end of an obstacle wakes few requests. The next
+//! request of a transaction with many locks replaces them by a few spans: see `escalation`.
 //!
-//! The next request of a transaction with many locks also asks for a few spans that cover them, and
-//! these replace them: see `escalation`.
-//!
-//! Locks live in the leader's memory and end with its leadership. A transaction presents the token
-//! that came with its first lock. If the leader's table does not know the token, the locks are
-//! lost.
-//!
-//! The locks of a prepared transaction cannot be wounded: another range decides about it, and it
-//! keeps them until the decision is known. It counts as older than all others, so all conflicting
-//! requests wait for it. That can close a cycle over several ranges. The coordinator ends it by an
-//! abort, once [`LockTable::blocks_older`] reports that an older transaction waits.
+//! Locks live in the leader's memory. A transaction presents the token that came with its first
+//! lock. If the leader's table does not know the token, the locks are lost.
+
+mod cycles;
+mod owner;
+mod patient;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use hashbrown::HashMap;
 use palisade_clock::Timestamp;
-use palisade_wire::{
-    LockClaim, LockGrant, LockToken, MAX_COMMIT_BYTES, MAX_IDLE_US, MAX_LOCKS, MAX_PREPARE_BYTES,
-    RangeId, Span, TxnId,
-};
-use smallvec::SmallVec;
+use palisade_wire::{LockClaim, LockGrant, LockToken, MAX_IDLE_US, RangeId, Span, TxnId};
 
+use self::owner::{MAX_LOCKS_OF_ALL, MERGED, Owner, Place};
 use crate::{
-    Footprint,
-    escalation::{MAX_SPANS, cover, covers},
-    lock_request::{LockError, LockEvent, LockRequest, Priority},
-    lock_spans::{Hold, LockSpans, Strength},
+    Footprint, Strength,
+    escalation::{cover, covers},
+    lock_request::{LockError, LockEvent, LockRequest, OF_COMMIT, Precedence, Priority},
+    lock_spans::{Hold, LockSpans},
 };
 
 /// Limit on registered transactions.
@@ -52,12 +44,6 @@ const KEPT_OWNERS: usize = 256;
 
 /// Limit on waiting requests.
 const MAX_WAITING: usize = 16 * 1024;
-
-/// Limit on the locks of all transactions, held or waited for.
-const MAX_LOCKS_OF_ALL: usize = 256 * 1024;
-
-/// The locks of a transaction are escalated at this size, so that they fit its `Prepare` entry.
-const MAX_LOCKS_BYTES: usize = MAX_PREPARE_BYTES - MAX_COMMIT_BYTES - 32 * 1024;
 
 /// The locks of one owner are searched one by one, up to this number.
 const FEW_LOCKS: usize = 16;
@@ -86,67 +72,25 @@ pub struct LockTable {
     locks: usize,
     /// The time of the last call of `enter` or `expire`.
     now_us: u64,
-}
-
-/// The order of waiting requests: by age, then by ticket.
-type Place = (Priority, u64);
-
-#[derive(Debug)]
-struct Owner {
-    token: LockToken,
-    priority: Priority,
-    locks: SmallVec<[(Span, Strength); 2]>,
-    /// The size of their spans.
-    locks_bytes: usize,
-    /// The ticket of its last request for spans that cover them.
-    escalation: Option<u64>,
-    /// Tickets of its waiting requests that keep their locks.
-    waiting: Vec<u64>,
-    idle_since_us: u64,
-    /// If it is prepared, the priority that it had before.
-    prepared: Option<Priority>,
-    /// The first deadline of the rows that it has read.
-    deadline_ts: Timestamp,
-}
-
-impl Owner {
-    fn new(token: LockToken, priority: Priority, idle_since_us: u64) -> Self {
-        let (locks, locks_bytes, escalation, waiting, prepared) = Default::default();
-        let deadline_ts = Timestamp::MAX;
-        Self {
-            token,
-            priority,
-            locks,
-            locks_bytes,
-            escalation,
-            waiting,
-            idle_since_us,
-            prepared,
-            deadline_ts,
-        }
-    }
-
-    /// Returns true if its locks are to be escalated, in a table with `all_locks`.
-    fn has_too_many(&self, all_locks: usize) -> bool {
-        let most = if all_locks > MAX_LOCKS_OF_ALL / 4 * 3 { 4 * MAX_SPANS } else { MAX_LOCKS };
-        (self.locks.len() >= most || self.locks_bytes >= MAX_LOCKS_BYTES)
-            && self.escalation.is_none_or(|ticket| !self.waiting.contains(&ticket))
-    }
+    /// True once a request of a patient transaction has waited. No cycle exists without one.
+    has_patient_waits: bool,
 }
 
 #[derive(Debug)]
 struct Waiting {
     request: LockRequest,
     behind: Obstacle,
+    /// When it began to wait, on the monotonic clock.
+    since_us: u64,
 }
 
 /// The one thing that a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Obstacle {
-    /// The locks of an older transaction.
+    /// The locks of a transaction.
     Owner(TxnId),
     /// An older waiting request.
-    Ticket(u64),
+    Request(Place),
 }
 
 impl LockTable {
@@ -166,6 +110,7 @@ impl LockTable {
             next_number: first_number,
             locks: 0,
             now_us: 0,
+            has_patient_waits: false,
         }
     }
 
@@ -180,7 +125,8 @@ impl LockTable {
     /// # Errors
     ///
     /// - [`LockError::Lost`] if the claim has a token that the table does not know. Not retryable.
-    /// - [`LockError::Full`] if too many transactions are registered. Retryable.
+    /// - [`LockError::Full`] if too many transactions are registered, or a patient one without a
+    ///   token is prepared. Retryable.
     pub fn enter(
         &mut self,
         claim: LockClaim,
@@ -192,7 +138,9 @@ impl LockTable {
         if let Some(owner) = self.owners.get_mut(&txn) {
             // A prepared transaction makes no further requests. This one is late.
             if token.is_some_and(|token| token != owner.token) || owner.prepared.is_some() {
-                return Err(LockError::Lost);
+                // Or the commit of a patient one is aborted, which this range is still to learn.
+                let is_early = txn.is_patient() && token.is_none();
+                return Err(if is_early { LockError::Full } else { LockError::Lost });
             }
             owner.idle_since_us = now_us;
             return Ok(LockGrant { start_ts: owner.priority.start_ts, token: owner.token });
@@ -251,9 +199,9 @@ impl LockTable {
             return;
         }
         let mut gone = VecDeque::new();
-        for ticket in std::mem::take(&mut owner.waiting) {
-            self.leave((born, ticket), &mut gone);
-            self.events.push_back((ticket, LockEvent::Wounded));
+        for place in std::mem::take(&mut owner.waiting) {
+            self.leave(place, &mut gone);
+            self.events.push_back((place.1, LockEvent::Wounded));
         }
         // Last, or a request of the same age could still wound it.
         self.wake(gone);
@@ -271,7 +219,7 @@ impl LockTable {
         let owner = Owner::new(token, Priority { start_ts: Timestamp::ZERO, txn }, 0);
         // A client may have used the name for several transactions.
         self.owners.entry(txn).or_insert(Owner { prepared: Some(born), ..owner });
-        self.lock(txn, locks.iter().cloned());
+        self.lock(txn, locks.iter().cloned(), OF_COMMIT);
         self.footprints.extend(footprint.map(|footprint| (txn, footprint)));
     }
 
@@ -285,12 +233,12 @@ impl LockTable {
         !self.waiting.is_empty() && self.owners.get(&txn).is_some_and(|it| !it.waiting.is_empty())
     }
 
-    /// Returns true if a request of an older transaction waits for the locks of a prepared one.
+    /// Returns true if a request waits for the locks of a prepared transaction, and would wound it
+    /// otherwise.
     pub fn blocks_older(&self, txn: TxnId) -> bool {
         let born = self.owners.get(&txn).and_then(|owner| owner.prepared);
-        let behind = self.behind.get(&Obstacle::Owner(txn));
-        let mut waiting = behind.into_iter().flatten();
-        born.is_some_and(|born| waiting.any(|(priority, _)| *priority < born))
+        let mut places = self.behind.get(&Obstacle::Owner(txn)).into_iter().flatten();
+        born.is_some_and(|born| places.any(|place| self.waiting[place].request.wounds(born)))
     }
 
     /// Returns true if a transaction still has all the locks that it was granted under `token`.
@@ -314,17 +262,20 @@ impl LockTable {
     ///
     /// # Panics
     ///
-    /// If the request keeps its locks and its transaction is not registered or has another
-    /// priority.
+    /// If the request keeps its locks and its transaction is not registered, or has another
+    /// priority and is not patient.
     pub fn request(&mut self, mut request: LockRequest) -> Result<bool, LockError> {
         let mut has_room = self.locks + request.wants.len() <= MAX_LOCKS_OF_ALL;
         if request.keeps {
+            let is_patient = request.priority.txn.is_patient();
+            request.may_escalate |= is_patient && self.escalates_without_waiting(&request);
             let owner = self.owners.get_mut(&request.priority.txn);
             let owner = owner.expect("an owner of locks is registered");
-            assert_eq!(
-                owner.priority, request.priority,
-                "a priority changes only with a new start"
-            );
+            if is_patient {
+                Self::keep_place(owner, &mut request);
+            } else {
+                assert_eq!(owner.priority, request.priority, "only a new start changes it");
+            }
             if request.may_escalate && owner.has_too_many(self.locks) {
                 has_room |= owner.locks.len() > request.wants.len();
                 owner.escalation = Some(request.ticket);
@@ -348,26 +299,45 @@ impl LockTable {
             }
             Some(_) if self.waiting.len() >= MAX_WAITING => Err(LockError::Full),
             Some(obstacle) => {
+                let place = (request.priority, request.ticket);
                 self.wait(request, obstacle);
+                if self.may_close_cycle(place) {
+                    self.wake_and_search(VecDeque::new(), vec![place]);
+                }
                 Ok(false)
             }
         }
     }
 
-    /// Returns true if a request for exclusive locks on some keys would change nothing, because
-    /// their transaction has them. May return false although it has.
+    /// Returns false if no other request can wait for the transaction of a new one. So a long queue
+    /// for one key needs no search.
+    fn may_close_cycle(&self, place: Place) -> bool {
+        let has_locks = self.owners.get(&place.0.txn).is_some_and(|it| !it.locks.is_empty());
+        let is_last = self.waiting.last_key_value().is_some_and(|(last, _)| *last == place);
+        self.has_patient_waits && (has_locks || !is_last)
+    }
+
+    /// Returns true if a request for locks on some keys would change nothing, because their
+    /// transaction has them. May return false although it has.
     pub(crate) fn has_locked<'a>(
         &self,
         txn: TxnId,
+        strength: Strength,
         mut keys: impl Iterator<Item = &'a [u8]>,
     ) -> bool {
-        let Some(Owner { locks, priority, .. }) = self.owners.get(&txn) else { return false };
+        let Some(Owner { locks, priority, reader, .. }) = self.owners.get(&txn) else {
+            return false;
+        };
         let is_locked = |key: &[u8]| {
             // A footprint may hold the first key of a span that does not meet it.
-            let mut exclusive = locks.iter().filter(|(_, it)| *it == Strength::Exclusive);
-            exclusive.any(|(span, _)| span.begin == key && span.is_key())
+            let mut strong = locks.iter().filter(|(_, it)| *it >= strength);
+            strong.any(|(span, _)| span.begin == key && span.is_key())
         };
-        locks.len() <= FEW_LOCKS && !self.has_older_waiter(*priority) && keys.all(is_locked)
+        let is_first = match reader {
+            Some(reader) => !reader.has_inherited,
+            None => !self.has_older_waiter(*priority),
+        };
+        locks.len() <= FEW_LOCKS && is_first && keys.all(is_locked)
     }
 
     fn has_older_waiter(&self, priority: Priority) -> bool {
@@ -409,9 +379,7 @@ impl LockTable {
     pub fn resolve(&mut self, txn: TxnId) {
         let mut gone = VecDeque::new();
         self.remove(txn, &mut gone);
-        if !gone.is_empty() {
-            self.wake(gone);
-        }
+        self.wake(gone);
     }
 
     /// Takes the next event: the ticket of a request that had to wait, and how it ended. The caller
@@ -460,22 +428,32 @@ impl LockTable {
         self.owners.shrink_to(KEPT_OWNERS.max(4 * self.owners.len()));
     }
 
-    /// Returns an older request or an older owner that a request must wait for, if there is one.
+    /// Returns an older request or an owner that a request must wait for, if there is one.
     fn older_obstacle(&self, request: &LockRequest) -> Option<Obstacle> {
-        let LockRequest { ticket, priority, keeps, .. } = request;
-        let older = self.waiting.range(..(*priority, *ticket)).rev();
-        for ((other, ticket), waiting) in older {
-            let same = *keeps && waiting.request.keeps && other.txn == priority.txn;
-            if !same && request.conflicts(&waiting.request) {
-                return Some(Obstacle::Ticket(*ticket));
+        if request.precedence == Precedence::InOrder {
+            for (place, waiting) in self.waiting.range(..(request.priority, request.ticket)).rev() {
+                if request.conflicts(&waiting.request) && !self.passes(request, &waiting.request) {
+                    return Some(Obstacle::Request(*place));
+                }
             }
         }
-        let mut holders = self.conflicting(request);
-        let is_older = |txn: &TxnId| {
-            let owner = &self.owners[txn];
-            owner.prepared.is_some() || owner.priority < *priority
-        };
-        holders.find(is_older).map(Obstacle::Owner)
+        self.conflicting(request).find(|txn| self.must_wait(request, *txn)).map(Obstacle::Owner)
+    }
+
+    /// Returns true if a request need not wait for an older one: both are of one transaction, or
+    /// the older one waits for its locks and can't take them.
+    fn passes(&self, request: &LockRequest, older: &LockRequest) -> bool {
+        let (txn, other) = (request.priority.txn, older.priority.txn);
+        let is_blocked = || self.conflicting(older).any(|holder| holder == txn);
+        request.keeps
+            && (older.keeps && other == txn
+                || (txn.is_patient() || other.is_patient()) && is_blocked())
+    }
+
+    /// Returns true if a request can't take the conflicting locks of an owner.
+    fn must_wait(&self, request: &LockRequest, holder: TxnId) -> bool {
+        let owner = &self.owners[&holder];
+        owner.prepared.is_some() || !request.wounds(owner.priority)
     }
 
     /// Returns the owners of locks that conflict with a request. An owner may be returned several
@@ -513,28 +491,33 @@ impl LockTable {
         let txn = request.priority.txn;
         let owner = self.owners.get_mut(&txn).expect("it keeps locks");
         if owner.escalation == Some(request.ticket) {
-            owner.locks_bytes = 0;
+            (owner.locks_bytes, request.number) = (0, MERGED);
+            owner.reader.iter_mut().for_each(|reader| reader.numbers.clear());
             let mut locks = std::mem::take(&mut owner.locks);
             self.unlock(txn, &locks);
             // Others were granted while this request waited.
             let (keys, spans): (Vec<_>, _) = request.wants.iter().partition(|it| it.0.is_key());
             locks.retain(|lock| !spans.iter().chain(&keys).any(|wanted| covers(wanted, lock)));
-            self.lock(txn, locks.into_iter());
+            self.lock(txn, locks.into_iter(), MERGED);
         }
-        self.lock(txn, request.wants.drain(..));
+        self.lock(txn, request.wants.drain(..), request.number);
         if let Some(footprint) = request.footprint {
             self.footprints.retain(|(other, _)| *other != txn);
             self.footprints.push((txn, footprint));
         }
     }
 
-    fn lock(&mut self, txn: TxnId, locks: impl Iterator<Item = (Span, Strength)>) {
+    /// Adds the locks of the request with this number.
+    fn lock(&mut self, txn: TxnId, locks: impl Iterator<Item = (Span, Strength)>, number: u32) {
         let owner = self.owners.get_mut(&txn).expect("it keeps locks");
         for (span, strength) in locks {
             self.spans.hold(&span, Hold { owner: txn, strength });
             owner.locks_bytes += span.bytes();
             owner.locks.push((span, strength));
             self.locks += 1;
+        }
+        if let Some(reader) = &mut owner.reader {
+            reader.numbers.resize(owner.locks.len(), number);
         }
     }
 
@@ -548,17 +531,17 @@ impl LockTable {
         let place = (request.priority, request.ticket);
         if request.keeps {
             let owner = self.owners.get_mut(&request.priority.txn).expect("it keeps locks");
-            owner.waiting.push(request.ticket);
+            owner.waiting.push(place);
         }
         self.behind.entry(behind).or_default().push(place);
         self.locks += request.wants.len();
-        let before = self.waiting.insert(place, Waiting { request, behind });
+        self.has_patient_waits |= request.priority.txn.is_patient();
+        let before = self.waiting.insert(place, Waiting { request, behind, since_us: self.now_us });
         assert!(before.is_none(), "{place:?} waits twice");
     }
 
     /// Removes a request that waits.
     fn leave(&mut self, place: Place, gone: &mut VecDeque<Obstacle>) {
-        let (priority, ticket) = place;
         let waiting = self.waiting.remove(&place).expect("the place belongs to a waiter");
         let behind = waiting.behind;
         self.locks -= waiting.request.wants.len();
@@ -568,11 +551,11 @@ impl LockTable {
                 self.behind.remove(&behind);
             }
         }
-        if let Some(owner) = self.owners.get_mut(&priority.txn) {
-            owner.waiting.retain(|other| *other != ticket);
+        if let Some(owner) = self.owners.get_mut(&place.0.txn) {
+            owner.waiting.retain(|other| *other != place);
             owner.idle_since_us = self.now_us;
         }
-        gone.push_back(Obstacle::Ticket(ticket));
+        gone.push_back(Obstacle::Request(place));
     }
 
     fn remove(&mut self, txn: TxnId, gone: &mut VecDeque<Obstacle>) {
@@ -583,17 +566,36 @@ impl LockTable {
         }
         self.unlock(txn, &owner.locks);
         self.footprints.retain(|(other, _)| *other != txn);
-        for ticket in owner.waiting {
-            self.leave((owner.priority, ticket), gone);
-            self.events.push_back((ticket, LockEvent::Wounded));
+        for place in owner.waiting {
+            self.leave(place, gone);
+            self.events.push_back((place.1, LockEvent::Wounded));
         }
         if !self.behind.is_empty() {
             gone.push_back(Obstacle::Owner(txn));
         }
     }
 
-    /// Reconsiders the requests that waited behind the obstacles in `gone`, the oldest first.
-    fn wake(&mut self, mut gone: VecDeque<Obstacle>) {
+    /// Reconsiders the requests that waited behind the obstacles in `gone`.
+    #[inline]
+    fn wake(&mut self, gone: VecDeque<Obstacle>) {
+        if !gone.is_empty() {
+            self.wake_and_search(gone, Vec::new());
+        }
+    }
+
+    /// Does that, and ends the cycles through the requests that have `moved` behind an obstacle.
+    fn wake_and_search(&mut self, mut gone: VecDeque<Obstacle>, mut moved: Vec<Place>) {
+        self.reconsider(&mut gone, &mut moved);
+        while let Some(place) = moved.last().copied() {
+            if !self.end_cycle_through(place, &mut gone) {
+                moved.pop();
+            }
+            self.reconsider(&mut gone, &mut moved);
+        }
+    }
+
+    /// Grants the requests behind some obstacles, the oldest first, or moves them behind others.
+    fn reconsider(&mut self, gone: &mut VecDeque<Obstacle>, moved: &mut Vec<Place>) {
         while let Some(obstacle) = gone.pop_front() {
             let mut places = self.behind.remove(&obstacle).unwrap_or_default();
             places.sort_unstable();
@@ -605,18 +607,19 @@ impl LockTable {
                         self.behind.entry(behind).or_default().push(place);
                         waiting.behind = behind;
                         self.waiting.insert(place, waiting);
+                        moved.extend(self.has_patient_waits.then_some(place));
                     }
                     None => {
                         // Granted before the requests behind the owners that it wounds are
                         // reconsidered.
                         self.locks -= waiting.request.wants.len();
-                        self.grant(waiting.request, &mut gone);
+                        self.grant(waiting.request, gone);
                         if let Some(owner) = self.owners.get_mut(&place.0.txn) {
-                            owner.waiting.retain(|other| *other != place.1);
+                            owner.waiting.retain(|other| *other != place);
                             owner.idle_since_us = self.now_us;
                         }
                         self.events.push_back((place.1, LockEvent::Granted));
-                        gone.push_back(Obstacle::Ticket(place.1));
+                        gone.push_back(Obstacle::Request(place));
                     }
                 }
             }
@@ -630,5 +633,7 @@ fn sorted<'a>(owners: impl Iterator<Item = (&'a TxnId, &'a Owner)>) -> Vec<TxnId
     txns
 }
 
+#[cfg(test)]
+mod patient_tests;
 #[cfg(test)]
 mod tests;

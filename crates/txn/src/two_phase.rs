@@ -93,6 +93,18 @@ impl<C: Copy> TwoPhaseCommit<C> {
         }
     }
 
+    /// Votes against the part of a patient transaction that has waited for its locks in vain. The
+    /// coordinator asks again for other parts.
+    pub fn not_locked(commit: &PendingCommit<C>, host: &mut impl Host<Client = C>) {
+        if let CommitRole::Participant(coordinator) = commit.role
+            && commit.priority.txn.is_patient()
+        {
+            let vote =
+                Vote::new(commit.request.txn, commit.request.expires_ts, Err(Rejection::Aborted));
+            host.send(coordinator, TxnMessage::Vote(vote));
+        }
+    }
+
     /// Handles a message of another range.
     pub fn receive(
         &mut self,

@@ -89,6 +89,7 @@ pub const VERSIONS: &[VersionInfo] = &[
         brings: &[
             "a restore ends the sessions of SQL, and the renewals of leases",
             "SQL stores the types and options that release 4 lacks",
+            "transactions of SQL queue for their locks, and keep them",
         ],
     },
 ];
@@ -152,6 +153,9 @@ impl ClusterVersion {
 
     /// SQL may store descriptors with tagged fields, and values that release 4 can't read.
     pub const TAGGED_DESCRIPTORS: Self = Self(22);
+
+    /// An owner of locks may be [patient](crate::Patience).
+    pub const PATIENT_LOCKS: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

@@ -36,6 +36,7 @@ mod map_transfer;
 mod node_problem;
 mod outcome;
 mod participant;
+mod patience;
 mod protection;
 mod read;
 mod rejection;
@@ -48,7 +49,9 @@ mod span;
 mod stage;
 mod status;
 mod storage_status;
+mod strength;
 mod system_keys;
+mod wait_graph;
 
 pub use arithmetic::Arithmetic;
 pub use blind_writes::BlindWrites;
@@ -97,6 +100,7 @@ pub use map_transfer::{MapPage, MapQuery, MapReply};
 pub use node_problem::NodeProblem;
 pub use outcome::{Outcome, Response};
 pub use participant::{CommitProtocol, Participant, ParticipantCount, check_parts};
+pub use patience::{LockChange, Patience};
 pub use protection::Protection;
 pub use read::{Basis, LockClaim, LockGrant, LockToken, Locking, MAX_HOLD_US, ReadKind};
 pub use rejection::Rejection;
@@ -112,6 +116,8 @@ pub use status::{
     ShardStatus, Stage,
 };
 pub use storage_status::StorageStatus;
+pub use strength::Strength;
 pub use system_keys::{
     INVITATION_PREFIX, SQL_PREFIX, SYSTEM_PREFIX, is_system_key, system_span, without_system_keys,
 };
+pub use wait_graph::{Cycle, LockWait, MAX_LOCK_WAITS, Party, Pseudonym, Remedy, WaitGraph};

@@ -5,8 +5,8 @@ use palisade_clock::Timestamp;
 
 use crate::{
     Basis, ChangeFeedRefusal, ChangeFeedReply, ClusterVersion, CompactionProgress, Decode, Encode,
-    MAX_PIECE_BYTES, NodeVersions, Page, RangeId, Reader, Rejection, ShardStatus, WireError,
-    codec::put_bytes,
+    LockWait, MAX_PIECE_BYTES, NodeVersions, Page, RangeId, Reader, Rejection, ShardStatus,
+    WireError, codec::put_bytes,
 };
 
 /// The response to a [`Request`](crate::Request).
@@ -99,6 +99,9 @@ pub enum Outcome {
     Policy(Bytes),
     /// Only answers [`Operation::Identity`](crate::Operation::Identity), in the same encoding.
     Identity(Bytes),
+    /// Only answers [`Operation::LockWaits`](crate::Operation::LockWaits). It has at most
+    /// [`MAX_LOCK_WAITS`](crate::MAX_LOCK_WAITS).
+    LockWaits(Vec<LockWait>),
     /// [`Rejection::NotPermitted`], with a sentence that names the user and the missing right. From
     /// version 21 on.
     Denied(Bytes),
@@ -254,6 +257,11 @@ impl Encode for Response {
                 out.put_u8(34);
                 put_bytes(out, reply);
             }
+            Outcome::LockWaits(waits) => {
+                out.put_u8(43);
+                out.put_u16_le(waits.len().try_into().expect("a shard reports fewer"));
+                waits.iter().for_each(|wait| wait.encode(out));
+            }
             Outcome::Identity(identity) => {
                 out.put_u8(35);
                 put_bytes(out, identity);
@@ -320,6 +328,10 @@ impl Decode for Response {
             60 => Outcome::ChangeFeed(Box::new(ChangeFeedReply::decode(reader)?)),
             34 => Outcome::Policy(reader.bytes()?),
             35 => Outcome::Identity(reader.bytes()?),
+            43 => {
+                let count = reader.u16()?;
+                Outcome::LockWaits(reader.list(count.into())?)
+            }
             36 => Outcome::Denied(reader.bytes()?),
             11 => Outcome::Versions(NodeVersions::decode(reader)?),
             7 => Outcome::Rejected(Rejection::decode(reader)?),
@@ -336,6 +348,14 @@ mod tests {
         CompactionState, LockGrant, LockToken, NodeId, PeerAddress, RangeId, Row, ShardId, Span,
         decode_exact,
     };
+
+    fn some_wait() -> LockWait {
+        let start_ts = Timestamp::from_physical_us(5);
+        let blocker = crate::Party { id: crate::Pseudonym(1), start_ts, patience: None };
+        let patience = Some(crate::Patience { label: 7, is_repeatable: true });
+        let waiter = crate::Party { patience, ..blocker };
+        LockWait { range: RangeId(2), waiter, number: 3, waited_us: 4, blocker, is_queued: true }
+    }
 
     #[test]
     fn only_a_client_of_version_20_receives_a_large_value() {
@@ -386,6 +406,7 @@ mod tests {
             Rejection::Damaged,
             Rejection::Restoring,
             Rejection::Restored,
+            Rejection::Deadlock { label: 7 },
             Rejection::NotConfigured,
         ];
         let token = LockToken { range: RangeId(3), term: 7, number: 4 };
@@ -425,6 +446,7 @@ mod tests {
             Outcome::ControlDone,
             Outcome::Policy(Bytes::from_static(b"u")),
             Outcome::Identity(Bytes::from_static(b"i")),
+            Outcome::LockWaits(vec![some_wait()]),
             Outcome::Denied(Bytes::from_static(b"d")),
             Outcome::Compaction(CompactionProgress {
                 ticket: 1,

@@ -50,6 +50,18 @@ pub struct Locking {
     pub waits: bool,
     /// If true, a read of a key may be answered with [`Basis::Speculative`]. From version 21 on.
     pub speculates: bool,
+    /// Weakens the lock of a patient owner. A shared one then protects only the existence of its
+    /// key, and an exclusive one allows a new value but no delete. So these two admit each other.
+    pub is_narrow: bool,
+    /// The number of a patient owner's request, which rises from 1 on. 0 for other owners.
+    pub number: u32,
+}
+
+impl Locking {
+    /// Returns the locks of a read that waits, and does not speculate.
+    pub const fn new(claim: LockClaim, exclusive: bool) -> Self {
+        Self { claim, exclusive, waits: true, speculates: false, is_narrow: false, number: 0 }
+    }
 }
 
 /// The consistency of a read.
@@ -131,6 +143,7 @@ const TOKEN: u8 = 2;
 const EXCLUSIVE: u8 = 1;
 const DOES_NOT_WAIT: u8 = 2;
 const SPECULATES: u8 = 4;
+const NARROW: u8 = 8;
 
 impl Encode for LockClaim {
     fn encode(&self, out: &mut BytesMut) {
@@ -192,14 +205,18 @@ impl Encode for ReadKind {
     fn encode(&self, out: &mut BytesMut) {
         match self {
             Self::Latest => out.put_u8(0),
-            Self::Locking(Locking { claim, exclusive, waits, speculates }) => {
+            Self::Locking(Locking { claim, exclusive, waits, speculates, is_narrow, number }) => {
                 out.put_u8(1);
                 claim.encode(out);
                 out.put_u8(
                     bit(*exclusive, EXCLUSIVE)
                         | bit(!waits, DOES_NOT_WAIT)
-                        | bit(*speculates, SPECULATES),
+                        | bit(*speculates, SPECULATES)
+                        | bit(*is_narrow, NARROW),
                 );
+                if claim.owner.is_patient() {
+                    out.put_u32_le(*number);
+                }
             }
             Self::LatestOfKey => out.put_u8(5),
             Self::Snapshot => out.put_u8(2),
@@ -228,7 +245,8 @@ impl Decode for ReadKind {
             1 => {
                 let claim = LockClaim::decode(reader)?;
                 let tag = reader.u8()?;
-                if tag & !(EXCLUSIVE | DOES_NOT_WAIT | SPECULATES) != 0 {
+                let is_patient = claim.owner.is_patient();
+                if tag & !(EXCLUSIVE | DOES_NOT_WAIT | SPECULATES | bit(is_patient, NARROW)) != 0 {
                     return Err(WireError::UnknownTag { what: "lock", tag });
                 }
                 let (exclusive, waits) = (tag & EXCLUSIVE != 0, tag & DOES_NOT_WAIT == 0);
@@ -237,6 +255,8 @@ impl Decode for ReadKind {
                     exclusive,
                     waits,
                     speculates: tag & SPECULATES != 0,
+                    is_narrow: tag & NARROW != 0,
+                    number: if is_patient { reader.u32()? } else { 0 },
                 }))
             }
             5 => Ok(Self::LatestOfKey),

@@ -155,6 +155,13 @@ pub enum Rejection {
     /// The request is bound to data that a restore has replaced. Not retryable.
     #[error("a restore has replaced the data")]
     Restored,
+    /// The read of a patient transaction has closed a cycle of waits, whose victim that is. It
+    /// keeps its locks. Not retryable until it has released some. From version 22 on.
+    #[error("the transaction waits for locks in a cycle")]
+    Deadlock {
+        /// The [label](crate::Patience::label) of the transaction that it has waited for, or 0.
+        label: u32,
+    },
 }
 
 impl Rejection {
@@ -202,6 +209,7 @@ impl Rejection {
             | Self::NotPermitted
             | Self::Restoring
             | Self::Restored
+            | Self::Deadlock { .. }
             | Self::InvalidChange => false,
         }
     }
@@ -239,6 +247,7 @@ impl Rejection {
             Self::NotPermitted => "not_permitted",
             Self::Restoring => "restoring",
             Self::Restored => "restored",
+            Self::Deadlock { .. } => "deadlock",
         }
     }
 
@@ -328,6 +337,10 @@ impl Encode for Rejection {
             Self::NotConfigured => out.put_u8(27),
             Self::Restoring => out.put_u8(28),
             Self::Restored => out.put_u8(31),
+            Self::Deadlock { label } => {
+                out.put_u8(32);
+                out.put_u32_le(label);
+            }
             Self::CommitSize { parts, bytes } => {
                 out.put_u8(17);
                 out.put_u32_le(parts);
@@ -369,6 +382,7 @@ impl Decode for Rejection {
             27 => Self::NotConfigured,
             28 => Self::Restoring,
             31 => Self::Restored,
+            32 => Self::Deadlock { label: reader.u32()? },
             29 => Self::OutOfResources,
             25 => Self::LockHeld,
             tag => return Err(WireError::UnknownTag { what: "rejection", tag }),

@@ -22,7 +22,8 @@ pub struct ScanRequest {
     pub end: Option<Bytes>,
     /// True to return rows in descending order of their keys, from the end of the span.
     pub backward: bool,
-    /// Maximum number of rows to return, clamped to 1..=[`MAX_PAGE_ROWS`].
+    /// Maximum number of rows to return, clamped to 1..=[`MAX_PAGE_ROWS`]. With 0, a patient
+    /// transaction locks all of the span that lies in the range, and gets no rows.
     pub max_rows: u32,
     /// If set, the page has all writes after this timestamp instead of the state, in the order of
     /// their timestamps. `backward` has no effect then.

@@ -52,7 +52,7 @@ fn requests_and_responses_keep_their_bytes() {
     let mut limited = request(expiring());
     limited.commit.deadline_ts = ts(8);
     let get = |kind| Operation::Get { range: RANGE, key: "key".into(), kind };
-    let speculative = Locking { claim: CLAIM, exclusive: false, waits: true, speculates: true };
+    let speculative = Locking { speculates: true, ..Locking::new(CLAIM, false) };
     let operations = [
         Operation::Commit { range: RANGE, request: limited.clone(), claim: None },
         Operation::CommitDistributed {

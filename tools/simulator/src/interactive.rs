@@ -125,6 +125,8 @@ pub(crate) fn no_locks(owner: TxnId) -> Locks {
         exclusive: false,
         waits: true,
         speculates: false,
+        is_narrow: false,
+        number: 0,
         unanswered,
     }
 }

@@ -86,6 +86,7 @@ const ORDER: &str = "commits are ordered";
 
 const LEASES: &str = "a lease excludes later leaders";
 const SQL_ORDER: &str = "SQL has a strictly serial order";
+const KEPT_LOCKS: &str = "a lock that a client has seen is kept";
 const TRANSACTIONS: &str = "transactions are strictly";
 
 fn protocol(parameters: &mut Parameters, fault: ProtocolFault) {
@@ -99,6 +100,11 @@ fn reaper(parameters: &mut Parameters, fault: ReaperFault) {
 
 fn sql(parameters: &mut Parameters, fault: SqlFault) {
     *parameters = Parameters::draw_sql(parameters.seed);
+    parameters.sql_fault = Planted::new(fault);
+}
+
+fn planned_sql(parameters: &mut Parameters, fault: SqlFault) {
+    *parameters = Parameters::draw_planned_sql(parameters.seed);
     parameters.sql_fault = Planted::new(fault);
 }
 
@@ -542,6 +548,15 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-ignored-change", SQL_ORDER, 20, |p| sql(p, SqlFault::IgnoredChange)),
     fault("sql-reused-snapshot", SQL_ORDER, 6, |p| sql(p, SqlFault::ReusedSnapshot)),
     fault("sql-unlocked-check", "constraints", 47, |p| sql(p, SqlFault::UnlockedCheck)),
+    fault("sql-wounded-sessions", KEPT_LOCKS, 0, |p| planned_sql(p, SqlFault::WoundedSessions)),
+    fault("sql-unseen-cycles", "every wait ends", 0, |p| planned_sql(p, SqlFault::UnseenCycles)),
+    fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 0, |p| {
+        planned_sql(p, SqlFault::DeadlockByTimeout);
+    }),
+    fault("sql-forget-patient-locks", KEPT_LOCKS, 0, |p| {
+        *p = Parameters::draw_planned_sql(p.seed);
+        plant(p, TestFault::ForgetPatientLocks);
+    }),
     fault("sql-unbound-session", "after a restore", 4, |p| sql(p, SqlFault::UnboundSession)),
     fault("sql-lock-never-expires", "SQL works again", 4, |p| {
         *p = Parameters::draw_sql(p.seed);

@@ -72,6 +72,8 @@ pub fn request_kind(operation: &Operation) -> &'static str {
         Operation::Discard { .. } => "discard",
         Operation::Rollback { .. } => "rollback",
         Operation::KeepLocks { .. } => "keep_locks",
+        Operation::ChangeLocks { .. } => "change_locks",
+        Operation::LockWaits => "lock_waits",
         Operation::KeepVersions { .. } | Operation::Protect(_) => "keep_versions",
         Operation::FindOutcome { .. } => "find_outcome",
         Operation::RangeMap | Operation::MapPart(_) => "range_map",

@@ -92,7 +92,9 @@ impl Rights {
                 require(self.read.is_all(), || Denial::ReadSpan(ALL_KEYS))
             }
             // A transaction must be able to release its locks after it has lost its rights.
-            Operation::Rollback { .. } => Ok(()),
+            Operation::Rollback { .. } | Operation::ChangeLocks { .. } => Ok(()),
+            // Its answer has neither keys nor the ids of transactions.
+            Operation::LockWaits => self.check_any_key(),
             // The node removes the keys from the answers that the user may not see.
             Operation::RangeMap | Operation::MapPart(_) | Operation::Status => Ok(()),
             Operation::Versions | Operation::Identity => Ok(()),

@@ -5,6 +5,7 @@ pub(crate) mod cluster_status;
 pub(crate) mod compaction;
 mod goals;
 pub(crate) mod internal;
+mod lock_waits;
 mod range_changes;
 pub(crate) mod restore;
 #[cfg(feature = "remote")]

@@ -143,7 +143,7 @@ impl Rejection {
             wire::Rejection::InvalidChange => Self::InvalidChange,
             wire::Rejection::NotNow => Self::NotNow,
             wire::Rejection::ClockUncertain => Self::ClockUncertain,
-            wire::Rejection::Aborted => Self::Aborted,
+            wire::Rejection::Aborted | wire::Rejection::Deadlock { .. } => Self::Aborted,
             wire::Rejection::Locked | wire::Rejection::Installing => Self::Locked,
             wire::Rejection::LockHeld => Self::LockHeld,
             wire::Rejection::Collected => Self::Collected,

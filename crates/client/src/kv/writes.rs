@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::{TryFutureExt, future::Either};
-use palisade_router::{Call, StoredRows, add_deadlines};
+use palisade_router::{Call, Locks, StoredRows, add_deadlines};
 use palisade_wire::{self as wire, BytesLike, Expiry, KeySpan, Outcome};
 
 use crate::{
@@ -251,7 +251,8 @@ impl Client {
             // Otherwise the router would, while other calls wait.
             commit.sort_writes();
         }
-        let (call, deadline) = (Call::Commit { commit, locks: None, protocol }, self.deadline());
+        let locks = self.gives_way.then(|| Locks::new(self.yielding_owner(), None));
+        let (call, deadline) = (Call::Commit { commit, locks, protocol }, self.deadline());
         let sent = match kept {
             [] => self.call_until(call, deadline).await,
             _ => Err(ClientError::ReadFirst),

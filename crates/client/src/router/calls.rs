@@ -168,7 +168,8 @@ impl Locks {
     fn internal(self) -> routing::Locks {
         let Self { owner, start_ts, tokens, exclusive, waits, unanswered } = self;
         let unanswered = unanswered.into_iter().map(ScanSpan::internal).collect();
-        routing::Locks { owner, start_ts, tokens, exclusive, waits, speculates: false, unanswered }
+        let new = routing::Locks::new(owner, start_ts);
+        routing::Locks { tokens, exclusive, waits, unanswered, ..new }
     }
 }
 

@@ -43,6 +43,11 @@ impl OpenTransactions {
         state.open.entry(owner).or_insert(new).tokens.push(grant.token);
     }
 
+    /// Replaces the tokens of a transaction, which has got new ones for the same locks.
+    pub(crate) fn replace(&self, owner: TxnId, tokens: &[LockToken]) {
+        self.state.lock().open.entry(owner).and_modify(|open| open.tokens = tokens.into());
+    }
+
     /// Returns a start at or after `now_ts` that makes a transaction the youngest of this client.
     pub(crate) fn next_start_ts(&self, now_ts: Timestamp) -> Timestamp {
         let mut state = self.state.lock();

@@ -74,6 +74,11 @@ impl Transaction {
             commit.deadline_ts = deadline_ts;
             return Ok(());
         }
+        self.lock_leased().await
+    }
+
+    /// Locks the keys that were read under leases, and checks that they have not changed.
+    pub(super) async fn lock_leased(&mut self) -> Result<(), ClientError> {
         for (key, value) in mem::take(&mut self.leased) {
             // Boxed, so that the futures of all commits stay small.
             if Box::pin(self.read_locked(key, false)).await?.1 != value {

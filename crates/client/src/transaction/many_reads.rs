@@ -17,7 +17,7 @@ use super::Transaction;
 use crate::{ClientError, Snapshot, error::unexpected};
 
 /// Limit on the pending reads of one call.
-const MAX_WAVE_READS: usize = 1024;
+pub(super) const MAX_WAVE_READS: usize = 1024;
 
 /// A key, and true if its lock is exclusive.
 pub(super) type Read<'a> = (&'a Bytes, bool);
@@ -148,6 +148,7 @@ impl Transaction {
         snapshot: &Snapshot,
         keys: &[Bytes],
     ) -> Result<Values, ClientError> {
+        self.has_unlocked_reads = true;
         let needed = keys.iter().filter(|key| self.writes.needs_stored(key));
         let mut stored = snapshot.get_many(needed).await?.into_iter();
         let resolve = |key: &Bytes| {
@@ -174,7 +175,7 @@ impl Transaction {
     }
 
     /// Returns the values of `reads`, and caches those of `to_cache`.
-    async fn read_and_cache(
+    pub(super) async fn read_and_cache(
         &mut self,
         reads: &[Read<'_>],
         to_cache: &[Read<'_>],
@@ -247,6 +248,7 @@ impl Transaction {
         may_speculate: bool,
         deadline: Instant,
     ) -> Vec<Answer> {
+        debug_assert!(!self.is_patient(), "a patient transaction logs its reads");
         if let Err(error) = self.admit() {
             return vec![Err(error); reads.len()];
         }

@@ -5,6 +5,7 @@ mod batches;
 mod expiries;
 mod leased_reads;
 mod many_reads;
+pub(crate) mod patient;
 pub(crate) mod priority;
 pub(crate) mod savepoints;
 pub(crate) mod scan;
@@ -25,14 +26,15 @@ use palisade_router::{
     Call, Chunking, DEFAULT_TIMEOUT_US, Locks, ReadMode, ScanSpan, StoredRows, add_deadlines,
 };
 use palisade_wire::{
-    self as wire, Basis, BytesLike, KeySpan, LockGrant, MAX_LIFETIME_US, Outcome, Span,
-    check_bounds, check_key, check_value, without_system_keys,
+    self as wire, Basis, BytesLike, Commit, KeySpan, LockGrant, LockToken, MAX_LIFETIME_US,
+    Outcome, Span, check_bounds, check_key, check_value, without_system_keys,
 };
 
 use crate::{
     Client, ClientError, Expected, Rejection, error::unexpected, results::Committed,
     transport::StartedCall,
 };
+use patient::Patient;
 use write_buffer::{NOT_INTEGER, WriteBuffer};
 
 /// The reason of a deadline that has passed between two calls.
@@ -75,6 +77,9 @@ pub struct Transaction {
     speculation: Speculation,
     /// True once it has set an expiry, even if that was reverted.
     has_expiries: bool,
+    /// True once it has read a snapshot, which does not show that its locks are held.
+    has_unlocked_reads: bool,
+    patient: Option<Box<Patient>>,
     /// True once a call has found that the locks are lost.
     is_aborted: bool,
     /// The last error of a call other than `Aborted`. `commit` returns it, because the body may
@@ -104,21 +109,12 @@ enum Wait {
 
 impl Transaction {
     fn new(client: Client, deadline: Instant, start_ts: Option<Timestamp>) -> Self {
-        let owner = client.next_owner();
-        let (tokens, unanswered) = (Vec::new(), Vec::new());
+        let locks = Locks::new(client.next_owner(), start_ts);
         Self {
             timeout: client.timeout,
             client,
             deadline,
-            locks: Locks {
-                owner,
-                start_ts,
-                tokens,
-                exclusive: false,
-                waits: true,
-                speculates: false,
-                unanswered,
-            },
+            locks,
             reading: None,
             writes: WriteBuffer::default(),
             read_for_update: BTreeSet::new(),
@@ -128,6 +124,8 @@ impl Transaction {
             speculated: BTreeMap::new(),
             speculation: Speculation::Off,
             has_expiries: false,
+            has_unlocked_reads: false,
+            patient: None,
             is_aborted: false,
             failed: None,
         }
@@ -445,8 +443,12 @@ impl Transaction {
         if let Some(stored) = self.cached_value(key, exclusive).cloned() {
             return self.writes.resolve(key, stored);
         }
-        let result = self.start_get(key, exclusive, self.wait_for_value(exclusive)).await;
-        let (_, stored) = self.end_get(result, exclusive.then(|| key.clone()))?;
+        let (_, stored) = if self.is_patient() {
+            Box::pin(self.read_key_patiently(key.clone(), exclusive)).await?
+        } else {
+            let result = self.start_get(key, exclusive, self.wait_for_value(exclusive)).await;
+            self.end_get(result, exclusive.then(|| key.clone()))?
+        };
         self.cached.insert(key.clone(), stored.clone());
         self.writes.resolve(key, stored)
     }
@@ -488,6 +490,9 @@ impl Transaction {
     async fn read(&mut self, key: Bytes, exclusive: bool) -> Result<Option<Bytes>, ClientError> {
         check_key(&key).map_err(ClientError::rejected)?;
         if self.writes.get(&key).is_none() {
+            if self.is_patient() {
+                return Ok(Box::pin(self.read_key_patiently(key, exclusive)).await?.1);
+            }
             let result = self.start_get(&key, exclusive, self.wait_for_value(exclusive)).await;
             return self.end_get(result, exclusive.then_some(key)).map(|(_, stored)| stored);
         }
@@ -512,6 +517,9 @@ impl Transaction {
         exclusive: bool,
     ) -> Result<(Timestamp, Option<Bytes>), ClientError> {
         check_key(&key).map_err(ClientError::rejected)?;
+        if self.is_patient() {
+            return Box::pin(self.read_key_patiently(key, exclusive)).await;
+        }
         let result = self.start_get(&key, exclusive, Wait::LocksAndWrites).await;
         self.end_get(result, exclusive.then_some(key))
     }
@@ -553,6 +561,7 @@ impl Transaction {
 
     /// Returns the locks to request for a read of the first keys of a span.
     pub(crate) fn locks(&mut self, span: ScanSpan, exclusive: bool) -> Locks {
+        debug_assert!(!self.is_patient(), "a patient transaction logs its reads");
         // The future of the read before may have been dropped.
         self.locks.unanswered.extend(self.reading.replace(span));
         Locks { exclusive, tokens: self.locks.tokens.clone(), unanswered: Vec::new(), ..self.locks }
@@ -634,24 +643,22 @@ impl Transaction {
 
     /// Checks that what was read in several ranges held at one time, because the transaction still
     /// has all of its locks. An error that the body derives from it is then a fact. In one range,
-    /// each read checks that, unless it is leased or speculative.
+    /// each read checks that, unless it is leased, speculative or in a snapshot.
     ///
     /// # Errors
     ///
     /// As for a commit. With any result, the transaction must not be used again.
     #[doc(hidden)]
     pub async fn confirm_reads(&mut self) -> Result<(), ClientError> {
-        if self.locks.tokens.len() <= 1 && self.leased.is_empty() && self.speculated.is_empty() {
+        let has_checked_reads =
+            self.leased.is_empty() && self.speculated.is_empty() && !self.has_unlocked_reads;
+        if self.locks.tokens.len() <= 1 && has_checked_reads {
             return Ok(());
         }
-        self.confirm_locks().await
-    }
-
-    /// Does the same after reads in a snapshot, which do not show that the locks of even one range
-    /// are held. For SQL; no part of the public API.
-    #[doc(hidden)]
-    pub async fn confirm_locks(&mut self) -> Result<(), ClientError> {
         (self.failed, self.writes) = (None, WriteBuffer::default());
+        if self.is_patient() {
+            return Box::pin(self.commit_patiently()).await;
+        }
         self.commit_writes().await.map(drop)
     }
 
@@ -688,12 +695,7 @@ impl Transaction {
         deadline: Instant,
     ) -> Result<Option<Committed>, ClientError> {
         let mut commit = writes.into_commit()?;
-        if !commit.is_empty() {
-            commit.check_transaction().map_err(ClientError::rejected)?;
-        }
-        if self.client.needs_deadlines(&commit) {
-            add_deadlines(&mut commit, stored_rows);
-        }
+        self.complete_commit(&mut commit, stored_rows)?;
         if !self.speculated.is_empty() {
             self.secure_speculated(&mut commit).await?;
         }
@@ -704,6 +706,40 @@ impl Transaction {
         if commit.is_empty() && self.locks.tokens.is_empty() {
             return Ok(None);
         }
+        let (call, tokens) = self.commit_call(commit);
+        let result = self.start_call(call, deadline).await;
+        match self.end_call(result).and_then(|outcome| Committed::of(&outcome)) {
+            Ok(committed) => Ok(Some(committed)),
+            Err(error) => {
+                if !error.is_outcome_unknown() {
+                    // Some ranges may still hold their locks.
+                    self.locks.tokens = tokens;
+                }
+                let has_misread = self.is_failed_speculation(&error);
+                Err(if has_misread { self.abort_speculation() } else { error })
+            }
+        }
+    }
+
+    /// Checks the size of a commit, and adds the deadlines of its rows.
+    #[inline(always)]
+    fn complete_commit(
+        &self,
+        commit: &mut Commit,
+        stored_rows: StoredRows,
+    ) -> Result<(), ClientError> {
+        if !commit.is_empty() {
+            commit.check_transaction().map_err(ClientError::rejected)?;
+        }
+        if self.client.needs_deadlines(commit) {
+            add_deadlines(commit, stored_rows);
+        }
+        Ok(())
+    }
+
+    /// Returns the call of a commit, and the tokens that it takes from the transaction.
+    #[inline(always)]
+    fn commit_call(&mut self, commit: Commit) -> (Call, Vec<LockToken>) {
         if self.client.timeout == Duration::from_micros(DEFAULT_TIMEOUT_US)
             && Chunking::default().is_large(&commit)
         {
@@ -719,20 +755,8 @@ impl Transaction {
             && writes.all(|write| self.read_for_update.contains(&write.key));
         let locks = Locks { tokens, exclusive, ..self.locks.clone() };
         let protocol = self.client.commit_protocol;
-        let locks_of_call = Some(locks.clone()).filter(Locks::is_any);
-        let call = Call::Commit { commit, locks: locks_of_call, protocol };
-        let result = self.start_call(call, deadline).await;
-        match self.end_call(result).and_then(|outcome| Committed::of(&outcome)) {
-            Ok(committed) => Ok(Some(committed)),
-            Err(error) => {
-                if !error.is_outcome_unknown() {
-                    // Some ranges may still hold their locks.
-                    self.locks.tokens = locks.tokens;
-                }
-                let has_misread = self.is_failed_speculation(&error);
-                Err(if has_misread { self.abort_speculation() } else { error })
-            }
-        }
+        let locks_of_call = Some(locks.clone()).filter(|it| it.is_any() || it.owner.is_patient());
+        (Call::Commit { commit, locks: locks_of_call, protocol }, locks.tokens)
     }
 }
 
@@ -741,6 +765,7 @@ impl Drop for Transaction {
     fn drop(&mut self) {
         self.client.state.transactions.end(self.locks.owner);
         self.locks.unanswered.extend(self.reading.take());
+        self.include_former_tokens();
         // If they are lost in one range, others still hold theirs. An older transaction may even
         // have taken them before this one had the token.
         if self.locks.is_any() || !self.locks.unanswered.is_empty() {

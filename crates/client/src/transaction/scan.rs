@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use palisade_router::{Call, ReadMode, ScanSpan};
-use palisade_wire::{self as wire, MAX_COMMIT_PARTS, MAX_PAGE_ROWS, Outcome, Row, Span};
+use palisade_wire::{self as wire, MAX_COMMIT_PARTS, MAX_PAGE_ROWS, Outcome, Row, Span, Strength};
 
 use crate::{
     ClientError, KeySpan, Prefix, Rejection, Snapshot, Transaction, error::unexpected,
@@ -95,7 +95,7 @@ pub struct TransactionScan<'a> {
     left: Option<ScanSpan>,
     /// The number of rows that are still to be returned, at most.
     max_rows: usize,
-    exclusive: bool,
+    strength: Strength,
     locking: Locking,
     /// The source of the stored rows, if they are not the latest ones.
     snapshot: Option<&'a Snapshot>,
@@ -115,13 +115,13 @@ enum Locking {
 impl<'a> TransactionScan<'a> {
     fn new(transaction: &'a mut Transaction, span: ScanSpan) -> Self {
         let (checked, system_rows, left) = (span.check(), SystemRows::of(&span), Some(span));
-        let (max_rows, exclusive, locking) = (usize::MAX, false, Locking::Wait);
+        let (max_rows, strength, locking) = (usize::MAX, Strength::Shared, Locking::Wait);
         Self {
             transaction,
             checked,
             left,
             max_rows,
-            exclusive,
+            strength,
             locking,
             snapshot: None,
             system_rows,
@@ -193,8 +193,15 @@ impl<'a> TransactionScan<'a> {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
-    pub fn for_update(mut self) -> Self {
-        self.exclusive = true;
+    pub fn for_update(self) -> Self {
+        self.with_strength(Strength::Exclusive)
+    }
+
+    /// Chooses among the locks of a patient transaction. For SQL; no part of the public API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_strength(mut self, strength: Strength) -> Self {
+        self.strength = strength.max(Strength::Shared);
         self
     }
 
@@ -234,6 +241,7 @@ impl<'a> TransactionScan<'a> {
     #[doc(hidden)]
     #[must_use]
     pub fn in_snapshot(mut self, snapshot: &'a Snapshot) -> Self {
+        self.transaction.has_unlocked_reads = true;
         self.snapshot = Some(snapshot);
         self
     }
@@ -332,11 +340,14 @@ impl<'a> TransactionScan<'a> {
         let outcome = if let Some(snapshot) = self.snapshot {
             // Boxed, so that the futures of all scans stay small.
             Box::pin(snapshot.page(&span, |span, mode| Call::Scan { span, mode })).await?
+        } else if self.locking == Locking::Wait && self.transaction.is_patient() {
+            let page = ScanSpan { max_rows: span.max_rows.max(1), ..span };
+            Box::pin(self.transaction.read_patiently(page.into(), self.strength)).await?
         } else {
             let mode = if matches!(self.locking, Locking::SkipLocked | Locking::Unlocked) {
                 ReadMode::Latest
             } else {
-                ReadMode::Locked(self.transaction.locks(span.clone(), self.exclusive))
+                ReadMode::Locked(self.transaction.locks(span.clone(), self.strength.is_exclusive()))
             };
             self.transaction.call(Call::Scan { span, mode }).await?
         };

@@ -334,28 +334,43 @@ impl WriteBuffer {
         }
     }
 
+    /// Like [`WriteBuffer::into_commit`], for a transaction that may commit again.
+    pub(super) fn to_commit(&self) -> Result<Commit, ClientError> {
+        let rows = self.rows.iter().map(|(key, row)| (key.clone(), row.clone()));
+        commit_of(self.deleted_spans.iter().cloned(), rows, self.size)
+    }
+
     /// Returns the commit, with its writes sorted by key. Only computed writes repeat a key.
     pub(super) fn into_commit(self) -> Result<Commit, ClientError> {
-        let mut commit = Commit::new();
-        self.deleted_spans.into_iter().for_each(|span| commit.add_deleted_span(span));
-        commit.writes.reserve_exact(self.size.writes);
-        for (key, row) in self.rows {
-            match row {
-                Buffered::Known(value) => {
-                    let value = value.map_or(NewValue::Deleted, NewValue::Bytes);
-                    commit.writes.push(Write { key, value });
-                }
-                Buffered::Computed(changes) => {
-                    let values = changes.into_iter().map(NewValue::Computed);
-                    commit.writes.extend(values.map(|value| Write { key: key.clone(), value }));
-                }
-                Buffered::NotInteger => return Err(NOT_INTEGER),
-            }
-        }
-        debug_assert_eq!(commit.parts(), self.size.writes + self.size.spans);
-        debug_assert_eq!(commit.bytes(), self.size.bytes);
-        Ok(commit)
+        commit_of(self.deleted_spans.into_iter(), self.rows.into_iter(), self.size)
     }
+}
+
+#[inline]
+fn commit_of(
+    deleted_spans: impl Iterator<Item = Span>,
+    rows: impl Iterator<Item = (Bytes, Buffered)>,
+    size: Size,
+) -> Result<Commit, ClientError> {
+    let mut commit = Commit::new();
+    deleted_spans.for_each(|span| commit.add_deleted_span(span));
+    commit.writes.reserve_exact(size.writes);
+    for (key, row) in rows {
+        match row {
+            Buffered::Known(value) => {
+                let value = value.map_or(NewValue::Deleted, NewValue::Bytes);
+                commit.writes.push(Write { key, value });
+            }
+            Buffered::Computed(changes) => {
+                let values = changes.into_iter().map(NewValue::Computed);
+                commit.writes.extend(values.map(|value| Write { key: key.clone(), value }));
+            }
+            Buffered::NotInteger => return Err(NOT_INTEGER),
+        }
+    }
+    debug_assert_eq!(commit.parts(), size.writes + size.spans);
+    debug_assert_eq!(commit.bytes(), size.bytes);
+    Ok(commit)
 }
 
 /// Returns one change with the effect of two, if there is one.

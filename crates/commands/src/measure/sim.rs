@@ -222,15 +222,17 @@ impl Total {
         if !arguments.sql {
             return Ok(json);
         }
-        let SqlCounts { statements, replays, unknown_outcomes, schema_changes, audits, restores } =
-            self.sql;
+        let SqlCounts { statements, replays, deadlocks, unknown_outcomes, .. } = self.sql;
+        let SqlCounts { schema_changes, audits, restores, .. } = self.sql;
         arguments.output.step(format_args!(
-            "{statements} statements, {replays} replays, {unknown_outcomes} unknown outcomes, \
-             {schema_changes} schema changes, {audits} audits, {restores} restores"
+            "{statements} statements, {replays} replays, {deadlocks} deadlocks, \
+             {unknown_outcomes} unknown outcomes, {schema_changes} schema changes, \
+             {audits} audits, {restores} restores"
         ))?;
         json["sql"] = json!({
             "statements": statements,
             "replays": replays,
+            "deadlocks": deadlocks,
             "unknown_outcomes": unknown_outcomes,
             "schema_changes": schema_changes,
             "audits": audits,

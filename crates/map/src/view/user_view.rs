@@ -83,6 +83,7 @@ impl UserView {
                 return None;
             }
             Outcome::Committed { .. }
+            | Outcome::LockWaits(_)
             | Outcome::PartsFailed { .. }
             | Outcome::ConditionFailed { .. }
             | Outcome::Value { .. }

@@ -6,7 +6,9 @@ use std::{
 };
 
 use palisade::{Client, DatabaseBuilder};
+use palisade_base::Planted;
 use palisade_postgres::Listener;
+use palisade_sql::Fault;
 
 use crate::support::{Wire, listener_of, server, server_of, strings};
 
@@ -15,7 +17,8 @@ fn statement_ends_once_its_client_has_left() {
     let port = server();
     let mut other = Wire::connect(port, "postgres");
     other.ask("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
-    other.ask("SELECT pg_advisory_lock(2)");
+    let mut holder = Wire::connect(port, "postgres");
+    holder.ask("SELECT pg_advisory_lock(2)");
     for endless in [
         "SELECT count(*) FROM generate_series(1, 1e18::int8)",
         "SELECT pg_sleep(1e6)",
@@ -62,8 +65,12 @@ fn timeouts_of_a_transaction_and_of_an_idle_session_end_it_and_free_its_locks() 
 }
 
 fn listener() -> (Client, u16, Listener) {
+    listener_with(Planted::default())
+}
+
+fn listener_with(planted: Planted<Fault>) -> (Client, u16, Listener) {
     let client = DatabaseBuilder::new().open_memory().unwrap();
-    let (port, listener) = listener_of(&client, Default::default());
+    let (port, listener) = listener_of(&client, planted);
     Wire::connect(port, "postgres").ask("CREATE TABLE t (id int PRIMARY KEY)");
     (client, port, listener)
 }
@@ -112,11 +119,12 @@ fn shutdown_ends_each_kind_of_wait_and_frees_the_locks() {
 
 #[test]
 fn shutdown_reports_a_commit_that_it_cannot_await_as_unknown() {
-    let (client, port, listener) = listener();
+    // Before cluster version 22, an insert waits for a lock within its commit.
+    let (client, port, listener) = listener_with(Planted::new(Fault::WoundedSessions));
     let mut blocker = Wire::connect(server_of(&client, Default::default()), "postgres");
     let mut writer = Wire::connect(port, "postgres");
     blocker.ask("BEGIN; INSERT INTO t VALUES (1)");
-    // This insert waits within its commit, and its advisory lock shows that it has begun.
+    // Its advisory lock shows that it has begun.
     writer.begin("INSERT INTO t SELECT 1 FROM pg_advisory_lock(1)");
     while blocker.ask("SELECT pg_try_advisory_lock(1) AND pg_advisory_unlock(1)") == "t" {}
     let shutdown = shut_down(listener);

@@ -18,14 +18,17 @@ use crate::support::{Wire, intercepted, server, server_of, server_with};
 
 const SCRIPTS: &str = include_str!("scripts.txt");
 const READ_COMMITTED_SCRIPTS: &str = include_str!("read_committed.txt");
+const LOCK_SCRIPTS: &str = include_str!("locks.txt");
 
 /// Runs lines such as `a: SELECT 1 => 1` on connections `a`, `b` and `c`. A line that ends in `&`
 /// waits for a lock, and `a: => 1` takes its answer. One that ends in `...` is repeated until it
-/// has its answer. Returns the first line with another answer.
+/// has its answer, and one that ends in `* 9` nine times. Returns the first line with another answer.
 fn run(port: u16, script: &str) -> Option<String> {
     let mut first = Wire::fresh(port, "script");
     first.ask("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 10), (2, 20)");
-    if READ_COMMITTED_SCRIPTS.split("\n\n").any(|known| known == script) {
+    if READ_COMMITTED_SCRIPTS.split("\n\n").any(|known| known == script)
+        || script.contains("\n# read committed\n")
+    {
         first.ask("ALTER DATABASE script SET default_transaction_isolation = 'READ COMMITTED'");
     }
     let mut wires = [(); 3].map(|()| Wire::connect(port, "script"));
@@ -35,6 +38,10 @@ fn run(port: u16, script: &str) -> Option<String> {
         let (query, expected) = line[2..].split_once("=>").unwrap_or((&line[2..], ""));
         if let Some(awaited) = expected.strip_suffix("...") {
             while wire.ask(query) != awaited.trim() {}
+            continue;
+        }
+        if let Some((each, times)) = expected.split_once(" * ") {
+            (0..times.parse().unwrap()).for_each(|_| assert_eq!(wire.ask(query), each.trim()));
             continue;
         }
         if !query.trim().is_empty() {
@@ -59,15 +66,37 @@ fn run(port: u16, script: &str) -> Option<String> {
     None
 }
 
+fn scripts_of(file: &str) -> impl Iterator<Item = &str> {
+    file.split("\n\n").skip(1)
+}
+
 fn scripts() -> impl Iterator<Item = &'static str> {
-    [SCRIPTS, READ_COMMITTED_SCRIPTS].into_iter().flat_map(|all| all.split("\n\n").skip(1))
+    [SCRIPTS, READ_COMMITTED_SCRIPTS].into_iter().flat_map(scripts_of)
+}
+
+fn assert_answers<'a>(port: u16, scripts: impl Iterator<Item = &'a str>) {
+    let failed = scripts.filter_map(|script| {
+        // Shows which script hangs.
+        let title = script.lines().next().inspect(|title| println!("{title}"));
+        Some((title, run(port, script)?))
+    });
+    assert_eq!(Vec::from_iter(failed), []);
 }
 
 #[test]
 fn scripts_have_their_answers() {
-    let port = server();
-    let failed = scripts().filter_map(|script| Some((script.lines().next(), run(port, script)?)));
-    assert_eq!(Vec::from_iter(failed), []);
+    assert_answers(server(), scripts().filter(|script| !script.contains("\n# wound-wait\n")));
+}
+
+/// A cluster has these locks until it is finalized.
+#[test]
+fn scripts_have_their_answers_with_wound_wait() {
+    assert_answers(server_with(Planted::new(Fault::WoundedSessions)).0, scripts());
+}
+
+#[test]
+fn locks_queue_and_only_cycles_end_a_wait() {
+    assert_answers(server(), scripts_of(LOCK_SCRIPTS));
 }
 
 #[test]

@@ -43,6 +43,13 @@ impl Raft {
         self.begin_transfer(to, cx, effects)
     }
 
+    /// Returns the voter to which this leader is transferring its leadership.
+    #[inline]
+    pub fn transfer_target(&self) -> Option<PeerAddress> {
+        let RoleState::Leader(leader) = &self.role else { return None };
+        leader.transfer.as_ref().map(|transfer| transfer.to)
+    }
+
     fn begin_transfer(
         &mut self,
         to: PeerAddress,

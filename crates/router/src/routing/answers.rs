@@ -72,8 +72,24 @@ impl Router {
             Rejection::InvalidChange if matches!(pending.call, Call::ConfirmTopology) => {
                 self.fetch_confirmed(from, request_id);
             }
+            // Its caller waits for the locks in reads, which it can cancel.
+            Rejection::Locked
+                if pending.call.is_patient() && pending.call.is_change() && !may_have_run =>
+            {
+                self.finish(request_id, Err(RouterError::Aborted));
+            }
+            // A long wait is no error for a patient read. The range keeps its place in the queue.
+            Rejection::Locked
+                if pending.call.is_patient()
+                    && pending.call.locks().is_some()
+                    && pending.was_blocked(self.now_us) =>
+            {
+                pending.deadline_us = self.now_us.saturating_add(pending.timeout_us);
+                self.dispatch_again(request_id);
+            }
             Rejection::Aborted | Rejection::Locked
                 if (rejection == Rejection::Aborted || !may_have_run)
+                    && !pending.call.is_patient()
                     && pending.has_blocked_conditions(self.now_us) =>
             {
                 // The caller reads them in their order, so a false one needs no later lock.

@@ -29,6 +29,7 @@ mod awaiting;
 mod change_waits;
 mod cut;
 mod fault;
+mod heirs;
 mod known_version;
 mod links;
 mod pending;
@@ -418,6 +419,7 @@ impl Router {
         }
         let named = match call {
             Call::Rollback(locks) => return self.roll_back(&locks, new),
+            Call::Withdraw(locks, numbers) => return self.withdraw(&locks, &numbers, new),
             Call::WideScan { span, mode } => return self.scan_wide(span, mode, new),
             Call::AwaitChanges { span, max_hold_us } => {
                 return self.await_changes(span, max_hold_us, new);
@@ -476,6 +478,9 @@ impl Router {
             // Tries are counted for each range: a child begins with short pauses.
             pending.tries = 0;
             pending.collected_at.clear();
+            if let Some(range) = range.filter(|_| pending.call.is_patient()) {
+                self.routes.heirs.remember(range, &self.routes.topology.ranges);
+            }
         }
         if let Some(commit) = &mut pending.commit {
             // What is left of the time limit: the call may have begun long ago.

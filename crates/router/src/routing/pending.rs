@@ -10,7 +10,7 @@
 //! - With fewer than [`MANY`] requests, none has a deadline below the bound.
 //! - A request that waits for a retry is in flight at no shard.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use bytes::Bytes;
 use hashbrown::{HashMap, hash_map::Entry};
@@ -136,13 +136,24 @@ impl Pending {
         }
     }
 
+    /// Returns true if its last try has taken long.
+    pub(super) fn was_blocked(&self, now_us: u64) -> bool {
+        self.sent_us + BLOCKED_US <= now_us
+    }
+
+    /// Returns the same time limit for a further request that no caller waits for.
+    pub(super) fn own_call(&self) -> NewCall {
+        let Self { deadline_us, timeout_us, is_restore, bound_ts, .. } = *self;
+        NewCall { id: None, deadline_us, timeout_us, is_restore, bound_ts }
+    }
+
     /// Returns true for a conditional commit over several ranges whose last try has taken long.
     pub(super) fn has_blocked_conditions(&self, now_us: u64) -> bool {
         let (Call::Commit { commit, .. }, Some(named)) = (&self.call, &self.commit) else {
             return false;
         };
         let mut parts = named.cut.participants.iter().map(|(_, part)| part).chain([commit]);
-        self.sent_us + BLOCKED_US <= now_us
+        self.was_blocked(now_us)
             && !named.cut.participants.is_empty()
             && parts.any(|part| !part.conditions.is_empty())
     }
@@ -197,7 +208,8 @@ impl Pending {
                 let claim = locks.as_ref().map(|locks| locks.claim_in(range));
                 if participants.is_empty() && !request.commit.is_staged() {
                     // Without a token it has read nothing.
-                    let claim = claim.filter(|claim| claim.token.is_some());
+                    let claim =
+                        claim.filter(|claim| claim.token.is_some() || claim.owner.is_patient());
                     return Operation::Commit { range, request, claim };
                 }
                 // Without locks, the commit holds those that it needs under its own name.
@@ -228,7 +240,14 @@ impl Pending {
             Call::KeepLocks { claim, range } => {
                 Operation::KeepLocks { range: *range, claim: *claim }
             }
-            Call::Rollback(_) | Call::WideScan { .. } | Call::AwaitChanges { .. } => {
+            Call::ChangeLocks { owner, change, .. } => {
+                Operation::ChangeLocks { range, owner: *owner, change: change.clone() }
+            }
+            Call::LockWaits(_) => Operation::LockWaits,
+            Call::Rollback(_)
+            | Call::Withdraw(..)
+            | Call::WideScan { .. }
+            | Call::AwaitChanges { .. } => {
                 unreachable!("it is sent as several calls")
             }
             Call::Topology | Call::FetchTopology => Operation::RangeMap,
@@ -337,9 +356,12 @@ impl Requests {
         Some(pending)
     }
 
-    /// Returns a read that takes locks for a transaction.
-    pub(super) fn locking_for(&self, owner: TxnId) -> Option<u64> {
-        self.locking.get(&owner)?.first().copied()
+    /// Returns the reads that take locks for a transaction, and have one of some numbers.
+    pub(super) fn locking_for(&self, owner: TxnId, numbers: &Range<u32>) -> SmallVec<[u64; 2]> {
+        let has_number = |request_id: &u64| {
+            self.pending[request_id].call.locks().is_some_and(|it| numbers.contains(&it.number))
+        };
+        self.locking.get(&owner).into_iter().flatten().copied().filter(has_number).collect()
     }
 
     /// Makes a request wait until `retry_us` for its next try.

@@ -6,7 +6,7 @@
 //! | a read or a new commit with a token of that range | aborts: the locks have ended |
 //! | a commit that may have run | asks a child for the outcome |
 //! | a commit that has not run | is renamed and cut again, or aborts if it has locks |
-//! | a release or a renewal of locks | succeeds |
+//! | a release or a renewal of locks | succeeds. That of a patient owner also goes to the heirs |
 //! | a chunk of a large commit | ends, and its keys are staged again in the children |
 //! | a restore mark, a step of a change feed, a transfer | fails, and its caller chooses again |
 //!
@@ -21,12 +21,7 @@
 use bytes::Bytes;
 use palisade_wire::{Commit, Outcome, RangeId, Rejection};
 
-use super::{
-    Router,
-    fault::RouterFault,
-    pending::{NewCall, Pending},
-    routes::Routes,
-};
+use super::{Router, fault::RouterFault, pending::Pending, routes::Routes};
 use crate::{
     RouterError,
     calls::{Call, ReadMode},
@@ -41,6 +36,8 @@ enum Next {
     Rename,
     /// Aborts its transaction.
     Abort,
+    /// Sends it to the ranges that have the keys of this retired one.
+    PassOn(RangeId),
     /// Ends its call.
     End(Result<Outcome, RouterError>),
 }
@@ -57,8 +54,19 @@ impl Router {
                 }
             }
             Next::Abort => self.abort(request_id),
+            Next::PassOn(retired) => self.pass_to_heirs(request_id, retired),
             Next::End(result) => self.finish(request_id, result),
         }
+    }
+
+    /// Ends a call about the locks of a patient transaction, and repeats it in the heirs of its range.
+    fn pass_to_heirs(&mut self, request_id: u64, retired: RangeId) {
+        let Some(pending) = self.requests.get_mut(request_id) else { return };
+        let (call, new) = (pending.call.clone(), pending.own_call());
+        for heir in self.routes.heirs.of(retired, &self.routes.topology.ranges) {
+            self.begin(call.for_heir(heir).expect("it is about locks"), None, new);
+        }
+        self.finish(request_id, Ok(Outcome::Kept));
     }
 
     /// Forgets the ranges that the map has retired, and sends their waiting requests at once.
@@ -88,19 +96,16 @@ impl Router {
         }
     }
 
-    /// Aborts the transaction of a request. Its rollback covers only the locks that it knows of.
+    /// Aborts the transaction of a request. Its rollback covers only the locks that it knows of. A
+    /// patient one keeps its locks, and reads their keys again.
     fn abort(&mut self, request_id: u64) {
         if let Some(pending) = self.requests.get_mut(request_id)
-            && let Call::Get { mode, .. } | Call::Scan { mode, .. } = &pending.call
-            && let (ReadMode::Locked(locks), Some(range)) = (mode, pending.tried_range)
+            && let (Some(locks), Some(range)) = (pending.call.locks(), pending.tried_range)
+            && !locks.owner.is_patient()
         {
-            let Pending { deadline_us, timeout_us, is_restore, bound_ts, .. } = *pending;
-            let release = Call::Release { claim: locks.claim_in(range), range };
-            self.begin(
-                release,
-                None,
-                NewCall { id: None, deadline_us, timeout_us, is_restore, bound_ts },
-            );
+            let (release, new) =
+                (Call::Release { claim: locks.claim_in(range), range }, pending.own_call());
+            self.begin(release, None, new);
         }
         self.finish(request_id, Err(RouterError::Aborted));
     }
@@ -139,6 +144,13 @@ impl Pending {
                 _ => Next::Send(range),
             },
             _ if range.is_none_or(|range| routes.is_live(range)) => Next::Send(range),
+            &Call::Release { range, .. }
+            | &Call::KeepLocks { range, .. }
+            | &Call::ChangeLocks { range, .. }
+                if self.call.is_patient() =>
+            {
+                Next::PassOn(range)
+            }
             Call::Release { .. } | Call::Discard { .. } => Next::End(Ok(Outcome::RolledBack)),
             Call::KeepLocks { .. } | Call::Stage { .. } => Next::End(Ok(Outcome::Kept)),
             &Call::Transfer { range, to } => {

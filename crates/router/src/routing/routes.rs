@@ -16,7 +16,7 @@ use palisade_wire::{
 };
 use smallvec::SmallVec;
 
-use super::{fault::RouterFault, links::Links, popularity::Popularity};
+use super::{fault::RouterFault, heirs::Heirs, links::Links, popularity::Popularity};
 use crate::calls::{Call, ScanSpan};
 
 /// Requests in flight at a replica from which on further reads go to another one.
@@ -39,6 +39,7 @@ pub(super) struct Routes {
     /// The shards whose last connection was a tunnel.
     pub(super) tunnels: BTreeSet<PeerAddress>,
     pub(super) popularity: Popularity,
+    pub(super) heirs: Heirs,
     pub(super) random: fastrand::Rng,
     pub(super) planted: Planted<RouterFault>,
 }
@@ -49,8 +50,19 @@ impl Routes {
         let (shards, links) = (shards.collect(), Links::default());
         let (serving, reading) = (BTreeMap::new(), BTreeMap::new());
         let (tunnels, planted) = (BTreeSet::new(), Planted::default());
-        let popularity = Popularity::new();
-        Self { topology, shards, links, serving, reading, tunnels, popularity, random, planted }
+        let (popularity, heirs) = (Popularity::new(), Heirs::default());
+        Self {
+            topology,
+            shards,
+            links,
+            serving,
+            reading,
+            tunnels,
+            popularity,
+            heirs,
+            random,
+            planted,
+        }
     }
 
     /// Takes in the nodes that a shard lists, and forgets those that the range map has removed.
@@ -101,6 +113,7 @@ impl Routes {
         for hints in [&mut self.serving, &mut self.reading] {
             hints.retain(|range, _| self.topology.ranges.get(*range).is_some());
         }
+        self.heirs.prune(&self.topology.ranges);
     }
 
     /// Returns a random shard that is connected.
@@ -117,6 +130,7 @@ impl Routes {
             | Call::AwaitChanges { span, .. } => Some(self.range_of_page(span)),
             Call::Release { range, .. }
             | Call::KeepLocks { range, .. }
+            | Call::ChangeLocks { range, .. }
             | Call::MarkRestore { range, .. }
             | Call::ChangeFeed { range, .. }
             | Call::Stage { range, .. }
@@ -124,9 +138,9 @@ impl Routes {
             | Call::Transfer { range, .. } => Some(*range),
             Call::Control(_) | Call::Policy(_) | Call::ConfirmTopology => Some(RangeId::CONTROL),
             // The router names a commit with its range, and makes several calls of a rollback.
-            Call::Commit { .. } | Call::Rollback(_) => None,
+            Call::Commit { .. } | Call::Rollback(_) | Call::Withdraw(..) => None,
             Call::Topology | Call::FetchTopology | Call::Versions => None,
-            Call::Identity(_) | Call::Status(_) | Call::Compact { .. } => None,
+            Call::Identity(_) | Call::Status(_) | Call::Compact { .. } | Call::LockWaits(_) => None,
             Call::Bound(_, call) => self.range_for(call),
         }
     }

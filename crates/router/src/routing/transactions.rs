@@ -1,12 +1,12 @@
 //! What the router does for transactions: it names their commits, splits those that cover several
 //! ranges, and releases the locks of those that end without a commit.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ClusterVersion, Commit, LockClaim, MAX_IDLE_US, Operation, Outcome, PeerAddress, RangeId,
-    Rejection, Request,
+    ClusterVersion, Commit, LockChange, LockClaim, MAX_IDLE_US, Operation, Outcome, PeerAddress,
+    RangeId, Rejection, Request,
 };
 
 use super::{
@@ -188,18 +188,38 @@ impl Router {
 
     /// Releases the locks of a transaction in all ranges. The call ends with the first answer.
     pub(super) fn roll_back(&mut self, locks: &Locks, call: NewCall) {
+        let ranges = self.end_reads(locks, &(0..u32::MAX));
+        self.release_locks(locks, ranges, call);
+    }
+
+    /// Releases the locks that a patient transaction has requested under some numbers.
+    pub(super) fn withdraw(&mut self, locks: &Locks, numbers: &Range<u32>, call: NewCall) {
+        for range in self.end_reads(locks, numbers) {
+            let (owner, change) = (locks.owner, LockChange::Release(numbers.clone()));
+            self.begin(
+                Call::ChangeLocks { range, owner, change },
+                None,
+                NewCall { id: None, ..call },
+            );
+        }
+        self.complete(call.id, Ok(Outcome::Kept));
+    }
+
+    /// Ends the reads of a transaction with some numbers: a later try would take its locks once
+    /// more. Returns the ranges in which it may have locks.
+    fn end_reads(&mut self, locks: &Locks, numbers: &Range<u32>) -> BTreeSet<RangeId> {
         let mut ranges: BTreeSet<_> = locks.tokens.iter().map(|token| token.range).collect();
         ranges.extend(locks.unanswered.iter().map(|span| self.routes.range_of_page(span)));
-        // A read of the transaction that is sent later would take its locks once more.
-        while let Some(request_id) = self.requests.locking_for(locks.owner) {
+        for request_id in self.requests.locking_for(locks.owner, numbers) {
             let pending = self.requests.get_mut(request_id);
             ranges.extend(pending.and_then(|pending| pending.tried_range));
             self.finish(request_id, Err(RouterError::Aborted));
         }
-        self.release_locks(locks, ranges, call);
+        ranges
     }
 
-    /// Releases the locks in those of some ranges that are live. The first of them ends the call.
+    /// Releases the locks in some ranges. The first of them ends the call. Only a patient
+    /// transaction has locks that outlast their range.
     fn release_locks(
         &mut self,
         locks: &Locks,
@@ -207,7 +227,7 @@ impl Router {
         mut call: NewCall,
     ) {
         for range in ranges {
-            if self.routes.is_live(range) {
+            if self.routes.is_live(range) || locks.owner.is_patient() {
                 self.begin(Call::Release { claim: locks.claim_in(range), range }, None, call);
                 call.id = None;
             }

@@ -231,6 +231,15 @@ impl Group {
         }
     }
 
+    /// Returns the target of a pending transfer.
+    #[inline]
+    pub(crate) fn successor(&self) -> Option<PeerAddress> {
+        match self {
+            Self::Raft(running) => running.protocol.transfer_target(),
+            Self::Chain(_) => None,
+        }
+    }
+
     /// Leader of a Raft group that moves: takes the next step towards its placement.
     pub(crate) fn move_on(&mut self, descriptor: &RangeDescriptor, cx: Context<'_>) {
         if let Self::Raft(running) = self

@@ -6,7 +6,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_txn::{TxnMessage, Vote};
+use palisade_txn::{HandOver, TxnMessage, Vote};
 use palisade_wire::{
     Decode, Encode, Evaluation, NodeId, PeerAddress, RangeId, Reader, ShardId, WireError,
 };
@@ -56,6 +56,8 @@ pub enum RangeMessage {
     /// To the control plane's range: what a shard has found out about its ranges, as encoded by
     /// [`ShardReport::to_bytes`](palisade_control::ShardReport::to_bytes).
     Reports(Bytes),
+    /// To one replica, which may be the next leader of some keys. From version 22 on.
+    HandOver(Box<HandOver>),
     /// Between a parent and a pending child on the same node. It has no encoding.
     CatchUp(CatchUpMessage),
     /// Between shard 0 and another shard of the same node. It has no encoding.
@@ -159,6 +161,10 @@ impl Encode for RangeEnvelope {
                 out.put_u8(13);
                 to.encode(out);
             }
+            RangeMessage::HandOver(locks) => {
+                out.put_u8(42);
+                locks.encode(out);
+            }
             RangeMessage::CatchUp(_) | RangeMessage::Greeting(_) | RangeMessage::Policy(_) => {
                 unreachable!("this message never leaves its node")
             }
@@ -182,6 +188,7 @@ impl Decode for RangeEnvelope {
             8 => RangeMessage::Reports(reader.bytes()?),
             12 => RangeMessage::Load(reader.bytes()?),
             13 => RangeMessage::Transfer { to: PeerAddress::decode(reader)? },
+            42 => RangeMessage::HandOver(Box::new(HandOver::decode(reader)?)),
             tag => RangeMessage::Txn(TxnMessage::decode_after(tag, reader)?),
         };
         Ok(Self { from, from_range, to, to_range, redirects, message })
@@ -234,6 +241,7 @@ mod tests {
             RangeMessage::Txn(TxnMessage::Done { txn }),
             RangeMessage::Load(Bytes::from_static(b"load")),
             RangeMessage::Transfer { to: at(3) },
+            RangeMessage::HandOver(Box::new(HandOver { term: 3, owners: Vec::new() })),
             RangeMessage::Txn(TxnMessage::Prevent { txn, expires_ts: ts }),
             RangeMessage::Txn(TxnMessage::Prevented { txn, expires_ts: ts }),
             RangeMessage::Txn(TxnMessage::Release { txn, ballot, commit_ts: ts }),

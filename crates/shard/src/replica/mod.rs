@@ -21,8 +21,10 @@ mod checkpoint_schedule;
 mod comparison;
 mod damage;
 mod fetching;
+mod hand_over;
 mod held_chunks;
 mod immediate_reads;
+mod inheritance;
 mod inventory;
 mod leader;
 mod member;
@@ -65,6 +67,7 @@ use checkpoint::Checkpoints;
 use comparison::Comparison;
 use damage::Repair;
 use fetching::Fetches;
+use inheritance::Inheritance;
 use inventory::{inventory, logged_control};
 use leader::{Leader, LeaderContext, Leading, TermCounters};
 use member::Member;
@@ -90,6 +93,7 @@ pub(crate) struct Replica {
     leader: Option<Box<Leader>>,
     /// The counters with which the last term has ended.
     term_counters: TermCounters,
+    inheritance: Inheritance,
     reads: Reads,
     fetches: Fetches,
     checked_commits: CheckedCommits,
@@ -195,6 +199,7 @@ impl Replica {
             proposals: Proposals::default(),
             leader: None,
             term_counters: TermCounters::new(first_token),
+            inheritance: Inheritance::default(),
             reads: Reads::default(),
             fetches: Fetches::default(),
             checked_commits: CheckedCommits::default(),
@@ -313,8 +318,9 @@ impl Replica {
 
     /// Repeats the messages of transactions and reads, and ends the waits that take too long.
     fn tick_requests(&mut self, turn: &mut Turn<'_>) {
-        // A new leader takes over the prepared transactions, also without any request.
-        if self.has_undecided() {
+        self.inheritance.expire(&self.group, self.config.me, turn.now.monotonic_us);
+        // A new leader takes over prepared transactions and locks, also without any request.
+        if self.has_undecided() || !self.inheritance.is_empty() {
             let _ = self.lead(turn);
         }
         if let Some(mut leading) = self.leading() {
@@ -357,6 +363,7 @@ impl Replica {
                 .is_some_and(|it| it <= turn.budget.memory_left_bytes)
             || self.group.has_surplus_entries()
             || self.leader.as_deref().is_some_and(Leader::wants_ticks)
+            || !self.inheritance.is_empty()
             || self.reads.wants_ticks()
             || self.reads.has_ended_holds(turn)
             || self.group.orders_writes() && self.has_undecided()
@@ -637,18 +644,25 @@ impl Replica {
         let term_counters = self.term_counters;
         let (leader, cx) = self.parts().for_leader();
         *leader = Some(Leader::begin(term_counters, cx, turn));
+        self.inherit_locks(turn);
         Ok(())
     }
 
-    /// Drops all locks and rejects all waiting requests if leadership has ended.
+    /// Drops all locks and rejects all waiting requests if leadership has ended. Sends the locks
+    /// ahead if a transfer has begun.
     fn check_leadership(&mut self, turn: &mut Turn<'_>) {
-        if self.current_leader().is_none() || !self.group.holds_proposals() {
-            self.stop_leading(turn);
+        match self.current_leader().filter(|_| self.group.holds_proposals()) {
+            None => self.stop_leading(turn),
+            Some(leader) if leader.successor != self.group.successor() => {
+                self.follow_transfer(turn);
+            }
+            Some(_) => {}
         }
     }
 
     fn stop_leading(&mut self, turn: &mut Turn<'_>) {
         if let Some(leader) = self.leader.take() {
+            self.hand_over_locks(&leader, turn);
             self.term_counters = leader.end(turn);
         }
     }

@@ -6,8 +6,9 @@ use palisade_clock::Timestamp;
 use palisade_storage::{FetchedRows, Miss};
 use palisade_txn::{Ballot, Command, DistributedCommit, PrepareRequest, TxnMessage, Verdict};
 use palisade_wire::{
-    CommitRequest, LockClaim, Locking, MAX_LIFETIME_US, MAX_PAGE_ROWS, Outcome, Participant,
-    PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, Role, ScanRequest, StageRequest, TxnId,
+    CommitRequest, LockChange, LockClaim, Locking, MAX_LIFETIME_US, MAX_PAGE_ROWS, Outcome,
+    Participant, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, Role, ScanRequest,
+    StageRequest, TxnId,
 };
 
 use super::{
@@ -160,8 +161,23 @@ impl Replica {
         claim: LockClaim,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        self.lead(turn)?.release_locks(claim, turn);
+        let mut leading = self.lead(turn)?;
+        leading.check_not_handed_over(claim.owner)?;
+        leading.release_locks(claim, turn);
         Ok(Served::Done(Outcome::RolledBack))
+    }
+
+    /// Changes the requests and the locks of a patient transaction.
+    pub(crate) fn change_locks(
+        &mut self,
+        owner: TxnId,
+        change: &LockChange,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        let mut leading = self.lead(turn)?;
+        leading.check_not_handed_over(owner)?;
+        leading.change_locks(owner, change, turn);
+        Ok(Served::Done(Outcome::Kept))
     }
 
     /// Keeps the locks of a transaction that is busy in other ranges. It learns with its next
@@ -247,6 +263,9 @@ impl Replica {
         locking: Locking,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
+        if scan.max_rows == 0 && locking.claim.owner.is_patient() {
+            return self.lead(turn)?.lock_span(origin, scan, locking, turn);
+        }
         // Find where the page ends now. Only that span is locked, and then read under the lock.
         let page = match self.applied.page(&scan, None, &FetchedRows::default(), turn.work) {
             Ok(page) | Err(Miss::Rows { short_page: Some(page), .. }) => page,

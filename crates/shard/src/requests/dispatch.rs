@@ -98,6 +98,9 @@ pub(crate) fn dispatch(
         }
         Operation::Rollback { range, claim } => serving(replicas, range)?.rollback(claim, turn),
         Operation::KeepLocks { range, claim } => serving(replicas, range)?.keep_locks(claim, turn),
+        Operation::ChangeLocks { range, owner, change } => {
+            serving(replicas, range)?.change_locks(owner, &change, turn)
+        }
         Operation::FindOutcome { range, txn, expires_ts } => {
             serving(replicas, range)?.find_outcome(txn, expires_ts, turn)
         }
@@ -111,6 +114,7 @@ pub(crate) fn dispatch(
         | Operation::Finalize
         | Operation::Policy(_)
         | Operation::Identity
+        | Operation::LockWaits
         | Operation::RangeMap
         | Operation::MapPart(_)
         | Operation::Status

@@ -263,6 +263,7 @@ fn continues_transaction(operation: &Operation) -> bool {
         | Operation::Prepare { .. }
         | Operation::Discard { .. }
         | Operation::Rollback { .. }
+        | Operation::ChangeLocks { .. }
         | Operation::KeepLocks { .. } => true,
         Operation::Get { kind, .. } | Operation::Scan { kind, .. } => {
             matches!(kind, ReadKind::Locking(Locking { claim, .. }) if claim.token.is_some())
@@ -342,15 +343,7 @@ mod tests {
         let token = Some(palisade_wire::LockToken { range: RangeId(1), term: 1, number: 1 });
         for (id, token) in [(1, None), (2, token)] {
             let claim = LockClaim { owner, start_ts: None, token };
-            inbox.push(request(
-                id,
-                get(ReadKind::Locking(Locking {
-                    claim,
-                    exclusive: true,
-                    waits: true,
-                    speculates: false,
-                })),
-            ));
+            inbox.push(request(id, get(ReadKind::Locking(Locking::new(claim, true)))));
         }
         inbox.begin_turn(0);
         assert_eq!(take(&mut inbox, MAX_WAIT_US), (vec![2], vec![1]));

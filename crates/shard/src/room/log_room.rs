@@ -355,6 +355,7 @@ impl LogRoom {
             Operation::Get { .. }
             | Operation::Scan { .. }
             | Operation::Rollback { .. }
+            | Operation::ChangeLocks { .. }
             | Operation::KeepLocks { .. } => true,
             // Only deletes make the state smaller.
             Operation::Commit { request, .. } | Operation::CommitDistributed { request, .. }

@@ -166,6 +166,9 @@ impl Shard {
                 self.cluster.post(envelope, &mut self.outbox, &mut self.effects);
             }
         }
+        while let Some(envelope) = self.effects.hand_overs.pop_front() {
+            self.cluster.post(envelope, &mut self.outbox, &mut self.effects);
+        }
     }
 
     /// Passes a message for this shard to the replica that it is for.
@@ -182,6 +185,12 @@ impl Shard {
             let from = (envelope.from_range, envelope.from.shard);
             self.with_replica(envelope.to_range, now, |it, turn| {
                 it.receive_catch_up(from, message, turn);
+            });
+            return;
+        }
+        if let RangeMessage::HandOver(locks) = envelope.message {
+            self.with_replica(envelope.to_range, now, |replica, turn| {
+                replica.receive_locks(envelope.from_range, *locks, turn);
             });
             return;
         }
@@ -217,7 +226,10 @@ impl Shard {
                 }
             }
             RangeMessage::Txn(message) => self.deliver((from_range, to_range), message, now),
-            RangeMessage::Greeting(_) | RangeMessage::Policy(_) | RangeMessage::CatchUp(_) => {
+            RangeMessage::Greeting(_)
+            | RangeMessage::Policy(_)
+            | RangeMessage::CatchUp(_)
+            | RangeMessage::HandOver(_) => {
                 unreachable!("it was handled above")
             }
         }

@@ -7,7 +7,10 @@ use palisade_clock::Now;
 use palisade_control::{ControlCommand, Decision, Reason, RecoveryRequest, RecoveryStep};
 use palisade_map::RangeDescriptor;
 use palisade_txn::{PrepareRequest, TxnMessage, Vote};
-use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
+use palisade_wire::{
+    Generation, LockWait, MAX_LOCK_WAITS, Operation, Outcome, PeerAddress, RangeId, Rejection,
+    Request,
+};
 
 use super::{Parts, Shard};
 use crate::{
@@ -154,6 +157,11 @@ impl Shard {
                 return Ok(Served::Done(Outcome::Status(self.status(now).to_bytes())));
             }
             Operation::Versions => return Ok(Served::Done(Outcome::Versions(self.versions()))),
+            Operation::LockWaits => {
+                let waits = self.replicas.values().flat_map(|it| it.lock_waits(now.monotonic_us));
+                let waits = waits.take(MAX_LOCK_WAITS).map(LockWait::with_pseudonyms).collect();
+                return Ok(Served::Done(Outcome::LockWaits(waits)));
+            }
             // A driver that has logins answers this itself.
             Operation::Identity => {
                 return Ok(Served::Done(Outcome::Identity(Identity::open().to_bytes())));

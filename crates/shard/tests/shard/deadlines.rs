@@ -95,8 +95,7 @@ fn locked_read_hides_no_row_by_an_uncertain_clock() {
         LockClaim { owner, start_ts: None, token: None }
     };
     let get = |claim| {
-        let kind =
-            ReadKind::Locking(Locking { claim, exclusive: true, waits: true, speculates: false });
+        let kind = ReadKind::Locking(Locking::new(claim, true));
         Operation::Get { range: RangeId(1), key: key(1).into(), kind }
     };
     assert!(matches!(alone.request(get(claim(1))), Outcome::Value { value: Some(_), .. }));

@@ -157,9 +157,7 @@ impl Stage {
     fn of_session(&mut self, name: &str, command: &[&str]) {
         let session = self.sessions.get_mut(name).unwrap_or_else(|| panic!("{name} begins first"));
         let claim = session.claim;
-        let locking = |exclusive| {
-            ReadKind::Locking(Locking { claim, exclusive, waits: true, speculates: false })
-        };
+        let locking = |exclusive| ReadKind::Locking(Locking::new(claim, exclusive));
         let kind = session.kind.unwrap_or(locking(false));
         let id = match command {
             ["put", key, value] => {

@@ -99,8 +99,7 @@ fn commit_after_lock_wait_needs_certain_clock() {
     let key = Bytes::from_static(b"key1");
     let owner = TxnId { session: SessionId(2), sequence: 1 };
     let claim = LockClaim { owner, start_ts: None, token: None };
-    let kind =
-        ReadKind::Locking(Locking { claim, exclusive: true, waits: true, speculates: false });
+    let kind = ReadKind::Locking(Locking::new(claim, true));
     alone.request(2, Operation::Get { range: RangeId(1), key, kind });
     let mut replies = Vec::new();
     for _ in 0..3 {
@@ -168,8 +167,7 @@ fn commit_duplicate_is_not_sequenced_without_locks() {
         let key = Bytes::from_static(b"key1");
         let owner = TxnId { session: SessionId(2), sequence: 1 };
         let claim = LockClaim { owner, start_ts: None, token: None };
-        let kind =
-            ReadKind::Locking(Locking { claim, exclusive: true, waits: true, speculates: false });
+        let kind = ReadKind::Locking(Locking::new(claim, true));
         alone.request(1, Operation::Get { range: RangeId(1), key: key.clone(), kind });
         let read = alone.replies();
         let [Outcome::Value { basis: Basis::Locked(grant), .. }] = read[..] else {

@@ -30,7 +30,7 @@ fn outcome_after(wait: Wait, change: impl Fn(&mut Alone)) -> Outcome {
         Wait::Lock => {
             let owner = TxnId { session: SessionId(2), sequence: 1 };
             let claim = LockClaim { owner, start_ts: None, token: None };
-            let locking = Locking { claim, exclusive: true, waits: true, speculates: false };
+            let locking = Locking::new(claim, true);
             alone.read(1, ReadKind::Locking(locking)).unwrap();
             // The lock of the idle transaction expires before the commit has waited for too long.
             alone.run_for(2_800_000);

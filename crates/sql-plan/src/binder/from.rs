@@ -6,6 +6,7 @@ use palisade_sql_values::{
     error::{Result, unsupported},
     types::{Modifier, Type},
 };
+use palisade_wire::Strength;
 
 use super::{
     queries::Rows,
@@ -38,7 +39,7 @@ impl Binder {
                 .filter(|(_, tables)| tables.is_empty() || tables.iter().any(|table| table == name))
                 .map(|(lock, _)| *lock);
             own.chain(inherited).reduce(|a, b| Lock {
-                is_exclusive: a.is_exclusive || b.is_exclusive,
+                strength: a.strength.max(b.strength),
                 policy: a.policy.max(b.policy),
             })
         };
@@ -201,6 +202,9 @@ impl Binder {
         self.origins.add_table(object.id, slots.clone());
         // At `READ COMMITTED`, a scan locks nothing, and a later node locks the rows that are left.
         let scan_locks = self.namespace.isolation == Isolation::Serializable;
+        // A serializable transaction relies on the values that it has seen, and not just on keys.
+        let least = if scan_locks { Strength::Shared } else { Strength::KeyShared };
+        let lock = lock.map(|lock| Lock { strength: lock.strength.max(least), ..lock });
         if let Some(lock) = lock.filter(|lock| !scan_locks || lock.policy == WaitPolicy::SkipLocked)
         {
             self.plan.is_used[slots.end..].fill(true);

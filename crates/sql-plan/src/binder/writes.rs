@@ -12,6 +12,7 @@ use palisade_sql_values::{
     error::{Result, unsupported},
     types::Value,
 };
+use palisade_wire::Strength;
 
 use super::{
     assignments::{null_of, positions},
@@ -76,7 +77,9 @@ impl Binder {
             ast::Action::Change { assignments, from, filter } => {
                 let slots = self.next_slot()..self.next_slot() + table.columns.len();
                 let first_lock = self.row_locks.len();
-                let scan = self.scan(table.clone(), Some(Lock::EXCLUSIVE))?;
+                let strength =
+                    if assignments.is_empty() { Strength::Exclusive } else { Strength::Update };
+                let scan = self.scan(table.clone(), Some(Lock::new(strength)))?;
                 self.plan.is_used[slots.start..=slots.end].fill(true);
                 self.scope().add(relation(slots.start))?;
                 let earlier_references = self.references.len();

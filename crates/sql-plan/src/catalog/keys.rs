@@ -8,6 +8,7 @@
 //! database  0       1      object      a descriptor
 //! database  0       2      name        an advisory lock
 //! database  0       3                  the properties of the database
+//! database  0       4      session     the advisory locks of a session that waits
 //! database  object  0                  the guard: the version of that descriptor
 //! database  object  1      row key     the columns that the key does not give
 //! database  object  index  columns     the row key, which also ends the key unless that is unique
@@ -64,6 +65,16 @@ impl Keys {
     /// Returns the key of the database's [properties](super::Properties).
     pub fn properties(self) -> Bytes {
         self.prefix(&[0, 3]).into()
+    }
+
+    /// Returns the beginning of the keys of waiting sessions.
+    pub fn wait_records(self) -> Vec<u8> {
+        self.prefix(&[0, 4])
+    }
+
+    /// Returns the key of a waiting session, which has chosen a random number.
+    pub fn wait_record(self, number: u64) -> Bytes {
+        [&self.wait_records()[..], &number.to_be_bytes()].concat().into()
     }
 
     /// Returns the key of an object's guard. It lies in the range of the first rows.

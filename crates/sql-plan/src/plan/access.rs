@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use palisade_sql_values::types::{Type, Value};
+use palisade_wire::Strength;
 
 use super::{
     expr::{Expr, Kind, Slot},
@@ -105,8 +106,9 @@ impl Scan {
         self.is_by_key() && matches!(&self.access.spans[..], [span] if !span.has_list())
     }
 
-    pub fn is_exclusive(&self) -> bool {
-        self.lock.is_some_and(|it| it.is_exclusive)
+    /// Returns the strength of its locks, if its transaction locks what it reads.
+    pub fn strength(&self) -> Strength {
+        self.lock.unwrap_or_default().strength
     }
 
     /// Returns the expressions in its keys.

@@ -51,8 +51,8 @@ pub enum Node {
     Sort(Box<Node>, Vec<SortKey>),
     /// Its input is sorted by the keys of the window.
     Window(Box<Node>, Box<Window>),
-    /// Locks the rows that these [key slots](Scan::key_slot) name, and skips those that are locked.
-    SkipLocked(Box<Node>, Vec<Slot>),
+    /// Locks rows, and skips those that others have locked.
+    SkipLocked(Box<Node>, Vec<RowLock>),
     /// Locks rows that a snapshot has found. The statement runs again if one has changed since.
     LockRows(Box<Node>, Vec<RowLock>),
     Limit {
@@ -177,7 +177,7 @@ impl Node {
     /// Locks the rows that it yields. No row that is skipped gets another lock.
     pub(crate) fn lock_rows(mut self, mut locks: Vec<RowLock>) -> Self {
         let skips = |row: &mut RowLock| row.lock.policy == WaitPolicy::SkipLocked;
-        let skipped: Vec<_> = locks.extract_if(.., skips).map(|row| row.key_slot).collect();
+        let skipped: Vec<_> = locks.extract_if(.., skips).collect();
         if !skipped.is_empty() {
             self = Self::SkipLocked(Box::new(self), skipped);
         }

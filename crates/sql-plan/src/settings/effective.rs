@@ -83,7 +83,7 @@ pub(super) const SETTINGS: &[Definition] = &[
     only_like("lc_numeric", "C", Text, PLAIN_LOCALES),
     only_like("lc_time", "C", Text, PLAIN_LOCALES),
     only("local_preload_libraries", "", Text),
-    only("lock_timeout", "0", TIMEOUT),
+    works("lock_timeout", "0", TIMEOUT),
     fixed("max_identifier_length", "63", Integer(63, 63, Unit::None)),
     fixed("max_index_keys", "32", Integer(32, 32, Unit::None)),
     fixed("max_prepared_transactions", "0", Integer(0, 0, Unit::None)),

@@ -6,6 +6,7 @@ use palisade_sql_values::{
     error::{Result, unsupported},
     keywords::needs_as,
 };
+use palisade_wire::Strength;
 
 use super::{
     Parser,
@@ -119,16 +120,16 @@ impl Parser<'_> {
 
     fn locking_clause(&mut self) -> Result<Option<(Lock, Vec<String>)>> {
         let strengths = [
-            ("for update", true),
-            ("for no key update", true),
-            ("for share", false),
-            ("for key share", false),
+            ("for update", Strength::Exclusive),
+            ("for no key update", Strength::Update),
+            ("for share", Strength::Shared),
+            ("for key share", Strength::KeyShared),
         ];
-        let Some(is_exclusive) = self.choose(&strengths) else { return Ok(None) };
+        let Some(strength) = self.choose(&strengths) else { return Ok(None) };
         let tables = self.list_after("of", Self::identifier)?;
         let policy =
             self.choose(&[("nowait", WaitPolicy::NoWait), ("skip locked", WaitPolicy::SkipLocked)]);
-        Ok(Some((Lock { is_exclusive, policy: policy.unwrap_or_default() }, tables)))
+        Ok(Some((Lock { strength, policy: policy.unwrap_or_default() }, tables)))
     }
 
     fn set_operations(

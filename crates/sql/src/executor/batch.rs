@@ -20,7 +20,7 @@ use palisade_sql_values::{
     memory::check_growth,
     types::{Row, Value},
 };
-use palisade_wire::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS};
+use palisade_wire::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS, Strength};
 
 use crate::store::Transaction;
 
@@ -288,7 +288,7 @@ impl<'a> Batch<'a> {
 
     async fn remove_doubtful(&mut self, transaction: &mut Transaction) -> Result<()> {
         let (entries, row_keys): (Vec<_>, Vec<_>) = self.doubtful.drain(..).unzip();
-        let stored = transaction.get_many(&entries, Some(Lock::EXCLUSIVE)).await?;
+        let stored = transaction.get_many(&entries, Some(Lock::new(Strength::Update))).await?;
         for ((entry, row_key), stored) in entries.into_iter().zip(row_keys).zip(stored) {
             if stored == Some(row_key) {
                 self.remove(entry)?;

@@ -222,8 +222,13 @@ impl Execution<'_> {
         let call = async {
             Ok(match effect {
                 Effect::Lock { waits, is_of_session } => {
-                    let is_held = locks.lock(&store, &key, waits, is_of_session).await?;
-                    if waits { "".into() } else { is_held.into() }
+                    let lock = locks.lock(&store, &key, waits, is_of_session);
+                    if waits {
+                        self.transaction.borrow().watch_advisory(&key).over(lock).await?;
+                        "".into()
+                    } else {
+                        lock.await?.into()
+                    }
                 }
                 Effect::Unlock => locks.unlock(Some(&key)).into(),
                 _ => {

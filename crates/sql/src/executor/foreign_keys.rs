@@ -9,10 +9,11 @@ use std::{
     rc::Rc,
 };
 
+use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_client::MAX_KEY_BYTES;
 use palisade_sql_plan::{
-    catalog::{ForeignKey, Namespace, Object, Oid, rows::Table},
+    catalog::{ForeignKey, Index, Namespace, Object, Oid, rows::Table},
     settings::Settings,
     syntax::ast::ReferentialAction,
 };
@@ -21,6 +22,7 @@ use palisade_sql_values::{
     keywords::quote_identifier,
     types::{Row, Type, Value},
 };
+use palisade_wire::Strength;
 
 use super::{
     batch::{KeyEvent, KeyEvents},
@@ -64,6 +66,26 @@ impl Link {
 
     fn matches_keys(&self) -> String {
         self.list(" AND ", |number, name| format!("c.{name} = keys.k{number}"))
+    }
+
+    /// Returns the entries of the parent's index for some values, with which each row begins.
+    fn parent_entries(&self, keys: &[Row]) -> Result<Vec<Bytes>> {
+        let table = Table { object: self.parent.clone(), catalog: self.namespace.catalog.clone() };
+        let index = self.parent_index();
+        let order = index
+            .columns()
+            .filter_map(|at| self.key.parent_columns.iter().position(|it| *it == at));
+        let entry = |key: &Row| match table.entry(index, order.clone().map(|at| &key[at]), &[]) {
+            // No stored key is as long as a cut one.
+            (entry, true) => Ok(entry.slice(..entry.len().min(MAX_KEY_BYTES))),
+            // `MATCH FULL` refuses a key that is partly NULL.
+            (_, false) => Err(self.violation(key, false)),
+        };
+        keys.iter().map(entry).collect()
+    }
+
+    fn parent_index(&self) -> &Index {
+        self.parent.index(self.key.parent_index).expect("the foreign key depends on it")
     }
 
     /// Returns a query for the keys of the children.
@@ -177,6 +199,12 @@ impl Nested<'_> {
                 KeyEvent::ParentUpdated => link.key.options.on_update,
                 KeyEvent::ChildWritten | KeyEvent::KeyWritten => ReferentialAction::NoAction,
             };
+            // New children wait for this lock. A `DELETE` has it on the keys of its rows already.
+            if event == KeyEvent::ParentUpdated
+                || event == KeyEvent::ParentDeleted && !link.parent_index().holds_rows()
+            {
+                self.transaction.lock_deleted(&link.parent_entries(&keys)?).await?;
+            }
             events.extend(self.act(&link, action, event, &keys).await?);
             // A default, or a new key after its rounding, may be the key that has gone.
             if matches!(
@@ -270,24 +298,14 @@ impl Nested<'_> {
     async fn without_parent(&mut self, link: &Link, mut keys: Vec<Row>) -> Result<Vec<Row>> {
         keys.sort_unstable();
         keys.dedup();
-        let table = Table { object: link.parent.clone(), catalog: self.namespace.catalog.clone() };
-        let index =
-            link.parent.index(link.key.parent_index).expect("the foreign key depends on it");
-        let order = index
-            .columns()
-            .filter_map(|at| link.key.parent_columns.iter().position(|it| *it == at));
         let mut absent = Vec::new();
         for keys in keys.chunks(BATCH_KEYS) {
-            let entries = keys.iter().map(|key| {
-                match table.entry(index, order.clone().map(|at| &key[at]), &[]) {
-                    // No stored key is as long as a cut one.
-                    (entry, true) => Ok(entry.slice(..entry.len().min(MAX_KEY_BYTES))),
-                    // `MATCH FULL` refuses a key that is partly NULL.
-                    (_, false) => Err(link.violation(key, false)),
-                }
-            });
-            let parents =
-                self.transaction.get_many(&entries.collect::<Result<Vec<_>>>()?, None).await?;
+            let entries = link.parent_entries(keys)?;
+            let parents = if self.transaction.store.planted.is(Fault::UnlockedCheck) {
+                self.transaction.get_many(&entries, None).await?
+            } else {
+                self.transaction.find_keys(&entries, Strength::Shared).await?
+            };
             absent.extend(
                 keys.iter().zip(parents).filter(|it| it.1.is_none()).map(|it| it.0.clone()),
             );

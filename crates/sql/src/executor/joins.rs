@@ -39,7 +39,8 @@ impl Execution<'_> {
         later.retain(|it| !it.depends_on(|slot| inner.contains(&slot)));
         let mut rows = match left {
             Node::Join(join) if join.keys.is_none() => {
-                let own = lookup.filter(|it| !self.plan.locks_in_order && !it.is_exclusive());
+                let own =
+                    lookup.filter(|it| !self.plan.locks_in_order && !it.strength().is_exclusive());
                 let later = later.iter().copied().chain(own).collect();
                 self.rows(Box::pin(self.nested_loop(join, demand.as_hint(), later)))
             }

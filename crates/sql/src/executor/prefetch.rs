@@ -58,16 +58,18 @@ impl Execution<'_> {
     /// Replaces the fetched rows of each scan. With several scans, it waits for all locks.
     pub(super) async fn prefetch(&self, mut lookups: Vec<Lookup<'_>>) -> Result<()> {
         lookups.retain(|(scan, keys)| self.prefetched(scan, keys).is_none());
-        lookups.sort_by_key(|it| it.0.is_exclusive());
         let values = match &lookups[..] {
             [] => return Ok(()),
             [(scan, keys)] => self.transaction.borrow_mut().get_many(keys, scan.lock).await?,
+            _ if lookups.iter().all(|(scan, _)| scan.lock.is_none()) => {
+                let keys = Vec::from_iter(lookups.iter().flat_map(|(_, keys)| keys).cloned());
+                self.transaction.borrow_mut().get_many(&keys, None).await?
+            }
             _ => {
-                let [shared, exclusive] = [false, true].map(|is_exclusive| {
-                    let alike = lookups.iter().filter(|it| it.0.is_exclusive() == is_exclusive);
-                    Vec::from_iter(alike.flat_map(|it| &it.1).cloned())
-                });
-                self.transaction.borrow_mut().get_mixed(shared, exclusive).await?
+                let reads = lookups
+                    .iter()
+                    .flat_map(|(scan, keys)| keys.iter().map(|key| (key, scan.strength())));
+                self.transaction.borrow_mut().get_locked(&Vec::from_iter(reads)).await?
             }
         };
         let mut values = values.into_iter();

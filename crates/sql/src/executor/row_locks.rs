@@ -1,18 +1,19 @@
 //! The nodes that lock rows after a scan has read them without locks.
 
 use bytes::Bytes;
-use palisade_client::{ClientError, MAX_PAGE_ROWS, Rejection};
+use palisade_client::MAX_PAGE_ROWS;
 use palisade_sql_plan::{
-    plan::{Node, RowLock, Slot},
+    plan::{Node, RowLock},
     syntax::ast::Lock,
 };
 use palisade_sql_values::{
     error::{Result, Retry},
-    types::Row,
+    types::{Row, Value},
 };
+use palisade_wire::Strength;
 
 use super::execution::{Demand, Execution};
-use crate::store::{Fault, of_client};
+use crate::store::Fault;
 
 impl Execution<'_> {
     /// Locks all rows that are needed before it yields one, so that the statement can run again
@@ -33,14 +34,14 @@ impl Execution<'_> {
             if batch.is_empty() {
                 return Ok(());
             }
-            let mut has_changed = false;
+            let mut is_outdated = false;
             for RowLock { key_slot, lock } in locks {
                 let position = slots.binary_search(key_slot).expect("the input sets it");
                 for page in batch.chunks(MAX_PAGE_ROWS as usize) {
-                    has_changed |= self.lock_and_compare(page, position, *lock).await?;
+                    is_outdated |= self.lock_and_compare(page, position, *lock).await?;
                 }
             }
-            if has_changed && !self.transaction.borrow().store.planted.is(Fault::IgnoredChange) {
+            if is_outdated && !self.transaction.borrow().store.planted.is(Fault::IgnoredChange) {
                 return Err(Retry::ChangedRow.into());
             }
             self.emit_all(&slots, &batch).await;
@@ -54,40 +55,39 @@ impl Execution<'_> {
         let keys: Vec<_> =
             found.clone().map(|row| Bytes::copy_from_slice(row[position].bytes())).collect();
         let newest = self.transaction.borrow_mut().get_many(&keys, Some(lock)).await?;
-        Ok(found
-            .zip(newest)
-            .any(|(row, value)| value.as_deref() != Some(row[position + 1].bytes())))
+        let mut pairs = found.zip(newest);
+        Ok(pairs.any(|(row, value)| has_changed(&row[position + 1], value.as_ref(), lock)))
     }
 
     /// A row that has changed since its scan was locked in between, and is skipped too.
     pub(super) async fn skip_locked(
         &self,
         input: &Node,
-        keys: &[Slot],
+        locks: &[RowLock],
         demand: Demand,
     ) -> Result<()> {
         // Other workers hold the first rows.
         let mut rows =
             self.open(input, Demand { rows: demand.rows.saturating_add(16), is_limit: false });
         'rows: while rows.next().await? {
-            for stored in
-                keys.iter().map(|slot| self.save(*slot..slot + 2)).filter(|it| !it[0].is_null())
-            {
-                match self
-                    .transaction
-                    .borrow_mut()
-                    .locking()
-                    .await?
-                    .try_get_for_update(stored[0].bytes().to_vec())
-                    .await
-                {
-                    Ok(Some(value)) if value == stored[1].bytes() => {}
-                    Ok(_) | Err(ClientError::Rejected(Rejection::LockHeld)) => continue 'rows,
-                    Err(error) => return Err(of_client(error)),
+            for RowLock { key_slot, lock } in locks {
+                let scanned = self.save(*key_slot..key_slot + 2);
+                if scanned[0].is_null() {
+                    continue;
+                }
+                let key = Bytes::copy_from_slice(scanned[0].bytes());
+                let newest = self.transaction.borrow_mut().try_lock(&key, lock.strength).await?;
+                if newest.is_none_or(|value| has_changed(&scanned[1], value.as_ref(), *lock)) {
+                    continue 'rows;
                 }
             }
             self.emit().await;
         }
         Ok(())
     }
+}
+
+/// Returns true if a row differs from what its scan has found, in a way that its lock excludes.
+fn has_changed(scanned: &Value, newest: Option<&Bytes>, lock: Lock) -> bool {
+    newest.is_none_or(|value| lock.strength > Strength::KeyShared && value != scanned.bytes())
 }

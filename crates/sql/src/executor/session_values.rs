@@ -11,7 +11,7 @@ use palisade_sql_values::{error::Result, functions::Effect, types::Value};
 use super::recorded::Recorded;
 use crate::{
     scoped_settings::ScopedSettings,
-    store::{AdvisoryLocks, Transaction},
+    store::{AdvisoryLocks, Transaction, Waiter},
 };
 
 /// The part of a session that no rollback changes.
@@ -25,6 +25,12 @@ pub(crate) struct SessionValues {
     /// A replay does not set these back.
     pub(crate) locks: Rc<AdvisoryLocks>,
     pub(crate) listing: Rc<Listing>,
+}
+
+impl SessionValues {
+    pub(crate) fn waiter(&self) -> Waiter {
+        Waiter::new(self.process_id, self.locks.clone())
+    }
 }
 
 /// A call of `set_config`.

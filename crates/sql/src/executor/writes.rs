@@ -14,6 +14,7 @@ use palisade_sql_values::{
     integer_encoding::write_integer,
     types::{Row, Value},
 };
+use palisade_wire::Strength;
 
 use super::{
     batch::Batch,
@@ -214,7 +215,8 @@ impl Execution<'_> {
             }
         }
         let keys = Vec::from_iter(entries.iter().flatten().map(|it| it.1.clone()));
-        let stored: HashMap<_, _> = keys.iter().zip(self.locked(&keys).await?).collect();
+        let stored: HashMap<_, _> =
+            keys.iter().zip(self.lock_arbiters(clause, &keys).await?).collect();
         for (row, entries) in rows.iter().zip(entries) {
             let conflict = entries.into_iter().find_map(|(index, key)| {
                 Some((index, changes.batch.get(&key).unwrap_or(&stored[&key]).clone()?, key))
@@ -248,7 +250,20 @@ impl Execution<'_> {
         Ok(())
     }
 
+    /// Locks the keys on which proposed rows may conflict. `DO NOTHING` relies only on the existence
+    /// of a row that it finds, so it keeps no writer of that row waiting.
+    async fn lock_arbiters(
+        &self,
+        clause: &OnConflict,
+        keys: &[Bytes],
+    ) -> Result<Vec<Option<Bytes>>> {
+        if clause.new_row.is_some() {
+            return self.locked(keys).await;
+        }
+        self.transaction.borrow_mut().find_keys(keys, Strength::Update).await
+    }
+
     async fn locked(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
-        self.transaction.borrow_mut().get_many(keys, Some(Lock::EXCLUSIVE)).await
+        self.transaction.borrow_mut().get_many(keys, Some(Lock::new(Strength::Update))).await
     }
 }

@@ -14,7 +14,11 @@ use std::{
 };
 
 use futures_util::future::{Either, LocalBoxFuture, select};
-use palisade_sql_plan::{catalog::Catalog, plan::Action, settings::Isolation};
+use palisade_sql_plan::{
+    catalog::Catalog,
+    plan::Action,
+    settings::{Isolation, Settings},
+};
 use palisade_sql_values::{
     error::{Error, Result, Retry},
     limits::MAX_RECORD_BYTES,
@@ -33,6 +37,38 @@ use crate::{
 
 /// The time from the first failed try of a statement until the last one begins.
 const RETRY_TIME: Duration = Duration::from_secs(60);
+
+/// What becomes of the victim of a cycle of waits for keys.
+#[derive(Clone, Copy, Debug)]
+enum OnDeadlock {
+    /// It is replayed. Programs of release 4 know only `40001`.
+    Replay,
+    /// Its statement fails. `ROLLBACK TO` releases the locks that it has taken since.
+    FailStatement,
+    /// Its statement fails, and it gives up all locks, because it can't give up some.
+    FailTry,
+}
+
+impl OnDeadlock {
+    /// The client of a lone statement has seen no lock, so that runs again in any database.
+    fn of(settings: &Settings, is_lone: bool) -> Self {
+        if is_lone || !settings.honours_isolation {
+            Self::Replay
+        } else if settings.isolation() == Isolation::ReadCommitted {
+            Self::FailStatement
+        } else {
+            Self::FailTry
+        }
+    }
+
+    fn error(self, deadlock: Error) -> Error {
+        match self {
+            Self::Replay => Retry::Conflict.into(),
+            Self::FailStatement => deadlock.retried(Retry::Interrupted),
+            Self::FailTry => deadlock.retried(Retry::AfterRollback),
+        }
+    }
+}
 
 enum Entry {
     Statement(Box<Step>),
@@ -72,7 +108,8 @@ pub(super) struct Block {
 
 impl Block {
     pub(super) fn new(store: &Rc<Store>, known: &Rc<Catalog>, first_values: SessionValues) -> Self {
-        let transaction = Transaction::new(store.clone(), store.cached(known), None);
+        let transaction =
+            Transaction::new(store.clone(), store.cached(known), first_values.waiter());
         Self {
             transaction,
             now_us: store.environment.timestamp_us(),
@@ -107,11 +144,21 @@ impl Block {
         self.note(Entry::Savepoint, 0);
     }
 
-    pub(super) fn unwind(&mut self, depth: usize, rolls_back: bool) {
+    pub(super) fn release_savepoint(&mut self, depth: usize) {
         if self.broken.is_none() {
-            self.transaction.unwind(depth, rolls_back);
+            self.transaction.unwind(depth, false);
         }
-        self.note(Entry::Unwind { depth, rolls_back }, 0);
+        self.note(Entry::Unwind { depth, rolls_back: false }, 0);
+    }
+
+    pub(super) fn roll_back_to(&mut self, depth: usize, isolation: Isolation) {
+        if self.broken.is_none() {
+            self.transaction.unwind(depth, true);
+            if isolation == Isolation::ReadCommitted {
+                self.transaction.release_locks_since_savepoint();
+            }
+        }
+        self.note(Entry::Unwind { depth, rolls_back: true }, 0);
     }
 
     /// Releases the locks. Any further statement needs a replay.
@@ -121,8 +168,23 @@ impl Block {
     }
 
     /// Returns `Ok` if another try is to follow a failed one.
-    fn retry(&mut self, error: Error, deadline: &mut Option<Instant>) -> Result<()> {
+    fn retry(
+        &mut self,
+        mut error: Error,
+        on_deadlock: OnDeadlock,
+        deadline: &mut Option<Instant>,
+    ) -> Result<()> {
+        if error.retry == Some(Retry::Deadlock) {
+            error = on_deadlock.error(error);
+        }
         let Some(reason) = error.retry else { return Err(error) };
+        if reason == Retry::Interrupted {
+            let (error, may_continue) = self.transaction.interrupt_statement(error);
+            if self.broken.is_some() || !may_continue {
+                self.abandon(Retry::AfterRollback);
+            }
+            return Err(error);
+        }
         self.abandon(reason);
         let now = self.transaction.store.environment.now();
         let is_late = *deadline.get_or_insert(now + RETRY_TIME) < now;
@@ -143,7 +205,7 @@ impl Block {
             if !self.has_expired && (reason == Retry::StaleCatalog || priority.is_some()) {
                 record.retain(|entry| !matches!(entry, Entry::CatalogQuery(_)));
             }
-            self.transaction = Transaction::new(store.clone(), catalog, *priority);
+            self.transaction = self.transaction.next_try(catalog);
             self.replays += 1;
             session.clone_from(&self.first_values);
             if self.transaction.priority.is_some() {
@@ -190,6 +252,8 @@ impl Block {
             fail!(ActiveTransaction, "palisade.read_time must be set before any query");
         }
         self.has_queried |= step.portal.statement.is_query();
+        let waiter = &mut self.transaction.waiter;
+        (waiter.is_lone, waiter.lock_timeout) = (is_lone, step.settings.timeout("lock_timeout"));
         let (mut stop, mut deadline) = (pin!(stop), None);
         let mut result = loop {
             let attempt = async {
@@ -209,13 +273,12 @@ impl Block {
             };
             let result = until(&mut stop, pin!(attempt)).await;
             let result = match result {
-                Ok(outcome) if is_lone => {
-                    self.transaction.commit(&session.locks).await.map(|()| outcome)
-                }
+                Ok(outcome) if is_lone => self.commit_try(&mut stop).await.map(|()| outcome),
                 Err(error) => self.confirm(error, &mut stop).await,
                 other => other,
             };
-            match result.map_err(|error| self.retry(error, &mut deadline)) {
+            let on_deadlock = || OnDeadlock::of(&step.settings, is_lone);
+            match result.map_err(|error| self.retry(error, on_deadlock(), &mut deadline)) {
                 Err(Ok(())) => {}
                 Err(Err(error)) => break Err(error),
                 Ok(outcome) => break Ok(outcome),
@@ -276,12 +339,26 @@ impl Block {
         confirmed
     }
 
+    /// `stop` ends the waits for locks before the commit, but never the commit itself.
+    async fn commit_try(&mut self, mut stop: impl Future<Output = Error> + Unpin) -> Result<()> {
+        loop {
+            let prepared = until(&mut stop, pin!(self.transaction.prepare_commit())).await?;
+            if self.transaction.commit(prepared).await? {
+                return Ok(());
+            }
+        }
+    }
+
     /// Replays the record if the present try can't continue.
-    pub(super) async fn repair(&mut self, session: &mut SessionValues) -> Result<()> {
+    pub(super) async fn repair(
+        &mut self,
+        session: &mut SessionValues,
+        settings: &Settings,
+    ) -> Result<()> {
         let mut deadline = None;
         while self.broken.is_some() {
             if let Err(error) = self.replay(session).await {
-                self.retry(error, &mut deadline)?;
+                self.retry(error, OnDeadlock::of(settings, false), &mut deadline)?;
             }
         }
         Ok(())
@@ -291,19 +368,21 @@ impl Block {
     pub(super) async fn commit(
         &mut self,
         session: &mut SessionValues,
+        settings: &Settings,
         stop: impl Future<Output = Error>,
     ) -> Result<()> {
+        self.transaction.waiter.lock_timeout = settings.timeout("lock_timeout");
         let (mut stop, mut deadline) = (pin!(stop), None);
         loop {
-            until(&mut stop, pin!(self.repair(session))).await?;
+            until(&mut stop, pin!(self.repair(session, settings))).await?;
             let checked = until(&mut stop, pin!(check_deferred(&mut self.transaction))).await;
             let committed = match checked {
-                Ok(()) => self.transaction.commit(&session.locks).await,
+                Ok(()) => self.commit_try(&mut stop).await,
                 Err(error) => self.confirm(error, &mut stop).await,
             };
             match committed {
                 Ok(()) => return Ok(()),
-                Err(error) => self.retry(error, &mut deadline)?,
+                Err(error) => self.retry(error, OnDeadlock::of(settings, false), &mut deadline)?,
             }
         }
     }
@@ -316,6 +395,6 @@ pub(super) async fn until<T>(
 ) -> Result<T> {
     match select(work, stop).await {
         Either::Left((result, _)) => result,
-        Either::Right((error, _)) => Err(error.retried(Retry::AfterRollback)),
+        Either::Right((error, _)) => Err(error.retried(Retry::Interrupted)),
     }
 }

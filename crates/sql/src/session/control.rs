@@ -78,12 +78,14 @@ impl Session {
                     fail!(UndefinedSavepoint, "savepoint \"{name}\" does not exist")
                 };
                 let rolls_back = matches!(control, Control::RollbackTo(_));
-                self.block().unwind(depth, rolls_back);
                 self.cursors.unwind(depth, rolls_back);
                 if rolls_back {
+                    let isolation = self.settings.present.isolation();
+                    self.block().roll_back_to(depth, isolation);
                     (self.settings, self.status) =
                         (self.savepoints[depth].1.clone(), Status::InBlock);
                 } else {
+                    self.block().release_savepoint(depth);
                     self.settings
                         .keep_read_only(self.savepoints[depth].1.present.is_read_only())?;
                 }

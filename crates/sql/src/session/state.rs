@@ -13,7 +13,7 @@ use palisade_sql_plan::{
     catalog::{Catalog, Namespace},
     copy::CopyData,
     plan::Plan,
-    settings::Settings,
+    settings::{Isolation, Settings},
     syntax::ast::{self, CursorOptions},
     system::{Entry, EntryKind},
 };
@@ -187,14 +187,15 @@ impl Session {
         if !statement.is_exit()
             && let Some(block) = &mut self.block
         {
-            block.repair(&mut self.values).await?;
+            block.repair(&mut self.values, &self.settings.present).await?;
         }
         let transaction = self.block.as_ref().map(|it| &it.transaction);
         let mut own = transaction.filter(|it| it.has_own_catalog()).map(|it| it.catalog.clone());
         if let (None, Some(time_us), false) =
             (&own, self.settings.present.read_time_us, statement.is_control())
         {
-            let mut past = Transaction::new(self.store.clone(), self.catalog.clone(), None);
+            let mut past =
+                Transaction::new(self.store.clone(), self.catalog.clone(), self.values.waiter());
             Box::pin(past.go_back(time_us))
                 .await
                 .map_err(|it| of_time(it, &self.settings.present))?;
@@ -387,7 +388,7 @@ impl Session {
 
     pub(super) async fn commit(&mut self, stop: impl Future<Output = Error>) -> Result<()> {
         let committed = match &mut self.block {
-            Some(block) => block.commit(&mut self.values, stop).await,
+            Some(block) => block.commit(&mut self.values, &self.settings.present, stop).await,
             None => Ok(()),
         };
         self.end(committed.is_ok());
@@ -425,9 +426,16 @@ impl Session {
             return self.end(false);
         }
         self.status = Status::Failed;
-        if self.savepoints.is_empty() {
-            self.block().abandon(Retry::AfterRollback);
-            self.values.locks.end_transaction();
+        match (self.savepoints.len().checked_sub(1), self.settings.present.isolation()) {
+            (None, _) => {
+                self.block().abandon(Retry::AfterRollback);
+                self.values.locks.end_transaction();
+            }
+            // Others need not wait until the client has rolled back.
+            (Some(depth), isolation @ Isolation::ReadCommitted) => {
+                self.block().roll_back_to(depth, isolation);
+            }
+            (Some(_), Isolation::Serializable) => {}
         }
     }
 }

@@ -246,6 +246,10 @@ impl Step {
                 outcome = Err(error);
             }
             let retry = outcome.as_ref().err().and_then(|error| error.retry);
+            // The block takes back an interrupted statement, as it does with a dropped one.
+            if matches!(retry, Some(Retry::Interrupted | Retry::Deadlock)) {
+                return outcome;
+            }
             cx.transaction
                 .end_statement(matches!(retry, Some(Retry::ChangedRow | Retry::StaleCatalog)));
             let runs_again = match retry {

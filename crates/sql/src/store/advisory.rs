@@ -18,6 +18,7 @@ use palisade_wire::LEASE_LIVE;
 use tokio::sync::OwnedMutexGuard;
 
 use super::{
+    advisory_cycles::recording_client,
     claim::{Claim, StoredQueue, TTL, is_fresh},
     databases::Store,
     errors::of_client,
@@ -36,6 +37,8 @@ pub(crate) struct AdvisoryLocks {
     spare: RefCell<Option<Lease>>,
     /// True if one was lost during the present transaction.
     has_lost: Cell<bool>,
+    /// The key under which the session has stored a record of a wait.
+    record_key: RefCell<Option<Bytes>>,
 }
 
 #[derive(Debug)]
@@ -167,7 +170,7 @@ impl AdvisoryLocks {
 
     /// Frees the locks that are not needed any more. If that fails, their leases end.
     pub(crate) async fn release(&self, store: &Store) {
-        if !self.held.borrow().is_empty() {
+        if !self.held.borrow().is_empty() || self.record_key.borrow().is_some() {
             Box::pin(self.release_unused(store)).await;
         }
     }
@@ -183,6 +186,22 @@ impl AdvisoryLocks {
                 self.spare.replace(Some(lease));
             }
         }
+        if let Some(key) = self.record_key.take() {
+            // If this fails, the next search for a cycle deletes it.
+            _ = recording_client(&store.client).delete(key).await;
+        }
+    }
+
+    /// Returns the keys of the locks that the session has.
+    pub(super) fn granted_keys(&self) -> Vec<Bytes> {
+        let mut all = self.held.borrow_mut();
+        let is_granted = |held: &mut Held| held.claim().granted_at.is_some();
+        all.iter_mut().filter_map(|(key, held)| is_granted(held).then(|| key.clone())).collect()
+    }
+
+    /// Returns the key for the record of a wait. The next release deletes it.
+    pub(super) fn record_key(&self, new: impl FnOnce() -> Bytes) -> Bytes {
+        self.record_key.borrow_mut().get_or_insert_with(new).clone()
     }
 
     /// Fails once if another session may have got one of the locks.

@@ -7,64 +7,92 @@
 //!   key. So the commit precedes all that the next holder does.
 
 use bytes::Bytes;
-use palisade_client::{ClientOptions, Commit, Expected};
+use palisade_client::{ClientOptions, Expected, ReadyCommit};
 use palisade_sql_values::error::{Code, Result, Retry};
 use palisade_wire::LEASE_LIVE;
 
 use super::{
-    advisory::AdvisoryLocks,
-    databases::Fault,
+    databases::{Fault, READ_TIMEOUT},
     errors::of_commit,
     transaction::{Access, Transaction},
 };
 
+/// What the commit of a try sends.
+pub(crate) enum Prepared {
+    /// It has only read a snapshot.
+    Nothing,
+    Locked(ReadyCommit),
+    /// With the keys of the leases that must be live.
+    Blind(Vec<Bytes>),
+}
+
 impl Transaction {
-    /// Commits the try, under the advisory locks of its session.
-    pub(crate) async fn commit(&mut self, locks: &AdvisoryLocks) -> Result<()> {
+    /// Takes the locks that its commit needs. The future may be dropped, which ends the try.
+    pub(crate) async fn prepare_commit(&mut self) -> Result<Prepared> {
         assert!(!self.has_ended(), "a try that has ended has lost its writes");
-        locks.check_transaction(&self.store)?;
+        self.waiter.advisory.check_transaction(&self.store)?;
         if matches!(self.access, Access::Snapshot(_)) {
-            return Ok(());
+            return Ok(Prepared::Nothing);
         }
         let is_fenced = !self.store.planted.is(Fault::UnfencedCommit);
-        let lease_keys = if is_fenced { locks.lease_keys() } else { Vec::new() };
-        if !self.commits_blindly() {
-            self.check_guards().await?;
-            if !lease_keys.is_empty() {
-                let leases = Box::pin(self.get_many(&lease_keys, None)).await?;
-                locks.check_leases(&lease_keys, &leases)?;
-            }
+        let lease_keys = if is_fenced { self.waiter.advisory.lease_keys() } else { Vec::new() };
+        if self.commits_blindly() {
+            return Ok(Prepared::Blind(lease_keys));
         }
-        locks.begin_commit();
-        let committed = match self.take_access() {
-            Access::Snapshot(_) => unreachable!("a snapshot has no writes"),
-            Access::Locking(tx) => self.commit_locked(tx).await,
-            Access::Blind(commit) => self.commit_blindly(*commit, lease_keys).await,
+        self.check_guards().await?;
+        if !lease_keys.is_empty() {
+            let leases = Box::pin(self.get_many(&lease_keys, None)).await?;
+            self.waiter.advisory.check_leases(&lease_keys, &leases)?;
+        }
+        self.wait_for(async |tx| tx.prepare_commit().await).await.map(Prepared::Locked)
+    }
+
+    /// Commits the try, under the advisory locks of its session. Returns false if that has had no
+    /// effect, and the try is to prepare it again. The future must not be dropped.
+    pub(crate) async fn commit(&mut self, prepared: Prepared) -> Result<bool> {
+        let committed = match prepared {
+            Prepared::Nothing => return Ok(true),
+            Prepared::Locked(commit) => {
+                self.waiter.advisory.begin_commit();
+                self.commit_locked(commit).await
+            }
+            Prepared::Blind(lease_keys) => {
+                self.waiter.advisory.begin_commit();
+                self.commit_blindly(lease_keys).await.map(|()| true)
+            }
         };
+        if !matches!(committed, Ok(false)) {
+            self.end();
+        }
         if !committed.as_ref().is_err_and(|error| error.code == Code::CompletionUnknown) {
-            locks.end_commit();
+            self.waiter.advisory.end_commit();
         } else if self.store.planted.is(Fault::RepeatedCommit) {
             return Err(Retry::Conflict.into());
         }
-        if committed.is_ok() && self.has_ddl {
+        if matches!(committed, Ok(true)) && self.has_ddl {
             self.store.cache(self.catalog.clone());
         }
         committed
     }
 
-    async fn commit_locked(&self, mut tx: Box<palisade_client::Transaction>) -> Result<()> {
+    async fn commit_locked(&mut self, commit: ReadyCommit) -> Result<bool> {
         assert!(self.guards.unchecked().next().is_none(), "each guard is locked or leased");
+        let Access::Locking(tx) = &mut self.access else { unreachable!("it was prepared so") };
         // With the default limit, a large commit continues while it makes progress.
         tx.set_call_timeout(ClientOptions::default().timeout);
         if self.has_dropped && !self.has_new_rows {
             tx.set_makes_room();
         }
-        tx.commit().await.map(drop).map_err(of_commit)
+        let committed = tx.try_commit(commit).await.map_err(of_commit);
+        tx.set_call_timeout(READ_TIMEOUT);
+        committed
     }
 
     /// The guards and the leases are conditions. If one fails, the next try locks, and finds out
     /// which.
-    async fn commit_blindly(&self, mut commit: Commit, lease_keys: Vec<Bytes>) -> Result<()> {
+    async fn commit_blindly(&mut self, lease_keys: Vec<Bytes>) -> Result<()> {
+        let Access::Blind(commit) = self.take_access() else { unreachable!("it was prepared so") };
+        let (mut commit, client) = (*commit, self.store.blind_client());
         let mut guards = self.guards.unchecked().map(|id| self.guard(id));
         let first_guard = guards.next();
         for (key, version) in guards {
@@ -74,10 +102,10 @@ impl Transaction {
             commit = commit.expect(key, Expected::Value(Bytes::from_static(LEASE_LIVE)));
         }
         let committed = match first_guard {
-            Some((key, version)) => self.store.client.commit_leased(key, version, commit).await,
+            Some((key, version)) => client.commit_leased(key, version, commit).await,
             None => {
                 assert!(self.store.planted.get().is_some(), "an insert relies on its table");
-                self.store.client.commit(commit).await
+                client.commit(commit).await
             }
         };
         committed.map(drop).map_err(of_commit)

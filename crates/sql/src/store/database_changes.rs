@@ -12,9 +12,10 @@ use palisade_sql_values::{
     collation::ICU_VERSION,
     error::Result,
 };
+use palisade_wire::Strength;
 
 use super::{
-    databases::{decode_databases, keys_of, lock_databases},
+    databases::{decode_databases, keys_of},
     errors::of_client,
     transaction::Transaction,
 };
@@ -26,9 +27,15 @@ impl Transaction {
         rules: Option<CharacterRules>,
     ) -> Result<()> {
         let store = self.store.clone();
-        let tx = self.locking().await?;
-        let databases = lock_databases(tx).await?.unwrap_or_default();
-        store.add_database(tx, databases, name, rules).await
+        let databases = self.lock_databases(Strength::Exclusive).await?;
+        store.add_database(self.locking().await?, databases, name, rules).await
+    }
+
+    async fn lock_databases(&mut self, strength: Strength) -> Result<SqlDatabases> {
+        let key = SqlDatabases::key();
+        let stored =
+            self.wait_for(async |tx| tx.get_locked(None, &[(&key, strength)]).await).await?;
+        stored[0].as_ref().map_or(Ok(SqlDatabases::default()), |bytes| decode_databases(bytes))
     }
 
     /// The sessions that begin after the commit get the new settings.
@@ -38,12 +45,9 @@ impl Transaction {
         change: &DatabaseChange,
     ) -> Result<()> {
         self.store.check_finalized("a change of a database").await?;
-        let tx = self.locking().await?;
         // This lock keeps the database from being dropped.
-        let databases = tx.get(SqlDatabases::key()).await.map_err(of_client)?;
-        let databases = databases.map(|bytes| decode_databases(&bytes)).transpose()?;
-        let key = keys_of(&databases.unwrap_or_default(), name)?.properties();
-        let stored = tx.get_for_update(key.clone()).await.map_err(of_client)?;
+        let key = keys_of(&self.lock_databases(Strength::Shared).await?, name)?.properties();
+        let stored = self.wait_for(async |tx| tx.get_for_update(key.clone()).await).await?;
         let mut properties = Properties::decode(&stored.unwrap_or_default())?;
         match change {
             DatabaseChange::Set(setting, value) => {
@@ -59,7 +63,7 @@ impl Transaction {
                 properties.icu_version = ICU_VERSION.to_owned();
             }
         }
-        tx.put(key, properties.encode()).map_err(of_client)
+        self.locking().await?.put(key, properties.encode()).map_err(of_client)
     }
 
     /// Returns false if it does not exist.
@@ -67,9 +71,9 @@ impl Transaction {
         if name == self.catalog.database {
             fail!(ObjectInUse, "cannot drop the currently open database");
         }
-        let tx = self.locking().await?;
-        let mut databases = lock_databases(tx).await?.unwrap_or_default();
+        let mut databases = self.lock_databases(Strength::Exclusive).await?;
         let Some(id) = databases.remove(name) else { return Ok(false) };
+        let tx = self.locking().await?;
         tx.put(SqlDatabases::key(), databases.to_bytes()).map_err(of_client)?;
         tx.clear_span(Prefix(Keys(id).prefix(&[]))).map(|()| true).map_err(of_client)
     }

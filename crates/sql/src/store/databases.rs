@@ -1,6 +1,11 @@
 //! The list of databases, and the cache of their catalogs.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
+use std::{
+    cell::{OnceCell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, try_join_all};
@@ -31,7 +36,8 @@ use super::{
 };
 use crate::environment::Environment;
 
-/// The time for which a read waits for a lock, or for a range that is unavailable.
+/// The time for which a read waits for a range that is unavailable. Before cluster version 22, it
+/// also limits the wait for a lock.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A fault that tests plant, to see their checks fail.
@@ -65,6 +71,12 @@ pub enum Fault {
     UnlockedCheck,
     /// A try takes a newer catalog, although that changes an object which it has used.
     UncheckedCatalog,
+    /// Transactions follow wound-wait, although their clients have seen their locks.
+    WoundedSessions,
+    /// No session looks for cycles of waits.
+    UnseenCycles,
+    /// A session takes a long wait for a deadlock.
+    DeadlockByTimeout,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.
@@ -75,6 +87,8 @@ pub enum Fault {
 pub struct Store {
     pub(super) client: Client,
     pub(crate) environment: Environment,
+    /// `Some` once the cluster has patient locks: the same client, for commits that give way.
+    yielding_client: OnceCell<Client>,
     bound_ts: Timestamp,
     pub(crate) shared: Shared,
     pub(super) lock_queues: LockQueues,
@@ -95,9 +109,7 @@ pub(super) fn version_bytes(version: u64) -> Bytes {
 }
 
 /// Reads the list of databases under a lock.
-pub(super) async fn lock_databases(
-    tx: &mut palisade_client::Transaction,
-) -> Result<Option<SqlDatabases>> {
+async fn lock_databases(tx: &mut palisade_client::Transaction) -> Result<Option<SqlDatabases>> {
     tx.get_for_update(SqlDatabases::key())
         .await
         .map_err(of_client)?
@@ -129,15 +141,17 @@ impl Store {
             let snapshot = client.snapshot();
             match snapshot.get(SqlDatabases::key()).await {
                 Ok(_) if let Some(bound_ts) = bound_ts => {
-                    return Ok(Self {
+                    let store = Self {
                         environment: Environment::of(&client),
+                        yielding_client: OnceCell::new(),
                         client,
                         bound_ts,
                         shared,
                         lock_queues: LockQueues::default(),
                         catalogs: RefCell::default(),
                         planted,
-                    });
+                    };
+                    return store.follow_version().await.map(|()| store);
                 }
                 Ok(_) => shared.counters.rebind(None, snapshot.at_ts()),
                 Err(ClientError::Restored) => shared.counters.rebind(bound_ts, None),
@@ -149,13 +163,34 @@ impl Store {
         }
     }
 
-    /// Checks that no restore has begun since [`Store::connect`].
+    /// Checks that no restore has begun since [`Store::connect`], and notices a finalization.
     ///
     /// # Errors
     ///
     /// `57P01` if one has, and those of the store.
     pub async fn check_data(&self) -> Result<()> {
-        self.client.get(SqlDatabases::key()).await.map(drop).map_err(of_client)
+        self.client.get(SqlDatabases::key()).await.map_err(of_client)?;
+        self.follow_version().await
+    }
+
+    async fn follow_version(&self) -> Result<()> {
+        let client = self.client.internal();
+        if client.has_version(ClusterVersion::PATIENT_LOCKS).await.map_err(of_client)?
+            && !self.planted.is(Fault::WoundedSessions)
+        {
+            self.yielding_client.get_or_init(|| client.giving_way());
+        }
+        Ok(())
+    }
+
+    /// Returns true if its transactions are patient. Until then, they follow wound-wait.
+    pub(super) fn has_patient_locks(&self) -> bool {
+        self.yielding_client.get().is_some()
+    }
+
+    /// Returns the client for commits without reads, which no session can watch or cancel.
+    pub(super) fn blind_client(&self) -> &Client {
+        self.yielding_client.get().unwrap_or(&self.client)
     }
 
     /// Returns true once no node of release 4 can be in the cluster.

@@ -19,7 +19,7 @@ impl Transaction {
     pub(crate) async fn lock_catalog(&mut self) -> Result<()> {
         let (key, version) = (self.catalog.keys.version(), version_bytes(self.catalog.version));
         if !self.has_ddl
-            && self.locking().await?.get_for_update(key).await.map_err(of_client)? != Some(version)
+            && self.wait_for(async |tx| tx.get_for_update(key).await).await? != Some(version)
         {
             return Err(Retry::StaleCatalog.into());
         }
@@ -37,8 +37,8 @@ impl Transaction {
             Some(object) => Some(self.encode(object).await?),
             None => None,
         };
+        self.lock_object(id).await?;
         let tx = self.locking().await?;
-        tx.get_for_update(keys.guard(id)).await.map_err(of_client)?;
         tx.put(keys.version(), version_bytes(version)).map_err(of_client)?;
         match descriptor {
             Some(descriptor) => {

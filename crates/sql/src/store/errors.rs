@@ -1,15 +1,13 @@
 //! The errors of the client as those of SQL.
 
 use palisade_client::{ClientError, ErrorKind, Rejection, routing::is_lack_of_room};
-use palisade_sql_values::error::{Code, Error, Retry};
+use palisade_sql_values::error::{Code, Error, Field, Retry};
 
 /// Converts the error of a call to the store, other than the commit that ends a transaction.
 #[expect(clippy::needless_pass_by_value, reason = "it is the argument of `map_err`")]
 pub fn of_client(error: ClientError) -> Error {
     let code = match (&error, error.kind()) {
-        (ClientError::Rejected(Rejection::LockHeld), _) => {
-            return error!(LockNotAvailable, "could not obtain lock on row");
-        }
+        (ClientError::Deadlock { label }, _) => return deadlock(*label),
         (ClientError::Restored | ClientError::Rejected(Rejection::Restoring), _) => {
             let message = "terminating connection because a restore replaces the data";
             return Error::new(Code::AdminShutdown, message).retried(Retry::AfterRollback);
@@ -30,6 +28,23 @@ pub fn of_client(error: ClientError) -> Error {
         _ => Code::System,
     };
     Error::new(code, error.to_string()).retried(Retry::AfterRollback)
+}
+
+/// Returns the error of a victim that has waited for the transaction with this label.
+pub(super) fn deadlock(holder: u32) -> Error {
+    with_holder(error!(DeadlockDetected, "deadlock detected"), Some(holder))
+        .retried(Retry::Deadlock)
+}
+
+/// Adds to an error whose lock its statement has waited for.
+pub(super) fn with_holder(error: Error, label: Option<u32>) -> Error {
+    match label {
+        None => error,
+        Some(0) => error.with(Field::Detail, "It has waited for a lock that no session holds."),
+        Some(id) => {
+            error.with(Field::Detail, format_args!("It has waited for a lock of process {id}."))
+        }
+    }
 }
 
 /// Converts the error of the commit that ends a transaction.

@@ -1,6 +1,7 @@
 //! Reads and writes the keys of SQL through a client.
 
 mod advisory;
+mod advisory_cycles;
 mod claim;
 mod commit;
 mod counters;
@@ -16,6 +17,8 @@ mod reads;
 mod shared;
 mod statements;
 mod transaction;
+mod wait_graphs;
+mod waits;
 
 pub(crate) use advisory::AdvisoryLocks;
 pub use databases::{Fault, Store};
@@ -25,3 +28,4 @@ pub use inventory::{StoredTable, stored_tables};
 pub(crate) use reads::{Cursor, Pair};
 pub use shared::Shared;
 pub(crate) use transaction::{Shortcut, Transaction};
+pub(crate) use waits::Waiter;

@@ -3,16 +3,18 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bytes::Bytes;
-use futures_util::future::try_join;
-use palisade_client::{MAX_KEY_BYTES, Prefix};
+use futures_util::{TryFutureExt, future::try_join};
+use palisade_client::{ClientError, MAX_KEY_BYTES, Prefix, Rejection};
 use palisade_sql_plan::syntax::ast::{Lock, WaitPolicy};
 use palisade_sql_values::error::{Error, Result, Retry};
-use palisade_wire::KeySpan;
+use palisade_wire::{KeySpan, Strength};
+use smallvec::SmallVec;
 
 use super::{
     errors::of_client,
     guards::WHOLE_CATALOG,
     transaction::{Access, ReadSet, Shortcut, Transaction},
+    waits::Watch,
 };
 
 /// The reads of a snapshot that are noted, at most. After more, its first write needs a replay.
@@ -113,7 +115,7 @@ impl Transaction {
         keys: &[Bytes],
         lock: Option<Lock>,
     ) -> Result<Vec<Option<Bytes>>> {
-        let Lock { is_exclusive, policy } = lock.unwrap_or_default();
+        let Lock { strength, policy } = lock.unwrap_or_default();
         match (&mut self.access, policy, keys) {
             (_, _, []) => Ok(Vec::new()),
             (Access::Snapshot(_), _, [key]) if self.shortcut == Some(Shortcut::OneRead) => {
@@ -133,52 +135,79 @@ impl Transaction {
                 }
                 Ok(values)
             }
-            (Access::Locking(tx), ..) if let (None, Some(view)) = (lock, &self.view) => {
-                Box::pin(tx.get_many_in(&view.snapshot, keys)).await.map_err(of_client)
+            (Access::Locking(tx), ..)
+                if let (None, Some(own)) = (lock, &self.statement_snapshot) =>
+            {
+                Box::pin(tx.get_many_in(&own.snapshot, keys)).await.map_err(of_client)
             }
             (_, WaitPolicy::Wait, _) => {
-                let guard = self
-                    .guards
-                    .unchecked()
-                    .find(|id| *id != WHOLE_CATALOG)
-                    .map(|id| self.catalog.keys.guard(id));
-                self.locking()
-                    .await?
-                    .get_guarded(guard.as_ref(), keys, is_exclusive)
-                    .await
-                    .map_err(of_client)
+                let reads: SmallVec<[_; 4]> = keys.iter().map(|key| (key, strength)).collect();
+                self.get_locked(&reads).await
             }
-            _ => Box::pin(self.get_without_waiting(keys, policy)).await,
+            _ => Box::pin(self.get_without_waiting(keys, Lock { strength, policy })).await,
         }
+    }
+
+    /// Locks keys in their order. One guard shares their round trip.
+    pub(crate) async fn get_locked(
+        &mut self,
+        reads: &[(&Bytes, Strength)],
+    ) -> Result<Vec<Option<Bytes>>> {
+        let guard = self.guards.unchecked().find(|id| *id != WHOLE_CATALOG);
+        let guard = guard.map(|id| self.catalog.keys.guard(id));
+        self.wait_for(async |tx| tx.get_locked(guard.as_ref(), reads).await).await
+    }
+
+    /// Finds out which keys exist, and keeps that true. An absent key gets a lock of some strength.
+    /// The values of the others may change.
+    pub(crate) async fn find_keys(
+        &mut self,
+        keys: &[Bytes],
+        if_absent: Strength,
+    ) -> Result<Vec<Option<Bytes>>> {
+        if !self.store.has_patient_locks() {
+            return self.get_many(keys, Some(Lock::new(if_absent))).await;
+        }
+        let mut values = self.get_many(keys, Some(Lock::new(Strength::KeyShared))).await?;
+        let absent = keys.iter().zip(&values).filter(|(_, value)| value.is_none());
+        let absent = Vec::from_iter(absent.map(|(key, _)| key.clone()));
+        let newest = self.get_many(&absent, Some(Lock::new(if_absent))).await?;
+        for (place, value) in values.iter_mut().filter(|value| value.is_none()).zip(newest) {
+            *place = value;
+        }
+        Ok(values)
     }
 
     async fn get_without_waiting(
         &mut self,
         keys: &[Bytes],
-        policy: WaitPolicy,
+        Lock { strength, policy }: Lock,
     ) -> Result<Vec<Option<Bytes>>> {
-        let (tx, mut values) = (self.locking().await?, Vec::new());
+        let mut values = Vec::new();
         for key in keys {
             values.push(if policy == WaitPolicy::NoWait {
-                tx.try_get_for_update(key.clone()).await.map_err(of_client)?
+                let held = || error!(LockNotAvailable, "could not obtain lock on row");
+                self.try_lock(key, strength).await?.ok_or_else(held)?
             } else {
-                let scan = tx.scan(key.clone()..=key.clone()).without_locks();
+                let scan = self.locking().await?.scan(key.clone()..=key.clone()).without_locks();
                 scan.all().await.map_err(of_client)?.pop().map(|(_, value)| value)
             });
         }
         Ok(values)
     }
 
-    /// Returns the values of `shared`, followed by those of `exclusive`.
-    pub(crate) async fn get_mixed(
+    /// Locks a key, and returns its value. Returns `None` if that would have to wait for others.
+    pub(crate) async fn try_lock(
         &mut self,
-        shared: Vec<Bytes>,
-        exclusive: Vec<Bytes>,
-    ) -> Result<Vec<Option<Bytes>>> {
-        if exclusive.is_empty() {
-            return self.get_many(&shared, None).await;
-        }
-        self.locking().await?.get_many_mixed(shared, exclusive).await.map_err(of_client)
+        key: &Bytes,
+        strength: Strength,
+    ) -> Result<Option<Option<Bytes>>> {
+        // After a failover, it may have to wait for its earlier locks.
+        self.wait_for(async |tx| match tx.try_get_locked(key, strength).await {
+            Err(ClientError::Rejected(Rejection::LockHeld)) => Ok(None),
+            result => result.map(Some),
+        })
+        .await
     }
 
     /// Reads the only key of a transaction, together with its only guard. The guard was current
@@ -239,20 +268,22 @@ impl Transaction {
                 scan.has_ended(),
             )
         } else {
-            let Lock { is_exclusive, policy } = lock.unwrap_or_default();
-            let Access::Locking(tx) = &mut self.access else {
+            let Lock { strength, policy } = lock.unwrap_or_default();
+            let Self { access: Access::Locking(tx), store, waiter, catalog, .. } = self else {
                 unreachable!("an insert that commits blindly reads nothing")
             };
-            let scan = match &self.view {
-                Some(view) if lock.is_none() => tx.scan(span).in_snapshot(&view.snapshot),
-                _ => tx.scan(span),
-            };
-            let scan = scan.page_rows(max_rows);
+            let watch = Watch::new(store, waiter, catalog, tx);
+            let own = self.statement_snapshot.as_ref().filter(|_| lock.is_none());
+            let scan = tx.scan(span).page_rows(max_rows).with_strength(strength);
             let scan = if cursor.is_backward { scan.backward() } else { scan };
-            let scan = if is_exclusive { scan.for_update() } else { scan };
-            let mut scan =
-                if policy == WaitPolicy::SkipLocked { scan.without_locks() } else { scan };
-            (scan.next_page().await.map_err(of_client)?.unwrap_or_default(), scan.has_ended())
+            let (mut scan, may_wait) = match own {
+                Some(own) => (scan.in_snapshot(&own.snapshot), false),
+                None if policy == WaitPolicy::SkipLocked => (scan.without_locks(), false),
+                None => (scan, true),
+            };
+            let page = scan.next_page().map_err(of_client);
+            let rows = if may_wait { watch.over(page).await? } else { page.await? };
+            (rows.unwrap_or_default(), scan.has_ended())
         };
         let passed = cursor.advance(rows.last().filter(|_| !has_ended).map(|it| &it.0));
         if matches!(self.access, Access::Snapshot(_)) && self.read_set.has_room(1) {

@@ -5,12 +5,13 @@ use std::{collections::BTreeMap, sync::Arc};
 use palisade_sql_plan::{catalog::Oid, system::Progress};
 use parking_lot::Mutex;
 
-use super::counters::Counters;
+use super::{counters::Counters, wait_graphs::WaitGraphs};
 
-/// The reserved numbers and the long statements of a process. Clones share them.
+/// The reserved numbers, the long statements and the known waits of a process. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Shared {
     pub(super) counters: Counters,
+    pub(super) wait_graphs: WaitGraphs,
     /// By the ids of the database and of the session.
     progress: Arc<Mutex<BTreeMap<(Oid, u32), Progress>>>,
 }

@@ -13,13 +13,13 @@ use palisade_sql_plan::{
     plan::{Action, Plan},
     settings::Isolation,
 };
-use palisade_sql_values::error::Result;
+use palisade_sql_values::error::{Error, Result};
 
 use super::{
     databases::{Fault, Store, version_bytes},
-    errors::of_client,
+    errors::{of_client, with_holder},
     guards::Guards,
-    transaction::{Access, ReadSet, Transaction, View},
+    transaction::{Access, ReadSet, StatementSnapshot, Transaction},
 };
 
 impl Transaction {
@@ -49,22 +49,24 @@ impl Transaction {
             }
         }
         if !matches!(plan.action, Action::Ddl(_)) {
-            self.has_had_view = true;
             let guards = (!plan.needs_locks).then(Guards::default);
-            self.view = Some(Box::new(View { snapshot: self.store.client.snapshot(), guards }));
+            self.statement_snapshot = Some(Box::new(StatementSnapshot {
+                snapshot: self.store.client.snapshot(),
+                guards,
+            }));
         }
     }
 
     /// Makes the rest of the statement read the newest values, under locks.
     pub(crate) fn lock_further_reads(&mut self) {
         if !self.store.planted.is(Fault::UnlockedCheck) {
-            self.view = None;
+            self.statement_snapshot = None;
         }
     }
 
     /// Keeps the writes of the statement, or takes them back. Its locks stay.
     pub(crate) fn end_statement(&mut self, rolls_back: bool) {
-        self.view = None;
+        self.statement_snapshot = None;
         let Some(mark) = self.statement_mark.take() else { return };
         let depth = self.savepoints.len() - 1;
         if rolls_back {
@@ -72,6 +74,22 @@ impl Transaction {
             self.guards.roll_back(mark);
         }
         self.unwind(depth, false);
+    }
+
+    /// Takes back a statement whose future was dropped, or that has stopped waiting. Adds to its
+    /// error whom it has waited for. Also returns false if the try can't continue.
+    pub(crate) fn interrupt_statement(&mut self, error: Error) -> (Error, bool) {
+        let is_whole = self.statement_mark.is_some() && !self.is_locking_read_set;
+        self.end_statement(true);
+        let may_continue = match &mut self.access {
+            Access::Locking(tx) => tx.withdraw_pending(),
+            Access::Snapshot(_) => true,
+            Access::Blind(_) => false,
+        };
+        (
+            with_holder(error, self.waiter.holder.take()),
+            is_whole && may_continue && !self.has_ended(),
+        )
     }
 
     /// Takes a newer catalog between two statements. Returns false if only a replay can do that.

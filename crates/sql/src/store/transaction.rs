@@ -4,7 +4,11 @@
 use std::{mem, rc::Rc, time::Duration};
 
 use bytes::Bytes;
-use palisade_client::{Commit, Expected, Savepoint, Snapshot, Timestamp, TransactionPriority};
+use futures_util::TryFutureExt;
+use palisade_client::{
+    ClientError, Commit, Expected, LockMark, Prefix, Savepoint, Snapshot, Timestamp,
+    TransactionPriority,
+};
 use palisade_sql_plan::{
     catalog::{Catalog, Oid},
     syntax::ast::Lock,
@@ -15,11 +19,14 @@ use palisade_sql_values::{
     time::calendar::UNIX_EPOCH_US,
 };
 
+use palisade_wire::{KeySpan, Patience, Span, Strength};
+
 use super::{
     databases::{Fault, READ_TIMEOUT, Store, version_bytes},
     deferred::{Deferred, Mark},
     errors::{of_client, of_commit},
     guards::{Guards, WHOLE_CATALOG},
+    waits::{Waiter, Watch},
 };
 
 /// The keys that an insert commits without reading them, at most.
@@ -51,14 +58,24 @@ pub(super) struct ReadSet {
 }
 
 /// The snapshot of one statement. The try's own writes lie above it.
-pub(super) struct View {
+pub(super) struct StatementSnapshot {
     pub(super) snapshot: Snapshot,
     /// Those that only this snapshot must match. `None` if the statement writes or locks.
     pub(super) guards: Option<Guards>,
 }
 
+/// The state of a try at a savepoint.
+#[derive(Clone)]
+pub(super) struct SavedState {
+    /// `None` until the try begins to lock.
+    pub(super) writes: Option<(Savepoint, LockMark)>,
+    catalog: Rc<Catalog>,
+    deferred: Mark,
+}
+
 pub(crate) struct Transaction {
     pub(crate) store: Rc<Store>,
+    pub(crate) waiter: Waiter,
     /// It was current before the first read, and has the transaction's own changes.
     pub(crate) catalog: Rc<Catalog>,
     pub(crate) shortcut: Option<Shortcut>,
@@ -68,9 +85,9 @@ pub(crate) struct Transaction {
     pub(super) read_set: ReadSet,
     pub(super) guards: Guards,
     /// At `READ COMMITTED`, what the present statement reads once the try has locks.
-    pub(super) view: Option<Box<View>>,
-    /// True once a statement has had one, and so may have gone on after the loss of a lock.
-    pub(super) has_had_view: bool,
+    pub(super) statement_snapshot: Option<Box<StatementSnapshot>>,
+    /// True while it locks what its snapshot has read.
+    pub(super) is_locking_read_set: bool,
     /// `Some` while a statement runs that can be taken back alone.
     pub(super) statement_mark: Option<usize>,
     /// True once a statement has failed for its names or its types. No guard covers that answer.
@@ -87,25 +104,22 @@ pub(crate) struct Transaction {
     pub(crate) deferred: Deferred,
     /// The time of its snapshot and of its catalog, if they are past ones.
     pub(crate) past_us: Option<i64>,
-    pub(super) savepoints: Vec<(Option<Savepoint>, Rc<Catalog>, Mark)>,
+    pub(super) savepoints: Vec<SavedState>,
 }
 
 impl Transaction {
-    pub(crate) fn new(
-        store: Rc<Store>,
-        catalog: Rc<Catalog>,
-        priority: Option<TransactionPriority>,
-    ) -> Self {
+    pub(crate) fn new(store: Rc<Store>, catalog: Rc<Catalog>, waiter: Waiter) -> Self {
         Self {
             access: Access::Snapshot(store.client.snapshot()),
             store,
+            waiter,
             catalog,
             shortcut: None,
-            priority,
+            priority: None,
             read_set: ReadSet::default(),
             guards: Guards::default(),
-            view: None,
-            has_had_view: false,
+            statement_snapshot: None,
+            is_locking_read_set: false,
             statement_mark: None,
             has_unbound_statement: false,
             has_ended: false,
@@ -117,6 +131,12 @@ impl Transaction {
             past_us: None,
             savepoints: Vec::new(),
         }
+    }
+
+    /// Returns the next try, which has the same priority.
+    pub(crate) fn next_try(&self, catalog: Rc<Catalog>) -> Self {
+        let next = Self::new(self.store.clone(), catalog, self.waiter.clone());
+        Self { priority: self.priority, ..next }
     }
 
     /// Moves a transaction that has read nothing to a past time.
@@ -133,7 +153,7 @@ impl Transaction {
     /// No rollback to a savepoint returns to the former one.
     pub(super) fn replace_catalog(&mut self, catalog: Rc<Catalog>) {
         assert!(!self.has_ddl, "the try would lose its changes");
-        self.savepoints.iter_mut().for_each(|(_, former, _)| *former = catalog.clone());
+        self.savepoints.iter_mut().for_each(|saved| saved.catalog = catalog.clone());
         self.catalog = catalog;
     }
 
@@ -144,9 +164,47 @@ impl Transaction {
 
     /// Makes the transactions that lock rows of a table wait for this one.
     pub(crate) async fn lock_table(&mut self, id: Oid) -> Result<()> {
-        let (guard, version) = self.guard(id);
-        let found = self.locking().await?.get_for_update(guard).await.map_err(of_client)?;
+        let version = self.guard(id).1;
+        let found = self.lock_object(id).await?;
         if found == Some(version) { Ok(()) } else { Err(Retry::StaleCatalog.into()) }
+    }
+
+    /// Locks all keys of an object, and returns the value of its guard. A transaction that relies on
+    /// a lease of the guard has no lock on that, but on its rows. So it can still commit first.
+    pub(super) async fn lock_object(&mut self, id: Oid) -> Result<Option<Bytes>> {
+        let (guard, exists) = (self.catalog.keys.guard(id), self.catalog.get(id).is_some());
+        let (begin, end) = Prefix(self.catalog.keys.prefix(&[id])).into_bounds();
+        self.wait_for(async |tx| {
+            if exists && !tx.has_written(&guard) {
+                tx.lock_span(Span { begin, end }).await?;
+            }
+            tx.get_for_update(guard).await
+        })
+        .await
+    }
+
+    /// Locks keys that the statement has deleted, before it relies on their absence.
+    pub(crate) async fn lock_deleted(&mut self, keys: &[Bytes]) -> Result<()> {
+        self.wait_for(async |tx| tx.lock_keys(keys).await).await
+    }
+
+    /// Makes a call that may wait for locks. Begins to lock first.
+    pub(super) async fn wait_for<T>(
+        &mut self,
+        call: impl AsyncFnOnce(&mut palisade_client::Transaction) -> Result<T, ClientError>,
+    ) -> Result<T> {
+        self.locking().await?;
+        let Self { access: Access::Locking(tx), store, waiter, catalog, .. } = self else {
+            unreachable!("it has begun to lock")
+        };
+        Watch::new(store, waiter, catalog, tx).over(call(tx).map_err(of_client)).await
+    }
+
+    /// Returns what watches the wait for an advisory lock.
+    pub(crate) fn watch_advisory<'a>(&'a self, key: &'a Bytes) -> Watch<'a> {
+        let owner = if let Access::Locking(tx) = &self.access { Some(tx.owner()) } else { None };
+        let Self { store, waiter, catalog, .. } = self;
+        Watch { store, waiter, keys: catalog.keys, owner, advisory_lock: Some(key) }
     }
 
     /// Begins to lock, unless it does. Fails if what its snapshot has read is not known to be
@@ -158,7 +216,13 @@ impl Transaction {
                 self.priority.map_or_else(|| client.begin(), |it| client.begin_with_priority(it)),
             );
             tx.set_call_timeout(READ_TIMEOUT);
-            self.savepoints.iter_mut().for_each(|it| it.0 = Some(tx.savepoint()));
+            if self.store.has_patient_locks() {
+                let Waiter { process_id: label, is_lone: is_repeatable, .. } = self.waiter;
+                tx.set_patience(Patience { label, is_repeatable });
+            }
+            for saved in &mut self.savepoints {
+                saved.writes = Some((tx.savepoint(), tx.lock_mark()));
+            }
             (self.priority, self.shortcut) = (Some(tx.priority()), None);
             self.leave_snapshot(Access::Locking(tx));
             let read_set = mem::take(&mut self.read_set);
@@ -167,7 +231,9 @@ impl Transaction {
                     || !read_set.keys.is_empty()
                     || !read_set.spans.is_empty())
             {
+                self.is_locking_read_set = true;
                 Box::pin(self.lock_read_set(read_set)).await?;
+                self.is_locking_read_set = false;
             }
         }
         let Access::Locking(tx) = &mut self.access else { unreachable!("it has begun to") };
@@ -206,8 +272,8 @@ impl Transaction {
         if self.has_own_catalog() || self.store.planted.is(Fault::UncheckedGuard) {
             return;
         }
-        let of_view = self.view.as_mut().and_then(|view| view.guards.as_mut());
-        let known = of_view.unwrap_or(&mut self.guards);
+        let of_statement = self.statement_snapshot.as_mut().and_then(|it| it.guards.as_mut());
+        let known = of_statement.unwrap_or(&mut self.guards);
         for id in guards.iter().copied().chain(whole_catalog.then_some(WHOLE_CATALOG)) {
             known.add(id);
         }
@@ -224,52 +290,43 @@ impl Transaction {
     /// Checks that the descriptors which the try has used are current, so that an answer may leave.
     /// A blind insert can't know that before its commit, so it is tried again with locks.
     pub(crate) async fn check_guards(&mut self) -> Result<()> {
-        if self.view.is_some() {
-            Box::pin(self.check_guards_of_view()).await?;
+        if let Some(StatementSnapshot { snapshot, guards: Some(guards) }) =
+            self.statement_snapshot.as_deref()
+        {
+            for id in guards.unchecked() {
+                Box::pin(self.check_guard_in(snapshot, id)).await?;
+            }
+            self.statement_snapshot.as_mut().expect("it was found above").guards =
+                Some(Guards::default());
         }
         while let Some(id) = { self.guards.unchecked().next_back() } {
-            let (key, version) = self.guard(id);
-            let found = match &mut self.access {
+            match &self.access {
                 Access::Blind(_) => return Err(Retry::Conflict.into()),
-                Access::Locking(_) if id == WHOLE_CATALOG => {
-                    self.store.client.get(key).await.map_err(of_client)?.map(|it| it.value)
-                }
-                Access::Locking(tx) => tx.get_leased(key).await.map_err(of_client)?,
-                Access::Snapshot(snapshot)
-                    if self.store.is_leased_in(snapshot, &self.catalog, id).await =>
-                {
-                    Some(version.clone())
-                }
-                Access::Snapshot(snapshot) => {
-                    snapshot.get(key).await.map_err(of_client)?.map(|it| it.value)
-                }
-            };
-            if found != Some(version) {
-                return Err(Retry::StaleCatalog.into());
+                Access::Snapshot(snapshot) => self.check_guard_in(snapshot, id).await?,
+                Access::Locking(_) => self.check_current_guard(id).await?,
             }
             self.guards.set_checked(id, true);
         }
         Ok(())
     }
 
-    async fn check_guards_of_view(&mut self) -> Result<()> {
-        let Some(View { snapshot, guards: Some(guards) }) = self.view.as_deref() else {
+    async fn check_guard_in(&self, snapshot: &Snapshot, id: Oid) -> Result<()> {
+        if self.store.is_leased_in(snapshot, &self.catalog, id).await {
             return Ok(());
-        };
-        for id in guards.unchecked() {
-            let (key, version) = self.guard(id);
-            if !self.store.is_leased_in(snapshot, &self.catalog, id).await
-                && snapshot
-                    .get(key)
-                    .await
-                    .map_err(of_client)?
-                    .is_none_or(|row| row.value != version)
-            {
-                return Err(Retry::StaleCatalog.into());
-            }
         }
-        self.view.as_mut().expect("it was found above").guards = Some(Guards::default());
-        Ok(())
+        let (key, version) = self.guard(id);
+        let found = snapshot.get(key).await.map_err(of_client)?.map(|row| row.value);
+        if found == Some(version) { Ok(()) } else { Err(Retry::StaleCatalog.into()) }
+    }
+
+    async fn check_current_guard(&mut self, id: Oid) -> Result<()> {
+        let (key, version) = self.guard(id);
+        let found = if id == WHOLE_CATALOG {
+            self.store.client.get(key).await.map_err(of_client)?.map(|row| row.value)
+        } else {
+            self.wait_for(async |tx| tx.get_leased(key).await).await?
+        };
+        if found == Some(version) { Ok(()) } else { Err(Retry::StaleCatalog.into()) }
     }
 
     /// Writes or deletes `count` keys. Returns the first of the `unique` keys that exists, and then
@@ -291,8 +348,11 @@ impl Transaction {
             return Ok(None);
         }
         self.locking().await?;
-        if let Some(at) =
-            self.get_many(unique, Some(Lock::EXCLUSIVE)).await?.iter().position(Option::is_some)
+        if let Some(at) = self
+            .get_many(unique, Some(Lock::new(Strength::Update)))
+            .await?
+            .iter()
+            .position(Option::is_some)
         {
             return Ok(Some(at));
         }
@@ -318,15 +378,21 @@ impl Transaction {
     }
 
     pub(crate) fn savepoint(&mut self) {
-        let mark =
-            if let Access::Locking(tx) = &mut self.access { Some(tx.savepoint()) } else { None };
-        self.savepoints.push((mark, self.catalog.clone(), self.deferred.mark()));
+        let writes = match &mut self.access {
+            Access::Locking(tx) => Some((tx.savepoint(), tx.lock_mark())),
+            _ => None,
+        };
+        let (catalog, deferred) = (self.catalog.clone(), self.deferred.mark());
+        self.savepoints.push(SavedState { writes, catalog, deferred });
     }
 
     /// Rolls back to the savepoint with so many before it, or releases that one.
     pub(crate) fn unwind(&mut self, depth: usize, rolls_back: bool) {
-        let Some((mark, catalog, deferred)) = self.savepoints.get(depth).cloned() else { return };
-        if let (Access::Locking(tx), Some(mark)) = (&mut self.access, mark) {
+        let Some(SavedState { writes, catalog, deferred }) = self.savepoints.get(depth).cloned()
+        else {
+            return;
+        };
+        if let (Access::Locking(tx), Some((mark, _))) = (&mut self.access, writes) {
             if rolls_back { tx.rollback_to(mark) } else { tx.release_savepoint(mark) }
                 .expect("both have the same savepoints");
         }
@@ -337,28 +403,37 @@ impl Transaction {
         self.savepoints.truncate(depth + usize::from(rolls_back));
     }
 
+    /// Releases the locks since the last savepoint, to which it has rolled back. A serializable try
+    /// must not, because its client has seen those reads. The lock of the catalog stands for all
+    /// guards, so it stays.
+    pub(crate) fn release_locks_since_savepoint(&mut self) {
+        let mark = self.savepoints.last().and_then(|saved| saved.writes).filter(|_| !self.has_ddl);
+        if let (Access::Locking(tx), Some((_, mark))) = (&mut self.access, mark) {
+            tx.release_locks_since(mark);
+            self.guards.uncheck_all();
+        }
+    }
+
     /// Returns the error of a statement, or a conflict if that may stem from a lost lock. This ends
     /// the try, unless it has a savepoint: its commit then confirms the error like any answer.
     /// A report of damage is always confirmed first, because an operator would act on it.
     pub(crate) async fn confirm(&mut self, error: Error) -> Error {
         if error.is_repeatable()
             && (self.savepoints.is_empty() || error.code == Code::DataCorrupted)
-            && let Access::Locking(mut tx) = self.take_access()
-            && let Err(failure) = self.confirm_access(&mut tx).await
-            && (failure.retry == Some(Retry::Conflict) || failure.code == Code::CompletionUnknown)
+            && let Err(failure) = self.confirm_reads().await
+            && (matches!(failure.retry, Some(Retry::Conflict | Retry::Deadlock))
+                || failure.code == Code::CompletionUnknown)
         {
             return Retry::Conflict.into();
         }
         error
     }
 
-    async fn confirm_access(&self, tx: &mut palisade_client::Transaction) -> Result<()> {
-        let confirmed = if self.has_had_view {
-            Box::pin(tx.confirm_locks()).await
-        } else {
-            tx.confirm_reads().await
-        };
-        confirmed.map_err(of_commit)
+    /// Ends the try, and checks that it has had its locks until then.
+    async fn confirm_reads(&mut self) -> Result<()> {
+        let Access::Locking(mut tx) = self.take_access() else { return Ok(()) };
+        let watch = Watch::new(&self.store, &self.waiter, &self.catalog, &tx);
+        watch.over(tx.confirm_reads().map_err(of_commit)).await
     }
 
     /// Releases the locks. The try must not be used again.

@@ -142,7 +142,7 @@ impl<C: Copy> Coordinator<C> {
         // Others need not wait for the next try. A transaction with reads needs its locks for that.
         let is_aborted = || matches!(self.records.get(txn), Some(Record::Aborting(_)));
         if own.is_err() && (plan.is_fresh || is_aborted()) {
-            host.locks().table.release(owner);
+            host.locks().table.abort_unprepared(owner);
         }
         let voting = Box::new(Voting {
             own: own?,

@@ -88,7 +88,7 @@ impl<C: Copy> Coordinator<C> {
         voting.reply_when_applied(entry, host);
         if let Err(refusal) = votes {
             self.records.insert(txn, Record::Aborting(Box::new(Outcome::Rejected(refusal))));
-            return host.locks().table.release(owner);
+            return host.locks().table.abort_unprepared(owner);
         }
         host.locks().proposed(index, txn, owner);
         if !is_plain {

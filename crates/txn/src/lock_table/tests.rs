@@ -1,12 +1,11 @@
-use palisade_wire::SessionId;
+use palisade_wire::{MAX_LOCKS, SessionId};
 
 use super::*;
 use crate::{
+    Strength::{Exclusive, Shared},
+    escalation::MAX_SPANS,
     footprint::tests::{footprint, key},
-    lock_spans::{
-        Strength::{Exclusive, Shared},
-        conflict,
-    },
+    lock_spans::conflict,
 };
 
 fn txn(number: u64) -> TxnId {
@@ -88,7 +87,7 @@ fn lock_of_a_span_does_not_stand_for_the_lock_of_its_first_key() {
     let mut desk = Desk::new();
     let span = Span { begin: "a".into(), end: Some("c".into()) };
     assert!(desk.ask(1, true, vec![(span, Exclusive)]).1 && desk.lock(1, b"k", Exclusive).1);
-    let has_locked = |key: &[u8]| desk.table.has_locked(txn(1), [key].into_iter());
+    let has_locked = |key: &[u8]| desk.table.has_locked(txn(1), Exclusive, [key].into_iter());
     assert!(has_locked(b"k") && !has_locked(b"a"));
 }
 
@@ -275,14 +274,14 @@ fn check(table: &LockTable, granted: &[(u64, Span, Strength)], waiting: usize) {
     assert_eq!(table.waiting.len(), waiting);
     let wanted = table.waiting.values().map(|waiting| waiting.request.wants.len());
     assert_eq!(table.locks, granted.len() + wanted.sum::<usize>());
-    for (place, Waiting { request, behind }) in &table.waiting {
+    for (place, Waiting { request, behind, .. }) in &table.waiting {
         assert!(table.older_obstacle(request).is_some(), "{request:?} waits for nothing");
         assert!(table.behind[behind].contains(place));
         match behind {
             Obstacle::Owner(txn) => assert!(table.owners[txn].priority < request.priority),
-            Obstacle::Ticket(ticket) => {
-                let mut before = table.waiting.range(..place).map(|((_, ticket), _)| ticket);
-                assert!(before.any(|before| before == ticket), "{place:?} waits behind no owner");
+            Obstacle::Request(before) => {
+                let is_waiting = before < place && table.waiting.contains_key(before);
+                assert!(is_waiting, "{place:?} waits behind no request");
             }
         }
     }
@@ -420,7 +419,8 @@ fn request_of_the_same_age_does_not_wound_an_owner_that_is_being_prepared() {
 #[test]
 fn request_is_needless_only_for_exclusive_locks_that_no_older_one_awaits() {
     let mut desk = Desk::new();
-    let has_locked = |desk: &Desk, keys: &[u8]| desk.table.has_locked(txn(3), keys.chunks(1));
+    let has_locked =
+        |desk: &Desk, keys: &[u8]| desk.table.has_locked(txn(3), Exclusive, keys.chunks(1));
     assert!(!has_locked(&desk, b"a"));
     desk.lock(1, b"c", Exclusive);
     desk.lock(3, b"a", Exclusive);

@@ -82,7 +82,10 @@ impl Participant {
             ),
             "{txn:?} is resolved with {commit_ts:?} in the state {before:?}"
         );
-        host.locks().table.resolve(owner);
+        match commit_ts {
+            Some(_) => host.locks().table.resolve(owner),
+            None => host.locks().table.abort(owner),
+        }
         Some(entry)
     }
 

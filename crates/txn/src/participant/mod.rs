@@ -134,7 +134,7 @@ impl Participant {
         // After a refusal, the coordinator aborts the transaction. Others need not wait for that.
         let proposed =
             self.propose_prepare(request, priority, (coordinator, RangeIds::new()), host);
-        let proposed_ts = proposed.inspect_err(|_| host.locks().table.resolve(owner))?;
+        let proposed_ts = proposed.inspect_err(|_| host.locks().table.abort(owner))?;
         if host.view().planted.is(TxnFault::EagerVotes) {
             host.send(coordinator, TxnMessage::Vote(Vote::new(txn, expires_ts, Ok(proposed_ts))));
         }
@@ -243,7 +243,7 @@ impl Participant {
     }
 
     pub(crate) fn release_refused(&mut self, host: &mut impl Host) -> bool {
-        self.refused.pop_front().inspect(|owner| host.locks().table.resolve(*owner)).is_some()
+        self.refused.pop_front().inspect(|owner| host.locks().table.abort(*owner)).is_some()
     }
 
     /// Resends the votes that have no answer.

@@ -151,6 +151,11 @@ impl ReadOnlyPart {
         if !host.view().planted.is(TxnFault::LowReleases) {
             host.emit(Effect::RaiseTimestamps(commit_ts.min(self.vote.until_ts)));
         }
-        host.locks().table.resolve(self.priority.txn);
+        // The first stands for an abort, and the other for an outcome that is not known.
+        if commit_ts == Timestamp::ZERO || commit_ts == Timestamp::MAX {
+            host.locks().table.abort(self.priority.txn);
+        } else {
+            host.locks().table.resolve(self.priority.txn);
+        }
     }
 }

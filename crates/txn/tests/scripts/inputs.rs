@@ -19,8 +19,8 @@ use std::{collections::BTreeMap, mem};
 
 use palisade_clock::Timestamp;
 use palisade_txn::{
-    Admitted, Ballot, Command, DistributedCommit, Host, PrepareRequest, Priority, ReadOnlyVote,
-    Settling, Strength, TwoPhaseCommit, TxnMessage, Vote, Waiter, Woken,
+    Admitted, Ballot, Command, DistributedCommit, Host, PrepareRequest, Priority, ReadLock,
+    ReadOnlyVote, Settling, Strength, TwoPhaseCommit, TxnMessage, Vote, Waiter, Woken,
 };
 use palisade_wire::{
     Arithmetic, Commit, CommitProtocol, CommitRequest, Evaluation, LockClaim, LockToken, Outcome,
@@ -147,7 +147,8 @@ impl Leader {
         let (claim, lock) = (self.claim(txn), (Span::key(key.as_bytes()), Strength::Exclusive));
         let locks = self.range.locks();
         self.tokens.insert(txn, locks.table.enter(claim, Timestamp::ZERO, 0).unwrap().token);
-        locks.lock_read((), Some(lock), true, priority(txn), 0).unwrap();
+        let (lock, priority) = (Some(lock), priority(txn));
+        locks.lock_read((), ReadLock { lock, priority, may_escalate: true, number: 0 }, 0).unwrap();
     }
 
     fn part(&mut self, txn: TxnId, range: RangeId, word: &str) -> Participant {

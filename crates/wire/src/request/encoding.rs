@@ -5,9 +5,9 @@ use palisade_clock::Timestamp;
 
 use super::{Operation, Request};
 use crate::{
-    ChangeFeedRequest, CommitProtocol, CommitRequest, Decode, Encode, LockClaim, MapQuery,
-    Participant, ParticipantCount, PeerAddress, Protection, RangeId, ReadKind, Reader, RestoreMark,
-    ScanRequest, StageRequest, TxnId, WireError, codec::put_bytes,
+    ChangeFeedRequest, CommitProtocol, CommitRequest, Decode, Encode, LockChange, LockClaim,
+    MapQuery, Participant, ParticipantCount, PeerAddress, Protection, RangeId, ReadKind, Reader,
+    RestoreMark, ScanRequest, StageRequest, TxnId, WireError, codec::put_bytes,
 };
 
 /// Encodes a commit, followed by its deadline if it has one.
@@ -100,6 +100,13 @@ impl Encode for Request {
                 out.put_u32_le(range.0);
                 claim.encode(out);
             }
+            Operation::ChangeLocks { range, owner, change } => {
+                out.put_u8(42);
+                out.put_u32_le(range.0);
+                owner.encode(out);
+                change.encode(out);
+            }
+            Operation::LockWaits => out.put_u8(43),
             Operation::KeepVersions { at_ts } => {
                 out.put_u8(9);
                 out.put_u64_le(at_ts.to_bits());
@@ -217,6 +224,12 @@ impl Decode for Request {
                 range: RangeId(reader.u32()?),
                 claim: LockClaim::decode(reader)?,
             },
+            42 => Operation::ChangeLocks {
+                range: RangeId(reader.u32()?),
+                owner: TxnId::decode(reader)?,
+                change: LockChange::decode(reader)?,
+            },
+            43 => Operation::LockWaits,
             9 => Operation::KeepVersions { at_ts: Timestamp::from_bits(reader.u64()?) },
             3 => Operation::RangeMap,
             28 => Operation::MapPart(MapQuery::decode(reader)?),

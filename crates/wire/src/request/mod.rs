@@ -7,8 +7,9 @@ use palisade_clock::Timestamp;
 
 use crate::{
     ChangeFeedRequest, ClusterVersion, Commit, CommitProtocol, CommitRequest, ExpiryRecord,
-    LockClaim, MAX_KEY_BYTES, MapQuery, Participant, PeerAddress, Protection, RangeId, RangeIds,
-    ReadKind, Rejection, RestoreMark, ScanRequest, StageRequest, TxnId, check_key, check_parts,
+    LockChange, LockClaim, MAX_KEY_BYTES, MapQuery, Participant, PeerAddress, Protection, RangeId,
+    RangeIds, ReadKind, Rejection, RestoreMark, ScanRequest, StageRequest, TxnId, check_key,
+    check_parts,
 };
 
 /// A client's request.
@@ -147,6 +148,17 @@ pub enum Operation {
         /// The claim of the transaction.
         claim: LockClaim,
     },
+    /// Changes the requests and the locks of a patient transaction. From version 22 on.
+    ChangeLocks {
+        /// The range in which it has requested locks.
+        range: RangeId,
+        /// The owner of the locks.
+        owner: TxnId,
+        /// The change.
+        change: LockChange,
+    },
+    /// Fetches the waits for locks in the ranges that this shard leads. From version 22 on.
+    LockWaits,
     /// Protects the versions that a read at this timestamp sees, in every range of this shard, from
     /// garbage collection for a few seconds.
     KeepVersions {
@@ -230,6 +242,7 @@ impl Operation {
             | Self::Get { range, .. }
             | Self::Rollback { range, .. }
             | Self::KeepLocks { range, .. }
+            | Self::ChangeLocks { range, .. }
             | Self::MarkRestore { range, .. }
             | Self::ChangeFeed { range, .. }
             | Self::FindOutcome { range, .. }
@@ -237,7 +250,7 @@ impl Operation {
             Self::Scan { scan, .. } => Some(scan.range),
             Self::Prepare { part, .. } => Some(part.range),
             Self::Control(_) | Self::Finalize | Self::Policy(_) => Some(RangeId::CONTROL),
-            Self::MapPart(_) | Self::Identity => None,
+            Self::MapPart(_) | Self::Identity | Self::LockWaits => None,
             Self::KeepVersions { .. } | Self::RangeMap | Self::Status | Self::Versions => None,
             Self::Recover(_) | Self::Protect(_) | Self::Compact { .. } => None,
         }
@@ -359,6 +372,23 @@ impl Operation {
         own.into_iter().chain(others.iter().map(|part| &part.commit))
     }
 
+    /// Returns true if it is a request of a patient transaction.
+    fn is_patient(&self) -> bool {
+        match self {
+            Self::Get { kind: ReadKind::Locking(locking), .. }
+            | Self::Scan { kind: ReadKind::Locking(locking), .. } => {
+                locking.claim.owner.is_patient()
+            }
+            Self::Commit { claim: Some(claim), .. } => claim.owner.is_patient(),
+            Self::CommitDistributed { claim, participants, .. } => {
+                claim.owner.is_patient()
+                    || participants.iter().any(|part| part.claim.owner.is_patient())
+            }
+            Self::Prepare { part, .. } => part.claim.owner.is_patient(),
+            _ => matches!(self, Self::ChangeLocks { .. }),
+        }
+    }
+
     /// Checks that a cluster version has the form and the size of a commit, which has passed
     /// [`Operation::check`].
     ///
@@ -369,6 +399,8 @@ impl Operation {
     ///   version. Retryable: the shard will learn of that version too.
     pub fn check_for(&self, version: ClusterVersion) -> Result<(), Rejection> {
         let is_known = match self {
+            _ if version >= ClusterVersion::PATIENT_LOCKS => return Ok(()),
+            _ if self.is_patient() => false,
             // `check` has the limits of this version.
             _ if version >= ClusterVersion::DEADLINES => return Ok(()),
             _ if self.commits().any(|it| it.knows_deadlines || it.has_deadline()) => false,
@@ -495,7 +527,8 @@ mod tests {
         let get = |kind| Operation::Get { range: RangeId(1), key: Bytes::from_static(b"k"), kind };
         let claims = [claim(None, None), claim(Some(1), None), claim(Some(1), Some(0))];
         let locking = |(claim, exclusive)| {
-            ReadKind::Locking(Locking { claim, exclusive, waits: exclusive, speculates: exclusive })
+            let locking = Locking::new(claim, exclusive);
+            ReadKind::Locking(Locking { waits: exclusive, speculates: exclusive, ..locking })
         };
         let kinds = claims.into_iter().zip([true, false, true]).map(locking);
         let control = Operation::Control(Bytes::from_static(b"c"));
@@ -534,7 +567,14 @@ mod tests {
         let CommitRequest { txn, expires_ts, .. } = request;
         let part = participants.remove(0);
         let prepare = Operation::Prepare { coordinator: range, txn, expires_ts, part };
+        let owner = txn.with_patience(crate::Patience { label: 7, is_repeatable: true });
+        let patient = Locking::new(LockClaim { owner, ..claim(None, Some(3)) }, false);
         let others = [
+            get(ReadKind::Locking(Locking { is_narrow: true, number: 9, ..patient })),
+            Operation::ChangeLocks { range, owner, change: LockChange::Release(3..9) },
+            Operation::ChangeLocks { range, owner, change: LockChange::Overtake(3) },
+            Operation::ChangeLocks { range, owner, change: LockChange::Wound(3) },
+            Operation::LockWaits,
             rollback,
             keep_locks,
             keep,

@@ -99,6 +99,8 @@ impl Racer {
                     exclusive,
                     waits: true,
                     speculates: false,
+                    is_narrow: false,
+                    number: 0,
                     unanswered,
                 };
                 (Step::ReadLocked(locks.clone()), get(ReadMode::Locked(locks)))

@@ -14,6 +14,8 @@
 //!   restore returns to the state at its backup.
 //! - Each audit finds that the indexes and the constraints agree with their tables.
 //! - A commit under an advisory lock precedes all that the next holder does.
+//! - Without faults, a lock is kept through all planned changes, every wait ends, and no `40P01`
+//!   lacks a cycle.
 //! - A statement fails only with an error that a fault or a conflict explains.
 //! - After the faults, all sessions end, and a new one can write and take the advisory lock.
 //!
@@ -80,6 +82,8 @@ impl SqlLoad {
         for _ in 0..random.u8(0..=4) {
             roles.extend(random.choice(FURTHER_ROLES));
         }
+        let queues = if workload.has_only_planned_changes { 5 } else { random.usize(0..=3) };
+        roles.extend(vec![Role::Queues; queues]);
         let listener = |node| {
             let roles = roles.iter().copied().skip(node).step_by(nodes).collect();
             Listener { roles, process: None, life: 0 }

@@ -7,8 +7,26 @@ use crate::{ALL_FAULTS, FaultKind, Parameters, parameters::stream};
 impl Parameters {
     /// Draws a run in which sessions of SQL work under all faults but the loss of a node. In three
     /// runs of four, ranges split and merge. One run in six lasts longer than an advisory lock's
-    /// lease.
+    /// lease. Each fourth run has only planned changes.
     pub fn draw_sql(seed: u64) -> Self {
+        if seed % 4 == 3 { Self::draw_planned_sql(seed) } else { Self::draw_faulty_sql(seed) }
+    }
+
+    /// Draws a run in which an operator splits, merges and moves ranges, and transfers leaderships.
+    pub(crate) fn draw_planned_sql(seed: u64) -> Self {
+        let drawn = Self::draw_faulty_sql(seed);
+        Self {
+            faults: vec![FaultKind::Operator],
+            fault_us: drawn.fault_us.min(9_000_000),
+            splits: true,
+            loss: 0,
+            duplication: 0,
+            stale: 0,
+            ..drawn
+        }
+    }
+
+    fn draw_faulty_sql(seed: u64) -> Self {
         let (small, mut random) = (Self::draw_small(seed), stream(seed, "sql parameters"));
         let nodes = if random.u8(0..8) == 0 { 5 } else { 3 };
         let only = if random.bool() { Mode::Raft } else { Mode::Chain };

@@ -75,6 +75,8 @@ impl Kind {
             exclusive: true,
             waits: true,
             speculates: false,
+            is_narrow: false,
+            number: 0,
             unanswered: Vec::new(),
         };
         for key in self.keys(world) {

@@ -160,8 +160,7 @@ fn lock_of_scan_that_ends_at_written_key_outlives_leader() {
         max_rows: 9,
         after_ts: None,
     };
-    let kind =
-        ReadKind::Locking(Locking { claim, exclusive: false, waits: true, speculates: false });
+    let kind = ReadKind::Locking(Locking::new(claim, false));
     let grant = granted(world.ask(first, Operation::Scan { scan, kind }, SECOND_US));
     claim = LockClaim { start_ts: Some(grant.start_ts), token: Some(grant.token), ..claim };
     let mut commit = commit_everywhere(&world, 2, 7, CommitProtocol::Classic);

@@ -105,11 +105,7 @@ fn is_served_during_install(parameters: Parameters, prefix: &str) -> bool {
     let reads = [
         scan(prefix, ReadKind::Latest, None),
         scan(prefix, ReadKind::AsOf(large_ts), Some(large_ts.previous())),
-        scan(
-            prefix,
-            ReadKind::Locking(Locking { claim, exclusive: true, waits: true, speculates: false }),
-            None,
-        ),
+        scan(prefix, ReadKind::Locking(Locking::new(claim, true)), None),
     ];
     let is_page = |outcome| matches!(outcome, Some(Outcome::Page { .. }));
     let are_read = reads.into_iter().all(|read| is_page(world.ask(*leader, read, TIMEOUT_US)));

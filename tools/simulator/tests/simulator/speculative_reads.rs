@@ -40,7 +40,7 @@ fn get(number: u64, speculates: bool) -> Operation {
 }
 
 fn get_key(key: Bytes, claim: LockClaim, speculates: bool) -> Operation {
-    let locking = Locking { claim, exclusive: true, waits: true, speculates };
+    let locking = Locking { speculates, ..Locking::new(claim, true) };
     Operation::Get { range: RANGE, key, kind: ReadKind::Locking(locking) }
 }
 

@@ -15,10 +15,12 @@ fn sql_holds_under_faults_schema_changes_and_restores() {
         crashes += summary.crashes;
         splits += summary.plans.splits;
     }
-    let SqlCounts { statements, replays, unknown_outcomes, schema_changes, audits, restores } =
-        counts;
+    let SqlCounts { statements, replays, schema_changes, audits, .. } = counts;
     assert!(statements > 2_000 && replays > 50 && schema_changes > 20 && audits > 20, "{counts:?}");
-    assert!(restores > 0 && unknown_outcomes > 0, "{counts:?}");
+    assert!(
+        counts.restores > 0 && counts.unknown_outcomes > 0 && counts.deadlocks > 0,
+        "{counts:?}"
+    );
     assert!(crashes > 0 && splits > 0, "{crashes} crashes, {splits} splits");
 }
 

@@ -537,7 +537,7 @@ fn shard_that_answers_anything_keeps_its_requests() {
 fn locks(owner: TxnId) -> Locks {
     let (start_ts, tokens) = (None, Vec::new());
     let unanswered = vec![ScanSpan::new(KEY.into(), None)];
-    Locks { owner, start_ts, tokens, exclusive: true, waits: true, speculates: false, unanswered }
+    Locks { tokens, exclusive: true, unanswered, ..Locks::new(owner, start_ts) }
 }
 
 /// Returns the ids of the requests that are sent, and of the calls that end.

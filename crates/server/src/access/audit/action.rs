@@ -52,6 +52,8 @@ impl Action {
             | Operation::Scan { .. }
             | Operation::Rollback { .. }
             | Operation::KeepLocks { .. }
+            | Operation::ChangeLocks { .. }
+            | Operation::LockWaits
             | Operation::KeepVersions { .. }
             | Operation::Protect(Protection::Snapshots { .. })
             | Operation::FindOutcome { .. }

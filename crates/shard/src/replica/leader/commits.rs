@@ -4,11 +4,11 @@
 use palisade_clock::Timestamp;
 use palisade_txn::{
     Admitted, Attempt, Claimed, Command, CommitCommand, CommitRole, DistributedCommit,
-    PendingCommit, Priority, Verdict, Waiter, Woken,
+    PendingCommit, Priority, TwoPhaseCommit, Verdict, Waiter, Woken,
 };
 use palisade_wire::{
-    ClusterVersion, CommitRequest, LockClaim, MAX_LIFETIME_US, Outcome, Rejection, Stage,
-    StageRequest, TxnId,
+    ClusterVersion, CommitRequest, LockChange, LockClaim, MAX_LIFETIME_US, Outcome, Rejection,
+    Stage, StageRequest, TxnId,
 };
 
 use super::Leading;
@@ -38,11 +38,14 @@ impl Leading<'_> {
         if request.commit.has_deadline() && self.two_phase.has_part(txn) {
             return Err(Rejection::Unknown);
         }
+        // A patient claim without a token only limits the wait for the locks of others.
+        let waiter = claim.map_or(txn, |claim| claim.owner);
+        let claim = claim.filter(|claim| claim.token.is_some() || !claim.owner.is_patient());
         let priority = match claim {
             None if self.sequencer.locks.table.is_empty() => {
                 return self.sequencer.propose_commit(origin, request, None, turn);
             }
-            None => Priority { start_ts: fresh_ts, txn },
+            None => Priority { start_ts: fresh_ts, txn: waiter },
             Some(claim) => match self.sequencer.locks.claim(claim, txn, now_us) {
                 Claimed::Held(priority) => {
                     if request.commit.has_deadline() {
@@ -179,6 +182,21 @@ impl Leading<'_> {
         self.continue_locked(turn);
     }
 
+    /// Changes the requests and the locks of a patient transaction.
+    pub(crate) fn change_locks(&mut self, owner: TxnId, change: &LockChange, turn: &mut Turn<'_>) {
+        self.sequencer.locks.table.change(owner, change);
+        self.continue_locked(turn);
+    }
+
+    /// Refuses a patient transaction during a transfer: the next leader has a copy of its locks.
+    #[inline]
+    pub(crate) fn check_not_handed_over(&self, owner: TxnId) -> Result<(), Rejection> {
+        match owner.is_patient().then(|| self.sequencer.group.successor()).flatten() {
+            Some(to) => Err(Rejection::NotServing { hint: Some(to) }),
+            None => Ok(()),
+        }
+    }
+
     /// Releases the locks of all transactions that are not prepared.
     pub(crate) fn release_all_locks(&mut self, turn: &mut Turn<'_>) {
         self.sequencer.locks.table.release_all();
@@ -210,6 +228,9 @@ impl Leading<'_> {
                 (Waiter::Read(read), Err(rejection)) => turn.reject(read.origin, rejection),
                 (Waiter::Commit(commit), _) => {
                     let client = commit.client();
+                    if result == Err(Rejection::Locked) {
+                        TwoPhaseCommit::not_locked(&commit, &mut self.sequencer.host(turn));
+                    }
                     let result = result.and_then(|()| self.propose_locked(commit, turn));
                     if let (Some(client), Err(rejection)) = (client, result) {
                         turn.reject(client, rejection);

@@ -1,13 +1,13 @@
 //! Reads that lock what they return, for a transaction.
 //!
-//! A read waits for the locks of older transactions, and takes those of younger ones. A read of a
+//! A read waits for the locks of others or takes them, by the rules of the lock table. A read of a
 //! key can do neither: if others have locked the key, it is refused.
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_replication::EntryKind;
 use palisade_storage::span_of;
-use palisade_txn::{Commands, CommitCommand, Prepared, Priority, Strength, Until};
+use palisade_txn::{Commands, CommitCommand, Prepared, Priority, ReadLock, Strength, Until};
 use palisade_wire::{LockClaim, Locking, NewValue, Rejection, ScanRequest, Span, Write};
 
 use super::{Leading, sequencer::Sequencer};
@@ -29,24 +29,23 @@ impl Leading<'_> {
         locking: Locking,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        let lock = (self.sequencer.locks.key_span(key), strength(locking));
+        let lock = (self.sequencer.locks.key_span(key), Strength::of(&locking));
         let read = Read::Key(lock.0.begin.clone());
-        if !locking.waits {
-            let LockClaim { owner, start_ts, .. } = locking.claim;
-            let start_ts = start_ts.unwrap_or_else(|| turn.hlc.tick(turn.now.wall));
-            if !self.sequencer.locks.is_free(lock.clone(), Priority { start_ts, txn: owner }) {
-                return Err(Rejection::LockHeld);
-            }
+        if !locking.waits && !self.is_free(lock.clone(), locking.claim, turn) {
+            return Err(Rejection::LockHeld);
         }
         let (locked, priority) = self.enter_read(origin, locking.claim, turn)?;
         let level = Level::Locked(Box::new(Locked { speculates: locking.speculates, ..locked }));
-        self.lock_and_read(
-            PendingRead::new(origin, read, level),
-            Some(lock),
-            locking.waits,
-            priority,
-            turn,
-        )
+        let read = PendingRead::new(origin, read, level);
+        self.lock_and_read(read, read_lock(Some(lock), locking, priority), turn)
+    }
+
+    /// Returns true if a transaction gets a lock without waiting, and without taking any.
+    fn is_free(&self, lock: (Span, Strength), claim: LockClaim, turn: &mut Turn<'_>) -> bool {
+        let (locks, txn) = (&self.sequencer.locks, claim.owner);
+        let start_ts = claim.start_ts.filter(|_| !txn.is_patient());
+        let start_ts = start_ts.unwrap_or_else(|| turn.hlc.tick(turn.now.wall));
+        locks.is_free(lock, Priority { start_ts, txn })
     }
 
     /// Locks the span of a page that ends at `resume`, and starts to read it.
@@ -75,14 +74,38 @@ impl Leading<'_> {
             }
         }
         let span = span_of(&scan);
-        let lock = Some(span).filter(|span| !span.is_empty()).map(|span| (span, strength(locking)));
+        let lock =
+            Some(span).filter(|span| !span.is_empty()).map(|span| (span, Strength::of(&locking)));
         let (locked, priority) = self.enter_read(origin, locking.claim, turn)?;
         let level = Level::Locked(Box::new(Locked { resume, ..locked }));
         let read = PendingRead::new(origin, Read::Span(Box::new(scan)), level);
-        self.lock_and_read(read, lock, locking.waits, priority, turn)
+        self.lock_and_read(read, read_lock(lock, locking, priority), turn)
     }
 
-    /// Registers the transaction of a read. Returns its locks and its age.
+    /// Locks the part of a span that lies in this range. The answer is a page without rows.
+    pub(crate) fn lock_span(
+        &mut self,
+        origin: RequestOrigin,
+        scan: ScanRequest,
+        locking: Locking,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        let (whole, range) = (span_of(&scan), self.sequencer.descriptor);
+        let span = whole.within(&range.start, range.end.as_deref());
+        let resume = span.as_ref().and_then(|span| match scan.backward {
+            true => (span.begin != whole.begin).then(|| span.begin.clone()),
+            false => span.end.clone().filter(|_| span.end != whole.end),
+        });
+        let (locked, priority) = self.enter_read(origin, locking.claim, turn)?;
+        let level = Level::Locked(Box::new(Locked { resume, ..locked }));
+        let begin = span.as_ref().map_or(scan.begin, |span| span.begin.clone());
+        let empty = ScanRequest { end: Some(begin.clone()), begin, ..scan };
+        let read = PendingRead::new(origin, Read::Span(Box::new(empty)), level);
+        let lock = span.map(|span| (span, Strength::of(&locking)));
+        self.lock_and_read(read, read_lock(lock, locking, priority), turn)
+    }
+
+    /// Registers the transaction of a read. Returns its locks, and the priority of the read.
     fn enter_read(
         &mut self,
         origin: RequestOrigin,
@@ -90,24 +113,24 @@ impl Leading<'_> {
         turn: &mut Turn<'_>,
     ) -> Result<(Locked, Priority), Rejection> {
         self.sequencer.check_read_room()?;
+        self.check_not_handed_over(claim.owner)?;
         // The writes of a restore would wait for this lock.
         self.sequencer.check_commit_restored(origin, turn)?;
         let (owner, fresh_ts) = (claim.owner, turn.hlc.tick(turn.now.wall));
         let grant = self.sequencer.locks.table.enter(claim, fresh_ts, turn.now.monotonic_us)?;
         let locked = Locked { owner, grant, resume: None, speculates: false, unapplied: None };
-        Ok((locked, Priority { start_ts: grant.start_ts, txn: owner }))
+        let start_ts = if owner.is_patient() { fresh_ts } else { grant.start_ts };
+        Ok((locked, Priority { start_ts, txn: owner }))
     }
 
     fn lock_and_read(
         &mut self,
         read: PendingRead,
-        lock: Option<(Span, Strength)>,
-        waits: bool,
-        priority: Priority,
+        lock: ReadLock,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let now_us = turn.now.monotonic_us;
-        if let Some(read) = self.sequencer.locks.lock_read(read, lock, waits, priority, now_us)? {
+        if let Some(read) = self.sequencer.locks.lock_read(read, lock, now_us)? {
             self.read_locked(read, turn);
         }
         self.continue_locked(turn);
@@ -197,6 +220,6 @@ impl Leading<'_> {
     }
 }
 
-fn strength(locking: Locking) -> Strength {
-    if locking.exclusive { Strength::Exclusive } else { Strength::Shared }
+fn read_lock(lock: Option<(Span, Strength)>, locking: Locking, priority: Priority) -> ReadLock {
+    ReadLock { lock, priority, may_escalate: locking.waits, number: locking.number }
 }

@@ -25,7 +25,7 @@ use palisade_clock::Timestamp;
 use palisade_txn::{
     Command, LockTable, PrepareRequest, Settling, TwoPhaseCommit, TxnMessage, Waiter,
 };
-use palisade_wire::{Outcome, RangeId, Rejection, TxnId};
+use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, TxnId};
 
 use super::{
     checkpoint::Checkpoints,
@@ -72,6 +72,8 @@ pub(super) struct Leader {
     restore_index: u64,
     /// Since when transactions over several ranges are refused, because the range is to retire.
     drains_since_us: Option<u64>,
+    /// The target of the pending transfer, once the locks were sent for it.
+    pub(super) successor: Option<PeerAddress>,
 }
 
 /// The counters that a term passes to the next one at the same replica.
@@ -128,6 +130,7 @@ impl Leader {
             expiry_pacing: ExpiryPacing::default(),
             restore_index: find_unapplied_mark(applied, group),
             drains_since_us: None,
+            successor: None,
         });
         if applied.state.distributed().is_some() {
             let mut commands: Vec<_> = unapplied_commands(applied, group).collect();
@@ -182,6 +185,14 @@ impl Leader {
 
     pub(super) fn term(&self) -> u64 {
         self.term
+    }
+
+    pub(super) fn lock_table(&self) -> &LockTable {
+        &self.locks.table
+    }
+
+    pub(super) fn lock_table_mut(&mut self) -> &mut LockTable {
+        &mut self.locks.table
     }
 
     /// Returns true if locks may expire, or messages may have to be repeated.

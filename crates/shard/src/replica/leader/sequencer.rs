@@ -95,7 +95,7 @@ impl Sequencer<'_> {
         if let Some(owner) = owner
             && self.locks.deadline_ts(owner) <= proposed_ts
         {
-            self.locks.table.release(owner);
+            self.locks.table.abort_unprepared(owner);
             return Err(Rejection::Aborted);
         }
         if request.commit.deadline_ts <= proposed_ts

@@ -9,7 +9,7 @@ mod stream;
 use palisade_clock::Now;
 use palisade_map::{Plan, PlanFailure};
 use palisade_storage::{Engine, Request};
-use palisade_wire::{PeerAddress, RangeId, ShardId};
+use palisade_wire::{PeerAddress, RangeId, ShardId, Span};
 
 use self::{parent::Parent, pending_child::PendingChild};
 use super::{checkpoint::Checkpoints, damage::Repair, member::Member};
@@ -36,6 +36,12 @@ impl PlanRole {
 
     pub(super) fn is_parent(&self) -> bool {
         matches!(self, Self::Parent(_))
+    }
+
+    /// Returns the pending children of a parent, each with its bounds.
+    pub(super) fn children(&self) -> impl Iterator<Item = ((RangeId, ShardId), &Span)> {
+        let parent = if let Self::Parent(parent) = self { Some(parent) } else { None };
+        parent.into_iter().flat_map(|parent| parent.children())
     }
 
     /// Returns true in a parent that could soon be sealed.

@@ -136,6 +136,10 @@ impl Parent {
         self.plan
     }
 
+    pub(super) fn children(&self) -> impl Iterator<Item = ((RangeId, ShardId), &Span)> {
+        self.targets.iter().map(|target| (target.at, &target.bounds))
+    }
+
     /// Returns true once all pending children have their clones.
     pub(super) fn is_cloned(&self) -> bool {
         self.failure.is_none() && self.targets.iter().all(Target::is_cloned)

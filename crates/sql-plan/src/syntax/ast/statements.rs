@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use palisade_sql_values::collation::Collation;
+use palisade_wire::Strength;
 
 use super::{
     ddl::Ddl,
@@ -215,12 +216,15 @@ pub enum SetOperator {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lock {
-    pub is_exclusive: bool,
+    pub strength: Strength,
     pub policy: WaitPolicy,
 }
 
 impl Lock {
-    pub const EXCLUSIVE: Self = Self { is_exclusive: true, policy: WaitPolicy::Wait };
+    /// Returns a lock that waits.
+    pub const fn new(strength: Strength) -> Self {
+        Self { strength, policy: WaitPolicy::Wait }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

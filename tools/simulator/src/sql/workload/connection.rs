@@ -285,6 +285,13 @@ fn check_error(workload: &Workload, request: &str, error: &Error) {
             workload.count(|counts| counts.unknown_outcomes += 1);
             true
         }
+        Code::DeadlockDetected => {
+            workload.count(|counts| counts.deadlocks += 1);
+            // Programs of release 4 know it only for advisory locks, whose holders may await rows.
+            workload.honours_isolation
+                || request.contains("advisory")
+                || request.contains("crossed")
+        }
         Code::DiskFull => workload.has_full_disks,
         Code::AdminShutdown | Code::CannotConnect => workload.history.borrow().has_had_restore(),
         Code::ForeignKeyViolation

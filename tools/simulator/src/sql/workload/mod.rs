@@ -5,8 +5,9 @@
 //! | `lists` | transactions of all forms, which append unique elements | the serial order |
 //! | `parents`, `children` | inserts, updates and deletes that race | constraints and sequences |
 //! | `tickets` | holders of an advisory lock | mutual exclusion |
+//! | `ordered`, `crossed`, `notes` | transactions that never run again | queues and deadlocks |
 //!
-//! Other sessions change the indexes, the columns and the constraints of these tables meanwhile.
+//! Other sessions change the indexes, the columns and the constraints of the first tables meanwhile.
 
 mod audit;
 mod connection;
@@ -14,6 +15,7 @@ mod families;
 mod history;
 mod lists;
 mod operator;
+mod queues;
 mod read_committed;
 mod recording;
 mod schema;

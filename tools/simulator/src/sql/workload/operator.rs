@@ -31,7 +31,7 @@ const SETTLING_US: u64 = 500_000;
 pub(crate) async fn run_operator(thread: Thread, mut random: fastrand::Rng) {
     while !create_tables(&thread, random.fork()).await {}
     thread.workload.history.borrow_mut().begin_epoch(None, thread.machine.now_us());
-    if random.u8(0..3) == 0 {
+    if random.u8(0..3) == 0 && !thread.workload.has_only_planned_changes {
         run_restores(&thread, &mut random).await;
     }
     let left_us = thread.workload.end_us.saturating_sub(thread.machine.now_us());

@@ -2,7 +2,10 @@
 //!
 //! Each change can be repeated, and keeps all rows and all constraints.
 
-use super::connection::{Connection, Result};
+use super::{
+    connection::{Connection, Result},
+    queues,
+};
 
 /// Rows that never change have their keys or their tags from here on, above those of all others.
 pub(super) const FIRST_LASTING: u64 = 1_000_000;
@@ -79,15 +82,21 @@ const CHANGES: &[&[&str]] = &[
         "CREATE TYPE pair AS (a int, b text)",
         "ALTER TABLE lists ADD COLUMN amount positive, ADD COLUMN parts pair DEFAULT '(1,x)'",
     ],
-    &[
-        "CREATE TABLE unbounded (amount numeric)",
-        "INSERT INTO unbounded VALUES ('NaN')",
-        "DROP TABLE unbounded",
-    ],
+    &STORE_NAN,
+];
+
+const STORE_NAN: [&str; 3] = [
+    "CREATE TABLE unbounded (amount numeric)",
+    "INSERT INTO unbounded VALUES ('NaN')",
+    "DROP TABLE unbounded",
 ];
 
 pub(super) async fn create_tables(connection: &mut Connection) -> Result<()> {
-    run_as_transaction(connection, &TABLES).await?;
+    run_as_transaction(connection, &[&TABLES[..], &queues::TABLES].concat()).await?;
+    if connection.workload.has_only_planned_changes {
+        // A later change of the format would lock all tables, unknown to the model of waits.
+        run_as_transaction(connection, &STORE_NAN).await?;
+    }
     if connection.workload.honours_isolation {
         let text = "ALTER DATABASE postgres SET default_transaction_isolation = 'read committed'";
         connection.run(text, &[]).await?;

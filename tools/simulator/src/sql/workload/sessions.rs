@@ -5,7 +5,7 @@ use palisade_sql::Code;
 use super::{
     audit,
     connection::{Connection, READ_COMMITTED, Result, SERIALIZABLE},
-    families, lists, read_committed, schema,
+    families, lists, queues, read_committed, schema,
     thread::Thread,
     tickets,
 };
@@ -28,6 +28,7 @@ pub(crate) enum Role {
     Lists,
     Families,
     Tickets,
+    Queues,
     /// Changes the schema, and audits the tables.
     Schema,
 }
@@ -89,6 +90,10 @@ impl Role {
             Self::Families => {
                 connection.think(connection.workload.think_us).await;
                 families::run_transaction(connection).await
+            }
+            Self::Queues => {
+                connection.think(connection.workload.think_us).await;
+                queues::run_transaction(connection).await
             }
             Self::Tickets => {
                 connection.think(TICKET_PAUSE_US).await;

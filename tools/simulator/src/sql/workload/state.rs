@@ -8,7 +8,7 @@ use std::{
 use palisade_replication::Planted;
 use palisade_sql::Fault;
 
-use super::history::History;
+use super::{history::History, queues::LockModel};
 use crate::{FaultKind, Parameters, Violation, parameters::stream};
 
 /// What the sessions of a run have achieved. A test checks with these that its runs are not idle.
@@ -24,6 +24,8 @@ pub struct SqlCounts {
     pub schema_changes: u64,
     /// Comparisons of the indexes and the constraints with their tables.
     pub audits: u64,
+    /// Statements that have failed with `40P01`.
+    pub deadlocks: u64,
     /// Restores that have ended.
     pub restores: u64,
 }
@@ -35,6 +37,7 @@ impl AddAssign for SqlCounts {
         self.unknown_outcomes += other.unknown_outcomes;
         self.schema_changes += other.schema_changes;
         self.audits += other.audits;
+        self.deadlocks += other.deadlocks;
         self.restores += other.restores;
     }
 }
@@ -49,6 +52,9 @@ pub(crate) struct Workload {
     pub(super) filler_rows: u64,
     /// True if the database is set to `READ COMMITTED`, so that sessions of both levels meet.
     pub(super) honours_isolation: bool,
+    /// True if nothing may end a lock: the run has no fault, no cut and no restore.
+    pub(crate) has_only_planned_changes: bool,
+    pub(super) lock_model: RefCell<LockModel>,
     pub(super) planted: Planted<Fault>,
     /// True if the run has the fault of a full disk.
     pub(super) has_full_disks: bool,
@@ -66,13 +72,18 @@ pub(crate) struct Workload {
 impl Workload {
     pub(crate) fn new(parameters: &Parameters) -> Self {
         let mut random = stream(parameters.seed, "sql workload");
+        let has_only_planned_changes =
+            parameters.faults == [FaultKind::Operator] && parameters.loss == 0;
+        let cuts_commits = !has_only_planned_changes && random.u8(0..3) == 0;
         Self {
+            has_only_planned_changes,
+            lock_model: RefCell::default(),
             end_us: parameters.fault_us,
             think_us: parameters.think_us,
             filler_rows: if random.u8(0..16) == 0 { 1_100 } else { 2 },
             planted: parameters.sql_fault,
             has_full_disks: parameters.faults.contains(&FaultKind::FullDisk),
-            cut_commits_left: Cell::new(if random.u8(0..3) == 0 { 2 } else { 0 }),
+            cut_commits_left: Cell::new(if cuts_commits { 2 } else { 0 }),
             honours_isolation: random.bool(),
             lasting_tags: RefCell::default(),
             history: RefCell::default(),

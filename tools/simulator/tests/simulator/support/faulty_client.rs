@@ -129,12 +129,7 @@ impl FaultyClient {
     fn kind(&mut self) -> ReadKind {
         if self.random.bool() {
             let (exclusive, waits) = (self.random.bool(), self.random.bool());
-            return ReadKind::Locking(Locking {
-                claim: self.claim(),
-                exclusive,
-                waits,
-                speculates: false,
-            });
+            return ReadKind::Locking(Locking { waits, ..Locking::new(self.claim(), exclusive) });
         }
         let (ts, max_us) = (self.ts(), self.pick([0, 1_000_000, u64::MAX]));
         let stale = ReadKind::Stale { max_us, at_least: ts };

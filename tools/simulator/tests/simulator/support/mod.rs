@@ -39,8 +39,7 @@ pub(crate) fn put(world: &mut World, value: u8) -> Timestamp {
 }
 
 pub(crate) fn locked_get(world: &World, claim: LockClaim) -> Operation {
-    let kind =
-        ReadKind::Locking(Locking { claim, exclusive: true, waits: true, speculates: false });
+    let kind = ReadKind::Locking(Locking::new(claim, true));
     Operation::Get { range: RANGE, key: world.script_key(RANGE), kind }
 }
 

@@ -139,8 +139,7 @@ pub(crate) fn is_committed(
 
 /// Returns a read of a range's key that locks it for writing.
 pub(crate) fn lock(world: &World, range: RangeId, claim: LockClaim) -> Operation {
-    let kind =
-        ReadKind::Locking(Locking { claim, exclusive: true, waits: true, speculates: false });
+    let kind = ReadKind::Locking(Locking::new(claim, true));
     Operation::Get { range, key: world.script_key(range), kind }
 }
 

@@ -1,0 +1,85 @@
+//! Passes the locks of patient transactions from one leader to the next.
+//!
+//! ```text
+//! leader ── transfer, seal or end of term ──▶ all replicas of the range, and of its pending children
+//!                                             └─▶ the first of them that leads reserves the locks
+//! ```
+//!
+//! The message is sent once, and is in no log. If it is lost, the transactions lock their keys
+//! again as after a failover, and may find them changed.
+
+use palisade_txn::{HandOver, HandedOwner, IDLE_US, LockTable};
+use palisade_wire::{PeerAddress, RangeId};
+
+use super::{member::Member, range_change::PlanRole};
+use crate::{RangeEnvelope, RangeMessage, TestFault, group::Group, turn::Turn};
+
+/// The locks that a replica keeps, in case it is the next leader.
+#[derive(Debug, Default)]
+pub(super) struct Inheritance(Vec<Received>);
+
+#[derive(Debug)]
+struct Received {
+    from: RangeId,
+    locks: HandOver,
+    at_us: u64,
+}
+
+impl Inheritance {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Keeps the locks of a range instead of its earlier ones. A merged range has those of two.
+    pub(super) fn receive(&mut self, from: RangeId, locks: HandOver, now_us: u64) {
+        self.0.retain(|received| received.from != from);
+        self.0.push(Received { from, locks, at_us: now_us });
+    }
+
+    /// Drops the locks that another replica has inherited, and those of dead clients.
+    pub(super) fn expire(&mut self, group: &Group, me: PeerAddress, now_us: u64) {
+        let follows = group.leader().is_some_and(|leader| leader != me);
+        self.0.retain(|received| {
+            now_us < received.at_us + IDLE_US && !(follows && received.locks.term < group.term())
+        });
+    }
+
+    /// Reserves the locks that earlier terms have left in the table of this one.
+    pub(super) fn take_into(&mut self, table: &mut LockTable, term: u64, now_us: u64) {
+        for Received { locks, at_us, .. } in self.0.extract_if(.., |it| it.locks.term <= term) {
+            for mut owner in locks.owners {
+                owner.idle_us += now_us.saturating_sub(at_us);
+                table.inherit(owner, now_us);
+            }
+        }
+    }
+
+    /// Sends the locks of a term to all replicas that may lead their keys next.
+    pub(super) fn send(
+        (term, owners): (u64, &[HandedOwner]),
+        member: &Member<'_>,
+        plan_role: &PlanRole,
+        turn: &mut Turn<'_>,
+    ) {
+        let Member { descriptor, config, group, .. } = member;
+        if owners.is_empty() || config.planted.is(TestFault::ForgetPatientLocks) {
+            return;
+        }
+        let mut post = |to: PeerAddress, to_range, locks: &HandOver| {
+            let message = RangeMessage::HandOver(Box::new(locks.clone()));
+            let from = (config.me, descriptor.range);
+            turn.effects.hand_overs.push_back(RangeEnvelope::new(from, (to, to_range), message));
+        };
+        let (members, _) = group.members();
+        let own = HandOver::within(term, owners, &descriptor.bounds());
+        for to in members.iter().filter(|to| **to != config.me) {
+            post(*to, descriptor.range, &own);
+        }
+        for ((range, shard), bounds) in plan_role.children() {
+            let part = HandOver::within(0, owners, bounds);
+            for to in members.iter().filter(|_| !part.owners.is_empty()) {
+                post(PeerAddress { shard, ..*to }, range, &part);
+            }
+        }
+    }
+}
