@@ -85,6 +85,7 @@ mod shell;
 mod silence;
 mod soak;
 mod sql;
+mod sql_activity;
 mod sql_applications;
 mod sql_memory;
 mod sql_sessions;

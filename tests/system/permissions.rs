@@ -7,8 +7,8 @@ use palisade_wire::{
     AccessRole, Arithmetic, ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRequest,
     ChangeFeedStep as Step, Commit, CommitProtocol, CommitRequest, Expected, KeySpan, LockChange,
     LockClaim, Locking, MapQuery, NodeId, Operation, Outcome, Participant, PeerAddress, Prefix,
-    Protection, RangeId, ReadKind, Request, RestoreMark, ScanRequest, SessionId, ShardId, Span,
-    StageRequest, TxnId,
+    Protection, RangeId, ReadKind, Request, RestoreMark, ScanRequest, SessionId, SessionRequest,
+    ShardId, Span, StageRequest, TxnId,
 };
 
 use crate::support::{
@@ -127,6 +127,7 @@ fn rows() -> Vec<(&'static str, Operation)> {
             "norwbRWACK" Op::ChangeLocks { range: RANGE, owner: TXN, change: LockChange::Wound(1) },
         }
         Op::LockWaits => { ".orwbRW.CK" Op::LockWaits, }
+        Op::SqlSessions(_) => { ".....R.ACK" Op::SqlSessions(SessionRequest::List { after: 0 }), }
         Op::KeepVersions { .. } => {
             ".or.bR..CK" Op::KeepVersions { at_ts: Timestamp::from_bits(1) },
             // The probe of a connection.

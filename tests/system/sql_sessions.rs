@@ -11,16 +11,20 @@ use crate::{
     support::{job::Job, pause, run, shell::Shell},
 };
 
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns the token of a new user.
-fn add_user(shell: &Shell, name: &str, role: &str) -> String {
+pub(crate) fn add_user(shell: &Shell, name: &str, role: &str) -> String {
     shell
         .run(&format!("palisade user add {name} --role {role} >&2; palisade user token {name}"))
         .remove(0)
 }
 
-async fn log_in(shell: &Shell, user: &str, token: &str) -> Result<Client, tokio_postgres::Error> {
+pub(crate) async fn log_in(
+    shell: &Shell,
+    user: &str,
+    token: &str,
+) -> Result<Client, tokio_postgres::Error> {
     let login = format!("user={user} password={token} dbname=postgres");
     connect(shell.port + 900, &login, Some(shell.file("ca.crt"))).await
 }
@@ -121,7 +125,7 @@ async fn reach(shell: &Shell, token: &str) -> [String; 2] {
     [read("shop").await, read("payroll").await]
 }
 
-async fn create_databases(shell: &Shell, root: &str, names: &[&str]) {
+pub(crate) async fn create_databases(shell: &Shell, root: &str, names: &[&str]) {
     for name in names {
         let first = log_in(shell, "root", root).await.unwrap();
         first.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
@@ -132,7 +136,7 @@ async fn create_databases(shell: &Shell, root: &str, names: &[&str]) {
     }
 }
 
-const GRANT_SHOP: &str =
+pub(crate) const GRANT_SHOP: &str =
     "palisade role add shop; palisade role grant shop --read --write --database shop";
 
 #[test]

@@ -36,7 +36,7 @@ fn get(address: SocketAddr, path: &str) -> String {
     response.split_once("\r\n\r\n").unwrap().1.to_owned()
 }
 
-fn overview(address: SocketAddr) -> Value {
+pub(crate) fn overview(address: SocketAddr) -> Value {
     serde_json::from_str(&get(address, "/cluster.json")).unwrap_or_default()
 }
 

@@ -11,6 +11,7 @@
 
 mod policy;
 mod rights;
+mod session_viewer;
 mod sql_databases;
 
 pub use policy::{
@@ -20,4 +21,5 @@ pub use policy::{
     identity::{Identity, LoginMethod},
 };
 pub use rights::{Denial, KeySet, Rights, request_kind};
+pub use session_viewer::SessionViewer;
 pub use sql_databases::SqlDatabases;

@@ -31,6 +31,7 @@ mod security;
 mod signals;
 mod sql;
 mod sql_overview;
+mod sql_waits;
 mod start;
 mod time;
 mod version;

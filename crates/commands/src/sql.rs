@@ -4,9 +4,11 @@ use std::{net::TcpListener, thread, time::Duration};
 
 use clap::Args;
 use palisade_map::Endpoint;
-use palisade_postgres::{Listener, Metrics, Options, Source, StatementTimes, TlsSource, serve};
+use palisade_postgres::{
+    Listener, Metrics, Node, Options, Source, StatementTimes, TlsSource, serve,
+};
 use palisade_server::{Config, StartedNode, own_address};
-use palisade_sql::{MemoryBudget, MemoryMeter};
+use palisade_sql::{MemoryBudget, MemoryMeter, Shared};
 use prometheus_client::registry::Registry;
 use serde_json::json;
 
@@ -90,7 +92,7 @@ pub(crate) fn bind(address: &Endpoint) -> Result<TcpListener, Failure> {
 pub(crate) fn prepare(
     config: &Config,
     registry: &mut Registry,
-    times: StatementTimes,
+    (times, shared): (StatementTimes, Shared),
     meter: MemoryMeter,
 ) -> Result<Option<impl FnOnce(StartedNode) -> std::io::Result<Listener> + use<>>, Failure> {
     let Some(sql) = &config.sql else { return Ok(None) };
@@ -100,14 +102,21 @@ pub(crate) fn prepare(
     let slow_statement = limit(sql.slow_statement_ms.unwrap_or(DEFAULT_SLOW_STATEMENT_MS));
     let connections_per_user = sql.connections_per_user.filter(|limit| *limit > 0);
     let limit_gauge = Metrics::register_memory(registry, meter);
-    Ok(Some(move |StartedNode { builder, addresses, identity, sql_memory_bytes }| {
+    let id = config.node;
+    Ok(Some(move |StartedNode { builder, own_builder, addresses, identity, sql_memory_bytes }| {
         let limit_bytes = usize::try_from(sql_memory_bytes).unwrap_or(usize::MAX);
         limit_gauge.set(i64::try_from(sql_memory_bytes).unwrap_or(i64::MAX));
         let budget = MemoryBudget { meter, limit_bytes };
         let builder = Box::new(builder.timeout(palisade::ClientOptions::default().timeout));
         let tls = identity.map(|identity| Box::new(move || identity.sql_port()) as TlsSource);
         let source = Source::Cluster { builder, addresses, needs_token };
-        let defaults = Options { memory: Some(budget), ..Options::new(source, threads, metrics) };
+        let node = Some(Node { id, builder: own_builder });
+        let defaults = Options {
+            node,
+            shared,
+            memory: Some(budget),
+            ..Options::new(source, threads, metrics)
+        };
         serve(listener, Options { tls, times, slow_statement, connections_per_user, ..defaults })
     }))
 }

@@ -19,6 +19,8 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::{task::spawn_local, time::sleep};
 
+use crate::sql_waits::Waits;
+
 const SHOWN_STATEMENTS: usize = 20;
 
 /// A measurement reads about 10 MB a second.
@@ -39,7 +41,7 @@ struct Sizes {
 
 pub(crate) fn of(times: StatementTimes) -> SqlOverview {
     let sizes = Sizes { databases: BTreeMap::new(), error: None, due: Some(Instant::now()) };
-    let sizes = Arc::new(Mutex::new(sizes));
+    let (sizes, waits) = (Arc::new(Mutex::new(sizes)), Waits::default());
     Box::new(move |client, ranges| {
         let now = Instant::now();
         if sizes.lock().due.take_if(|due| *due <= now).is_some() {
@@ -53,7 +55,7 @@ pub(crate) fn of(times: StatementTimes) -> SqlOverview {
         let statements = times.top(SHOWN_STATEMENTS).into_iter().map(|(text, calls, total)| {
             json!({ "text": text, "calls": calls, "total_us": total.as_micros() as u64 })
         });
-        json!({ "sizes": *sizes.lock(), "statements": Vec::from_iter(statements) })
+        json!({ "sizes": *sizes.lock(), "statements": Vec::from_iter(statements), "waits": waits.refresh(client) })
     })
 }
 

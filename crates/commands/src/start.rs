@@ -68,8 +68,14 @@ pub(crate) fn serve(
     let (node, shards) = (config.node, config.shards);
     let mut registry = Registry::default();
     let times = palisade_postgres::StatementTimes::default();
-    let start_sql = sql::prepare(&config, &mut registry, times.clone(), meter)?;
-    let overview = start_sql.is_some().then(|| sql_overview::of(times));
+    let shared = palisade_sql::Shared::default();
+    let start_sql = sql::prepare(&config, &mut registry, (times.clone(), shared.clone()), meter)?;
+    let listener = start_sql.is_some().then(|| palisade_server::SqlListener {
+        overview: sql_overview::of(times),
+        sessions: std::sync::Arc::new(move |request, viewer| {
+            shared.sessions.answer(request, viewer)
+        }),
+    });
     let started = |started| -> BeforeDrain {
         let listener = start_sql.and_then(|start| {
             start(started).inspect_err(|error| tracing::error!("SQL is not served: {error}")).ok()
@@ -86,6 +92,6 @@ pub(crate) fn serve(
             }
         })
     };
-    palisade_server::run(config, registry, overview, Box::new(started))
+    palisade_server::run(config, registry, listener, Box::new(started))
         .map_err(|error| Failure::Usage(error.to_string()))
 }

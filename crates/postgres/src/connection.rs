@@ -49,18 +49,23 @@ pub(crate) async fn run(socket: &SharedSocket, worker: &Worker) {
             Ok(None) => return,
             Err(error) => return report_end(&mut stream, worker, &error).await,
         };
-    let cancellation = registration.cancellation.clone();
+    let activity = session.activity().clone();
     let mut connection = Connection {
         stream: &mut stream,
         worker,
         registration: &registration,
-        interruption: Interruption::new(cancellation, ending.clone()),
+        interruption: Interruption::new(activity.clone(), ending.clone()),
         session: &mut session,
         objects: Objects::default(),
         reported: None,
     };
-    let supervisor =
-        Supervisor { ending: &ending, socket, account: &account, is_stopping: &mut is_stopping };
+    let supervisor = Supervisor {
+        ending: &ending,
+        socket,
+        account: &account,
+        activity: &activity,
+        is_stopping: &mut is_stopping,
+    };
     let ended = supervisor.run(pin!(connection.serve())).await;
     // The answer to a commit must not wait for the locks.
     if let Err(error) = ended {
@@ -179,6 +184,7 @@ impl Connection<'_> {
 
     async fn ready(&mut self) -> Result<(), Error> {
         self.session.release_locks().await;
+        self.session.show_idle();
         self.follow_encoding();
         let settings = self.session.settings();
         if !self.reported.as_ref().is_some_and(|it| Rc::ptr_eq(it, settings)) {

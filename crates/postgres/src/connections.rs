@@ -1,10 +1,9 @@
-//! The sessions of all threads: their limits, and the keys that cancel their statements.
+//! The sessions of all threads: their limits, and their process ids.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, iter, ops::Range, sync::Arc};
 
-use palisade_sql::{Code, Error};
+use palisade_sql::{Admission, Code, Error};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 
 /// The sessions at most, without the reserved ones.
 pub(crate) const MAX_SESSIONS: usize = 1000;
@@ -25,15 +24,9 @@ pub(crate) enum Owner {
 #[derive(Clone, Debug)]
 pub(crate) struct Connections {
     /// By their process ids.
-    sessions: Arc<Mutex<BTreeMap<u32, Entry>>>,
+    sessions: Arc<Mutex<BTreeMap<u32, Owner>>>,
+    process_ids: Range<u32>,
     max_per_user: Option<usize>,
-}
-
-#[derive(Debug)]
-struct Entry {
-    owner: Owner,
-    secret: u32,
-    cancellation: Arc<Notify>,
 }
 
 /// A place among the sessions, until it is dropped.
@@ -42,13 +35,12 @@ pub(crate) struct Registration {
     all: Connections,
     pub(crate) process_id: u32,
     pub(crate) secret: u32,
-    /// Notified by each cancel request.
-    pub(crate) cancellation: Arc<Notify>,
+    administers: bool,
 }
 
 impl Connections {
-    pub(crate) fn new(max_per_user: Option<usize>) -> Self {
-        Self { sessions: Arc::default(), max_per_user }
+    pub(crate) fn new(process_ids: Range<u32>, max_per_user: Option<usize>) -> Self {
+        Self { sessions: Arc::default(), process_ids, max_per_user }
     }
 
     pub(crate) fn register(&self, owner: Owner) -> Result<Registration, Error> {
@@ -59,26 +51,25 @@ impl Connections {
             return refused(format!("too many clients: the limit is {}", MAX_SESSIONS + reserved));
         }
         if let (Owner::User(name), Some(limit)) = (&owner, self.max_per_user)
-            && sessions.values().filter(|entry| entry.owner == owner).count() >= limit
+            && sessions.values().filter(|other| **other == owner).count() >= limit
         {
             return refused(format!(
                 "too many connections for user \"{name}\": sql.connections_per_user is {limit}"
             ));
         }
-        let process_id = (rand::random_range(1..1 << 30)..)
+        let process_id = iter::repeat_with(|| rand::random_range(self.process_ids.clone()))
             .find(|id| !sessions.contains_key(id))
             .expect("few are taken");
-        let (secret, cancellation) = (rand::random(), Arc::<Notify>::default());
-        sessions.insert(process_id, Entry { owner, secret, cancellation: cancellation.clone() });
-        Ok(Registration { all: self.clone(), process_id, secret, cancellation })
+        let administers = !matches!(owner, Owner::User(_));
+        sessions.insert(process_id, owner);
+        Ok(Registration { all: self.clone(), process_id, secret: rand::random(), administers })
     }
+}
 
-    /// Has no effect on a connection that runs no statement.
-    pub(crate) fn cancel(&self, process_id: u32, secret: u32) {
-        let sessions = self.sessions.lock();
-        if let Some(entry) = sessions.get(&process_id).filter(|entry| entry.secret == secret) {
-            entry.cancellation.notify_waiters();
-        }
+impl Registration {
+    pub(crate) fn admission(&self) -> Admission {
+        let Self { process_id, secret, administers, .. } = *self;
+        Admission { process_id, secret: Some(secret), administers }
     }
 }
 
@@ -94,9 +85,9 @@ mod tests {
 
     #[test]
     fn neither_one_user_nor_all_keep_an_administrator_out() {
-        let connections = Connections::new(Some(600));
+        let connections = Connections::new(1..10_000, Some(600));
         let fill = |owner: Owner| {
-            Vec::from_iter(std::iter::from_fn(|| connections.register(owner.clone()).ok()))
+            Vec::from_iter(iter::from_fn(|| connections.register(owner.clone()).ok()))
         };
         let user = |name: &str| Owner::User(name.to_owned());
         let all = [user("web"), user("reports"), Owner::Unknown, Owner::Administrator].map(fill);

@@ -2,24 +2,21 @@
 
 use std::{cell::Cell, future::pending, rc::Rc, sync::Arc, time::Duration};
 
-use palisade_sql::{Code, Error, Session};
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep_until, timeout_at},
-};
+use palisade_sql::{Activity, Code, Error, Session};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::ending::{Ending, Urgency};
 
 pub(crate) struct Interruption {
-    pub(crate) cancellation: Arc<Notify>,
+    activity: Arc<Activity>,
     pub(crate) ending: Rc<Ending>,
     /// The time at which `transaction_timeout` ends the session.
     transaction_deadline: Option<Instant>,
 }
 
 impl Interruption {
-    pub(crate) fn new(cancellation: Arc<Notify>, ending: Rc<Ending>) -> Self {
-        Self { cancellation, ending, transaction_deadline: None }
+    pub(crate) fn new(activity: Arc<Activity>, ending: Rc<Ending>) -> Self {
+        Self { activity, ending, transaction_deadline: None }
     }
 
     /// Starts, keeps or stops the timer of `transaction_timeout`, before a statement or a wait for
@@ -68,7 +65,7 @@ impl Interruption {
             tokio::select! {
                 biased;
                 cause = self.ended(Urgency::Now) => return cause,
-                () = self.cancellation.notified() => if since.get().is_some() {
+                () = self.activity.cancellation.notified() => if since.get().is_some() {
                     return canceled("user request");
                 },
                 () = sleep_until_any(deadline()) => {

@@ -34,4 +34,4 @@ pub use listener::{Listener, serve};
 pub use metrics::Metrics;
 pub use requests::Request;
 pub use statement_times::StatementTimes;
-pub use worker::{Options, Source, TlsSource};
+pub use worker::{Node, Options, Source, TlsSource};

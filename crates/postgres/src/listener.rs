@@ -2,7 +2,8 @@
 
 use std::{io, net, panic, rc::Rc, sync::Arc, thread, time::Duration};
 
-use palisade_sql::{MemoryBudget, STACK_BYTES, Shared};
+use palisade_sql::{MemoryBudget, STACK_BYTES};
+use palisade_wire::process_ids;
 use tokio::{
     runtime,
     sync::{mpsc, watch},
@@ -55,17 +56,20 @@ pub fn serve(listener: net::TcpListener, options: Options) -> io::Result<Listene
             earlier(panic);
         }
     }));
-    let connections = Connections::new(options.connections_per_user);
-    let (options, shared) = (Arc::new(options), Shared::default());
+    let connections = Connections::new(
+        process_ids(options.node.as_ref().map(|node| node.id)),
+        options.connections_per_user,
+    );
+    let options = Arc::new(options);
     let is_stopping = watch::Sender::new(false);
     let start = |_| {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let (sender, sockets) = mpsc::unbounded_channel();
-        let (options, connections, shared) = (options.clone(), connections.clone(), shared.clone());
+        let (options, connections) = (options.clone(), connections.clone());
         let is_stopping = is_stopping.clone();
         let work = move || {
             options.memory.into_iter().for_each(MemoryBudget::add_thread);
-            let worker = Worker::new(options, connections, shared, is_stopping);
+            let worker = Worker::new(options, connections, is_stopping);
             LocalSet::new().block_on(&runtime, work(Rc::new(worker), sockets));
         };
         thread::Builder::new()

@@ -77,7 +77,7 @@ async fn admit(startup: Startup, worker: &Worker) -> Result<Login, Error> {
     let account = worker.account(token.as_ref(), client).await?;
     let registration = worker.connections.register(owner)?;
     let session =
-        Session::open(account.store.clone(), &database, settings, registration.process_id).await?;
+        Session::open(account.store.clone(), &database, settings, registration.admission()).await?;
     // Either the shutdown sees this receiver, or the receiver sees the shutdown.
     let is_stopping = worker.is_stopping.subscribe();
     refuse_if_stopping(*is_stopping.borrow())?;
@@ -129,7 +129,7 @@ async fn read_startup(
             }
             (Request::Encrypt { .. }, _) => stream.replies.bytes.push(b'N'),
             (Request::Cancel { process_id, secret }, _) => {
-                worker.connections.cancel(process_id, secret);
+                worker.cancel(process_id, secret).await;
                 return Ok(None);
             }
             (Request::Startup { minor_version, parameters }, _) => {

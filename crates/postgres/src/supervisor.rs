@@ -1,5 +1,5 @@
 //! Ends a session whose client has left, whose user may log in no more, whose data is restored,
-//! or whose node stops.
+//! or whose node stops, and one that another session terminates.
 //!
 //! ```text
 //! shutdown   0 s ─────────────────── 3 s ─────────────────── 6 s ─────────── 8 s
@@ -9,12 +9,12 @@
 //! ```
 
 use std::{
-    future::poll_fn,
+    future::{pending, poll_fn},
     pin::{Pin, pin},
     time::Duration,
 };
 
-use palisade_sql::{Code, Error};
+use palisade_sql::{Activity, Code, Error};
 use tokio::{sync::watch, time::sleep};
 
 use crate::{
@@ -39,6 +39,7 @@ pub(crate) struct Supervisor<'a> {
     pub(crate) ending: &'a Ending,
     pub(crate) socket: &'a SharedSocket,
     pub(crate) account: &'a Account,
+    pub(crate) activity: &'a Activity,
     /// True once the listener shuts down.
     pub(crate) is_stopping: &'a mut watch::Receiver<bool>,
 }
@@ -49,12 +50,14 @@ impl Supervisor<'_> {
         self,
         mut connection: Pin<&mut impl Future<Output = Result<(), Error>>>,
     ) -> Result<(), Error> {
-        let Self { ending, socket, account, is_stopping } = self;
+        let Self { ending, socket, account, activity, is_stopping } = self;
+        let mut termination = pin!(follow_termination(ending, activity));
         let mut checks = pin!(check_client(ending, socket, account));
         let mut shutdown = pin!(follow_shutdown(ending, is_stopping));
         // The connection is polled last, so that it sees each decision.
         poll_fn(|cx| {
             let _ = checks.as_mut().poll(cx);
+            let _ = termination.as_mut().poll(cx);
             let given_up = shutdown.as_mut().poll(cx);
             let ended = connection.as_mut().poll(cx);
             if ended.is_ready() { ended } else { given_up.map(Err) }
@@ -77,6 +80,14 @@ async fn check_client(ending: &Ending, socket: &SharedSocket, account: &Account)
             ending.decide(Urgency::Now, refusal);
         }
     }
+}
+
+/// Never returns.
+async fn follow_termination(ending: &Ending, activity: &Activity) {
+    activity.termination.notified().await;
+    let message = "terminating connection due to administrator command";
+    ending.decide(Urgency::Now, Error::new(Code::AdminShutdown, message));
+    pending().await
 }
 
 /// Returns the error for a connection that has not ended in time.

@@ -11,9 +11,10 @@ use std::{
 use palisade_base::Planted;
 use palisade_client::{Client, ClientBuilder, Token};
 use palisade_map::Endpoint;
-use palisade_sql::{Code, Error, Fault, MemoryBudget, Shared, Store, of_client};
+use palisade_sql::{Code, Error, Fault, MemoryBudget, Shared, Store, cancel_in_cluster, of_client};
+use palisade_wire::NodeId;
 use rustls::ServerConfig;
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 
 use crate::{
     account::Account, connections::Connections, metrics::Metrics, pending_logins::PendingLogins,
@@ -40,6 +41,15 @@ pub enum Source {
     },
 }
 
+/// The node in whose process a listener runs.
+#[derive(Debug)]
+pub struct Node {
+    /// It is a part of each process id.
+    pub id: NodeId,
+    /// Builds the clients that pass cancel requests on. Those have no login of their own.
+    pub builder: ClientBuilder,
+}
+
 /// Returns the configuration with the present certificate.
 pub type TlsSource = Box<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
 
@@ -47,6 +57,10 @@ pub type TlsSource = Box<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
 pub struct Options {
     /// The database.
     pub source: Source,
+    /// `None` in a process that is no node.
+    pub node: Option<Node>,
+    /// What its sessions share, and where others find them.
+    pub shared: Shared,
     /// `None` refuses TLS.
     pub tls: Option<TlsSource>,
     /// The number of threads, at least 1.
@@ -70,6 +84,8 @@ impl Options {
     pub fn new(source: Source, threads: usize, metrics: Metrics) -> Self {
         Self {
             source,
+            node: None,
+            shared: Shared::default(),
             tls: None,
             threads,
             connections_per_user: None,
@@ -87,7 +103,8 @@ pub(crate) struct Worker {
     pub(crate) connections: Connections,
     pub(crate) pending_logins: PendingLogins,
     pub(crate) is_stopping: watch::Sender<bool>,
-    shared: Shared,
+    /// The client for cancel requests.
+    relay: OnceCell<Client>,
     /// By the hash of their token.
     accounts: RefCell<BTreeMap<Option<String>, Weak<Account>>>,
 }
@@ -96,7 +113,6 @@ impl Worker {
     pub(crate) fn new(
         options: Arc<Options>,
         connections: Connections,
-        shared: Shared,
         is_stopping: watch::Sender<bool>,
     ) -> Self {
         let pending_logins =
@@ -106,13 +122,30 @@ impl Worker {
             connections,
             pending_logins,
             is_stopping,
-            shared,
+            relay: OnceCell::new(),
             accounts: RefCell::default(),
         }
     }
 
     pub(crate) fn needs_token(&self) -> bool {
         matches!(self.options.source, Source::Cluster { needs_token: true, .. })
+    }
+
+    /// Cancels the statement of a session at any node. Has no effect if that runs none.
+    pub(crate) async fn cancel(&self, process_id: u32, secret: u32) {
+        if self.options.shared.sessions.cancel(process_id, secret) {
+            return;
+        }
+        let connect = async || match (&self.options.source, &self.options.node) {
+            (Source::Client(client), _) => Ok(client.clone()),
+            (Source::Cluster { builder, addresses, .. }, node) => {
+                let builder = node.as_ref().map_or(&**builder, |node| &node.builder);
+                builder.connect_local_to(addresses.clone()).await
+            }
+        };
+        if let Ok(client) = self.relay.get_or_try_init(connect).await {
+            cancel_in_cluster(client, process_id, secret).await;
+        }
     }
 
     /// Returns a client with the rights of a token, or with those of the listener.
@@ -151,7 +184,8 @@ impl Worker {
                 return Ok(account);
             }
         }
-        let store = Store::connect(&client, self.shared.clone(), self.options.planted).await?;
+        let store =
+            Store::connect(&client, self.options.shared.clone(), self.options.planted).await?;
         let account = self
             .known_account(token)
             .unwrap_or_else(|| Account::new(client, store, token.is_some()));

@@ -7,8 +7,8 @@ use palisade_access::PolicyRequest;
 use palisade_clock::Timestamp;
 use palisade_wire::{
     ChangeFeedRequest, Commit, CommitProtocol, KeySpan, LockChange, LockClaim, LockToken, Locking,
-    MAX_PAGE_ROWS, Mode, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, StageRequest,
-    TxnId, check_bounds,
+    MAX_PAGE_ROWS, Mode, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, SessionRequest,
+    StageRequest, TxnId, check_bounds,
 };
 
 /// Bytes of a request beside its keys and values, about.
@@ -90,6 +90,8 @@ pub enum Call {
     },
     /// Fetches the waits for locks at one shard.
     LockWaits(PeerAddress),
+    /// Lists or signals the sessions of SQL at the node of one shard.
+    SqlSessions(PeerAddress, SessionRequest),
     /// Stages a chunk. The router makes these calls of a large commit.
     Stage {
         /// The range of its keys.
@@ -206,6 +208,7 @@ impl Call {
             | Self::Withdraw(..)
             | Self::ChangeLocks { .. }
             | Self::LockWaits(_)
+            | Self::SqlSessions(..)
             | Self::Release { .. }
             | Self::KeepLocks { .. }
             | Self::Topology
@@ -237,6 +240,7 @@ impl Call {
             | Self::Withdraw(..)
             | Self::ChangeLocks { .. }
             | Self::LockWaits(_)
+            | Self::SqlSessions(..)
             | Self::Release { .. }
             | Self::KeepLocks { .. }
             | Self::Topology
@@ -320,7 +324,8 @@ impl Call {
             Self::Status(at)
             | Self::Compact { at, .. }
             | Self::Identity(Some(at))
-            | Self::LockWaits(at) => Some(at),
+            | Self::LockWaits(at)
+            | Self::SqlSessions(at, _) => Some(at),
             _ => None,
         }
     }

@@ -43,6 +43,7 @@ use crate::{
     },
     reactor::{kernel_entries, sleep, yield_now},
     shard_command::ShardCommand,
+    sql_listener::SqlSessions,
     tables::NodeTables,
     time::ShardClock,
     versions::SharedVersions,
@@ -60,6 +61,7 @@ pub(crate) struct Executor {
     pub(crate) network: Network,
     pub(crate) inbox: Inbox,
     pub(crate) clients: RefCell<Clients>,
+    pub(crate) sql_sessions: Option<SqlSessions>,
     pub(crate) peers: RefCell<BTreeMap<PeerAddress, Rc<Outbound>>>,
     /// Peers that were added while the node runs, and are to be dialed.
     added_peers: RefCell<Vec<(PeerAddress, Endpoint, Rc<Outbound>)>>,
@@ -101,7 +103,11 @@ impl Executor {
         network: Network,
         runtime: Runtime<Log, NodeTables>,
         siblings: Vec<Sender<ShardCommand>>,
-        (clients, peers): (Clients, BTreeMap<PeerAddress, Rc<Outbound>>),
+        (clients, peers, sql_sessions): (
+            Clients,
+            BTreeMap<PeerAddress, Rc<Outbound>>,
+            Option<SqlSessions>,
+        ),
     ) -> Rc<Self> {
         versions.take_from(runtime.shard());
         let added = runtime.shard().added_nodes().to_vec();
@@ -113,6 +119,7 @@ impl Executor {
             network,
             inbox: Inbox::default(),
             clients: RefCell::new(clients),
+            sql_sessions,
             peers: RefCell::new(peers),
             added_peers: RefCell::default(),
             was_added: Signal::default(),

@@ -60,12 +60,13 @@ use crate::{
     reactor::{ExecutorChoice, ExecutorThread, IdleThread, TcpListener, sleep, spawn},
     secrets::{SecretError, read_secrets},
     shard_command::{ShardCommand, send_drain},
+    sql_listener::{SqlListener, SqlSessions},
     stop_signals::stop_signals,
     tables::NodeTables,
     time::{ClockHandle, ClockThread, ShardClock},
     tls::NodeTls,
     versions::SharedVersions,
-    web::{Access, OverviewCache, SqlOverview},
+    web::{Access, OverviewCache},
 };
 
 /// Time between two ticks of a shard.
@@ -137,6 +138,8 @@ pub enum StartError {
 pub struct StartedNode {
     /// Builds clients of the cluster. It has no credential.
     pub builder: ClientBuilder,
+    /// Builds clients with the rights of the node's web page.
+    pub own_builder: ClientBuilder,
     /// The first addresses of those clients.
     pub addresses: Vec<Endpoint>,
     /// The certificate of the node.
@@ -150,7 +153,7 @@ pub type BeforeDrain = Box<dyn FnOnce()>;
 
 /// Runs a node until it receives one of the [`stop_signals`], and then drains it. Calls `started`
 /// once every shard listens, and its result before the drain. The node logs when it serves, which
-/// needs its peers. Its metrics include those in `registry`, and its web page includes `sql`.
+/// needs its peers. Its metrics include those in `registry`.
 ///
 /// This function is not generic, so that the shards are compiled with this crate's optimization.
 ///
@@ -160,7 +163,7 @@ pub type BeforeDrain = Box<dyn FnOnce()>;
 pub fn run(
     config: Config,
     registry: Registry,
-    sql: Option<SqlOverview>,
+    sql: Option<SqlListener>,
     started: Box<dyn FnOnce(StartedNode) -> BeforeDrain + '_>,
 ) -> Result<(), StartError> {
     // Checks that can fail come before the panic hook and the threads.
@@ -199,9 +202,10 @@ pub fn run(
     let (senders, receivers): (Vec<_>, Vec<_>) =
         (0..config.shards).map(|_| mailbox::<ShardCommand>(MAILBOX_CAPACITY)).unzip();
     let verdict = Arc::new(Watermark::default());
+    let (sql_overview, sql_sessions) = sql.map(|sql| (sql.overview, sql.sessions)).unzip();
+    let key = secrets.first().map(|secret| secret.key(AccessRole::Client));
+    let access = Access::new(&config, network.own_client_address(ShardId(0)), key);
     if let Some(address) = &config.metrics_address {
-        let key = secrets.first().map(|secret| secret.key(AccessRole::Client));
-        let access = Access::new(&config, network.own_client_address(ShardId(0)), key);
         let identity = network.tls.as_ref().map(|tls| tls.identity.clone());
         let routes = Routes {
             guard: Guard::new(&config, identity, audit.log()),
@@ -212,7 +216,7 @@ pub fn run(
                 config: config.clone(),
                 secrets: secrets.clone(),
             },
-            overviews: OverviewCache::new(access, sql),
+            overviews: OverviewCache::new(access.clone(), sql_overview),
             registry,
         };
         net::TcpListener::bind(own_address(address)?)
@@ -239,6 +243,7 @@ pub fn run(
             shapes: shapes.clone(),
             times: times.clone(),
             versions: versions.clone(),
+            sql_sessions: sql_sessions.clone(),
             shard,
             own_mailbox,
             siblings,
@@ -289,7 +294,13 @@ pub fn run(
         let shape = shapes.resolved.get().expect("the node serves");
         let sql_memory_bytes =
             config.sql.as_ref().map_or(0, |sql| sql.memory_bytes(shape.first_version));
-        let before_drain = started(StartedNode { builder, addresses, identity, sql_memory_bytes });
+        let before_drain = started(StartedNode {
+            builder,
+            own_builder: access.builder,
+            addresses,
+            identity,
+            sql_memory_bytes,
+        });
         health_log::spawn(node, senders.clone());
         let signal = signals.forever().next().and_then(signal_name).unwrap_or("a signal");
         tracing::info!("{signal}: shutting down; another one ends the node at once");
@@ -469,6 +480,7 @@ struct ShardThread {
     shapes: Arc<Shapes>,
     times: Arc<Times>,
     versions: Arc<SharedVersions>,
+    sql_sessions: Option<SqlSessions>,
     shard: ShardId,
     own_mailbox: Sender<ShardCommand>,
     siblings: Vec<Sender<ShardCommand>>,
@@ -531,6 +543,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         shapes,
         times,
         versions,
+        sql_sessions,
         shard,
         own_mailbox,
         siblings,
@@ -590,7 +603,8 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let node_clock = times.clock.get().expect("it has started before the verdict").clone();
     let clock = ShardClock::new(node_clock, clock, shard.0 == 0);
     let port_limit = max_connections(config.shards);
-    let connections = (Clients::new(shard, config.limits, port_limit, audit), peers.clone());
+    let connections =
+        (Clients::new(shard, config.limits, port_limit, audit), peers.clone(), sql_sessions);
     let executor = Executor::new(at, clock, versions, network, runtime, siblings, connections);
 
     let gate =

@@ -19,6 +19,7 @@
 #[macro_use]
 extern crate palisade_sql_values;
 
+mod activity;
 pub mod api;
 mod ddl;
 mod environment;
@@ -27,8 +28,10 @@ mod scoped_settings;
 mod session;
 mod store;
 
+pub use activity::{Activity, Admission, SessionList, cancel_in_cluster, cluster_sessions};
 pub use environment::default_settings;
 pub use palisade_sql_plan::settings::{Addresses, Settings};
+pub use palisade_sql_plan::system::Sessions;
 pub use palisade_sql_values::{
     encoding::{Encoding, utf8},
     error::{Code, Error, Field, Report},

@@ -90,6 +90,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "a restore ends the sessions of SQL, and the renewals of leases",
             "SQL stores the types and options that release 4 lacks",
             "transactions of SQL queue for their locks, and keep them",
+            "sessions of SQL see and end those of other nodes",
         ],
     },
 ];
@@ -156,6 +157,9 @@ impl ClusterVersion {
 
     /// An owner of locks may be [patient](crate::Patience).
     pub const PATIENT_LOCKS: Self = Self(22);
+
+    /// A node lists and signals its sessions of SQL.
+    pub const SQL_SESSIONS: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

@@ -46,6 +46,7 @@ mod scan;
 mod shared_copy;
 mod shared_frame;
 mod span;
+mod sql_session;
 mod stage;
 mod status;
 mod storage_status;
@@ -110,6 +111,9 @@ pub use scan::{MAX_PAGE_BYTES, MAX_PAGE_ROWS, Page, Row, ScanRequest};
 pub use shared_copy::{MAX_SHORT_COPY_BYTES, shared_copy};
 pub use shared_frame::{Messages, OpenFrame};
 pub use span::Span;
+pub use sql_session::{
+    SessionDetails, SessionReply, SessionRequest, SessionState, SqlSession, process_ids,
+};
 pub use stage::StageRequest;
 pub use status::{
     Admission, DecisionStatus, ExecutorStatus, NodeStatus, PeerStatus, RangeStatus, Role,

@@ -5,8 +5,8 @@ use palisade_clock::Timestamp;
 
 use crate::{
     Basis, ChangeFeedRefusal, ChangeFeedReply, ClusterVersion, CompactionProgress, Decode, Encode,
-    LockWait, MAX_PIECE_BYTES, NodeVersions, Page, RangeId, Reader, Rejection, ShardStatus,
-    WireError, codec::put_bytes,
+    LockWait, MAX_PIECE_BYTES, NodeVersions, Page, RangeId, Reader, Rejection, SessionReply,
+    ShardStatus, WireError, codec::put_bytes,
 };
 
 /// The response to a [`Request`](crate::Request).
@@ -102,6 +102,8 @@ pub enum Outcome {
     /// Only answers [`Operation::LockWaits`](crate::Operation::LockWaits). It has at most
     /// [`MAX_LOCK_WAITS`](crate::MAX_LOCK_WAITS).
     LockWaits(Vec<LockWait>),
+    /// Only answers [`Operation::SqlSessions`](crate::Operation::SqlSessions).
+    SqlSessions(SessionReply),
     /// [`Rejection::NotPermitted`], with a sentence that names the user and the missing right. From
     /// version 21 on.
     Denied(Bytes),
@@ -262,6 +264,10 @@ impl Encode for Response {
                 out.put_u16_le(waits.len().try_into().expect("a shard reports fewer"));
                 waits.iter().for_each(|wait| wait.encode(out));
             }
+            Outcome::SqlSessions(reply) => {
+                out.put_u8(44);
+                reply.encode(out);
+            }
             Outcome::Identity(identity) => {
                 out.put_u8(35);
                 put_bytes(out, identity);
@@ -332,6 +338,7 @@ impl Decode for Response {
                 let count = reader.u16()?;
                 Outcome::LockWaits(reader.list(count.into())?)
             }
+            44 => Outcome::SqlSessions(SessionReply::decode(reader)?),
             36 => Outcome::Denied(reader.bytes()?),
             11 => Outcome::Versions(NodeVersions::decode(reader)?),
             7 => Outcome::Rejected(Rejection::decode(reader)?),
@@ -447,6 +454,13 @@ mod tests {
             Outcome::Policy(Bytes::from_static(b"u")),
             Outcome::Identity(Bytes::from_static(b"i")),
             Outcome::LockWaits(vec![some_wait()]),
+            Outcome::SqlSessions(SessionReply::Listed {
+                sessions: vec![crate::SqlSession {
+                    advisory_locks: vec![-1],
+                    ..Default::default()
+                }],
+                has_more: true,
+            }),
             Outcome::Denied(Bytes::from_static(b"d")),
             Outcome::Compaction(CompactionProgress {
                 ticket: 1,

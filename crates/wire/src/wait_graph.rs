@@ -50,6 +50,11 @@ pub struct Party<Id = Pseudonym> {
 }
 
 impl<Id: Copy> Party<Id> {
+    /// Returns its [label](Patience::label), or 0 if it is not patient.
+    pub fn label(&self) -> u32 {
+        self.patience.map_or(0, |patience| patience.label)
+    }
+
     /// Returns a key that is largest for the victim of a cycle.
     fn victim_order(&self) -> (Timestamp, Id) {
         let is_repeatable = self.patience.is_none_or(|patience| patience.is_repeatable);

@@ -3,7 +3,7 @@
 use std::{cell::RefCell, future::pending, rc::Rc};
 
 use palisade::Client;
-use palisade_sql::{Header, Output, Portal, Session, Settings, Statement, Store};
+use palisade_sql::{Admission, Header, Output, Portal, Session, Settings, Statement, Store};
 
 use crate::failure::Failure;
 
@@ -88,7 +88,13 @@ impl Pgbench {
         );
         for _ in 0..callers {
             sessions.push(
-                Session::open(store.clone(), "postgres", Settings::new("postgres"), 1).await?,
+                Session::open(
+                    store.clone(),
+                    "postgres",
+                    Settings::new("postgres"),
+                    Admission::unconnected(1),
+                )
+                .await?,
             );
         }
         let fill =

@@ -537,7 +537,9 @@ impl World {
                 continue;
             }
             // A full mailbox drops messages.
-            let may_drop = self.parameters.splits && self.now_us < self.parameters.fault_us;
+            let may_drop = self.parameters.splits
+                && self.now_us < self.parameters.fault_us
+                && !self.parameters.is_planned_sql();
             let is_dropped = may_drop && self.random.schedule.u8(..) == 0;
             let next = usize::from(envelope.next_shard(self.nodes[node].id).0);
             if !is_dropped && let Some(next) = self.nodes[node].shards.get(next) {

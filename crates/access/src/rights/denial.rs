@@ -74,6 +74,7 @@ pub fn request_kind(operation: &Operation) -> &'static str {
         Operation::KeepLocks { .. } => "keep_locks",
         Operation::ChangeLocks { .. } => "change_locks",
         Operation::LockWaits => "lock_waits",
+        Operation::SqlSessions(_) => "sql_sessions",
         Operation::KeepVersions { .. } | Operation::Protect(_) => "keep_versions",
         Operation::FindOutcome { .. } => "find_outcome",
         Operation::RangeMap | Operation::MapPart(_) => "range_map",

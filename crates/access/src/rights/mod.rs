@@ -17,6 +17,8 @@ use palisade_wire::{
     ReadKind, Request, ScanRequest, Span, is_system_key,
 };
 
+use crate::SqlDatabases;
+
 pub use denial::{Denial, request_kind};
 pub use key_set::KeySet;
 use system_keys::{covers, ends_lease, owns_record, records_of};
@@ -95,6 +97,9 @@ impl Rights {
             Operation::Rollback { .. } | Operation::ChangeLocks { .. } => Ok(()),
             // Its answer has neither keys nor the ids of transactions.
             Operation::LockWaits => self.check_any_key(),
+            // The node decides for each session: see `SessionViewer`.
+            Operation::SqlSessions(_) if self.administers => Ok(()),
+            Operation::SqlSessions(_) => self.check_read(&SqlDatabases::key()),
             // The node removes the keys from the answers that the user may not see.
             Operation::RangeMap | Operation::MapPart(_) | Operation::Status => Ok(()),
             Operation::Versions | Operation::Identity => Ok(()),

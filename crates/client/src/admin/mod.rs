@@ -8,6 +8,7 @@ pub(crate) mod internal;
 mod lock_waits;
 mod range_changes;
 pub(crate) mod restore;
+mod sql_sessions;
 #[cfg(feature = "remote")]
 pub mod upgrade;
 pub(crate) mod users;

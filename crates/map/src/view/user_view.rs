@@ -84,6 +84,7 @@ impl UserView {
             }
             Outcome::Committed { .. }
             | Outcome::LockWaits(_)
+            | Outcome::SqlSessions(_)
             | Outcome::PartsFailed { .. }
             | Outcome::ConditionFailed { .. }
             | Outcome::Value { .. }

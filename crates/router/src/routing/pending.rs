@@ -244,6 +244,7 @@ impl Pending {
                 Operation::ChangeLocks { range, owner: *owner, change: change.clone() }
             }
             Call::LockWaits(_) => Operation::LockWaits,
+            Call::SqlSessions(_, request) => Operation::SqlSessions(*request),
             Call::Rollback(_)
             | Call::Withdraw(..)
             | Call::WideScan { .. }

@@ -140,7 +140,11 @@ impl Routes {
             // The router names a commit with its range, and makes several calls of a rollback.
             Call::Commit { .. } | Call::Rollback(_) | Call::Withdraw(..) => None,
             Call::Topology | Call::FetchTopology | Call::Versions => None,
-            Call::Identity(_) | Call::Status(_) | Call::Compact { .. } | Call::LockWaits(_) => None,
+            Call::Identity(_)
+            | Call::Status(_)
+            | Call::Compact { .. }
+            | Call::LockWaits(_)
+            | Call::SqlSessions(..) => None,
             Call::Bound(_, call) => self.range_for(call),
         }
     }

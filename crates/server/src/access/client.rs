@@ -8,11 +8,13 @@ use std::{
 };
 
 use futures_lite::FutureExt;
-use palisade_access::{Identity, Policy};
+use palisade_access::{Identity, Policy, SessionViewer};
 use palisade_base::Signal;
 use palisade_clock::Timestamp;
 use palisade_map::{RangeMap, UserView, ViewCopies};
-use palisade_wire::{FrameKind, Operation, Outcome, Protection, Rejection, Request, Response};
+use palisade_wire::{
+    FrameKind, Operation, Outcome, Protection, Rejection, Request, Response, SessionRequest,
+};
 
 use super::{
     audit::{Action, AuditLog, Event, Origin},
@@ -22,6 +24,7 @@ use super::{
 use crate::{
     net::outbound::Outbound,
     quota::{Charge, MIN_REQUEST_BYTES, Quota},
+    sql_listener::SqlSessions,
 };
 
 /// The number of concurrent backups of a client whose renewals are recognized.
@@ -94,6 +97,22 @@ impl Client {
 
     pub(crate) fn identity(&self, policy: Option<&Policy>, now_us: u64) -> Option<Identity> {
         self.login.borrow().identity(policy, now_us)
+    }
+
+    /// Answers a permitted request with the rights of this client, and audits a signal.
+    pub(crate) fn ask_about_sessions(
+        &self,
+        request: SessionRequest,
+        sessions: &SqlSessions,
+    ) -> Outcome {
+        let login = self.login.borrow();
+        let viewer = SessionViewer { user: login.actor.user.as_deref(), rights: &login.rights };
+        let outcome = Outcome::SqlSessions(sessions(request, viewer));
+        let action = Action::of(&Operation::SqlSessions(request));
+        if let Some(event) = action.and_then(|action| action.end(&outcome)) {
+            self.record(event);
+        }
+        outcome
     }
 
     /// Registers a permitted request for the shard, and replaces its id by a ticket.

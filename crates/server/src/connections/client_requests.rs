@@ -123,6 +123,11 @@ impl<'a> RequestReader<'a> {
                 None => Outcome::Rejected(Rejection::NotServing { hint: None }),
             });
         }
+        if let (Operation::SqlSessions(request), Some(sessions)) =
+            (&request.operation, &self.executor.sql_sessions)
+        {
+            return Err(self.client.ask_about_sessions(*request, sessions));
+        }
         self.client.quota.admit(&request.operation, request_bytes).ok_or_else(|| {
             self.executor.clients.borrow_mut().count_limited_request();
             Outcome::Rejected(Rejection::Overloaded)

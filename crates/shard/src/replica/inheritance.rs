@@ -38,7 +38,7 @@ impl Inheritance {
 
     /// Drops the locks that another replica has inherited, and those of dead clients.
     pub(super) fn expire(&mut self, group: &Group, me: PeerAddress, now_us: u64) {
-        let follows = group.leader().is_some_and(|leader| leader != me);
+        let follows = group.is_ready() && group.leader().is_some_and(|leader| leader != me);
         self.0.retain(|received| {
             now_us < received.at_us + IDLE_US && !(follows && received.locks.term < group.term())
         });

@@ -115,6 +115,7 @@ pub(crate) fn dispatch(
         | Operation::Policy(_)
         | Operation::Identity
         | Operation::LockWaits
+        | Operation::SqlSessions(_)
         | Operation::RangeMap
         | Operation::MapPart(_)
         | Operation::Status

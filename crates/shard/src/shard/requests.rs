@@ -162,6 +162,10 @@ impl Shard {
                 let waits = waits.take(MAX_LOCK_WAITS).map(LockWait::with_pseudonyms).collect();
                 return Ok(Served::Done(Outcome::LockWaits(waits)));
             }
+            // A driver that serves SQL answers this itself.
+            Operation::SqlSessions(request) => {
+                return Ok(Served::Done(Outcome::SqlSessions(request.reply_without_sessions())));
+            }
             // A driver that has logins answers this itself.
             Operation::Identity => {
                 return Ok(Served::Done(Outcome::Identity(Identity::open().to_bytes())));

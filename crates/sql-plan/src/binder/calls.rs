@@ -290,6 +290,8 @@ impl Binder {
             Effect::CurrentValue
                 | Effect::LastValue
                 | Effect::SetSetting
+                | Effect::CancelSession
+                | Effect::TerminateSession
                 | Effect::Lock { .. }
                 | Effect::Unlock
                 | Effect::UnlockAll

@@ -62,6 +62,11 @@ impl Keys {
         key.into()
     }
 
+    /// Returns the name in the key of an advisory lock.
+    pub fn advisory_name(key: &[u8]) -> i128 {
+        i128::from_be_bytes(*key.last_chunk().expect("the key ends with the name"))
+    }
+
     /// Returns the key of the database's [properties](super::Properties).
     pub fn properties(self) -> Bytes {
         self.prefix(&[0, 3]).into()

@@ -1,12 +1,14 @@
 //! The declaration of a table of the catalog.
 
+use std::rc::Rc;
+
 use palisade_sql_values::{
     collation::Collation,
     error::Result,
     types::{Oid, Row, Type, Value},
 };
 
-use super::listing::Listing;
+use super::{activity::Sessions, listing::Listing};
 use crate::{
     catalog::{Column, Database, Namespace, Object},
     functions::Procedure,
@@ -21,6 +23,8 @@ pub struct SystemTable {
     pub(super) columns: &'static [(&'static str, Type)],
     /// Those that its rows need in [`Source::databases`].
     pub databases: Databases,
+    /// True if its rows need [`Source::sessions`].
+    pub needs_sessions: bool,
     /// Returns all its rows.
     pub rows: fn(&Source<'_>) -> Result<Vec<Row>>,
 }
@@ -43,6 +47,8 @@ pub struct Source<'a> {
     pub namespace: &'a Namespace,
     /// Those that the table [needs](SystemTable::databases).
     pub databases: Vec<Database>,
+    /// None unless the table [needs](SystemTable::needs_sessions) them.
+    pub sessions: Rc<Sessions>,
     /// That of the session.
     pub listing: &'a Listing,
     /// The long statements of this process in the database, each with the id of its session.
@@ -90,6 +96,7 @@ macro_rules! system_table {
             name: stringify!($name),
             columns: &[$((stringify!($column), system_table!(@type $ty))),*],
             databases: $crate::system::declaration::Databases::None,
+            needs_sessions: false,
             rows: |_| Ok(Vec::new()),
         }
     };

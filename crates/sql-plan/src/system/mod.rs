@@ -10,6 +10,7 @@
 //!   fails with `0A000`.
 
 mod access_methods;
+mod activity;
 mod constraints;
 mod declaration;
 mod dependencies;
@@ -23,6 +24,7 @@ mod server;
 mod session;
 mod types;
 
+pub use activity::Sessions;
 pub use declaration::{Databases, Progress, Source, SystemTable};
 pub use listing::{Entry, EntryKind, Listing};
 pub use registry::{new_catalog, table};

@@ -3,8 +3,8 @@
 use palisade_sql_values::types::{Modifier, Oid};
 
 use super::{
-    access_methods, constraints, declaration::SystemTable, dependencies, empty, extensions,
-    relations, routines, server, session, types,
+    access_methods, activity, constraints, declaration::SystemTable, dependencies, empty,
+    extensions, relations, routines, server, session, types,
 };
 use crate::catalog::{
     Body, Catalog, Column, Definition, INFORMATION_SCHEMA, Object, SYSTEM_SCHEMA, keys::Keys,
@@ -12,6 +12,7 @@ use crate::catalog::{
 
 const TABLES: &[&[SystemTable]] = &[
     access_methods::TABLES,
+    activity::TABLES,
     constraints::TABLES,
     dependencies::TABLES,
     empty::TABLES,

@@ -502,7 +502,10 @@ CREATE VIEW pg_statio_user_indexes AS
 SELECT * FROM pg_statio_all_indexes WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
 
 CREATE VIEW pg_stat_database AS
-SELECT oid datid, datname, NULL::int numbackends, NULL::bigint xact_commit,
+SELECT oid datid, datname,
+  CASE WHEN has_database_privilege(oid, 'connect')
+    THEN (SELECT count(*) FROM pg_stat_activity WHERE datid = pg_database.oid)::int END numbackends,
+  NULL::bigint xact_commit,
   NULL::bigint xact_rollback, NULL::bigint blks_read, NULL::bigint blks_hit,
   NULL::bigint tup_returned, NULL::bigint tup_fetched, NULL::bigint tup_inserted,
   NULL::bigint tup_updated, NULL::bigint tup_deleted, NULL::bigint conflicts,

@@ -32,6 +32,14 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2890 pg_advisory_unlock(key1: Int4, key2: Int4) -> Bool => Effect::Unlock;
         2892 pg_advisory_unlock_all() -> Void => Effect::UnlockAll;
 
+        2561 pg_blocking_pids(pid: Int4) -> [Int4] => Effect::BlockingSessions;
+        3378 pg_isolation_test_session_is_blocked(pid: Int4, blockers: [Int4]) -> Bool
+            => Effect::IsBlocked;
+        2171 pg_cancel_backend(pid: Int4) -> Bool => Effect::CancelSession;
+        2096 pg_terminate_backend(pid: Int4, timeout: Int8 = "0") -> Bool, named()
+            => Effect::TerminateSession;
+        2230 pg_stat_clear_snapshot() -> Void => Effect::ClearStatistics;
+
         2324 pg_database_size(database: Oid) -> Int8 => Effect::DatabaseSize;
         2168 pg_database_size(database: Name) -> Int8 => Effect::DatabaseSize;
         2325 pg_relation_size(relation: Regclass) -> Int8, reads_catalog() => OWN_SIZE;

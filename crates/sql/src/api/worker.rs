@@ -18,6 +18,7 @@ use palisade_sql_values::{
     limits::{MAX_SESSION_BYTES, STACK_BYTES},
     types::Type,
 };
+use palisade_wire::process_ids;
 use tokio::{
     runtime,
     sync::{mpsc, oneshot},
@@ -26,6 +27,7 @@ use tokio::{
 
 use super::{row::Row, values::Kind};
 use crate::{
+    activity::Admission,
     session::{Collector, Portal, Release, Session, Statement},
     store::{Shared, Store},
 };
@@ -71,7 +73,12 @@ async fn serve(
     mut requests: mpsc::UnboundedReceiver<(Request, Reply)>,
 ) {
     let session = match Store::connect(&client, Shared::default(), Planted::default()).await {
-        Ok(store) => Session::open(Rc::new(store), database, Settings::new("postgres"), 1).await,
+        Ok(store) => {
+            let ids = process_ids(None);
+            let id = ids.start + (store.environment.random_u64() % ids.len() as u64) as u32;
+            let (settings, admission) = (Settings::new("postgres"), Admission::unconnected(id));
+            Session::open(Rc::new(store), database, settings, admission).await
+        }
         Err(error) => Err(error),
     };
     let mut worker = session.map(|session| Worker { session, prepared: BTreeMap::new() });
@@ -103,6 +110,7 @@ impl Worker {
             self.session.fail();
         }
         self.session.release_locks().await;
+        self.session.show_idle();
         answer
     }
 

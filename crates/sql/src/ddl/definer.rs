@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeSet, VecDeque},
     rc::Rc,
+    slice,
 };
 
 use futures_util::future::LocalBoxFuture;
@@ -52,7 +53,7 @@ impl Definer<'_, '_> {
             Ddl::SetConstraints { .. } | Ddl::Lock { .. } | Ddl::Hint(_) => {
                 self.transaction.rely_on(&[], true);
             }
-            _ => self.transaction.lock_catalog().await?,
+            _ => self.transaction.lock_catalog_after(&self.named_relations(ddl)).await?,
         }
         match ddl {
             Ddl::CreateDatabase { name, rules } => {
@@ -117,6 +118,19 @@ impl Definer<'_, '_> {
                 names.iter().try_for_each(|name| self.outer.relation(name).map(drop))
             }
         }
+    }
+
+    /// Returns the existing relations that a statement names in order to change them.
+    fn named_relations(&self, ddl: &Ddl) -> Vec<Oid> {
+        use ObjectKind::{Index, Sequence, Table, View};
+        let names = match ddl {
+            Ddl::Alter { kind: Table | View | Sequence | Index, name, .. } => slice::from_ref(name),
+            Ddl::CreateIndex(index) => slice::from_ref(&index.table),
+            Ddl::Drop { kind: Table | View | Sequence | Index, names, .. } => names,
+            Ddl::Truncate { tables, .. } => tables,
+            _ => &[],
+        };
+        names.iter().filter_map(|name| self.outer.find(name).ok().flatten()).collect()
     }
 
     async fn lock(&mut self, tables: &[Name], is_exclusive: bool) -> Result<()> {

@@ -83,7 +83,19 @@ impl Execution<'_> {
                 effects.once(key, async { Ok(environment.timestamp_us().into()) }).await
             }
             Effect::StatementTime => Ok(self.inputs.started_us.into()),
-            Effect::ProcessId => Ok(effects.session.process_id.into()),
+            Effect::ProcessId => Ok(effects.session.process_id().into()),
+            Effect::BlockingSessions | Effect::IsBlocked => {
+                let (own, key) =
+                    (effects.session.activity.clone(), (effect, arguments[0].int().into()));
+                effects.once(key, Box::pin(self.blockers(&own, arguments))).await
+            }
+            Effect::CancelSession | Effect::TerminateSession => {
+                let (own, key) =
+                    (effects.session.activity.clone(), (effect, arguments[0].int().into()));
+                effects.once(key, Box::pin(self.signal(&own, arguments))).await
+            }
+            // Each statement looks at the sessions anew.
+            Effect::ClearStatistics => Ok("".into()),
             Effect::Sleep => effects.once(key, sleep(environment, arguments[0].float())).await,
             Effect::SleepFor => {
                 let seconds = arguments[0].interval().total_us() as f64 / 1e6;
@@ -219,11 +231,13 @@ impl Execution<'_> {
             _ => arguments.first().map_or(0, Value::int).into(),
         };
         let key = self.namespace.catalog.keys.advisory_lock(name);
+        let activity = effects.session.activity.clone();
         let call = async {
             Ok(match effect {
                 Effect::Lock { waits, is_of_session } => {
                     let lock = locks.lock(&store, &key, waits, is_of_session);
                     if waits {
+                        let _shown = activity.show_wait(name);
                         self.transaction.borrow().watch_advisory(&key).over(lock).await?;
                         "".into()
                     } else {
@@ -238,7 +252,9 @@ impl Execution<'_> {
             })
         };
         effects.recorded.admit_lock_call((effect, name))?;
-        effects.once((effect, name), call).await
+        let result = effects.once((effect, name), call).await;
+        effects.session.show_advisory_locks();
+        result
     }
 
     async fn reserved_value(&self, effects: &mut Effects<'_>, name: &Value) -> Result<Value> {
@@ -280,7 +296,7 @@ impl Execution<'_> {
             );
         }
         let transaction = &mut **self.transaction.borrow_mut();
-        transaction.lock_catalog().await?;
+        transaction.lock_catalog_after(&[object.id]).await?;
         effects.restart(transaction, &object, (value, is_called)).await?;
         if is_called {
             effects.session.current.insert(object.id, value);

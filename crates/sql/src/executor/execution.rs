@@ -17,6 +17,7 @@ use palisade_sql_plan::{
     catalog::{Namespace, Oid},
     copy::CopyData,
     plan::{Node, Plan, Slot},
+    system::Sessions,
 };
 use palisade_sql_values::{
     error::Result,
@@ -81,6 +82,7 @@ pub(super) struct Caches {
     pub(super) ctes: BTreeMap<usize, Rc<Vec<Row>>>,
     /// The rows of a table of the catalog, by the values of a column or all under NULL.
     pub(super) system: BTreeMap<(Oid, Option<usize>), Rc<Grouped>>,
+    pub(super) sessions: Option<Rc<Sessions>>,
     /// For the first slot of a scan, the rows that were fetched ahead, by their keys in the index.
     pub(super) prefetched: BTreeMap<Slot, HashMap<Bytes, Option<Pair>>>,
 }

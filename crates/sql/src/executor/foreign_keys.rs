@@ -22,7 +22,6 @@ use palisade_sql_values::{
     keywords::quote_identifier,
     types::{Row, Type, Value},
 };
-use palisade_wire::Strength;
 
 use super::{
     batch::{KeyEvent, KeyEvents},
@@ -304,7 +303,7 @@ impl Nested<'_> {
             let parents = if self.transaction.store.planted.is(Fault::UnlockedCheck) {
                 self.transaction.get_many(&entries, None).await?
             } else {
-                self.transaction.find_keys(&entries, Strength::Shared).await?
+                self.transaction.find_keys(&entries).await?
             };
             absent.extend(
                 keys.iter().zip(parents).filter(|it| it.1.is_none()).map(|it| it.0.clone()),

@@ -19,6 +19,7 @@ mod grouping;
 mod joins;
 mod nested;
 mod nodes;
+mod other_sessions;
 mod prefetch;
 mod recorded;
 mod row_locks;

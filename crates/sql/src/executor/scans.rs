@@ -1,6 +1,6 @@
 //! The nodes that read tables, the catalog, or the data of `COPY`.
 
-use std::{ops::Range, vec};
+use std::{ops::Range, rc::Rc, vec};
 
 use bytes::Bytes;
 use palisade_client::MAX_PAGE_ROWS;
@@ -16,7 +16,10 @@ use palisade_sql_values::{
     types::Value,
 };
 
-use super::execution::{Demand, Execution, Grouped};
+use super::{
+    execution::{Demand, Execution, Grouped},
+    session_values::SessionValues,
+};
 use crate::store::Pair;
 
 impl Execution<'_> {
@@ -118,9 +121,19 @@ impl Execution<'_> {
         if !self.caches.borrow().system.contains_key(&(table.id, column)) {
             let declaration = system::table(table.id).expect("the table is one of the system");
             let progress = store.shared.progress(self.namespace.catalog.keys.0);
-            let listing = &self.effects.borrow().session.listing.clone();
-            let mut source =
-                Source { namespace: self.namespace, databases: Vec::new(), listing, progress };
+            let SessionValues { listing, activity, .. } = &self.effects.borrow().session.clone();
+            let sessions = if declaration.needs_sessions {
+                self.sessions(activity).await?
+            } else {
+                Rc::default()
+            };
+            let mut source = Source {
+                namespace: self.namespace,
+                databases: Vec::new(),
+                sessions,
+                listing,
+                progress,
+            };
             if declaration.databases != Databases::None {
                 let own = self.namespace.catalog.keys.0;
                 let is_wanted = |_: &str, id| declaration.databases == Databases::All || id == own;

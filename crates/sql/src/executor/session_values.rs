@@ -1,6 +1,6 @@
 //! What the functions of a statement read and change beside the keys of its transaction.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::{collections::BTreeMap, rc::Rc, sync::Arc};
 
 use palisade_sql_plan::{
     catalog::{Body, Object, Oid, Sequence},
@@ -10,6 +10,7 @@ use palisade_sql_values::{error::Result, functions::Effect, types::Value};
 
 use super::recorded::Recorded;
 use crate::{
+    activity::Activity,
     scoped_settings::ScopedSettings,
     store::{AdvisoryLocks, Transaction, Waiter},
 };
@@ -17,7 +18,7 @@ use crate::{
 /// The part of a session that no rollback changes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SessionValues {
-    pub(crate) process_id: u32,
+    pub(crate) activity: Arc<Activity>,
     /// The result of `currval` for each sequence.
     pub(crate) current: BTreeMap<Oid, i64>,
     /// The sequence of `lastval`.
@@ -28,8 +29,16 @@ pub(crate) struct SessionValues {
 }
 
 impl SessionValues {
+    pub(crate) fn process_id(&self) -> u32 {
+        self.activity.admission.process_id
+    }
+
     pub(crate) fn waiter(&self) -> Waiter {
-        Waiter::new(self.process_id, self.locks.clone())
+        Waiter::new(self.process_id(), self.locks.clone())
+    }
+
+    pub(crate) fn show_advisory_locks(&self) {
+        self.activity.show_advisory_locks(self.locks.names());
     }
 }
 

@@ -250,8 +250,7 @@ impl Execution<'_> {
         Ok(())
     }
 
-    /// Locks the keys on which proposed rows may conflict. `DO NOTHING` relies only on the existence
-    /// of a row that it finds, so it keeps no writer of that row waiting.
+    /// Locks the keys on which proposed rows may conflict.
     async fn lock_arbiters(
         &self,
         clause: &OnConflict,
@@ -260,7 +259,7 @@ impl Execution<'_> {
         if clause.new_row.is_some() {
             return self.locked(keys).await;
         }
-        self.transaction.borrow_mut().find_keys(keys, Strength::Update).await
+        self.transaction.borrow_mut().lock_absent_keys(keys).await
     }
 
     async fn locked(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {

@@ -33,7 +33,7 @@ impl Session {
         output: &mut impl Output,
         mut stop: Stop<'_>,
     ) -> Result<()> {
-        let reporter = self.store.shared.reporter(self.catalog.keys.0, self.values.process_id);
+        let reporter = self.store.shared.reporter(self.catalog.keys.0, self.values.process_id());
         let error = loop {
             reporter.report(Progress {
                 table: step.table,
@@ -84,7 +84,7 @@ impl Session {
         output: &mut impl Output,
         mut stop: Stop<'_>,
     ) -> Result<()> {
-        let reporter = self.store.shared.reporter(self.catalog.keys.0, self.values.process_id);
+        let reporter = self.store.shared.reporter(self.catalog.keys.0, self.values.process_id());
         // A run without data checks the statement, and yields its format.
         let plan = self
             .run(portal.clone(), Some(CopyData::default()), output, true, stop.as_mut())

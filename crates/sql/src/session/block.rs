@@ -76,10 +76,8 @@ enum Entry {
     /// that a dump has one catalog.
     CatalogQuery(Box<Step>),
     Savepoint,
-    Unwind {
-        depth: usize,
-        rolls_back: bool,
-    },
+    Release(usize),
+    RollBack(usize, Isolation),
 }
 
 pub(super) struct Block {
@@ -148,17 +146,14 @@ impl Block {
         if self.broken.is_none() {
             self.transaction.unwind(depth, false);
         }
-        self.note(Entry::Unwind { depth, rolls_back: false }, 0);
+        self.note(Entry::Release(depth), 0);
     }
 
     pub(super) fn roll_back_to(&mut self, depth: usize, isolation: Isolation) {
         if self.broken.is_none() {
-            self.transaction.unwind(depth, true);
-            if isolation == Isolation::ReadCommitted {
-                self.transaction.release_locks_since_savepoint();
-            }
+            self.transaction.roll_back_to(depth, isolation);
         }
-        self.note(Entry::Unwind { depth, rolls_back: true }, 0);
+        self.note(Entry::RollBack(depth, isolation), 0);
     }
 
     /// Releases the locks. Any further statement needs a replay.
@@ -214,8 +209,9 @@ impl Block {
             for entry in record {
                 match entry {
                     Entry::Savepoint => self.transaction.savepoint(),
-                    Entry::Unwind { depth, rolls_back } => {
-                        self.transaction.unwind(*depth, *rolls_back);
+                    Entry::Release(depth) => self.transaction.unwind(*depth, false),
+                    Entry::RollBack(depth, isolation) => {
+                        self.transaction.roll_back_to(*depth, *isolation);
                     }
                     Entry::Statement(step) | Entry::CatalogQuery(step) => {
                         let cx = Context {

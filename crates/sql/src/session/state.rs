@@ -21,6 +21,7 @@ use palisade_sql_values::{
     error::{Code, Error, Field, Result, Retry},
     keywords::quote_identifier,
 };
+use palisade_wire::SessionState;
 
 use super::{
     answer::{Output, Seen},
@@ -30,6 +31,7 @@ use super::{
     step::{Outcome, Step, of_time},
 };
 use crate::{
+    activity::{Activity, Admission, Membership},
     executor::{Recorded, SessionValues},
     scoped_settings::ScopedSettings,
     store::{Store, Transaction},
@@ -98,6 +100,9 @@ pub struct Session {
     /// Those from `PREPARE`. The connection has those of the protocol.
     pub(super) prepared: BTreeMap<String, (Rc<Prepared>, Listed)>,
     replays: u64,
+    /// The settings whose `application_name` other sessions see.
+    shown_settings: Option<Rc<Settings>>,
+    _membership: Membership,
 }
 
 impl Session {
@@ -110,7 +115,7 @@ impl Session {
         store: Rc<Store>,
         database: &str,
         mut settings: Settings,
-        process_id: u32,
+        admission: Admission,
     ) -> Result<Self> {
         settings.clock = Some(Arc::new(store.environment.clone()));
         let (catalog, properties) = store.open(database).await?;
@@ -119,10 +124,13 @@ impl Session {
             properties.has_strict_checks,
             &properties.settings,
         );
-        let defaults = Rc::new(settings);
+        let now_us = store.environment.timestamp_us();
+        let activity = Arc::new(Activity::new(admission, &catalog, &settings, now_us));
+        let (membership, defaults) =
+            (store.shared.sessions.add(activity.clone()), Rc::new(settings));
         let (settings, values) = (
             ScopedSettings::new(defaults.clone()),
-            SessionValues { process_id, ..SessionValues::default() },
+            SessionValues { activity, ..SessionValues::default() },
         );
         Ok(Self {
             store,
@@ -137,6 +145,8 @@ impl Session {
             cursors: Cursors::default(),
             prepared: BTreeMap::new(),
             replays: 0,
+            shown_settings: None,
+            _membership: membership,
         })
     }
 
@@ -148,6 +158,27 @@ impl Session {
     /// Returns its settings. The pointer changes with them.
     pub fn settings(&self) -> &Rc<Settings> {
         &self.settings.present
+    }
+
+    /// Returns the part of it that other sessions reach.
+    pub fn activity(&self) -> &Arc<Activity> {
+        &self.values.activity
+    }
+
+    /// Shows other sessions that it waits for its client.
+    pub fn show_idle(&mut self) {
+        let (activity, settings) = (&self.values.activity, &self.settings.present);
+        if !self.shown_settings.as_ref().is_some_and(|shown| Rc::ptr_eq(shown, settings)) {
+            activity.show_application(settings.get("application_name").map_or("", |it| it.1));
+            self.shown_settings = Some(settings.clone());
+        }
+        let (state, is_in_transaction) = match self.status {
+            Status::Idle => (SessionState::Idle, false),
+            Status::InBlock => (SessionState::IdleInTransaction, true),
+            Status::Failed => (SessionState::IdleInFailedTransaction, !self.savepoints.is_empty()),
+        };
+        activity.show_idle(state, is_in_transaction, self.store.environment.timestamp_us());
+        self.values.show_advisory_locks();
     }
 
     /// Returns the number of replays since the last call.
@@ -251,12 +282,15 @@ impl Session {
         is_last: bool,
         stop: impl Future<Output = Error>,
     ) -> Result<Completion> {
+        let (is_first, now_us) =
+            (self.is_between_transactions(), self.store.environment.timestamp_us());
+        self.values.activity.show_statement(portal.statement.text(), is_first, now_us);
         self.admit(&portal.statement)?;
         if !portal.statement.is_exit() {
             self.values.locks.check(&self.store)?;
         }
         self.release_locks().await;
-        let (mut stop, is_lone) = (pin!(stop), is_last && self.is_between_transactions());
+        let (mut stop, is_lone) = (pin!(stop), is_last && is_first);
         let outcome = match &*portal.statement.syntax {
             ast::Statement::Control(tag, control) => {
                 return self.control(tag, control, is_last, stop).await;

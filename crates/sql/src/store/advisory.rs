@@ -13,6 +13,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_client::Lease;
+use palisade_sql_plan::catalog::keys::Keys;
 use palisade_sql_values::error::{Error, Result};
 use palisade_wire::LEASE_LIVE;
 use tokio::sync::OwnedMutexGuard;
@@ -197,6 +198,13 @@ impl AdvisoryLocks {
         let mut all = self.held.borrow_mut();
         let is_granted = |held: &mut Held| held.claim().granted_at.is_some();
         all.iter_mut().filter_map(|(key, held)| is_granted(held).then(|| key.clone())).collect()
+    }
+
+    /// Returns the names of the locks that the session has, and has not given up.
+    pub(crate) fn names(&self) -> Vec<i128> {
+        let all = self.held.borrow();
+        let needed = all.iter().filter(|(_, held)| held.is_needed());
+        needed.map(|(key, _)| Keys::advisory_name(key)).collect()
     }
 
     /// Returns the key for the record of a wait. The next release deletes it.

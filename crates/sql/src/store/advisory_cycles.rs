@@ -7,7 +7,10 @@
 //! A record may outlast its wait. So a cycle counts only once each of its records is two rounds
 //! further: the second of those was sent after the cycle was first seen.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_client::{Client, ClientError, Commit, Prefix, Timestamp};
@@ -17,10 +20,7 @@ use palisade_wire::{
     WaitGraph, WireError, decode_exact,
 };
 
-use super::{
-    databases::Fault,
-    waits::{Watch, label_of},
-};
+use super::{databases::Fault, waits::Watch};
 
 /// The time limit of each call of a search.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -51,6 +51,7 @@ type Records = BTreeMap<Pseudonym, Record>;
 pub(super) struct AdvisorySearch<'a> {
     watch: Watch<'a>,
     own: Option<Pseudonym>,
+    began: Instant,
     /// `None` before the first round.
     record: Option<Record>,
     /// A cycle whose victim it is, with the records from when that was first seen.
@@ -59,8 +60,8 @@ pub(super) struct AdvisorySearch<'a> {
 
 impl<'a> AdvisorySearch<'a> {
     /// `own` stands for the session's transaction, if that has begun to lock.
-    pub(super) fn new(watch: Watch<'a>, own: Option<Pseudonym>) -> Self {
-        Self { watch, own, record: None, suspected: None }
+    pub(super) fn new(watch: Watch<'a>, own: Option<Pseudonym>, began: Instant) -> Self {
+        Self { watch, own, began, record: None, suspected: None }
     }
 
     /// Runs one round. If the session is the victim of a cycle, returns whom it waits for.
@@ -86,7 +87,7 @@ impl<'a> AdvisorySearch<'a> {
                     let now = records.get(&wait.waiter.id);
                     now.is_some_and(|now| now.party == first.party && now.round >= first.round + 2)
                 };
-                cycle.iter().all(has_lasted).then(|| label_of(&cycle[0]))
+                cycle.iter().all(has_lasted).then(|| cycle[0].blocker.label())
             }
             _ => {
                 let own_cycle = graph.remedy_of(own).filter(|(remedy, cycle)| {
@@ -100,10 +101,11 @@ impl<'a> AdvisorySearch<'a> {
 
     fn first_record(&self) -> Record {
         let Watch { store, waiter, advisory_lock, .. } = self.watch;
-        let now_us = store.environment.timestamp_us() - UNIX_EPOCH_US;
+        let waited_us = (store.environment.now() - self.began).as_micros() as i64;
+        let began_us = store.environment.timestamp_us() - UNIX_EPOCH_US - waited_us;
         let party = Party {
             id: self.own.unwrap_or_else(|| Pseudonym(store.environment.random_u64())),
-            start_ts: Timestamp::from_physical_us(now_us as u64),
+            start_ts: Timestamp::from_physical_us(began_us as u64),
             patience: Some(Patience { label: waiter.process_id, is_repeatable: false }),
         };
         Record { party, round: 0, awaited: advisory_lock.cloned(), held: Vec::new() }
@@ -137,8 +139,7 @@ pub(super) fn recording_client(client: &Client) -> Client {
 /// result, so all others count as older, and pass no queue.
 fn with_advisory_waits(of_keys: &WaitGraph, records: &Records) -> WaitGraph {
     let seen = |party: Party| {
-        let label = party.patience.map_or(0, |patience| patience.label);
-        let patience = Some(Patience { label, is_repeatable: false });
+        let patience = Some(Patience { label: party.label(), is_repeatable: false });
         let oldest = Party { start_ts: Timestamp::ZERO, patience, ..party };
         records.get(&party.id).map_or(oldest, |record| record.party)
     };

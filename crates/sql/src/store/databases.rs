@@ -85,7 +85,7 @@ pub enum Fault {
 /// a restore, each use of the store fails with `57P01`.
 #[derive(Debug)]
 pub struct Store {
-    pub(super) client: Client,
+    pub(crate) client: Client,
     pub(crate) environment: Environment,
     /// `Some` once the cluster has patient locks: the same client, for commits that give way.
     yielding_client: OnceCell<Client>,

@@ -9,6 +9,7 @@ use palisade_sql_plan::catalog::{
     stored::{Format, NewFeature},
 };
 use palisade_sql_values::error::{Result, Retry};
+use palisade_wire::Strength;
 
 use super::{
     databases::version_bytes, errors::of_client, guards::Guards, transaction::Transaction,
@@ -26,6 +27,24 @@ impl Transaction {
         self.has_ddl = true;
         self.guards = Guards::default();
         Ok(())
+    }
+
+    /// Like [`Transaction::lock_catalog`], but first waits for some objects, so that other DDL goes
+    /// on meanwhile. It does not keep them while it waits for the catalog, whose holder may need them.
+    pub(crate) async fn lock_catalog_after(&mut self, ids: &[Oid]) -> Result<()> {
+        let objects = ids.iter().filter_map(|id| self.catalog.get(*id));
+        let guards = BTreeSet::from_iter(objects.filter(|it| !it.is_system()).map(|it| it.guard()));
+        if !self.has_ddl && !guards.is_empty() && self.store.has_patient_locks() {
+            let mark = self.locking().await?.lock_mark();
+            for id in guards {
+                self.lock_object(id).await?;
+            }
+            if self.try_lock(&self.catalog.keys.version(), Strength::Exclusive).await?.is_none() {
+                self.locking().await?.release_locks_since(mark);
+                self.guards.uncheck_all();
+            }
+        }
+        self.lock_catalog().await
     }
 
     /// Stores or deletes a descriptor, once no other transaction relies on it.

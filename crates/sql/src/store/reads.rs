@@ -158,20 +158,35 @@ impl Transaction {
         self.wait_for(async |tx| tx.get_locked(guard.as_ref(), reads).await).await
     }
 
-    /// Finds out which keys exist, and keeps that true. An absent key gets a lock of some strength.
-    /// The values of the others may change.
-    pub(crate) async fn find_keys(
+    /// Finds out which keys exist, and keeps that true. The values of those may change.
+    pub(crate) async fn find_keys(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        if !self.store.has_patient_locks() {
+            return self.get_many(keys, Some(Lock::new(Strength::Shared))).await;
+        }
+        let values = self.get_many(keys, Some(Lock::new(Strength::KeyShared))).await?;
+        self.lock_absent(keys, values, Strength::Shared).await
+    }
+
+    /// Reads the keys that `DO NOTHING` may insert. At `READ COMMITTED`, it locks none that exists
+    /// in the snapshot of its statement.
+    pub(crate) async fn lock_absent_keys(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        let values = match self.statement_snapshot {
+            Some(_) => self.get_many(keys, None).await?,
+            None => vec![None; keys.len()],
+        };
+        self.lock_absent(keys, values, Strength::Update).await
+    }
+
+    /// Locks the keys that have no value yet, and fills in their newest ones.
+    async fn lock_absent(
         &mut self,
         keys: &[Bytes],
-        if_absent: Strength,
+        mut values: Vec<Option<Bytes>>,
+        strength: Strength,
     ) -> Result<Vec<Option<Bytes>>> {
-        if !self.store.has_patient_locks() {
-            return self.get_many(keys, Some(Lock::new(if_absent))).await;
-        }
-        let mut values = self.get_many(keys, Some(Lock::new(Strength::KeyShared))).await?;
         let absent = keys.iter().zip(&values).filter(|(_, value)| value.is_none());
         let absent = Vec::from_iter(absent.map(|(key, _)| key.clone()));
-        let newest = self.get_many(&absent, Some(Lock::new(if_absent))).await?;
+        let newest = self.get_many(&absent, Some(Lock::new(strength))).await?;
         for (place, value) in values.iter_mut().filter(|value| value.is_none()).zip(newest) {
             *place = value;
         }

@@ -11,6 +11,7 @@ use palisade_client::{
 };
 use palisade_sql_plan::{
     catalog::{Catalog, Oid},
+    settings::Isolation,
     syntax::ast::Lock,
 };
 use palisade_sql_values::{
@@ -384,6 +385,14 @@ impl Transaction {
         };
         let (catalog, deferred) = (self.catalog.clone(), self.deferred.mark());
         self.savepoints.push(SavedState { writes, catalog, deferred });
+    }
+
+    /// Carries out `ROLLBACK TO` for the savepoint with so many before it.
+    pub(crate) fn roll_back_to(&mut self, depth: usize, isolation: Isolation) {
+        self.unwind(depth, true);
+        if isolation == Isolation::ReadCommitted {
+            self.release_locks_since_savepoint();
+        }
     }
 
     /// Rolls back to the savepoint with so many before it, or releases that one.

@@ -32,7 +32,7 @@ struct State {
 
 impl Store {
     /// Returns a graph whose fetch has begun after some time.
-    pub(super) async fn wait_graph(&self, after: Instant) -> Arc<WaitGraph> {
+    pub(crate) async fn wait_graph(&self, after: Instant) -> Arc<WaitGraph> {
         let (mut state, client) = (self.shared.wait_graphs.0.lock().await, self.client.internal());
         if let Some((graph, began)) = &state.latest {
             if *began > after {

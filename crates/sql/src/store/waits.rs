@@ -92,14 +92,14 @@ impl<'a> Watch<'a> {
     async fn follow(self, began: Instant) -> Error {
         let (environment, [mut pause, longest]) = (&self.store.environment, PAUSES);
         let own = self.owner.filter(|owner| owner.is_patient()).map(Pseudonym::from);
-        let (mut advisory, mut timer) = (AdvisorySearch::new(self, own), Timer::default());
+        let (mut advisory, mut timer) = (AdvisorySearch::new(self, own, began), Timer::default());
         loop {
             let mut waited = environment.now() - began;
             if let Some((owner, own)) = self.owner.zip(own).filter(|_| self.advisory_lock.is_none())
             {
                 let graph = self.store.wait_graph(began.max(environment.now() - pause / 2)).await;
                 let wait = graph.waits_of(own).first();
-                self.waiter.holder.set(wait.map(label_of));
+                self.waiter.holder.set(wait.map(|wait| wait.blocker.label()));
                 waited = timer.follow(wait, environment.now());
                 if let Some(error) = self.end_cycle(&graph, (owner, own)).await {
                     return error;
@@ -126,7 +126,7 @@ impl<'a> Watch<'a> {
         let is_planted = |fault| self.store.planted.is(fault);
         if is_planted(Fault::DeadlockByTimeout) {
             let wait = graph.waits_of(own).iter().find(|wait| wait.waited_us > 100_000);
-            return wait.map(|wait| deadlock(label_of(wait)));
+            return wait.map(|wait| deadlock(wait.blocker.label()));
         }
         let (remedy, cycle) = graph.remedy_of(own).filter(|_| !is_planted(Fault::UnseenCycles))?;
         let later = self.store.wait_graph(self.store.environment.now()).await;
@@ -134,7 +134,7 @@ impl<'a> Watch<'a> {
         let change = match remedy {
             Remedy::Overtake => LockChange::Overtake(wait.number),
             Remedy::Wound => LockChange::Wound(wait.number),
-            Remedy::GiveUp => return Some(deadlock(label_of(&wait))),
+            Remedy::GiveUp => return Some(deadlock(wait.blocker.label())),
         };
         self.store.client.internal().change_locks(wait.range, owner, change);
         None
@@ -155,9 +155,4 @@ impl Timer {
         self.0 = Some((wait.number, since));
         now - since
     }
-}
-
-/// Returns the process id of the session that a request waits for, or 0.
-pub(super) fn label_of(wait: &LockWait) -> u32 {
-    wait.blocker.patience.map_or(0, |patience| patience.label)
 }

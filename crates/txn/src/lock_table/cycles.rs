@@ -70,7 +70,8 @@ impl LockTable {
         leads_back.then(|| waits.into_iter().collect())
     }
 
-    /// Ends one cycle through a request that has got a new obstacle. Returns false if it is on none.
+    /// Ends one cycle through a request that has got a new obstacle. Returns false if it is on none,
+    /// or if the remedy was applied before without ending it.
     pub(super) fn end_cycle_through(
         &mut self,
         place: Place,
@@ -90,14 +91,14 @@ impl LockTable {
             Remedy::Overtake => self.promote((waiter.id, number), Precedence::BeforeQueue, gone),
             Remedy::Wound => self.promote((waiter.id, number), Precedence::BeforeHolders, gone),
             Remedy::GiveUp => {
-                let label = blocker.patience.map_or(0, |patience| patience.label);
+                let label = blocker.label();
                 let places = self.waiting.keys().filter(|(priority, _)| priority.txn == waiter.id);
                 for place in places.copied().collect::<Vec<_>>() {
                     self.leave(place, gone);
                     self.events.push_back((place.1, LockEvent::Deadlock { label }));
                 }
+                true
             }
         }
-        true
     }
 }

@@ -1,5 +1,7 @@
 //! What a lock table knows of one transaction.
 
+use std::ops::Range;
+
 use palisade_clock::Timestamp;
 use palisade_wire::{LockToken, MAX_COMMIT_BYTES, MAX_LOCKS, MAX_PREPARE_BYTES, Span};
 use smallvec::SmallVec;
@@ -48,6 +50,8 @@ pub(super) struct PatientReader {
     pub(super) numbers: SmallVec<[u32; 8]>,
     /// The number of its last read, and the time at which that first arrived.
     pub(super) arrival: Option<(u32, Timestamp)>,
+    /// The numbers of its last release, which a late hand-over must not undo.
+    pub(super) released: Range<u32>,
     /// True if an earlier leader has handed over some locks. They may conflict with other ones.
     pub(super) has_inherited: bool,
 }

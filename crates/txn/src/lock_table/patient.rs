@@ -11,7 +11,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::{LockChange, TxnId};
 
 use super::{
-    IDLE_US, LockTable, MAX_OWNERS, Obstacle,
+    IDLE_US, LockTable, MAX_OWNERS, Obstacle, Waiting,
     owner::{MAX_LOCKS_OF_ALL, NEARLY_FULL_LOCKS, Owner},
 };
 use crate::{
@@ -86,12 +86,12 @@ impl LockTable {
 
     /// Carries out a change that a patient transaction has sent. A prepared one makes none.
     pub fn change(&mut self, txn: TxnId, change: &LockChange) {
-        if self.owners.get(&txn).is_none_or(|it| it.reader.is_none() || it.prepared.is_some()) {
-            return;
-        }
+        let owner = self.owners.get_mut(&txn).filter(|owner| owner.prepared.is_none());
+        let Some(reader) = owner.and_then(|owner| owner.reader.as_mut()) else { return };
         let mut gone = VecDeque::new();
         match change {
             LockChange::Release(numbers) => {
+                reader.released = numbers.clone();
                 self.withdraw(txn, numbers, &mut gone);
                 self.release_numbered(txn, numbers);
                 gone.push_back(Obstacle::Owner(txn));
@@ -107,17 +107,21 @@ impl LockTable {
     }
 
     /// Raises the precedence of the waiting requests that an owner has made under one number.
+    /// Returns false if they have it already.
     pub(super) fn promote(
         &mut self,
         (txn, number): (TxnId, u32),
         precedence: Precedence,
         gone: &mut VecDeque<Obstacle>,
-    ) {
-        let own = self.waiting.iter_mut().filter(|((priority, _), _)| priority.txn == txn);
-        for (_, waiting) in own.filter(|(_, waiting)| waiting.request.number == number) {
-            waiting.request.precedence = waiting.request.precedence.max(precedence);
-            gone.push_back(waiting.behind);
+    ) -> bool {
+        let mut has_raised = false;
+        for ((priority, _), Waiting { request, behind, .. }) in &mut self.waiting {
+            if priority.txn == txn && request.number == number && request.precedence < precedence {
+                (request.precedence, has_raised) = (precedence, true);
+                gone.push_back(*behind);
+            }
         }
+        has_raised
     }
 
     /// Ends the waiting requests with some numbers as [`LockEvent::Wounded`].
@@ -184,7 +188,9 @@ impl LockTable {
             return;
         }
         let new = Owner::new(self.next_token(), priority, now_us.saturating_sub(idle_us));
-        self.owners.entry(txn).or_insert(new).begin_reading().has_inherited = true;
+        let reader = self.owners.entry(txn).or_insert(new).begin_reading();
+        reader.has_inherited = true;
+        let released = reader.released.clone();
         for HandedLock { span, strength, number } in locks {
             // A restored part has stronger locks than it had.
             let is_taken = self.spans.holders(&span).any(|hold| {
@@ -192,7 +198,7 @@ impl LockTable {
                     && hold.strength.conflicts(strength)
                     && !self.is_prepared(hold.owner)
             });
-            if !is_taken {
+            if !is_taken && !released.contains(&number) {
                 self.lock(txn, [(span, strength)].into_iter(), number);
             }
         }

@@ -203,6 +203,34 @@ fn next_leader_reserves_the_locks_that_are_still_free_until_their_owner_is_idle(
     new.hold(4, "a", Update);
 }
 
+#[test]
+fn late_hand_over_does_not_undo_a_release() {
+    let (mut old, mut new) = (Desk::new(), Desk::new());
+    old.hold(1, "a", Update);
+    old.hold(1, "b", Update);
+    let handed = old.table.hand_over(0).remove(0);
+    new.table.inherit(handed.clone(), 0);
+    new.table.change(txn(1), &LockChange::Release(2..3));
+    new.table.inherit(handed, 0);
+    new.hold(2, "b", Update);
+    new.wait(2, "a", Update);
+}
+
+/// No correct client sends such a request, and a prepared transaction can't be wounded.
+#[test]
+fn search_ends_if_a_prepared_transaction_closes_a_cycle() {
+    let mut desk = Desk::new();
+    desk.hold(1, "a", Update);
+    desk.hold(PLAIN + 5, "b", Exclusive);
+    desk.table.prepare(txn(PLAIN + 5));
+    let read = desk.wait(1, "b", Shared);
+    let priority = Priority { start_ts: Timestamp::MAX, txn: txn(PLAIN + 5) };
+    let commit = LockRequest::new(9, priority, [(Span::key(b"a"), Exclusive)], 9);
+    assert_eq!(desk.table.request(LockRequest { keeps: false, ..commit }), Ok(false));
+    desk.table.resolve(txn(PLAIN + 5));
+    assert!(desk.events().contains(&(read, Granted)));
+}
+
 /// Transactions of both kinds request random locks. Those that do not wait end in turn, and victims
 /// end too. A cycle that the table has missed would leave some waiting.
 #[test]

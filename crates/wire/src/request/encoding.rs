@@ -7,7 +7,7 @@ use super::{Operation, Request};
 use crate::{
     ChangeFeedRequest, CommitProtocol, CommitRequest, Decode, Encode, LockChange, LockClaim,
     MapQuery, Participant, ParticipantCount, PeerAddress, Protection, RangeId, ReadKind, Reader,
-    RestoreMark, ScanRequest, StageRequest, TxnId, WireError, codec::put_bytes,
+    RestoreMark, ScanRequest, SessionRequest, StageRequest, TxnId, WireError, codec::put_bytes,
 };
 
 /// Encodes a commit, followed by its deadline if it has one.
@@ -107,6 +107,10 @@ impl Encode for Request {
                 change.encode(out);
             }
             Operation::LockWaits => out.put_u8(43),
+            Operation::SqlSessions(request) => {
+                out.put_u8(44);
+                request.encode(out);
+            }
             Operation::KeepVersions { at_ts } => {
                 out.put_u8(9);
                 out.put_u64_le(at_ts.to_bits());
@@ -230,6 +234,7 @@ impl Decode for Request {
                 change: LockChange::decode(reader)?,
             },
             43 => Operation::LockWaits,
+            44 => Operation::SqlSessions(SessionRequest::decode(reader)?),
             9 => Operation::KeepVersions { at_ts: Timestamp::from_bits(reader.u64()?) },
             3 => Operation::RangeMap,
             28 => Operation::MapPart(MapQuery::decode(reader)?),

@@ -8,8 +8,8 @@ use palisade_clock::Timestamp;
 use crate::{
     ChangeFeedRequest, ClusterVersion, Commit, CommitProtocol, CommitRequest, ExpiryRecord,
     LockChange, LockClaim, MAX_KEY_BYTES, MapQuery, Participant, PeerAddress, Protection, RangeId,
-    RangeIds, ReadKind, Rejection, RestoreMark, ScanRequest, StageRequest, TxnId, check_key,
-    check_parts,
+    RangeIds, ReadKind, Rejection, RestoreMark, ScanRequest, SessionRequest, StageRequest, TxnId,
+    check_key, check_parts,
 };
 
 /// A client's request.
@@ -159,6 +159,8 @@ pub enum Operation {
     },
     /// Fetches the waits for locks in the ranges that this shard leads. From version 22 on.
     LockWaits,
+    /// Lists or signals the sessions of SQL at this shard's node. From version 22 on.
+    SqlSessions(SessionRequest),
     /// Protects the versions that a read at this timestamp sees, in every range of this shard, from
     /// garbage collection for a few seconds.
     KeepVersions {
@@ -250,7 +252,7 @@ impl Operation {
             Self::Scan { scan, .. } => Some(scan.range),
             Self::Prepare { part, .. } => Some(part.range),
             Self::Control(_) | Self::Finalize | Self::Policy(_) => Some(RangeId::CONTROL),
-            Self::MapPart(_) | Self::Identity | Self::LockWaits => None,
+            Self::MapPart(_) | Self::Identity | Self::LockWaits | Self::SqlSessions(_) => None,
             Self::KeepVersions { .. } | Self::RangeMap | Self::Status | Self::Versions => None,
             Self::Recover(_) | Self::Protect(_) | Self::Compact { .. } => None,
         }
@@ -575,6 +577,9 @@ mod tests {
             Operation::ChangeLocks { range, owner, change: LockChange::Overtake(3) },
             Operation::ChangeLocks { range, owner, change: LockChange::Wound(3) },
             Operation::LockWaits,
+            Operation::SqlSessions(SessionRequest::List { after: 3 }),
+            Operation::SqlSessions(SessionRequest::Cancel { process_id: 3, secret: 4 }),
+            Operation::SqlSessions(SessionRequest::Signal { process_id: 3, terminates: true }),
             rollback,
             keep_locks,
             keep,

@@ -26,6 +26,11 @@ impl Parameters {
         }
     }
 
+    /// Returns true if it runs SQL without any fault.
+    pub(crate) fn is_planned_sql(&self) -> bool {
+        self.runs_sql && self.faults == [FaultKind::Operator] && self.loss == 0
+    }
+
     fn draw_faulty_sql(seed: u64) -> Self {
         let (small, mut random) = (Self::draw_small(seed), stream(seed, "sql parameters"));
         let nodes = if random.u8(0..8) == 0 { 5 } else { 3 };

@@ -5,6 +5,7 @@
 //!
 //! Invariants:
 //! - Each locked read whose answer the caller has got is in the log, until its lock is released.
+//!   Otherwise the log counts as incomplete.
 //! - No read returns and no commit is sent while the log has a read whose token is not current.
 //! - A transaction waits for one lock at a time, and has none that comes later in the same call.
 
@@ -24,11 +25,16 @@ pub(crate) use self::read_log::Target;
 use super::Transaction;
 use crate::ClientError;
 
+/// The reads in a log, at most. They take about 30 MiB.
+const MAX_LOGGED_READS: usize = 1 << 18;
+
 /// The further state of a patient transaction.
 #[derive(Debug)]
 pub(super) struct Patient {
     /// The reads whose locks it relies on.
     log: Vec<LockedRead>,
+    /// True once it has dropped the log, and so can't continue after a refused token.
+    is_log_incomplete: bool,
     next_number: u32,
     /// The numbers of the reads in flight. It stays if their future is dropped.
     pending: Option<Range<u32>>,
@@ -39,6 +45,17 @@ pub(super) struct Patient {
     former_tokens: Vec<LockToken>,
     /// The commits that were aborted.
     aborted_commits: u32,
+}
+
+impl Patient {
+    fn record(&mut self, read: LockedRead) {
+        if self.log.len() >= MAX_LOGGED_READS {
+            (self.log, self.is_log_incomplete) = (Vec::new(), true);
+        }
+        if !self.is_log_incomplete {
+            self.log.push(read);
+        }
+    }
 }
 
 /// What a patient transaction knows of its tokens.
@@ -69,6 +86,7 @@ impl Transaction {
         self.fix_start_ts();
         self.patient = Some(Box::new(Patient {
             log: Vec::new(),
+            is_log_incomplete: false,
             next_number: 1,
             pending: None,
             releases: Vec::new(),
@@ -94,9 +112,8 @@ impl Transaction {
     /// those reads any more, and must have reverted its writes since then.
     #[doc(hidden)]
     pub fn release_locks_since(&mut self, LockMark(first): LockMark) {
-        let Some(patient) = self.patient.as_mut().filter(|it| first < it.next_number) else {
-            return;
-        };
+        let patient = self.patient.as_mut().filter(|patient| !patient.is_log_incomplete);
+        let Some(patient) = patient.filter(|patient| first < patient.next_number) else { return };
         for read in patient.log.extract_if(.., |read| read.number >= first) {
             if let Target::Key(key) = &read.target {
                 self.read_for_update.remove(key);

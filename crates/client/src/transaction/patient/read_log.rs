@@ -70,6 +70,11 @@ impl LockedRead {
         };
         Ok((Self { target, strength, number, token, digest }, rest))
     }
+
+    /// Returns false if others may change what it has found: `KeyShared` admits an insert.
+    pub(super) fn protects_answer(&self) -> bool {
+        self.strength != Strength::KeyShared || self.digest != 0
+    }
 }
 
 impl From<ScanSpan> for Target {

@@ -259,7 +259,7 @@ impl Transaction {
             if let (Target::Key(key), true) = (&read.target, read.strength.is_exclusive()) {
                 self.read_for_update.insert(key.clone());
             }
-            self.patient().log.push(read);
+            self.patient().record(read);
         }
         self.patient().pending = None;
         Ok(granted)

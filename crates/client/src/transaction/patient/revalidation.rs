@@ -62,8 +62,11 @@ impl Transaction {
         Err(error)
     }
 
-    /// Returns false if a read has found other versions.
+    /// Returns false if a read has found other versions, or can't be repeated.
     async fn repeat_reads(&mut self) -> Result<bool, ClientError> {
+        if self.patient().is_log_incomplete {
+            return Ok(false);
+        }
         // One read shows for each token whether it is still valid.
         let (mut probes, mut tokens) = (Vec::new(), Vec::new());
         for (at, read) in self.patient().log.iter().enumerate() {
@@ -116,11 +119,11 @@ impl Transaction {
             match rest {
                 // The token shows that nothing has changed.
                 _ if new.token == old.token => continue,
-                Some(target) => log.push(LockedRead { target, digest, ..old }),
-                None if digest != 0 => return Ok(false),
+                Some(target) => log.push(LockedRead { target, digest, ..old.clone() }),
+                None if digest != 0 && old.protects_answer() => return Ok(false),
                 None => {}
             }
-            log[*at] = new;
+            log[*at] = if old.protects_answer() { new } else { LockedRead { digest: 0, ..new } };
         }
         Ok(true)
     }

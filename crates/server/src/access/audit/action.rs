@@ -4,7 +4,7 @@ use palisade_access::{PolicyError, PolicyReply, PolicyRequest, request_kind};
 use palisade_map::Change;
 use palisade_wire::{
     ChangeFeedReply, ChangeFeedRequest, ChangeFeedStep, CompactionState, Mode, Operation, Outcome,
-    Protection, RangeId, Rejection,
+    Protection, RangeId, Rejection, SessionReply, SessionRequest,
 };
 
 use super::event::Event;
@@ -42,6 +42,7 @@ impl Action {
             | Operation::Finalize
             | Operation::Policy(_)
             | Operation::Recover(_)
+            | Operation::SqlSessions(_)
             | Operation::Compact { ticket: 0 } => Kind::Change,
             Operation::Commit { .. }
             | Operation::CommitDistributed { .. }
@@ -91,6 +92,7 @@ impl Action {
                 }
                 _ => "done",
             },
+            Outcome::SqlSessions(SessionReply::Denied | SessionReply::NotFound) => "failed",
             _ => "done",
         };
         Some(match kind {
@@ -126,6 +128,15 @@ fn describe(operation: &Operation) -> Option<String> {
                 format!("delete the change feed {}", feed.name)
             }
             _ => return None,
+        },
+        Operation::SqlSessions(request) => match *request {
+            SessionRequest::Signal { process_id, terminates: true } => {
+                format!("end the session {process_id}")
+            }
+            SessionRequest::Signal { process_id, .. } => {
+                format!("cancel the statement of the session {process_id}")
+            }
+            SessionRequest::List { .. } | SessionRequest::Cancel { .. } => return None,
         },
         Operation::Transfer { range, to } => format!("{range}: {to} becomes the leader"),
         Operation::MarkRestore { range, mark } => {

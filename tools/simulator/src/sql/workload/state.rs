@@ -72,8 +72,7 @@ pub(crate) struct Workload {
 impl Workload {
     pub(crate) fn new(parameters: &Parameters) -> Self {
         let mut random = stream(parameters.seed, "sql workload");
-        let has_only_planned_changes =
-            parameters.faults == [FaultKind::Operator] && parameters.loss == 0;
+        let has_only_planned_changes = parameters.is_planned_sql();
         let cuts_commits = !has_only_planned_changes && random.u8(0..3) == 0;
         Self {
             has_only_planned_changes,

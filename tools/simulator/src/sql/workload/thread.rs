@@ -3,7 +3,7 @@
 use std::{cell::RefCell, rc::Rc, sync::Arc};
 
 use palisade_client::Client;
-use palisade_sql::{Code, Error, Session, Settings, Shared, Store};
+use palisade_sql::{Admission, Code, Error, Session, Settings, Shared, Store};
 
 use super::state::Workload;
 use crate::sql::host::{Machine, Process};
@@ -37,7 +37,8 @@ impl Thread {
     pub(super) async fn open_session(&self, id: u32, level: &str) -> Result<Session, Error> {
         let mut settings = Settings::new("ada");
         settings.set("default_transaction_isolation", level)?;
-        Session::open(self.current_store().await?, "postgres", settings, id).await
+        Session::open(self.current_store().await?, "postgres", settings, Admission::unconnected(id))
+            .await
     }
 
     /// Returns the store, and replaces it first if a restore has ended it.
