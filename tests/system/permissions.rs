@@ -127,7 +127,7 @@ fn rows() -> Vec<(&'static str, Operation)> {
             "norwbRWACK" Op::ChangeLocks { range: RANGE, owner: TXN, change: LockChange::Wound(1) },
         }
         Op::LockWaits => { ".orwbRW.CK" Op::LockWaits, }
-        Op::SqlSessions(_) => { ".....R.ACK" Op::SqlSessions(SessionRequest::List { after: 0 }), }
+        Op::SqlSessions(_) => { ".orwbRWACK" Op::SqlSessions(SessionRequest::List { after: 0 }), }
         Op::KeepVersions { .. } => {
             ".or.bR..CK" Op::KeepVersions { at_ts: Timestamp::from_bits(1) },
             // The probe of a connection.

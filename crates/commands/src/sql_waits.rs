@@ -40,7 +40,7 @@ impl Waits {
     }
 }
 
-/// Those that wait for nobody come first, because they hold up the others.
+/// Those that do not wait come first, because they hold up the others.
 fn rows_of(sessions: &Sessions) -> Vec<Value> {
     let blockers_of = |id| sessions.blockers_of(id);
     let blocking = BTreeSet::from_iter(sessions.iter().flat_map(|it| blockers_of(it.process_id)));

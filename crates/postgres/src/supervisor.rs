@@ -87,7 +87,7 @@ async fn follow_termination(ending: &Ending, activity: &Activity) {
     activity.termination.notified().await;
     let message = "terminating connection due to administrator command";
     ending.decide(Urgency::Now, Error::new(Code::AdminShutdown, message));
-    pending().await
+    pending::<()>().await;
 }
 
 /// Returns the error for a connection that has not ended in time.

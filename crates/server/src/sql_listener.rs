@@ -7,7 +7,8 @@ use palisade_wire::{SessionReply, SessionRequest};
 
 use crate::web::SqlOverview;
 
-/// Answers a request about the sessions of a node. It runs on a shard's thread, so it must be brief.
+/// Answers a request about the sessions of a node. It runs on a shard's thread, so it must be
+/// brief.
 pub type SqlSessions = Arc<dyn Fn(SessionRequest, SessionViewer<'_>) -> SessionReply + Send + Sync>;
 
 /// The calls by which a node reaches its listener for SQL.

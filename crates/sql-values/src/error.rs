@@ -210,7 +210,8 @@ pub enum Retry {
     ChangedRow,
     /// It is the victim of a cycle of waits for keys.
     Deadlock,
-    /// The statement fails before its end. After `ROLLBACK TO`, its try may continue with its locks.
+    /// The statement fails before its end. After `ROLLBACK TO`, its try may continue with its
+    /// locks.
     Interrupted,
     /// The statement fails, and its try can't continue. Only `ROLLBACK TO` leads to another one.
     AfterRollback,

@@ -28,7 +28,7 @@ mod scoped_settings;
 mod session;
 mod store;
 
-pub use activity::{Activity, Admission, SessionList, cancel_in_cluster, cluster_sessions};
+pub use activity::{Activity, Admission, SessionList};
 pub use environment::default_settings;
 pub use palisade_sql_plan::settings::{Addresses, Settings};
 pub use palisade_sql_plan::system::Sessions;
@@ -42,4 +42,7 @@ pub use session::{
     Completion, CopyHeader, CursorUse, Description, Header, Listed, Output, Portal, Release,
     Session, Statement, Status,
 };
-pub use store::{Fault, Shared, Store, StoredTable, of_client, stored_tables};
+pub use store::{
+    Fault, Shared, Store, StoredTable, cancel_in_cluster, cluster_sessions, of_client,
+    stored_tables,
+};

@@ -28,7 +28,8 @@ const FIELD_MASK: u64 = (1 << FIELD_BITS) - 1;
 ///
 /// let plain = TxnId { session: SessionId(7), sequence: 1 };
 /// let patience = Patience { label: 4711, is_repeatable: false };
-/// assert_eq!((plain.patience(), plain.with_patience(patience).patience()), (None, Some(patience)));
+/// assert_eq!(plain.patience(), None);
+/// assert_eq!(plain.with_patience(patience).patience(), Some(patience));
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {

@@ -17,8 +17,6 @@ use palisade_wire::{
     ReadKind, Request, ScanRequest, Span, is_system_key,
 };
 
-use crate::SqlDatabases;
-
 pub use denial::{Denial, request_kind};
 pub use key_set::KeySet;
 use system_keys::{covers, ends_lease, owns_record, records_of};
@@ -99,7 +97,7 @@ impl Rights {
             Operation::LockWaits => self.check_any_key(),
             // The node decides for each session: see `SessionViewer`.
             Operation::SqlSessions(_) if self.administers => Ok(()),
-            Operation::SqlSessions(_) => self.check_read(&SqlDatabases::key()),
+            Operation::SqlSessions(_) => self.check_any_key(),
             // The node removes the keys from the answers that the user may not see.
             Operation::RangeMap | Operation::MapPart(_) | Operation::Status => Ok(()),
             Operation::Versions | Operation::Identity => Ok(()),

@@ -22,7 +22,8 @@ const LOCK_SCRIPTS: &str = include_str!("locks.txt");
 
 /// Runs lines such as `a: SELECT 1 => 1` on connections `a`, `b` and `c`. A line that ends in `&`
 /// waits for a lock, and `a: => 1` takes its answer. One that ends in `...` is repeated until it
-/// has its answer, and one that ends in `* 9` nine times. Returns the first line with another answer.
+/// has its answer, and one that ends in `* 9` nine times. Returns the first line with another
+/// answer.
 fn run(port: u16, script: &str) -> Option<String> {
     let mut first = Wire::fresh(port, "script");
     first.ask("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 10), (2, 20)");

@@ -59,7 +59,8 @@ impl Router {
         }
     }
 
-    /// Ends a call about the locks of a patient transaction, and repeats it in the heirs of its range.
+    /// Ends a call about the locks of a patient transaction, and repeats it in the heirs of its
+    /// range.
     fn pass_to_heirs(&mut self, request_id: u64, retired: RangeId) {
         let Some(pending) = self.requests.get_mut(request_id) else { return };
         let (call, new) = (pending.call.clone(), pending.own_call());

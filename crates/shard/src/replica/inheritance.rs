@@ -1,8 +1,8 @@
 //! Passes the locks of patient transactions from one leader to the next.
 //!
 //! ```text
-//! leader ── transfer, seal or end of term ──▶ all replicas of the range, and of its pending children
-//!                                             └─▶ the first of them that leads reserves the locks
+//! leader ── transfer, seal or end of term ──▶ the replicas of the range and of its children
+//!                                             └─▶ the first that leads reserves the locks
 //! ```
 //!
 //! The message is sent once, and is in no log. If it is lost, the transactions lock their keys

@@ -51,6 +51,10 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
     Volatile Strict {
         3810 pg_is_in_recovery() -> Bool => false;
+        // Each shard has its own log, so no single position exists.
+        2849 pg_current_wal_lsn() -> Lsn => Value::Null;
+        3820 pg_last_wal_receive_lsn() -> Lsn => Value::Null;
+        3821 pg_last_wal_replay_lsn() -> Lsn => Value::Null;
         315 pg_jit_available() -> Bool => false;
     }
 };

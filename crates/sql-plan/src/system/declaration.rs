@@ -8,7 +8,7 @@ use palisade_sql_values::{
     types::{Oid, Row, Type, Value},
 };
 
-use super::{activity::Sessions, listing::Listing};
+use super::{listing::Listing, sessions::Sessions};
 use crate::{
     catalog::{Column, Database, Namespace, Object},
     functions::Procedure,

@@ -94,7 +94,7 @@ pub(super) const TABLES: &[SystemTable] = &[
     system_table!(12257 pg_replication_slots {
         slot_name: Name, plugin: Name, slot_type: Text, datoid: Oid, database: Name,
         temporary: Bool, active: Bool, active_pid: Int4, xmin: Xid, catalog_xmin: Xid,
-        restart_lsn: Unknown, confirmed_flush_lsn: Unknown, wal_status: Text, safe_wal_size: Int8,
+        restart_lsn: Lsn, confirmed_flush_lsn: Lsn, wal_status: Text, safe_wal_size: Int8,
         two_phase: Bool,
     }),
     system_table!(12023 pg_rules {
@@ -118,16 +118,16 @@ pub(super) const TABLES: &[SystemTable] = &[
         objoid: Oid, classoid: Oid, provider: Text, label: Text,
     }),
     system_table!(12227 pg_stat_replication {
-        pid: Int4, usesysid: Oid, usename: Name, application_name: Text, client_addr: Unknown,
+        pid: Int4, usesysid: Oid, usename: Name, application_name: Text, client_addr: Inet,
         client_hostname: Text, client_port: Int4, backend_start: Timestamptz, backend_xmin: Xid,
-        state: Text, sent_lsn: Unknown, write_lsn: Unknown, flush_lsn: Unknown, replay_lsn: Unknown,
+        state: Text, sent_lsn: Lsn, write_lsn: Lsn, flush_lsn: Lsn, replay_lsn: Lsn,
         write_lag: Interval, flush_lag: Interval, replay_lag: Interval, sync_priority: Int4,
         sync_state: Text, reply_time: Timestamptz,
     }),
     system_table!(12244 pg_stat_subscription {
-        subid: Oid, subname: Name, pid: Int4, relid: Oid, received_lsn: Unknown,
+        subid: Oid, subname: Name, pid: Int4, relid: Oid, received_lsn: Lsn,
         last_msg_send_time: Timestamptz, last_msg_receipt_time: Timestamptz,
-        latest_end_lsn: Unknown, latest_end_time: Timestamptz,
+        latest_end_lsn: Lsn, latest_end_time: Timestamptz,
     }),
     system_table!(2619 pg_statistic {
         starelid: Oid, staattnum: Int2, stainherit: Bool, stanullfrac: Float4, stawidth: Int4,
@@ -166,7 +166,7 @@ pub(super) const TABLES: &[SystemTable] = &[
         subconninfo: Text, subslotname: Name, subsynccommit: Text, subpublications: [Text],
     }),
     system_table!(6102 pg_subscription_rel {
-        srsubid: Oid, srrelid: Oid, srsubstate: Char, srsublsn: Unknown,
+        srsubid: Oid, srrelid: Oid, srsubstate: Char, srsublsn: Lsn,
     }),
     system_table!(3576 pg_transform {
         oid: Oid, trftype: Oid, trflang: Oid, trffromsql: Regproc, trftosql: Regproc,
@@ -226,10 +226,10 @@ pub(super) const TABLES: &[SystemTable] = &[
         skip_fpw: Int8, skip_rep: Int8, wal_distance: Int4, block_distance: Int4, io_depth: Int4,
     }),
     system_table!(12236 pg_stat_wal_receiver {
-        pid: Int4, status: Text, receive_start_lsn: Unknown, receive_start_tli: Int4,
-        written_lsn: Unknown, flushed_lsn: Unknown, received_tli: Int4,
+        pid: Int4, status: Text, receive_start_lsn: Lsn, receive_start_tli: Int4,
+        written_lsn: Lsn, flushed_lsn: Lsn, received_tli: Int4,
         last_msg_send_time: Timestamptz, last_msg_receipt_time: Timestamptz,
-        latest_end_lsn: Unknown, latest_end_time: Timestamptz, slot_name: Text, sender_host: Text,
+        latest_end_lsn: Lsn, latest_end_time: Timestamptz, slot_name: Text, sender_host: Text,
         sender_port: Int4, conninfo: Text,
     }),
     system_table!(12063 pg_stats_ext_exprs {

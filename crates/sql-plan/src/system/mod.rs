@@ -22,9 +22,10 @@ mod relations;
 mod routines;
 mod server;
 mod session;
+mod sessions;
 mod types;
 
-pub use activity::Sessions;
 pub use declaration::{Databases, Progress, Source, SystemTable};
 pub use listing::{Entry, EntryKind, Listing};
 pub use registry::{new_catalog, table};
+pub use sessions::Sessions;

@@ -127,6 +127,10 @@ pub(super) const FUNCTIONS: &[Function] = comparisons! {
         2972 2956 uuid_eq, 2973 2959 uuid_ne, 2974 2954 uuid_lt,
         2976 2955 uuid_le, 2975 2958 uuid_gt, 2977 2957 uuid_ge,
     }
+    Lsn Lsn {
+        3222 3233 pg_lsn_eq, 3223 3236 pg_lsn_ne, 3224 3231 pg_lsn_lt,
+        3226 3232 pg_lsn_le, 3225 3235 pg_lsn_gt, 3227 3234 pg_lsn_ge,
+    }
     Jsonb Jsonb {
         3240 4043 jsonb_eq, 3241 4038 jsonb_ne, 3242 4039 jsonb_lt,
         3244 4041 jsonb_le, 3243 4040 jsonb_gt, 3245 4042 jsonb_ge,

@@ -1,4 +1,7 @@
-//! The functions that show the binary format of a value, or PostgreSQL's hash of a text.
+//! The functions about PostgreSQL's internals: binary formats, hashes, and log positions.
+
+use bigdecimal::BigDecimal;
+use bytes::Buf;
 
 use super::{call::Call, declaration::Function};
 use crate::functions;
@@ -24,6 +27,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         448 hashtextextended(text: Text, seed: Int8) -> Int8
             => hash(text.as_bytes(), seed as u64) as i64;
 
+        3165 pg_wal_lsn_diff(a: Lsn, b: Lsn) -> Numeric => log_distance(call);
+
         68 xideq(a: Xid, b: Xid) -> Bool, operator(352, "=") => a == b;
         3308 xidneq(a: Xid, b: Xid) -> Bool, operator(3315, "<>") => a != b;
     }
@@ -31,6 +36,11 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         2403 record_send(value: Record) -> Bytea => binary(call);
     }
 };
+
+fn log_distance(call: &Call<'_>) -> BigDecimal {
+    let [a, b] = [0, 1].map(|at| i128::from(call.arguments[at].bytes().get_u64()));
+    (a - b).into()
+}
 
 fn binary(call: &Call<'_>) -> Vec<u8> {
     let mut bytes = Vec::new();

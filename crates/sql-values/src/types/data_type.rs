@@ -45,8 +45,8 @@ types! {
     Bool Bytea Char Name Int8 Int2 Int2vector Int4 Regproc Text Oid Xid Oidvector Json NodeTree
     Cidr Float4 Float8 Unknown Inet Aclitem Bpchar Varchar Date Time Timestamp Timestamptz Interval
     Timetz Bit Varbit Numeric Regprocedure Regoper Regoperator Regclass Regtype Record Cstring Any
-    Anyarray Void Trigger Internal Anyelement Anynonarray Uuid Anyenum Regconfig Regdictionary Jsonb
-    EventTrigger Regnamespace Regrole Regcollation Anycompatible Anycompatiblearray Citext
+    Anyarray Void Trigger Internal Anyelement Anynonarray Uuid Lsn Anyenum Regconfig Regdictionary
+    Jsonb EventTrigger Regnamespace Regrole Regcollation Anycompatible Anycompatiblearray Citext
 }
 
 /// The type of an array's elements.

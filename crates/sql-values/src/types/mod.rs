@@ -22,6 +22,7 @@ mod float;
 mod integer;
 mod interval;
 mod json;
+mod lsn;
 mod network;
 mod numeric;
 mod oid;

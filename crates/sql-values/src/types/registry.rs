@@ -10,8 +10,8 @@ use super::{
     data_type::{LAST_OID, Modifier, Oid, Type},
     date,
     declaration::{Category, Declaration, Layout, TextDependency, invalid_binary},
-    enumeration, float, integer, interval, json, network, numeric, oid, pseudo, record, string,
-    time, timestamp, timetz, uuid,
+    enumeration, float, integer, interval, json, lsn, network, numeric, oid, pseudo, record,
+    string, time, timestamp, timetz, uuid,
     value::Value,
 };
 use crate::{
@@ -57,6 +57,7 @@ impl Type {
             Self::Json => &json::JSON,
             Self::Jsonb => &json::JSONB,
             Self::Name => &string::NAME,
+            Self::Lsn => &lsn::LSN,
             Self::NodeTree => &string::NODE_TREE,
             Self::Numeric => &numeric::NUMERIC,
             Self::Oid => &oid::OID,

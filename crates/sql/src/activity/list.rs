@@ -66,7 +66,7 @@ impl SessionList {
     }
 
     /// Returns the first sessions after a process id, without those that a viewer may not see.
-    pub(super) fn seen_by(
+    pub(crate) fn seen_by(
         &self,
         viewer: SessionViewer<'_>,
         after: u32,

@@ -117,7 +117,7 @@ impl Activity {
 
     /// Lets its user look at the sessions of this process. Only a node knows all rights of a user.
     /// The session itself shows that it may read its own database.
-    pub(super) fn as_viewer<T>(&self, look: impl FnOnce(SessionViewer<'_>) -> T) -> T {
+    pub(crate) fn as_viewer<T>(&self, look: impl FnOnce(SessionViewer<'_>) -> T) -> T {
         let SqlSession { user, database_id, .. } = self.shown.lock().clone();
         let read = KeySet::of_prefixes([SqlDatabases::prefix_of(database_id)]);
         let rights = Rights { read, administers: self.admission.administers, ..Rights::default() };

@@ -97,7 +97,12 @@ impl Definer<'_, '_> {
         if ty.scalar().is_oid_alias()
             || matches!(
                 ty.scalar(),
-                Type::Int2vector | Type::Oidvector | Type::NodeTree | Type::Aclitem | Type::Xid
+                Type::Int2vector
+                    | Type::Oidvector
+                    | Type::NodeTree
+                    | Type::Aclitem
+                    | Type::Xid
+                    | Type::Lsn
             )
         {
             return unsupported(format_args!("a column of type {ty}"));

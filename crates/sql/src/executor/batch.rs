@@ -51,6 +51,8 @@ pub(crate) struct Batch<'a> {
     /// Old entries of invalid unique indexes, with their row keys. Such an entry may be that of
     /// another row with the same values, and then stays.
     doubtful: Vec<(Bytes, Bytes)>,
+    /// The old keys of rows that have got other ones.
+    moved: Vec<Bytes>,
     bytes: usize,
     /// That of a value which release 4 can't read.
     new_feature: Option<NewFeature>,
@@ -81,7 +83,7 @@ impl<'a> Batch<'a> {
     pub(crate) fn new(target: &'a Target, namespace: &'a Namespace) -> Self {
         let referring =
             namespace.catalog.references_to(target.table.object.id).map(|it| it.1).collect();
-        let (events, writes, unique, doubtful, new_feature) = Default::default();
+        let (events, writes, unique, doubtful, moved, new_feature) = Default::default();
         Self {
             target,
             namespace,
@@ -90,6 +92,7 @@ impl<'a> Batch<'a> {
             writes,
             unique,
             doubtful,
+            moved,
             bytes: 0,
             new_feature,
         }
@@ -115,6 +118,7 @@ impl<'a> Batch<'a> {
         let primary = table.object.indexes.iter().position(|it| it.holds_rows());
         if let Some((key, _)) = old {
             self.remove(key.clone())?;
+            self.moved.extend(new.filter(|(new, _)| *new != key).map(|_| key.clone()));
         }
         if let Some((key, row)) = new {
             self.add(primary, (key.clone(), table.encode(row)), (key, row))?;
@@ -262,6 +266,10 @@ impl<'a> Batch<'a> {
             transaction.rely_on(&[batch.target.table.object.id], false);
             if let Some(feature) = batch.new_feature {
                 Box::pin(transaction.admit(feature)).await?;
+            }
+            // The lock of an update admits those who rely on the key of its row.
+            if !batch.moved.is_empty() {
+                Box::pin(transaction.lock_deleted(&batch.moved)).await?;
             }
             if !batch.doubtful.is_empty() {
                 Box::pin(batch.remove_doubtful(transaction)).await?;

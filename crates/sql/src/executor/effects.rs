@@ -94,7 +94,7 @@ impl Execution<'_> {
                     (effects.session.activity.clone(), (effect, arguments[0].int().into()));
                 effects.once(key, Box::pin(self.signal(&own, arguments))).await
             }
-            // Each statement looks at the sessions anew.
+            // Each statement takes a new look at the sessions.
             Effect::ClearStatistics => Ok("".into()),
             Effect::Sleep => effects.once(key, sleep(environment, arguments[0].float())).await,
             Effect::SleepFor => {

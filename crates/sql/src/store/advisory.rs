@@ -12,14 +12,13 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use palisade_client::Lease;
+use palisade_client::{Client, Lease};
 use palisade_sql_plan::catalog::keys::Keys;
 use palisade_sql_values::error::{Error, Result};
 use palisade_wire::LEASE_LIVE;
 use tokio::sync::OwnedMutexGuard;
 
 use super::{
-    advisory_cycles::recording_client,
     claim::{Claim, StoredQueue, TTL, is_fresh},
     databases::Store,
     errors::of_client,
@@ -27,6 +26,9 @@ use super::{
 
 /// An older claim is not passed on, so that the sessions of other stores get the lock too.
 const HANDOVER_TIME: Duration = Duration::from_millis(100);
+
+/// The time limit of each call about the record of a wait.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
 const MAX_LOCKS: usize = 1024;
 
@@ -259,6 +261,11 @@ impl AdvisoryLocks {
         }
         result
     }
+}
+
+/// Returns a client for the records of waits, which also works in a full database.
+pub(super) fn recording_client(client: &Client) -> Client {
+    client.with_timeout(RECORD_TIMEOUT).internal().making_room()
 }
 
 fn stored_queue<'a>(store: &'a Store, key: &'a Bytes) -> StoredQueue<'a> {

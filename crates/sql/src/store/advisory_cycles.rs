@@ -1,29 +1,27 @@
 //! Finds the cycles of waits that pass through advisory locks, which no range knows.
 //!
-//! A session that has waited for some time stores a *record* of the advisory locks that it holds and
-//! awaits, and stores it again in each round of its search. The records add edges to the graph of
-//! the ranges. The victim is the one with a record that has begun to wait last.
+//! A session that has waited for some time stores a *record* of the advisory locks that it holds
+//! and awaits, and stores it again in each round of its search. The records add edges to the graph
+//! of the ranges. The victim is the one with a record that has begun to wait last.
 //!
 //! A record may outlast its wait. So a cycle counts only once each of its records is two rounds
 //! further: the second of those was sent after the cycle was first seen.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Instant};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use palisade_client::{Client, ClientError, Commit, Prefix, Timestamp};
+use palisade_client::{ClientError, Commit, Prefix, Timestamp};
+use palisade_sql_plan::catalog::keys::Keys;
 use palisade_sql_values::time::calendar::UNIX_EPOCH_US;
 use palisade_wire::{
     Cycle, Decode, Encode, LockWait, Party, Patience, Pseudonym, RangeId, Reader, Remedy,
     WaitGraph, WireError, decode_exact,
 };
 
-use super::{databases::Fault, waits::Watch};
-
-/// The time limit of each call of a search.
-const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+use super::{
+    advisory::{AdvisoryLocks, recording_client},
+    databases::{Fault, Store},
+};
 
 /// A record of this age has no wait any more, in microseconds. The next search deletes it.
 const RECORD_LIFETIME_US: u64 = 3_000_000;
@@ -47,11 +45,23 @@ struct Record {
 
 type Records = BTreeMap<Pseudonym, Record>;
 
+/// A session that waits for a lock of either kind.
+#[derive(Clone, Copy)]
+pub(super) struct WaitingSession<'a> {
+    pub(super) store: &'a Store,
+    pub(super) keys: Keys,
+    pub(super) process_id: u32,
+    pub(super) locks: &'a AdvisoryLocks,
+    /// Stands for its transaction, if that has begun to lock.
+    pub(super) own: Option<Pseudonym>,
+    /// The key of the advisory lock that it waits for.
+    pub(super) awaited: Option<&'a Bytes>,
+    pub(super) since: Instant,
+}
+
 /// The search of one waiting session.
 pub(super) struct AdvisorySearch<'a> {
-    watch: Watch<'a>,
-    own: Option<Pseudonym>,
-    began: Instant,
+    session: WaitingSession<'a>,
     /// `None` before the first round.
     record: Option<Record>,
     /// A cycle whose victim it is, with the records from when that was first seen.
@@ -59,16 +69,15 @@ pub(super) struct AdvisorySearch<'a> {
 }
 
 impl<'a> AdvisorySearch<'a> {
-    /// `own` stands for the session's transaction, if that has begun to lock.
-    pub(super) fn new(watch: Watch<'a>, own: Option<Pseudonym>, began: Instant) -> Self {
-        Self { watch, own, began, record: None, suspected: None }
+    pub(super) fn new(session: WaitingSession<'a>) -> Self {
+        Self { session, record: None, suspected: None }
     }
 
     /// Runs one round. If the session is the victim of a cycle, returns whom it waits for.
     pub(super) async fn find_own_deadlock(&mut self) -> Option<u32> {
-        let Watch { store, waiter, advisory_lock, .. } = self.watch;
-        let held = waiter.advisory.granted_keys();
-        let may_be_awaited = !held.is_empty() || advisory_lock.is_some() && self.own.is_some();
+        let WaitingSession { store, locks, own, awaited, .. } = self.session;
+        let held = locks.granted_keys();
+        let may_be_awaited = !held.is_empty() || awaited.is_some() && own.is_some();
         if !may_be_awaited || !store.has_patient_locks() || store.planted.is(Fault::UnseenCycles) {
             return None;
         }
@@ -100,22 +109,22 @@ impl<'a> AdvisorySearch<'a> {
     }
 
     fn first_record(&self) -> Record {
-        let Watch { store, waiter, advisory_lock, .. } = self.watch;
-        let waited_us = (store.environment.now() - self.began).as_micros() as i64;
+        let WaitingSession { store, process_id, own, awaited, since, .. } = self.session;
+        let waited_us = (store.environment.now() - since).as_micros() as i64;
         let began_us = store.environment.timestamp_us() - UNIX_EPOCH_US - waited_us;
         let party = Party {
-            id: self.own.unwrap_or_else(|| Pseudonym(store.environment.random_u64())),
+            id: own.unwrap_or_else(|| Pseudonym(store.environment.random_u64())),
             start_ts: Timestamp::from_physical_us(began_us as u64),
-            patience: Some(Patience { label: waiter.process_id, is_repeatable: false }),
+            patience: Some(Patience { label: process_id, is_repeatable: false }),
         };
-        Record { party, round: 0, awaited: advisory_lock.cloned(), held: Vec::new() }
+        Record { party, round: 0, awaited: awaited.cloned(), held: Vec::new() }
     }
 
     /// Stores the session's record, and returns those of all waiting sessions of its database.
     async fn exchange_records(&self, record: Bytes) -> Result<Records, ClientError> {
-        let Watch { store, waiter, keys, .. } = self.watch;
+        let WaitingSession { store, locks, keys, .. } = self.session;
         let client = recording_client(&store.client);
-        let key = waiter.advisory.record_key(|| keys.wait_record(store.environment.random_u64()));
+        let key = locks.record_key(|| keys.wait_record(store.environment.random_u64()));
         let oldest_ts =
             client.put(key, record).await?.commit_ts.saturating_sub_us(RECORD_LIFETIME_US);
         let rows = client.scan(Prefix(keys.wait_records())).all().await?;
@@ -128,11 +137,6 @@ impl<'a> AdvisorySearch<'a> {
         let records = live.into_iter().filter_map(|row| decode_exact::<Record>(row.value).ok());
         Ok(records.map(|record| (record.party.id, record)).collect())
     }
-}
-
-/// Returns a client for records, which also works in a full database.
-pub(super) fn recording_client(client: &Client) -> Client {
-    client.with_timeout(CALL_TIMEOUT).internal().making_room()
 }
 
 /// Adds the waits for advisory locks to those for keys. Only a session with a record sees the

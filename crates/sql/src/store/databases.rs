@@ -4,7 +4,8 @@ use std::{
     cell::{OnceCell, RefCell},
     collections::BTreeMap,
     rc::Rc,
-    time::Duration,
+    sync::Arc,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -25,7 +26,7 @@ use palisade_sql_values::{
     error::{Code, Error, Field, Result, Retry},
     types::{FIRST_OID, LAST_OID},
 };
-use palisade_wire::{ClusterVersion, SQL_PREFIX};
+use palisade_wire::{ClusterVersion, SQL_PREFIX, WaitGraph};
 
 use super::{
     counters::{last_reserved, reserve},
@@ -85,7 +86,7 @@ pub enum Fault {
 /// a restore, each use of the store fails with `57P01`.
 #[derive(Debug)]
 pub struct Store {
-    pub(crate) client: Client,
+    pub(super) client: Client,
     pub(crate) environment: Environment,
     /// `Some` once the cluster has patient locks: the same client, for commits that give way.
     yielding_client: OnceCell<Client>,
@@ -186,6 +187,11 @@ impl Store {
     /// Returns true if its transactions are patient. Until then, they follow wound-wait.
     pub(super) fn has_patient_locks(&self) -> bool {
         self.yielding_client.get().is_some()
+    }
+
+    /// Returns the waits for locks in the cluster, from a fetch that has begun after some time.
+    pub(super) async fn wait_graph(&self, after: Instant) -> Arc<WaitGraph> {
+        self.shared.wait_graphs.fetch(&self.client, &self.environment, after).await
     }
 
     /// Returns the client for commits without reads, which no session can watch or cancel.

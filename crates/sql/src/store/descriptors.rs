@@ -30,7 +30,8 @@ impl Transaction {
     }
 
     /// Like [`Transaction::lock_catalog`], but first waits for some objects, so that other DDL goes
-    /// on meanwhile. It does not keep them while it waits for the catalog, whose holder may need them.
+    /// on meanwhile. It does not keep them while it waits for the catalog, whose holder may need
+    /// them.
     pub(crate) async fn lock_catalog_after(&mut self, ids: &[Oid]) -> Result<()> {
         let objects = ids.iter().filter_map(|id| self.catalog.get(*id));
         let guards = BTreeSet::from_iter(objects.filter(|it| !it.is_system()).map(|it| it.guard()));

@@ -170,8 +170,8 @@ impl Transaction {
         if found == Some(version) { Ok(()) } else { Err(Retry::StaleCatalog.into()) }
     }
 
-    /// Locks all keys of an object, and returns the value of its guard. A transaction that relies on
-    /// a lease of the guard has no lock on that, but on its rows. So it can still commit first.
+    /// Locks all keys of an object, and returns the value of its guard. A transaction that relies
+    /// on a lease of the guard has no lock on that, but on its rows. So it can still commit first.
     pub(super) async fn lock_object(&mut self, id: Oid) -> Result<Option<Bytes>> {
         let (guard, exists) = (self.catalog.keys.guard(id), self.catalog.get(id).is_some());
         let (begin, end) = Prefix(self.catalog.keys.prefix(&[id])).into_bounds();

@@ -5,10 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use palisade_client::Client;
 use palisade_wire::{PeerAddress, WaitGraph};
 use tokio::sync::Mutex;
 
-use super::databases::Store;
+use crate::environment::Environment;
 
 /// A process pauses between two fetches for this long for each shard, and at most for the second.
 /// So the requests that a shard gets hardly grow with the size of the cluster.
@@ -30,18 +31,23 @@ struct State {
     shards_until: Option<Instant>,
 }
 
-impl Store {
+impl WaitGraphs {
     /// Returns a graph whose fetch has begun after some time.
-    pub(crate) async fn wait_graph(&self, after: Instant) -> Arc<WaitGraph> {
-        let (mut state, client) = (self.shared.wait_graphs.0.lock().await, self.client.internal());
+    pub(super) async fn fetch(
+        &self,
+        client: &Client,
+        environment: &Environment,
+        after: Instant,
+    ) -> Arc<WaitGraph> {
+        let (mut state, client) = (self.0.lock().await, client.internal());
         if let Some((graph, began)) = &state.latest {
             if *began > after {
                 return graph.clone();
             }
             let pause = MAX_PAUSE.min(PAUSE_PER_SHARD * state.shards.len() as u32);
-            self.environment.sleep_until(*began + pause).await;
+            environment.sleep_until(*began + pause).await;
         }
-        let began = self.environment.now();
+        let began = environment.now();
         if state.shards_until.is_none_or(|until| until <= began)
             && let Ok(shards) = client.shards().await
         {

@@ -19,7 +19,7 @@ use palisade_wire::{LockChange, LockWait, Pseudonym, Remedy, TxnId, WaitGraph};
 
 use super::{
     advisory::AdvisoryLocks,
-    advisory_cycles::AdvisorySearch,
+    advisory_cycles::{AdvisorySearch, WaitingSession},
     databases::{Fault, Store},
     errors::{deadlock, with_holder},
 };
@@ -92,7 +92,16 @@ impl<'a> Watch<'a> {
     async fn follow(self, began: Instant) -> Error {
         let (environment, [mut pause, longest]) = (&self.store.environment, PAUSES);
         let own = self.owner.filter(|owner| owner.is_patient()).map(Pseudonym::from);
-        let (mut advisory, mut timer) = (AdvisorySearch::new(self, own, began), Timer::default());
+        let mut advisory = AdvisorySearch::new(WaitingSession {
+            store: self.store,
+            keys: self.keys,
+            process_id: self.waiter.process_id,
+            locks: &self.waiter.advisory,
+            own,
+            awaited: self.advisory_lock,
+            since: began,
+        });
+        let mut timer = Timer::default();
         loop {
             let mut waited = environment.now() - began;
             if let Some((owner, own)) = self.owner.zip(own).filter(|_| self.advisory_lock.is_none())

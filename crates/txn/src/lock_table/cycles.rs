@@ -70,8 +70,8 @@ impl LockTable {
         leads_back.then(|| waits.into_iter().collect())
     }
 
-    /// Ends one cycle through a request that has got a new obstacle. Returns false if it is on none,
-    /// or if the remedy was applied before without ending it.
+    /// Ends one cycle through a request that has got a new obstacle. Returns false if it is on
+    /// none, or if the remedy was applied before without ending it.
     pub(super) fn end_cycle_through(
         &mut self,
         place: Place,

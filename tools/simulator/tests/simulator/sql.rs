@@ -10,7 +10,7 @@ fn run(seed: u64) -> Summary {
 #[test]
 fn sql_holds_under_faults_schema_changes_and_restores() {
     let (mut counts, mut crashes, mut splits) = (SqlCounts::default(), 0, 0);
-    for summary in (0..10).map(run) {
+    for summary in (0..16).map(run) {
         counts += summary.sql;
         crashes += summary.crashes;
         splits += summary.plans.splits;

@@ -13,61 +13,19 @@ mod commit;
 mod read_log;
 mod reads;
 mod revalidation;
+mod state;
 
 use std::ops::Range;
 
 use palisade_router::Call;
-use palisade_wire::{LockToken, Patience, RangeId, TxnId};
+use palisade_wire::{Patience, TxnId};
 
 pub use self::commit::ReadyCommit;
-use self::read_log::LockedRead;
 pub(crate) use self::read_log::Target;
+pub(super) use self::state::Patient;
+use self::state::Validity;
 use super::Transaction;
 use crate::ClientError;
-
-/// The reads in a log, at most. They take about 30 MiB.
-const MAX_LOGGED_READS: usize = 1 << 18;
-
-/// The further state of a patient transaction.
-#[derive(Debug)]
-pub(super) struct Patient {
-    /// The reads whose locks it relies on.
-    log: Vec<LockedRead>,
-    /// True once it has dropped the log, and so can't continue after a refused token.
-    is_log_incomplete: bool,
-    next_number: u32,
-    /// The numbers of the reads in flight. It stays if their future is dropped.
-    pending: Option<Range<u32>>,
-    /// The releases that must have arrived before it waits again, or it could close a false cycle.
-    releases: Vec<(RangeId, Range<u32>)>,
-    validity: Validity,
-    /// The tokens that it has given up. Their ranges may have reserved locks for it.
-    former_tokens: Vec<LockToken>,
-    /// The commits that were aborted.
-    aborted_commits: u32,
-}
-
-impl Patient {
-    fn record(&mut self, read: LockedRead) {
-        if self.log.len() >= MAX_LOGGED_READS {
-            (self.log, self.is_log_incomplete) = (Vec::new(), true);
-        }
-        if !self.is_log_incomplete {
-            self.log.push(read);
-        }
-    }
-}
-
-/// What a patient transaction knows of its tokens.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Validity {
-    /// No range has refused one.
-    Current,
-    /// A range has refused one.
-    Doubtful,
-    /// It reads its keys again. Those reads can't be withdrawn.
-    Revalidating,
-}
 
 /// A point among the locks of a transaction: see [`Transaction::release_locks_since`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

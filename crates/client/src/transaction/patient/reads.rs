@@ -239,7 +239,8 @@ impl Transaction {
         Ok(answers)
     }
 
-    /// Logs the reads before the first refusal, and notes the locks of later ones for their release.
+    /// Logs the reads before the first refusal, and notes the locks of later ones for their
+    /// release.
     fn keep_granted(
         &mut self,
         wave: &[Wanted],

@@ -25,7 +25,7 @@ impl Transaction {
     pub(super) fn doubt_or_fail(&mut self, error: ClientError) -> Result<(), ClientError> {
         match error {
             ClientError::Aborted if !self.is_aborted => {
-                self.patient().validity = Validity::Doubtful
+                self.patient().validity = Validity::Doubtful;
             }
             ClientError::Deadlock { .. } => return Err(error),
             error => {

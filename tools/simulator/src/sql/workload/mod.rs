@@ -7,13 +7,15 @@
 //! | `tickets` | holders of an advisory lock | mutual exclusion |
 //! | `ordered`, `crossed`, `notes` | transactions that never run again | queues and deadlocks |
 //!
-//! Other sessions change the indexes, the columns and the constraints of the first tables meanwhile.
+//! Other sessions change the indexes, the columns and the constraints of the first tables
+//! meanwhile.
 
 mod audit;
 mod connection;
 mod families;
 mod history;
 mod lists;
+mod lock_model;
 mod operator;
 mod queues;
 mod read_committed;

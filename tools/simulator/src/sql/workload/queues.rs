@@ -7,15 +7,13 @@
 //!
 //! A fault may end any lock. So these rules are checked in the runs that have only planned changes.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    rc::Rc,
-};
+use std::rc::Rc;
 
 use palisade_sql::Code;
 
 use super::{
     connection::{Connection, Result},
+    lock_model::Lock,
     state::Workload,
 };
 
@@ -42,55 +40,12 @@ const IDLE_US: u64 = 4_500_000;
 /// No statement waits for longer than this: behind two idle transactions, and for some deadlocks.
 const MAX_WAIT_US: u64 = 20_000_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Lock {
-    Row(u32),
-    Advisory(u32),
-}
-
-/// The open transactions on `crossed`, as their clients know them.
-#[derive(Debug, Default)]
-pub(super) struct LockModel(BTreeMap<u32, Member>);
-
-#[derive(Debug, Default)]
-struct Member {
-    held: BTreeSet<Lock>,
-    wanted: Option<Lock>,
-    /// From then on it may be replayed, and wait for the locks that it has held.
-    was_in_cycle: bool,
-}
-
-impl LockModel {
-    fn update(&mut self, session: u32, change: impl FnOnce(&mut Member)) {
-        change(self.0.entry(session).or_default());
-        let is_in_cycle = |id: &u32| self.reached_from(*id).contains(id);
-        for id in Vec::from_iter(self.0.keys().copied().filter(is_in_cycle)) {
-            self.0.entry(id).or_default().was_in_cycle = true;
-        }
-    }
-
-    /// Returns the sessions that one waits for, also through others.
-    fn reached_from(&self, session: u32) -> BTreeSet<u32> {
-        let (mut reached, mut left) = (BTreeSet::new(), vec![session]);
-        while let Some(id) = left.pop() {
-            let Member { held, wanted, was_in_cycle } = &self.0[&id];
-            let awaited = || wanted.iter().chain(held.iter().filter(|_| *was_in_cycle));
-            for (other, member) in self.0.iter().filter(|(other, _)| **other != id) {
-                if awaited().any(|lock| member.held.contains(lock)) && reached.insert(*other) {
-                    left.push(*other);
-                }
-            }
-        }
-        reached
-    }
-}
-
 /// Removes a session from the model when its transaction ends, also by a crash.
 struct Membership(Rc<Workload>, u32);
 
 impl Drop for Membership {
     fn drop(&mut self) {
-        self.0.lock_model.borrow_mut().0.remove(&self.1);
+        self.0.lock_model.borrow_mut().remove(self.1);
     }
 }
 
@@ -105,7 +60,7 @@ pub(super) async fn run_transaction(connection: &mut Connection) -> Result<()> {
         lock_in_any_order(connection).await
     };
     let result = connection.end_block(result).await;
-    let was_in_cycle = workload.lock_model.borrow().0.get(&id).is_some_and(|it| it.was_in_cycle);
+    let was_in_cycle = workload.lock_model.borrow().was_in_cycle(id);
     let broken = match result.as_ref().map_err(|error| error.code) {
         Err(Code::DeadlockDetected) if !was_in_cycle => Some(TRUE_DEADLOCKS),
         Err(Code::SerializationFailure) if !was_in_cycle || workload.honours_isolation => {

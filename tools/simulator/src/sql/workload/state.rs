@@ -8,7 +8,7 @@ use std::{
 use palisade_replication::Planted;
 use palisade_sql::Fault;
 
-use super::{history::History, queues::LockModel};
+use super::{history::History, lock_model::LockModel};
 use crate::{FaultKind, Parameters, Violation, parameters::stream};
 
 /// What the sessions of a run have achieved. A test checks with these that its runs are not idle.

@@ -8,8 +8,8 @@ use palisade_sql_plan::system::Sessions;
 use palisade_sql_values::error::Result;
 use palisade_wire::{ClusterVersion, SessionReply, SessionRequest, WaitGraph, process_ids};
 
-use super::record::Activity;
-use crate::store::{Store, of_client};
+use super::{databases::Store, errors::of_client};
+use crate::activity::Activity;
 
 /// The pause between two looks at a session that is to end.
 const ENDING_PAUSE: Duration = Duration::from_millis(20);
