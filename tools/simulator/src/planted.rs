@@ -537,28 +537,28 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         deadlines(p, TestFault::Txn(TxnFault::IgnoreVotedDeadlines));
     }),
     fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
-    fault("sql-ignored-settings", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredSettings)),
-    fault("sql-unfenced-commit", "advisory lock", 70, |p| sql(p, SqlFault::UnfencedCommit)),
+    fault("sql-ignored-settings", SQL_ORDER, 1, |p| sql(p, SqlFault::IgnoredSettings)),
+    fault("sql-unfenced-commit", "advisory lock", 126, |p| sql(p, SqlFault::UnfencedCommit)),
     fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
-    fault("sql-ignored-digest", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredDigest)),
-    fault("sql-write-without-replay", SQL_ORDER, 3, |p| sql(p, SqlFault::WriteWithoutReplay)),
+    fault("sql-ignored-digest", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredDigest)),
+    fault("sql-write-without-replay", SQL_ORDER, 5, |p| sql(p, SqlFault::WriteWithoutReplay)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 8, |p| sql(p, SqlFault::UnlockedBuild)),
-    fault("sql-repeated-commit", SQL_ORDER, 2, |p| sql(p, SqlFault::RepeatedCommit)),
-    fault("sql-ignored-change", SQL_ORDER, 20, |p| sql(p, SqlFault::IgnoredChange)),
-    fault("sql-reused-snapshot", SQL_ORDER, 6, |p| sql(p, SqlFault::ReusedSnapshot)),
-    fault("sql-unlocked-check", "constraints", 47, |p| sql(p, SqlFault::UnlockedCheck)),
+    fault("sql-unlocked-build", "", 7, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-repeated-commit", SQL_ORDER, 0, |p| sql(p, SqlFault::RepeatedCommit)),
+    fault("sql-ignored-change", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredChange)),
+    fault("sql-reused-snapshot", SQL_ORDER, 3, |p| sql(p, SqlFault::ReusedSnapshot)),
+    fault("sql-unlocked-check", "constraints", 53, |p| sql(p, SqlFault::UnlockedCheck)),
     fault("sql-wounded-sessions", KEPT_LOCKS, 0, |p| planned_sql(p, SqlFault::WoundedSessions)),
-    fault("sql-unseen-cycles", "every wait ends", 0, |p| planned_sql(p, SqlFault::UnseenCycles)),
-    fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 0, |p| {
+    fault("sql-unseen-cycles", "every wait ends", 2, |p| planned_sql(p, SqlFault::UnseenCycles)),
+    fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 1, |p| {
         planned_sql(p, SqlFault::DeadlockByTimeout);
     }),
     fault("sql-forget-patient-locks", KEPT_LOCKS, 0, |p| {
         *p = Parameters::draw_planned_sql(p.seed);
         plant(p, TestFault::ForgetPatientLocks);
     }),
-    fault("sql-unbound-session", "after a restore", 4, |p| sql(p, SqlFault::UnboundSession)),
-    fault("sql-lock-never-expires", "SQL works again", 4, |p| {
+    fault("sql-unbound-session", "after a restore", 14, |p| sql(p, SqlFault::UnboundSession)),
+    fault("sql-lock-never-expires", "SQL works again", 5, |p| {
         *p = Parameters::draw_sql(p.seed);
         p.reaper_fault = Planted::new(ReaperFault::NoScan);
     }),
