@@ -15,7 +15,8 @@ use super::{
 use crate::{ClientError, transaction::many_reads::MAX_WAVE_READS};
 
 /// The revalidations that one call begins, at most. A row that has expired makes each of them fail.
-const MAX_TRIES: u32 = 16;
+/// A long wait needs one for each change of its range.
+const MAX_TRIES: u32 = 256;
 
 /// The pages that are read side by side, at most.
 const MAX_WAVE_PAGES: usize = 16;
