@@ -5,10 +5,10 @@ use palisade_clock::Timestamp;
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_wire::{
     AccessRole, Arithmetic, ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRequest,
-    ChangeFeedStep as Step, Commit, CommitProtocol, CommitRequest, Expected, KeySpan, LockChange,
-    LockClaim, Locking, MapQuery, NodeId, Operation, Outcome, Participant, PeerAddress, Prefix,
-    Protection, RangeId, ReadKind, Request, RestoreMark, ScanRequest, SessionId, SessionRequest,
-    ShardId, Span, StageRequest, TxnId,
+    ChangeFeedStep as Step, Commit, CommitProtocol, CommitRequest, Expected, KeySpan, LeaseStep,
+    LockChange, LockClaim, Locking, MapQuery, NodeId, Operation, Outcome, Participant, PeerAddress,
+    Prefix, Protection, RangeId, ReadKind, Request, RestoreMark, ScanRequest, SessionId,
+    SessionRequest, ShardId, Span, StageRequest, TxnId,
 };
 
 use crate::support::{
@@ -64,6 +64,10 @@ fn rows() -> Vec<(&'static str, Operation)> {
             ".....R..CK" get("a0", Latest),
         }
         Op::Get { kind: NextChange { .. }, .. } => { "..r.bR..CK" get("a/1", next), }
+        Op::Get { kind: ReadKind::RecallableLease { .. }, .. } => {
+            "..r.bR..CK" get("a/1", ReadKind::RecallableLease { holder: TXN, step: LeaseStep::Take }),
+            ".....R..CK" get("a0", ReadKind::RecallableLease { holder: TXN, step: LeaseStep::Take }),
+        }
         Op::Get { kind: ReadKind::Leased, .. } => {
             "..r.bR..CK" get("a/1", ReadKind::Leased),
             ".....R..CK" get("a0", ReadKind::Leased),

@@ -47,6 +47,8 @@ pub struct Client {
     pub(crate) makes_room: bool,
     /// See [`InternalClient::giving_way`](crate::InternalClient::giving_way).
     pub(crate) gives_way: bool,
+    /// See [`InternalClient::giving_leases_back`](crate::InternalClient::giving_leases_back).
+    pub(crate) gives_leases_back: bool,
 }
 
 impl Client {
@@ -96,6 +98,7 @@ impl Client {
             is_restore,
             bound_ts: None,
             gives_way: false,
+            gives_leases_back: false,
             makes_room,
         })
     }

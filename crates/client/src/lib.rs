@@ -119,6 +119,8 @@ pub use palisade_wire::{
 pub use remote::resolver;
 pub use results::{ClientStats, CommitResults, Committed, Versioned};
 pub use state::ClientState;
+#[doc(hidden)]
+pub use state::read_lease_cache::ReadLease;
 pub use tls_failure::TlsFailure;
 #[cfg(feature = "remote")]
 pub use tls_options::TlsOptions;

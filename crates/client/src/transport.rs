@@ -6,17 +6,18 @@ use std::{
     fmt,
     future::{Ready, ready},
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, Weak},
     task::{Context, Poll},
+    time::{Duration, Instant},
 };
 
 use palisade_clock::Timestamp;
-use palisade_router::ScanSpan;
+use palisade_router::{Call, DEFAULT_TIMEOUT_US, ScanSpan};
 use palisade_sync::Submission;
 use palisade_wire::{Outcome, ReadKind};
 
 #[cfg(feature = "remote")]
-use crate::remote::handle::{Remote, RemoteCall};
+use crate::remote::handle::{Remote, RemoteCall, WeakRemote};
 use crate::{
     ClientError, InProcess, SimulatedCall, Simulation, fork::Creator, in_process::Command,
 };
@@ -34,6 +35,42 @@ pub(crate) enum Target {
     Remote(Remote),
     InProcess(Arc<dyn InProcess>),
     Simulated(Arc<dyn Simulation>),
+}
+
+/// A [`Transport`] that does not keep its database or its connections open.
+#[derive(Debug)]
+pub(crate) struct WeakTransport {
+    target: WeakTarget,
+    creator: Creator,
+}
+
+#[derive(Debug)]
+enum WeakTarget {
+    #[cfg(feature = "remote")]
+    Remote(WeakRemote),
+    InProcess(Weak<dyn InProcess>),
+    Simulated(Weak<dyn Simulation>),
+}
+
+impl WeakTransport {
+    /// Starts a call whose result is not needed, unless the client is closed.
+    pub(crate) fn send(&self, call: Call) {
+        let target = match &self.target {
+            #[cfg(feature = "remote")]
+            WeakTarget::Remote(remote) => remote.upgrade().map(Target::Remote),
+            WeakTarget::InProcess(database) => database.upgrade().map(Target::InProcess),
+            WeakTarget::Simulated(simulation) => simulation.upgrade().map(Target::Simulated),
+        };
+        let Some(target) = target else { return };
+        let now = match &target {
+            Target::Simulated(simulation) => simulation.now(),
+            _ => Instant::now(),
+        };
+        let (timeout_us, is_restore) = (DEFAULT_TIMEOUT_US, false);
+        let deadline = now + Duration::from_micros(timeout_us);
+        let transport = Transport { target, creator: self.creator };
+        transport.send(Command { call, deadline, timeout_us, is_restore });
+    }
 }
 
 /// A call that was started. It does not hold the command: each enclosing `async fn` would keep its
@@ -82,6 +119,16 @@ impl fmt::Debug for StartedCall {
 impl Transport {
     pub(crate) fn new(target: Target) -> Self {
         Self { target, creator: Creator::this_process() }
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakTransport {
+        let target = match &self.target {
+            #[cfg(feature = "remote")]
+            Target::Remote(remote) => WeakTarget::Remote(remote.downgrade()),
+            Target::InProcess(database) => WeakTarget::InProcess(Arc::downgrade(database)),
+            Target::Simulated(simulation) => WeakTarget::Simulated(Arc::downgrade(simulation)),
+        };
+        WeakTransport { target, creator: self.creator }
     }
 
     /// Returns the handle of the driver, or `None` if there is no real cluster.

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use palisade_access::PolicyRequest;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ChangeFeedRequest, Commit, CommitProtocol, KeySpan, LockChange, LockClaim, LockToken, Locking,
-    MAX_PAGE_ROWS, Mode, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, SessionRequest,
-    StageRequest, TxnId, check_bounds,
+    ChangeFeedRequest, Commit, CommitProtocol, KeySpan, LeaseStep, LockChange, LockClaim,
+    LockToken, Locking, MAX_PAGE_ROWS, Mode, PeerAddress, RangeId, ReadKind, Rejection,
+    RestoreMark, SessionRequest, StageRequest, TxnId, check_bounds,
 };
 
 /// Bytes of a request beside its keys and values, about.
@@ -297,11 +297,21 @@ impl Call {
     }
 
     /// Returns true for a read that waits at its shard for the next change.
-    pub(crate) fn is_held(&self) -> bool {
+    pub(crate) fn awaits_change(&self) -> bool {
         let Self::Scan { mode: ReadMode::AtTimestamp { kind, .. }, .. } = self else {
             return false;
         };
         matches!(kind, ReadKind::NextChange { .. })
+    }
+
+    /// Returns true for a read that waits at its shard for that, or for the recall of a read lease.
+    pub(crate) fn is_held(&self) -> bool {
+        match self {
+            Self::Get { mode: ReadMode::RecallableLease { step, .. }, .. } => {
+                *step == LeaseStep::AwaitRecall
+            }
+            _ => self.awaits_change(),
+        }
     }
 
     /// Returns true for a commit that need not wait for locks.
@@ -336,7 +346,10 @@ impl Call {
             Self::Get { mode, .. } | Self::Scan { mode, .. } => match mode {
                 ReadMode::AtTimestamp { anywhere, .. } => *anywhere,
                 ReadMode::LatestOfKey { anywhere } => *anywhere && replication == Mode::Chain,
-                ReadMode::Latest | ReadMode::Leased | ReadMode::Locked(_) => false,
+                ReadMode::Latest
+                | ReadMode::Leased
+                | ReadMode::RecallableLease { .. }
+                | ReadMode::Locked(_) => false,
             },
             _ => false,
         }
@@ -350,7 +363,10 @@ impl Call {
                 ReadMode::AtTimestamp { anywhere, .. } | ReadMode::LatestOfKey { anywhere } => {
                     std::mem::take(anywhere)
                 }
-                ReadMode::Latest | ReadMode::Leased | ReadMode::Locked(_) => false,
+                ReadMode::Latest
+                | ReadMode::Leased
+                | ReadMode::RecallableLease { .. }
+                | ReadMode::Locked(_) => false,
             },
             _ => false,
         }
@@ -369,6 +385,13 @@ pub enum ReadMode {
     },
     /// The latest value, with a read lease.
     Leased,
+    /// See [`ReadKind::RecallableLease`].
+    RecallableLease {
+        /// Names the lease.
+        holder: TxnId,
+        /// The step.
+        step: LeaseStep,
+    },
     /// The latest value, locked for a transaction.
     Locked(Locks),
     /// The state at a timestamp.
@@ -386,6 +409,7 @@ impl ReadMode {
         match self {
             Self::Latest => ReadKind::Latest,
             Self::Leased => ReadKind::Leased,
+            &Self::RecallableLease { holder, step } => ReadKind::RecallableLease { holder, step },
             Self::LatestOfKey { .. } => ReadKind::LatestOfKey,
             Self::Locked(locks) => {
                 let Locks { exclusive, waits, speculates, is_narrow, number, .. } = *locks;

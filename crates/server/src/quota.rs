@@ -57,7 +57,7 @@ pub(crate) enum Usage {
     Prompt,
     /// A request for the status or the range map, whose cost grows with the number of ranges.
     Inquiry,
-    /// A read that waits for the next change of a span.
+    /// A read that waits for the next change of a span, or for the recall of a read lease.
     Watch,
     /// An answer that the client has not read.
     Answer,
@@ -70,7 +70,7 @@ impl Usage {
         match operation {
             Operation::Get { kind, .. } | Operation::Scan { kind, .. } => match kind {
                 ReadKind::Locking(Locking { claim, .. }) if claim.start_ts.is_some() => Self::Step,
-                ReadKind::NextChange { .. } => Self::Watch,
+                _ if kind.is_held() => Self::Watch,
                 _ => Self::Request,
             },
             Operation::Stage { .. } => Self::Chunk,

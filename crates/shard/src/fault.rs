@@ -160,6 +160,8 @@ pub enum TestFault {
     IgnoreBounds,
     /// Writers do not wait for read leases.
     IgnoreReadLeases,
+    /// A read lease ends when a writer waits for it, although some holders have not given it back.
+    EndLeaseAtRecall,
     /// A new leader does not lock the keys with read leases.
     ForgetReadLeases,
     /// A leader does not pass the locks of patient transactions to other replicas.

@@ -117,6 +117,13 @@ pub enum Command {
         /// Later entries write the key only above this timestamp.
         until_ts: Timestamp,
     },
+    /// Ends a read lease that all its holders have given back. From cluster version 22 on.
+    EndReadLease {
+        /// The range's next timestamp is above this one, and so above all uses of the lease.
+        proposed_ts: Timestamp,
+        /// The key.
+        key: Bytes,
+    },
 }
 
 const DECIDE: u8 = 2;
@@ -134,6 +141,7 @@ const INHERIT_PIECE: u8 = 24;
 const CHANGE_FEED: u8 = 60;
 const INHERIT_CHANGE_FEEDS: u8 = 61;
 const READ_LEASE: u8 = 62;
+const END_READ_LEASE: u8 = 63;
 
 impl Command {
     /// Encodes the command as the payload of a log entry.
@@ -221,6 +229,10 @@ impl Command {
                 begin(out, READ_LEASE, *proposed_ts);
                 key.encode(out);
                 out.put_u64_le(until_ts.to_bits());
+            }
+            Self::EndReadLease { proposed_ts, key } => {
+                begin(out, END_READ_LEASE, *proposed_ts);
+                key.encode(out);
             }
             Self::MarkRestore(mark) => {
                 begin(out, MARK_RESTORE, Timestamp::ZERO);
@@ -440,6 +452,7 @@ impl Command {
                 key: reader.bytes()?,
                 until_ts: Timestamp::from_bits(reader.u64()?),
             },
+            END_READ_LEASE => Self::EndReadLease { proposed_ts: ts, key: reader.bytes()? },
             MARK_RESTORE => {
                 has_no_ts = true;
                 Self::MarkRestore(RestoreMark::decode(&mut reader)?)

@@ -91,6 +91,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "SQL stores the types and options that release 4 lacks",
             "transactions of SQL queue for their locks, and keep them",
             "sessions of SQL see and end those of other nodes",
+            "DDL does not wait for the end of a read lease",
         ],
     },
 ];
@@ -160,6 +161,9 @@ impl ClusterVersion {
 
     /// A node lists and signals its sessions of SQL.
     pub const SQL_SESSIONS: Self = Self(22);
+
+    /// The holders of a read lease may give it back, and an entry may end it.
+    pub const RECALLED_LEASES: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

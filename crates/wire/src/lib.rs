@@ -103,7 +103,7 @@ pub use outcome::{Outcome, Response};
 pub use participant::{CommitProtocol, Participant, ParticipantCount, check_parts};
 pub use patience::{LockChange, Patience};
 pub use protection::Protection;
-pub use read::{Basis, LockClaim, LockGrant, LockToken, Locking, MAX_HOLD_US, ReadKind};
+pub use read::{Basis, LeaseStep, LockClaim, LockGrant, LockToken, Locking, MAX_HOLD_US, ReadKind};
 pub use rejection::Rejection;
 pub use request::{Operation, Request};
 pub use restore_mark::RestoreMark;

@@ -103,6 +103,39 @@ pub enum ReadKind {
     /// [`Rejection::LockHeld`](crate::Rejection::LockHeld) if the range grants none now. A scan
     /// gets no lease. From version 21 on.
     Leased,
+    /// A step of a client that gives its read lease back when a writer waits. From version 22 on.
+    RecallableLease {
+        /// Names the answer to one [`LeaseStep::Take`].
+        holder: TxnId,
+        /// The step.
+        step: LeaseStep,
+    },
+}
+
+/// A request of the holder of a read lease. Only the first one reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseStep {
+    /// Like [`ReadKind::Leased`].
+    Take,
+    /// Waits until a writer waits for the lease, and is then rejected with
+    /// [`Rejection::LockHeld`](crate::Rejection::LockHeld). Gets
+    /// [`Outcome::Kept`](crate::Outcome::Kept) once the leader does not know the holder.
+    AwaitRecall,
+    /// States that the holder relies on the lease no more, and that all its commits have ended.
+    GiveBack {
+        /// The last timestamp at which it has relied on the lease for a read.
+        used_ts: Timestamp,
+    },
+}
+
+impl ReadKind {
+    /// Returns true if the request waits at its shard for an event, and is no load meanwhile.
+    pub fn is_held(&self) -> bool {
+        matches!(
+            self,
+            Self::NextChange { .. } | Self::RecallableLease { step: LeaseStep::AwaitRecall, .. }
+        )
+    }
 }
 
 /// The longest time for which a read waits for the next change, in microseconds.
@@ -120,7 +153,7 @@ pub enum Basis {
     Speculative(LockGrant),
     /// The state at this timestamp.
     AsOf(Timestamp),
-    /// The latest state of a key with a read lease. Only answers [`ReadKind::Leased`].
+    /// The latest state of a key with a read lease. Only answers a request for one.
     Leased {
         /// The key keeps its value at all timestamps below this one.
         until_ts: Timestamp,
@@ -234,6 +267,11 @@ impl Encode for ReadKind {
                 out.put_u64_le(*max_hold_us);
             }
             Self::Leased => out.put_u8(7),
+            Self::RecallableLease { holder, step } => {
+                out.put_u8(8);
+                holder.encode(out);
+                step.encode(out);
+            }
         }
     }
 }
@@ -268,7 +306,35 @@ impl Decode for ReadKind {
             }
             6 => Ok(Self::NextChange { max_hold_us: reader.u64()? }),
             7 => Ok(Self::Leased),
+            8 => {
+                let holder = TxnId::decode(reader)?;
+                Ok(Self::RecallableLease { holder, step: LeaseStep::decode(reader)? })
+            }
             tag => Err(WireError::UnknownTag { what: "kind of read", tag }),
+        }
+    }
+}
+
+impl Encode for LeaseStep {
+    fn encode(&self, out: &mut BytesMut) {
+        match self {
+            Self::Take => out.put_u8(1),
+            Self::AwaitRecall => out.put_u8(2),
+            Self::GiveBack { used_ts } => {
+                out.put_u8(3);
+                out.put_u64_le(used_ts.to_bits());
+            }
+        }
+    }
+}
+
+impl Decode for LeaseStep {
+    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
+        match reader.u8()? {
+            1 => Ok(Self::Take),
+            2 => Ok(Self::AwaitRecall),
+            3 => Ok(Self::GiveBack { used_ts: Timestamp::from_bits(reader.u64()?) }),
+            tag => Err(WireError::UnknownTag { what: "step of a read lease", tag }),
         }
     }
 }

@@ -205,6 +205,7 @@ fn locks_exclusively(kind: &ReadKind) -> bool {
         ReadKind::Latest
         | ReadKind::LatestOfKey
         | ReadKind::Leased
+        | ReadKind::RecallableLease { .. }
         | ReadKind::Snapshot
         | ReadKind::AsOf(_)
         | ReadKind::Stale { .. }

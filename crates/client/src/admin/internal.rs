@@ -9,7 +9,7 @@ use palisade_map::{Change, Goal, NodeAddress, Topology};
 use palisade_router::Call;
 use palisade_wire::{ClusterVersion, NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
-use crate::{Client, ClientError, Simulation, admin::goals, error::unexpected};
+use crate::{Client, ClientError, ReadLease, Simulation, admin::goals, error::unexpected};
 
 /// The administrative calls of a [`Client`], with the types of `palisade-wire` and
 /// `palisade-map`. Those change with each release, so this is no part of the public API.
@@ -72,10 +72,16 @@ impl InternalClient<'_> {
         self.0.state.environment.sleep(duration).await;
     }
 
-    /// Counts a use of a key. If the client has a read lease on it, returns its value, and the
-    /// timestamp below which it keeps that value.
-    pub async fn read_lease(self, key: &Bytes) -> Option<(Option<Bytes>, Timestamp)> {
-        self.0.read_lease(key, None).await.map(|lease| (lease.value, lease.until_ts))
+    /// Counts a use of a key, and returns the client's read lease on it.
+    pub async fn read_lease(self, key: &Bytes) -> Option<ReadLease> {
+        self.0.read_lease(key, None).await
+    }
+
+    /// Returns the same client, which gives a read lease back when a writer waits for it. While it
+    /// has leases, a thread awaits their recalls. Its calls must not block their thread.
+    #[must_use]
+    pub fn giving_leases_back(self) -> Client {
+        Client { gives_leases_back: true, ..self.0.clone() }
     }
 
     /// Returns the version of the cluster. One below 21 is requested again in each call.
@@ -96,7 +102,7 @@ impl InternalClient<'_> {
     pub fn add_read_lease(self, key: &[u8], answer: &Outcome) {
         let (cache, now) = (&self.0.state.read_leases, self.0.now());
         cache.count_use(key, now);
-        cache.insert(key, answer, now);
+        cache.insert(key, answer, now, None);
     }
 
     /// Returns true if the connections use TLS.

@@ -1,12 +1,18 @@
 //! Requests read leases, and commits under them. See `docs/design/read-leases.md`.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use palisade_router::{Call, ReadMode};
-use palisade_wire::{BytesLike, ClusterVersion, Outcome};
+use palisade_wire::{BytesLike, ClusterVersion, LeaseStep, READ_LEASE_US};
 
-use crate::{Client, ClientError, Commit, Committed, Expected, state::read_lease_cache::ReadLease};
+use crate::{
+    Client, ClientError, Commit, Committed, Expected, Rejection,
+    state::{read_lease_cache::ReadLease, recallable_lease::RecallableLease},
+};
 
 /// How long a caller waits for a lease, before it continues without a new one.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,7 +50,14 @@ impl Client {
             && lease.value.as_ref() == Some(&value)
             && !commit.is_empty()
         {
-            match self.commit(commit.clone().with_deadline(lease.until_ts)).await {
+            let (until_ts, open) = (lease.until_ts, lease.begin_commit());
+            let result = self.commit(commit.clone().with_deadline(until_ts)).await;
+            if let Some(open) = open
+                && !result.as_ref().is_err_and(ClientError::is_outcome_unknown)
+            {
+                open.end();
+            }
+            match result {
                 Err(ClientError::Aborted | ClientError::ReadFirst) => {}
                 result => return result,
             }
@@ -66,19 +79,48 @@ impl Client {
         }
         let left = deadline.map_or(self.timeout, |it| it.saturating_duration_since(now));
         let client = self.with_timeout(left.min(REQUEST_TIMEOUT));
+        drop(lease);
         // Boxed, so that the futures of the callers stay small. They need no error: without a
         // lease, they read the key themselves.
-        if let Some(answer) = Box::pin(client.request_read_lease(key)).await {
-            cache.insert(key, &answer, now);
-        }
+        Box::pin(client.request_read_lease(key, now)).await;
         cache.get(key, self.now())
     }
 
-    async fn request_read_lease(&self, key: &Bytes) -> Option<Outcome> {
-        self.learn_version().await.ok()?;
-        if self.known_version() < ClusterVersion::READ_LEASES {
-            return None;
+    async fn request_read_lease(&self, key: &Bytes, sent: Instant) {
+        if self.learn_version().await.is_err() {
+            return;
         }
-        self.call(Call::Get { key: key.clone(), mode: ReadMode::Leased }).await.ok()
+        let version = self.known_version();
+        if self.gives_leases_back && version >= ClusterVersion::RECALLED_LEASES {
+            self.take_recallable_lease(key, sent).await;
+        } else if version >= ClusterVersion::READ_LEASES
+            && let Ok(answer) =
+                self.call(Call::Get { key: key.clone(), mode: ReadMode::Leased }).await
+        {
+            self.state.read_leases.insert(key, &answer, sent, None);
+        }
+    }
+
+    /// Takes a lease, and awaits its recall in the background.
+    async fn take_recallable_lease(&self, key: &Bytes, sent: Instant) {
+        let (key, holder) = (Bytes::copy_from_slice(key), self.next_owner());
+        let transport = self.transport.downgrade();
+        let send = Box::new(move |call| transport.send(call));
+        let lease = Arc::new(RecallableLease::new(key.clone(), holder, send));
+        let Ok(answer) = self.call(lease.call(LeaseStep::Take)).await else { return };
+        let await_recall = lease.call(LeaseStep::AwaitRecall);
+        self.state.read_leases.insert(&key, &answer, sent, Some(lease));
+        let unbound = Self { bound_ts: None, ..self.clone() };
+        let recall = unbound.start_call(await_recall, Duration::from_micros(READ_LEASE_US));
+        let state = Arc::downgrade(&self.state);
+        let task = Box::pin(async move {
+            if recall.await == Err(ClientError::Rejected(Rejection::LockHeld))
+                && let Some(state) = state.upgrade()
+            {
+                state.read_leases.recall(&key, holder);
+            }
+        });
+        // Without a thread for this task, a writer waits until the lease ends.
+        _ = self.state.renewals.spawn(task, &self.state.environment);
     }
 }

@@ -26,6 +26,23 @@ pub(crate) struct Remote {
     pub(crate) dialed: watch::Receiver<()>,
 }
 
+/// A [`Remote`] that does not keep the driver running.
+#[derive(Debug)]
+pub(crate) struct WeakRemote {
+    calls: mpsc::WeakSender<Queued>,
+    snapshot_opened: Arc<Notify>,
+    dialer: Arc<Dialer>,
+    dialed: watch::Receiver<()>,
+}
+
+impl WeakRemote {
+    pub(crate) fn upgrade(&self) -> Option<Remote> {
+        let (snapshot_opened, dialer) = (self.snapshot_opened.clone(), self.dialer.clone());
+        let (calls, dialed) = (self.calls.upgrade()?, self.dialed.clone());
+        Some(Remote { calls, snapshot_opened, dialer, dialed })
+    }
+}
+
 type CallResult = Result<Outcome, ClientError>;
 
 /// A call to a cluster. Dropping it cancels the call only while it waits for room in the queue.
@@ -70,6 +87,11 @@ impl Remote {
         // A rollback that is dropped is harmless: idle locks expire.
         let _ =
             self.calls.try_send(Queued { command: Box::new(command), reply: oneshot::channel().0 });
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakRemote {
+        let Self { calls, snapshot_opened, dialer, dialed } = self.clone();
+        WeakRemote { calls: calls.downgrade(), snapshot_opened, dialer, dialed }
     }
 
     pub(crate) fn snapshot_opened(&self) {

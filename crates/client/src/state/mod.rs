@@ -3,6 +3,7 @@
 pub(crate) mod open_snapshots;
 pub(crate) mod open_transactions;
 pub(crate) mod read_lease_cache;
+pub(crate) mod recallable_lease;
 pub(crate) mod renewals;
 
 use std::{

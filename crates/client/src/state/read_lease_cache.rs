@@ -4,13 +4,17 @@
 
 use std::{
     collections::BTreeMap,
+    mem,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, MAX_LEASED_KEY_BYTES, Outcome};
+use palisade_wire::{Basis, MAX_LEASED_KEY_BYTES, Outcome, TxnId};
 use parking_lot::Mutex;
+
+use super::recallable_lease::{OpenCommit, RecallableLease};
 
 /// A key is busy from this many uses on, until a pause of [`PAUSE`] between two uses.
 const BUSY_USES: u32 = 100;
@@ -28,15 +32,35 @@ const MAX_KEYS: usize = 1024;
 /// Limit on the length of a cached value, in bytes.
 const MAX_CACHED_BYTES: usize = 64 * 1024;
 
-/// The value that a key has at all timestamps from its read until below `until_ts`.
+/// The value that a key has at all timestamps from its read until below the end of its lease. The
+/// client does not give the lease back while this exists.
 #[derive(Clone, Debug)]
-pub(crate) struct ReadLease {
-    pub(crate) value: Option<Bytes>,
+pub struct ReadLease {
+    /// The value.
+    pub value: Option<Bytes>,
     pub(crate) until_ts: Timestamp,
     usable_until: Instant,
+    recallable: Option<Arc<RecallableLease>>,
 }
 
-/// The keys that a client and its clones may lease.
+impl ReadLease {
+    /// Returns true if the key has the value at a timestamp that is not before its read.
+    pub fn covers(&self, at_ts: Timestamp) -> bool {
+        let is_covered = at_ts < self.until_ts;
+        if let Some(lease) = self.recallable.as_ref().filter(|_| is_covered) {
+            lease.note_read(at_ts);
+        }
+        is_covered
+    }
+
+    /// Notes a commit that has the end of the lease as its deadline.
+    pub(crate) fn begin_commit(self) -> Option<OpenCommit> {
+        self.recallable.map(RecallableLease::begin_commit)
+    }
+}
+
+/// The keys that a client and its clones may lease. The drop of a lease may send a request, so none
+/// is dropped under the lock.
 #[derive(Debug, Default)]
 pub(crate) struct ReadLeaseCache {
     keys: Mutex<BTreeMap<Bytes, Usage>>,
@@ -62,13 +86,12 @@ impl ReadLeaseCache {
     pub(crate) fn count_use(&self, key: &[u8], now: Instant) -> (Option<ReadLease>, bool) {
         let mut keys = self.keys.lock();
         let Some(usage) = keys.get_mut(key) else {
-            if keys.len() >= MAX_KEYS {
-                keys.clear();
-            }
+            let evicted = (keys.len() >= MAX_KEYS).then(|| mem::take(&mut *keys));
             if (1..=MAX_LEASED_KEY_BYTES).contains(&key.len()) {
                 let usage = Usage { count: 1, last_use: now, next_request: now, lease: None };
                 keys.insert(Bytes::copy_from_slice(key), usage);
             }
+            drop((keys, evicted));
             return (None, false);
         };
         usage.count = if now < usage.last_use + PAUSE { BUSY_USES.min(usage.count + 1) } else { 1 };
@@ -86,16 +109,34 @@ impl ReadLeaseCache {
     }
 
     /// Keeps the lease in the answer to a request that was sent at `sent`, if it has one.
-    pub(crate) fn insert(&self, key: &[u8], answer: &Outcome, sent: Instant) {
+    pub(crate) fn insert(
+        &self,
+        key: &[u8],
+        answer: &Outcome,
+        sent: Instant,
+        recallable: Option<Arc<RecallableLease>>,
+    ) {
         if let Outcome::Value { basis: Basis::Leased { until_ts, left_us }, value, .. } = answer
             && value.as_ref().is_none_or(|value| value.len() <= MAX_CACHED_BYTES)
-            && let Some(usage) = self.keys.lock().get_mut(key)
         {
             let usable_until = sent + Duration::from_micros(*left_us).saturating_sub(COMMIT_TIME);
             // The original would keep the receive buffer alive.
             let value = value.as_deref().map(Bytes::copy_from_slice);
-            usage.lease = Some(ReadLease { value, until_ts: *until_ts, usable_until });
+            let mut lease =
+                Some(ReadLease { value, until_ts: *until_ts, usable_until, recallable });
+            if let Some(usage) = self.keys.lock().get_mut(key) {
+                mem::swap(&mut usage.lease, &mut lease);
+            }
         }
+    }
+
+    /// Removes the lease of a key that a writer waits for, unless a later one has replaced it.
+    pub(crate) fn recall(&self, key: &[u8], holder: TxnId) {
+        let is_recalled = |lease: &mut ReadLease| {
+            lease.recallable.as_ref().is_some_and(|lease| lease.holder == holder)
+        };
+        let removed = self.keys.lock().get_mut(key).map(|usage| usage.lease.take_if(is_recalled));
+        drop(removed);
     }
 }
 

@@ -1,4 +1,5 @@
-//! Renews the leases of a client, on one thread that runs while there are any.
+//! Renews the leases of a client, and awaits the recalls of its read leases, on one thread that
+//! runs while there are any.
 //!
 //! The thread depends on no executor of the program, so a task that blocks delays no renewal. A
 //! renewal does not wait for the one before, which may be stuck at a former leader. In a
@@ -8,6 +9,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     future::poll_fn,
+    mem,
     sync::Arc,
     task::{Context, Poll, Waker},
     thread,
@@ -17,7 +19,7 @@ use std::{
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use palisade_wire::LeaseId;
 use parking::Parker;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::{ClientError, Simulation, environment::Environment};
 
@@ -37,6 +39,8 @@ struct Timetable {
     leases: BTreeMap<LeaseId, (Renew, Instant)>,
     /// The same times in their order.
     due: BTreeSet<(Instant, LeaseId)>,
+    /// The tasks that the thread has not taken yet.
+    new_tasks: Vec<BoxFuture<'static, ()>>,
     /// `None` while no thread runs.
     thread: Option<Waker>,
 }
@@ -54,13 +58,32 @@ impl Renewals {
         sent: Instant,
         environment: &Environment,
     ) -> Result<(), ClientError> {
+        self.wake(environment)?.insert(id, renew, next_after(id, sent));
+        Ok(())
+    }
+
+    /// Runs a task that never blocks.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Renewals::add`].
+    pub(crate) fn spawn(
+        &self,
+        task: BoxFuture<'static, ()>,
+        environment: &Environment,
+    ) -> Result<(), ClientError> {
+        self.wake(environment)?.new_tasks.push(task);
+        Ok(())
+    }
+
+    /// Wakes or starts the thread, which sees the changes that the caller makes under the lock.
+    fn wake(&self, environment: &Environment) -> Result<MutexGuard<'_, Timetable>, ClientError> {
         let mut timetable = self.0.lock();
         match &timetable.thread {
             Some(thread) => thread.wake_by_ref(),
             None => timetable.thread = Some(Renewer::new(self.0.clone()).start(environment)?),
         }
-        timetable.insert(id, renew, next_after(id, sent));
-        Ok(())
+        Ok(timetable)
     }
 
     /// Starts no further renewal of a lease.
@@ -114,11 +137,12 @@ struct Renewer {
     timetable: Arc<Mutex<Timetable>>,
     /// Each yields its lease, and when to try again if it has failed.
     pending: FuturesUnordered<BoxFuture<'static, (LeaseId, Option<Instant>)>>,
+    tasks: FuturesUnordered<BoxFuture<'static, ()>>,
 }
 
 impl Renewer {
     fn new(timetable: Arc<Mutex<Timetable>>) -> Self {
-        Self { timetable, pending: FuturesUnordered::new() }
+        Self { timetable, pending: FuturesUnordered::new(), tasks: FuturesUnordered::new() }
     }
 
     /// Starts its thread or its task, and returns the waker of that.
@@ -134,13 +158,14 @@ impl Renewer {
         Ok(unparker.into())
     }
 
-    /// Runs until there has been no lease for [`LINGER`].
+    /// Runs until there has been no lease and no task for [`LINGER`].
     fn run_thread(mut self, parker: &Parker) {
         let (waker, mut was_woken) = (Waker::from(parker.unparker()), true);
         loop {
             self.step(Instant::now(), &mut Context::from_waker(&waker));
             let mut timetable = self.timetable.lock();
-            if timetable.leases.is_empty() && !was_woken {
+            let has_tasks = !self.tasks.is_empty() || !timetable.new_tasks.is_empty();
+            if timetable.leases.is_empty() && !has_tasks && !was_woken {
                 timetable.thread = None;
                 return;
             }
@@ -173,6 +198,8 @@ impl Renewer {
                 self.timetable.lock().advance(id, latest);
             }
         }
+        self.tasks.extend(mem::take(&mut self.timetable.lock().new_tasks));
+        while let Poll::Ready(Some(())) = self.tasks.poll_next_unpin(cx) {}
     }
 }
 

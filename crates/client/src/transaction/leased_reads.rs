@@ -6,12 +6,24 @@
 use std::mem;
 
 use bytes::Bytes;
-use palisade_clock::Timestamp;
 use palisade_router::Chunking;
-use palisade_wire::{BytesLike, Commit};
+use palisade_wire::{BytesLike, Commit, Outcome};
+use smallvec::SmallVec;
 
 use super::Transaction;
-use crate::ClientError;
+use crate::{
+    ClientError,
+    state::{read_lease_cache::ReadLease, recallable_lease::OpenCommit},
+};
+
+/// A key that was read under a lease.
+#[derive(Debug)]
+pub(super) struct LeasedRead {
+    key: Bytes,
+    value: Option<Bytes>,
+    /// `Some` while a commit relies on a lease that the client would give back.
+    commit: Option<OpenCommit>,
+}
 
 impl Transaction {
     /// Reads a key that many transactions read and few write, such as a schema or a setting. The
@@ -58,7 +70,7 @@ impl Transaction {
             && let Some(lease) = self.client.read_lease(key, Some(self.call_deadline())).await
         {
             self.cached.insert(key.clone(), lease.value.clone());
-            self.leased.push((key.clone(), lease.value));
+            self.leased.push(LeasedRead { key: key.clone(), value: lease.value, commit: None });
         }
     }
 
@@ -70,16 +82,32 @@ impl Transaction {
     pub(super) async fn secure_leased(&mut self, commit: &mut Commit) -> Result<(), ClientError> {
         // If this commit is aborted, the next try must not miss a lease again.
         self.may_lease = false;
-        if let Some(deadline_ts) = self.deadline_for(commit) {
-            commit.deadline_ts = deadline_ts;
-            return Ok(());
+        if self.commit_under_leases(commit) { Ok(()) } else { self.lock_leased().await }
+    }
+
+    /// Makes the first end of the leases the deadline of a commit. Returns false if they don't
+    /// suit.
+    fn commit_under_leases(&mut self, commit: &mut Commit) -> bool {
+        let Some(leases) = self.leases_for(commit) else { return false };
+        for (read, lease) in self.leased.iter_mut().zip(leases) {
+            commit.deadline_ts = commit.deadline_ts.min(lease.until_ts);
+            read.commit = lease.begin_commit();
         }
-        self.lock_leased().await
+        true
+    }
+
+    /// Lets the client give back the leases of a commit that has an answer, unless that leaves its
+    /// outcome unknown.
+    #[inline]
+    pub(super) fn end_leased_commit(&mut self, answer: &Result<Outcome, ClientError>) {
+        if !self.leased.is_empty() && !answer.as_ref().is_err_and(ClientError::is_outcome_unknown) {
+            self.leased.iter_mut().filter_map(|read| read.commit.take()).for_each(OpenCommit::end);
+        }
     }
 
     /// Locks the keys that were read under leases, and checks that they have not changed.
     pub(super) async fn lock_leased(&mut self) -> Result<(), ClientError> {
-        for (key, value) in mem::take(&mut self.leased) {
+        for LeasedRead { key, value, .. } in mem::take(&mut self.leased) {
             // Boxed, so that the futures of all commits stay small.
             if Box::pin(self.read_locked(key, false)).await?.1 != value {
                 self.record_failure(&ClientError::Aborted);
@@ -89,19 +117,19 @@ impl Transaction {
         Ok(())
     }
 
-    /// Returns the first end of the present leases, if they cover the reads and suit the commit.
+    /// Returns the present leases, if they cover the reads and suit the commit.
     /// They may be later ones than those of the reads, so a long transaction needs no lock.
-    fn deadline_for(&self, commit: &Commit) -> Option<Timestamp> {
+    fn leases_for(&self, commit: &Commit) -> Option<SmallVec<[ReadLease; 4]>> {
         // No range would check the deadline of the one, and the other would outlast it.
         if commit.is_empty() && !self.locks.is_any() || Chunking::default().is_large(commit) {
             return None;
         }
         let now = self.client.now();
-        self.leased.iter().try_fold(Timestamp::MAX, |first_ts, (key, value)| {
+        let lease_of = |LeasedRead { key, value, .. }: &LeasedRead| {
             let lease = self.client.state.read_leases.get(key, now)?;
             // A write of the key waits until the lease has ended.
-            let is_usable = lease.value == *value && commit.written(key).is_none();
-            is_usable.then(|| first_ts.min(lease.until_ts))
-        })
+            (lease.value == *value && commit.written(key).is_none()).then_some(lease)
+        };
+        self.leased.iter().map(lease_of).collect()
     }
 }

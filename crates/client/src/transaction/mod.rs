@@ -69,7 +69,7 @@ pub struct Transaction {
     /// transaction's writes never change them, so they outlast a rollback to a savepoint.
     cached: BTreeMap<Bytes, Option<Bytes>>,
     /// Those of them that were read under a read lease, and have no lock.
-    leased: Vec<(Bytes, Option<Bytes>)>,
+    leased: Vec<leased_reads::LeasedRead>,
     /// False if it locks the keys that it could lease.
     may_lease: bool,
     /// The values that it has read from pending commits.
@@ -708,6 +708,7 @@ impl Transaction {
         }
         let (call, tokens) = self.commit_call(commit);
         let result = self.start_call(call, deadline).await;
+        self.end_leased_commit(&result);
         match self.end_call(result).and_then(|outcome| Committed::of(&outcome)) {
             Ok(committed) => Ok(Some(committed)),
             Err(error) => {

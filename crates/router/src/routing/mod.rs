@@ -59,8 +59,8 @@ use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_map::Topology;
 use palisade_wire::{
-    LockClaim, Operation, Outcome, PeerAddress, Protection, RangeId, ReadKind, Rejection, Request,
-    Response, SessionId,
+    LockClaim, Operation, Outcome, PeerAddress, Protection, RangeId, Rejection, Request, Response,
+    SessionId,
 };
 
 use crate::{
@@ -513,8 +513,9 @@ impl Router {
             let reason = if lacks_time { pending.reason } else { closed };
             return self.try_elsewhere(request_id, reason);
         };
-        // A read that waits for a change is no load, and would keep its place for seconds.
-        if let Some(range) = range.filter(|_| !pending.call.is_held()) {
+        // A read that waits for an event is no load, and would keep its place for seconds.
+        let is_held = pending.call.is_held();
+        if let Some(range) = range.filter(|_| !is_held) {
             let window = self.windows.get((at, range));
             pending.window = Some((at, range));
             if !pending.call.is_urgent() && !window.has_room() {
@@ -529,6 +530,7 @@ impl Router {
         let is_alone = || pending.commit.as_ref().is_none_or(|it| it.cut.participants.is_empty());
         if matches!(pending.call, Call::Commit { .. } | Call::Get { .. })
             && (!sends_parts || is_alone())
+            && !is_held
         {
             // The request is built in its place, because it is costly to move.
             self.routes.links.sent(at, self.now_us);
@@ -667,7 +669,7 @@ impl Router {
         if result.as_ref().is_err_and(RouterError::is_outcome_unknown) {
             self.abandon_commit(pending);
         }
-        if pending.call.is_held() {
+        if pending.call.awaits_change() {
             return self.end_wait(request_id, result);
         }
         let Some(id) = pending.id else { return };
@@ -709,7 +711,9 @@ impl Router {
 
     fn send(&mut self, to: PeerAddress, request: Request) {
         self.routes.links.sent(to, self.now_us);
-        if let Operation::Scan { kind: ReadKind::NextChange { .. }, .. } = request.operation {
+        if let Operation::Get { kind, .. } | Operation::Scan { kind, .. } = &request.operation
+            && kind.is_held()
+        {
             self.routes.links.hold(to, request.request_id);
         }
         self.effects.push(RouterEffect::Send { to, request });

@@ -211,7 +211,10 @@ impl Replica {
                 reads.read_latest_of_key(origin, key, read(), &mut cx, turn)
             }
             ReadKind::Locking(locking) => self.lead(turn)?.locked_get(origin, key, locking, turn),
-            ReadKind::Leased => self.lead(turn)?.leased_get(origin, key, turn),
+            ReadKind::Leased => self.lead(turn)?.leased_get(origin, key, None, turn),
+            ReadKind::RecallableLease { holder, step } => {
+                self.lead(turn)?.serve_lease_holder(origin, key, holder, step, turn)
+            }
             // Only a scan has changes.
             ReadKind::NextChange { .. } => Ok(Served::Done(Outcome::Kept)),
             _ => {
@@ -237,7 +240,10 @@ impl Replica {
         }
         match kind {
             // A scan covers more than one key, so these kinds mean the same.
-            ReadKind::Latest | ReadKind::LatestOfKey | ReadKind::Leased => {
+            ReadKind::Latest
+            | ReadKind::LatestOfKey
+            | ReadKind::Leased
+            | ReadKind::RecallableLease { .. } => {
                 self.lead(turn)?.read_latest(origin, Read::Span(Box::new(scan)))
             }
             ReadKind::Locking(locking) => self.locked_scan(origin, scan, locking, turn),

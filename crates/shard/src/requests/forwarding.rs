@@ -136,7 +136,7 @@ impl Forwarding {
     }
 
     /// Passes a request for a range on to a peer's session. Returns the message, or `None` if too
-    /// many wait.
+    /// many wait, or if it awaits the recall of a read lease.
     pub(crate) fn forward(
         &mut self,
         origin: RequestOrigin,
@@ -144,6 +144,12 @@ impl Forwarding {
         (range, operation): (RangeId, Operation),
         now_us: u64,
     ) -> Option<PeerBody> {
+        // It would keep its place for as long as its client has the lease.
+        if let Operation::Get { kind, .. } = &operation
+            && kind.is_held()
+        {
+            return None;
+        }
         let of_range = self.pending.values().filter(|pending| pending.range == range).count();
         if self.pending.len() >= MAX_PENDING || of_range >= MAX_PENDING_OF_RANGE {
             return None;

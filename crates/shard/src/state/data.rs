@@ -144,6 +144,11 @@ impl DataState {
                 read_leases.grant(&key, until_ts, proposed_ts);
                 return Ok(Effect::done());
             }
+            Command::EndReadLease { proposed_ts, key } => {
+                engine.raise(proposed_ts);
+                read_leases.end(&key);
+                return Ok(Effect::done());
+            }
             Command::InheritWrites { .. }
             | Command::InheritChangeFeeds(_)
             | Command::InheritOutcomes(_)

@@ -7,7 +7,8 @@ use palisade_clock::Timestamp;
 use palisade_txn::Command;
 use palisade_wire::{Decode, Encode, Reader, WireError};
 
-/// The end of each key's read lease. No later entry writes the key at or below that timestamp.
+/// The end of each key's read lease. While it is here, no entry writes the key at or below that
+/// timestamp.
 #[derive(Debug, Default)]
 pub(crate) struct ReadLeases(BTreeMap<Bytes, Timestamp>);
 
@@ -18,6 +19,10 @@ impl ReadLeases {
         self.0.retain(|_, until_ts| *until_ts > now_ts);
         let known_ts = self.0.entry(Bytes::copy_from_slice(key)).or_default();
         *known_ts = until_ts.max(*known_ts);
+    }
+
+    pub(super) fn end(&mut self, key: &[u8]) {
+        self.0.remove(key);
     }
 
     pub(crate) fn until_ts(&self, key: &[u8]) -> Option<Timestamp> {

@@ -249,7 +249,7 @@ impl Session {
         {
             is_current = true;
             for id in &plan.guards {
-                is_current &= self.store.leased_until(&namespace.catalog, *id).await.is_some();
+                is_current &= self.store.lease_of(&namespace.catalog, *id).await.is_some();
             }
         }
         if !is_current

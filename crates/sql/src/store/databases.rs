@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use palisade_access::SqlDatabases;
 use palisade_base::Planted;
-use palisade_client::{Client, ClientError, Prefix, Rejection, Snapshot, Timestamp};
+use palisade_client::{Client, ClientError, Prefix, ReadLease, Rejection, Snapshot, Timestamp};
 use palisade_sql_plan::{
     catalog::{
         Body, Catalog, Database, Item, Object, Oid, PUBLIC_SCHEMA, Properties,
@@ -132,7 +132,7 @@ impl Store {
     /// `57P03` during a restore, `42501` without the right to read the list of databases, and those
     /// of the store.
     pub async fn connect(client: &Client, shared: Shared, planted: Planted<Fault>) -> Result<Self> {
-        let unbound = client.with_timeout(READ_TIMEOUT);
+        let unbound = client.with_timeout(READ_TIMEOUT).internal().giving_leases_back();
         loop {
             let bound_ts = shared.counters.bound_ts();
             let client = match bound_ts.filter(|_| !planted.is(Fault::UnboundSession)) {
@@ -371,13 +371,13 @@ impl Store {
         id: Oid,
     ) -> bool {
         let Some(at_ts) = snapshot.at_ts().filter(|_| id != WHOLE_CATALOG) else { return false };
-        Some(at_ts) < self.leased_until(catalog, id).await
+        self.lease_of(catalog, id).await.is_some_and(|lease| lease.covers(at_ts))
     }
 
-    /// Returns the timestamp below which a read lease shows that a descriptor stays current.
-    pub(crate) async fn leased_until(&self, catalog: &Catalog, id: Oid) -> Option<Timestamp> {
-        let (value, until_ts) = self.client.internal().read_lease(&catalog.keys.guard(id)).await?;
-        (value? == catalog.get(id)?.version.to_be_bytes()[..]).then_some(until_ts)
+    /// Returns a read lease which shows that a descriptor stays current.
+    pub(crate) async fn lease_of(&self, catalog: &Catalog, id: Oid) -> Option<ReadLease> {
+        let lease = self.client.internal().read_lease(&catalog.keys.guard(id)).await?;
+        (lease.value.as_deref()? == catalog.get(id)?.version.to_be_bytes()).then_some(lease)
     }
 
     /// Counts the keys with a prefix, and their bytes with the values, until one exceeds its limit.

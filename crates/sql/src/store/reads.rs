@@ -241,14 +241,12 @@ impl Transaction {
                 Err(Error::from(Retry::StaleCatalog))
             }
         };
-        let (until_ts, row) = match self.store.leased_until(&self.catalog, id).await {
-            Some(until_ts) => (until_ts, client.get(key).await.map_err(of_client)?),
-            None => (
-                client.session_token().next(),
-                try_join(async { client.get(key).await.map_err(of_client) }, is_current()).await?.0,
-            ),
-        };
-        if row.as_ref().is_none_or(|it| it.version_ts >= until_ts) {
+        let read = async { client.get(key).await.map_err(of_client) };
+        let (lease, seen_ts) =
+            (self.store.lease_of(&self.catalog, id).await, client.session_token());
+        let row = if lease.is_some() { read.await? } else { try_join(read, is_current()).await?.0 };
+        let is_old = |ts| lease.as_ref().map_or(ts <= seen_ts, |lease| lease.covers(ts));
+        if !row.as_ref().is_some_and(|row| is_old(row.version_ts)) {
             is_current().await?;
         }
         Ok(row.map(|it| it.value))

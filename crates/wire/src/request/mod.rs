@@ -403,6 +403,8 @@ impl Operation {
         let is_known = match self {
             _ if version >= ClusterVersion::PATIENT_LOCKS => return Ok(()),
             _ if self.is_patient() => false,
+            Self::Get { kind: ReadKind::RecallableLease { .. }, .. }
+            | Self::Scan { kind: ReadKind::RecallableLease { .. }, .. } => false,
             // `check` has the limits of this version.
             _ if version >= ClusterVersion::DEADLINES => return Ok(()),
             _ if self.commits().any(|it| it.knows_deadlines || it.has_deadline()) => false,
@@ -454,7 +456,9 @@ mod tests {
     use bytes::{BufMut, BytesMut};
 
     use super::*;
-    use crate::{Encode, LockToken, Locking, NodeId, SessionId, ShardId, WireError, decode_exact};
+    use crate::{
+        Encode, LeaseStep, LockToken, Locking, NodeId, SessionId, ShardId, WireError, decode_exact,
+    };
 
     fn claim(start_us: Option<u64>, number: Option<u64>) -> LockClaim {
         let token = number.map(|number| LockToken { range: RangeId(3), term: 3, number });
@@ -602,6 +606,14 @@ mod tests {
         let past = [ReadKind::AsOf(Timestamp::MAX), stale];
         let gets = kinds
             .chain([ReadKind::Latest, ReadKind::LatestOfKey, ReadKind::Snapshot, ReadKind::Leased])
+            .chain(
+                [
+                    LeaseStep::Take,
+                    LeaseStep::AwaitRecall,
+                    LeaseStep::GiveBack { used_ts: Timestamp::MAX },
+                ]
+                .map(|step| ReadKind::RecallableLease { holder: claim(None, None).owner, step }),
+            )
             .chain(past)
             .map(get);
         for operation in gets.chain(others) {

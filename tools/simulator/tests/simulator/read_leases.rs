@@ -7,7 +7,7 @@ use palisade_router::{Call, Chunking};
 use palisade_shard::TestFault;
 use palisade_simulator::{CommitMix, Parameters, Trace, World, simulate};
 use palisade_wire::{
-    Arithmetic, Basis, Commit, CommitProtocol, CommitRequest, Deadline, DeadlineChange,
+    Arithmetic, Basis, Commit, CommitProtocol, CommitRequest, Deadline, DeadlineChange, LeaseStep,
     MAX_READ_LEASES, Mode, Operation, Outcome, READ_LEASE_US, RangeId, ReadKind, Rejection,
 };
 
@@ -71,6 +71,97 @@ fn outlasts(world: &mut World, event: impl Fn(&mut World)) -> bool {
     commit_ts(Some(plans::commit(world, put()).1)) > until_ts
 }
 
+fn step_of(holder: u64, step: LeaseStep) -> Operation {
+    let kind = ReadKind::RecallableLease { holder: owner(holder), step };
+    Operation::Get { range: RANGE, key: key(MIDDLE).into(), kind }
+}
+
+/// Leases the middle row for a holder that can give it back, and returns the end of the lease.
+fn take(world: &mut World, holder: u64) -> Timestamp {
+    let to = world.await_sequencer(RANGE);
+    match world.ask(to, step_of(holder, LeaseStep::Take), SECOND_US) {
+        Some(Outcome::Value { basis: Basis::Leased { until_ts, .. }, .. }) => until_ts,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn give_back(world: &mut World, holder: u64, used_ts: Timestamp) {
+    let (to, step) = (world.await_sequencer(RANGE), LeaseStep::GiveBack { used_ts });
+    assert_eq!(world.ask(to, step_of(holder, step), SECOND_US), Some(Outcome::Kept));
+}
+
+fn fail_over(world: &mut World) {
+    let old = world.await_sequencer(RANGE);
+    world.pause(old.node.0.into(), 3 * SECOND_US);
+    assert!(world.wait_for(SECOND_US, |it| it.sequencer(RANGE).is_some_and(|it| it != old)));
+}
+
+#[test]
+fn writer_recalls_a_lease_and_commits_above_its_last_use() {
+    for mode in MODES {
+        let mut world = cluster(mode, None);
+        let (until_ts, to) = (take(&mut world, 1), world.await_sequencer(RANGE));
+        let recall = world.send(to, step_of(1, LeaseStep::AwaitRecall));
+        assert_eq!(world.answer(recall, SECOND_US / 10), None, "no writer waits");
+        let writer = world.send(to, alone(&world, put()));
+        let recalled = world.answer(recall, SECOND_US / 10);
+        assert_eq!(recalled, Some(Outcome::Rejected(Rejection::LockHeld)));
+        assert_eq!(try_lease(&mut world, &key(MIDDLE)), None, "no further client shares it");
+        let used_ts = Timestamp::from_physical_us(until_ts.physical_us() - SECOND_US);
+        give_back(&mut world, 1, used_ts);
+        let commit_ts = commit_ts(world.answer(writer, READ_LEASE_US));
+        assert!(used_ts < commit_ts && commit_ts < used_ts.saturating_add_us(SECOND_US / 10));
+        holds(world);
+    }
+}
+
+#[test]
+fn lease_lasts_while_any_holder_may_rely_on_it() {
+    let events: [fn(&mut World); 4] = [
+        |world| _ = take(world, 2),
+        |world| _ = lease(world),
+        fail_over,
+        // A holder can't claim a use beyond its lease.
+        |world| {
+            take(world, 2);
+            give_back(world, 2, Timestamp::MAX);
+        },
+    ];
+    for event in events {
+        assert_rule(TestFault::EndLeaseAtRecall, |world| {
+            let until_ts = take(world, 1);
+            event(world);
+            give_back(world, 1, Timestamp::ZERO);
+            let commit_ts = commit_ts(Some(plans::commit(world, put()).1));
+            until_ts < commit_ts && commit_ts < until_ts.saturating_add_us(READ_LEASE_US)
+        });
+    }
+}
+
+#[test]
+fn lease_that_was_given_back_does_not_return_in_the_next_term() {
+    for mode in MODES {
+        let world = &mut cluster(mode, None);
+        let until_ts = take(world, 1);
+        give_back(world, 1, Timestamp::ZERO);
+        plans::commit(world, put());
+        fail_over(world);
+        let to = world.await_sequencer(RANGE);
+        assert!(commit_ts(world.ask(to, alone(world, put()), SECOND_US)) < until_ts, "{mode}");
+    }
+}
+
+#[test]
+fn wait_for_a_recall_ends_with_its_lease() {
+    let world = &mut cluster(Mode::Raft, None);
+    take(world, 1);
+    let to = world.await_sequencer(RANGE);
+    for (holder, limit_us) in [(2, SECOND_US / 10), (1, READ_LEASE_US + SECOND_US / 10)] {
+        let answer = world.ask(to, step_of(holder, LeaseStep::AwaitRecall), limit_us);
+        assert_eq!(answer, Some(Outcome::Kept));
+    }
+}
+
 #[test]
 fn every_kind_of_write_commits_above_the_lease() {
     let kinds: [fn(&World) -> Commit; 6] = [
@@ -92,11 +183,6 @@ fn every_kind_of_write_commits_above_the_lease() {
 
 #[test]
 fn lease_outlasts_a_failover_and_a_mode_switch() {
-    let fail_over = |world: &mut World| {
-        let old = world.await_sequencer(RANGE);
-        world.pause(old.node.0.into(), 3 * SECOND_US);
-        assert!(world.wait_for(SECOND_US, |it| it.sequencer(RANGE).is_some_and(|it| it != old)));
-    };
     let switch = |world: &mut World| {
         let known = world.latest_ranges().get(RANGE).unwrap();
         let mode = if known.mode == Mode::Raft { Mode::Chain } else { Mode::Raft };
@@ -107,7 +193,7 @@ fn lease_outlasts_a_failover_and_a_mode_switch() {
             world.wait_for(SECOND_US, |it| it.latest_ranges().get(RANGE).unwrap().mode == mode)
         );
     };
-    for event in [fail_over, switch] {
+    for event in [fail_over as fn(&mut World), switch] {
         assert_rule(TestFault::ForgetReadLeases, |world| outlasts(world, event));
     }
 }

@@ -74,7 +74,8 @@ impl Transaction {
         }
         let (call, tokens) = self.commit_call(commit);
         let result = self.start_call(call, self.call_deadline()).await;
-        let error = match result.and_then(|it| Committed::of(&self.client.seen(it))) {
+        self.end_leased_commit(&result);
+        let error = match result.and_then(|outcome| Committed::of(&self.client.seen(outcome))) {
             Ok(_) => return Ok(true),
             Err(error) => error,
         };

@@ -72,7 +72,8 @@ impl Transaction {
         guard: Option<&Bytes>,
         reads: &[(&Bytes, Strength)],
     ) -> Result<Vec<Option<Bytes>>, ClientError> {
-        let reads: Vec<_> = reads.iter().map(|(key, it)| (*key, it.is_exclusive())).collect();
+        let reads: Vec<_> =
+            reads.iter().map(|(key, strength)| (*key, strength.is_exclusive())).collect();
         let guard = guard.map(|key| (key, false));
         self.read_and_cache(&reads, guard.as_slice(), self.call_deadline()).await
     }
@@ -230,7 +231,12 @@ impl Transaction {
             answer.visible_ts().into_iter().for_each(|ts| self.client.state.observe(ts));
             let grant = grant_of(answer)?;
             // The range can't detect an earlier token in a read that was sent without one.
-            if self.locks.claim_in(grant.token.range).token.is_some_and(|it| it != grant.token) {
+            if self
+                .locks
+                .claim_in(grant.token.range)
+                .token
+                .is_some_and(|known| known != grant.token)
+            {
                 return Err(ClientError::Aborted);
             }
             self.record_grant(grant);
@@ -248,7 +254,8 @@ impl Transaction {
         answers: Vec<Answer>,
     ) -> Result<Vec<Outcome>, ClientError> {
         let kept = answers.iter().take_while(|answer| answer.is_ok()).count();
-        let early = answers[kept..].iter().flatten().map(|it| Ok(grant_of(it)?.token.range));
+        let early =
+            answers[kept..].iter().flatten().map(|answer| Ok(grant_of(answer)?.token.range));
         let mut ranges = early.collect::<Result<RangeIds, ClientError>>()?;
         ranges.sort_unstable();
         ranges.dedup();

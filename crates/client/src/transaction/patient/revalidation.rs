@@ -110,7 +110,8 @@ impl Transaction {
     async fn repeat(&mut self, places: &[usize]) -> Result<bool, ClientError> {
         let log = &self.patient().log;
         let reads: Vec<_> = places.iter().map(|at| whole_pages(&log[*at])).collect();
-        let wanted: Vec<_> = reads.iter().map(|it| (it.target.clone(), it.strength)).collect();
+        let wanted: Vec<_> =
+            reads.iter().map(|read| (read.target.clone(), read.strength)).collect();
         let numbered = wanted.iter().zip(reads.iter().map(|read| read.number));
         let answers = self.send_reads(numbered, true).await?;
         let log = &mut self.patient().log;

@@ -1,6 +1,6 @@
 //! Calls that wait for changes.
 
-use palisade_wire::{Basis, ClusterVersion, MAX_HOLD_US, Page};
+use palisade_wire::{Basis, ClusterVersion, LeaseStep, MAX_HOLD_US, Page, SessionId, TxnId};
 
 use super::*;
 
@@ -42,6 +42,16 @@ fn calls_for_the_same_changes_share_a_request_that_takes_no_place_in_a_window() 
     assert_eq!(cluster.router.routes.links.in_flight(leader), 1);
     let done = |id| RouterEffect::Complete { id: CallId(id), result: Ok(changed(20)) };
     assert_eq!(cluster.answer(first.request_id, changed(20)), [done(1), done(2)]);
+}
+
+#[test]
+fn wait_for_the_recall_of_a_lease_is_no_load() {
+    let (mut cluster, holder) = (cluster(), TxnId { session: SessionId(1), sequence: 1 });
+    let mode = ReadMode::RecallableLease { holder, step: LeaseStep::AwaitRecall };
+    let (_, wait) = sent(cluster.start(Call::Get { key: KEY.into(), mode }));
+    let (leader, _) = sent(cluster.start(get()));
+    assert_eq!(cluster.router.routes.links.in_flight(leader), 1);
+    assert_eq!(result(cluster.answer(wait.request_id, Outcome::Kept)), Ok(Outcome::Kept));
 }
 
 #[test]

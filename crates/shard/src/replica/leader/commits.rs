@@ -212,6 +212,7 @@ impl Leading<'_> {
     pub(crate) fn expire_locks(&mut self, turn: &mut Turn<'_>) {
         if !self.sequencer.locks.table.is_empty() {
             self.release_read_leases(turn);
+            self.recall_read_leases(turn);
             self.sequencer.locks.table.expire(turn.now.monotonic_us);
             self.continue_locked(turn);
         }

@@ -1,18 +1,18 @@
 //! The locks that make writers wait for read leases.
 //!
-//! Invariant: from the proposal of a lease until its end has passed, its key has a shared lock. The
-//! lock counts as prepared, so no transaction can wound it.
+//! Invariant: from the proposal of a lease until its end has passed or is proposed, its key has a
+//! shared lock. The lock counts as prepared, so no transaction can wound it.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use palisade_base::Planted;
-use palisade_clock::{Interval, Timestamp};
+use palisade_clock::Timestamp;
 use palisade_txn::{LockTable, Priority, Strength};
-use palisade_wire::{MAX_LEASED_KEY_BYTES, MAX_READ_LEASES, SessionId, Span, TxnId};
+use palisade_wire::{MAX_LEASED_KEY_BYTES, MAX_READ_LEASES, Rejection, SessionId, Span, TxnId};
 
-use super::sequencer::Locks;
-use crate::TestFault;
+use super::{lease_holders::LeaseHolders, sequencer::Locks};
+use crate::{TestFault, turn::Turn};
 
 /// After a request has met a writer, its key gets no lease for this long, in microseconds. So a
 /// writer with several steps, such as the build of an index, does not wait before each of them.
@@ -21,12 +21,21 @@ const PAUSE_US: u64 = 1_000_000;
 /// The read leases of one term whose ends have not passed.
 #[derive(Debug)]
 pub(super) struct LeaseLocks {
-    /// The owner of each key's lock, and its last grant.
-    held: BTreeMap<Bytes, (TxnId, Grant)>,
+    held: BTreeMap<Bytes, Lease>,
     /// Until when keys get no lease, on the monotonic clock. At most [`MAX_READ_LEASES`].
     paused: BTreeMap<Bytes, u64>,
     last_sequence: u64,
     planted: Planted<TestFault>,
+}
+
+#[derive(Debug)]
+struct Lease {
+    /// That of its lock.
+    owner: TxnId,
+    last_grant: Grant,
+    holders: LeaseHolders,
+    /// True once a writer has waited for it.
+    is_recalled: bool,
 }
 
 /// The grant or the extension of a lease.
@@ -46,8 +55,13 @@ impl LeaseLocks {
         self.held.is_empty()
     }
 
+    /// Returns the grant that a further client may share.
     pub(super) fn last_grant(&self, key: &[u8]) -> Option<Grant> {
-        self.held.get(key).map(|(_, grant)| *grant)
+        self.held.get(key).filter(|lease| !lease.is_recalled).map(|lease| lease.last_grant)
+    }
+
+    pub(super) fn holders_of(&mut self, key: &[u8]) -> Option<&mut LeaseHolders> {
+        self.held.get_mut(key).map(|lease| &mut lease.holders)
     }
 
     /// Returns true if a lease is within the limits, and no writer holds the lock of its key, waits
@@ -57,43 +71,98 @@ impl LeaseLocks {
         if is_full || key.len() > MAX_LEASED_KEY_BYTES {
             return false;
         }
+        let has_writer = self.has_writer(key, locks);
+        if has_writer {
+            self.pause(key, now_us);
+        }
+        self.paused.retain(|_, until_us| now_us < *until_us);
+        let is_recalled = self.held.get(key).is_some_and(|lease| lease.is_recalled);
+        !has_writer && !is_recalled && !self.paused.contains_key(key)
+    }
+
+    fn has_writer(&mut self, key: &[u8], locks: &Locks) -> bool {
         // All waiting requests are older than this one.
         let youngest = Priority { start_ts: Timestamp::MAX, txn: self.new_owner(&locks.table) };
-        let is_free = locks.is_free((Span::key(key), Strength::Shared), youngest)
-            || self.planted.is(TestFault::LeaseDespiteWriters);
+        !locks.is_free((Span::key(key), Strength::Shared), youngest)
+            && !self.planted.is(TestFault::LeaseDespiteWriters)
+    }
+
+    fn pause(&mut self, key: &Bytes, now_us: u64) {
         self.paused.retain(|_, until_us| now_us < *until_us);
-        if !is_free && self.paused.len() < MAX_READ_LEASES {
+        if self.paused.len() < MAX_READ_LEASES {
             self.paused.insert(key.clone(), now_us + PAUSE_US);
         }
-        is_free && !self.paused.contains_key(key)
     }
 
     /// Locks a key, or extends its lock.
     pub(super) fn hold(&mut self, key: Bytes, grant: Grant, table: &mut LockTable) {
-        if let Some((_, last)) = self.held.get_mut(&key) {
-            *last = Grant { until_ts: last.until_ts.max(grant.until_ts), ..grant };
+        if let Some(Lease { last_grant, .. }) = self.held.get_mut(&key) {
+            *last_grant = Grant { until_ts: last_grant.until_ts.max(grant.until_ts), ..grant };
             return;
         }
-        let priority = Priority { start_ts: Timestamp::ZERO, txn: self.new_owner(table) };
+        let owner = self.new_owner(table);
         let locks = [(Span::key(&key), Strength::Shared)];
         let is_ignored = self.planted.is(TestFault::IgnoreReadLeases);
+        let priority = Priority { start_ts: Timestamp::ZERO, txn: owner };
         table.restore(priority, if is_ignored { &[] } else { &locks }, None);
-        self.held.insert(key, (priority.txn, grant));
+        let holders = LeaseHolders::default();
+        self.held.insert(key, Lease { owner, last_grant: grant, holders, is_recalled: false });
     }
 
     /// Releases the locks of the leases whose ends have passed, and returns the last of those ends.
-    pub(super) fn release(&mut self, wall: Interval, table: &mut LockTable) -> Timestamp {
+    pub(super) fn release_ended(
+        &mut self,
+        table: &mut LockTable,
+        turn: &mut Turn<'_>,
+    ) -> Timestamp {
         let mut last_ts = Timestamp::ZERO;
-        self.held.retain(|_, (owner, Grant { until_ts, .. })| {
+        self.held.retain(|_, Lease { owner, last_grant, holders, .. }| {
             debug_assert!(table.token_of(*owner).is_some(), "no transaction wounds a lease");
-            let has_ended = wall.has_passed(*until_ts);
+            holders.expire(turn);
+            let has_ended = turn.now.wall.has_passed(last_grant.until_ts);
             if has_ended {
                 table.resolve(*owner);
-                last_ts = last_ts.max(*until_ts);
+                last_ts = last_ts.max(last_grant.until_ts);
             }
             !has_ended
         });
         last_ts
+    }
+
+    /// Asks for the leases that writers wait for. Returns the keys of those on which no client
+    /// relies any more, each with the last timestamp at which one may have done so.
+    pub(super) fn recall(&mut self, locks: &Locks, turn: &mut Turn<'_>) -> Vec<(Bytes, Timestamp)> {
+        // Most ticks find no waiting request.
+        if !locks.is_idle() {
+            for key in Vec::from_iter(self.held.keys().cloned()) {
+                if self.has_writer(&key, locks) {
+                    self.pause(&key, turn.now.monotonic_us);
+                    self.held.get_mut(&key).expect("it was listed above").is_recalled = true;
+                }
+            }
+        }
+        let mut unused = Vec::new();
+        for (key, lease) in self.held.iter_mut().filter(|(_, lease)| lease.is_recalled) {
+            lease.holders.reject(Rejection::LockHeld, turn);
+            let is_planted = self.planted.is(TestFault::EndLeaseAtRecall);
+            let end_ts = if is_planted { Timestamp::ZERO } else { lease.holders.end_ts() };
+            if turn.now.wall.has_passed(end_ts) {
+                unused.push((key.clone(), end_ts));
+            }
+        }
+        unused
+    }
+
+    /// Releases the lock of a lease whose end is proposed.
+    pub(super) fn release(&mut self, key: &[u8], table: &mut LockTable) {
+        table.resolve(self.held.remove(key).expect("it was recalled").owner);
+    }
+
+    /// Sends the holders that wait for a recall to the next leader.
+    pub(super) fn end_term(self, turn: &mut Turn<'_>) {
+        for mut lease in self.held.into_values() {
+            lease.holders.reject(Rejection::NotServing { hint: None }, turn);
+        }
     }
 
     /// Returns an id that no transaction in the table has.

@@ -14,6 +14,7 @@ mod commit_timestamps;
 mod commits;
 mod expiry_pacing;
 mod host;
+mod lease_holders;
 mod lease_locks;
 mod locked_reads;
 mod read_leases;
@@ -145,7 +146,7 @@ impl Leader {
         leader
     }
 
-    /// Ends the term: drops all locks, and rejects the requests that wait for locks or votes.
+    /// Ends the term: drops all locks, and rejects the requests that wait at this leader.
     pub(super) fn end(self, turn: &mut Turn<'_>) -> TermCounters {
         let (next_token, waiters) = self.locks.end_term();
         let clients = waiters.filter_map(|waiter| match waiter {
@@ -153,6 +154,7 @@ impl Leader {
             Waiter::Commit(commit) => commit.client(),
         });
         clients.for_each(|client| turn.reject(client, Rejection::NotServing { hint: None }));
+        self.lease_locks.end_term(turn);
         self.two_phase.end_term().for_each(|(client, rejection)| turn.reject(client, rejection));
         TermCounters { next_token, last_ts: self.commit_timestamps.last_ts() }
     }

@@ -8,7 +8,7 @@ use palisade_wire::{
     Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, Stage, TxnId,
 };
 
-use super::pending::{HistoryRequest, Level, Locked, Read, UnappliedVersion};
+use super::pending::{HistoryRequest, Level, Locked, Promise, Read, UnappliedVersion};
 use crate::{
     TestFault,
     config::ReplicaConfig,
@@ -156,6 +156,7 @@ impl ReadContext<'_> {
     pub(super) fn read_leased(
         &self,
         read: &Read,
+        promise: Promise,
         rows: &RowsAt,
         fetched: &FetchedRows,
         turn: &mut Turn<'_>,
@@ -163,8 +164,10 @@ impl ReadContext<'_> {
         let mut found = self.read_newest(read, rows, fetched, turn.work)?;
         if let (Read::Key(key), Outcome::Value { basis, .. }) = (read, &mut found)
             && let Some(data) = self.member.applied.state.data()
-            && let Some(mut until_ts) = data.read_leases.until_ts(key)
+            && let Some(stored_ts) = data.read_leases.until_ts(key)
+            && promise.term == self.member.group.term()
         {
+            let mut until_ts = stored_ts.min(promise.until_ts);
             if !self.member.config.planted.is(TestFault::LeaseBeyondExpiry) {
                 until_ts = until_ts.min(rows.next_ts());
             }
@@ -201,7 +204,7 @@ impl ReadContext<'_> {
         }
         let at_ts = match level {
             Level::AsOf(at_ts) | Level::LatestAt(at_ts) => Some(*at_ts),
-            Level::Latest | Level::Locked(_) | Level::Leased => None,
+            Level::Latest | Level::Locked(_) | Level::Leased(_) => None,
         };
         let scan = match read {
             Read::Key(key) => return poisoned.affect(&Span::key(key), at_ts),

@@ -273,7 +273,7 @@ impl Reads {
         let fetched = fetched.as_deref().unwrap_or(FetchedRows::EMPTY);
         let rows = cx.rows_at(match level {
             Level::AsOf(at_ts) => *at_ts,
-            Level::Latest | Level::LatestAt(_) | Level::Locked(_) | Level::Leased => {
+            Level::Latest | Level::LatestAt(_) | Level::Locked(_) | Level::Leased(_) => {
                 cx.latest_ts(turn.now)
             }
         });
@@ -289,7 +289,7 @@ impl Reads {
                 outcome
             }
             Level::Locked(locked) => cx.read_locked_span(read, locked, &rows, fetched, turn.work),
-            Level::Leased => cx.read_leased(read, &rows, fetched, turn),
+            Level::Leased(promise) => cx.read_leased(read, *promise, &rows, fetched, turn),
         };
         if rows.passed_ts().is_some() && !matches!(level, Level::AsOf(_)) {
             // The clock may have failed while the read waited. The deadline could then be far away.

@@ -68,7 +68,16 @@ pub(crate) enum Level {
     /// The latest state, under the locks of a transaction.
     Locked(Box<Locked>),
     /// The latest state of a key, with its read lease.
-    Leased,
+    Leased(Promise),
+}
+
+/// What the leader has noted for a client that requests a read lease. The answer must not promise
+/// more, or the lease could be given back while this client relies on it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Promise {
+    pub(crate) until_ts: Timestamp,
+    /// The leader of a later term may not know of it.
+    pub(crate) term: u64,
 }
 
 /// The locks that a read relies on.

@@ -115,6 +115,7 @@ impl Reads {
             ReadKind::Latest
             | ReadKind::LatestOfKey
             | ReadKind::Leased
+            | ReadKind::RecallableLease { .. }
             | ReadKind::Snapshot
             | ReadKind::NextChange { .. }
             | ReadKind::Locking(_) => unreachable!("{kind:?} has no timestamp yet"),

@@ -42,7 +42,7 @@ impl Reads {
         cx: &ReadContext<'_>,
     ) -> Option<PendingRead> {
         let until = match read.level {
-            Level::Latest | Level::Leased => {
+            Level::Latest | Level::Leased(_) => {
                 Until { index: cx.member.applied.index, ts: Timestamp::MAX }
             }
             Level::AsOf(ts) | Level::LatestAt(ts) => Until { index: u64::MAX, ts },

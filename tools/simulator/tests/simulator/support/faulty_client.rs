@@ -3,12 +3,16 @@
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Arithmetic, Commit, CommitProtocol, CommitRequest, Expected, LockClaim, LockToken, Locking,
-    MapQuery, Operation, Participant, Protection, RangeId, ReadKind, ScanRequest, SessionId, Span,
-    StageRequest, TxnId,
+    Arithmetic, Commit, CommitProtocol, CommitRequest, Expected, LeaseStep, LockChange, LockClaim,
+    LockToken, Locking, MapQuery, Operation, Participant, Protection, RangeId, ReadKind,
+    ScanRequest, SessionId, Span, StageRequest, TxnId,
 };
 
-const SEQUENCES: [u64; 3] = [0, 1, u64::MAX];
+/// The last two are those of patient owners.
+const SEQUENCES: [u64; 4] = [0, 1, 1 << 63, u64::MAX];
+
+/// The numbers of their requests.
+const NUMBERS: [u32; 4] = [0, 1, 2, u32::MAX];
 
 /// A client that reuses a few ids and keys for everything, and often names the wrong range, time
 /// or token.
@@ -35,7 +39,7 @@ impl FaultyClient {
     }
 
     /// Returns the requests that release the locks of this session in a range.
-    pub(crate) fn rollbacks(&self, range: RangeId) -> [Operation; 3] {
+    pub(crate) fn rollbacks(&self, range: RangeId) -> [Operation; 4] {
         SEQUENCES.map(|sequence| {
             let owner = TxnId { session: self.session, sequence };
             Operation::Rollback { range, claim: LockClaim { owner, start_ts: None, token: None } }
@@ -45,7 +49,7 @@ impl FaultyClient {
     pub(crate) fn operation(&mut self) -> Operation {
         let (range, txn, expires_ts) = (self.range(), self.txn(), self.expiry());
         let claim = self.claim();
-        match self.random.u8(0..27) {
+        match self.random.u8(0..30) {
             0..4 => Operation::Get { range, key: self.key(range), kind: self.kind() },
             4..8 => Operation::Scan { scan: self.scan(range), kind: self.kind() },
             8..10 => Operation::Commit {
@@ -66,8 +70,25 @@ impl FaultyClient {
             22 => Operation::Rollback { range, claim },
             23 => Operation::KeepLocks { range, claim },
             24 => Operation::FindOutcome { range, txn, expires_ts },
+            25..27 => Operation::ChangeLocks { range, owner: txn, change: self.lock_change() },
+            27 => Operation::Get { range, key: self.key(range), kind: self.lease_step() },
             _ => self.inquiry(),
         }
+    }
+
+    fn lock_change(&mut self) -> LockChange {
+        let (first, end) = (self.pick(NUMBERS), self.pick(NUMBERS));
+        self.pick([
+            LockChange::Release(first..end),
+            LockChange::Overtake(first),
+            LockChange::Wound(first),
+        ])
+    }
+
+    fn lease_step(&mut self) -> ReadKind {
+        let give_back = LeaseStep::GiveBack { used_ts: self.ts() };
+        let step = self.pick([LeaseStep::Take, LeaseStep::AwaitRecall, give_back]);
+        ReadKind::RecallableLease { holder: self.txn(), step }
     }
 
     fn inquiry(&mut self) -> Operation {
@@ -75,6 +96,7 @@ impl FaultyClient {
         let number = self.pick([0, 1, u64::MAX]);
         self.pick([
             Operation::KeepVersions { at_ts: first_ts },
+            Operation::LockWaits,
             Operation::Protect(Protection::Snapshots { first_ts: first_ts.min(last_ts), last_ts }),
             Operation::MapPart(MapQuery::Since(number)),
             Operation::MapPart(MapQuery::Page { checksum: 0, offset_bytes: number }),
@@ -129,7 +151,11 @@ impl FaultyClient {
     fn kind(&mut self) -> ReadKind {
         if self.random.bool() {
             let (exclusive, waits) = (self.random.bool(), self.random.bool());
-            return ReadKind::Locking(Locking { waits, ..Locking::new(self.claim(), exclusive) });
+            let mut locking = Locking { waits, ..Locking::new(self.claim(), exclusive) };
+            if locking.claim.owner.is_patient() {
+                (locking.is_narrow, locking.number) = (self.random.bool(), self.pick(NUMBERS));
+            }
+            return ReadKind::Locking(locking);
         }
         let (ts, max_us) = (self.ts(), self.pick([0, 1_000_000, u64::MAX]));
         let stale = ReadKind::Stale { max_us, at_least: ts };
