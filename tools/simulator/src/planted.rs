@@ -548,6 +548,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-ignored-change", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredChange)),
     fault("sql-reused-snapshot", SQL_ORDER, 3, |p| sql(p, SqlFault::ReusedSnapshot)),
     fault("sql-unlocked-check", "constraints", 53, |p| sql(p, SqlFault::UnlockedCheck)),
+    fault("sql-unchecked-merge", "each name has one", 4, |p| sql(p, SqlFault::UncheckedMerge)),
+    fault("sql-ended-lease", "", 22, |p| {
+        *p = Parameters::draw_sql(p.seed);
+        plant(p, TestFault::EndLeaseAtRecall);
+    }),
     fault("sql-wounded-sessions", KEPT_LOCKS, 0, |p| planned_sql(p, SqlFault::WoundedSessions)),
     fault("sql-unseen-cycles", "every wait ends", 2, |p| planned_sql(p, SqlFault::UnseenCycles)),
     fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 1, |p| {

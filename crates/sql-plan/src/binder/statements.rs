@@ -127,13 +127,14 @@ impl Binder {
         Ok(binder)
     }
 
-    /// Keeps only the columns and the parameters of the query. It is [bound again](bind_filling)
-    /// once the table exists.
+    /// Keeps only the columns, the parameters and the guards of the query. It is
+    /// [bound again](bind_filling) once the table exists.
     fn table_from_query(&mut self, query: Plan) -> Result<Action> {
         if query.is_write() {
             fail!(WrongObjectType, "prepared statement is not a SELECT");
         }
         self.plan.parameters = query.parameters;
+        (self.plan.guards, self.plan.reads_catalog) = (query.guards, query.reads_catalog);
         self.plan.needs_locks = true;
         Ok(Action::CreateTable(query.columns.unwrap_or_default()))
     }

@@ -9,6 +9,7 @@
 //! database  0       2      name        an advisory lock
 //! database  0       3                  the properties of the database
 //! database  0       4      session     the advisory locks of a session that waits
+//! database  0       5      name        a name that DDL locks, without a value
 //! database  object  0                  the guard: the version of that descriptor
 //! database  object  1      row key     the columns that the key does not give
 //! database  object  index  columns     the row key, which also ends the key unless that is unique
@@ -80,6 +81,11 @@ impl Keys {
     /// Returns the key of a waiting session, which has chosen a random number.
     pub fn wait_record(self, number: u64) -> Bytes {
         [&self.wait_records()[..], &number.to_be_bytes()].concat().into()
+    }
+
+    /// Returns the key whose lock reserves a name for an object. It is never written.
+    pub fn name_lock(self, name: &str) -> Bytes {
+        [&self.prefix(&[0, 5]), name.as_bytes()].concat().into()
     }
 
     /// Returns the key of an object's guard. It lies in the range of the first rows.

@@ -1,6 +1,7 @@
 //! The objects of a database: their descriptors, their keys and rows, and their names.
 
 pub mod builtin;
+mod changes;
 mod data_types;
 mod dependencies;
 mod descriptors;
@@ -13,6 +14,7 @@ pub mod rows;
 pub mod stored;
 mod type_names;
 
+pub use changes::CatalogLock;
 pub use data_types::{DataType, Domain};
 pub(crate) use dependencies::Dependency;
 pub use descriptors::*;

@@ -3,13 +3,13 @@
 use std::{
     collections::{BTreeSet, VecDeque},
     rc::Rc,
-    slice,
 };
 
 use futures_util::future::LocalBoxFuture;
 use palisade_sql_plan::{
     binder::bind_rewrite,
-    catalog::{Body, INFORMATION_SCHEMA, Namespace, Object, Oid, SYSTEM_SCHEMA},
+    catalog::{Body, CatalogLock, INFORMATION_SCHEMA, Namespace, Object, Oid, SYSTEM_SCHEMA},
+    settings::Isolation,
     syntax::ast::{BuildPhase, BuildStep, Ddl, Name, ObjectKind},
 };
 use palisade_sql_values::{
@@ -45,16 +45,6 @@ impl Definer<'_, '_> {
                 | Ddl::Truncate { .. }
                 | Ddl::Build(BuildStep { phase: BuildPhase::Abandon, .. })
         );
-        match ddl {
-            Ddl::Build(BuildStep { phase: BuildPhase::Fill(_), .. })
-            | Ddl::CreateDatabase { .. }
-            | Ddl::AlterDatabase { .. }
-            | Ddl::Drop { kind: ObjectKind::Database, .. } => {}
-            Ddl::SetConstraints { .. } | Ddl::Lock { .. } | Ddl::Hint(_) => {
-                self.transaction.rely_on(&[], true);
-            }
-            _ => self.transaction.lock_catalog_after(&self.named_relations(ddl)).await?,
-        }
         match ddl {
             Ddl::CreateDatabase { name, rules } => {
                 self.transaction.create_database(name, *rules).await
@@ -120,19 +110,6 @@ impl Definer<'_, '_> {
         }
     }
 
-    /// Returns the existing relations that a statement names in order to change them.
-    fn named_relations(&self, ddl: &Ddl) -> Vec<Oid> {
-        use ObjectKind::{Index, Sequence, Table, View};
-        let names = match ddl {
-            Ddl::Alter { kind: Table | View | Sequence | Index, name, .. } => slice::from_ref(name),
-            Ddl::CreateIndex(index) => slice::from_ref(&index.table),
-            Ddl::Drop { kind: Table | View | Sequence | Index, names, .. } => names,
-            Ddl::Truncate { tables, .. } => tables,
-            _ => &[],
-        };
-        names.iter().filter_map(|name| self.outer.find(name).ok().flatten()).collect()
-    }
-
     async fn lock(&mut self, tables: &[Name], is_exclusive: bool) -> Result<()> {
         if self.may_continue {
             fail!(NoTransaction, "LOCK TABLE can only be used in transaction blocks");
@@ -173,7 +150,11 @@ impl Definer<'_, '_> {
     }
 
     pub(super) fn object(&self, id: Oid) -> Rc<Object> {
-        self.transaction.catalog.get(id).expect("the catalog is locked").clone()
+        self.transaction
+            .catalog
+            .get(id)
+            .expect("the catalog has not changed since the lookup")
+            .clone()
     }
 
     /// Stores a changed copy of an object.
@@ -236,7 +217,31 @@ impl Definer<'_, '_> {
             Err(of_schema) => of_schema,
             Ok(_) => Error::new(code, format!("{kind} \"{name}\" does not exist")),
         };
+        match found {
+            Some(id) => self.rely_on_object(id),
+            None if kind == ObjectKind::Database => {}
+            None => self.transaction.need_locks([CatalogLock::Name(name.name.clone())]),
+        }
         self.unless_skipped(found.ok_or_else(absence), may_be_absent)
+    }
+
+    /// Keeps other transactions from changing an object that the statement has read.
+    pub(super) fn rely_on_object(&mut self, id: Oid) {
+        let object = self.object(id);
+        if !object.is_system() {
+            self.transaction.need_locks([CatalogLock::Use(object.id)]);
+        }
+    }
+
+    /// Skips the creation of an object that exists. A serializable transaction keeps that true. It
+    /// also locks the name, so that two which go on to change the object take turns.
+    pub(super) fn skip_existing(&mut self, id: Oid, code: Code, message: &str) -> Result<()> {
+        if self.outer.isolation == Isolation::Serializable {
+            let name = self.transaction.catalog.name(id).expect("it exists").to_owned();
+            self.transaction.need_locks([CatalogLock::Name(name)]);
+            self.rely_on_object(id);
+        }
+        self.skip(code, message)
     }
 
     /// Like [`Definer::find`], for a statement that is not `DROP`. That reports a missing index as
@@ -301,16 +306,12 @@ impl Definer<'_, '_> {
         } else {
             (Code::DuplicateTable, "relation")
         };
-        match self
-            .transaction
-            .catalog
-            .find(schema, name)
-            .map(|_| format!("{kind} \"{name}\" already exists"))
-        {
-            None => Ok(true),
-            Some(message) if may_exist => self.skip(code, message).map(|()| false),
-            Some(message) => Err(Error::new(code, message)),
+        let Some(id) = self.transaction.catalog.find(schema, name) else { return Ok(true) };
+        let message = format!("{kind} \"{name}\" already exists");
+        if !may_exist {
+            return Err(Error::new(code, message));
         }
+        self.skip_existing(id, code, &message).map(|()| false)
     }
 
     pub(super) fn schema_of(&self, name: &Name) -> Result<Oid> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use palisade_sql_plan::{
     binder::bind_over_keys,
-    catalog::{Body, Catalog, Column, Item, Object, Oid},
+    catalog::{Body, Column, Item, Object, Oid},
     syntax::ast::{Name, ObjectKind},
 };
 use palisade_sql_values::{
@@ -13,13 +13,6 @@ use palisade_sql_values::{
 };
 
 use super::{definer::Definer, reindex::copy_of};
-
-/// Returns the object that an item is or belongs to.
-fn holder(catalog: &Catalog, item: Item) -> Option<&Object> {
-    let (Item::Object(id) | Item::Constraint(id) | Item::Column(id, _) | Item::Default(id, _)) =
-        item;
-    catalog.get(id).or_else(|| catalog.table_of_constraint(id)).map(|it| &**it)
-}
 
 /// Returns a table without some of its parts. Rows keep the values of dropped columns.
 fn without(mut table: Object, doomed: &BTreeSet<Item>) -> Object {
@@ -83,11 +76,11 @@ impl Definer<'_, '_> {
         let catalog = self.transaction.catalog.clone();
         let (doomed, allowed) =
             (catalog.with_dependents(items, true), catalog.with_dependents(items, cascades));
-        if let Some(other) = doomed.difference(&allowed).find_map(|it| holder(&catalog, *it)) {
+        if let Some(other) = doomed.difference(&allowed).find_map(|item| catalog.holder(*item)) {
             fail!(DependentObjects, "cannot drop {title} because {} depends on it", other.name);
         }
         let ids =
-            BTreeSet::from_iter(doomed.iter().filter_map(|it| Some(holder(&catalog, *it)?.id)));
+            BTreeSet::from_iter(doomed.iter().filter_map(|item| Some(catalog.holder(*item)?.id)));
         let (whole, partly): (Vec<_>, Vec<_>) =
             ids.into_iter().partition(|id| doomed.contains(&Item::Object(*id)));
         whole.iter().try_for_each(|id| self.refuse_pending(*id))?;

@@ -22,12 +22,12 @@ impl Definer<'_, '_> {
         let Some(extension) = EXTENSIONS.iter().find(|known| known.name == name.name) else {
             return unsupported(format_args!("the extension {}", name.name));
         };
-        if self.transaction.catalog.extension(extension.name).is_some() {
+        if let Some(id) = self.transaction.catalog.extension(extension.name).map(|found| found.id) {
             let message = format!("extension \"{}\" already exists", extension.name);
             if !may_exist {
                 fail!(DuplicateObject, "{message}");
             }
-            return self.skip(Code::DuplicateObject, message);
+            return self.skip_existing(id, Code::DuplicateObject, &message);
         }
         if let Some(other) = version.filter(|version| *version != extension.version) {
             return unsupported(format_args!("the version {other} of {}", extension.name));

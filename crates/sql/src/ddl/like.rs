@@ -42,7 +42,7 @@ impl Original<'_> {
 }
 
 impl Definer<'_, '_> {
-    pub(super) fn original<'a>(&self, like: &'a Like) -> Result<Original<'a>> {
+    pub(super) fn original<'a>(&mut self, like: &'a Like) -> Result<Original<'a>> {
         let id = self.outer.relation(&like.relation)?;
         let relation = self.object(id);
         if relation.id != id
@@ -54,6 +54,7 @@ impl Definer<'_, '_> {
             return unsupported("LIKE with a relation of the catalog");
         }
         relation.live_columns().try_for_each(|(_, column)| self.check_storable(column.ty))?;
+        self.rely_on_object(id);
         Ok(Original { relation, included: &like.included })
     }
 

@@ -1,6 +1,7 @@
 //! Creates, changes and drops objects, as a part of the transaction.
 
 mod alter;
+mod beginning;
 mod columns;
 mod composites;
 mod constraints;
@@ -19,5 +20,6 @@ mod sequences;
 mod storage;
 mod user_types;
 
+pub(crate) use beginning::begin;
 pub(crate) use definer::Definer;
 pub(crate) use query_table::Query;

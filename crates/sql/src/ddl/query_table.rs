@@ -31,7 +31,6 @@ impl Definer<'_, '_> {
         syntax: &TableFromQuery,
         query: Query<'_>,
     ) -> Result<Option<u64>> {
-        self.transaction.lock_catalog().await?;
         let Some(schema) = self.schema_for(&syntax.name, syntax.may_exist)? else {
             return Ok(None);
         };

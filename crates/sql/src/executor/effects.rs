@@ -296,7 +296,6 @@ impl Execution<'_> {
             );
         }
         let transaction = &mut **self.transaction.borrow_mut();
-        transaction.lock_catalog_after(&[object.id]).await?;
         effects.restart(transaction, &object, (value, is_called)).await?;
         if is_called {
             effects.session.current.insert(object.id, value);

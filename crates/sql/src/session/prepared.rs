@@ -29,7 +29,7 @@ impl Session {
         }
         check_growth(all_bytes, bytes)?;
         let catalog = match self.block.as_ref().filter(|it| it.transaction.has_own_catalog()) {
-            Some(block) => block.transaction.catalog.clone(),
+            Some(block) => block.transaction.current_catalog().await?,
             None => self.store.current(&self.catalog).await?,
         };
         let namespace = Namespace::new(catalog, self.settings.present.clone(), 0);

@@ -220,8 +220,9 @@ impl Session {
         {
             block.repair(&mut self.values, &self.settings.present).await?;
         }
-        let transaction = self.block.as_ref().map(|it| &it.transaction);
-        let mut own = transaction.filter(|it| it.has_own_catalog()).map(|it| it.catalog.clone());
+        let transaction = self.block.as_ref().map(|block| &block.transaction);
+        let transaction = transaction.filter(|transaction| transaction.has_own_catalog());
+        let mut own = transaction.map(|transaction| transaction.catalog.clone());
         if let (None, Some(time_us), false) =
             (&own, self.settings.present.read_time_us, statement.is_control())
         {
@@ -232,7 +233,7 @@ impl Session {
                 .map_err(|it| of_time(it, &self.settings.present))?;
             own = Some(past.catalog);
         }
-        let mut is_current = own.is_some();
+        let mut is_current = own.is_some() && self.settings.present.read_time_us.is_some();
         let now_us = match &self.block {
             Some(block) => block.now_us,
             None => self.store.environment.timestamp_us(),
@@ -253,7 +254,10 @@ impl Session {
             }
         }
         if !is_current
-            && let current = self.store.current(&self.catalog).await?
+            && let current = match transaction {
+                Some(transaction) => Box::pin(transaction.current_catalog()).await?,
+                None => self.store.current(&self.catalog).await?,
+            }
             && current.version != namespace.catalog.version
         {
             namespace.catalog = current;

@@ -24,7 +24,7 @@ use super::{
     statement::Portal,
 };
 use crate::{
-    ddl::{Definer, Query},
+    ddl::{self, Definer, Query},
     executor::{
         Demand, Effects, Execution, Inputs, Recorded, SessionValues, StatementSettings,
         check_deferred,
@@ -295,10 +295,10 @@ impl Step {
     async fn plan(&self, namespace: &Namespace, transaction: &Transaction) -> Result<Rc<Plan>> {
         let planned = self.portal.statement.plan(namespace);
         if let Err(error) = &planned
-            && !transaction.has_own_catalog()
+            && transaction.past_us.is_none()
         {
             let current = Namespace {
-                catalog: transaction.store.current(&namespace.catalog).await?,
+                catalog: Box::pin(transaction.current_catalog()).await?,
                 ..namespace.clone()
             };
             if current.catalog.version != namespace.catalog.version
@@ -326,8 +326,8 @@ impl Step {
         let namespace =
             Namespace::new(cx.transaction.catalog.clone(), self.settings.clone(), cx.now_us);
         let plan = self.plan(&namespace, cx.transaction).await;
-        let plan = plan
-            .inspect_err(|error| cx.transaction.has_unbound_statement |= error.is_repeatable())?;
+        let plan =
+            plan.inspect_err(|error| cx.transaction.note_unbound(error, namespace.isolation))?;
         cx.transaction.begin_statement(&plan, namespace.isolation, cx.is_lone);
         if self.seen.has_header && self.plan.as_ref().is_some_and(|old| !old.has_columns_of(&plan))
         {
@@ -382,25 +382,28 @@ impl Step {
         let (mut notices, mut next) = (Vec::new(), None);
         let (statement, mut inserted_rows) = (&self.portal.statement, None);
         if let Action::Ddl(_) | Action::CreateTable(_) = &plan.action {
+            let outer = Box::pin(ddl::begin(&plan.action, &namespace, cx.transaction)).await?;
             let mut definer = Definer {
-                outer: &namespace,
+                outer: &outer,
                 transaction: cx.transaction,
                 effects: &mut effects,
                 notices: &mut notices,
                 may_continue: cx.is_lone,
                 next: None,
             };
-            match (&plan.action, &*statement.syntax) {
-                (Action::Ddl(ddl), _) => definer.run(ddl).await?,
+            let defined = match (&plan.action, &*statement.syntax) {
+                (Action::Ddl(ddl), _) => definer.run(ddl).await.map(|()| None),
                 (Action::CreateTable(columns), Statement::CreateTableAs(table)) => {
                     let executed = statement.executed.as_deref();
                     let query =
                         Query { columns, executed, types: &plan.parameters, inputs: &inputs };
-                    inserted_rows = Box::pin(definer.create_table_as(table, query)).await?;
+                    Box::pin(definer.create_table_as(table, query)).await
                 }
                 _ => unreachable!("the action is that of the statement"),
-            }
+            };
             next = definer.next;
+            inserted_rows = defined
+                .inspect_err(|error| cx.transaction.note_unbound(error, namespace.isolation))?;
             notices.retain(|_| self.settings.shows(false));
         }
         let execution = Execution::new(&plan, &namespace, cx.transaction, effects, inputs);

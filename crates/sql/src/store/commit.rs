@@ -44,6 +44,9 @@ impl Transaction {
             let leases = Box::pin(self.get_many(&lease_keys, None)).await?;
             self.waiter.advisory.check_leases(&lease_keys, &leases)?;
         }
+        if self.catalog_changes.is_some() {
+            Box::pin(self.secure_catalog_changes()).await?;
+        }
         self.wait_for(async |tx| tx.prepare_commit().await).await.map(Prepared::Locked)
     }
 
@@ -69,7 +72,7 @@ impl Transaction {
         } else if self.store.planted.is(Fault::RepeatedCommit) {
             return Err(Retry::Conflict.into());
         }
-        if matches!(committed, Ok(true)) && self.has_ddl {
+        if matches!(committed, Ok(true)) && self.changes_catalog() {
             self.store.cache(self.catalog.clone());
         }
         committed

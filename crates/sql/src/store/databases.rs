@@ -72,6 +72,8 @@ pub enum Fault {
     UnlockedCheck,
     /// A try takes a newer catalog, although that changes an object which it has used.
     UncheckedCatalog,
+    /// A try moves its changes onto a newer catalog, although they conflict with that.
+    UncheckedMerge,
     /// Transactions follow wound-wait, although their clients have seen their locks.
     WoundedSessions,
     /// No session looks for cycles of waits.

@@ -1,6 +1,6 @@
-//! Changes of the catalog. The transactions of a database make them one at a time.
+//! Writes descriptors and their guards, as [changes of the catalog](super::rebasing).
 
-use std::{collections::BTreeSet, rc::Rc};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use palisade_client::Prefix;
@@ -9,57 +9,38 @@ use palisade_sql_plan::catalog::{
     stored::{Format, NewFeature},
 };
 use palisade_sql_values::error::{Result, Retry};
-use palisade_wire::Strength;
 
-use super::{
-    databases::version_bytes, errors::of_client, guards::Guards, transaction::Transaction,
-};
+use super::{databases::version_bytes, errors::of_client, transaction::Transaction};
 
 impl Transaction {
-    /// Makes the whole catalog current until the transaction ends.
-    pub(crate) async fn lock_catalog(&mut self) -> Result<()> {
-        let (key, version) = (self.catalog.keys.version(), version_bytes(self.catalog.version));
-        if !self.has_ddl
-            && self.wait_for(async |tx| tx.get_for_update(key).await).await? != Some(version)
-        {
-            return Err(Retry::StaleCatalog.into());
+    /// Locks the objects that a statement names, so that it sees them as their last holder has left
+    /// them. Then takes the present catalog.
+    pub(crate) async fn begin_ddl(&mut self, named: &[Oid]) -> Result<()> {
+        let objects = named.iter().filter_map(|id| self.catalog.get(*id));
+        let stored = objects.filter(|object| !object.is_system());
+        for id in BTreeSet::from_iter(stored.map(|object| object.guard())) {
+            self.lock_object(id).await?;
         }
-        self.has_ddl = true;
-        self.guards = Guards::default();
+        self.catch_up().await?;
+        self.is_in_ddl = true;
         Ok(())
-    }
-
-    /// Like [`Transaction::lock_catalog`], but first waits for some objects, so that other DDL goes
-    /// on meanwhile. It does not keep them while it waits for the catalog, whose holder may need
-    /// them.
-    pub(crate) async fn lock_catalog_after(&mut self, ids: &[Oid]) -> Result<()> {
-        let objects = ids.iter().filter_map(|id| self.catalog.get(*id));
-        let guards = BTreeSet::from_iter(objects.filter(|it| !it.is_system()).map(|it| it.guard()));
-        if !self.has_ddl && !guards.is_empty() && self.store.has_patient_locks() {
-            let mark = self.locking().await?.lock_mark();
-            for id in guards {
-                self.lock_object(id).await?;
-            }
-            if self.try_lock(&self.catalog.keys.version(), Strength::Exclusive).await?.is_none() {
-                self.locking().await?.release_locks_since(mark);
-                self.guards.uncheck_all();
-            }
-        }
-        self.lock_catalog().await
     }
 
     /// Stores or deletes a descriptor, once no other transaction relies on it.
     async fn replace(&mut self, id: Oid, object: Option<Object>) -> Result<()> {
-        assert!(self.has_ddl, "the catalog is locked before it changes");
         let (keys, version) = (self.catalog.keys, self.store.environment.random_u64());
         let object = object.map(|object| Object { version, ..object });
         let descriptor = match &object {
             Some(object) => Some(self.encode(object).await?),
             None => None,
         };
-        self.lock_object(id).await?;
+        let (guard, old) = (self.lock_object(id).await?, self.catalog.get(id).cloned());
+        // The schema `public` has the version 0, and no guard, until its first change.
+        let old_version = old.as_ref().map(|old| old.version).filter(|version| *version != 0);
+        if guard != old_version.map(version_bytes) {
+            return Err(Retry::StaleCatalog.into());
+        }
         let tx = self.locking().await?;
-        tx.put(keys.version(), version_bytes(version)).map_err(of_client)?;
         match descriptor {
             Some(descriptor) => {
                 tx.put(keys.descriptor(id), descriptor).map_err(of_client)?;
@@ -70,12 +51,13 @@ impl Transaction {
                 tx.delete(keys.guard(id)).map_err(of_client)?;
             }
         }
-        let catalog = Rc::make_mut(&mut self.catalog);
+        let catalog = self.own_catalog();
         catalog.version = version;
         match object {
             Some(object) => catalog.insert(object),
             None => catalog.remove(id),
         }
+        self.need_locks(self.catalog.locks_of_change(id, old.as_deref()));
         Ok(())
     }
 
@@ -93,7 +75,6 @@ impl Transaction {
     /// Makes sure that no program of release 4 reads a value that the transaction is to store.
     pub(crate) async fn admit(&mut self, feature: NewFeature) -> Result<()> {
         if self.catalog.format == Format::Release4 {
-            self.lock_catalog().await?;
             self.change_to_tagged_format(feature).await?;
         }
         Ok(())
@@ -106,7 +87,7 @@ impl Transaction {
         self.store.check_finalized(feature).await?;
         let key = self.catalog.keys.format();
         self.locking().await?.put(key, vec![Format::Tagged as u8]).map_err(of_client)?;
-        Rc::make_mut(&mut self.catalog).format = Format::Tagged;
+        self.own_catalog().format = Format::Tagged;
         let before = self.catalog.clone();
         for object in before.objects().filter(|object| !object.is_system()) {
             self.replace(object.id, Some((**object).clone())).await?;
@@ -130,8 +111,13 @@ impl Transaction {
     fn affected(&self, id: Oid, new: Option<&Object>) -> BTreeSet<Oid> {
         let (old, mut ids) = (self.catalog.get(id).map(|it| &**it), BTreeSet::new());
         if let Some(new) = new.filter(|it| it.schema != 0) {
-            let names =
-                new.names().filter(|(id, name)| self.catalog.find(new.schema, name) != Some(*id));
+            // A name that returns within the transaction has hidden its namesakes all along.
+            let is_new = |name: &str| {
+                [&self.catalog, self.base_catalog()]
+                    .iter()
+                    .all(|known| known.find(new.schema, name).is_none())
+            };
+            let names = new.names().filter(|(_, name)| is_new(name));
             ids.extend(names.flat_map(|(_, name)| self.catalog.namesakes(name)));
         }
         if old.zip(new).is_some_and(|(old, _)| old.kind().is_type()) {

@@ -2,6 +2,7 @@
 
 mod advisory;
 mod advisory_cycles;
+mod catalog_changes;
 mod claim;
 mod commit;
 mod counters;
@@ -15,6 +16,7 @@ mod inventory;
 mod lock_queues;
 mod other_sessions;
 mod reads;
+mod rebasing;
 mod shared;
 mod statements;
 mod transaction;

@@ -9,7 +9,6 @@
 //!   same there.
 
 use palisade_sql_plan::{
-    catalog::Catalog,
     plan::{Action, Plan},
     settings::Isolation,
 };
@@ -66,7 +65,7 @@ impl Transaction {
 
     /// Keeps the writes of the statement, or takes them back. Its locks stay.
     pub(crate) fn end_statement(&mut self, rolls_back: bool) {
-        self.statement_snapshot = None;
+        (self.statement_snapshot, self.is_in_ddl) = (None, false);
         let Some(mark) = self.statement_mark.take() else { return };
         let depth = self.savepoints.len() - 1;
         if rolls_back {
@@ -94,12 +93,10 @@ impl Transaction {
 
     /// Takes a newer catalog between two statements. Returns false if only a replay can do that.
     pub(crate) async fn renew_catalog(&mut self, isolation: Isolation) -> Result<bool> {
-        if self.has_own_catalog()
-            || self.has_unbound_statement && isolation == Isolation::Serializable
-        {
+        if self.past_us.is_some() || self.has_unbound_statement {
             return Ok(false);
         }
-        let mut newer = self.store.current(&self.catalog).await?;
+        let mut newer = self.store.current(self.base_catalog()).await?;
         if let (Access::Snapshot(snapshot), Isolation::Serializable) = (&self.access, isolation) {
             let version = snapshot.get(newer.keys.version()).await.map_err(of_client)?;
             match version.map(|row| row.value) {
@@ -110,16 +107,6 @@ impl Transaction {
                 _ => newer = Store::load(&self.catalog, snapshot).await?,
             }
         }
-        let may_follow = newer.version != self.catalog.version
-            && (self.has_same_objects(&newer) || self.store.planted.is(Fault::UncheckedCatalog));
-        if may_follow {
-            self.replace_catalog(newer);
-        }
-        Ok(may_follow)
-    }
-
-    fn has_same_objects(&self, other: &Catalog) -> bool {
-        let version = |catalog: &Catalog, id| catalog.get(id).map(|object| object.version);
-        self.guards.objects().all(|id| version(&self.catalog, id) == version(other, id))
+        Ok(newer.version != self.base_catalog().version && self.rebase(newer))
     }
 }

@@ -23,6 +23,7 @@ use palisade_sql_values::{
 use palisade_wire::{KeySpan, Patience, Span, Strength};
 
 use super::{
+    catalog_changes::CatalogChanges,
     databases::{Fault, READ_TIMEOUT, Store, version_bytes},
     deferred::{Deferred, Mark},
     errors::{of_client, of_commit},
@@ -70,7 +71,8 @@ pub(super) struct StatementSnapshot {
 pub(super) struct SavedState {
     /// `None` until the try begins to lock.
     pub(super) writes: Option<(Savepoint, LockMark)>,
-    catalog: Rc<Catalog>,
+    pub(super) catalog: Rc<Catalog>,
+    catalog_locks: usize,
     deferred: Mark,
 }
 
@@ -91,14 +93,17 @@ pub(crate) struct Transaction {
     pub(super) is_locking_read_set: bool,
     /// `Some` while a statement runs that can be taken back alone.
     pub(super) statement_mark: Option<usize>,
-    /// True once a statement has failed for its names or its types. No guard covers that answer.
-    pub(crate) has_unbound_statement: bool,
+    /// True once it has gone on after an answer that no guard covers: see
+    /// [`Transaction::note_unbound`].
+    pub(super) has_unbound_statement: bool,
     /// True once it has given up its snapshot, or its locks and its writes.
     has_ended: bool,
     /// About the memory of its writes.
     kept_bytes: usize,
-    /// True once it has locked the version of the catalog, which makes all guards needless.
-    pub(super) has_ddl: bool,
+    /// True while DDL runs, whose catalog was current at its beginning.
+    pub(super) is_in_ddl: bool,
+    /// `Some` from its first DDL on.
+    pub(super) catalog_changes: Option<Box<CatalogChanges>>,
     /// A full database takes a transaction that drops or truncates, unless it also writes rows.
     pub(crate) has_dropped: bool,
     pub(super) has_new_rows: bool,
@@ -125,7 +130,8 @@ impl Transaction {
             has_unbound_statement: false,
             has_ended: false,
             kept_bytes: 0,
-            has_ddl: false,
+            is_in_ddl: false,
+            catalog_changes: None,
             has_dropped: false,
             has_new_rows: false,
             deferred: Deferred::default(),
@@ -146,21 +152,15 @@ impl Transaction {
             .store
             .client
             .snapshot_at(Timestamp::from_physical_us((time_us - UNIX_EPOCH_US) as u64));
-        self.replace_catalog(Store::load(&self.catalog, &snapshot).await?);
+        let past = Store::load(&self.catalog, &snapshot).await?;
+        assert!(self.rebase(past), "it has used no object");
         (self.access, self.past_us) = (Access::Snapshot(snapshot), Some(time_us));
         Ok(())
     }
 
-    /// No rollback to a savepoint returns to the former one.
-    pub(super) fn replace_catalog(&mut self, catalog: Rc<Catalog>) {
-        assert!(!self.has_ddl, "the try would lose its changes");
-        self.savepoints.iter_mut().for_each(|saved| saved.catalog = catalog.clone());
-        self.catalog = catalog;
-    }
-
-    /// Returns true if no other transaction can outdate its catalog.
+    /// Returns true if its catalog is no committed one of the present.
     pub(crate) fn has_own_catalog(&self) -> bool {
-        self.has_ddl || self.past_us.is_some()
+        self.catalog_changes.is_some() || self.past_us.is_some()
     }
 
     /// Makes the transactions that lock rows of a table wait for this one.
@@ -270,10 +270,11 @@ impl Transaction {
     /// of its answer leaves.
     pub(crate) fn rely_on(&mut self, guards: &[Oid], whole_catalog: bool) {
         assert!(!self.has_ended, "a try that has ended runs no statement");
-        if self.has_own_catalog() || self.store.planted.is(Fault::UncheckedGuard) {
+        if self.past_us.is_some() || self.store.planted.is(Fault::UncheckedGuard) {
             return;
         }
-        let of_statement = self.statement_snapshot.as_mut().and_then(|it| it.guards.as_mut());
+        let whole_catalog = whole_catalog && !self.is_in_ddl;
+        let of_statement = self.statement_snapshot.as_mut().and_then(|own| own.guards.as_mut());
         let known = of_statement.unwrap_or(&mut self.guards);
         for id in guards.iter().copied().chain(whole_catalog.then_some(WHOLE_CATALOG)) {
             known.add(id);
@@ -284,13 +285,16 @@ impl Transaction {
     pub(super) fn guard(&self, id: Oid) -> (Bytes, Bytes) {
         match self.catalog.get(id) {
             Some(object) => (self.catalog.keys.guard(id), version_bytes(object.version)),
-            None => (self.catalog.keys.version(), version_bytes(self.catalog.version)),
+            None => (self.catalog.keys.version(), version_bytes(self.base_catalog().version)),
         }
     }
 
     /// Checks that the descriptors which the try has used are current, so that an answer may leave.
     /// A blind insert can't know that before its commit, so it is tried again with locks.
     pub(crate) async fn check_guards(&mut self) -> Result<()> {
+        if self.catalog_changes.as_ref().is_some_and(|changes| !changes.is_checked()) {
+            Box::pin(self.check_catalog_changes()).await?;
+        }
         if let Some(StatementSnapshot { snapshot, guards: Some(guards) }) =
             self.statement_snapshot.as_deref()
         {
@@ -312,7 +316,7 @@ impl Transaction {
     }
 
     async fn check_guard_in(&self, snapshot: &Snapshot, id: Oid) -> Result<()> {
-        if self.store.is_leased_in(snapshot, &self.catalog, id).await {
+        if self.has_changed(id) || self.store.is_leased_in(snapshot, &self.catalog, id).await {
             return Ok(());
         }
         let (key, version) = self.guard(id);
@@ -321,6 +325,11 @@ impl Transaction {
     }
 
     async fn check_current_guard(&mut self, id: Oid) -> Result<()> {
+        // An object that the try has created and dropped is in neither catalog.
+        let is_gone = id != WHOLE_CATALOG && self.catalog.get(id).is_none();
+        if self.has_changed(id) || is_gone && self.catalog_changes.is_some() {
+            return Ok(());
+        }
         let (key, version) = self.guard(id);
         let found = if id == WHOLE_CATALOG {
             self.store.client.get(key).await.map_err(of_client)?.map(|row| row.value)
@@ -384,7 +393,8 @@ impl Transaction {
             _ => None,
         };
         let (catalog, deferred) = (self.catalog.clone(), self.deferred.mark());
-        self.savepoints.push(SavedState { writes, catalog, deferred });
+        let catalog_locks = self.catalog_changes.as_ref().map_or(0, |changes| changes.mark());
+        self.savepoints.push(SavedState { writes, catalog, catalog_locks, deferred });
     }
 
     /// Carries out `ROLLBACK TO` for the savepoint with so many before it.
@@ -397,7 +407,8 @@ impl Transaction {
 
     /// Rolls back to the savepoint with so many before it, or releases that one.
     pub(crate) fn unwind(&mut self, depth: usize, rolls_back: bool) {
-        let Some(SavedState { writes, catalog, deferred }) = self.savepoints.get(depth).cloned()
+        let Some(SavedState { writes, catalog, catalog_locks, deferred }) =
+            self.savepoints.get(depth).cloned()
         else {
             return;
         };
@@ -407,16 +418,18 @@ impl Transaction {
         }
         if rolls_back {
             self.catalog = catalog;
+            if let Some(changes) = &mut self.catalog_changes {
+                changes.roll_back(catalog_locks);
+            }
             self.deferred.roll_back(deferred);
         }
         self.savepoints.truncate(depth + usize::from(rolls_back));
     }
 
     /// Releases the locks since the last savepoint, to which it has rolled back. A serializable try
-    /// must not, because its client has seen those reads. The lock of the catalog stands for all
-    /// guards, so it stays.
+    /// must not, because its client has seen those reads.
     pub(crate) fn release_locks_since_savepoint(&mut self) {
-        let mark = self.savepoints.last().and_then(|saved| saved.writes).filter(|_| !self.has_ddl);
+        let mark = self.savepoints.last().and_then(|saved| saved.writes);
         if let (Access::Locking(tx), Some((_, mark))) = (&mut self.access, mark) {
             tx.release_locks_since(mark);
             self.guards.uncheck_all();

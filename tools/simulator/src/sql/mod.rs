@@ -84,6 +84,14 @@ impl SqlLoad {
         }
         let queues = if workload.has_only_planned_changes { 5 } else { random.usize(0..=3) };
         roles.extend(vec![Role::Queues; queues]);
+        // The model of waits knows no DDL.
+        if !workload.has_only_planned_changes {
+            match stream(parameters.seed, "ddl").u8(..3) {
+                0 => roles.extend([Role::Migrations; 3]),
+                1 => roles.push(Role::Busy),
+                _ => {}
+            }
+        }
         let listener = |node| {
             let roles = roles.iter().copied().skip(node).step_by(nodes).collect();
             Listener { roles, process: None, life: 0 }

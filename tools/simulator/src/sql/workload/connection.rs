@@ -281,6 +281,7 @@ fn check_error(workload: &Workload, request: &str, error: &Error) {
         Code::UndefinedObject => {
             request.contains("INDEX IF NOT EXISTS") || request.contains("CONCURRENTLY")
         }
+        Code::UndefinedTable => request.contains("VIEW draft_view"),
         Code::CompletionUnknown => {
             workload.count(|counts| counts.unknown_outcomes += 1);
             true

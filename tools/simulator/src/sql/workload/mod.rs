@@ -6,6 +6,7 @@
 //! | `parents`, `children` | inserts, updates and deletes that race | constraints and sequences |
 //! | `tickets` | holders of an advisory lock | mutual exclusion |
 //! | `ordered`, `crossed`, `notes` | transactions that never run again | queues and deadlocks |
+//! | `draft_0` and so on | transactions that create and drop them | concurrent DDL |
 //!
 //! Other sessions change the indexes, the columns and the constraints of the first tables
 //! meanwhile.
@@ -16,6 +17,7 @@ mod families;
 mod history;
 mod lists;
 mod lock_model;
+mod migrations;
 mod operator;
 mod queues;
 mod read_committed;

@@ -5,7 +5,7 @@ use palisade_sql::Code;
 use super::{
     audit,
     connection::{Connection, READ_COMMITTED, Result, SERIALIZABLE},
-    families, lists, queues, read_committed, schema,
+    families, lists, migrations, queues, read_committed, schema,
     thread::Thread,
     tickets,
 };
@@ -22,6 +22,11 @@ const SCHEMA_PAUSE_US: u64 = 120_000;
 /// The average pause between two tickets.
 const TICKET_PAUSE_US: u64 = 100_000;
 
+/// A busy session makes so many reads without a pause, and then so many transactions with this one.
+const BUSY_READS: u32 = 101;
+const BUSY_TRANSACTIONS: u32 = 40;
+const BUSY_PAUSE_US: u64 = 10_000;
+
 /// What a client does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
@@ -29,6 +34,9 @@ pub(crate) enum Role {
     Families,
     Tickets,
     Queues,
+    Migrations,
+    /// Uses `lists` so often that it gets a read lease, which changes of the schema recall.
+    Busy,
     /// Changes the schema, and audits the tables.
     Schema,
 }
@@ -71,9 +79,10 @@ pub(super) async fn log_in(
 }
 
 impl Role {
-    /// An audit needs one snapshot.
+    /// An audit needs one snapshot, and the transactions of a busy session are serializable.
     fn draw_level(self, random: &mut fastrand::Rng) -> &'static str {
-        if self != Self::Schema && random.bool() { READ_COMMITTED } else { SERIALIZABLE }
+        let may_be_weak = !matches!(self, Self::Schema | Self::Busy);
+        if may_be_weak && random.bool() { READ_COMMITTED } else { SERIALIZABLE }
     }
 
     async fn act(self, connection: &mut Connection, level: &str) -> Result<()> {
@@ -94,6 +103,22 @@ impl Role {
             Self::Queues => {
                 connection.think(connection.workload.think_us).await;
                 queues::run_transaction(connection).await
+            }
+            Self::Busy => {
+                for _ in 0..BUSY_READS {
+                    connection
+                        .run("SELECT v FROM lists WHERE k = $1", &[&schema::FIRST_LASTING])
+                        .await?;
+                }
+                for _ in 0..BUSY_TRANSACTIONS {
+                    connection.think(BUSY_PAUSE_US).await;
+                    lists::run_transaction(connection).await?;
+                }
+                Ok(())
+            }
+            Self::Migrations => {
+                connection.think(SCHEMA_PAUSE_US).await;
+                migrations::migrate(connection).await
             }
             Self::Tickets => {
                 connection.think(TICKET_PAUSE_US).await;
