@@ -4,10 +4,12 @@
 use std::{
     net::{Ipv4Addr, SocketAddr},
     process::{Child, Command, Stdio},
+    time::Duration,
 };
 
 use palisade_cluster::{Cluster, free_ports};
 use palisade_wire::ClusterVersion;
+use tokio::time::timeout;
 use tokio_postgres::{Client, error::SqlState};
 
 use super::sql_clients::{SqlClients, open};
@@ -46,6 +48,39 @@ async fn count(client: &Client, table: &str) -> i64 {
     client.query_one(&format!("SELECT count(*) FROM {table}"), &[]).await.unwrap().get(0)
 }
 
+/// Uses the requests of version 22 between two nodes, beside a session of the release.
+async fn use_queues_and_recalls(old: &Client, nodes: [SocketAddr; 2]) {
+    let (holder, other) = (open(nodes[0], "postgres").await, open(nodes[1], "postgres").await);
+    holder.batch_execute("CREATE TABLE busy AS SELECT 1 AS n").await.unwrap();
+    for _ in 0..300 {
+        assert_eq!([count(&holder, "busy").await, count(old, "busy").await], [1, 1]);
+    }
+    other.batch_execute("ALTER TABLE busy ADD m int").await.unwrap();
+
+    // A node notices the finalization within a second. Until then, its sessions show no waits.
+    let waiter = open(nodes[1], "postgres").await;
+    waiter.batch_execute("SET lock_timeout = 100").await.unwrap();
+    loop {
+        holder.batch_execute("BEGIN; UPDATE busy SET n = 2").await.unwrap();
+        let update = waiter.batch_execute("UPDATE busy SET n = 3");
+        match timeout(Duration::from_secs(1), update).await {
+            Ok(Err(error)) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => break,
+            _ => holder.batch_execute("ROLLBACK").await.unwrap(),
+        }
+    }
+    let ended = "pg_stat_activity WHERE CASE WHEN state = 'idle in transaction' \
+        THEN pg_terminate_backend(pid, 60000) END";
+    assert_eq!(count(&other, ended).await, 1);
+
+    // The release changes the catalog while a transaction of this program has changed it too.
+    other.batch_execute("BEGIN; CREATE TABLE of_new ()").await.unwrap();
+    old.batch_execute("CREATE TABLE of_old ()").await.unwrap();
+    other.batch_execute("COMMIT").await.unwrap();
+    for client in [old, &other] {
+        assert_eq!(count(client, "of_old, of_new").await, 0);
+    }
+}
+
 #[test]
 #[ignore = "needs the released program"]
 fn released_engine_works_until_a_database_has_a_new_feature() {
@@ -53,7 +88,7 @@ fn released_engine_works_until_a_database_has_a_new_feature() {
         return;
     }
     let mut cluster = Cluster::prepare(released_options()).unwrap();
-    let [node_address, ..] = SqlClients::configure(&mut cluster);
+    let [node_address, other_address, _] = SqlClients::configure(&mut cluster);
     start_all(&mut cluster, 3);
     run(async {
         cluster.wait_until_serving().await.unwrap();
@@ -79,6 +114,7 @@ fn released_engine_works_until_a_database_has_a_new_feature() {
             .await
             .unwrap();
         old.batch_execute("INSERT INTO notes VALUES (NULL)").await.unwrap();
+        use_queues_and_recalls(&old, [node_address, other_address]).await;
         // Enough uses give the session a read lease on the guard of the table that does not change.
         let log = old.prepare("INSERT INTO log (m) VALUES (1)").await.unwrap();
         for _ in 0..300 {
