@@ -103,3 +103,48 @@ fn user_sees_and_ends_only_its_own_sessions() {
         assert_eq!(ask(&ann, "SELECT pg_terminate_backend(pg_backend_pid())").await, "57P01");
     });
 }
+
+#[test]
+fn former_administrator_sees_and_ends_no_other_session() {
+    let (shell, _node) = Shell::with_secure_node();
+    let (root, ada) = (add_user(&shell, "root", "admin"), add_user(&shell, "ada", "admin"));
+    run(async {
+        create_databases(&shell, &root, &["shop"]).await;
+        shell.run(GRANT_SHOP);
+        let login = format!("user=ada password={ada} dbname=shop");
+        let ada = connect(shell.port + 900, &login, Some(shell.file("ca.crt"))).await.unwrap();
+        let root = log_in(&shell, "root", &root).await.unwrap();
+        let of_root = ask(&root, "SELECT pg_backend_pid()").await;
+        let seen = format!("SELECT count(*) FROM pg_stat_activity WHERE pid = {of_root}");
+        assert_eq!(ask(&ada, &seen).await, "1");
+        shell.run("palisade user grant ada shop; palisade user revoke ada admin");
+        await_answer(&ada, &seen, "0").await;
+        assert_eq!(ask(&ada, &format!("SELECT pg_terminate_backend({of_root})")).await, "42501");
+    });
+}
+
+#[test]
+fn locks_outlast_the_orderly_stop_of_each_other_node() {
+    run(async {
+        let (mut cluster, _, ports) = start_cluster().await;
+        let open = async || connect(ports[0], ANY_USER, None).await.unwrap();
+        let (operator, holder, waiter) = (open().await, open().await, open().await);
+        ask(&operator, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)")
+            .await;
+        let (update, waits) = (
+            "UPDATE t SET n = n + 1 RETURNING n",
+            "SELECT count(*) FROM pg_locks WHERE NOT granted",
+        );
+        assert_eq!(ask(&holder, &format!("BEGIN; {update}")).await, "1");
+        let restart = async {
+            for node in [1, 2] {
+                await_answer(&operator, waits, "1").await;
+                cluster.stop(node).unwrap();
+                cluster.start_node(node).unwrap();
+                cluster.wait_until_serving().await.unwrap();
+            }
+            ask(&holder, &format!("{update}; COMMIT")).await
+        };
+        assert_eq!(tokio::join!(ask(&waiter, update), restart), ("3".into(), "2".into()));
+    });
+}

@@ -55,7 +55,8 @@ pub(crate) fn of(times: StatementTimes) -> SqlOverview {
         let statements = times.top(SHOWN_STATEMENTS).into_iter().map(|(text, calls, total)| {
             json!({ "text": text, "calls": calls, "total_us": total.as_micros() as u64 })
         });
-        json!({ "sizes": *sizes.lock(), "statements": Vec::from_iter(statements), "waits": waits.refresh(client) })
+        let (statements, waits) = (Vec::from_iter(statements), waits.refresh(client));
+        json!({ "sizes": *sizes.lock(), "statements": statements, "waits": waits })
     })
 }
 

@@ -5,15 +5,12 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use palisade_client::Client;
-use palisade_sql::{Sessions, cluster_sessions};
+use palisade_sql::{Sessions, UNIX_EPOCH_US, cluster_sessions};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::task::spawn_local;
 
 const SHOWN_SESSIONS: usize = 100;
-
-/// From the Unix epoch to the year 2000, in microseconds.
-const EPOCH_2000_US: i64 = 946_684_800_000_000;
 
 /// The result of the last fetch. Clones share it.
 #[derive(Clone, Default)]
@@ -43,11 +40,12 @@ impl Waits {
 /// Those that do not wait come first, because they hold up the others.
 fn rows_of(sessions: &Sessions) -> Vec<Value> {
     let blockers_of = |id| sessions.blockers_of(id);
-    let blocking = BTreeSet::from_iter(sessions.iter().flat_map(|it| blockers_of(it.process_id)));
+    let blocking =
+        BTreeSet::from_iter(sessions.iter().flat_map(|session| blockers_of(session.process_id)));
     let (roots, waiting): (Vec<_>, Vec<_>) =
         sessions.iter().partition(|session| blockers_of(session.process_id).is_empty());
     let roots = roots.into_iter().filter(|session| blocking.contains(&session.process_id));
-    let now_us = palisade_clock::read_wall_us() as i64 - EPOCH_2000_US;
+    let now_us = palisade_clock::read_wall_us() as i64 + UNIX_EPOCH_US;
     let rows = roots.chain(waiting).take(SHOWN_SESSIONS).map(|session| {
         let details = session.details.as_ref();
         let since_us = details.and_then(|details| details.transaction_since_us);

@@ -324,6 +324,7 @@ impl Connection<'_> {
         let (since, status) = (Cell::new(Some(Instant::now())), self.session.status());
         let stop = self.interruption.wait(self.statement_timeout(), &since);
         let mut results = Results {
+            activity: &self.interruption.activity,
             idle_limit: self.idle_limit(),
             stream: self.stream,
             portal: name,

@@ -35,7 +35,7 @@ pub(crate) struct Registration {
     all: Connections,
     pub(crate) process_id: u32,
     pub(crate) secret: u32,
-    administers: bool,
+    owner: Owner,
 }
 
 impl Connections {
@@ -60,16 +60,19 @@ impl Connections {
         let process_id = iter::repeat_with(|| rand::random_range(self.process_ids.clone()))
             .find(|id| !sessions.contains_key(id))
             .expect("few are taken");
-        let administers = !matches!(owner, Owner::User(_));
-        sessions.insert(process_id, owner);
-        Ok(Registration { all: self.clone(), process_id, secret: rand::random(), administers })
+        sessions.insert(process_id, owner.clone());
+        Ok(Registration { all: self.clone(), process_id, secret: rand::random(), owner })
     }
 }
 
 impl Registration {
     pub(crate) fn admission(&self) -> Admission {
-        let Self { process_id, secret, administers, .. } = *self;
-        Admission { process_id, secret: Some(secret), administers }
+        Admission {
+            process_id: self.process_id,
+            secret: Some(self.secret),
+            administers: !matches!(self.owner, Owner::User(_)),
+            has_token: self.owner != Owner::Unknown,
+        }
     }
 }
 

@@ -17,7 +17,9 @@ impl Connection<'_> {
     pub(crate) async fn execute_cursor(&mut self, name: &str, max_rows: u64) -> Result<(), Error> {
         let fetch =
             Portal::from(Statement::fetch(name, max_rows)).for_client(self.follow_encoding());
+        let activity = self.session.activity().clone();
         let mut results = Results {
+            activity: &activity,
             idle_limit: None,
             stream: self.stream,
             portal: Some(name),

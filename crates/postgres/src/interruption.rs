@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::ending::{Ending, Urgency};
 
 pub(crate) struct Interruption {
-    activity: Arc<Activity>,
+    pub(crate) activity: Arc<Activity>,
     pub(crate) ending: Rc<Ending>,
     /// The time at which `transaction_timeout` ends the session.
     transaction_deadline: Option<Instant>,
@@ -65,7 +65,7 @@ impl Interruption {
             tokio::select! {
                 biased;
                 cause = self.ended(Urgency::Now) => return cause,
-                () = self.activity.cancellation.notified() => if since.get().is_some() {
+                () = self.activity.cancelled() => if since.get().is_some() {
                     return canceled("user request");
                 },
                 () = sleep_until_any(deadline()) => {

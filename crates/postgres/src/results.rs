@@ -6,7 +6,8 @@
 use std::{cell::Cell, time::Duration};
 
 use palisade_sql::{
-    Code, CopyHeader, Error, Header, MAX_COPY_BYTES, Output, Statement, Status, check_growth,
+    Activity, Code, CopyHeader, Error, Header, MAX_COPY_BYTES, Output, Statement, Status,
+    check_growth,
 };
 use tokio::time::Instant;
 
@@ -17,6 +18,7 @@ use crate::{
 };
 
 pub(crate) struct Results<'a> {
+    pub(crate) activity: &'a Activity,
     pub(crate) stream: &'a mut Stream,
     /// The name of the portal, or `None` in a simple query.
     pub(crate) portal: Option<&'a str>,
@@ -55,7 +57,10 @@ impl Results<'_> {
             let (tag, body) = self.stream.peek().await?;
             match Request::decode(Some(tag), body) {
                 Ok(Request::Flush) => {}
-                Ok(Request::Sync) if !is_idle => self.stream.replies.ready(self.status),
+                Ok(Request::Sync) if !is_idle => {
+                    self.activity.show_paused(true);
+                    self.stream.replies.ready(self.status);
+                }
                 Ok(Request::Execute { portal, max_rows }) if portal == name => {
                     (self.max_rows, self.progress.rows, self.progress.rest) = (max_rows, 0, None);
                 }
@@ -74,6 +79,7 @@ impl Results<'_> {
             }
         };
         self.since.set(Some(Instant::now()));
+        self.activity.show_paused(false);
         Ok(is_needed)
     }
 }

@@ -37,6 +37,7 @@ pub use palisade_sql_values::{
     error::{Code, Error, Field, Report},
     limits::{MAX_COPY_BYTES, STACK_BYTES},
     memory::{MemoryBudget, MemoryMeter, check_growth},
+    time::calendar::UNIX_EPOCH_US,
 };
 pub use session::{
     Completion, CopyHeader, CursorUse, Description, Header, Listed, Output, Portal, Release,

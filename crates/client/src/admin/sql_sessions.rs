@@ -30,7 +30,7 @@ impl InternalClient<'_> {
     /// # Errors
     ///
     /// That node has not answered within a second. The session may have got the signal.
-    pub async fn ask_about_session(
+    pub async fn ask_node_of(
         self,
         process_id: u32,
         request: SessionRequest,

@@ -349,3 +349,45 @@ fn errors_point_at_their_place_in_the_message() {
     assert_eq!(position("EXECUTE p /* a long enough comment to hold that place */"), None);
     assert_eq!(position("SELECT 'absent'::regclass"), None);
 }
+
+#[test]
+fn session_with_a_paused_portal_is_idle_in_its_transaction() {
+    let port = server();
+    let (mut wire, mut other) = (Wire::connect(port, "postgres"), Wire::connect(port, "postgres"));
+    let pid = wire.ask("BEGIN; SELECT pg_backend_pid()");
+    let state = format!("SELECT state FROM pg_stat_activity WHERE pid = {pid}");
+    wire.portal("p", "SELECT pg_advisory_xact_lock(n) IS NULL FROM generate_series(1, 9) n");
+    wire.execute("p", 1);
+    assert_eq!(wire.sync(), "1 2 f s");
+    assert_eq!(other.ask(&state), "idle in transaction");
+    other.ask("SELECT pg_advisory_lock(5)");
+    wire.execute("p", 0);
+    while other.ask(&state) != "active" {}
+    other.ask("SELECT pg_advisory_unlock(5)");
+    assert!(wire.sync().ends_with("SELECT 8"));
+}
+
+#[test]
+fn error_after_a_wait_for_an_advisory_lock_names_its_holder() {
+    let port = server();
+    let (mut holder, mut waiter) =
+        (Wire::connect(port, "postgres"), Wire::connect(port, "postgres"));
+    let pid = holder.ask("SELECT pg_backend_pid()");
+    holder.ask("SELECT pg_advisory_lock(1)");
+    for setting in ["lock_timeout", "statement_timeout"] {
+        waiter.ask(&format!("RESET ALL; SET {setting} = 500"));
+        waiter.begin("SELECT pg_advisory_lock(1)");
+        let (tag, error) =
+            std::iter::from_fn(|| waiter.receive_bytes()).find(|(tag, _)| *tag != b'T').unwrap();
+        let detail = format!("It has waited for a lock of process {pid}.");
+        assert!(tag == b'E' && String::from_utf8_lossy(&error).contains(&detail), "{setting}");
+        waiter.end();
+    }
+}
+
+#[test]
+fn settings_and_the_background_writer_have_no_null_that_an_exporter_reads() {
+    let mut wire = Wire::connect(server(), "postgres");
+    assert_eq!(wire.ask("SELECT count(*) FROM pg_settings WHERE short_desc IS NULL"), "0");
+    assert_eq!(wire.ask("SELECT w IS NOT NULL FROM pg_stat_bgwriter w"), "t");
+}

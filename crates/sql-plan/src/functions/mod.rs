@@ -16,6 +16,7 @@ pub use procedures::Procedure;
 pub(crate) use procedures::{DOMAIN_IN, DOMAIN_RECV};
 pub use registry::{all, named, with_symbol};
 pub use routines::defaults;
+pub(crate) use session::host;
 
 /// The tables of this crate. Some of their functions describe functions, so the registry that lists
 /// them is also below them.

@@ -27,8 +27,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1403 current_schemas(with_implicit: Bool) -> [Name], reads_catalog()
             => schemas(call, with_implicit).collect::<Value>();
 
-        2196 inet_client_addr() -> Inet => host(addresses(call).map(|ends| ends.client), call)?;
-        2198 inet_server_addr() -> Inet => host(addresses(call).map(|ends| ends.server), call)?;
+        2196 inet_client_addr() -> Inet => host(addresses(call).map(|ends| ends.client), Namespace::of(call))?;
+        2198 inet_server_addr() -> Inet => host(addresses(call).map(|ends| ends.server), Namespace::of(call))?;
         2197 inet_client_port() -> Int4
             => addresses(call).map(|ends| u32::from(ends.client.port()));
         2199 inet_server_port() -> Int4
@@ -71,9 +71,10 @@ fn addresses(call: &Call<'_>) -> Option<Addresses> {
     Namespace::of(call).settings.addresses
 }
 
-fn host(address: Option<SocketAddr>, call: &Call<'_>) -> Result<Option<Value>> {
+/// Returns the host of an address as a value of `inet`.
+pub(crate) fn host(address: Option<SocketAddr>, namespace: &Namespace) -> Result<Option<Value>> {
     let text = address.map(|address| address.ip().to_canonical().to_string());
-    text.map(|text| Type::Inet.parse_text(&text, call.context)).transpose()
+    text.map(|text| Type::Inet.parse_text(&text, namespace)).transpose()
 }
 
 fn schemas<'a>(call: &Call<'a>, with_implicit: bool) -> impl Iterator<Item = &'a str> {

@@ -28,6 +28,19 @@ pub enum Effect {
     Fixed,
 }
 
+impl Effect {
+    /// Returns the sentence that `pg_settings` shows.
+    pub(crate) fn description(self) -> &'static str {
+        match self {
+            Self::Works => "A session can change it.",
+            Self::OfTransaction(_) => "A change lasts until the transaction ends.",
+            Self::OnlyDefault(_) => "Only its default is supported.",
+            Self::Ignored => "It tunes PostgreSQL, and has no effect in Palisade.",
+            Self::Fixed => "It can't be changed.",
+        }
+    }
+}
+
 impl Definition {
     pub(super) const fn new(
         name: &'static str,

@@ -1,16 +1,10 @@
 //! The tables that show the [sessions](super::Sessions) of the cluster, and their locks.
 
-use palisade_sql_values::{
-    error::Result,
-    types::{Type, Value},
-};
-use palisade_wire::SessionDetails;
-
 use super::{
-    declaration::{NULL, Source, SystemTable, system_table},
+    declaration::{NULL, SystemTable, system_table},
     sessions::Locked,
 };
-use crate::catalog::builtin::OWNER;
+use crate::{catalog::builtin::OWNER, functions::host};
 
 pub(super) const TABLES: &[SystemTable] = &[
     SystemTable { needs_sessions: true, ..PG_STAT_ACTIVITY },
@@ -18,7 +12,7 @@ pub(super) const TABLES: &[SystemTable] = &[
 ];
 
 const PG_STAT_ACTIVITY: SystemTable = system_table!(12222 pg_stat_activity |source|
-    for (session, details) in source.sessions.iter().map(|it| (it, it.details.as_ref())) => {
+    for (session, details) in source.sessions.iter().map(|one| (one, one.details.as_ref())) => {
         datid: Oid = session.database_id,
         datname: Name = &*session.database,
         pid: Int4 = session.process_id,
@@ -26,20 +20,20 @@ const PG_STAT_ACTIVITY: SystemTable = system_table!(12222 pg_stat_activity |sour
         usesysid: Oid = (session.user == source.namespace.settings.user).then_some(OWNER),
         usename: Name = &*session.user,
         application_name: Text = &*session.application,
-        client_addr: Inet = client_host(source, details)?,
+        client_addr: Inet = host(details.and_then(|shown| shown.client), source.namespace)?,
         client_hostname: Text = NULL,
-        client_port: Int4 = details.and_then(|it| Some(u32::from(it.client?.port()))),
-        backend_start: Timestamptz = details.map(|it| it.started_us),
-        xact_start: Timestamptz = details.and_then(|it| it.transaction_since_us),
-        query_start: Timestamptz = details.and_then(|it| it.statement_since_us),
-        state_change: Timestamptz = details.map(|it| it.state_since_us),
+        client_port: Int4 = details.and_then(|shown| Some(u32::from(shown.client?.port()))),
+        backend_start: Timestamptz = details.map(|shown| shown.started_us),
+        xact_start: Timestamptz = details.and_then(|shown| shown.transaction_since_us),
+        query_start: Timestamptz = details.and_then(|shown| shown.statement_since_us),
+        state_change: Timestamptz = details.map(|shown| shown.state_since_us),
         wait_event_type: Text = source.sessions.wait_event(session).map(|(kind, _)| kind),
         wait_event: Text = source.sessions.wait_event(session).map(|(_, name)| name),
-        state: Text = details.map(|it| it.state.name()),
+        state: Text = details.map(|shown| shown.state.name()),
         backend_xid: Xid = NULL,
         backend_xmin: Xid = NULL,
         query_id: Int8 = NULL,
-        query: Text = details.map_or("<insufficient privilege>", |it| &it.statement),
+        query: Text = details.map_or("<insufficient privilege>", |shown| &shown.statement),
         backend_type: Text = details.map(|_| "client backend"),
     }
 );
@@ -69,8 +63,3 @@ const PG_LOCKS: SystemTable = system_table!(12073 pg_locks |source|
         waitstart: Timestamptz = NULL,
     }
 );
-
-fn client_host(source: &Source<'_>, details: Option<&SessionDetails>) -> Result<Value> {
-    let text = details.and_then(|it| Some(it.client?.ip().to_canonical().to_string()));
-    text.map_or(Ok(NULL), |text| source.namespace.cast(&text.into(), Type::Text, Type::Inet))
-}

@@ -117,7 +117,7 @@ const PG_SETTINGS: SystemTable = system_table!(12104 pg_settings |source|
         setting: Text = setting.value,
         unit: Text = setting.unit,
         category: Text = NULL,
-        short_desc: Text = NULL,
+        short_desc: Text = setting.effect.description(),
         extra_desc: Text = NULL,
         context: Text = if setting.effect == Effect::Fixed { "internal" } else { "user" },
         vartype: Text = setting.kind,

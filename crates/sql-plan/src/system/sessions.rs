@@ -17,9 +17,13 @@ pub struct Sessions {
 impl Sessions {
     /// Of two reports about one session, the later one counts.
     pub fn new(reports: impl IntoIterator<Item = SqlSession>, graph: &WaitGraph) -> Self {
-        let all = BTreeMap::from_iter(reports.into_iter().map(|it| (it.process_id, it)));
+        let all =
+            BTreeMap::from_iter(reports.into_iter().map(|report| (report.process_id, report)));
         let held = all.values().flat_map(|session| {
-            session.advisory_locks.iter().map(|it| ((session.database_id, *it), session.process_id))
+            session
+                .advisory_locks
+                .iter()
+                .map(|name| ((session.database_id, *name), session.process_id))
         });
         let holders = BTreeMap::from_iter(held);
         let advisory = all.values().filter_map(|session| {
@@ -40,11 +44,6 @@ impl Sessions {
     /// Returns all of them, in the order of their process ids.
     pub fn iter(&self) -> impl Iterator<Item = &SqlSession> {
         self.all.values()
-    }
-
-    /// Returns true if one of them has this process id.
-    pub fn contains(&self, process_id: u32) -> bool {
-        self.all.contains_key(&process_id)
     }
 
     /// Returns the process ids of those that hold a lock which a session waits for, or wait before

@@ -523,11 +523,11 @@ SELECT oid datid, datname, NULL::bigint confl_tablespace, NULL::bigint confl_loc
 FROM pg_database;
 
 CREATE VIEW pg_stat_bgwriter AS
-SELECT NULL::bigint checkpoints_timed, NULL::bigint checkpoints_req,
-  NULL::float8 checkpoint_write_time, NULL::float8 checkpoint_sync_time,
-  NULL::bigint buffers_checkpoint, NULL::bigint buffers_clean, NULL::bigint maxwritten_clean,
-  NULL::bigint buffers_backend, NULL::bigint buffers_backend_fsync, NULL::bigint buffers_alloc,
-  NULL::timestamptz stats_reset;
+SELECT 0::bigint checkpoints_timed, 0::bigint checkpoints_req,
+  0::float8 checkpoint_write_time, 0::float8 checkpoint_sync_time,
+  0::bigint buffers_checkpoint, 0::bigint buffers_clean, 0::bigint maxwritten_clean,
+  0::bigint buffers_backend, 0::bigint buffers_backend_fsync, 0::bigint buffers_alloc,
+  'epoch'::timestamptz stats_reset;
 
 CREATE VIEW pg_stat_archiver AS
 SELECT NULL::bigint archived_count, NULL::text last_archived_wal,

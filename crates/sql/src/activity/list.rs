@@ -46,12 +46,13 @@ impl SessionList {
 
     /// Cancels the statement of a session, if that runs one. Returns false if none has this key.
     pub fn cancel(&self, process_id: u32, secret: u32) -> bool {
-        let found = self.get(process_id).filter(|it| it.admission.secret == Some(secret));
-        found.inspect(|activity| activity.cancellation.notify_waiters()).is_some()
+        let found = self.get(process_id).filter(|known| known.admission.secret == Some(secret));
+        found.inspect(|activity| activity.cancel()).is_some()
     }
 
     fn signal(&self, process_id: u32, terminates: bool, viewer: SessionViewer<'_>) -> SessionReply {
-        let Some(activity) = self.get(process_id).filter(|it| it.admission.secret.is_some()) else {
+        let Some(activity) = self.get(process_id).filter(|known| known.admission.secret.is_some())
+        else {
             return SessionReply::NotFound;
         };
         if !activity.takes_signals_of(viewer) {
@@ -60,7 +61,7 @@ impl SessionList {
         if terminates {
             activity.termination.notify_one();
         } else {
-            activity.cancellation.notify_waiters();
+            activity.cancel();
         }
         SessionReply::Signalled
     }

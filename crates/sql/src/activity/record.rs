@@ -1,7 +1,13 @@
 //! What one session shows to others, and the signals that they send to it.
 
+use std::{mem, sync::Arc};
+
 use palisade_access::{KeySet, Rights, SessionViewer, SqlDatabases};
-use palisade_sql_plan::{catalog::Catalog, settings::Settings};
+use palisade_sql_plan::{
+    catalog::Catalog,
+    settings::{Settings, WallClock},
+};
+use palisade_sql_values::types::truncate_name;
 use palisade_wire::{SessionDetails, SessionState, SqlSession};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -16,14 +22,16 @@ pub struct Admission {
     pub process_id: u32,
     /// That of its cancel requests. `None` if nothing waits for its signals.
     pub secret: Option<u32>,
-    /// True if it may see and signal all sessions of its process.
+    /// True if its user was an administrator at its login.
     pub administers: bool,
+    /// True if it has logged in as a user of the cluster, whose rights may change.
+    pub has_token: bool,
 }
 
 impl Admission {
     /// Returns that of a session without a connection, which takes no signals.
     pub fn unconnected(process_id: u32) -> Self {
-        Self { process_id, secret: None, administers: true }
+        Self { process_id, secret: None, administers: true, has_token: false }
     }
 }
 
@@ -31,10 +39,13 @@ impl Admission {
 #[derive(Debug, Default)]
 pub struct Activity {
     pub(crate) admission: Admission,
+    clock: Option<Arc<dyn WallClock>>,
     /// It has its details.
     shown: Mutex<SqlSession>,
-    /// Notifies those who wait at the moment of a request.
-    pub cancellation: Notify,
+    /// True from a cancel request for a running statement until that has seen it, or has ended. It
+    /// is locked after `shown`.
+    is_cancelled: Mutex<bool>,
+    cancellation: Notify,
     /// Keeps a request until it is awaited.
     pub termination: Notify,
 }
@@ -63,7 +74,7 @@ impl Activity {
             details: Some(details),
             ..SqlSession::default()
         };
-        Self { admission, shown: shown.into(), ..Self::default() }
+        Self { admission, clock: settings.clock.clone(), shown: shown.into(), ..Self::default() }
     }
 
     /// `is_first` states that the statement begins a transaction.
@@ -87,10 +98,38 @@ impl Activity {
         let details = shown.details.get_or_insert_default();
         (details.state, details.state_since_us) = (state, now_us);
         details.transaction_since_us.take_if(|_| !is_in_transaction);
+        *self.is_cancelled.lock() = false;
+    }
+
+    /// Shows that a statement waits for its client to fetch further rows, or that it goes on.
+    pub fn show_paused(&self, is_paused: bool) {
+        let mut shown = self.shown.lock();
+        let details = shown.details.get_or_insert_default();
+        details.state =
+            if is_paused { SessionState::IdleInTransaction } else { SessionState::Active };
+        details.state_since_us = self.clock.as_ref().map_or(0, |clock| clock.timestamp_us());
+    }
+
+    /// Cancels what the session is doing. A running statement need not wait at this moment.
+    pub(super) fn cancel(&self) {
+        let shown = self.shown.lock();
+        let state = shown.details.as_ref().map(|details| details.state);
+        *self.is_cancelled.lock() = state == Some(SessionState::Active);
+        drop(shown);
+        self.cancellation.notify_waiters();
+    }
+
+    /// Waits for a cancel request, unless one has arrived since the session was last idle.
+    pub async fn cancelled(&self) {
+        let notified = self.cancellation.notified();
+        if !mem::take(&mut *self.is_cancelled.lock()) {
+            notified.await;
+            *self.is_cancelled.lock() = false;
+        }
     }
 
     pub(crate) fn show_application(&self, name: &str) {
-        name.clone_into(&mut self.shown.lock().application);
+        truncate_name(name).clone_into(&mut self.shown.lock().application);
     }
 
     pub(crate) fn show_advisory_locks(&self, names: Vec<i128>) {
@@ -117,10 +156,14 @@ impl Activity {
 
     /// Lets its user look at the sessions of this process. Only a node knows all rights of a user.
     /// The session itself shows that it may read its own database.
-    pub(crate) fn as_viewer<T>(&self, look: impl FnOnce(SessionViewer<'_>) -> T) -> T {
+    pub(crate) fn as_viewer<T>(
+        &self,
+        administers: bool,
+        look: impl FnOnce(SessionViewer<'_>) -> T,
+    ) -> T {
         let SqlSession { user, database_id, .. } = self.shown.lock().clone();
         let read = KeySet::of_prefixes([SqlDatabases::prefix_of(database_id)]);
-        let rights = Rights { read, administers: self.admission.administers, ..Rights::default() };
+        let rights = Rights { read, administers, ..Rights::default() };
         look(SessionViewer { user: Some(&user), rights: &rights })
     }
 }
@@ -128,5 +171,26 @@ impl Activity {
 impl Drop for ShownWait<'_> {
     fn drop(&mut self) {
         self.0.shown.lock().awaited_lock = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn cancel_request_reaches_a_statement_that_waits_later_and_no_other() {
+        let activity = Activity::default();
+        let is_cancelled = || activity.cancelled().now_or_never().is_some();
+        activity.show_statement("SELECT 1", true, 0);
+        activity.cancel();
+        assert!(is_cancelled() && !is_cancelled());
+        activity.cancel();
+        activity.show_idle(SessionState::Idle, false, 0);
+        activity.cancel();
+        activity.show_statement("SELECT 2", true, 0);
+        assert!(!is_cancelled());
     }
 }

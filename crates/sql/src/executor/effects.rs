@@ -92,6 +92,8 @@ impl Execution<'_> {
             Effect::CancelSession | Effect::TerminateSession => {
                 let (own, key) =
                     (effects.session.activity.clone(), (effect, arguments[0].int().into()));
+                // A replay must not reach a session that the client knows nothing of.
+                effects.recorded.admit_call(key)?;
                 effects.once(key, Box::pin(self.signal(&own, arguments))).await
             }
             // Each statement takes a new look at the sessions.
@@ -251,7 +253,7 @@ impl Execution<'_> {
                 }
             })
         };
-        effects.recorded.admit_lock_call((effect, name))?;
+        effects.recorded.admit_call((effect, name))?;
         let result = effects.once((effect, name), call).await;
         effects.session.show_advisory_locks();
         result

@@ -86,9 +86,9 @@ impl Recorded {
         Ok(result)
     }
 
-    /// Fails if the next call with a key would take or free a lock, and that is too late. It is
-    /// also too late if an earlier try has freed a lock after this point.
-    pub(super) fn admit_lock_call(&self, key: (Effect, i128)) -> Result<()> {
+    /// Fails if the next call with a key would take or free a lock or send a signal, and that is
+    /// too late. It is also too late if an earlier try has freed a lock after this point.
+    pub(super) fn admit_call(&self, key: (Effect, i128)) -> Result<()> {
         let is_new = self.calls.get(&key).is_none_or(|calls| calls.used >= calls.results.len());
         if is_new && (self.is_answered || self.unlocks_ahead > 0) {
             return Err(Error::other_answer());

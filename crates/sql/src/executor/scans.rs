@@ -121,7 +121,10 @@ impl Execution<'_> {
         if !self.caches.borrow().system.contains_key(&(table.id, column)) {
             let declaration = system::table(table.id).expect("the table is one of the system");
             let progress = store.shared.progress(self.namespace.catalog.keys.0);
-            let SessionValues { listing, activity, .. } = &self.effects.borrow().session.clone();
+            let (listing, activity) = &{
+                let SessionValues { listing, activity, .. } = &self.effects.borrow().session;
+                (listing.clone(), activity.clone())
+            };
             let sessions = if declaration.needs_sessions {
                 self.sessions(activity).await?
             } else {

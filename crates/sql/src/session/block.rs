@@ -276,7 +276,10 @@ impl Block {
             let on_deadlock = || OnDeadlock::of(&step.settings, is_lone);
             match result.map_err(|error| self.retry(error, on_deadlock(), &mut deadline)) {
                 Err(Ok(())) => {}
-                Err(Err(error)) => break Err(error),
+                Err(Err(error)) => {
+                    let named = self.transaction.name_advisory_holder(error, &session.activity);
+                    break Err(Box::pin(named).await);
+                }
                 Ok(outcome) => break Ok(outcome),
             }
         };

@@ -12,7 +12,7 @@ use palisade_sql_plan::{
     plan::{Action, Plan},
     settings::Isolation,
 };
-use palisade_sql_values::error::{Error, Result};
+use palisade_sql_values::error::{Code, Error, Result};
 
 use super::{
     databases::{Fault, Store, version_bytes},
@@ -20,6 +20,7 @@ use super::{
     guards::Guards,
     transaction::{Access, ReadSet, StatementSnapshot, Transaction},
 };
+use crate::activity::Activity;
 
 impl Transaction {
     /// Begins a try of a statement, which [`Transaction::end_statement`] ends. A lone one that is
@@ -89,6 +90,16 @@ impl Transaction {
             with_holder(error, self.waiter.holder.take()),
             is_whole && may_continue && !self.has_ended(),
         )
+    }
+
+    /// Adds the holder to the error of a statement that has stopped waiting for an advisory lock.
+    pub(crate) async fn name_advisory_holder(&self, error: Error, own: &Activity) -> Error {
+        let awaited = self.waiter.awaited_lock.take();
+        // That of a deadlock names it already.
+        let Some(name) = awaited.filter(|_| error.code != Code::DeadlockDetected) else {
+            return error;
+        };
+        with_holder(error, self.store.advisory_holder(own, (self.catalog.keys.0, name)).await)
     }
 
     /// Takes a newer catalog between two statements. Returns false if only a replay can do that.

@@ -41,11 +41,14 @@ pub(crate) struct Waiter {
     pub(crate) is_lone: bool,
     /// The label of the transaction that it waits for. It stays if the wait is interrupted.
     pub(crate) holder: Cell<Option<u32>>,
+    /// The same for the name of an advisory lock, whose holder is looked up only for an error.
+    pub(crate) awaited_lock: Cell<Option<i128>>,
 }
 
 impl Waiter {
     pub(crate) fn new(process_id: u32, advisory: Rc<AdvisoryLocks>) -> Self {
-        Self { process_id, advisory, lock_timeout: None, is_lone: false, holder: Cell::new(None) }
+        let (holder, awaited_lock) = Default::default();
+        Self { process_id, advisory, lock_timeout: None, is_lone: false, holder, awaited_lock }
     }
 }
 
@@ -79,9 +82,11 @@ impl<'a> Watch<'a> {
         if let Some(result) = environment.timeout_at(began + PAUSES[0], &mut call).await {
             return result;
         }
+        self.waiter.awaited_lock.set(self.advisory_lock.map(|key| Keys::advisory_name(key)));
         match select(call, Box::pin(self.follow(began))).await {
             Either::Left((result, _)) => {
                 self.waiter.holder.set(None);
+                self.waiter.awaited_lock.set(None);
                 result
             }
             Either::Right((error, _)) => Err(error),
