@@ -73,7 +73,7 @@ fn outlasts(world: &mut World, event: impl Fn(&mut World)) -> bool {
 
 fn step_of(holder: u64, step: LeaseStep) -> Operation {
     let kind = ReadKind::RecallableLease { holder: owner(holder), step };
-    Operation::Get { range: RANGE, key: key(MIDDLE).into(), kind }
+    Operation::Get { range: RANGE, key: key(MIDDLE), kind }
 }
 
 /// Leases the middle row for a holder that can give it back, and returns the end of the lease.

@@ -74,6 +74,8 @@ pub(super) struct Connection {
     prepared: Option<BTreeMap<String, Rc<Statement>>>,
     /// True while it delays the `Sync`, so that its statements form one implicit transaction.
     is_pipelining: bool,
+    /// True once it has asked for an advisory lock, through which a cycle of waits may pass.
+    uses_advisory_locks: bool,
 }
 
 impl Connection {
@@ -100,10 +102,11 @@ impl Connection {
                     session,
                     prepared,
                     is_pipelining,
+                    uses_advisory_locks: false,
                 })
             }
             Err(error) => {
-                check_error(&workload, "a login", &error);
+                check_error(&workload, "a login", &error, false);
                 machine.sleep_us(LOGIN_PAUSE_US).await;
                 None
             }
@@ -173,6 +176,7 @@ impl Connection {
         copy_data: Option<String>,
     ) -> Result<Answer> {
         let (id, inlined) = (self.id, inline(text, arguments));
+        self.uses_advisory_locks |= text.contains("advisory");
         let data = copy_data.as_ref().map(|data| format!(" with {data:?}")).unwrap_or_default();
         self.workload.trace(format!("session {id}: {inlined}{data}"));
         let result = Box::pin(self.execute(text, arguments, copy_data)).await;
@@ -187,7 +191,8 @@ impl Connection {
             Ok(answer) => self.workload.trace(format!("session {id} gets {answer:?}")),
             Err(error) => {
                 self.session.fail();
-                check_error(&self.workload, &format!("session {id}: {request}"), error);
+                let request = format!("session {id}: {request}");
+                check_error(&self.workload, &request, error, self.uses_advisory_locks);
             }
         }
         self.session.release_locks().await;
@@ -270,7 +275,7 @@ fn inline(text: &str, arguments: Arguments<'_>) -> String {
 }
 
 /// Records an error, and reports it if no correct run has it.
-fn check_error(workload: &Workload, request: &str, error: &Error) {
+fn check_error(workload: &Workload, request: &str, error: &Error, uses_advisory_locks: bool) {
     let detail = format!("{request} fails with {}: {error}", error.code.as_str());
     let constraint = error.fields.iter().find(|(field, _)| *field == Field::Constraint);
     let is_expected = match error.code {
@@ -289,9 +294,7 @@ fn check_error(workload: &Workload, request: &str, error: &Error) {
         Code::DeadlockDetected => {
             workload.count(|counts| counts.deadlocks += 1);
             // Programs of release 4 know it only for advisory locks, whose holders may await rows.
-            workload.honours_isolation
-                || request.contains("advisory")
-                || request.contains("crossed")
+            workload.honours_isolation || uses_advisory_locks
         }
         Code::DiskFull => workload.has_full_disks,
         Code::AdminShutdown | Code::CannotConnect => workload.history.borrow().has_had_restore(),
