@@ -10,7 +10,7 @@ use crate::{Priority, Strength};
 const MAX_BYTES: usize = MAX_ENTRY_BYTES;
 
 /// The encoded size of an owner without its locks, and of a lock without its bounds, at most.
-const OWNER_BYTES: usize = 36;
+const OWNER_BYTES: usize = 44;
 const LOCK_BYTES: usize = 14;
 
 /// The locks that a leader passes on. From cluster version 22 on.
@@ -18,7 +18,7 @@ const LOCK_BYTES: usize = 14;
 pub struct HandOver {
     /// The term or epoch that ends, or 0 for a new range. The locks are for the one after it.
     pub term: u64,
-    /// Each has some locks.
+    /// Each has some locks. Where those conflict, the earlier owner prevails.
     pub owners: Vec<HandedOwner>,
 }
 
@@ -28,6 +28,9 @@ pub struct HandedOwner {
     pub(crate) priority: Priority,
     /// The time since its last request, in microseconds.
     pub idle_us: u64,
+    /// The index of the entry with its commit, if that has released its locks. It needs them only
+    /// if the next leader lacks that entry.
+    pub commit_index: Option<u64>,
     pub(crate) locks: Vec<HandedLock>,
 }
 
@@ -52,12 +55,14 @@ impl HandOver {
             ..*owner
         });
         let mut owners: Vec<_> = clipped.filter(|owner| !owner.locks.is_empty()).collect();
-        owners.sort_by_cached_key(HandedOwner::bytes);
+        let mut sizes: Vec<_> = owners.iter().map(HandedOwner::bytes).collect();
+        sizes.sort_unstable();
         let mut bytes = 0;
-        owners.retain(|owner| {
-            bytes += owner.bytes();
-            bytes <= MAX_BYTES
+        let too_large = sizes.into_iter().find(|size| {
+            bytes += size;
+            bytes > MAX_BYTES
         });
+        owners.retain(|owner| too_large.is_none_or(|size| owner.bytes() < size));
         Self { term, owners }
     }
 }
@@ -96,6 +101,7 @@ impl Encode for HandedOwner {
         self.priority.txn.encode(out);
         out.put_u64_le(self.priority.start_ts.to_bits());
         out.put_u64_le(self.idle_us);
+        out.put_u64_le(self.commit_index.unwrap_or(0));
         put_list(out, &self.locks);
     }
 }
@@ -104,7 +110,9 @@ impl Decode for HandedOwner {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let (txn, start_ts) = (TxnId::decode(reader)?, Timestamp::from_bits(reader.u64()?));
         let priority = Priority { start_ts, txn };
-        Ok(Self { priority, idle_us: reader.count()?, locks: list(reader)? })
+        let (idle_us, commit_index) =
+            (reader.count()?, Some(reader.u64()?).filter(|index| *index > 0));
+        Ok(Self { priority, idle_us, commit_index, locks: list(reader)? })
     }
 }
 
@@ -138,7 +146,8 @@ mod tests {
         let txn = TxnId { session: SessionId(1), sequence };
         let lock = |span| HandedLock { span, strength: Strength::Update, number: 7 };
         let locks = spans.into_iter().map(lock).collect();
-        HandedOwner { priority: Priority { start_ts: Timestamp::ZERO, txn }, idle_us: 5, locks }
+        let priority = Priority { start_ts: Timestamp::ZERO, txn };
+        HandedOwner { priority, idle_us: 5, commit_index: Some(9), locks }
     }
 
     fn span(begin: &'static str, end: &'static str) -> Span {

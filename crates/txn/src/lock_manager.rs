@@ -19,8 +19,8 @@ use palisade_wire::{Commit, LockClaim, LockToken, NewValue, Rejection, Span, Txn
 use smallvec::SmallVec;
 
 use crate::{
-    CommitRole, Footprint, LockError, LockEvent, LockRequest, LockTable, PendingCommit, Prepare,
-    Priority, Strength, TxnFault, span_arena::SpanArena,
+    CommitRole, Footprint, HandedOwner, LockError, LockEvent, LockRequest, LockTable,
+    PendingCommit, Prepare, Priority, Strength, TxnFault, span_arena::SpanArena,
 };
 
 /// How long a request may wait for locks, in microseconds.
@@ -46,6 +46,8 @@ pub struct LockManager<C, R> {
     waiting_parts: BTreeMap<(TxnId, Timestamp), TxnId>,
     /// Commits that have released their locks and are not applied, by entry index.
     proposed: VecDeque<(u64, TxnId)>,
+    /// The locks that the patient ones among them have had.
+    committing: VecDeque<HandedOwner>,
     span_arena: SpanArena,
     planted: Planted<TxnFault>,
 }
@@ -107,6 +109,7 @@ impl<C: Copy, R> LockManager<C, R> {
             waiting_bytes,
             waiting_parts,
             proposed,
+            committing: VecDeque::new(),
             span_arena,
             planted,
         }
@@ -368,12 +371,25 @@ impl<C: Copy, R> LockManager<C, R> {
     /// Records that the entry at `index` commits a transaction, and releases its owner's locks.
     pub fn proposed(&mut self, index: u64, txn: TxnId, owner: TxnId) {
         self.proposed.push_back((index, txn));
+        if owner.is_patient()
+            && let Some(handed) = self.table.handed(owner, 0)
+        {
+            self.committing.push_back(HandedOwner { commit_index: Some(index), ..handed });
+        }
         self.table.release(owner);
     }
 
     /// Records that the entries up to `applied_index` are applied.
     pub fn applied(&mut self, applied_index: u64) {
         while self.proposed.pop_front_if(|(index, _)| *index <= applied_index).is_some() {}
+        let is_applied = |owner: &mut HandedOwner| owner.commit_index <= Some(applied_index);
+        while self.committing.pop_front_if(is_applied).is_some() {}
+    }
+
+    /// Returns the locks of patient transactions, for the next leader. That may lack a pending
+    /// commit. So its locks come first, before those that others have got since its proposal.
+    pub fn hand_over(&self, now_us: u64) -> Vec<HandedOwner> {
+        self.committing.iter().cloned().chain(self.table.hand_over(now_us)).collect()
     }
 
     /// Returns true if a commit with locks is proposed and not applied.
@@ -398,7 +414,7 @@ fn keeps_key(write: &Write) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use palisade_wire::{CommitRequest, RangeId, SessionId};
+    use palisade_wire::{CommitRequest, Patience, RangeId, SessionId};
 
     use super::*;
 
@@ -414,6 +430,32 @@ mod tests {
         let lock = Some((Span::key(key), Strength::Exclusive));
         let lock = ReadLock { lock, priority, may_escalate: false, number: 0 };
         assert_eq!(locks.lock_read((), lock, 0), Ok(Some(())));
+    }
+
+    #[test]
+    fn locks_of_a_pending_commit_are_handed_over_first_until_it_is_applied() {
+        let mut locks =
+            LockManager::<(), ()>::new(LockTable::new(RangeId(1), 70), Planted::default());
+        for number in [2, 1] {
+            let Priority { start_ts, txn } = priority(number);
+            let owner = txn.with_patience(Patience { label: 0, is_repeatable: false });
+            locks
+                .table
+                .enter(LockClaim { owner, start_ts: None, token: None }, start_ts, 0)
+                .unwrap();
+            let (lock, priority) =
+                (Some((Span::key(b"row"), Strength::Update)), Priority { start_ts, txn: owner });
+            let lock = ReadLock { lock, priority, may_escalate: false, number: 1 };
+            assert_eq!(locks.lock_read((), lock, 0), Ok(Some(())));
+            if number == 2 {
+                locks.proposed(7, txn, owner);
+            }
+        }
+        for (applied_index, handed) in [(6, &[Some(7), None][..]), (7, &[None])] {
+            locks.applied(applied_index);
+            let found = Vec::from_iter(locks.hand_over(0).iter().map(|owner| owner.commit_index));
+            assert_eq!(found, handed);
+        }
     }
 
     #[test]

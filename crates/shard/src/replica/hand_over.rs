@@ -17,7 +17,7 @@ impl Replica {
     pub(super) fn inherit_locks(&mut self, turn: &Turn<'_>) {
         let term = self.group.term();
         if let Some(leader) = self.leader.as_deref_mut().filter(|leader| leader.term() == term) {
-            self.inheritance.take_into(leader.lock_table_mut(), term, turn.now.monotonic_us);
+            self.inheritance.take_into(leader.lock_table_mut(), &self.group, turn.now.monotonic_us);
         }
     }
 
@@ -27,7 +27,7 @@ impl Replica {
         let Parts { member, leader: Some(leader), plan_role, .. } = self.parts() else { return };
         leader.successor = member.group.successor();
         if leader.successor.is_some() {
-            let owners = leader.lock_table().hand_over(turn.now.monotonic_us);
+            let owners = leader.hand_over(turn.now.monotonic_us);
             Inheritance::send((leader.term(), &owners), &member, plan_role, turn);
         }
     }
@@ -35,7 +35,7 @@ impl Replica {
     /// Passes on the locks of a term that ends. This replica may lead the next one itself.
     pub(super) fn hand_over_locks(&mut self, leader: &Leader, turn: &mut Turn<'_>) {
         let (term, now_us) = (leader.term(), turn.now.monotonic_us);
-        let owners = leader.lock_table().hand_over(now_us);
+        let owners = leader.hand_over(now_us);
         let Parts { member, plan_role, .. } = self.parts();
         Inheritance::send((term, &owners), &member, plan_role, turn);
         if !owners.is_empty() {

@@ -38,16 +38,28 @@ impl Inheritance {
 
     /// Drops the locks that another replica has inherited, and those of dead clients.
     pub(super) fn expire(&mut self, group: &Group, me: PeerAddress, now_us: u64) {
-        let follows = group.is_ready() && group.leader().is_some_and(|leader| leader != me);
+        // The leader of a sealed log only completes the seal, and inherits nothing.
+        let follows = group.is_ready()
+            && group.leader().is_some_and(|leader| leader != me)
+            && group.held_seal().is_none();
         self.0.retain(|received| {
             now_us < received.at_us + IDLE_US && !(follows && received.locks.term < group.term())
         });
     }
 
     /// Reserves the locks that earlier terms have left in the table of this one.
-    pub(super) fn take_into(&mut self, table: &mut LockTable, term: u64, now_us: u64) {
-        for Received { locks, at_us, .. } in self.0.extract_if(.., |it| it.locks.term <= term) {
-            for mut owner in locks.owners {
+    pub(super) fn take_into(&mut self, table: &mut LockTable, group: &Group, now_us: u64) {
+        let is_earlier = |received: &mut Received| received.locks.term <= group.term();
+        for Received { locks: HandOver { term, owners }, at_us, .. } in
+            self.0.extract_if(.., is_earlier)
+        {
+            let is_lost = |index| {
+                index > group.last_index()
+                    || group.entry(index).is_some_and(|entry| entry.term != term)
+            };
+            for mut owner in
+                owners.into_iter().filter(|owner| owner.commit_index.is_none_or(is_lost))
+            {
                 owner.idle_us += now_us.saturating_sub(at_us);
                 table.inherit(owner, now_us);
             }
@@ -76,7 +88,9 @@ impl Inheritance {
             post(*to, descriptor.range, &own);
         }
         for ((range, shard), bounds) in plan_role.children() {
-            let part = HandOver::within(0, owners, bounds);
+            let mut part = HandOver::within(0, owners, bounds);
+            // A child begins with all entries before the seal.
+            part.owners.retain(|owner| owner.commit_index.is_none());
             for to in members.iter().filter(|_| !part.owners.is_empty()) {
                 post(PeerAddress { shard, ..*to }, range, &part);
             }

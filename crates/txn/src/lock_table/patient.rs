@@ -159,28 +159,32 @@ impl LockTable {
 
     /// Returns the locks that patient transactions have read under, for the next leader.
     pub fn hand_over(&self, now_us: u64) -> Vec<HandedOwner> {
-        let handed = self.owners.iter().filter_map(|(txn, owner)| {
-            let numbered = owner.locks.iter().zip(&owner.reader.as_ref()?.numbers);
-            let locks = numbered.filter(|(_, number)| **number != OF_COMMIT).map(
-                |((span, strength), number)| HandedLock {
-                    span: span.clone(),
-                    strength: *strength,
-                    number: *number,
-                },
-            );
-            let is_busy = owner.prepared.is_some() || !owner.waiting.is_empty();
-            let idle_us = if is_busy { 0 } else { now_us.saturating_sub(owner.idle_since_us) };
-            let priority = Priority { start_ts: owner.start_ts(), txn: *txn };
-            Some(HandedOwner { priority, idle_us, locks: locks.collect() })
-        });
-        let mut handed: Vec<_> = handed.filter(|owner| !owner.locks.is_empty()).collect();
+        let mut handed =
+            Vec::from_iter(self.owners.keys().filter_map(|txn| self.handed(*txn, now_us)));
         handed.sort_unstable_by_key(|owner| owner.priority);
         handed
     }
 
+    /// Returns those of one transaction, if it has any.
+    pub(crate) fn handed(&self, txn: TxnId, now_us: u64) -> Option<HandedOwner> {
+        let owner = self.owners.get(&txn)?;
+        let numbered = owner.locks.iter().zip(&owner.reader.as_ref()?.numbers);
+        let of_reads = numbered.filter(|(_, number)| **number != OF_COMMIT);
+        let locks = Vec::from_iter(of_reads.map(|((span, strength), number)| HandedLock {
+            span: span.clone(),
+            strength: *strength,
+            number: *number,
+        }));
+        let is_busy = owner.prepared.is_some() || !owner.waiting.is_empty();
+        let idle_us = if is_busy { 0 } else { now_us.saturating_sub(owner.idle_since_us) };
+        let priority = Priority { start_ts: owner.start_ts(), txn };
+        (!locks.is_empty()).then_some(HandedOwner { priority, idle_us, commit_index: None, locks })
+    }
+
     /// Reserves the locks that an earlier leader has handed over. Leaves out those that this leader
     /// has granted to others meanwhile, and all of them if the table is full.
-    pub fn inherit(&mut self, HandedOwner { priority, idle_us, locks }: HandedOwner, now_us: u64) {
+    pub fn inherit(&mut self, handed: HandedOwner, now_us: u64) {
+        let HandedOwner { priority, idle_us, locks, .. } = handed;
         let txn = priority.txn;
         let is_full =
             self.owners.len() >= MAX_OWNERS || self.locks + locks.len() > MAX_LOCKS_OF_ALL;

@@ -24,7 +24,7 @@ mod unapplied;
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_txn::{
-    Command, LockTable, PrepareRequest, Settling, TwoPhaseCommit, TxnMessage, Waiter,
+    Command, HandedOwner, LockTable, PrepareRequest, Settling, TwoPhaseCommit, TxnMessage, Waiter,
 };
 use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, TxnId};
 
@@ -191,6 +191,11 @@ impl Leader {
 
     pub(super) fn lock_table(&self) -> &LockTable {
         &self.locks.table
+    }
+
+    /// Returns the locks of patient transactions, for the next leader.
+    pub(super) fn hand_over(&self, now_us: u64) -> Vec<HandedOwner> {
+        self.locks.hand_over(now_us)
     }
 
     pub(super) fn lock_table_mut(&mut self) -> &mut LockTable {
