@@ -129,7 +129,7 @@ impl<'a> AdvisorySearch<'a> {
             client.put(key, record).await?.commit_ts.saturating_sub_us(RECORD_LIFETIME_US);
         let rows = client.scan(Prefix(keys.wait_records())).all().await?;
         let (live, old): (Vec<_>, Vec<_>) =
-            rows.into_iter().partition(|it| it.version_ts > oldest_ts);
+            rows.into_iter().partition(|row| row.version_ts > oldest_ts);
         if !old.is_empty() {
             let old = old.into_iter().take(MAX_DELETED);
             client.commit(old.fold(Commit::new(), |commit, row| commit.delete(row.key))).await?;
@@ -147,13 +147,18 @@ fn with_advisory_waits(of_keys: &WaitGraph, records: &Records) -> WaitGraph {
         let oldest = Party { start_ts: Timestamp::ZERO, patience, ..party };
         records.get(&party.id).map_or(oldest, |record| record.party)
     };
-    let of_keys = of_keys.waits().map(|wait| LockWait {
+    // The order of a queue does not hold up a request that also waits for a holder.
+    let matters = |wait: &&LockWait| {
+        !wait.is_queued || of_keys.waits_of(wait.waiter.id).iter().all(|other| other.is_queued)
+    };
+    let of_keys = of_keys.waits().filter(matters).map(|wait| LockWait {
         waiter: seen(wait.waiter),
         blocker: seen(wait.blocker),
         is_queued: false,
         ..*wait
     });
-    let held = records.values().flat_map(|it| it.held.iter().map(move |key| (key, it.party)));
+    let held =
+        records.values().flat_map(|record| record.held.iter().map(move |key| (key, record.party)));
     let holders: BTreeMap<_, _> = held.collect();
     let advisory = records.values().filter_map(|record| {
         let (waiter, blocker) = (record.party, *holders.get(record.awaited.as_ref()?)?);
@@ -183,5 +188,33 @@ impl Decode for Record {
         let awaited = Some(reader.bytes()?).filter(|key| !key.is_empty());
         let count = reader.u16()?;
         Ok(Self { party, round, awaited, held: reader.list(count.into())? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The session 1 has the advisory lock and waits for a row of 2, which waits for that lock. The
+    /// session 3 has begun to wait last, and is before 1 in the queue of the row.
+    #[test]
+    fn waiter_before_a_member_of_a_cycle_is_not_its_victim() {
+        let party = |number: u32| Party {
+            id: Pseudonym(number.into()),
+            start_ts: Timestamp::from_physical_us(number.into()),
+            patience: Some(Patience { label: number, is_repeatable: false }),
+        };
+        let of_keys = [(1, 2, false), (1, 3, true), (3, 2, false)].map(|(from, to, is_queued)| {
+            let (waiter, blocker) = (party(from), party(to));
+            LockWait { range: RangeId(1), waiter, number: 1, waited_us: 0, blocker, is_queued }
+        });
+        let records = [(1, None, "lock"), (2, Some("lock"), "second"), (3, None, "third")];
+        let records = records.map(|(number, awaited, held)| {
+            let (party, awaited) = (party(number), awaited.map(Bytes::from));
+            (party.id, Record { party, round: 1, awaited, held: vec![held.into()] })
+        });
+        let graph = with_advisory_waits(&of_keys.into_iter().collect(), &records.into());
+        let remedy = |number| graph.remedy_of(Pseudonym(number)).map(|(remedy, _)| remedy);
+        assert_eq!([1, 2, 3].map(remedy), [None, Some(Remedy::GiveUp), None]);
     }
 }

@@ -40,6 +40,8 @@ pub(super) fn deadlock(holder: u32) -> Error {
 pub(super) fn with_holder(error: Error, label: Option<u32>) -> Error {
     match label {
         None => error,
+        // A deadlock names it already.
+        _ if error.fields.iter().any(|(field, _)| *field == Field::Detail) => error,
         Some(0) => error.with(Field::Detail, "It has waited for a lock that no session holds."),
         Some(id) => {
             error.with(Field::Detail, format_args!("It has waited for a lock of process {id}."))
