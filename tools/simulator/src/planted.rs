@@ -538,16 +538,20 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
     fault("sql-ignored-settings", SQL_ORDER, 1, |p| sql(p, SqlFault::IgnoredSettings)),
-    fault("sql-unfenced-commit", "advisory lock", 126, |p| sql(p, SqlFault::UnfencedCommit)),
+    fault("sql-unfenced-commit", "advisory lock", 0, |p| {
+        sql(p, SqlFault::UnfencedCommit);
+        // The holder must be cut off for longer than its lease, without a crash.
+        (p.fault_us, p.think_us, p.faults) = (28_000_000, 200_000, Vec::new());
+    }),
     fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 5, |p| sql(p, SqlFault::WriteWithoutReplay)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 7, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-unlocked-build", "", 26, |p| sql(p, SqlFault::UnlockedBuild)),
     fault("sql-repeated-commit", SQL_ORDER, 0, |p| sql(p, SqlFault::RepeatedCommit)),
     fault("sql-ignored-change", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredChange)),
-    fault("sql-reused-snapshot", SQL_ORDER, 3, |p| sql(p, SqlFault::ReusedSnapshot)),
-    fault("sql-unlocked-check", "constraints", 53, |p| sql(p, SqlFault::UnlockedCheck)),
+    fault("sql-reused-snapshot", SQL_ORDER, 19, |p| sql(p, SqlFault::ReusedSnapshot)),
+    fault("sql-unlocked-check", "constraints", 57, |p| sql(p, SqlFault::UnlockedCheck)),
     fault("sql-unchecked-merge", "each name has one", 4, |p| sql(p, SqlFault::UncheckedMerge)),
     fault("sql-ended-lease", "", 22, |p| {
         *p = Parameters::draw_sql(p.seed);
@@ -563,7 +567,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::ForgetPatientLocks);
     }),
     fault("sql-unbound-session", "after a restore", 14, |p| sql(p, SqlFault::UnboundSession)),
-    fault("sql-lock-never-expires", "SQL works again", 5, |p| {
+    fault("sql-lock-never-expires", "SQL works again", 12, |p| {
         *p = Parameters::draw_sql(p.seed);
         p.reaper_fault = Planted::new(ReaperFault::NoScan);
     }),
