@@ -538,7 +538,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
     fault("sql-ignored-settings", SQL_ORDER, 1, |p| sql(p, SqlFault::IgnoredSettings)),
-    fault("sql-unfenced-commit", "advisory lock", 0, |p| {
+    fault("sql-unfenced-commit", "advisory lock", 33, |p| {
         sql(p, SqlFault::UnfencedCommit);
         // The holder must be cut off for longer than its lease, without a crash.
         (p.fault_us, p.think_us, p.faults) = (28_000_000, 200_000, Vec::new());
