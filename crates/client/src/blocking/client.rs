@@ -138,7 +138,7 @@ impl BlockingClient {
         loop {
             let mut transaction = BlockingTransaction(tries.begin());
             let result = body(&mut transaction);
-            if let Some(result) = block_on(tries.end(transaction.0, result)) {
+            if let Some(result) = block_on(tries.end(&mut transaction.0, result)) {
                 return result;
             }
         }

@@ -45,17 +45,17 @@ impl Client {
     ) -> Result<Committed, ClientError> {
         let (key, value) = (key.into_bytes_like(), value.into_bytes_like());
         // A write of the key waits until the lease has ended.
-        if commit.written(&key).is_none()
-            && let Some(lease) = self.read_lease(&key, None).await
-            && lease.value.as_ref() == Some(&value)
-            && !commit.is_empty()
+        let lease = match commit.written(&key) {
+            None => self.read_lease(&key, None).await,
+            Some(_) => None,
+        };
+        if let Some((until_ts, open)) = lease
+            .filter(|lease| lease.value.as_ref() == Some(&value) && !commit.is_empty())
+            .map(|lease| (lease.until_ts, lease.begin_commit()))
         {
-            let (until_ts, open) = (lease.until_ts, lease.begin_commit());
             let result = self.commit(commit.clone().with_deadline(until_ts)).await;
-            if let Some(open) = open
-                && !result.as_ref().is_err_and(ClientError::is_outcome_unknown)
-            {
-                open.end();
+            if let Some(open) = open {
+                open.end(&result);
             }
             match result {
                 Err(ClientError::Aborted | ClientError::ReadFirst) => {}

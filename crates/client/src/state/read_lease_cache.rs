@@ -39,7 +39,6 @@ pub struct ReadLease {
     /// The value.
     pub value: Option<Bytes>,
     pub(crate) until_ts: Timestamp,
-    usable_until: Instant,
     recallable: Option<Arc<RecallableLease>>,
 }
 
@@ -73,11 +72,13 @@ struct Usage {
     last_use: Instant,
     next_request: Instant,
     lease: Option<ReadLease>,
+    /// From then on, the lease has too little time left for a commit.
+    usable_until: Instant,
 }
 
 impl Usage {
     fn lease_at(&self, now: Instant) -> Option<ReadLease> {
-        self.lease.as_ref().filter(|lease| now < lease.usable_until).cloned()
+        self.lease.as_ref().filter(|_| now < self.usable_until).cloned()
     }
 }
 
@@ -88,7 +89,13 @@ impl ReadLeaseCache {
         let Some(usage) = keys.get_mut(key) else {
             let evicted = (keys.len() >= MAX_KEYS).then(|| mem::take(&mut *keys));
             if (1..=MAX_LEASED_KEY_BYTES).contains(&key.len()) {
-                let usage = Usage { count: 1, last_use: now, next_request: now, lease: None };
+                let usage = Usage {
+                    count: 1,
+                    last_use: now,
+                    next_request: now,
+                    lease: None,
+                    usable_until: now,
+                };
                 keys.insert(Bytes::copy_from_slice(key), usage);
             }
             drop((keys, evicted));
@@ -122,9 +129,9 @@ impl ReadLeaseCache {
             let usable_until = sent + Duration::from_micros(*left_us).saturating_sub(COMMIT_TIME);
             // The original would keep the receive buffer alive.
             let value = value.as_deref().map(Bytes::copy_from_slice);
-            let mut lease =
-                Some(ReadLease { value, until_ts: *until_ts, usable_until, recallable });
+            let mut lease = Some(ReadLease { value, until_ts: *until_ts, recallable });
             if let Some(usage) = self.keys.lock().get_mut(key) {
+                usage.usable_until = usable_until;
                 mem::swap(&mut usage.lease, &mut lease);
             }
         }

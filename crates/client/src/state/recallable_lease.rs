@@ -16,6 +16,8 @@ use palisade_clock::Timestamp;
 use palisade_router::{Call, ReadMode};
 use palisade_wire::{LeaseStep, TxnId};
 
+use crate::ClientError;
+
 /// Starts a call whose result is not needed, unless the client is closed.
 pub(crate) type Sender = Box<dyn Fn(Call) + Send + Sync>;
 
@@ -30,7 +32,7 @@ pub(crate) struct RecallableLease {
     open_commits: AtomicU32,
 }
 
-/// A commit under a lease. Unless [`OpenCommit::end`] is called, the lease is not given back.
+/// A commit under a lease. Unless [`OpenCommit::end`] ends it, the lease is not given back.
 #[derive(Debug)]
 pub(crate) struct OpenCommit(Arc<RecallableLease>);
 
@@ -55,10 +57,12 @@ impl RecallableLease {
 }
 
 impl OpenCommit {
-    /// States that it can't take effect any more, or that it was acknowledged. Its timestamp has
-    /// passed then.
-    pub(crate) fn end(self) {
-        self.0.open_commits.fetch_sub(1, Ordering::Relaxed);
+    /// Ends it, unless its result leaves the outcome unknown. A commit that was refused can't take
+    /// effect any more, and the timestamp of one that was acknowledged has passed.
+    pub(crate) fn end<T>(self, result: &Result<T, ClientError>) {
+        if !result.as_ref().is_err_and(ClientError::is_outcome_unknown) {
+            self.0.open_commits.fetch_sub(1, Ordering::Relaxed);
+        }
     }
 }
 
@@ -107,7 +111,7 @@ mod tests {
         lease.note_read(Timestamp::from_bits(5));
         let commit = lease.begin_commit();
         assert_eq!(given_back(), None);
-        commit.end();
+        commit.end(&Ok(()));
         assert_eq!(given_back(), Some(Timestamp::from_bits(9)));
     }
 

@@ -100,8 +100,8 @@ impl Transaction {
     /// outcome unknown.
     #[inline]
     pub(super) fn end_leased_commit(&mut self, answer: &Result<Outcome, ClientError>) {
-        if !self.leased.is_empty() && !answer.as_ref().is_err_and(ClientError::is_outcome_unknown) {
-            self.leased.iter_mut().filter_map(|read| read.commit.take()).for_each(OpenCommit::end);
+        for open in self.leased.iter_mut().filter_map(|read| read.commit.take()) {
+            open.end(answer);
         }
     }
 

@@ -96,7 +96,7 @@ impl Client {
         loop {
             let mut transaction = tries.begin();
             let result = body.clone()(&mut transaction).await;
-            if let Some(result) = tries.end(transaction, result).await {
+            if let Some(result) = tries.end(&mut transaction, result).await {
                 return result;
             }
         }
@@ -142,7 +142,7 @@ impl Client {
         loop {
             let mut transaction = tries.begin();
             let result = body(&mut transaction).await;
-            if let Some(result) = tries.end(transaction, result).await {
+            if let Some(result) = tries.end(&mut transaction, result).await {
                 return result;
             }
         }
@@ -192,7 +192,7 @@ impl Client {
                             Box::pin(transaction.keep_expiry_or(key.clone(), *otherwise)).await;
                     }
                 }
-                if let Some(result) = tries.end(transaction, result).await {
+                if let Some(result) = tries.end(&mut transaction, result).await {
                     let ((), committed) = result?;
                     return Ok(committed.expect("the transaction has read something"));
                 }
@@ -235,7 +235,7 @@ impl Tries {
     /// it precedence over younger ones in the end.
     pub(crate) async fn end<T, E: From<ClientError>>(
         &mut self,
-        mut transaction: Transaction,
+        transaction: &mut Transaction,
         result: Result<T, E>,
     ) -> Option<Result<(T, Option<Committed>), E>> {
         let failed =
@@ -257,7 +257,7 @@ impl Tries {
                 Err(error) => return Some(Err(error.into())),
             },
         }
-        self.after_failed_try(&transaction).err().map(|error| Err(error.into()))
+        self.after_failed_try(transaction).err().map(|error| Err(error.into()))
     }
 
     /// Prepares the next try, after one that has lost its locks or used up the time.
