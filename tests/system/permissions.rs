@@ -53,6 +53,7 @@ fn rows() -> Vec<(&'static str, Operation)> {
     use ReadKind::{AsOf, Latest, LatestOfKey, NextChange, Snapshot, Stale};
     let (none, stale) = (Commit::new, Stale { max_us: 1, at_least: TS });
     let next = NextChange { max_hold_us: 1 };
+    let recallable = ReadKind::RecallableLease { holder: TXN, step: LeaseStep::Take };
     table! {
         Op::Get { kind: Latest | LatestOfKey | Snapshot | AsOf(_) | Stale { .. }, .. } => {
             "..r.bR..CK" get("a/1", Latest),
@@ -65,8 +66,8 @@ fn rows() -> Vec<(&'static str, Operation)> {
         }
         Op::Get { kind: NextChange { .. }, .. } => { "..r.bR..CK" get("a/1", next), }
         Op::Get { kind: ReadKind::RecallableLease { .. }, .. } => {
-            "..r.bR..CK" get("a/1", ReadKind::RecallableLease { holder: TXN, step: LeaseStep::Take }),
-            ".....R..CK" get("a0", ReadKind::RecallableLease { holder: TXN, step: LeaseStep::Take }),
+            "..r.bR..CK" get("a/1", recallable),
+            ".....R..CK" get("a0", recallable),
         }
         Op::Get { kind: ReadKind::Leased, .. } => {
             "..r.bR..CK" get("a/1", ReadKind::Leased),

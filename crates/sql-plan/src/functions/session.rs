@@ -27,8 +27,10 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1403 current_schemas(with_implicit: Bool) -> [Name], reads_catalog()
             => schemas(call, with_implicit).collect::<Value>();
 
-        2196 inet_client_addr() -> Inet => host(addresses(call).map(|ends| ends.client), Namespace::of(call))?;
-        2198 inet_server_addr() -> Inet => host(addresses(call).map(|ends| ends.server), Namespace::of(call))?;
+        2196 inet_client_addr() -> Inet
+            => host(addresses(call).map(|ends| ends.client), Namespace::of(call))?;
+        2198 inet_server_addr() -> Inet
+            => host(addresses(call).map(|ends| ends.server), Namespace::of(call))?;
         2197 inet_client_port() -> Int4
             => addresses(call).map(|ends| u32::from(ends.client.port()));
         2199 inet_server_port() -> Int4

@@ -277,8 +277,8 @@ impl Block {
             match result.map_err(|error| self.retry(error, on_deadlock(), &mut deadline)) {
                 Err(Ok(())) => {}
                 Err(Err(error)) => {
-                    let named = self.transaction.name_advisory_holder(error, &session.activity);
-                    break Err(Box::pin(named).await);
+                    let own = &session.activity;
+                    break Err(self.transaction.name_advisory_holder(error, own).await);
                 }
                 Ok(outcome) => break Ok(outcome),
             }

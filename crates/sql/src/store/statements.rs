@@ -99,7 +99,8 @@ impl Transaction {
         let Some(name) = awaited.filter(|_| error.code != Code::DeadlockDetected) else {
             return error;
         };
-        with_holder(error, self.store.advisory_holder(own, (self.catalog.keys.0, name)).await)
+        let holder = Box::pin(self.store.advisory_holder(own, (self.catalog.keys.0, name))).await;
+        with_holder(error, holder)
     }
 
     /// Takes a newer catalog between two statements. Returns false if only a replay can do that.

@@ -71,13 +71,13 @@ impl LeaseLocks {
         if is_full || key.len() > MAX_LEASED_KEY_BYTES {
             return false;
         }
-        let has_writer = self.has_writer(key, locks);
-        if has_writer {
+        if self.has_writer(key, locks) {
             self.pause(key, now_us);
+            return false;
         }
-        self.paused.retain(|_, until_us| now_us < *until_us);
         let is_recalled = self.held.get(key).is_some_and(|lease| lease.is_recalled);
-        !has_writer && !is_recalled && !self.paused.contains_key(key)
+        self.paused.retain(|_, until_us| now_us < *until_us);
+        !is_recalled && !self.paused.contains_key(key)
     }
 
     fn has_writer(&mut self, key: &[u8], locks: &Locks) -> bool {
