@@ -35,6 +35,7 @@ impl Account {
     pub(crate) fn new(client: Client, store: Store, has_token: bool) -> Rc<Self> {
         let account = Rc::new(Self { client, store: Rc::new(store), refusal: OnceCell::new() });
         spawn_local(check_data(Rc::downgrade(&account)));
+        spawn_local(maintain_statistics(Rc::downgrade(&account)));
         if has_token {
             spawn_local(check_token(Rc::downgrade(&account)));
         }
@@ -81,6 +82,16 @@ async fn check_data(account: Weak<Account>) {
             && matches!(error.code, Code::AdminShutdown | Code::InsufficientPrivilege)
         {
             return;
+        }
+    }
+}
+
+async fn maintain_statistics(account: Weak<Account>) {
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        match account.upgrade().filter(|account| account.refusal().is_none()) {
+            Some(account) => account.store.maintain_statistics().await,
+            None => return,
         }
     }
 }

@@ -1,13 +1,14 @@
 //! From the text of a statement to its plan, without I/O.
 //!
 //! ```text
-//! text ── syntax ── binder ── plan
-//!                     │
-//!          catalog, settings, functions, system
+//! text ── syntax ── binder ── logical ── rules ── optimizer ── physical
+//!                     │                               │
+//!          catalog, settings, functions, system    statistics
 //! ```
 //!
 //! Invariants:
-//! - A plan depends only on its text and on its [namespace](catalog::Namespace).
+//! - A logical plan depends only on its text and on its [namespace](catalog::Namespace).
+//! - All its physical plans have the same answer. Statistics and parameters only choose among them.
 //! - No clause is ignored. What is not supported fails with `0A000`.
 //!
 //! Left out: types and functions, which are `palisade-sql-values`, and all that runs a plan, which
@@ -21,13 +22,20 @@ pub mod binder;
 pub mod catalog;
 mod context;
 pub mod copy;
+#[expect(missing_docs, reason = "a field that has the name of its clause is not documented")]
+pub mod expr;
 pub mod functions;
+#[expect(missing_docs, reason = "a field that has the name of its clause is not documented")]
+pub mod logical;
 #[cfg(test)]
 mod manual;
 mod missing;
+pub mod optimizer;
 #[expect(missing_docs, reason = "a field that has the name of its clause is not documented")]
-pub mod plan;
+pub mod physical;
+pub mod rules;
 pub mod settings;
+pub mod statistics;
 #[expect(missing_docs, reason = "a field that has the name of its clause is not documented")]
 pub mod syntax;
 pub mod system;

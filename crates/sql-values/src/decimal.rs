@@ -77,6 +77,11 @@ impl<'a> Numeric<'a> {
         if let Self::Finite(number) = self { Some(number) } else { None }
     }
 
+    /// Returns about its value, unless that is not finite.
+    pub fn approximate(self) -> Option<f64> {
+        self.finite()?.to_f64()
+    }
+
     /// Returns a float that gives the same result in an operation with a value that is not finite.
     ///
     /// Such a result depends only on the sign, on the comparison with 0 and with 1, and on whether

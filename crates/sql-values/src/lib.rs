@@ -24,7 +24,7 @@ pub mod decimal;
 pub mod encoding;
 pub mod functions;
 pub mod integer_encoding;
-mod json;
+pub mod json;
 pub mod keywords;
 pub mod limits;
 pub mod linguistic;

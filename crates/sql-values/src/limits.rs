@@ -6,7 +6,7 @@ use crate::{error::Result, memory::check_growth};
 pub const STACK_BYTES: usize = 256 << 20;
 
 /// The memory for the sorts, hash tables and other intermediate results of a statement.
-const MAX_MEMORY_BYTES: usize = 256 << 20;
+pub const MAX_MEMORY_BYTES: usize = 256 << 20;
 
 /// The data of one `COPY FROM`.
 pub const MAX_COPY_BYTES: usize = 256 << 20;

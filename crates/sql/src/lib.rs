@@ -24,6 +24,7 @@ pub mod api;
 mod ddl;
 mod environment;
 mod executor;
+mod planning;
 mod scoped_settings;
 mod session;
 mod store;
@@ -31,7 +32,10 @@ mod store;
 pub use activity::{Activity, Admission, SessionList};
 pub use environment::default_settings;
 pub use palisade_sql_plan::settings::{Addresses, Settings};
-pub use palisade_sql_plan::system::Sessions;
+pub use palisade_sql_plan::{
+    rules::{RuleFault, names as rule_names},
+    system::Sessions,
+};
 pub use palisade_sql_values::{
     encoding::{Encoding, utf8},
     error::{Code, Error, Field, Report},

@@ -9,6 +9,7 @@ use std::{
 
 use crate::{
     generator::statements,
+    query_generator,
     support::{ANY_ORDER, Wire, server},
     type_generator,
 };
@@ -16,11 +17,11 @@ use crate::{
 const SAMPLE_SEEDS: Range<u64> = 0..12;
 const NOT_SUPPORTED: &str = "0A000";
 
-fn data(name: &str) -> PathBuf {
+pub(crate) fn data(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sql/answers").join(name)
 }
 
-fn postgres() -> u16 {
+pub(crate) fn postgres() -> u16 {
     env::var("PALISADE_POSTGRES").expect("the port of PostgreSQL").parse().unwrap()
 }
 
@@ -42,9 +43,10 @@ fn transcript(port: u16, name: &str) -> String {
         .collect()
 }
 
-/// Returns the statements of both generators.
+/// Returns the statements of all generators.
 fn generated(seed: u64) -> Vec<String> {
-    [statements(seed), type_generator::statements(seed)].concat()
+    let (tables, queries) = (query_generator::tables(seed, true), query_generator::queries(seed));
+    [statements(seed), type_generator::statements(seed), tables, queries].concat()
 }
 
 /// Returns a line with the checksums of the answers for each seed.

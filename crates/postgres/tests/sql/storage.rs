@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use palisade::{Client, DatabaseBuilder};
 use palisade_access::SqlDatabases;
+use palisade_base::Planted;
 use palisade_client::{InProcess, routing::Call};
+use palisade_sql::Fault;
 use palisade_wire::Outcome;
 use parking_lot::Mutex;
 
@@ -37,10 +39,12 @@ fn observed(requests: Arc<Mutex<Vec<String>>>) -> Client {
 fn statements_send_only_the_requests_that_they_need() {
     let requests = Arc::new(Mutex::default());
     let client = observed(requests.clone());
-    let mut wire = Wire::connect(server_of(&client, Default::default()), "postgres");
+    let mut wire =
+        Wire::connect(server_of(&client, Planted::new(Fault::IdleStatistics)), "postgres");
     wire.ask("CREATE TABLE t (id int PRIMARY KEY, name text UNIQUE, n int)");
     wire.ask("INSERT INTO t SELECT i, 'n' || nullif(i, 7), 0 FROM generate_series(1, 100) i");
     wire.ask("CREATE TABLE u (a int, b int, PRIMARY KEY (a, b))");
+    wire.ask("INSERT INTO u SELECT 1, i FROM generate_series(2, 1000) i; ANALYZE");
     for (statement, expected) in [
         ("SELECT FROM u JOIN unnest('{1}'::int[]) b USING (b) WHERE a = 1", "get guard"),
         ("SELECT n FROM t WHERE id = 1", "get guard"),
@@ -55,6 +59,7 @@ fn statements_send_only_the_requests_that_they_need() {
         ("SELECT n FROM t WHERE id = 1 OR id = 9", "get get guard"),
         ("SELECT n FROM t WHERE id < 3 OR id BETWEEN 2 AND 4 OR id > 98", "scan:4 scan:2 guard"),
         ("SELECT n FROM t WHERE name LIKE 'n10%'", "scan:2 get get guard"),
+        ("SELECT id, name FROM t WHERE name LIKE 'n10%'", "scan:2 guard"),
         ("SELECT n FROM t WHERE name IS NULL", "scan:1 get guard"),
         ("SELECT n FROM t ORDER BY id DESC LIMIT 3", "scan:3 guard"),
         ("SELECT n FROM t WHERE 1 = 0", "guard"),

@@ -16,7 +16,7 @@ use palisade_sql_values::{
 use super::state::Binder;
 use crate::{
     catalog::{Column, Object},
-    plan::{Expr, Kind, Part},
+    expr::{Expr, Kind, Part},
     syntax::ast::{Assigned, Form, Step},
 };
 

@@ -12,9 +12,9 @@ use palisade_sql_values::{
 use super::{scope::Clause, state::Binder};
 use crate::{
     catalog::{DataType, INFORMATION_SCHEMA, SYSTEM_SCHEMA},
+    expr::{AggregateCall, Expr, Kind},
     functions,
     missing::{self, Missing},
-    plan::{AggregateCall, Expr, Kind},
     syntax::ast,
 };
 

@@ -12,7 +12,7 @@ use palisade_sql_values::{
 use super::state::Binder;
 use crate::{
     catalog::{Column, DataType, Namespace},
-    plan::{Derivation, Expr, Kind},
+    expr::{Derivation, Expr, Kind},
     syntax::ast::Form,
 };
 

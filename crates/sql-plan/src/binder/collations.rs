@@ -15,7 +15,7 @@ use palisade_sql_values::{
 };
 
 use super::state::Binder;
-use crate::plan::{Derivation, Expr, Kind};
+use crate::expr::{Derivation, Expr, Kind};
 
 impl Binder {
     /// Gives a call the collation of its arguments, as far as its result depends on that.

@@ -10,7 +10,8 @@ use super::{
 use crate::{
     catalog::{Body, Object},
     copy::{CopyFormat, Direction},
-    plan::{Action, Expr, Node},
+    expr::Expr,
+    logical::{Action, Node},
     syntax::ast::{self, CopyOption, Name, Query},
 };
 
@@ -21,7 +22,7 @@ impl Binder {
         names: &[String],
         options: &[CopyOption],
         filter: Option<&ast::Expr>,
-    ) -> Result<Action> {
+    ) -> Result<Action<Node>> {
         let table = self.target(table)?;
         let mut listed = Self::listed(&table, names)?;
         listed.retain(|position| !table.columns[*position].is_generated);
@@ -58,7 +59,7 @@ impl Binder {
             Err(error) if error.code == Code::UndefinedColumn && !has_all => {
                 unsupported("a condition of COPY on a column that the data lacks")
             }
-            _ if !self.plan.subqueries.is_empty() => {
+            _ if !self.plan.trees.subqueries.is_empty() => {
                 fail!(NotSupported, "cannot use subquery in COPY FROM WHERE condition")
             }
             conditions => Ok(source.filter(conditions?)),
@@ -71,7 +72,7 @@ impl Binder {
         query: &Query,
         table: Option<&Name>,
         options: &[CopyOption],
-    ) -> Result<Action> {
+    ) -> Result<Action<Node>> {
         let mut rows = self.query(query, None)?;
         if let Some(name) = table {
             let (_, table) = self.object(name)?;
@@ -89,6 +90,6 @@ impl Binder {
         let values = self.result(rows.columns)?;
         let columns = self.plan.columns.take().expect("the result has columns");
         self.plan.copy = Some(CopyFormat::new(options, Direction::To, columns)?);
-        Ok(Action::Rows(rows.node, values))
+        Ok(Action::Rows { node: rows.node, columns: values })
     }
 }

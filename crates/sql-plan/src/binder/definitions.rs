@@ -24,7 +24,7 @@ use crate::{
     catalog::{
         Column, Definition, Mention, NamedObject, NamedPart, Namespace, Object, Oid, PartId,
     },
-    plan::{Deparser, Expr},
+    expr::{Deparser, Expr},
     syntax::{
         ast::{Lock, Name},
         parse,

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     catalog::{DataType, Oid},
-    plan::{Expr, Kind, Rule, Rules},
+    expr::{Expr, Kind, Rule, Rules},
 };
 
 impl Binder {

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, ops::Range, rc::Rc};
 
 use crate::{
     catalog::{Mention, Namespace},
-    plan::Slot,
+    expr::Slot,
     syntax::ast::Place,
 };
 

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     catalog::{Body, Column, DataType},
-    plan::{Derivation, Expr, Kind, OPEN_BOUND},
+    expr::{Derivation, Expr, Kind, OPEN_BOUND},
     syntax::ast::{self, Form, Name, SubqueryKind, TypeName},
 };
 
@@ -359,7 +359,8 @@ impl Binder {
         subject: Expr,
         build: impl FnOnce(&mut Self, &Expr) -> Result<Expr>,
     ) -> Result<Expr> {
-        if subject.operands.is_empty() && !matches!(subject.kind, Kind::Call(_) | Kind::Subquery(_))
+        if subject.operands.is_empty()
+            && !matches!(subject.kind, Kind::Call(_) | Kind::Subquery { .. })
         {
             return build(self, &subject);
         }
@@ -412,8 +413,6 @@ impl Binder {
         Ok(Expr::new(kind, bound, common.ty).declared_as(common))
     }
 
-    /// `(a, b) < (c, d)` becomes `a <= c AND CASE WHEN a = c THEN b < d ELSE a < c END`.
-    /// Its first part lets the planner use an index.
     fn compare_rows(
         &mut self,
         name: &str,
@@ -437,22 +436,27 @@ impl Binder {
             "=" => Expr::test(Form::And, all(name)?),
             "<>" => Expr::test(Form::Or, all(name)?),
             "<" | "<=" | ">" | ">=" => {
-                let differs = all("=")?.into_iter().map(|equal| {
-                    Expr::test(Form::Not, vec![Expr::test(Form::Is(Some(true)), vec![equal])])
-                });
-                let mut branches = Vec::from_iter(differs.zip(all(name)?).flat_map(<[_; 2]>::from));
-                branches.remove(branches.len() - 2);
-                Expr::test(
-                    Form::And,
-                    vec![
-                        all(if name.starts_with('<') { "<=" } else { ">=" })?.swap_remove(0),
-                        Expr::test(Form::Case { has_subject: false }, branches),
-                    ],
-                )
+                let (equal, mut ordered) = (all("=")?, all(&name[..1])?);
+                *ordered.last_mut().expect("a row has a field") =
+                    all(name)?.remove(pairs.len() - 1);
+                first_difference(&equal, &ordered)
             }
             _ => return unsupported(format_args!("the operator {name} for rows")),
         })
     }
+}
+
+/// Returns the condition that the first pair which is not `equal` is `ordered`: `(a, b) < (c, d)`
+/// becomes `a < c OR a = c AND b < d`. It halves the rows, so that its depth stays small.
+fn first_difference(equal: &[Expr], ordered: &[Expr]) -> Expr {
+    if let [only] = ordered {
+        return only.clone();
+    }
+    let half = ordered.len() / 2;
+    let mut tie = equal[..half].to_vec();
+    tie.push(first_difference(&equal[half..], &ordered[half..]));
+    let first = first_difference(&equal[..half], &ordered[..half]);
+    Expr::test(Form::Or, vec![first, Expr::test(Form::And, tie)])
 }
 
 pub(super) fn column_name(expr: &ast::Expr) -> &str {

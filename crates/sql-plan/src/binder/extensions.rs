@@ -14,7 +14,7 @@ use super::{
     state::{Binder, Parts},
 };
 use crate::{
-    plan::{Expr, Kind},
+    expr::{Expr, Kind},
     syntax::ast::{self, Name},
 };
 

@@ -16,7 +16,8 @@ use super::{
 };
 use crate::{
     catalog::{Body, DataType, Object, rows::Table},
-    plan::{Access, Expr, Kind, Node, RowLock, Scan},
+    expr::{Expr, Kind},
+    logical::{self, Node, RowLock, TableScan},
     settings::Isolation,
     syntax::ast::{self, Form, FromItem, JoinCondition, JoinKind, Lock, Name, Source, WaitPolicy},
 };
@@ -46,7 +47,7 @@ impl Binder {
         for item in items {
             let node = self.item(item, &lock_of)?;
             joined = Some(match joined {
-                Some(left) => Node::join(JoinKind::Inner, [left, node], Vec::new()),
+                Some(left) => left.join(logical::JoinKind::Inner, node, Vec::new()),
                 None => node,
             });
         }
@@ -71,27 +72,20 @@ impl Binder {
             }
             Source::Query { query, is_lateral } => {
                 self.scope().hidden = if *is_lateral { 0 } else { start };
-                let ((rows, _), needs) = self.with_needs(|binder| {
+                let ((rows, _), _) = self.with_needs(|binder| {
                     binder.loops -= usize::from(!is_lateral);
                     let rows = binder.query(query, name.and_then(locks))?;
                     binder.loops += usize::from(!is_lateral);
                     binder.store_all(rows, first_slot)
                 })?;
                 self.scope().hidden = 0;
-                (
-                    lateral(rows.node, needs),
-                    Relation { columns: rows.columns, ..Relation::default() },
-                )
+                (rows.node, Relation { columns: rows.columns, ..Relation::default() })
             }
             Source::Function { call, has_ordinality } => {
-                let ((node, relation), needs) =
-                    self.with_needs(|binder| binder.function_item(call, name, *has_ordinality))?;
-                (lateral(node, needs), relation)
+                self.with_needs(|binder| binder.function_item(call, name, *has_ordinality))?.0
             }
             Source::Record { call, fields } => {
-                let ((node, relation), needs) =
-                    self.with_needs(|binder| binder.json_rows(call, fields))?;
-                (lateral(node, needs), relation)
+                self.with_needs(|binder| binder.json_rows(call, fields))?.0
             }
             Source::Join { kind, sides, condition } => {
                 let outer_first_rival = self.scope().first_rival;
@@ -137,13 +131,13 @@ impl Binder {
                     "a reference to a later query of WITH, or recursion without UNION,",
                 );
             };
-            if cte.columns.is_empty() && self.plan.ctes[number].node.is_none() {
+            if cte.columns.is_empty() && self.plan.trees.ctes[number].node.is_none() {
                 fail!(NotSupported, "WITH query \"{name}\" does not have a RETURNING clause");
             }
             cte.uses += 1;
             self.depth.add_below(cte.height)?;
-            self.plan.ctes[number].is_shared |= cte.uses > 1 || self.loops > cte.loops;
-            if self.plan.ctes[number].is_shared && cte.is_volatile && !cte.needs.is_empty() {
+            self.plan.trees.ctes[number].is_shared |= cte.uses > 1 || self.loops > cte.loops;
+            if self.plan.trees.ctes[number].is_shared && cte.is_volatile && !cte.needs.is_empty() {
                 return unsupported("a second use of a volatile, correlated query of WITH");
             }
             self.references.extend(&cte.needs);
@@ -152,7 +146,7 @@ impl Binder {
                     (name.clone(), column.stand_in(Kind::Slot(slot)))
                 });
             return Ok((
-                Node::Cte(number, slots),
+                Node::Cte { number, slots, needs: cte.needs.clone() },
                 Relation {
                     name: Some(cte.name.clone()),
                     columns: columns.collect(),
@@ -170,9 +164,11 @@ impl Binder {
                     "tableoid".to_owned(),
                     Expr::slot(slots.end - 1, Type::Oid, Modifier::NONE),
                 ));
-                Node::System(object.clone(), slots, None)
+                Node::System { table: object.clone(), slots }
             }
-            Body::Table => self.scan(object.clone(), lock)?,
+            Body::Table => {
+                self.scan(object.clone(), alias.map(|alias| alias.name.clone()), lock)?
+            }
             _ if let Some(query) = object.query() => {
                 let first_slot = self.next_slot();
                 let rows = self.view(&query, lock)?;
@@ -196,9 +192,14 @@ impl Binder {
         Ok((node, relation))
     }
 
-    pub(super) fn scan(&mut self, object: Rc<Object>, lock: Option<Lock>) -> Result<Node> {
+    pub(super) fn scan(
+        &mut self,
+        object: Rc<Object>,
+        alias: Option<String>,
+        lock: Option<Lock>,
+    ) -> Result<Node> {
         let slots = self.next_slot()..self.next_slot() + object.columns.len();
-        self.plan.is_used.resize(slots.end + 2, false);
+        self.is_used.resize(slots.end + 2, false);
         self.origins.add_table(object.id, slots.clone());
         // At `READ COMMITTED`, a scan locks nothing, and a later node locks the rows that are left.
         let scan_locks = self.namespace.isolation == Isolation::Serializable;
@@ -207,18 +208,18 @@ impl Binder {
         let lock = lock.map(|lock| Lock { strength: lock.strength.max(least), ..lock });
         if let Some(lock) = lock.filter(|lock| !scan_locks || lock.policy == WaitPolicy::SkipLocked)
         {
-            self.plan.is_used[slots.end..].fill(true);
             self.row_locks.push(RowLock { key_slot: slots.end, lock });
         }
         self.plan.scans += 1;
         self.plan.locks_in_order |= lock.is_some_and(|lock| lock.policy != WaitPolicy::Wait);
         self.plan.needs_locks |= lock.is_some();
-        Ok(Node::Scan(Box::new(Scan {
+        self.locking_scans += usize::from(lock.is_some());
+        Ok(Node::Scan(Rc::new(TableScan {
             indexes: bind_indexes(&self.namespace, &object, slots.start)?,
             table: Table { object, catalog: self.namespace.catalog.clone() },
             slots,
             lock: lock.filter(|_| scan_locks),
-            access: Access::default(),
+            alias,
         })))
     }
 
@@ -248,7 +249,7 @@ impl Binder {
         } else if results[0].without_constraints().as_slot().is_none() {
             return unsupported("a set as an argument of a function in FROM");
         } else {
-            Node::Functions { calls, ordinality }
+            Node::Functions { calls: calls.into_iter().map(Into::into).collect(), ordinality }
         };
         let scalar_name = own_name.or(alias.filter(|_| results.len() == 1)).unwrap_or(name);
         let is_scalar = results.len() == 1 && !results[0].ty.is_row();
@@ -291,7 +292,7 @@ impl Binder {
     ) -> Result<Node> {
         let (start, left) = (self.scope().relations.len(), self.item(left, locks)?);
         let (middle, right) = (self.scope().relations.len(), self.item(right, locks)?);
-        if matches!(kind, JoinKind::Right | JoinKind::Full) && right.needs(&left.outputs()) {
+        if matches!(kind, JoinKind::Right | JoinKind::Full) && right.reads(&left.slots()) {
             fail!(
                 InvalidColumnReference,
                 "the combining JOIN type must be INNER or LEFT for a LATERAL reference"
@@ -324,7 +325,12 @@ impl Binder {
             self.scope().add(Relation { columns, ..Relation::default() })?;
             conditions
         };
-        Ok(Node::join(kind, [left, right], conditions))
+        Ok(match kind {
+            JoinKind::Inner => left.join(logical::JoinKind::Inner, right, conditions),
+            JoinKind::Left => left.join(logical::JoinKind::Left, right, conditions),
+            JoinKind::Right => right.join(logical::JoinKind::Left, left, conditions),
+            JoinKind::Full => left.join(logical::JoinKind::Full, right, conditions),
+        })
     }
 
     /// Returns the conditions of a join by common columns, and the columns of its result.
@@ -367,8 +373,4 @@ impl Binder {
         columns.extend(sides.into_iter().flatten().filter(|(name, _)| !names.contains(name)));
         Ok((conditions, columns))
     }
-}
-
-fn lateral(node: Node, needs: Vec<usize>) -> Node {
-    if needs.is_empty() { node } else { Node::Lateral(Box::new(node), needs) }
 }

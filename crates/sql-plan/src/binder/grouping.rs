@@ -7,7 +7,8 @@ use super::{
     state::Binder,
 };
 use crate::{
-    plan::{Expr, Kind, Node, Slot, Window},
+    expr::{Expr, Kind, Slot, Window},
+    logical::Node,
     syntax::ast,
 };
 

@@ -20,7 +20,8 @@ use super::{
 };
 use crate::{
     catalog::DataType,
-    plan::{Expr, Node},
+    expr::Expr,
+    logical::Node,
     syntax::ast::{self, FieldDefinition},
 };
 
@@ -44,7 +45,7 @@ impl Binder {
             let elements = self.function(&format!("{ty}_array_elements"), vec![json])?;
             let slot = self.new_slots(1).start;
             node = Node::Functions {
-                calls: vec![(slot, elements)],
+                calls: vec![(slot, elements).into()],
                 ordinality: self.new_slots(1).start,
             };
             json = Expr::slot(slot, ty, Modifier::NONE);

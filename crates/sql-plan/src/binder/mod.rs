@@ -1,4 +1,4 @@
-//! Resolves the names and the types of a statement, and builds its plan.
+//! Resolves the names and the types of a statement, and builds its logical plan.
 
 mod assignments;
 mod calls;

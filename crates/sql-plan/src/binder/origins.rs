@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crate::{
     catalog::{Oid, PartId},
-    plan::{Expr, Slot},
+    expr::{Expr, Slot},
 };
 
 /// Each entry has adjacent slots, and the column in the first of them.

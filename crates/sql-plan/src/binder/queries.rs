@@ -11,9 +11,13 @@ use super::{
 };
 use crate::{
     catalog::DataType,
-    plan::{Cte, Expr, Kind, Node, Slot, SortKey},
-    syntax::ast::{self, Alias, Body, Form, JoinKind, Lock, SetOperator},
+    expr::{Expr, Kind, Slot},
+    logical::{Cte, JoinKind, Node, SetOperation, WorkTable},
+    syntax::ast::{self, Alias, Body, Direction, Form, Lock, NamedQuery, SetOperator},
 };
+
+/// The position of a column of the result, and its direction.
+type SortKey = (usize, Direction);
 
 /// The result of a query. Its columns are expressions over the slots of the node.
 pub(super) struct Rows {
@@ -53,11 +57,9 @@ impl Binder {
             }
             rows.node = rows.node.project(stored);
             if is_limited {
-                let bounds = Box::new([
-                    binder.bound(query.limit.as_ref(), Clause::Limit)?,
-                    binder.bound(query.offset.as_ref(), Clause::Offset)?,
-                ]);
-                rows.node = Node::Limit { input: Box::new(rows.node), bounds };
+                let count = Box::new(binder.bound(query.limit.as_ref(), Clause::Limit)?);
+                let offset = Box::new(binder.bound(query.offset.as_ref(), Clause::Offset)?);
+                rows.node = Node::Limit { input: Box::new(rows.node), count, offset };
             }
             Ok(rows)
         })
@@ -165,7 +167,7 @@ impl Binder {
             rows.columns.iter().try_for_each(|(_, column)| column.ty.check_comparable())?;
             let first_slot = self.scope().first_slot;
             let (Rows { node, columns }, slots) = self.store_all(rows, first_slot)?;
-            rows = Rows { node: Node::Distinct(Box::new(node), slots), columns };
+            rows = Rows { node: node.distinct(slots), columns };
         }
         self.sort(rows, &order, &distinct_on, count)
     }
@@ -203,9 +205,8 @@ impl Binder {
         if calls.is_empty() {
             return node;
         }
-        let functions = Node::Functions { calls, ordinality: self.new_slots(1).start };
-        let needs = node.outputs();
-        Node::join(JoinKind::Inner, [node, Node::Lateral(Box::new(functions), needs)], Vec::new())
+        let calls = calls.into_iter().map(Into::into).collect();
+        node.apply(Node::Functions { calls, ordinality: self.new_slots(1).start })
     }
 
     /// Returns the result column that `ORDER BY` or `GROUP BY` names by its number or its name.
@@ -302,10 +303,8 @@ impl Binder {
         }
         let mut node = node.project(stored).project(sort_keys).sort(keys);
         if !distinct_on.is_empty() {
-            node = Node::Distinct(
-                Box::new(node),
-                distinct_on.iter().flat_map(|at| columns[*at].1.as_slot()).collect(),
-            );
+            node =
+                node.distinct(distinct_on.iter().flat_map(|at| columns[*at].1.as_slot()).collect());
         }
         columns.truncate(count);
         Ok(Rows { node, columns })
@@ -358,7 +357,7 @@ impl Binder {
                 Ok((format!("column{}", at + 1), column))
             })
             .collect::<Result<_>>()?;
-        Ok(Rows { node: Node::Values { rows, slots }, columns })
+        Ok(Rows { node: Node::Values { rows: rows.into(), slots }, columns })
     }
 
     fn set_operation(
@@ -366,7 +365,7 @@ impl Binder {
         operator: SetOperator,
         is_all: bool,
         [mut left, mut right]: [Rows; 2],
-        work_table: Option<usize>,
+        work_table: Option<WorkTable>,
     ) -> Result<Rows> {
         let (name, slots) =
             (format!("{operator:?}").to_uppercase(), self.new_slots(left.columns.len()));
@@ -404,22 +403,25 @@ impl Binder {
             .collect::<Result<_>>()?;
         let sides = [left, right].map(|side| {
             side.node.project(
-                slots.clone().zip(side.columns.into_iter().map(|(_, column)| column)).collect(),
+                slots
+                    .clone()
+                    .zip(side.columns.into_iter().map(|(_, column)| column))
+                    .collect::<Vec<_>>(),
             )
         });
         Ok(Rows {
-            node: Node::Set { operator, is_all, sides: Box::new(sides), slots, work_table },
+            node: Node::Set(Box::new(SetOperation { operator, is_all, sides, slots, work_table })),
             columns,
         })
     }
 
     pub(super) fn with(&mut self, with: &ast::With) -> Result<()> {
         let is_at_top = std::mem::take(&mut self.is_at_top);
-        for (alias, _) in with.queries.iter().filter(|_| with.is_recursive) {
+        for NamedQuery { alias, .. } in with.queries.iter().filter(|_| with.is_recursive) {
             self.ctes.push(NamedCte { name: alias.name.clone(), ..NamedCte::default() });
         }
-        for (at, (alias, query)) in with.queries.iter().enumerate() {
-            if with.queries[..at].iter().any(|(earlier, _)| earlier.name == alias.name) {
+        for (at, NamedQuery { alias, query, is_materialized }) in with.queries.iter().enumerate() {
+            if with.queries[..at].iter().any(|earlier| earlier.alias.name == alias.name) {
                 fail!(
                     DuplicateAlias,
                     "WITH query name \"{}\" specified more than once",
@@ -433,11 +435,14 @@ impl Binder {
                 self.cte_write(alias, write)?;
                 continue;
             }
-            let volatile_calls = self.volatile_calls;
+            let (volatile_calls, effects) = (self.volatile_calls, self.effects());
             let ((), height) =
                 self.with_height(|binder| binder.cte_query(alias, query, with.is_recursive))?;
             let named = self.ctes.last_mut().expect("it was added");
             (named.is_volatile, named.height) = (self.volatile_calls > volatile_calls, height);
+            let is_materialized = *is_materialized || self.effects() > effects;
+            self.plan.trees.ctes.last_mut().expect("it was added").is_materialized =
+                is_materialized;
         }
         Ok(())
     }
@@ -456,21 +461,21 @@ impl Binder {
             binder.store_all(rows, first_slot)
         })?;
         let is_correlated = !needs.is_empty();
-        let cte = Cte { node: Some(rows.node), columns, is_shared: false, is_correlated };
+        let cte = Cte { node: Some(rows.node), columns, is_correlated, ..Cte::default() };
         self.name_cte(alias, cte, rows.columns, needs)
     }
 
     pub(super) fn name_cte(
         &mut self,
         alias: &Alias,
-        cte: Cte,
+        cte: Cte<Node>,
         mut columns: Vec<Named>,
         needs: Vec<Slot>,
     ) -> Result<()> {
         rename(&mut columns, &alias.columns, &alias.name)?;
         self.ctes.push(NamedCte {
             name: alias.name.clone(),
-            number: Some(self.plan.ctes.len()),
+            number: Some(self.plan.trees.ctes.len()),
             is_volatile: false,
             columns,
             needs,
@@ -478,7 +483,7 @@ impl Binder {
             uses: 0,
             height: 0,
         });
-        self.plan.ctes.push(cte);
+        self.plan.trees.ctes.push(cte);
         Ok(())
     }
 
@@ -498,8 +503,8 @@ impl Binder {
         let (first_slot, left) = (self.next_slot(), self.query(&sides[0], None)?);
         let (left, _) = self.store_all(left, first_slot)?;
         // All that reads the work table reads this slot, and so counts as correlated.
-        let needs = self.new_slots(1).collect();
-        self.name_cte(alias, Cte::default(), left.columns.clone(), needs)?;
+        let slot = self.new_slots(1).start;
+        self.name_cte(alias, Cte::default(), left.columns.clone(), vec![slot])?;
         let (right, _) = self.with_needs(|binder| binder.query(&sides[1], None))?;
         let work_table = self.ctes.pop().filter(|cte| cte.uses > 0);
         if work_table.as_ref().is_some_and(|cte| cte.uses > 1) {
@@ -509,8 +514,8 @@ impl Binder {
                 alias.name
             );
         }
-        let work_table = work_table.and_then(|cte| cte.number);
-        if let Some(number) = work_table
+        let work_table = work_table.and_then(|cte| Some(WorkTable { number: cte.number?, slot }));
+        if let Some(WorkTable { number, .. }) = work_table
             && !allows_recursion(&right.node, number)
         {
             fail!(
@@ -526,16 +531,16 @@ impl Binder {
 
 /// Returns true if a node reads a work table in a place where PostgreSQL allows it.
 fn allows_recursion(node: &Node, work_table: usize) -> bool {
-    let inputs = match node {
+    let allows = |input| allows_recursion(input, work_table);
+    match node {
         // A `WITH` within the recursive term is not examined.
-        Node::Cte(number, _) => return *number >= work_table,
-        Node::Join(join) => join.preserved(),
-        Node::Set { operator: SetOperator::Except, is_all: false, sides, .. } => &sides[..1],
-        Node::Set {
-            operator: SetOperator::Except | SetOperator::Intersect, is_all: true, ..
-        } => &[],
-        Node::Aggregate { calls, .. } if !calls.is_empty() => &[],
-        _ => node.inputs(),
-    };
-    inputs.iter().any(|input| allows_recursion(input, work_table))
+        Node::Cte { number, .. } => *number >= work_table,
+        Node::Join(join) if join.kind != JoinKind::Inner => {
+            join.kind == JoinKind::Left && allows(&join.left)
+        }
+        Node::Set(set) if set.operator != SetOperator::Union && set.is_all => false,
+        Node::Set(set) if set.operator == SetOperator::Except => allows(&set.sides[0]),
+        Node::Aggregate { calls, .. } if !calls.is_empty() => false,
+        _ => node.inputs().any(allows),
+    }
 }

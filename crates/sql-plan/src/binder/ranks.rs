@@ -11,7 +11,7 @@ use palisade_sql_values::{
 
 use super::state::Binder;
 use crate::{
-    plan::Expr,
+    expr::Expr,
     syntax::ast::{self, Direction, Form},
 };
 

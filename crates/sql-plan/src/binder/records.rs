@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     catalog::DataType,
-    plan::{Derivation, Expr, Kind},
+    expr::{Derivation, Expr, Kind},
     syntax::ast::{self, Form},
 };
 

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     catalog::{Definition, Namespace},
-    plan::{Expr, Kind, Slot},
+    expr::{Expr, Kind, Slot},
     syntax::{
         ast::{Place, Select},
         parse,

@@ -6,7 +6,7 @@ use palisade_sql_values::{error::Result, types::Type};
 
 use crate::{
     catalog::{Catalog, Column, Index, Object, Oid},
-    plan::{AggregateCall, Derivation, Expr, Slot, Window},
+    expr::{AggregateCall, Derivation, Expr, Slot, Window},
     syntax::ast,
 };
 

@@ -19,7 +19,8 @@ use super::{
 };
 use crate::{
     catalog::{Mention, NamedObject, NamedPart, Namespace, Object, Oid, PartId},
-    plan::{Expr, Plan, RowLock, Rules, Slot},
+    expr::{Expr, Rules, Slot},
+    logical::{LogicalPlan, RowLock},
     syntax::ast::Name,
 };
 
@@ -28,7 +29,9 @@ const PART_BYTES: usize = 2 * size_of::<Expr>();
 
 pub(super) struct Binder {
     pub(super) namespace: Namespace,
-    pub(super) plan: Plan,
+    pub(super) plan: LogicalPlan,
+    /// For each slot, whether anything reads it.
+    pub(super) is_used: Vec<bool>,
     /// One for each enclosing query, the innermost last.
     pub(super) scopes: Vec<Scope>,
     /// The queries of `WITH` that can be named, the innermost last.
@@ -41,6 +44,8 @@ pub(super) struct Binder {
     /// The number of enclosing subqueries that may run more than once.
     pub(super) loops: usize,
     pub(super) volatile_calls: usize,
+    /// The scans so far whose rows a clause or a write locks.
+    pub(super) locking_scans: usize,
     /// The locks that no node takes yet. Those of a view are taken above the conditions on it.
     pub(super) row_locks: Vec<RowLock>,
     pub(super) may_add_parameters: bool,
@@ -114,7 +119,9 @@ impl Binder {
             references,
             origins: Origins::default(),
             loops: 0,
+            is_used: Vec::new(),
             volatile_calls: 0,
+            locking_scans: 0,
             row_locks: Vec::new(),
             may_add_parameters: false,
             depth: Depth::default(),
@@ -132,6 +139,15 @@ impl Binder {
         }
     }
 
+    pub(super) fn into_plan(self) -> LogicalPlan {
+        LogicalPlan { slot_count: self.is_used.len(), ..self.plan }
+    }
+
+    /// Returns a number that rises with each volatile call and each locking clause.
+    pub(super) fn effects(&self) -> usize {
+        self.volatile_calls + self.locking_scans
+    }
+
     pub(super) fn scope(&mut self) -> &mut Scope {
         self.scopes.last_mut().expect("there is always one")
     }
@@ -143,13 +159,13 @@ impl Binder {
     }
 
     pub(super) fn next_slot(&self) -> Slot {
-        self.plan.is_used.len()
+        self.is_used.len()
     }
 
     /// Returns slots that count as used.
     pub(super) fn new_slots(&mut self, count: usize) -> Range<Slot> {
         let first = self.next_slot();
-        self.plan.is_used.resize(first + count, true);
+        self.is_used.resize(first + count, true);
         first..first + count
     }
 
@@ -246,7 +262,7 @@ impl Binder {
             return unsupported(format_args!("the catalog's column {name}"));
         }
         for slot in expr.slots() {
-            self.plan.is_used[slot] = true;
+            self.is_used[slot] = true;
             self.references.push(slot);
         }
         Ok(expr.clone())

@@ -4,7 +4,7 @@ use std::{mem, rc::Rc};
 
 use palisade_sql_values::{
     error::{Error, Result, unsupported},
-    types::{Modifier, Type},
+    types::{Modifier, Type, Value},
 };
 
 use super::{
@@ -15,9 +15,10 @@ use super::{
 };
 use crate::{
     catalog::{Catalog, Namespace, Object},
-    plan::{Action, Cte, Expr, Node, Plan, explain, finish},
+    expr::Expr,
+    logical::{Action, Cte, LogicalPlan, Node},
     syntax::{
-        ast::{self, Alias, Ddl, Statement},
+        ast::{self, Alias, Ddl, ExplainOptions, Statement},
         parse,
     },
 };
@@ -46,7 +47,7 @@ pub fn bind(
     executed: Option<&Prepared>,
     parameters: Option<&[Type]>,
     namespace: &Namespace,
-) -> Result<Plan> {
+) -> Result<LogicalPlan> {
     let mut binder = Binder::of_statement(statement, executed, parameters, namespace)?;
     if let Some(at) = binder.plan.parameters.iter().position(|ty| *ty == Type::Unknown) {
         fail!(IndeterminateType, "could not determine data type of parameter ${}", at + 1);
@@ -56,10 +57,7 @@ pub fn bind(
         .parameters
         .iter()
         .any(|ty| ty.scalar().is_oid_alias() || ty.descriptor().is_some());
-    if !matches!(statement, Statement::Explain(_)) {
-        finish(&mut binder.plan, namespace);
-    }
-    Ok(binder.plan)
+    Ok(binder.into_plan())
 }
 
 /// Returns a plan that inserts the rows of a query into a table that has just been made for them.
@@ -73,23 +71,22 @@ pub fn bind_filling(
     namespace: &Namespace,
     catalog: Rc<Catalog>,
     table: &Rc<Object>,
-) -> Result<Plan> {
+) -> Result<LogicalPlan> {
     let mut binder = Binder::of_statement(query, executed, Some(parameters), namespace)?;
-    let Action::Rows(node, exprs) = mem::take(&mut binder.plan.action) else {
+    let Action::Rows { node, columns: exprs } = mem::take(&mut binder.plan.trees.action) else {
         unreachable!("the statement has been bound as a query before")
     };
     let columns = exprs.into_iter().map(|expr| (String::new(), expr)).collect();
     binder.namespace.catalog = catalog;
     let all = Vec::from_iter(0..table.columns.len());
     let write = binder.insert(table, Rows { node, columns }, &all)?;
-    (binder.plan.action, binder.plan.columns) = (Action::Write(Box::new(write)), None);
-    finish(&mut binder.plan, namespace);
-    Ok(binder.plan)
+    (binder.plan.trees.action, binder.plan.columns) = (Action::Write(Box::new(write)), None);
+    Ok(binder.into_plan())
 }
 
 /// Binds a statement of the system itself. It may read `keys`, with the columns `k0`, `k1` and so
 /// on, whose rows the executor supplies as those of the first query of `WITH`.
-pub fn bind_over_keys(text: &str, types: &[Type], namespace: &Namespace) -> Result<Plan> {
+pub fn bind_over_keys(text: &str, types: &[Type], namespace: &Namespace) -> Result<LogicalPlan> {
     let (mut binder, alias) =
         (Binder::new(namespace), Alias { name: "keys".to_owned(), columns: Vec::new() });
     let columns = types
@@ -97,9 +94,9 @@ pub fn bind_over_keys(text: &str, types: &[Type], namespace: &Namespace) -> Resu
         .zip(0..)
         .map(|(ty, at)| (format!("k{at}"), Expr::slot(at, *ty, Modifier::NONE)));
     binder.name_cte(&alias, Cte::default(), columns.collect(), Vec::new())?;
-    binder.plan.action = binder.statement(&parse(text, |parser| parser.statements())?[0].0)?;
-    finish(&mut binder.plan, namespace);
-    Ok(binder.plan)
+    binder.plan.trees.action =
+        binder.statement(&parse(text, |parser| parser.statements())?[0].0)?;
+    Ok(binder.into_plan())
 }
 
 impl Binder {
@@ -114,9 +111,13 @@ impl Binder {
         binder.may_add_parameters = parameters.is_some();
         binder.plan.parameters = parameters.unwrap_or_default().to_vec();
         binder.is_at_top = !matches!(statement, Statement::Declare { .. });
-        binder.plan.action = match (statement, executed) {
+        binder.plan.trees.action = match (statement, executed) {
             (Statement::Execute(_, arguments), Some(prepared)) => {
                 binder.execute(prepared, arguments)?
+            }
+            (Statement::Explain(explained, options), _) => {
+                binder = Self::of_statement(explained, executed, parameters, namespace)?;
+                binder.explain(*options)?
             }
             (Statement::CreateTableAs(table), _) => {
                 let query = Self::of_statement(&table.source, executed, parameters, namespace)?;
@@ -127,9 +128,20 @@ impl Binder {
         Ok(binder)
     }
 
+    /// Makes the statement return its plan. Returns its action, which runs only with `ANALYZE`.
+    fn explain(&mut self, options: ExplainOptions) -> Result<Action<Node>> {
+        let ty = if options.is_json { Type::Json } else { Type::Text };
+        self.result(vec![("QUERY PLAN".to_owned(), Expr::constant(Value::Null, ty))])?;
+        self.plan.explain = Some(options);
+        if !options.analyzes {
+            (self.plan.needs_locks, self.plan.scans) = (false, 0);
+        }
+        Ok(mem::take(&mut self.plan.trees.action))
+    }
+
     /// Keeps only the columns, the parameters and the guards of the query. It is
     /// [bound again](bind_filling) once the table exists.
-    fn table_from_query(&mut self, query: Plan) -> Result<Action> {
+    fn table_from_query(&mut self, query: LogicalPlan) -> Result<Action<Node>> {
         if query.is_write() {
             fail!(WrongObjectType, "prepared statement is not a SELECT");
         }
@@ -139,11 +151,11 @@ impl Binder {
         Ok(Action::CreateTable(query.columns.unwrap_or_default()))
     }
 
-    fn statement(&mut self, statement: &Statement) -> Result<Action> {
+    fn statement(&mut self, statement: &Statement) -> Result<Action<Node>> {
         Ok(match statement {
             Statement::Query(query) | Statement::Declare { query, .. } => {
                 let rows = self.query(query, None)?;
-                Action::Rows(rows.node, self.result(rows.columns)?)
+                Action::Rows { node: rows.node, columns: self.result(rows.columns)? }
             }
             Statement::Write(syntax) => {
                 let (mut write, returning) = self.write(syntax)?;
@@ -158,22 +170,6 @@ impl Binder {
             Statement::CopyTo(query, table, options) => {
                 self.copy_to(query, table.as_ref(), options)?
             }
-            Statement::Explain(explained) => {
-                self.plan.action = self.statement(explained)?;
-                finish(&mut self.plan, &self.namespace);
-                let rows = explain(&self.plan, &self.namespace)
-                    .into_iter()
-                    .map(|line| vec![Expr::constant(line, Type::Text)])
-                    .collect();
-                self.plan.cte_writes.clear();
-                let slots = self.new_slots(1);
-                (self.plan.needs_locks, self.plan.scans) = (false, 0);
-                let column = Expr::slot(slots.start, Type::Text, Modifier::NONE);
-                Action::Rows(
-                    Node::Values { rows, slots },
-                    self.result(vec![("QUERY PLAN".to_owned(), column)])?,
-                )
-            }
             Statement::Show(None) => {
                 let mut statements = parse(SHOW_ALL, |parser| parser.statements())?;
                 self.statement(&statements.remove(0).0)?
@@ -182,7 +178,7 @@ impl Binder {
                 let title = self.namespace.settings.get(name)?.0.to_owned();
                 let value =
                     self.function("current_setting", vec![Expr::constant(&**name, Type::Text)])?;
-                Action::Rows(Node::default(), self.result(vec![(title, value)])?)
+                Action::Rows { node: Node::default(), columns: self.result(vec![(title, value)])? }
             }
             Statement::Ddl(_, ddl) => {
                 self.plan.needs_locks = !matches!(
@@ -191,7 +187,9 @@ impl Binder {
                 );
                 Action::Ddl(ddl.clone())
             }
-            Statement::CreateTableAs(_) => unreachable!("it is no part of another statement"),
+            Statement::CreateTableAs(_) | Statement::Explain(..) => {
+                unreachable!("it is no part of another statement")
+            }
             Statement::Prepare { .. }
             | Statement::Execute(..)
             | Statement::Fetch(..)
@@ -200,7 +198,7 @@ impl Binder {
     }
 
     /// The arguments take the places of the parameters.
-    fn execute(&mut self, prepared: &Prepared, arguments: &[ast::Expr]) -> Result<Action> {
+    fn execute(&mut self, prepared: &Prepared, arguments: &[ast::Expr]) -> Result<Action<Node>> {
         if arguments.len() != prepared.types.len() {
             fail!(Syntax, "wrong number of parameters for prepared statement");
         }
@@ -208,7 +206,7 @@ impl Binder {
         if arguments
             .iter()
             .any(|argument| argument.is_volatile() || argument.size() > MAX_ARGUMENT_NODES)
-            || !self.plan.subqueries.is_empty()
+            || !self.plan.trees.subqueries.is_empty()
         {
             return unsupported("a volatile or large argument of EXECUTE, or a subquery in one,");
         }

@@ -3,15 +3,23 @@
 use palisade_sql_values::{
     error::{Result, unsupported},
     functions::Callee,
-    types::{Modifier, Type, Value},
+    types::{Type, Value},
 };
 
 use super::{calls::Spelling, queries::Rows, scope::Clause, state::Binder};
 use crate::{
     catalog::DataType,
-    plan::{Expr, Kind, Slot, Subquery},
+    expr::{Expr, Kind, Slot},
+    logical::{Node, Subquery},
     syntax::ast::{self, Form, SubqueryKind},
 };
+
+/// What the evaluation of a subquery depends on, and does.
+struct Correlation {
+    /// The outer slots that it reads.
+    needs: Vec<Slot>,
+    has_effects: bool,
+}
 
 impl Binder {
     /// `right` is the type of the values that the second side holds.
@@ -24,27 +32,36 @@ impl Binder {
         Ok(operator)
     }
 
-    /// Binds a subquery whose columns all have known types, and returns the outer slots that it
-    /// reads.
-    fn nested_query(&mut self, query: &ast::Query) -> Result<(Rows, Vec<Slot>)> {
+    /// Binds a subquery whose columns all have known types.
+    fn nested_query(&mut self, query: &ast::Query) -> Result<(Rows, Correlation)> {
         let clause = self.scope().clause;
         if clause == Clause::Definition {
             fail!(NotSupported, "cannot use subquery in {clause}");
         }
+        let effects = self.effects();
         let (mut rows, needs) = self.with_needs(|binder| binder.query(query, None))?;
         for (_, column) in &mut rows.columns {
             *column = self.known(column.clone())?;
             column.derivation = column.derivation.of_column();
         }
-        Ok((rows, needs))
+        Ok((rows, Correlation { needs, has_effects: self.effects() > effects }))
     }
 
-    fn add_subquery(&mut self, subquery: Subquery, needs: &[Slot], ty: Type) -> Expr {
+    fn add_subquery(
+        &mut self,
+        subquery: Subquery<Node>,
+        correlation: &Correlation,
+        ty: Type,
+    ) -> Expr {
+        let Correlation { needs, has_effects } = correlation;
         let derivation = Expr::common_derivation(&subquery.columns);
-        self.plan.subqueries.push(subquery);
+        self.plan.trees.subqueries.push(Some(subquery));
         Expr::new(
-            Kind::Subquery(self.plan.subqueries.len() - 1),
-            needs.iter().map(|slot| Expr::slot(*slot, Type::Void, Modifier::NONE)).collect(),
+            Kind::Subquery {
+                number: self.plan.trees.subqueries.len() - 1,
+                has_effects: *has_effects,
+            },
+            needs.iter().copied().map(Expr::untyped_slot).collect(),
             ty,
         )
         .collated(derivation)
@@ -56,7 +73,7 @@ impl Binder {
         kind: SubqueryKind,
         query: &ast::Query,
     ) -> Result<(String, Expr)> {
-        let (Rows { node, columns }, needs) = self.nested_query(query)?;
+        let (Rows { node, columns }, correlation) = self.nested_query(query)?;
         let (mut names, mut columns): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
         let DataType { ty, modifier, domain } = match (kind, &columns[..]) {
             (SubqueryKind::Exists, _) => {
@@ -73,7 +90,7 @@ impl Binder {
             Expr {
                 modifier,
                 domain,
-                ..self.add_subquery(Subquery { kind, node, columns }, &needs, ty)
+                ..self.add_subquery(Subquery { kind, node, columns }, &correlation, ty)
             },
         ))
     }
@@ -89,11 +106,12 @@ impl Binder {
         let volatile_calls = self.volatile_calls;
         let value = match &*member.row {
             ast::Expr::Subquery(kind, query) => {
-                let (Rows { node, columns }, needs) = self.nested_query(query)?;
+                let (Rows { node, columns }, correlation) = self.nested_query(query)?;
                 let column = pick(columns.into_iter().map(|(_, column)| column).collect())?;
                 let declared = column.data_type();
                 let subquery = Subquery { kind: *kind, node, columns: vec![column] };
-                self.add_subquery(subquery, &needs, declared.ty).with_modifier(declared.modifier)
+                self.add_subquery(subquery, &correlation, declared.ty)
+                    .with_modifier(declared.modifier)
             }
             ast::Expr::Form(_, values) => pick(self.row_values(values)?)?,
             _ => unreachable!("the parser admits no other row"),
@@ -114,7 +132,7 @@ impl Binder {
             let (left, right) = (self.expr(left)?, self.expr(right)?);
             return self.compare_with_array(name, is_all, left, right);
         };
-        let (Rows { node, columns }, needs) = self.nested_query(query)?;
+        let (Rows { node, columns }, correlation) = self.nested_query(query)?;
         let fields = match left {
             ast::Expr::Form(Form::Row, fields) => self.exprs(fields)?,
             _ => vec![self.expr(left)?],
@@ -134,7 +152,8 @@ impl Binder {
             sides[1].push(self.convert(column, types[1])?);
         }
         let (operator, [mut fields, columns]) = (operator.expect("a row has a field"), sides);
-        let right = self.add_subquery(Subquery { kind: *kind, node, columns }, &needs, Type::Void);
+        let right =
+            self.add_subquery(Subquery { kind: *kind, node, columns }, &correlation, Type::Void);
         match (fields.len(), name, is_all) {
             (1, ..) => Ok(Expr::new(
                 Kind::Quantified { operator, is_all, is_sorted: true },

@@ -8,7 +8,7 @@ use palisade_sql_values::{
 use super::state::Binder;
 use crate::{
     catalog::{DataType, Domain},
-    plan::{Expr, Kind},
+    expr::{Expr, Kind},
     syntax::ast::{self, Form},
 };
 

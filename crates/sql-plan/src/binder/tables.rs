@@ -11,7 +11,8 @@ use super::{
 };
 use crate::{
     catalog::{Index, IndexKey, KeyValue, Namespace, Object, rows::Table},
-    plan::{Action, BoundIndex, Expr, Plan, Slot, Target, finish},
+    expr::{BoundIndex, Expr, Slot, Target},
+    logical::{Action, LogicalPlan},
 };
 
 /// Binds the indexes of a table whose columns begin at a slot.
@@ -77,10 +78,9 @@ pub fn bind_rewrite(
     old: &Rc<Object>,
     new: &Rc<Object>,
     using: Option<(usize, &str)>,
-) -> Result<Plan> {
+) -> Result<LogicalPlan> {
     let mut binder = Binder::new(namespace);
-    let source = binder.scan(old.clone(), None)?;
-    binder.plan.is_used[..old.columns.len()].fill(true);
+    let source = binder.scan(old.clone(), None, None)?;
     binder.scope().add(Relation::of_table(old, 0, &namespace.catalog))?;
     let values = new.columns.iter().enumerate().map(|(at, column)| match using {
         Some((changed, text)) if changed == at => binder.in_role(text, Role::Value(column)),
@@ -89,13 +89,13 @@ pub fn bind_rewrite(
     });
     let (row, slots) = (values.collect::<Result<_>>()?, binder.new_slots(new.columns.len()));
     let mut write = binder.write_of(new, source, slots, Some(row))?;
+    let target = Rc::get_mut(&mut write.target).expect("it is new");
     for (condition, _) in
-        write.target.checks.iter_mut().zip(&new.checks).filter(|(_, check)| !check.is_valid)
+        target.checks.iter_mut().zip(&new.checks).filter(|(_, check)| !check.is_valid)
     {
         *condition = Expr::constant(true, condition.ty);
     }
-    write.target.generated.retain(|(position, _)| *position >= old.columns.len());
-    binder.plan.action = Action::Write(Box::new(write));
-    finish(&mut binder.plan, namespace);
-    Ok(binder.plan)
+    target.generated.retain(|(position, _)| *position >= old.columns.len());
+    binder.plan.trees.action = Action::Write(Box::new(write));
+    Ok(binder.into_plan())
 }

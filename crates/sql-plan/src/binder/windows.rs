@@ -10,7 +10,8 @@ use palisade_sql_values::{
 
 use super::{calls::Spelling, scope::Clause, state::Binder};
 use crate::{
-    plan::{Expr, Node, Window, WindowCall},
+    expr::{Expr, Window, WindowCall},
+    logical::Node,
     syntax::ast::{self, Direction, Edge, Form, FrameBound, FrameUnit},
 };
 
@@ -172,7 +173,8 @@ impl Binder {
             {
                 keys.push((self.store(key, first_slot, &mut stored)?, direction));
             }
-            node = Node::Window(Box::new(node.project(stored).sort(keys)), Box::new(window));
+            let input = Box::new(node.project(stored).sort(keys));
+            node = Node::Window { input, window: Box::new(window) };
         }
         Ok(node)
     }

@@ -23,7 +23,8 @@ use super::{
 };
 use crate::{
     catalog::{Column, IndexKey, Object, OperatorClass},
-    plan::{BoundIndex, Cte, Expr, Node, OnConflict, Slot, Write},
+    expr::{BoundIndex, Expr, Slot},
+    logical::{Cte, CteWrite, Node, OnConflict, Write},
     syntax::ast::{self, Assigned, Identity, Lock, Name, ObjectKind, Step},
 };
 
@@ -46,12 +47,12 @@ impl Binder {
             *column = self.known(column.clone())?;
             write.returning.push(column.clone());
         }
-        self.plan.cte_writes.push((self.plan.ctes.len(), write));
+        self.plan.trees.cte_writes.push(CteWrite { number: self.plan.trees.ctes.len(), write });
         self.name_cte(alias, Cte::default(), columns, Vec::new())
     }
 
     /// Also returns the columns of `RETURNING`.
-    pub(super) fn write(&mut self, syntax: &ast::Write) -> Result<(Write, Vec<Named>)> {
+    pub(super) fn write(&mut self, syntax: &ast::Write) -> Result<(Write<Node>, Vec<Named>)> {
         self.with(&syntax.with)?;
         let table = self.target(&syntax.table)?;
         let catalog = self.namespace.catalog.clone();
@@ -79,8 +80,8 @@ impl Binder {
                 let first_lock = self.row_locks.len();
                 let strength =
                     if assignments.is_empty() { Strength::Exclusive } else { Strength::Update };
-                let scan = self.scan(table.clone(), Some(Lock::new(strength)))?;
-                self.plan.is_used[slots.start..=slots.end].fill(true);
+                let scan =
+                    self.scan(table.clone(), syntax.alias.clone(), Some(Lock::new(strength)))?;
                 self.scope().add(relation(slots.start))?;
                 let earlier_references = self.references.len();
                 let joined = self.from(Some(scan), from, &[], None)?;
@@ -107,9 +108,9 @@ impl Binder {
         source: Node,
         slots: Range<Slot>,
         new_row: Option<Vec<Expr>>,
-    ) -> Result<Write> {
+    ) -> Result<Write<Node>> {
         Ok(Write {
-            target: bind_target(&self.namespace, table)?,
+            target: bind_target(&self.namespace, table)?.into(),
             source,
             slots,
             has_old_rows: false,
@@ -242,7 +243,7 @@ impl Binder {
         table: &Rc<Object>,
         rows: Rows,
         listed: &[usize],
-    ) -> Result<Write> {
+    ) -> Result<Write<Node>> {
         let new_row = table
             .columns
             .iter()

@@ -10,6 +10,7 @@
 //! database  0       3                  the properties of the database
 //! database  0       4      session     the advisory locks of a session that waits
 //! database  0       5      name        a name that DDL locks, without a value
+//! database  0       6      table       the statistics of a table
 //! database  object  0                  the guard: the version of that descriptor
 //! database  object  1      row key     the columns that the key does not give
 //! database  object  index  columns     the row key, which also ends the key unless that is unique
@@ -86,6 +87,17 @@ impl Keys {
     /// Returns the key whose lock reserves a name for an object. It is never written.
     pub fn name_lock(self, name: &str) -> Bytes {
         [&self.prefix(&[0, 5]), name.as_bytes()].concat().into()
+    }
+
+    /// Returns the beginning of the keys of all statistics.
+    pub fn all_statistics(self) -> Vec<u8> {
+        self.prefix(&[0, 6])
+    }
+
+    /// Returns the key of the [statistics](crate::statistics::Analysis) of a table. They are no part
+    /// of its descriptor, so new ones change no guard.
+    pub fn statistics(self, table: Oid) -> Bytes {
+        self.prefix(&[0, 6, table]).into()
     }
 
     /// Returns the key of an object's guard. It lies in the range of the first rows.

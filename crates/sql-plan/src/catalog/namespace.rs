@@ -86,7 +86,8 @@ impl Namespace {
             && (Rc::ptr_eq(own, others)
                 || own.path == others.path
                     && own.style == others.style
-                    && own.is_strict() == others.is_strict())
+                    && own.is_strict() == others.is_strict()
+                    && own.disabled_rules == others.disabled_rules)
     }
 
     /// Returns the schemas of the search path that exist. `pg_catalog` is implicit at its front,

@@ -100,6 +100,11 @@ impl Catalog {
         self.ids.range(ROOT + 1..).filter_map(move |(_, ids)| ids.get(name).copied())
     }
 
+    /// Returns the number of its objects and indexes.
+    pub(crate) fn id_count(&self) -> usize {
+        self.objects.len()
+    }
+
     /// Returns each object once, in the order of the ids.
     pub fn objects(&self) -> impl Iterator<Item = &Rc<Object>> {
         self.objects.iter().filter(|(id, object)| **id == object.id).map(|(_, object)| object)

@@ -10,7 +10,9 @@ use bytes::Bytes;
 use palisade_sql_values::{
     error::{Error, Field, Result},
     integer_encoding::{read_integer, write_integer},
-    rows::{is_kept_by_key, read_column, read_key, write_column, write_key},
+    rows::{
+        Direction, is_kept_by_key, read_column, read_index_key, read_key, write_column, write_key,
+    },
     types::{Style, Value},
 };
 use palisade_wire::SQL_PREFIX;
@@ -99,6 +101,37 @@ impl Table {
         columns.take_while(|position| is_kept_by_key(self.object.columns[*position].ty))
     }
 
+    /// Returns the first columns of an index, as long as its keys lose nothing of them.
+    fn columns_in_index<'a>(
+        &'a self,
+        index: &'a Index,
+    ) -> impl Iterator<Item = (usize, Direction)> {
+        let columns = index.keys.iter().map_while(|key| Some((key.column()?, key.direction)));
+        columns.take_while(|(position, _)| is_kept_by_key(self.object.columns[*position].ty))
+    }
+
+    /// Returns the columns that can be read from an entry of an index.
+    pub(crate) fn columns_in_entry<'a>(&'a self, index: &'a Index) -> impl Iterator<Item = usize> {
+        self.columns_in_index(index).map(|(position, _)| position).chain(self.columns_in_key())
+    }
+
+    /// Sets the columns of `row` that an entry of an index has. Fails with `XX001` for damaged bytes.
+    pub fn decode_entry(
+        &self,
+        index: &Index,
+        (key, row_key): (&[u8], &[u8]),
+        row: &mut [Value],
+    ) -> Result<()> {
+        let mut key = self.row_key(key);
+        let decoded = self.columns_in_index(index).try_for_each(|(position, direction)| {
+            row[position] = read_index_key(&mut key, self.object.columns[position].ty, direction)?;
+            Some(())
+        });
+        decoded.and_then(|()| self.decode_row_key(row_key, row)).ok_or_else(|| {
+            error!(DataCorrupted, "an entry of \"{}\" does not match its columns", index.name)
+        })
+    }
+
     /// Returns the stored value of a row.
     pub fn encode(&self, row: &[Value]) -> Bytes {
         let mut out = Vec::with_capacity(64);
@@ -122,8 +155,9 @@ impl Table {
         is_wanted: impl Fn(usize) -> bool,
         row: &mut [Value],
     ) -> Result<()> {
-        let decoded =
-            self.decode_value(value, is_wanted, row).and_then(|()| self.decode_key(key, row));
+        let decoded = self
+            .decode_value(value, is_wanted, row)
+            .and_then(|()| self.decode_row_key(self.row_key(key), row));
         decoded.ok_or_else(|| {
             error!(DataCorrupted, "a row of \"{}\" does not match its columns", self.object.name)
         })
@@ -150,8 +184,7 @@ impl Table {
         value.is_empty().then_some(())
     }
 
-    fn decode_key(&self, key: &[u8], row: &mut [Value]) -> Option<()> {
-        let mut key = self.row_key(key);
+    fn decode_row_key(&self, mut key: &[u8], row: &mut [Value]) -> Option<()> {
         for position in self.columns_in_key() {
             row[position] = read_key(&mut key, self.object.columns[position].ty)?;
         }

@@ -88,6 +88,7 @@ pub(super) const SETTINGS: &[Definition] = &[
     fixed("max_index_keys", "32", Integer(32, 32, Unit::None)),
     fixed("max_prepared_transactions", "0", Integer(0, 0, Unit::None)),
     works("palisade.copy_batch_rows", "0", COUNT),
+    works("palisade.disabled_rules", "", Text),
     works("palisade.read_time", "", Text),
     works("palisade.strict_checks", "off", Boolean),
     only("quote_all_identifiers", "off", Boolean),

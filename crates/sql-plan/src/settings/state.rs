@@ -15,7 +15,10 @@ use super::{
     effective, tuning,
     values::{Unit, Values, invalid, show_bound},
 };
-use crate::missing::{self, Missing};
+use crate::{
+    missing::{self, Missing},
+    rules,
+};
 
 /// The size of all names and values that a session has set.
 const MAX_BYTES: usize = 64 << 10;
@@ -81,6 +84,8 @@ pub struct Settings {
     pub encoding: Encoding,
     /// The schemas of `search_path`.
     pub path: Vec<String>,
+    /// The names of the [rewrites](crate::rules) that its statements go without.
+    pub(crate) disabled_rules: Vec<&'static str>,
     /// The past time at which transactions read.
     pub read_time_us: Option<i64>,
     /// The clock from which a relative time counts. Without one, no past time can be set.
@@ -158,6 +163,7 @@ impl Settings {
             user: user.to_owned(),
             style: Style::DEFAULT,
             encoding: Encoding::default(),
+            disabled_rules: Vec::new(),
             read_time_us: None,
             clock: None,
             addresses: None,
@@ -294,6 +300,7 @@ impl Settings {
                     if self.encoding.is_utf8() { "UTF8" } else { self.encoding.name() }.into()
                 );
             }
+            "palisade.disabled_rules" => self.disabled_rules = rules::named(&value)?,
             "palisade.read_time" if value.is_empty() => self.read_time_us = None,
             "palisade.read_time" => {
                 let time_us = self.parse_past(&value)?;

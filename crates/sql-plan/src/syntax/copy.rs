@@ -4,7 +4,7 @@ use palisade_sql_values::error::{Result, unsupported};
 
 use super::{
     Parser,
-    ast::{Alias, Body, CopyArgument, CopyOption, Query, Statement},
+    ast::{Alias, Body, CopyArgument, CopyOption, NamedQuery, Query, Statement},
 };
 
 impl Parser<'_> {
@@ -40,7 +40,7 @@ impl Parser<'_> {
             Body::Write(_) => {
                 let mut outer = Self::query_of_table(NAME.into(), Vec::new());
                 let alias = Alias { name: NAME.to_owned(), columns: Vec::new() };
-                outer.with.queries.push((alias, query));
+                outer.with.queries.push(NamedQuery { alias, query, is_materialized: false });
                 Ok(outer)
             }
             _ => Ok(query),

@@ -2,7 +2,10 @@
 
 use std::rc::Rc;
 
-use palisade_sql_values::error::{Result, unsupported};
+use palisade_sql_values::{
+    error::{Result, unsupported},
+    types::parse_bool,
+};
 
 use super::{Parser, ast::*};
 
@@ -37,8 +40,8 @@ impl Parser<'_> {
         let (tag, ddl) = match self.next() {
             "reindex" => ("reindex".to_owned(), self.reindex()?),
             "truncate" => ("truncate table".to_owned(), self.truncate()?),
-            "vacuum" => ("vacuum".to_owned(), self.maintenance()?),
-            "analyze" | "analyse" => ("analyze".to_owned(), self.maintenance()?),
+            "vacuum" => ("vacuum".to_owned(), self.maintenance(false)?),
+            "analyze" | "analyse" => ("analyze".to_owned(), self.maintenance(true)?),
             "comment" => ("comment".to_owned(), self.comment()?),
             "lock" => ("lock table".to_owned(), self.lock()?),
             "set" => ("set constraints".to_owned(), self.set_constraints()?),
@@ -229,17 +232,27 @@ impl Parser<'_> {
         Ok(Ddl::Truncate { tables, restarts_identity, cascades: self.cascades() })
     }
 
-    fn maintenance(&mut self) -> Result<Ddl> {
+    /// `VACUUM` has no effect, unless it also analyzes.
+    fn maintenance(&mut self, mut analyzes: bool) -> Result<Ddl> {
         if self.peek() == "(" {
-            self.tuple(Self::option)?;
+            let is_analyze = |(name, value): &(String, Option<String>)| {
+                matches!(&**name, "analyze" | "analyse")
+                    && value.as_deref().is_none_or(|value| parse_bool(value) != Some(false))
+            };
+            analyzes |= self.tuple(Self::option)?.iter().any(is_analyze);
         }
-        while ["full", "freeze", "verbose", "analyze", "analyse"].iter().any(|word| self.eat(word))
-        {
+        loop {
+            if self.eat("analyze") || self.eat("analyse") {
+                analyzes = true;
+            } else if !["full", "freeze", "verbose"].iter().any(|word| self.eat(word)) {
+                break;
+            }
         }
         let table = |parser: &mut Self| {
             parser.name().and_then(|name| parser.optional_columns().map(|_| name))
         };
-        Ok(Ddl::Hint(if self.is_at_end() { Vec::new() } else { self.list(table)? }))
+        let tables = if self.is_at_end() { Vec::new() } else { self.list(table)? };
+        Ok(if analyzes { Ddl::Analyze(tables) } else { Ddl::Hint(tables) })
     }
 
     fn create_view(&mut self, replaces: bool) -> Result<Ddl> {

@@ -6,6 +6,7 @@ mod copy;
 mod cursors;
 mod databases;
 mod ddl;
+mod explain;
 mod expressions;
 mod lexer;
 mod parser;

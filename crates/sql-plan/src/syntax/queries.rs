@@ -60,8 +60,9 @@ impl Parser<'_> {
         let queries = self.list(|parser| {
             let alias = Alias { name: parser.identifier()?, columns: parser.optional_columns()? };
             parser.expect("as")?;
-            _ = parser.eat("materialized") || parser.eat("not materialized");
-            Ok((alias, parser.parenthesized(Self::query_or_write_in_with)?))
+            let is_materialized = !parser.eat("not materialized") && parser.eat("materialized");
+            let query = parser.parenthesized(Self::query_or_write_in_with)?;
+            Ok(NamedQuery { alias, query, is_materialized })
         })?;
         Ok(With { is_recursive, queries })
     }

@@ -45,7 +45,7 @@ impl Parser<'_> {
         matches!(self.peek(), "" | ";")
     }
 
-    fn statement(&mut self) -> Result<Statement> {
+    pub(super) fn statement(&mut self) -> Result<Statement> {
         Ok(match self.peek() {
             "select" | "insert" | "update" | "delete" | "with" | "values" | "table" | "(" => {
                 with_into_as_table(self.query_or_write()?)
@@ -69,27 +69,6 @@ impl Parser<'_> {
 
     pub(super) fn execute(&mut self) -> Result<Statement> {
         Ok(Statement::Execute(self.identifier()?, self.optional_tuple(Self::expr)?))
-    }
-
-    fn explain(&mut self) -> Result<Statement> {
-        _ = self.eat("( costs off )") || self.eat("( costs false )");
-        if self.peek() == "(" && !self.is_at_subquery() {
-            return unsupported("an option of EXPLAIN");
-        }
-        self.refuse("EXPLAIN", &["analyze", "analyse", "verbose"])?;
-        self.refuse("EXPLAIN", &["execute", "refresh"])?;
-        let explained = match self.peek() {
-            "declare" | "create" => self.nested(Self::statement)?,
-            _ => self.query_or_write_in("EXPLAIN")?,
-        };
-        Ok(Statement::Explain(Box::new(match explained {
-            Statement::Declare { query, .. } => Statement::Query(query),
-            Statement::CreateTableAs(table) if matches!(table.source, Statement::Query(_)) => {
-                table.source
-            }
-            Statement::Query(_) | Statement::Write(_) => explained,
-            _ => return unsupported("this statement in EXPLAIN"),
-        })))
     }
 
     fn control(&mut self) -> Result<Option<(&'static str, Control)>> {

@@ -1,6 +1,6 @@
 //! The declaration of a table of the catalog.
 
-use std::rc::Rc;
+use std::{collections::BTreeMap, rc::Rc};
 
 use palisade_sql_values::{
     collation::Collation,
@@ -12,6 +12,7 @@ use super::{listing::Listing, sessions::Sessions};
 use crate::{
     catalog::{Column, Database, Namespace, Object},
     functions::Procedure,
+    statistics::Analysis,
 };
 
 /// A table of `pg_catalog`.
@@ -25,8 +26,28 @@ pub struct SystemTable {
     pub databases: Databases,
     /// True if its rows need [`Source::sessions`].
     pub needs_sessions: bool,
+    /// The columns whose values need [`Source::analyses`].
+    pub(super) statistics: Statistics,
     /// Returns all its rows.
     pub rows: fn(&Source<'_>) -> Result<Vec<Row>>,
+}
+
+impl SystemTable {
+    /// Returns true if the columns at some positions need [`Source::analyses`].
+    pub fn needs_statistics(&self, positions: &[usize]) -> bool {
+        let mut columns = positions.iter().filter_map(|position| self.columns.get(*position));
+        match self.statistics {
+            Statistics::Columns(names) => columns.any(|(name, _)| names.contains(name)),
+            Statistics::Rows => true,
+        }
+    }
+}
+
+/// What the stored statistics decide in a table of the catalog. Reading them takes a round trip.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Statistics {
+    Columns(&'static [&'static str]),
+    Rows,
 }
 
 /// The databases whose properties must be read for a table of the catalog.
@@ -47,6 +68,8 @@ pub struct Source<'a> {
     pub namespace: &'a Namespace,
     /// Those that the table [needs](SystemTable::databases).
     pub databases: Vec<Database>,
+    /// By the ids of their tables, if the statement [needs](SystemTable::needs_statistics) them.
+    pub analyses: BTreeMap<Oid, Analysis>,
     /// None unless the table [needs](SystemTable::needs_sessions) them.
     pub sessions: Rc<Sessions>,
     /// That of the session.
@@ -97,6 +120,7 @@ macro_rules! system_table {
             columns: &[$((stringify!($column), system_table!(@type $ty))),*],
             databases: $crate::system::declaration::Databases::None,
             needs_sessions: false,
+            statistics: $crate::system::declaration::Statistics::Columns(&[]),
             rows: |_| Ok(Vec::new()),
         }
     };

@@ -146,13 +146,6 @@ pub(super) const TABLES: &[SystemTable] = &[
         stxoid: Oid, stxdinherit: Bool, stxdndistinct: Unknown, stxddependencies: Unknown,
         stxdmcv: Unknown, stxdexpr: Unknown,
     }),
-    system_table!(12053 pg_stats {
-        schemaname: Name, tablename: Name, attname: Name, inherited: Bool, null_frac: Float4,
-        avg_width: Int4, n_distinct: Float4, most_common_vals: Anyarray,
-        most_common_freqs: [Float4], histogram_bounds: Anyarray, correlation: Float4,
-        most_common_elems: Anyarray, most_common_elem_freqs: [Float4],
-        elem_count_histogram: [Float4],
-    }),
     system_table!(12058 pg_stats_ext {
         schemaname: Name, tablename: Name, statistics_schemaname: Name, statistics_name: Name,
         statistics_owner: Name, attnames: [Name], exprs: [Text], kinds: [Char], inherited: Bool,

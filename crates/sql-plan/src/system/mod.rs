@@ -23,9 +23,11 @@ mod routines;
 mod server;
 mod session;
 mod sessions;
+mod statistics;
 mod types;
 
 pub use declaration::{Databases, Progress, Source, SystemTable};
 pub use listing::{Entry, EntryKind, Listing};
+pub(crate) use registry::estimated_rows;
 pub use registry::{new_catalog, table};
 pub use sessions::Sessions;

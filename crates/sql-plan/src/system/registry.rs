@@ -4,7 +4,7 @@ use palisade_sql_values::types::{Modifier, Oid};
 
 use super::{
     access_methods, activity, constraints, declaration::SystemTable, dependencies, empty,
-    extensions, relations, routines, server, session, types,
+    extensions, relations, routines, server, session, statistics, types,
 };
 use crate::catalog::{
     Body, Catalog, Column, Definition, INFORMATION_SCHEMA, Object, SYSTEM_SCHEMA, keys::Keys,
@@ -21,6 +21,7 @@ const TABLES: &[&[SystemTable]] = &[
     routines::TABLES,
     server::TABLES,
     session::TABLES,
+    statistics::TABLES,
     types::TABLES,
 ];
 
@@ -31,6 +32,17 @@ fn tables() -> impl Iterator<Item = &'static SystemTable> {
 /// Returns the table of the system with an id.
 pub fn table(id: Oid) -> Option<&'static SystemTable> {
     tables().find(|table| table.id == id)
+}
+
+/// Returns about how many rows a table of the system has. Most have a few for each object.
+pub(crate) fn estimated_rows(table: &Object, catalog: &Catalog) -> f64 {
+    let objects = catalog.id_count() as f64;
+    match &*table.name {
+        "pg_attribute" => 8.0 * objects,
+        "pg_proc" => 2000.0,
+        "pg_namespace" | "pg_database" | "pg_am" | "pg_roles" => 5.0,
+        _ => objects,
+    }
 }
 
 /// Returns a catalog that has only the objects of the system.

@@ -9,7 +9,10 @@ use palisade_sql_values::{
     types::{Oid, Type, Value},
 };
 
-use super::declaration::{NULL, Source, SystemTable, node_tree, system_table};
+use super::{
+    declaration::{NULL, Source, Statistics, SystemTable, node_tree, system_table},
+    statistics,
+};
 use crate::{
     binder::columns_of_view,
     catalog::{
@@ -35,7 +38,10 @@ const PG_NAMESPACE: SystemTable = system_table!(2615 pg_namespace |source|
     }
 );
 
-const PG_CLASS: SystemTable = system_table!(1259 pg_class |source|
+const PG_CLASS: SystemTable =
+    SystemTable { statistics: Statistics::Columns(&["relpages", "reltuples"]), ..RELATIONS };
+
+const RELATIONS: SystemTable = system_table!(1259 pg_class |source|
     for Relation { id, name, kind, object, columns } in relations(source)? => {
         oid: Oid = id,
         relname: Name = name,
@@ -50,9 +56,8 @@ const PG_CLASS: SystemTable = system_table!(1259 pg_class |source|
         },
         relfilenode: Oid = 0,
         reltablespace: Oid = 0,
-        // These three state that no statistics were gathered.
-        relpages: Int4 = 0,
-        reltuples: Float4 = -1.0,
+        relpages: Int4 = statistics::pages(source, id),
+        reltuples: Float4 = statistics::rows(source, object.id),
         relallvisible: Int4 = 0,
         reltoastrelid: Oid = 0,
         relhasindex: Bool = kind == ObjectKind::Table && !object.indexes.is_empty(),

@@ -39,6 +39,9 @@ pub struct Function {
     /// True if its result depends on the order of strings, and so on their
     /// [collation](Call::collation).
     pub orders_values: bool,
+    /// True if no value of a column makes it raise an error, so that a plan may call it for rows
+    /// that the statement skips.
+    pub never_fails: bool,
     /// True with the attribute `named()`.
     has_argument_names: bool,
     /// True if it is written without parentheses, such as `CURRENT_DATE`.
@@ -74,6 +77,7 @@ impl Function {
             reads_catalog: false,
             classifies_characters: false,
             orders_values: matches!(body, Body::Aggregate(Aggregate::Extreme(_))),
+            never_fails: false,
             has_argument_names: false,
             is_keyword: false,
             is_in_information_schema: false,
@@ -105,6 +109,11 @@ impl Function {
     /// See [`Function::orders_values`](#structfield.orders_values).
     pub const fn orders_values(self) -> Self {
         Self { orders_values: true, ..self }
+    }
+
+    /// See [`Function::never_fails`](#structfield.never_fails).
+    pub const fn never_fails(self) -> Self {
+        Self { never_fails: true, ..self }
     }
 
     /// See [`Function::has_argument_names`].

@@ -18,25 +18,25 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             -> Json, operator(3962, "->"), named()
             => member(call, from_json, field_name)?;
         3478 jsonb_object_field(from_json: Jsonb, field_name: Text)
-            -> Jsonb, operator(3211, "->"), named()
+            -> Jsonb, operator(3211, "->"), never_fails(), named()
             => member(call, from_json, field_name)?;
         3948 json_object_field_text(from_json: Json, field_name: Text)
             -> Text, operator(3963, "->>"), named()
             => member(call, from_json, field_name)?;
         3214 jsonb_object_field_text(from_json: Jsonb, field_name: Text)
-            -> Text, operator(3477, "->>"), named()
+            -> Text, operator(3477, "->>"), never_fails(), named()
             => member(call, from_json, field_name)?;
         3949 json_array_element(from_json: Json, element_index: Int4)
             -> Json, operator(3964, "->"), named()
             => element(call, from_json, element_index)?;
         3215 jsonb_array_element(from_json: Jsonb, element_index: Int4)
-            -> Jsonb, operator(3212, "->"), named()
+            -> Jsonb, operator(3212, "->"), never_fails(), named()
             => element(call, from_json, element_index)?;
         3950 json_array_element_text(from_json: Json, element_index: Int4)
             -> Text, operator(3965, "->>"), named()
             => element(call, from_json, element_index)?;
         3216 jsonb_array_element_text(from_json: Jsonb, element_index: Int4)
-            -> Text, operator(3481, "->>"), named()
+            -> Text, operator(3481, "->>"), never_fails(), named()
             => element(call, from_json, element_index)?;
         3951 json_extract_path(from_json: Json, path_elems: [..Text])
             -> Json, operator(3966, "#>"), named()
@@ -55,7 +55,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3956 json_array_length(json: Json) -> Int4 => array_length(json)?;
         3207 jsonb_array_length(json: Jsonb) -> Int4 => array_length(json)?;
 
-        4046 jsonb_contains(a: Jsonb, b: Jsonb) -> Bool, operator(3246, "@>")
+        4046 jsonb_contains(a: Jsonb, b: Jsonb) -> Bool, operator(3246, "@>"), never_fails()
             => contains(a, b, true)?;
         4050 jsonb_contained(a: Jsonb, b: Jsonb) -> Bool, operator(3250, "<@")
             => contains(b, a, true)?;

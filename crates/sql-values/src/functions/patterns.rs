@@ -14,17 +14,17 @@ use crate::{
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
-        850 textlike(text: Text, pattern: Text) -> Bool, operator(1209, "~~")
+        850 textlike(text: Text, pattern: Text) -> Bool, operator(1209, "~~"), never_fails()
             => like(text, pattern)?;
-        1631 bpcharlike(text: Bpchar, pattern: Text) -> Bool, operator(1211, "~~")
+        1631 bpcharlike(text: Bpchar, pattern: Text) -> Bool, operator(1211, "~~"), never_fails()
             => like(text, pattern)?;
-        858 namelike(text: Name, pattern: Text) -> Bool, operator(1207, "~~")
+        858 namelike(text: Name, pattern: Text) -> Bool, operator(1207, "~~"), never_fails()
             => like(text, pattern)?;
-        851 textnlike(text: Text, pattern: Text) -> Bool, operator(1210, "!~~")
+        851 textnlike(text: Text, pattern: Text) -> Bool, operator(1210, "!~~"), never_fails()
             => !like(text, pattern)?;
-        1632 bpcharnlike(text: Bpchar, pattern: Text) -> Bool, operator(1212, "!~~")
+        1632 bpcharnlike(text: Bpchar, pattern: Text) -> Bool, operator(1212, "!~~"), never_fails()
             => !like(text, pattern)?;
-        859 namenlike(text: Name, pattern: Text) -> Bool, operator(1208, "!~~")
+        859 namenlike(text: Name, pattern: Text) -> Bool, operator(1208, "!~~"), never_fails()
             => !like(text, pattern)?;
         1637 like_escape(pattern: Text, escape: Text) -> Text
             => with_backslashes::<_, String>(pattern.chars(), escape.chars())?;
@@ -33,9 +33,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         1570 notlike(text: Text, pattern: Text) -> Bool => !like(text, pattern)?;
         1572 notlike(text: Name, pattern: Text) -> Bool => !like(text, pattern)?;
 
-        2005 bytealike(bytes: Bytea, pattern: Bytea) -> Bool, operator(2016, "~~")
+        2005 bytealike(bytes: Bytea, pattern: Bytea) -> Bool, operator(2016, "~~"), never_fails()
             => bytes_like(bytes, pattern)?;
-        2006 byteanlike(bytes: Bytea, pattern: Bytea) -> Bool, operator(2017, "!~~")
+        2006 byteanlike(bytes: Bytea, pattern: Bytea) -> Bool, operator(2017, "!~~"), never_fails()
             => !bytes_like(bytes, pattern)?;
         2007 like(bytes: Bytea, pattern: Bytea) -> Bool => bytes_like(bytes, pattern)?;
         2008 notlike(bytes: Bytea, pattern: Bytea) -> Bool => !bytes_like(bytes, pattern)?;
@@ -64,17 +64,17 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
 
 pub(super) const IN_ANY_CASE: &[Function] = &classifying_characters(functions! { |call|
     Immutable Strict {
-        1633 texticlike(text: Text, pattern: Text) -> Bool, operator(1627, "~~*")
+        1633 texticlike(text: Text, pattern: Text) -> Bool, operator(1627, "~~*"), never_fails()
             => like_in_any_case(call, text, pattern)?;
-        1660 bpchariclike(text: Bpchar, pattern: Text) -> Bool, operator(1629, "~~*")
+        1660 bpchariclike(text: Bpchar, pattern: Text) -> Bool, operator(1629, "~~*"), never_fails()
             => like_in_any_case(call, text, pattern)?;
-        1635 nameiclike(text: Name, pattern: Text) -> Bool, operator(1625, "~~*")
+        1635 nameiclike(text: Name, pattern: Text) -> Bool, operator(1625, "~~*"), never_fails()
             => like_in_any_case(call, text, pattern)?;
-        1634 texticnlike(text: Text, pattern: Text) -> Bool, operator(1628, "!~~*")
+        1634 texticnlike(text: Text, pattern: Text) -> Bool, operator(1628, "!~~*"), never_fails()
             => !like_in_any_case(call, text, pattern)?;
-        1661 bpcharicnlike(text: Bpchar, pattern: Text) -> Bool, operator(1630, "!~~*")
+        1661 bpcharicnlike(text: Bpchar, pattern: Text) -> Bool, operator(1630, "!~~*"), never_fails()
             => !like_in_any_case(call, text, pattern)?;
-        1636 nameicnlike(text: Name, pattern: Text) -> Bool, operator(1626, "!~~*")
+        1636 nameicnlike(text: Name, pattern: Text) -> Bool, operator(1626, "!~~*"), never_fails()
             => !like_in_any_case(call, text, pattern)?;
     }
 });

@@ -13,7 +13,7 @@ use crate::{
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
         1258 textcat(a: Text, b: Text) -> Text, operator(654, "||") => join("", [a, b])?;
-        1317 length(text: Text) -> Int4 => length(text);
+        1317 length(text: Text) -> Int4, never_fails() => length(text);
         1381 char_length(text: Text) -> Int4 => length(text);
         1369 character_length(text: Text) -> Int4 => length(text);
         1318 length(text: Bpchar) -> Int4 => length(text.trim_end_matches(' '));

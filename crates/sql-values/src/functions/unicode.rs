@@ -10,8 +10,8 @@ use crate::{error::Result, functions, limits::check_size, linguistic};
 
 pub(super) const OF_CASE: &[Function] = &classifying_characters(functions! { |call|
     Immutable Strict {
-        870 lower(text: Text) -> Text => call.lower(text)?;
-        871 upper(text: Text) -> Text => upper(call, text)?;
+        870 lower(text: Text) -> Text, never_fails() => call.lower(text)?;
+        871 upper(text: Text) -> Text, never_fails() => upper(call, text)?;
         872 initcap(text: Text) -> Text => capitalized(call, text)?;
     }
 });

@@ -5,4 +5,5 @@ mod level;
 mod normal;
 
 pub(crate) use level::{Json, Member};
-pub(crate) use normal::{check_depth, check_syntax, number, quote};
+pub use normal::quote;
+pub(crate) use normal::{check_depth, check_syntax, number};

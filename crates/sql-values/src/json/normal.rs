@@ -79,6 +79,6 @@ pub(crate) fn number(digits: &str) -> Result<BigDecimal> {
 }
 
 /// Returns a text as a JSON string.
-pub(crate) fn quote(text: &str) -> String {
+pub fn quote(text: &str) -> String {
     serde_json::to_string(text).expect("a string always encodes")
 }

@@ -108,6 +108,23 @@ pub fn read_key(key: &mut &[u8], ty: Type) -> Option<Value> {
     }
 }
 
+/// Like [`read_key`], for a value that may be NULL and have any direction.
+pub fn read_index_key(key: &mut &[u8], ty: Type, direction: Direction) -> Option<Value> {
+    if let [NULL_FIRST | NULL_LAST, rest @ ..] = *key {
+        *key = rest;
+        return Some(Value::Null);
+    }
+    if !direction.is_descending {
+        return read_key(key, ty);
+    }
+    let mut ascending = key.to_vec();
+    invert(&mut ascending);
+    let mut rest = &ascending[..];
+    let value = read_key(&mut rest, ty)?;
+    *key = &key[key.len() - rest.len()..];
+    Some(value)
+}
+
 fn invert(bytes: &mut [u8]) {
     for byte in bytes {
         *byte = !*byte;

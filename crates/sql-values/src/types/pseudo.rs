@@ -32,7 +32,7 @@ pub(super) static VOID: Declaration = Declaration {
 };
 
 /// The types that only the signatures of functions name. Some columns of the catalog have the type
-/// `anyarray`, and all of those are NULL.
+/// `anyarray`, whose values are the texts of arrays.
 const OF_SIGNATURES: Declaration = Declaration { category: Category::Pseudo, ..Declaration::USUAL };
 
 pub(super) static ANY: Declaration = Declaration {

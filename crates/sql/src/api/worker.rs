@@ -3,12 +3,14 @@
 use std::{
     collections::BTreeMap,
     io,
+    pin::pin,
     rc::Rc,
     sync::{Arc, Weak},
     thread,
     time::Duration,
 };
 
+use futures_util::future::select;
 use palisade_base::Planted;
 use palisade_client::Client;
 use palisade_sql_plan::settings::Settings;
@@ -22,7 +24,7 @@ use palisade_wire::process_ids;
 use tokio::{
     runtime,
     sync::{mpsc, oneshot},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 use super::{row::Row, values::Kind};
@@ -31,6 +33,9 @@ use crate::{
     session::{Collector, Portal, Release, Session, Statement},
     store::{Shared, Store},
 };
+
+/// The time between two looks for statistics that are due.
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 type Parameters = Vec<Option<(Kind, String)>>;
 
@@ -72,23 +77,35 @@ async fn serve(
     database: &str,
     mut requests: mpsc::UnboundedReceiver<(Request, Reply)>,
 ) {
-    let session = match Store::connect(&client, Shared::default(), Planted::default()).await {
+    let store = Store::connect(&client, Shared::default(), Planted::default()).await.map(Rc::new);
+    let session = match store.clone() {
         Ok(store) => {
             let ids = process_ids(None);
             let id = ids.start + (store.environment.random_u64() % ids.len() as u64) as u32;
             let (settings, admission) = (Settings::new("postgres"), Admission::unconnected(id));
-            Session::open(Rc::new(store), database, settings, admission).await
+            Session::open(store, database, settings, admission).await
         }
         Err(error) => Err(error),
     };
     let mut worker = session.map(|session| Worker { session, prepared: BTreeMap::new() });
-    while let Some((request, mut reply)) = requests.recv().await {
-        let answer = match &mut worker {
-            Ok(worker) => worker.answer(request, &mut reply).await,
-            Err(error) => Err(error.clone()),
-        };
-        _ = reply.send(answer);
-    }
+    let answer_all = async {
+        while let Some((request, mut reply)) = requests.recv().await {
+            let answer = match &mut worker {
+                Ok(worker) => worker.answer(request, &mut reply).await,
+                Err(error) => Err(error.clone()),
+            };
+            _ = reply.send(answer);
+        }
+    };
+    let maintain = async {
+        loop {
+            sleep(MAINTENANCE_INTERVAL).await;
+            if let Ok(store) = &store {
+                store.maintain_statistics().await;
+            }
+        }
+    };
+    select(pin!(answer_all), pin!(maintain)).await;
     if let Ok(worker) = &mut worker {
         worker.session.close().await;
     }

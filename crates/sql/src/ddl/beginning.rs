@@ -4,7 +4,7 @@ use std::slice;
 
 use palisade_sql_plan::{
     catalog::{Namespace, Oid},
-    plan::Action,
+    logical::{Action, Node},
     syntax::ast::{BuildPhase, BuildStep, Ddl, ObjectKind},
 };
 use palisade_sql_values::error::Result;
@@ -14,7 +14,7 @@ use crate::store::Transaction;
 /// Returns the namespace in which a statement runs. If the statement may change the catalog, that
 /// has the present one.
 pub(crate) async fn begin(
-    action: &Action,
+    action: &Action<Node>,
     namespace: &Namespace,
     transaction: &mut Transaction,
 ) -> Result<Namespace> {
@@ -26,7 +26,7 @@ pub(crate) async fn begin(
             | Ddl::AlterDatabase { .. }
             | Ddl::Drop { kind: ObjectKind::Database, .. },
         ) => {}
-        Some(Ddl::SetConstraints { .. } | Ddl::Lock { .. } | Ddl::Hint(_)) => {
+        Some(Ddl::SetConstraints { .. } | Ddl::Lock { .. } | Ddl::Analyze(_) | Ddl::Hint(_)) => {
             transaction.rely_on(&[], true);
         }
         Some(ddl) => transaction.begin_ddl(&named_relations(ddl, namespace)).await?,

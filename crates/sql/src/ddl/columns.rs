@@ -5,7 +5,7 @@ use palisade_sql_plan::{
     catalog::{
         Column, DataType, Definition, Item, KeyValue, Object, Oid, PartId, stored::new_feature_of,
     },
-    plan::Evaluation,
+    expr::Evaluation,
     syntax::ast::{
         ColumnChange, ColumnDefinition, ColumnValue, Constraint, Identity, ObjectKind,
         SequenceOptions, TypeName,

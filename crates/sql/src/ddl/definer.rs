@@ -8,7 +8,9 @@ use std::{
 use futures_util::future::LocalBoxFuture;
 use palisade_sql_plan::{
     binder::bind_rewrite,
-    catalog::{Body, CatalogLock, INFORMATION_SCHEMA, Namespace, Object, Oid, SYSTEM_SCHEMA},
+    catalog::{
+        Body, CatalogLock, INFORMATION_SCHEMA, Namespace, Object, Oid, SYSTEM_SCHEMA, rows::Table,
+    },
     settings::Isolation,
     syntax::ast::{BuildPhase, BuildStep, Ddl, Name, ObjectKind},
 };
@@ -104,10 +106,27 @@ impl Definer<'_, '_> {
             Ddl::Truncate { tables, restarts_identity, cascades } => {
                 self.truncate(tables, *restarts_identity, *cascades).await
             }
+            Ddl::Analyze(names) => self.analyze(names).await,
             Ddl::Hint(names) => {
                 names.iter().try_for_each(|name| self.outer.relation(name).map(drop))
             }
         }
+    }
+
+    /// As in PostgreSQL, it skips a relation that has no stored rows.
+    async fn analyze(&mut self, names: &[Name]) -> Result<()> {
+        let catalog = &self.outer.catalog;
+        let named: Vec<_> =
+            names.iter().map(|name| self.outer.relation(name)).collect::<Result<_>>()?;
+        let is_meant = |object: &&Rc<Object>| {
+            object.body == Body::Table
+                && !object.is_system()
+                && (names.is_empty() || named.contains(&object.id))
+        };
+        for object in catalog.objects().filter(is_meant).cloned() {
+            Box::pin(self.transaction.analyze(&Table { object, catalog: catalog.clone() })).await?;
+        }
+        Ok(())
     }
 
     async fn lock(&mut self, tables: &[Name], is_exclusive: bool) -> Result<()> {
@@ -184,7 +203,7 @@ impl Definer<'_, '_> {
         using: Option<(usize, &str)>,
     ) -> Result<()> {
         let plan = bind_rewrite(&self.namespace(), old, &self.object(old.id), using)?;
-        Box::pin(self.nested().replace_rows(&plan)).await?;
+        Box::pin(self.nested().replace_rows(plan)).await?;
         let table = self.object(old.id);
         for index in table.indexes.iter().filter(|index| index.is_checked_later()) {
             self.nested().validate_key(&table, index).await?;

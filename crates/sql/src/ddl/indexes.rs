@@ -11,7 +11,7 @@ use palisade_sql_plan::{
     catalog::{
         Definition, Index, IndexKey, IndexKind, Item, KeyValue, Object, Oid, OperatorClass, ROWS,
     },
-    plan::Expr,
+    expr::Expr,
     syntax::ast::{
         BuildPhase, BuildStep, IndexDefinition, IndexOptions, KeyDefinition, Lock, WaitPolicy,
     },

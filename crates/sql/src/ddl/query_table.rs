@@ -11,7 +11,10 @@ use palisade_sql_plan::{
 use palisade_sql_values::{error::Result, types::Type};
 
 use super::{columns::check_columns, definer::Definer};
-use crate::executor::{Execution, Inputs};
+use crate::{
+    executor::{Execution, Inputs},
+    planning::Plans,
+};
 
 /// What the session knows about the query of the statement.
 pub(crate) struct Query<'a> {
@@ -61,7 +64,8 @@ impl Definer<'_, '_> {
     async fn insert_rows(&mut self, id: Oid, source: &Statement, query: Query<'_>) -> Result<u64> {
         let (catalog, table) = (self.transaction.catalog.clone(), self.object(id));
         let plan = bind_filling(source, query.executed, query.types, self.outer, catalog, &table)?;
-        plan.failure.clone().map_or(Ok(()), Err)?;
+        let plan =
+            Plans::of_one_run(plan, self.outer, self.transaction, &query.inputs.parameters).await?;
         let inputs = query.inputs.clone();
         let execution =
             Execution::new(&plan, self.outer, self.transaction, self.effects.nested(), inputs);

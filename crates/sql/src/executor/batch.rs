@@ -12,7 +12,7 @@ use palisade_sql_plan::{
         ForeignKey, Index, Namespace, Object, Oid,
         stored::{Format, NewFeature, new_feature_of},
     },
-    plan::Target,
+    expr::Target,
     syntax::ast::Lock,
 };
 use palisade_sql_values::{

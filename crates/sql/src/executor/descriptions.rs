@@ -3,8 +3,8 @@
 use palisade_sql_plan::{
     binder::{Role, bind_definition, show_definition},
     catalog::{Definition, ForeignKey, Index, IndexKey, Namespace, Object, Oid},
+    expr::Kind,
     functions,
-    plan::Kind,
     syntax::ast::{Form, ReferentialAction},
 };
 use palisade_sql_values::{

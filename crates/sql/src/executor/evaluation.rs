@@ -1,8 +1,12 @@
 //! Evaluates expressions with their subqueries and volatile functions.
 
+use std::rc::Rc;
+
 use futures_util::future::LocalBoxFuture;
 use palisade_sql_plan::{
-    plan::{Evaluation, Expr, Kind, Stop, Subquery, has_null},
+    expr::{Evaluation, Expr, Kind, Stop, has_null},
+    logical::Subquery,
+    physical::Operator,
     syntax::ast::SubqueryKind,
 };
 use palisade_sql_values::{
@@ -11,7 +15,7 @@ use palisade_sql_values::{
     types::{Row, Value},
 };
 
-use super::execution::{Demand, Execution};
+use super::execution::{Demand, Execution, Memory};
 
 impl Execution<'_> {
     pub(crate) fn eval(&self, expr: &Expr) -> impl Future<Output = Result<Value>> {
@@ -82,14 +86,35 @@ impl Execution<'_> {
                 Kind::Call(ref callee) if let Body::Effect(effect) = callee.function.body => {
                     self.effect(effect, &self.call(callee, &arguments)).await
                 }
-                Kind::Subquery(number) => self.subquery(number, part.operands.is_empty()).await,
+                Kind::Subquery { number, .. } => {
+                    let (value, memory) =
+                        self.collect_subquery(self.plan.trees.subquery(number)).await?;
+                    if part.operands.is_empty() {
+                        memory.keep();
+                        self.caches.borrow_mut().subqueries.insert(number, value.clone());
+                    }
+                    Ok(value)
+                }
+                Kind::Sorted(number) => {
+                    let list = self.eval(&part.operands[0]).await?;
+                    let mut elements = list.array().to_vec();
+                    elements.sort_unstable();
+                    let sorted =
+                        Value::from(list.non_null().map(|_| Value::Array(elements.into())));
+                    self.caches.borrow_mut().subqueries.insert(number, sorted.clone());
+                    Ok(sorted)
+                }
                 _ => unreachable!("nothing else is awaited"),
             }
         })
     }
 
-    async fn subquery(&self, number: usize, is_constant: bool) -> Result<Value> {
-        let Subquery { kind, node, columns } = &self.plan.subqueries[number];
+    /// Runs a subquery. Returns its value, with the memory that that takes.
+    pub(super) async fn collect_subquery(
+        &self,
+        subquery: &Subquery<Rc<Operator>>,
+    ) -> Result<(Value, Memory<'_>)> {
+        let Subquery { kind, node, columns } = subquery;
         let most = match kind {
             SubqueryKind::Exists => 1,
             SubqueryKind::Scalar => 2,
@@ -122,10 +147,6 @@ impl Execution<'_> {
                 Value::Array(values.into())
             }
         };
-        if is_constant {
-            memory.keep();
-            self.caches.borrow_mut().subqueries.insert(number, value.clone());
-        }
-        Ok(value)
+        Ok((value, memory))
     }
 }

@@ -11,12 +11,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
-use hashbrown::HashMap;
 use palisade_sql_plan::{
     catalog::{Namespace, Oid},
     copy::CopyData,
-    plan::{Node, Plan, Slot},
+    expr::Slot,
+    physical::{Operator, Plan},
     system::Sessions,
 };
 use palisade_sql_values::{
@@ -25,11 +24,8 @@ use palisade_sql_values::{
     types::{Row, Value, row_bytes},
 };
 
-use super::session_values::Effects;
-use crate::{
-    environment::Environment,
-    store::{Pair, Transaction},
-};
+use super::{hash_join::Kept, prefetch::Prefetched, profile::Profiler, session_values::Effects};
+use crate::{environment::Environment, store::Transaction};
 
 /// The time after which a statement lets the other connections of its thread run.
 const TIME_SLICE: Duration = Duration::from_micros(500);
@@ -67,24 +63,25 @@ pub(crate) struct Execution<'a> {
     pub(super) inputs: Inputs,
     pub(super) slots: RefCell<Row>,
     pub(super) caches: RefCell<Caches>,
+    /// `Some` for `EXPLAIN ANALYZE`.
+    pub(super) profile: Option<Box<Profiler>>,
     has_row: Cell<bool>,
     pub(super) memory_bytes: Cell<usize>,
     steps: Cell<u32>,
     slice_end: Cell<Option<Instant>>,
 }
 
-pub(super) type Grouped = HashMap<Value, Vec<Row>>;
-
 #[derive(Default)]
 pub(super) struct Caches {
-    /// The values of the subqueries that are not correlated.
+    /// The values of the subqueries that are not correlated, and the sorted lists.
     pub(super) subqueries: BTreeMap<usize, Value>,
     pub(super) ctes: BTreeMap<usize, Rc<Vec<Row>>>,
-    /// The rows of a table of the catalog, by the values of a column or all under NULL.
-    pub(super) system: BTreeMap<(Oid, Option<usize>), Rc<Grouped>>,
+    /// The rows of the tables of the catalog, and true if they have their statistics.
+    pub(super) system: BTreeMap<(Oid, bool), Rc<Vec<Row>>>,
     pub(super) sessions: Option<Rc<Sessions>>,
-    /// For the first slot of a scan, the rows that were fetched ahead, by their keys in the index.
-    pub(super) prefetched: BTreeMap<Slot, HashMap<Bytes, Option<Pair>>>,
+    /// These two are by the ids of their operators.
+    pub(super) prefetched: BTreeMap<usize, Prefetched>,
+    pub(super) kept: BTreeMap<usize, Kept>,
 }
 
 /// The rows of a node.
@@ -145,7 +142,7 @@ impl<'a> Execution<'a> {
         inputs: Inputs,
     ) -> Self {
         let (caches, has_row, memory_bytes, steps, slice_end) = Default::default();
-        let slots = vec![Value::Null; plan.is_used.len()].into();
+        let slots = vec![Value::Null; plan.logical.slot_count].into();
         Self {
             environment: transaction.store.environment.clone(),
             plan,
@@ -155,6 +152,7 @@ impl<'a> Execution<'a> {
             inputs,
             slots,
             caches,
+            profile: None,
             has_row,
             memory_bytes,
             steps,
@@ -162,7 +160,19 @@ impl<'a> Execution<'a> {
         }
     }
 
-    pub(super) fn rows<'x>(&'x self, generator: Generator<'x>) -> Rows<'x> {
+    pub(super) fn has_row(&self) -> bool {
+        self.has_row.get()
+    }
+
+    /// Returns the rows of a generator that runs an operator.
+    pub(super) fn rows<'x>(
+        &'x self,
+        operator: &'x Operator,
+        mut generator: Generator<'x>,
+    ) -> Rows<'x> {
+        if self.profile.is_some() {
+            generator = self.measured(operator, generator);
+        }
         Rows { generator: Some(generator), has_row: &self.has_row }
     }
 
@@ -189,9 +199,9 @@ impl<'a> Execution<'a> {
         Memory { total: &self.memory_bytes, own: 0 }
     }
 
-    /// Returns the slots that must be kept of a node's row.
-    pub(super) fn carried(&self, node: &Node) -> Vec<Slot> {
-        node.outputs().into_iter().filter(|it| self.plan.is_used[*it]).collect()
+    /// Returns what must be kept of an operator's present row.
+    pub(super) fn save_outputs(&self, operator: &Operator) -> Row {
+        self.save(operator.outputs.iter().copied())
     }
 
     pub(super) fn save(&self, slots: impl IntoIterator<Item = Slot>) -> Row {

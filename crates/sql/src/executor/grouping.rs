@@ -1,9 +1,12 @@
-//! Aggregation, by a hash table of the groups.
+//! Aggregation, by a hash table of the groups or over an input that is in their order.
 
 use std::{cmp::Ordering, collections::BTreeSet};
 
 use hashbrown::HashMap;
-use palisade_sql_plan::plan::{AggregateCall, Node, Slot};
+use palisade_sql_plan::{
+    expr::{AggregateCall, Slot},
+    physical::Operator,
+};
 use palisade_sql_values::{
     error::Result,
     functions::Accumulator,
@@ -23,60 +26,130 @@ struct State {
     pending: BTreeSet<(Row, usize)>,
 }
 
+struct Group {
+    /// The values of its first row that are read later.
+    first: Row,
+    states: Vec<State>,
+}
+
+/// An aggregation, with the slots of [`Group::first`].
+struct Grouping<'x> {
+    keys: &'x [Slot],
+    calls: &'x [AggregateCall],
+    kept: Vec<Slot>,
+}
+
 impl Execution<'_> {
     pub(super) async fn aggregate(
         &self,
-        input: &Node,
-        keys: &[Slot],
+        operator: &Operator,
+        input: &Operator,
+        (keys, is_sorted): (&[Slot], bool),
         calls: &[AggregateCall],
+        demand: Demand,
     ) -> Result<()> {
-        let (slots, mut memory, mut rows) =
-            (self.carried(input), self.memory(), self.open(input, Demand::ALL));
-        let new_group =
-            |first: Row| (first, Vec::from_iter(calls.iter().map(|_| State::default())));
-        let (mut groups, mut positions) = (
-            Vec::from_iter(keys.is_empty().then(|| new_group(Vec::new()))),
-            HashMap::<Row, usize>::new(),
-        );
+        let kept = input.outputs.iter().copied().filter(|slot| operator.outputs.contains(slot));
+        let grouping = Grouping { keys, calls, kept: kept.collect() };
+        if is_sorted {
+            self.aggregate_sorted(input, &grouping, demand).await
+        } else {
+            self.aggregate_hashed(input, &grouping).await
+        }
+    }
+
+    async fn aggregate_hashed(&self, input: &Operator, grouping: &Grouping<'_>) -> Result<()> {
+        let (mut memory, mut rows) = (self.memory(), self.open(input, Demand::ALL));
+        let (mut groups, mut positions) = (Vec::new(), HashMap::<Row, usize>::new());
+        if grouping.keys.is_empty() {
+            groups.push(self.new_group(grouping, &mut memory)?);
+        }
         while rows.next().await? {
-            let key = self.save(keys.iter().copied());
-            let at = match positions.get(&key) {
-                _ if keys.is_empty() => 0,
-                Some(at) => *at,
+            let key = self.save(grouping.keys.iter().copied());
+            let position = match positions.get(&key) {
+                _ if grouping.keys.is_empty() => 0,
+                Some(position) => *position,
                 None => {
-                    memory.grow(calls.len() * size_of::<State>())?;
                     positions.insert(memory.hold(key)?, groups.len());
-                    groups.push(new_group(memory.hold(self.save(slots.iter().copied()))?));
+                    groups.push(self.new_group(grouping, &mut memory)?);
                     groups.len() - 1
                 }
             };
-            for (call, state) in calls.iter().zip(&mut groups[at].1) {
-                if !self.holds(call.filter.as_slice()).await? {
-                    continue;
+            self.add_row(grouping, &mut groups[position], &mut memory).await?;
+        }
+        for group in groups {
+            self.emit_group(grouping, group).await?;
+        }
+        Ok(())
+    }
+
+    async fn aggregate_sorted(
+        &self,
+        input: &Operator,
+        grouping: &Grouping<'_>,
+        demand: Demand,
+    ) -> Result<()> {
+        let mut rows = self.open(input, demand.as_hint());
+        let mut has_row = rows.next().await?;
+        while has_row {
+            let (key, mut memory) = (self.save(grouping.keys.iter().copied()), self.memory());
+            let mut group = self.new_group(grouping, &mut memory)?;
+            let has_key = || {
+                grouping.keys.iter().zip(&key).all(|(slot, own)| self.slots.borrow()[*slot] == *own)
+            };
+            while has_row && has_key() {
+                self.add_row(grouping, &mut group, &mut memory).await?;
+                has_row = rows.next().await?;
+            }
+            // The input continues with its own slots.
+            let next = self.save(grouping.kept.iter().copied());
+            self.emit_group(grouping, group).await?;
+            self.restore(&grouping.kept, &next);
+        }
+        Ok(())
+    }
+
+    fn new_group(&self, grouping: &Grouping<'_>, memory: &mut Memory<'_>) -> Result<Group> {
+        memory.grow(grouping.calls.len() * size_of::<State>())?;
+        let states = grouping.calls.iter().map(|_| State::default()).collect();
+        Ok(Group { first: memory.hold(self.save(grouping.kept.iter().copied()))?, states })
+    }
+
+    async fn add_row(
+        &self,
+        grouping: &Grouping<'_>,
+        group: &mut Group,
+        memory: &mut Memory<'_>,
+    ) -> Result<()> {
+        for (call, state) in grouping.calls.iter().zip(&mut group.states) {
+            if !self.holds(call.filter.as_slice()).await? {
+                continue;
+            }
+            let inputs = self.eval_all(&call.inputs).await?;
+            if call.is_distinct || !call.order.is_empty() {
+                let number = if call.is_distinct { 0 } else { state.pending.len() };
+                let bytes = row_bytes(&inputs);
+                if state.pending.insert((inputs, number)) {
+                    memory.grow(bytes)?;
                 }
-                let inputs = self.eval_all(&call.inputs).await?;
-                if call.is_distinct || !call.order.is_empty() {
-                    let (bytes, number) = (
-                        row_bytes(&inputs),
-                        if call.is_distinct { 0 } else { state.pending.len() },
-                    );
-                    if state.pending.insert((inputs, number)) {
-                        memory.grow(bytes)?;
-                    }
-                } else {
-                    memory.grow(
-                        state.accumulator.add(call.aggregate, &self.call(&call.callee, &inputs))?,
-                    )?;
-                }
+            } else {
+                memory.grow(
+                    state.accumulator.add(call.aggregate, &self.call(&call.callee, &inputs))?,
+                )?;
             }
         }
-        for (first, states) in groups {
-            self.restore(&slots, &first);
-            for (call, state) in calls.iter().zip(states) {
-                self.set([call.slot], [self.finish(call, state, &mut self.memory())?]);
-            }
-            self.emit().await;
+        Ok(())
+    }
+
+    async fn emit_group(
+        &self,
+        grouping: &Grouping<'_>,
+        Group { first, states }: Group,
+    ) -> Result<()> {
+        self.restore(&grouping.kept, &first);
+        for (call, state) in grouping.calls.iter().zip(states) {
+            self.set([call.slot], [self.finish(call, state, &mut self.memory())?]);
         }
+        self.emit().await;
         Ok(())
     }
 

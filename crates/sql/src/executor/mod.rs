@@ -1,6 +1,6 @@
 //! Runs plans.
 //!
-//! Each node is a future that is also a generator: it sets its slots, and then suspends itself in
+//! Each operator is a future that is also a generator: it sets its slots, and then suspends itself in
 //! `Execution::emit`. Expressions are evaluated without a future. One that needs a subquery or a
 //! volatile function stops, and is evaluated again once that value is known.
 #![expect(
@@ -16,11 +16,13 @@ mod evaluation;
 mod execution;
 mod foreign_keys;
 mod grouping;
-mod joins;
+mod hash_join;
 mod nested;
+mod nested_loop;
 mod nodes;
 mod other_sessions;
 mod prefetch;
+mod profile;
 mod recorded;
 mod row_locks;
 mod scans;

@@ -2,8 +2,11 @@
 //!
 //! They lock what they read at each isolation level, so that constraints hold.
 
+use std::rc::Rc;
+
 use palisade_sql_plan::{
-    binder::bind_over_keys, catalog::Namespace, plan::Plan, settings::Isolation,
+    binder::bind_over_keys, catalog::Namespace, logical::LogicalPlan, physical::Plan,
+    settings::Isolation,
 };
 use palisade_sql_values::{
     error::Result,
@@ -15,7 +18,10 @@ use super::{
     execution::{Execution, Inputs},
     session_values::Effects,
 };
-use crate::store::Transaction;
+use crate::{
+    planning::Plans,
+    store::{RowChanges, Transaction},
+};
 
 pub(crate) struct Nested<'a> {
     pub(super) namespace: Namespace,
@@ -34,11 +40,16 @@ impl<'a> Nested<'a> {
         Self { namespace: Namespace { catalog, isolation, ..outer.clone() }, transaction, effects }
     }
 
-    fn execution<'x>(&'x mut self, plan: &'x Plan) -> Result<Execution<'x>> {
-        self.transaction.rely_on(&plan.guards, plan.reads_catalog);
-        plan.failure.clone().map_or(Ok(()), Err)?;
+    async fn plan(&mut self, logical: LogicalPlan) -> Result<Rc<Plan>> {
+        self.transaction.rely_on(&logical.guards, logical.reads_catalog);
+        // It locks what it reads, even if it is the first statement to lock.
+        let logical = LogicalPlan { needs_locks: true, ..logical };
+        Plans::of_one_run(logical, &self.namespace, self.transaction, &[]).await
+    }
+
+    fn execution<'x>(&'x mut self, plan: &'x Plan) -> Execution<'x> {
         let inputs = Inputs { started_us: self.namespace.now_us, ..Inputs::default() };
-        Ok(Execution::new(plan, &self.namespace, self.transaction, self.effects.nested(), inputs))
+        Execution::new(plan, &self.namespace, self.transaction, self.effects.nested(), inputs)
     }
 
     /// Runs a statement that may [read some keys](bind_over_keys). Returns its rows and its events.
@@ -48,8 +59,8 @@ impl<'a> Nested<'a> {
         types: &[Type],
         keys: Vec<Row>,
     ) -> Result<(Vec<Row>, KeyEvents)> {
-        let plan = bind_over_keys(text, types, &self.namespace)?;
-        let execution = self.execution(&plan)?;
+        let plan = self.plan(bind_over_keys(text, types, &self.namespace)?).await?;
+        let execution = self.execution(&plan);
         execution.caches.borrow_mut().ctes.insert(0, keys.into());
         let mut batches = Vec::new();
         let (_, rows) = execution.collect(&mut batches).await?;
@@ -64,12 +75,17 @@ impl<'a> Nested<'a> {
     }
 
     /// Replaces all rows of a table by those that a plan inserts. Checks no foreign key.
-    pub(crate) async fn replace_rows(&mut self, plan: &Plan) -> Result<()> {
-        let execution = self.execution(plan)?;
+    pub(crate) async fn replace_rows(&mut self, logical: LogicalPlan) -> Result<()> {
+        let plan = self.plan(logical).await?;
+        let execution = self.execution(&plan);
         let mut batches = Vec::new();
-        if execution.collect(&mut batches).await?.0 > 0 {
-            let mut transaction = execution.transaction.borrow_mut();
-            transaction.clear_table(batches[0].target.table.object.id).await?;
+        let (count, _) = execution.collect(&mut batches).await?;
+        if count > 0 {
+            let (mut transaction, table) =
+                (execution.transaction.borrow_mut(), batches[0].target.table.object.id);
+            transaction.clear_table(table).await?;
+            let changes = RowChanges { added: count as i64, changed: count, has_cleared: false };
+            transaction.count_changes(table, changes);
             Batch::apply(&mut batches, &mut transaction).await?;
         }
         Ok(())

@@ -1,10 +1,12 @@
-//! The nodes that need neither a table nor a join nor groups.
+//! The operators that need neither a table nor a join nor groups.
 
 use std::{iter::repeat, mem, ops::Range, rc::Rc};
 
 use hashbrown::{HashMap, HashSet};
 use palisade_sql_plan::{
-    plan::{Expr, Kind, Node, Slot},
+    expr::{Assignment, Expr, Kind, Slot},
+    logical::SetOperation,
+    physical::{Algorithm, Operator},
     syntax::ast::SetOperator,
 };
 use palisade_sql_values::{
@@ -16,83 +18,116 @@ use palisade_sql_values::{
 use super::execution::{Demand, Execution, Generator, Rows};
 
 impl Execution<'_> {
-    pub(crate) fn open<'x>(&'x self, node: &'x Node, demand: Demand) -> Rows<'x> {
-        self.rows(self.run(node, demand))
+    pub(crate) fn open<'x>(&'x self, operator: &'x Operator, demand: Demand) -> Rows<'x> {
+        self.rows(operator, self.run(operator, demand))
     }
 
-    /// Emits the rows of a node to the present reader.
-    fn run<'x>(&'x self, node: &'x Node, demand: Demand) -> Generator<'x> {
-        match node {
-            Node::Values { rows, slots } => Box::pin(async move {
-                for row in rows {
+    /// Emits the rows of an operator to the present reader.
+    fn run<'x>(&'x self, operator: &'x Operator, demand: Demand) -> Generator<'x> {
+        match &operator.algorithm {
+            Algorithm::Values { rows, slots } => Box::pin(async move {
+                for row in rows.iter() {
                     self.set(slots.clone(), self.eval_all(row).await?);
                     self.emit().await;
                 }
                 Ok(())
             }),
-            Node::Scan(scan) if scan.is_by_key() => Box::pin(self.scan_keys(scan)),
-            Node::Scan(scan) => Box::pin(self.scan_spans(scan, demand)),
-            Node::System(table, slots, lookup) => {
-                Box::pin(self.system_table(table, slots, lookup.as_deref()))
+            Algorithm::Scan(scan) if scan.is_by_key() => Box::pin(self.scan_keys((operator, scan))),
+            Algorithm::Scan(scan) => Box::pin(self.scan_spans((operator, scan), demand)),
+            Algorithm::System { table, slots } => {
+                Box::pin(self.system_table(operator, table, slots))
             }
-            Node::Copy(slots) => Box::pin(self.copied_rows(slots)),
-            Node::Cte(number, slots) => Box::pin(self.cte(*number, slots, demand)),
-            Node::Functions { calls, ordinality } => Box::pin(self.functions(calls, *ordinality)),
-            Node::Lateral(input, _) => self.run(input, demand),
-            Node::Filter(input, conditions) => Box::pin(async move {
-                let mut rows = self.open(input, demand.as_hint());
-                while rows.next().await? {
-                    if self.holds(conditions).await? {
+            Algorithm::Copy(slots) => Box::pin(self.copied_rows(slots)),
+            Algorithm::Cte { number, slots, .. } => Box::pin(self.cte(*number, slots, demand)),
+            Algorithm::Functions { calls, ordinality } => {
+                Box::pin(self.functions(calls, *ordinality))
+            }
+            Algorithm::Filter { input, conditions } => {
+                Box::pin(self.filter(input, conditions, demand))
+            }
+            Algorithm::Project { input, assignments } => {
+                Box::pin(self.project(input, assignments, demand))
+            }
+            Algorithm::NestedLoop(join) => Box::pin(self.nested_loop(join, demand, Vec::new())),
+            Algorithm::HashJoin(join) => Box::pin(self.hash_join(join, demand)),
+            Algorithm::HashLookup(lookup) => {
+                Box::pin(self.hash_lookup(operator.id, lookup, demand))
+            }
+            Algorithm::Collect { subquery, slot } => Box::pin(async move {
+                let (value, _memory) = self.collect_subquery(subquery).await?;
+                self.set([*slot], [value]);
+                self.emit().await;
+                Ok(())
+            }),
+            Algorithm::Aggregate { input, keys, calls, is_sorted } => {
+                Box::pin(self.aggregate(operator, input, (keys, *is_sorted), calls, demand))
+            }
+            Algorithm::Distinct { input, keys } => Box::pin(self.distinct(input, keys, demand)),
+            Algorithm::Window { input, window } => Box::pin(self.window(input, window)),
+            Algorithm::Sort { input, keys } => Box::pin(self.sort(input, keys, demand)),
+            Algorithm::SkipLocked { input, locks } => {
+                Box::pin(self.skip_locked(input, locks, demand))
+            }
+            Algorithm::LockRows { input, locks } => Box::pin(self.lock_rows(input, locks, demand)),
+            Algorithm::Limit { input, count, offset } => {
+                Box::pin(self.limit(input, [count, offset], demand))
+            }
+            Algorithm::Append(inputs) => Box::pin(async move {
+                for input in inputs {
+                    let mut rows = self.open(input, demand);
+                    while rows.next().await? {
                         self.emit().await;
                     }
                 }
                 Ok(())
             }),
-            Node::Project(input, exprs) => Box::pin(async move {
-                let mut rows = self.open(input, demand);
-                while rows.next().await? {
-                    let mut memory = self.memory();
-                    for (slot, expr) in exprs {
-                        let value = self.eval(expr).await?;
-                        memory.grow(value.memory_bytes())?;
-                        self.set([*slot], [value]);
-                    }
-                    self.emit().await;
-                }
-                Ok(())
-            }),
-            Node::Join(join) => match &join.keys {
-                Some(keys) => Box::pin(self.hash_join(join, keys, demand)),
-                None => Box::pin(self.nested_loop(join, demand, Vec::new())),
-            },
-            Node::Aggregate { input, keys, calls } => Box::pin(self.aggregate(input, keys, calls)),
-            Node::Distinct(input, slots) => Box::pin(async move {
-                let (mut rows, mut seen, mut memory) =
-                    (self.open(input, demand.as_hint()), HashSet::new(), self.memory());
-                while rows.next().await? {
-                    let row = self.save(slots.iter().copied());
-                    if !seen.contains(&row) {
-                        seen.insert(memory.hold(row)?);
-                        self.emit().await;
-                    }
-                }
-                Ok(())
-            }),
-            Node::Window(input, window) => Box::pin(self.window(input, window)),
-            Node::Sort(input, keys) => Box::pin(self.sort(input, keys, demand)),
-            Node::SkipLocked(input, keys) => Box::pin(self.skip_locked(input, keys, demand)),
-            Node::LockRows(input, locks) => Box::pin(self.lock_rows(input, locks, demand)),
-            Node::Limit { input, bounds } => Box::pin(self.limit(input, bounds, demand)),
-            Node::Set { operator: SetOperator::Union, is_all, sides, slots, work_table } => {
-                Box::pin(self.union(sides, slots, *is_all, *work_table, demand))
+            Algorithm::Set(set) if set.operator == SetOperator::Union => {
+                Box::pin(self.union(set, demand))
             }
-            Node::Set { operator, is_all, sides, slots, .. } => Box::pin(self.intersect_or_except(
-                sides,
-                slots,
-                *is_all,
-                *operator == SetOperator::Intersect,
-            )),
+            Algorithm::Set(set) => Box::pin(self.intersect_or_except(set)),
         }
+    }
+
+    async fn filter(&self, input: &Operator, conditions: &[Expr], demand: Demand) -> Result<()> {
+        let mut rows = self.open(input, demand.as_hint());
+        while rows.next().await? {
+            if self.holds(conditions).await? {
+                self.emit().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn project(
+        &self,
+        input: &Operator,
+        assignments: &[Assignment],
+        demand: Demand,
+    ) -> Result<()> {
+        let mut rows = self.open(input, demand);
+        while rows.next().await? {
+            let mut memory = self.memory();
+            for Assignment { slot, value } in assignments {
+                let value = self.eval(value).await?;
+                memory.grow(value.memory_bytes())?;
+                self.set([*slot], [value]);
+            }
+            self.emit().await;
+        }
+        Ok(())
+    }
+
+    async fn distinct(&self, input: &Operator, keys: &[Slot], demand: Demand) -> Result<()> {
+        let (mut seen, mut memory) = (HashSet::new(), self.memory());
+        let mut rows = self.open(input, demand.as_hint());
+        while rows.next().await? {
+            let row = self.save(keys.iter().copied());
+            if !seen.contains(&row) {
+                seen.insert(memory.hold(row)?);
+                self.emit().await;
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn emit_all(&self, slots: &[Slot], rows: &[Row]) {
@@ -103,7 +138,7 @@ impl Execution<'_> {
     }
 
     async fn cte(&self, number: usize, slots: &Range<Slot>, demand: Demand) -> Result<()> {
-        let (cte, mut memory) = (&self.plan.ctes[number], self.memory());
+        let (cte, mut memory) = (&self.plan.trees.ctes[number], self.memory());
         let mut kept = self.caches.borrow().ctes.get(&number).cloned();
         if let Some(node) = cte.node.as_ref().filter(|_| kept.is_none()) {
             let (mut rows, mut all) =
@@ -127,9 +162,9 @@ impl Execution<'_> {
         Ok(())
     }
 
-    async fn functions(&self, calls: &[(Slot, Expr)], ordinality: Slot) -> Result<()> {
+    async fn functions(&self, calls: &[Assignment], ordinality: Slot) -> Result<()> {
         let mut sets = Vec::<Values>::new();
-        for (_, expr) in calls {
+        for Assignment { value: expr, .. } in calls {
             let arguments = self.eval_all(&expr.operands).await?;
             let Kind::Call(callee) = &expr.kind else { unreachable!("only a call returns a set") };
             sets.push(match callee.function.body {
@@ -146,7 +181,7 @@ impl Execution<'_> {
                 break;
             }
             self.set(
-                calls.iter().map(|it| it.0).chain([ordinality]),
+                calls.iter().map(|call| call.slot).chain([ordinality]),
                 values.into_iter().map(Value::from).chain([number.into()]),
             );
             self.emit().await;
@@ -154,13 +189,18 @@ impl Execution<'_> {
         Ok(())
     }
 
-    async fn limit(&self, input: &Node, bounds: &[Expr; 2], demand: Demand) -> Result<()> {
+    async fn limit(
+        &self,
+        input: &Operator,
+        [count, offset]: [&Expr; 2],
+        demand: Demand,
+    ) -> Result<()> {
         let number = |value: Value, default| {
             value.non_null().map_or(Ok(default), |it| usize::try_from(it.int()))
         };
-        let offset = number(self.eval(&bounds[1]).await?, 0)
+        let offset = number(self.eval(offset).await?, 0)
             .map_err(|_| error!(InvalidOffset, "OFFSET must not be negative"))?;
-        let count = number(self.eval(&bounds[0]).await?, usize::MAX)
+        let count = number(self.eval(count).await?, usize::MAX)
             .map_err(|_| error!(InvalidLimit, "LIMIT must not be negative"))?;
         let demand =
             if count == usize::MAX { demand } else { Demand { rows: count, is_limit: true } };
@@ -175,14 +215,8 @@ impl Execution<'_> {
         Ok(())
     }
 
-    async fn union(
-        &self,
-        sides: &[Node; 2],
-        slots: &Range<Slot>,
-        is_all: bool,
-        work_table: Option<usize>,
-        demand: Demand,
-    ) -> Result<()> {
+    async fn union(&self, set: &SetOperation<Rc<Operator>>, demand: Demand) -> Result<()> {
+        let (SetOperation { sides, slots, is_all, .. }, work_table) = (set, set.work_table);
         let (mut seen, mut memory, mut _work_memory) =
             (HashSet::new(), self.memory(), self.memory());
         for (round, side) in [&sides[0]].into_iter().chain(repeat(&sides[1])).enumerate() {
@@ -202,8 +236,8 @@ impl Execution<'_> {
                 self.emit().await;
             }
             match work_table {
-                Some(number) if !next.is_empty() => {
-                    _ = self.caches.borrow_mut().ctes.insert(number, Rc::new(next));
+                Some(table) if !next.is_empty() => {
+                    _ = self.caches.borrow_mut().ctes.insert(table.number, Rc::new(next));
                 }
                 None if round == 0 => {}
                 _ => break,
@@ -213,13 +247,9 @@ impl Execution<'_> {
         Ok(())
     }
 
-    async fn intersect_or_except(
-        &self,
-        [left, right]: &[Node; 2],
-        slots: &Range<Slot>,
-        is_all: bool,
-        is_intersection: bool,
-    ) -> Result<()> {
+    async fn intersect_or_except(&self, set: &SetOperation<Rc<Operator>>) -> Result<()> {
+        let SetOperation { sides: [left, right], slots, .. } = set;
+        let (is_all, is_intersection) = (set.is_all, set.operator == SetOperator::Intersect);
         let (mut counts, mut memory, mut rows) =
             (HashMap::<Row, u64>::new(), self.memory(), self.open(right, Demand::ALL));
         while rows.next().await? {

@@ -4,80 +4,182 @@
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use palisade_sql_plan::plan::{Node, Scan};
+use hashbrown::HashMap;
+use palisade_client::MAX_PAGE_ROWS;
+use palisade_sql_plan::physical::{Algorithm, Operator, Scan};
 use palisade_sql_values::error::Result;
 
 use super::execution::Execution;
-use crate::store::Pair;
+use crate::store::{Cursor, Pair};
 
-/// A scan with some of its keys.
-pub(super) type Lookup<'x> = (&'x Scan, Vec<Bytes>);
+/// The rows that a batch reads of all its spans, about, and of each at least.
+const BATCH_ROWS: usize = 16 * 1024;
+const MIN_SPAN_ROWS: usize = 64;
 
-/// Adds the lookups below a node whose keys depend on no row.
-fn add_independent<'x>(node: &'x Node, scans: &mut Vec<&'x Scan>) {
-    if let Node::Scan(scan) = node
+/// A scan, with the operator that it is.
+pub(super) type PlannedScan<'x> = (&'x Operator, &'x Scan);
+
+/// A scan with some of its keys, or with some of its spans.
+pub(super) struct Lookup<'x> {
+    operator: &'x Operator,
+    scan: &'x Scan,
+    keys: Vec<Bytes>,
+    spans: Vec<Cursor>,
+}
+
+impl<'x> Lookup<'x> {
+    pub(super) fn new((operator, scan): PlannedScan<'x>) -> Self {
+        Self { operator, scan, keys: Vec::new(), spans: Vec::new() }
+    }
+}
+
+/// What has been read ahead for one scan.
+#[derive(Default)]
+pub(super) struct Prefetched {
+    /// By the keys in its index.
+    rows: HashMap<Bytes, Option<Pair>>,
+    spans: HashMap<Cursor, SpanStart>,
+}
+
+/// The first rows of a span, and the rest of it.
+#[derive(Clone)]
+pub(super) struct SpanStart {
+    pub(super) rows: Vec<Pair>,
+    pub(super) rest: Cursor,
+}
+
+/// Adds the lookups below an operator whose keys depend on no row.
+fn add_independent<'x>(operator: &'x Operator, lookups: &mut Vec<Lookup<'x>>) {
+    if let Algorithm::Scan(scan) = &operator.algorithm
         && scan.is_by_one_key()
         && !scan.depends_on(|_| true)
     {
-        scans.push(scan);
+        lookups.push(Lookup::new((operator, scan)));
     }
-    node.inputs().iter().for_each(|it| add_independent(it, scans));
+    operator.inputs().for_each(|input| add_independent(input, lookups));
+}
+
+/// Returns the rows that the first page of each span of a scan has, at most.
+pub(super) fn rows_of_span((operator, scan): PlannedScan<'_>) -> usize {
+    let expected = MIN_SPAN_ROWS.max(4 * operator.estimate.rows as usize);
+    scan.wanted_rows.unwrap_or(expected).clamp(1, MAX_PAGE_ROWS as usize)
 }
 
 impl Execution<'_> {
-    /// Fetches the rows of the plan's first nodes, as far as their keys are known.
+    /// Fetches the rows of the plan's first operators, as far as their keys are known.
     pub(crate) fn read_early_nodes(&self) -> LocalBoxFuture<'_, Result<()>> {
-        Box::pin(self.read_ahead(self.plan.early_nodes()))
+        Box::pin(self.read_ahead(self.plan.trees.early_nodes().map(|tree| &**tree)))
     }
 
-    /// Fetches the rows of some nodes whose keys are known before the nodes run.
-    pub(super) async fn read_ahead(&self, nodes: impl Iterator<Item = &Node>) -> Result<()> {
-        if self.plan.locks_in_order {
+    /// Fetches the rows of some trees whose keys are known before those run.
+    pub(super) async fn read_ahead(&self, trees: impl Iterator<Item = &Operator>) -> Result<()> {
+        if self.plan.logical.locks_in_order {
             return Ok(());
         }
-        let (mut scans, mut lookups) = (Vec::new(), Vec::new());
-        nodes.for_each(|it| add_independent(it, &mut scans));
-        for scan in scans {
-            lookups.push((scan, self.known_keys(scan).await?));
+        let mut lookups = Vec::new();
+        trees.for_each(|tree| add_independent(tree, &mut lookups));
+        for lookup in &mut lookups {
+            self.add_known_keys(lookup).await?;
         }
         self.prefetch(lookups).await
     }
 
-    /// Returns no key if that needs a subquery or causes an error, because the scan may never run.
-    pub(super) async fn known_keys(&self, scan: &Scan) -> Result<Vec<Bytes>> {
-        let is_known = scan.values().all(|it| self.attempt(it, None, &[]).is_ok());
-        if is_known { self.keys(scan).await } else { Ok(Vec::new()) }
+    /// Returns true if several spans of a scan can share a round trip.
+    pub(super) fn reads_spans_together(&self, scan: &Scan) -> bool {
+        scan.lock().is_none() && !self.transaction.borrow().has_locks()
+    }
+
+    /// Returns how many runs of a scan read ahead together, at most.
+    pub(super) fn runs_of_batch(&self, planned @ (_, scan): PlannedScan<'_>) -> usize {
+        if scan.is_by_key() { usize::MAX } else { BATCH_ROWS / rows_of_span(planned) }
+    }
+
+    /// Adds the present keys of a scan. It adds none if that needs a subquery or causes an error,
+    /// because the scan may never run.
+    pub(super) async fn add_known_keys(&self, lookup: &mut Lookup<'_>) -> Result<()> {
+        let scan = lookup.scan;
+        if !scan.values().all(|value| self.attempt(value, None, &[]).is_ok()) {
+            return Ok(());
+        }
+        if scan.is_by_key() && lookup.keys.len() < BATCH_ROWS {
+            lookup.keys.extend(self.keys(scan).await?);
+        } else if !scan.is_by_key() && lookup.spans.len() < MAX_PAGE_ROWS as usize {
+            lookup.spans.extend(self.cursors(scan).await?.into_iter().take(MAX_PAGE_ROWS as usize));
+        }
+        Ok(())
     }
 
     /// Returns the rows of some keys, if all have been fetched.
-    pub(super) fn prefetched(&self, scan: &Scan, keys: &[Bytes]) -> Option<Vec<Option<Pair>>> {
+    pub(super) fn prefetched_rows(
+        &self,
+        operator: &Operator,
+        keys: &[Bytes],
+    ) -> Option<Vec<Option<Pair>>> {
         let caches = self.caches.borrow();
-        keys.iter().map(|key| caches.prefetched.get(&scan.slots.start)?.get(key).cloned()).collect()
+        keys.iter().map(|key| caches.prefetched.get(&operator.id)?.rows.get(key).cloned()).collect()
+    }
+
+    pub(super) fn prefetched_span(&self, operator: &Operator, span: &Cursor) -> Option<SpanStart> {
+        self.caches.borrow().prefetched.get(&operator.id)?.spans.get(span).cloned()
     }
 
     /// Replaces the fetched rows of each scan. With several scans, it waits for all locks.
     pub(super) async fn prefetch(&self, mut lookups: Vec<Lookup<'_>>) -> Result<()> {
-        lookups.retain(|(scan, keys)| self.prefetched(scan, keys).is_none());
+        for Lookup { operator, scan, spans, .. } in
+            lookups.extract_if(.., |own| !own.spans.is_empty())
+        {
+            Box::pin(self.prefetch_spans((operator, scan), spans)).await?;
+        }
+        lookups.retain(|own| self.prefetched_rows(own.operator, &own.keys).is_none());
         let values = match &lookups[..] {
             [] => return Ok(()),
-            [(scan, keys)] => self.transaction.borrow_mut().get_many(keys, scan.lock).await?,
-            _ if lookups.iter().all(|(scan, _)| scan.lock.is_none()) => {
-                let keys = Vec::from_iter(lookups.iter().flat_map(|(_, keys)| keys).cloned());
+            [own] => self.transaction.borrow_mut().get_many(&own.keys, own.scan.lock()).await?,
+            _ if lookups.iter().all(|own| own.scan.lock().is_none()) => {
+                let keys = Vec::from_iter(lookups.iter().flat_map(|own| &own.keys).cloned());
                 self.transaction.borrow_mut().get_many(&keys, None).await?
             }
             _ => {
                 let reads = lookups
                     .iter()
-                    .flat_map(|(scan, keys)| keys.iter().map(|key| (key, scan.strength())));
+                    .flat_map(|own| own.keys.iter().map(|key| (key, own.scan.strength())));
                 self.transaction.borrow_mut().get_locked(&Vec::from_iter(reads)).await?
             }
         };
         let mut values = values.into_iter();
-        for (scan, keys) in lookups {
-            let rows = self.rows_of_keys(scan, &keys, &mut values).await?;
-            let rows = keys.into_iter().zip(rows).collect();
-            self.caches.borrow_mut().prefetched.insert(scan.slots.start, rows);
+        for Lookup { operator, scan, keys, .. } in lookups {
+            let rows = self.rows_of_keys((operator, scan), &keys, &mut values).await?;
+            let own =
+                Prefetched { rows: keys.into_iter().zip(rows).collect(), ..Prefetched::default() };
+            self.caches.borrow_mut().prefetched.insert(operator.id, own);
         }
         Ok(())
+    }
+
+    async fn prefetch_spans(&self, planned: PlannedScan<'_>, mut spans: Vec<Cursor>) -> Result<()> {
+        spans.sort_unstable();
+        spans.dedup();
+        let starts = self.start_spans(planned, spans.clone(), rows_of_span(planned)).await?;
+        let own =
+            Prefetched { spans: spans.into_iter().zip(starts).collect(), ..Prefetched::default() };
+        self.caches.borrow_mut().prefetched.insert(planned.0.id, own);
+        Ok(())
+    }
+
+    /// Reads the first entries of some spans in one round trip, and their rows in another.
+    pub(super) async fn start_spans(
+        &self,
+        planned: PlannedScan<'_>,
+        mut spans: Vec<Cursor>,
+        max_rows: usize,
+    ) -> Result<Vec<SpanStart>> {
+        let pages = self.transaction.borrow_mut().pages(&mut spans, max_rows as u32).await?;
+        let lengths: Vec<_> = pages.iter().map(Vec::len).collect();
+        let entries = pages.into_iter().flatten().map(Some).collect();
+        let mut rows = self.rows_of_entries(planned, entries).await?.into_iter();
+        let start = |(rest, length)| SpanStart {
+            rows: rows.by_ref().take(length).flatten().collect(),
+            rest,
+        };
+        Ok(spans.into_iter().zip(lengths).map(start).collect())
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct Recorded {
     is_answered: bool,
     /// The calls that have freed a lock in earlier tries, and that this one has not reached.
     unlocks_ahead: usize,
+    /// The answer of `EXPLAIN`, whose measurements no later try would repeat.
+    explanation: Vec<String>,
 }
 
 #[derive(Default)]
@@ -48,6 +50,7 @@ impl Recorded {
     /// Returns about how much memory it takes.
     pub(crate) fn bytes(&self) -> usize {
         32 * self.calls.values().map(|calls| calls.results.len()).sum::<usize>()
+            + self.explanation.iter().map(String::len).sum::<usize>()
     }
 
     pub(crate) fn begin_try(&mut self) {
@@ -62,6 +65,14 @@ impl Recorded {
 
     pub(crate) fn note_answer(&mut self) {
         self.is_answered = true;
+    }
+
+    /// Returns the lines of `EXPLAIN`, or the earlier ones if the client has seen those.
+    pub(crate) fn explanation(&mut self, lines: Vec<String>, is_seen: bool) -> Vec<String> {
+        if !is_seen {
+            self.explanation = lines;
+        }
+        self.explanation.clone()
     }
 
     /// Returns the next result of an earlier try, or computes and records one.

@@ -1,11 +1,8 @@
-//! The nodes that lock rows after a scan has read them without locks.
+//! The operators that lock rows after a scan has read them without locks.
 
 use bytes::Bytes;
 use palisade_client::MAX_PAGE_ROWS;
-use palisade_sql_plan::{
-    plan::{Node, RowLock},
-    syntax::ast::Lock,
-};
+use palisade_sql_plan::{logical::RowLock, physical::Operator, syntax::ast::Lock};
 use palisade_sql_values::{
     error::{Result, Retry},
     types::{Row, Value},
@@ -20,11 +17,11 @@ impl Execution<'_> {
     /// unseen. It then has their locks, and finds these rows unchanged.
     pub(super) async fn lock_rows(
         &self,
-        input: &Node,
+        input: &Operator,
         locks: &[RowLock],
         demand: Demand,
     ) -> Result<()> {
-        let (slots, mut rows) = (self.carried(input), self.open(input, demand));
+        let (slots, mut rows) = (&input.outputs, self.open(input, demand));
         let batch_rows = if demand.is_limit { demand.rows.max(1) } else { usize::MAX };
         loop {
             let (mut batch, mut memory) = (Vec::new(), self.memory());
@@ -44,7 +41,7 @@ impl Execution<'_> {
             if is_outdated && !self.transaction.borrow().store.planted.is(Fault::IgnoredChange) {
                 return Err(Retry::ChangedRow.into());
             }
-            self.emit_all(&slots, &batch).await;
+            self.emit_all(slots, &batch).await;
         }
     }
 
@@ -62,7 +59,7 @@ impl Execution<'_> {
     /// A row that has changed since its scan was locked in between, and is skipped too.
     pub(super) async fn skip_locked(
         &self,
-        input: &Node,
+        input: &Operator,
         locks: &[RowLock],
         demand: Demand,
     ) -> Result<()> {

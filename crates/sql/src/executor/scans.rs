@@ -1,70 +1,112 @@
-//! The nodes that read tables, the catalog, or the data of `COPY`.
+//! The operators that read tables, the catalog, or the data of `COPY`.
 
-use std::{ops::Range, rc::Rc, vec};
+use std::{collections::BTreeMap, ops::Range, rc::Rc, vec};
 
 use bytes::Bytes;
 use palisade_client::MAX_PAGE_ROWS;
 use palisade_sql_plan::{
-    catalog::{Index, Object},
+    catalog::{Object, Oid},
     copy::CopyData,
-    plan::{Expr, Scan, Slot},
+    expr::Slot,
+    physical::{Operator, Scan},
     syntax::ast::WaitPolicy,
-    system::{self, Databases, Source},
+    system::{self, Databases, Source, SystemTable},
 };
 use palisade_sql_values::{
     error::{Error, Field, Result},
-    types::Value,
+    types::Row,
 };
 
 use super::{
-    execution::{Demand, Execution, Grouped},
+    execution::{Demand, Execution},
+    prefetch::{PlannedScan, SpanStart, rows_of_span},
     session_values::SessionValues,
 };
-use crate::store::Pair;
+use crate::store::{Cursor, Pair};
+
+/// The spans of one scan that share a round trip, at most.
+const MAX_SPANS_TOGETHER: usize = 256;
 
 impl Execution<'_> {
-    pub(super) async fn scan_keys(&self, scan: &Scan) -> Result<()> {
+    pub(super) async fn scan_keys(
+        &self,
+        planned @ (operator, scan): PlannedScan<'_>,
+    ) -> Result<()> {
         for keys in self.keys(scan).await?.chunks(MAX_PAGE_ROWS as usize) {
-            let rows = if let Some(rows) = self.prefetched(scan, keys) {
+            let rows = if let Some(rows) = self.prefetched_rows(operator, keys) {
                 rows
             } else {
-                let values = self.transaction.borrow_mut().get_many(keys, scan.lock).await?;
-                self.rows_of_keys(scan, keys, &mut values.into_iter()).await?
+                let values = self.transaction.borrow_mut().get_many(keys, scan.lock()).await?;
+                self.rows_of_keys(planned, keys, &mut values.into_iter()).await?
             };
             self.emit_rows(scan, rows.into_iter().flatten()).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn scan_spans(&self, scan: &Scan, demand: Demand) -> Result<()> {
+    pub(super) async fn scan_spans(
+        &self,
+        planned @ (operator, scan): PlannedScan<'_>,
+        demand: Demand,
+    ) -> Result<()> {
         let mut page_rows = demand.rows.clamp(1, MAX_PAGE_ROWS as usize);
-        for mut cursor in self.cursors(scan).await? {
-            while !cursor.has_ended() {
-                let page = self
-                    .transaction
-                    .borrow_mut()
-                    .page(&mut cursor, page_rows as u32, scan.lock)
-                    .await?;
-                let rows = self.rows_of_entries(scan, page.into_iter().map(Some).collect()).await?;
-                self.emit_rows(scan, rows.into_iter().flatten()).await?;
-                page_rows = (4 * page_rows).min(MAX_PAGE_ROWS as usize);
+        let mut spans = &self.cursors(scan).await?[..];
+        while let Some(first) = spans.first() {
+            let together = spans.len().min(page_rows).min(MAX_SPANS_TOGETHER);
+            let starts = match self.prefetched_span(operator, first) {
+                Some(start) => vec![start],
+                None if together > 1 && self.reads_spans_together(scan) => {
+                    let each = (rows_of_span(planned) / together).max(64).min(page_rows);
+                    page_rows = (4 * page_rows).min(MAX_PAGE_ROWS as usize);
+                    Box::pin(self.start_spans(planned, spans[..together].to_vec(), each)).await?
+                }
+                None => vec![SpanStart { rows: Vec::new(), rest: first.clone() }],
+            };
+            spans = &spans[starts.len()..];
+            for SpanStart { rows, rest } in starts {
+                self.emit_rows(scan, rows.into_iter()).await?;
+                self.scan_span(planned, rest, &mut page_rows).await?;
             }
         }
         Ok(())
     }
 
+    /// Each page has more rows than the one before it.
+    async fn scan_span(
+        &self,
+        planned @ (_, scan): PlannedScan<'_>,
+        mut span: Cursor,
+        page_rows: &mut usize,
+    ) -> Result<()> {
+        while !span.has_ended() {
+            let page = self
+                .transaction
+                .borrow_mut()
+                .page(&mut span, *page_rows as u32, scan.lock())
+                .await?;
+            let rows = self.rows_of_entries(planned, page.into_iter().map(Some).collect()).await?;
+            self.emit_rows(scan, rows.into_iter().flatten()).await?;
+            *page_rows = (4 * *page_rows).min(MAX_PAGE_ROWS as usize);
+        }
+        Ok(())
+    }
+
     async fn emit_rows(&self, scan: &Scan, rows: impl Iterator<Item = Pair>) -> Result<()> {
-        let is_used = &self.plan.is_used[scan.slots.start..];
+        let (table, slots) = (scan.table(), &scan.source.slots);
         for (key, value) in rows {
-            scan.table.decode(
-                (&key, &value),
-                |at| is_used[at],
-                &mut self.slots.borrow_mut()[scan.slots.clone()],
-            )?;
-            for (slot, bytes) in
-                (scan.key_slot()..).zip([key, value]).filter(|it| self.plan.is_used[it.0])
             {
-                self.set([slot], [bytes[..].into()]);
+                let row = &mut self.slots.borrow_mut()[slots.clone()];
+                match scan.index().filter(|_| scan.is_index_only) {
+                    Some(index) => table.decode_entry(index, (&key, &value), row)?,
+                    None => {
+                        table.decode((&key, &value), |position| scan.is_wanted[position], row)?
+                    }
+                }
+            }
+            for (slot, bytes) in (slots.end..).zip([key, value]) {
+                if scan.is_wanted[slot - slots.start] {
+                    self.set([slot], [bytes[..].into()]);
+                }
             }
             self.emit().await;
         }
@@ -74,34 +116,38 @@ impl Execution<'_> {
     /// Takes a value for each key of the scan's index, and returns its row.
     pub(super) fn rows_of_keys<'x>(
         &'x self,
-        scan: &'x Scan,
+        planned: PlannedScan<'x>,
         keys: &[Bytes],
         values: &mut vec::IntoIter<Option<Bytes>>,
     ) -> impl Future<Output = Result<Vec<Option<Pair>>>> {
         let entries = keys.iter().zip(values).map(|(key, value)| Some((key.clone(), value?)));
-        self.rows_of_entries(scan, entries.collect())
+        self.rows_of_entries(planned, entries.collect())
     }
 
-    /// Replaces each entry of the scan's index by its row.
-    async fn rows_of_entries(
+    /// Replaces each entry of the scan's index by its row, if the scan needs that.
+    pub(super) async fn rows_of_entries(
         &self,
-        scan: &Scan,
+        (operator, scan): PlannedScan<'_>,
         mut entries: Vec<Option<Pair>>,
     ) -> Result<Vec<Option<Pair>>> {
-        if scan.index().is_none_or(Index::holds_rows) {
+        self.measure(operator, |own| {
+            own.keys_read +=
+                entries.iter().flatten().count() as u64 * (1 + u64::from(scan.follows_entries()));
+        });
+        if !scan.follows_entries() {
             return Ok(entries);
         }
         let keys = Vec::from_iter(
-            entries.iter().flatten().map(|(_, row_key)| scan.table.key_of_row(row_key)),
+            entries.iter().flatten().map(|(_, row_key)| scan.table().key_of_row(row_key)),
         );
         let transaction = &mut **self.transaction.borrow_mut();
-        let values = transaction.get_many(&keys, scan.lock).await?;
+        let values = transaction.get_many(&keys, scan.lock()).await?;
         for (place, (key, value)) in
             entries.iter_mut().filter(|it| it.is_some()).zip(keys.into_iter().zip(values))
         {
             *place = match (place.take(), value) {
                 (Some((entry, row_key)), None)
-                    if scan.lock.is_none_or(|it| it.policy != WaitPolicy::SkipLocked) =>
+                    if scan.lock().is_none_or(|it| it.policy != WaitPolicy::SkipLocked) =>
                 {
                     return Err(transaction.missing_row(&entry, &row_key, &key).await);
                 }
@@ -113,55 +159,65 @@ impl Execution<'_> {
 
     pub(super) async fn system_table(
         &self,
+        operator: &Operator,
         table: &Object,
         slots: &Range<Slot>,
-        lookup: Option<&(usize, Expr)>,
     ) -> Result<()> {
-        let (column, store) = (lookup.map(|it| it.0), self.transaction.borrow().store.clone());
-        if !self.caches.borrow().system.contains_key(&(table.id, column)) {
-            let declaration = system::table(table.id).expect("the table is one of the system");
-            let progress = store.shared.progress(self.namespace.catalog.keys.0);
-            let (listing, activity) = &{
-                let SessionValues { listing, activity, .. } = &self.effects.borrow().session;
-                (listing.clone(), activity.clone())
-            };
-            let sessions = if declaration.needs_sessions {
-                self.sessions(activity).await?
-            } else {
-                Rc::default()
-            };
-            let mut source = Source {
-                namespace: self.namespace,
-                databases: Vec::new(),
-                sessions,
-                listing,
-                progress,
-            };
-            if declaration.databases != Databases::None {
-                let own = self.namespace.catalog.keys.0;
-                let is_wanted = |_: &str, id| declaration.databases == Databases::All || id == own;
-                source.databases = store.described_databases(&is_wanted).await?;
-            }
-            let mut grouped = Grouped::new();
-            for mut row in (declaration.rows)(&source)? {
-                // The last slot is that of `tableoid`.
-                row.push(table.id.into());
-                grouped.entry(column.map(|at| row[at].clone()).into()).or_default().push(row);
-            }
-            self.caches.borrow_mut().system.insert((table.id, column), grouped.into());
-        }
-        let grouped = self.caches.borrow().system[&(table.id, column)].clone();
-        let wanted = match lookup {
-            Some((_, value)) if !grouped.is_empty() => self.eval(value).await?,
-            _ => Value::Null,
+        let declaration = system::table(table.id).expect("the table is one of the system");
+        let wanted: Vec<_> = operator.outputs.iter().map(|slot| slot - slots.start).collect();
+        let key = (table.id, declaration.needs_statistics(&wanted));
+        let known = self.caches.borrow().system.get(&key).cloned();
+        let rows = match known {
+            Some(rows) => rows,
+            None => Rc::new(Box::pin(self.system_rows(declaration, key)).await?),
         };
-        self.emit_all(&Vec::from_iter(slots.clone()), grouped.get(&wanted).map_or(&[], |it| it))
-            .await;
+        self.caches.borrow_mut().system.insert(key, rows.clone());
+        for row in rows.iter() {
+            self.set(
+                operator.outputs.iter().copied(),
+                wanted.iter().map(|position| row[*position].clone()),
+            );
+            self.emit().await;
+        }
         Ok(())
     }
 
+    async fn system_rows(
+        &self,
+        declaration: &SystemTable,
+        (id, needs_statistics): (Oid, bool),
+    ) -> Result<Vec<Row>> {
+        let (store, catalog) = (self.transaction.borrow().store.clone(), &self.namespace.catalog);
+        let (listing, activity) = &{
+            let SessionValues { listing, activity, .. } = &self.effects.borrow().session;
+            (listing.clone(), activity.clone())
+        };
+        let sessions =
+            if declaration.needs_sessions { self.sessions(activity).await? } else { Rc::default() };
+        let mut source = Source {
+            namespace: self.namespace,
+            databases: Vec::new(),
+            analyses: BTreeMap::new(),
+            sessions,
+            listing,
+            progress: store.shared.progress(catalog.keys.0),
+        };
+        if declaration.databases != Databases::None {
+            let is_wanted =
+                |_: &str, id| declaration.databases == Databases::All || id == catalog.keys.0;
+            source.databases = store.described_databases(&is_wanted).await?;
+        }
+        if needs_statistics {
+            source.analyses = store.analyses(catalog).await?;
+        }
+        let mut rows = (declaration.rows)(&source)?;
+        // The last slot is that of `tableoid`.
+        rows.iter_mut().for_each(|row| row.push(id.into()));
+        Ok(rows)
+    }
+
     pub(super) async fn copied_rows(&self, slots: &Range<Slot>) -> Result<()> {
-        let format = self.plan.copy.as_ref().expect("the plan copies");
+        let format = self.plan.logical.copy.as_ref().expect("the plan copies");
         let CopyData { earlier_records, target, encoding, .. } = &self.inputs.copy_data;
         let bytes = format.decode(&self.inputs.copy_data)?;
         let (mut data, mut line) = (&bytes[..], *earlier_records);

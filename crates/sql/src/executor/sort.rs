@@ -2,10 +2,7 @@
 
 use std::cmp::Ordering;
 
-use palisade_sql_plan::{
-    plan::{Node, SortKey},
-    syntax::ast::Direction,
-};
+use palisade_sql_plan::{expr::SortKey, physical::Operator, syntax::ast::Direction};
 use palisade_sql_values::{
     error::Result,
     rows::write_key,
@@ -75,9 +72,14 @@ impl<'a> Sorter<'a> {
 }
 
 impl Execution<'_> {
-    pub(super) async fn sort(&self, input: &Node, keys: &[SortKey], demand: Demand) -> Result<()> {
-        let slots = self.carried(input);
-        let keys = Vec::from_iter(keys.iter().map(|(slot, direction)| {
+    pub(super) async fn sort(
+        &self,
+        input: &Operator,
+        keys: &[SortKey],
+        demand: Demand,
+    ) -> Result<()> {
+        let slots = &input.outputs;
+        let keys = Vec::from_iter(keys.iter().map(|SortKey { slot, direction }| {
             (slots.binary_search(slot).expect("the input sets it"), *direction)
         }));
         let empty = || (Sorter::new(&keys, slots.len()), self.memory());
@@ -94,7 +96,7 @@ impl Execution<'_> {
             }
         }
         for row in sorter.sorted() {
-            self.restore(&slots, row);
+            self.restore(slots, row);
             self.emit().await;
         }
         Ok(())

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_client::MAX_KEY_BYTES;
 use palisade_sql_plan::{
     catalog::{Index, ROWS},
-    plan::{Restriction, Scan, Span},
+    physical::{Bound, KeyValues, Restriction, Scan, Span},
 };
 use palisade_sql_values::{
     error::Result,
@@ -33,7 +33,7 @@ impl Execution<'_> {
     /// Returns disjoint spans, in the order of the scan.
     pub(super) async fn cursors(&self, scan: &Scan) -> Result<Vec<Cursor>> {
         let Some(index) = scan.index() else {
-            return Ok(vec![Cursor::over(scan.table.prefix(ROWS))]);
+            return Ok(vec![Cursor::over(scan.table().prefix(ROWS))]);
         };
         let (mut cursors, mut memory) = (Vec::new(), self.memory());
         for span in &scan.access.spans {
@@ -57,8 +57,8 @@ impl Execution<'_> {
         memory: &mut Memory<'_>,
     ) -> Result<Vec<Vec<u8>>> {
         let index = scan.index().expect("a span is of an index");
-        let mut prefixes = vec![scan.table.prefix(index.number)];
-        for ((expr, is_list), key) in span.equal.iter().zip(&index.keys) {
+        let mut prefixes = vec![scan.table().prefix(index.number)];
+        for (KeyValues { value: expr, is_list }, key) in span.equal.iter().zip(&index.keys) {
             let value = self.eval(expr).await?;
             let values = if *is_list { value.array() } else { slice::from_ref(&value) };
             let values = values.iter().filter_map(Value::non_null);
@@ -101,7 +101,7 @@ impl Execution<'_> {
             Restriction::Between(bounds) => {
                 let mut ends = [NULL_FIRST, NULL_LAST].map(|null| (vec![null], false));
                 for (at, bound) in bounds.iter().enumerate() {
-                    let Some((expr, is_included)) = bound else { continue };
+                    let Some(Bound { value: expr, is_included }) = bound else { continue };
                     let value = self.eval(expr).await?;
                     if value.is_null() {
                         return Ok(None);

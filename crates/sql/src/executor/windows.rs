@@ -3,7 +3,8 @@
 use std::{cmp::Ordering, mem, ops::Range};
 
 use palisade_sql_plan::{
-    plan::{Expr, Node, Slot, Window, WindowCall},
+    expr::{Expr, Slot, Window, WindowCall},
+    physical::Operator,
     syntax::ast::{Edge, FrameUnit},
 };
 use palisade_sql_values::{
@@ -83,8 +84,8 @@ impl Partition<'_> {
 }
 
 impl Execution<'_> {
-    pub(super) async fn window(&self, input: &Node, window: &Window) -> Result<()> {
-        let (slots, mut rows) = (&self.carried(input), self.open(input, Demand::ALL));
+    pub(super) async fn window(&self, input: &Operator, window: &Window) -> Result<()> {
+        let (slots, mut rows) = (&input.outputs, self.open(input, Demand::ALL));
         let empty = || Partition {
             window,
             slots,

@@ -1,12 +1,15 @@
 //! `INSERT`, `UPDATE` and `DELETE`.
 
+use std::rc::Rc;
+
 use bytes::{BufMut, Bytes};
 use futures_util::future::LocalBoxFuture;
 use hashbrown::HashMap;
 use palisade_client::MAX_KEY_BYTES;
 use palisade_sql_plan::{
     catalog::{ROWS, rows::Table},
-    plan::{Action, OnConflict, Write},
+    logical::{self, Action, CteWrite, OnConflict},
+    physical::Operator,
     syntax::ast::Lock,
 };
 use palisade_sql_values::{
@@ -21,15 +24,20 @@ use super::{
     execution::{Demand, Execution, Memory},
     nested::Nested,
 };
+use crate::store::RowChanges;
 
 /// The proposed rows of `ON CONFLICT` whose keys share a round trip, at most.
 const CONFLICT_ROWS: usize = 1024;
+
+type Write = logical::Write<Rc<Operator>>;
 
 /// What a statement has changed so far.
 struct Changes<'b, 'x> {
     write: &'x Write,
     batch: &'b mut Batch<'x>,
     count: u64,
+    /// The inserted rows, less the deleted ones.
+    added: i64,
     returned: Vec<Row>,
     memory: Memory<'x>,
 }
@@ -54,18 +62,35 @@ impl Execution<'_> {
         })
     }
 
+    /// Runs a statement, and drops its rows.
+    pub(super) async fn run_without_output(&self) -> Result<()> {
+        if self.plan.logical.scans > 1 {
+            self.read_early_nodes().await?;
+        }
+        let (Action::Rows { node, columns }, []) =
+            (&self.plan.trees.action, &self.plan.trees.cte_writes[..])
+        else {
+            return self.modify().await.map(drop);
+        };
+        let mut rows = self.open(node, Demand::ALL);
+        while rows.next().await? {
+            self.eval_all(columns).await?;
+        }
+        Ok(())
+    }
+
     /// Runs all parts of a statement, and leaves a batch for each table that it writes.
     pub(super) async fn collect<'x>(
         &'x self,
         batches: &mut Vec<Batch<'x>>,
     ) -> Result<(u64, Vec<Row>)> {
-        for (number, write) in self.plan.cte_writes(true) {
+        for CteWrite { number, write } in self.plan.trees.cte_writes(true) {
             let (_, rows) = self.write(write, batches).await?;
             self.caches.borrow_mut().ctes.insert(*number, rows.into());
         }
-        let answer = match &self.plan.action {
+        let answer = match &self.plan.trees.action {
             Action::Write(write) => self.write(write, batches).await,
-            Action::Rows(node, exprs) => {
+            Action::Rows { node, columns: exprs } => {
                 let (mut rows, mut all, mut memory) =
                     (self.open(node, Demand::ALL), Vec::new(), self.memory());
                 while rows.next().await? {
@@ -77,11 +102,14 @@ impl Execution<'_> {
                 unreachable!("it has no rows")
             }
         }?;
-        if self.plan.cte_writes.len() > 1 {
-            Box::pin(self.read_ahead(self.plan.cte_writes(false).map(|it| &it.1.source))).await?;
+        if self.plan.trees.cte_writes.len() > 1 {
+            Box::pin(
+                self.read_ahead(self.plan.trees.cte_writes(false).map(|cte| &*cte.write.source)),
+            )
+            .await?;
         }
         // This is the order of PostgreSQL.
-        for (_, write) in self.plan.cte_writes(false).rev() {
+        for CteWrite { write, .. } in self.plan.trees.cte_writes(false).rev() {
             self.write(write, batches).await?;
         }
         Ok(answer)
@@ -100,6 +128,7 @@ impl Execution<'_> {
             write,
             batch: &mut batches[at],
             count: 0,
+            added: 0,
             returned: Vec::new(),
             memory: self.memory(),
         };
@@ -129,6 +158,9 @@ impl Execution<'_> {
             let clause = write.on_conflict.as_ref().expect("it has proposed rows");
             Box::pin(self.upsert(&mut changes, clause, rows)).await?;
         }
+        let change =
+            RowChanges { added: changes.added, changed: changes.count, has_cleared: false };
+        self.transaction.borrow_mut().count_changes(write.target.table.object.id, change);
         changes.memory.keep();
         Ok((changes.count, changes.returned))
     }
@@ -182,6 +214,7 @@ impl Execution<'_> {
             new_key.as_ref().zip(new.as_deref()),
         )?;
         changes.count += 1;
+        changes.added += i64::from(new.is_some()) - i64::from(old.is_some());
         self.set(write.slots.clone(), old.into_iter().flat_map(|it| it.1));
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hasher};
 
 use bytes::{Buf, BufMut};
-use palisade_sql_plan::{catalog::Column, copy::CopyFormat, plan::Plan};
+use palisade_sql_plan::{catalog::Column, copy::CopyFormat, logical::LogicalPlan};
 use palisade_sql_values::{
     error::{Error, Result, Retry, unsupported},
     memory::check_growth,
@@ -129,7 +129,7 @@ impl Held {
     pub(super) fn push(
         &mut self,
         row: &[Value],
-        plan: &Plan,
+        plan: &LogicalPlan,
         portal: &Portal,
         style: &Style,
     ) -> Result<()> {
@@ -140,7 +140,7 @@ impl Held {
     /// Adds nothing if `write` fails.
     pub(super) fn push_message(
         &mut self,
-        plan: &Plan,
+        plan: &LogicalPlan,
         write: impl FnOnce(&mut Vec<u8>) -> Result<()>,
     ) -> Result<()> {
         let start = self.messages.len() + 1;
@@ -160,7 +160,7 @@ impl Held {
     /// Returns false if the client wants no further row.
     pub(super) async fn send(
         &mut self,
-        plan: &Plan,
+        plan: &LogicalPlan,
         seen: &mut Seen,
         output: &mut impl Output,
     ) -> Result<bool> {

@@ -4,7 +4,7 @@ use std::{future::pending, mem, pin::pin, rc::Rc};
 
 use palisade_sql_plan::{
     copy::{CopyData, RecordFinder},
-    plan::Action,
+    logical::Action,
     syntax::ast::{self, BuildPhase, BuildStep, Ddl},
     system::Progress,
 };
@@ -90,7 +90,7 @@ impl Session {
             .run(portal.clone(), Some(CopyData::default()), output, true, stop.as_mut())
             .await?
             .plan;
-        let (Some(format), Action::Write(write)) = (&plan.copy, &plan.action) else {
+        let (Some(format), Action::Write(write)) = (&plan.copy, &plan.trees.action) else {
             unreachable!("it is a COPY FROM")
         };
         progress.table = write.target.table.object.id;

@@ -16,7 +16,6 @@ use std::{
 use futures_util::future::{Either, LocalBoxFuture, select};
 use palisade_sql_plan::{
     catalog::Catalog,
-    plan::Action,
     settings::{Isolation, Settings},
 };
 use palisade_sql_values::{
@@ -309,7 +308,7 @@ impl Block {
     fn note_statement(&mut self, mut step: Step, session: &SessionValues) {
         let has_locked = self.transaction.priority.is_some();
         // `SET CONSTRAINTS` locks nothing, and still changes the try.
-        let is_query = step.plan.as_ref().is_none_or(|plan| !matches!(plan.action, Action::Ddl(_)));
+        let is_query = step.plan.as_ref().is_none_or(|plan| !plan.is_ddl());
         if !has_locked && is_query && step.settings.isolation() == Isolation::ReadCommitted {
             self.is_empty = false;
             return self.first_values.clone_from(session);

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, rc::Rc};
 
 use palisade_sql_plan::{
     catalog::Namespace,
-    plan::Plan,
+    logical::LogicalPlan,
     syntax::ast::{CursorOptions, Movement},
 };
 use palisade_sql_values::{
@@ -23,7 +23,7 @@ use super::{
 pub(super) struct Cursors(BTreeMap<String, Cursor>);
 
 pub(super) struct Cursor {
-    pub(super) plan: Rc<Plan>,
+    pub(super) plan: Rc<LogicalPlan>,
     /// Reads the texts of the rows, for a client that wants them binary.
     pub(super) namespace: Namespace,
     pub(super) rows: Collector,
@@ -37,7 +37,7 @@ pub(super) struct Cursor {
 }
 
 impl Cursors {
-    pub(super) fn plan(&self, name: &str) -> Option<&Plan> {
+    pub(super) fn plan(&self, name: &str) -> Option<&LogicalPlan> {
         Some(&self.0.get(name)?.plan)
     }
 

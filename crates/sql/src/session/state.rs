@@ -12,7 +12,7 @@ use palisade_sql_plan::{
     binder::Prepared,
     catalog::{Catalog, Namespace},
     copy::CopyData,
-    plan::Plan,
+    logical::LogicalPlan,
     settings::{Isolation, Settings},
     syntax::ast::{self, CursorOptions},
     system::{Entry, EntryKind},
@@ -264,13 +264,15 @@ impl Session {
             bound = statement.bind_with_oids(type_oids, &namespace);
         }
         if let ast::Statement::Fetch(name, _, true) = &*statement.syntax {
-            bound = Ok(self.cursors.plan(name).map_or_else(Plan::default, |declared| Plan {
-                columns: declared.columns.clone(),
-                origins: declared.origins.clone(),
-                ..Plan::default()
+            bound = Ok(self.cursors.plan(name).map_or_else(LogicalPlan::default, |declared| {
+                LogicalPlan {
+                    columns: declared.columns.clone(),
+                    origins: declared.origins.clone(),
+                    ..LogicalPlan::default()
+                }
             }));
         }
-        bound.map(|plan| statement.set_prepared(namespace, plan))
+        bound.map(|plan| statement.set_prepared(namespace, plan, &self.store))
     }
 
     /// Runs a statement. `is_last` states that [`Session::sync`] comes next. `stop` ends the
@@ -351,6 +353,7 @@ impl Session {
             recorded: Recorded::default(),
             seen: Seen::default(),
             plan: None,
+            physical: None,
         };
         let block = self
             .block

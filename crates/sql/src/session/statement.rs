@@ -10,7 +10,7 @@ use bytes::Bytes;
 use palisade_sql_plan::{
     binder::{Prepared, bind},
     catalog::Namespace,
-    plan::Plan,
+    logical::LogicalPlan,
     syntax::{
         ast::{self, Control, Ddl, Movement},
         normalized, parse,
@@ -23,6 +23,8 @@ use palisade_sql_values::{
     types::{Row, Style, Type, Value},
 };
 
+use crate::{planning::Plans, store::Store};
+
 /// One statement of a text.
 #[derive(Debug)]
 pub struct Statement {
@@ -34,8 +36,8 @@ pub struct Statement {
     start: Option<Start>,
     normalized: OnceCell<String>,
     /// What the client knows of it, once it is prepared.
-    pub(crate) prepared: Option<Rc<Plan>>,
-    cached: RefCell<Option<(Namespace, Rc<Plan>)>>,
+    pub(crate) prepared: Option<Rc<LogicalPlan>>,
+    cached: RefCell<Option<(Namespace, Rc<Plans>)>>,
 }
 
 /// The size of the text before a statement, if a message has several.
@@ -87,7 +89,7 @@ pub enum CursorUse {
 }
 
 /// Returns `None` for a plan without a result.
-pub(super) fn describe(plan: &Plan) -> Option<Vec<Description<'_>>> {
+pub(super) fn describe(plan: &LogicalPlan) -> Option<Vec<Description<'_>>> {
     let columns = plan.columns.as_ref()?;
     assert_eq!(columns.len(), plan.origins.len(), "each column has an origin or none");
     let described = columns.iter().zip(&plan.origins).map(|(column, origin)| Description {
@@ -170,7 +172,11 @@ impl Statement {
         }
     }
 
-    pub(super) fn bind(&self, parameters: Option<&[Type]>, namespace: &Namespace) -> Result<Plan> {
+    pub(super) fn bind(
+        &self,
+        parameters: Option<&[Type]>,
+        namespace: &Namespace,
+    ) -> Result<LogicalPlan> {
         bind(&self.syntax, self.executed.as_deref(), parameters, namespace)
             .map_err(|error| self.with_position(error))
     }
@@ -188,7 +194,11 @@ impl Statement {
     }
 
     /// Binds it with the types of parameters that a client has given. The OID 0 gives none.
-    pub(super) fn bind_with_oids(&self, oids: &[u32], namespace: &Namespace) -> Result<Plan> {
+    pub(super) fn bind_with_oids(
+        &self,
+        oids: &[u32],
+        namespace: &Namespace,
+    ) -> Result<LogicalPlan> {
         let ty = |oid: &u32| {
             if *oid == 0 {
                 Ok(Type::Unknown)
@@ -247,13 +257,14 @@ impl Statement {
         matches!(*self.syntax, ast::Statement::Control(_, Control::End { .. }))
     }
 
-    pub(super) fn set_prepared(&mut self, namespace: Namespace, plan: Plan) {
-        let plan = self.prepared.insert(Rc::new(plan));
-        *self.cached.get_mut() = Some((namespace, plan.clone()));
+    pub(super) fn set_prepared(&mut self, namespace: Namespace, plan: LogicalPlan, store: &Store) {
+        let plans = Rc::new(Plans::new(plan, &namespace, store));
+        self.prepared = Some(plans.logical.clone());
+        *self.cached.get_mut() = Some((namespace, plans));
     }
 
     /// Fails if the client expects other columns.
-    pub(super) fn check_columns(&self, plan: &Plan) -> Result<()> {
+    pub(super) fn check_columns(&self, plan: &LogicalPlan) -> Result<()> {
         if self.prepared.as_ref().is_some_and(|prepared| !prepared.has_columns_of(plan)) {
             return Err(error!(NotSupported, "cached plan must not change result type")
                 .with(Field::Routine, "RevalidateCachedQuery"));
@@ -261,19 +272,18 @@ impl Statement {
         Ok(())
     }
 
-    /// Returns the cached plan, unless the text may have another meaning by now.
-    pub(super) fn plan(&self, namespace: &Namespace) -> Result<Rc<Plan>> {
-        if let Some((_, plan)) =
-            self.cached.borrow().as_ref().filter(|it| it.0.means_the_same(namespace))
+    /// Returns the cached plans, unless the text may have another meaning by now.
+    pub(super) fn plans(&self, namespace: &Namespace, store: &Store) -> Result<Rc<Plans>> {
+        if let Some((known, plans)) = &*self.cached.borrow()
+            && known.means_the_same(namespace)
         {
-            return Ok(plan.clone());
+            return Ok(plans.clone());
         }
-        let plan =
-            Rc::new(self.bind(self.prepared.as_ref().map(|it| &it.parameters[..]), namespace)?);
-
+        let plan = self.bind(self.prepared.as_ref().map(|plan| &plan.parameters[..]), namespace)?;
         self.check_columns(&plan)?;
-        *self.cached.borrow_mut() = Some((namespace.clone(), plan.clone()));
-        Ok(plan)
+        let plans = Rc::new(Plans::new(plan, namespace, store));
+        *self.cached.borrow_mut() = Some((namespace.clone(), plans.clone()));
+        Ok(plans)
     }
 }
 

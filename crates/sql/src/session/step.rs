@@ -4,15 +4,17 @@ use std::{
     hash::{DefaultHasher, Hasher},
     mem,
     rc::Rc,
+    time::Duration,
 };
 
 use bytes::Bytes;
 use palisade_sql_plan::{
     catalog::{Index, Namespace},
     copy::CopyData,
-    plan::{Action, Plan},
+    logical::{Action, LogicalPlan},
+    physical::{Plan, explain},
     settings::{Isolation, Settings},
-    syntax::ast::{BuildStep, Ddl, ReindexScope, Statement},
+    syntax::ast::{BuildStep, Ddl, ExplainOptions, ReindexScope, Statement},
 };
 use palisade_sql_values::{
     error::{Error, Result, Retry},
@@ -29,6 +31,7 @@ use crate::{
         Demand, Effects, Execution, Inputs, Recorded, SessionValues, StatementSettings,
         check_deferred,
     },
+    planning::Plans,
     scoped_settings::ScopedSettings,
     store::{Fault, Shortcut, Transaction},
 };
@@ -47,7 +50,9 @@ pub(super) struct Step {
     pub(super) recorded: Recorded,
     pub(super) seen: Seen,
     /// That of the last try. Once the client has a header, all plans have the same columns.
-    pub(super) plan: Option<Rc<Plan>>,
+    pub(super) plan: Option<Rc<LogicalPlan>>,
+    /// A later try keeps it, because another one could yield the rows in another order.
+    pub(super) physical: Option<Rc<Plan>>,
 }
 
 /// What a try works with.
@@ -66,7 +71,7 @@ pub(super) struct Context<'a, O> {
 
 /// The result of a try, of which the client has not seen the end yet.
 pub(super) struct Outcome {
-    pub(super) plan: Rc<Plan>,
+    pub(super) plan: Rc<LogicalPlan>,
     /// `None` if the client has not wanted all rows.
     pub(super) tag: Option<String>,
     pub(super) count: u64,
@@ -106,7 +111,7 @@ struct Sink<'a, O> {
 impl<O: Output> Sink<'_, O> {
     /// Returns false if no further row is wanted.
     async fn push(&mut self, row: &[Value], execution: &Execution<'_>) -> Result<bool> {
-        let (plan, style) = (execution.plan, &execution.namespace.style);
+        let (plan, style) = (&*execution.plan.logical, &execution.namespace.style);
         let encoding = self.portal.encoding;
         match &plan.copy {
             None => self.held.push(row, plan, self.portal, style)?,
@@ -120,7 +125,7 @@ impl<O: Output> Sink<'_, O> {
     /// Drivers expect the header of the binary format in the message of the first record.
     fn push_copied(
         &mut self,
-        plan: &Plan,
+        plan: &LogicalPlan,
         write: impl FnOnce(&mut Vec<u8>) -> Result<()>,
     ) -> Result<()> {
         let is_first = !mem::replace(&mut self.has_copied, true);
@@ -165,12 +170,31 @@ impl<O: Output> Sink<'_, O> {
             return Ok(true);
         }
         execution.transaction.borrow_mut().check_guards().await?;
-        self.held.send(execution.plan, self.seen, *output).await
+        self.held.send(&execution.plan.logical, self.seen, *output).await
+    }
+
+    /// Like [`Sink::run`], for `EXPLAIN`.
+    async fn explain(
+        &mut self,
+        execution: &mut Execution<'_>,
+        options: ExplainOptions,
+        planning: Duration,
+    ) -> Result<Option<u64>> {
+        let profile = if options.analyzes { Some(execution.run_profiled().await?) } else { None };
+        let lines =
+            explain(execution.plan, execution.namespace, options, planning, profile.as_ref());
+        let lines = execution.effects.get_mut().recorded.explanation(lines, self.seen.rows > 0);
+        for line in &lines {
+            if !self.push(&[line.as_str().into()], execution).await? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(lines.len() as u64))
     }
 
     /// Returns the number of rows for the command tag, unless the client has not wanted them all.
     async fn run(&mut self, execution: &Execution<'_>) -> Result<Option<u64>> {
-        let (plan, encoding) = (execution.plan, self.portal.encoding);
+        let (plan, encoding) = (&*execution.plan.logical, self.portal.encoding);
         let copied = plan.copy.as_ref().filter(|_| !plan.is_write());
         if let Some(format) = copied.filter(|format| format.has_header() && !format.is_binary()) {
             self.push_copied(plan, |out| format.write_header(encoding, out))?;
@@ -178,12 +202,12 @@ impl<O: Output> Sink<'_, O> {
                 return Ok(None);
             }
         }
-        if execution.plan.scans > 1 {
+        if plan.scans > 1 {
             execution.read_early_nodes().await?;
         }
         let mut count = 0;
-        match &execution.plan.action {
-            Action::Rows(node, exprs) if execution.plan.cte_writes.is_empty() => {
+        match &execution.plan.trees.action {
+            Action::Rows { node, columns: exprs } if execution.plan.trees.cte_writes.is_empty() => {
                 let wanted =
                     self.output.as_ref().map_or(usize::MAX, |it| it.wanted_rows() as usize);
                 let mut rows = execution.open(node, Demand { rows: wanted, is_limit: false });
@@ -194,7 +218,7 @@ impl<O: Output> Sink<'_, O> {
                     }
                 }
             }
-            Action::Rows(..) | Action::Write(_) => {
+            Action::Rows { .. } | Action::Write(_) => {
                 let rows;
                 (count, rows) = execution.modify().await?;
                 for row in rows {
@@ -292,8 +316,8 @@ impl Step {
         Ok(())
     }
 
-    async fn plan(&self, namespace: &Namespace, transaction: &Transaction) -> Result<Rc<Plan>> {
-        let planned = self.portal.statement.plan(namespace);
+    async fn plans(&self, namespace: &Namespace, transaction: &Transaction) -> Result<Rc<Plans>> {
+        let planned = self.portal.statement.plans(namespace, &transaction.store);
         if let Err(error) = &planned
             && transaction.past_us.is_none()
         {
@@ -305,7 +329,7 @@ impl Step {
                 && self
                     .portal
                     .statement
-                    .plan(&current)
+                    .plans(&current, &transaction.store)
                     .err()
                     .is_none_or(|it| it.message != error.message)
             {
@@ -325,9 +349,12 @@ impl Step {
         }
         let namespace =
             Namespace::new(cx.transaction.catalog.clone(), self.settings.clone(), cx.now_us);
-        let plan = self.plan(&namespace, cx.transaction).await;
-        let plan =
-            plan.inspect_err(|error| cx.transaction.note_unbound(error, namespace.isolation))?;
+        let is_explained = matches!(*self.portal.statement.syntax, Statement::Explain(..));
+        let began = is_explained.then(|| cx.transaction.store.environment.now());
+        let plans = self.plans(&namespace, cx.transaction).await;
+        let plans =
+            plans.inspect_err(|error| cx.transaction.note_unbound(error, namespace.isolation))?;
+        let plan = plans.logical.clone();
         cx.transaction.begin_statement(&plan, namespace.isolation, cx.is_lone);
         if self.seen.has_header && self.plan.as_ref().is_some_and(|old| !old.has_columns_of(&plan))
         {
@@ -364,7 +391,14 @@ impl Step {
             copy_data: self.copy_data.clone().unwrap_or_default(),
             started_us: self.started_us,
         };
-        cx.transaction.shortcut = shortcut(&plan, &self.settings)
+        let earlier = self.physical.take().filter(|earlier| Rc::ptr_eq(&earlier.logical, &plan));
+        let physical = match earlier.or_else(|| plans.only()) {
+            Some(physical) => physical,
+            None => Box::pin(plans.choose(&namespace, cx.transaction, &inputs.parameters)).await,
+        };
+        self.physical = Some(physical.clone());
+        let planning = began.map(|began| cx.transaction.store.environment.now() - began);
+        cx.transaction.shortcut = shortcut(&physical, &self.settings)
             .filter(|_| cx.is_lone && cx.is_first_try && self.settings.read_time_us.is_none());
         if plan.needs_locks && cx.transaction.shortcut.is_none() {
             cx.transaction.locking().await?;
@@ -381,8 +415,9 @@ impl Step {
             Effects { recorded: &mut self.recorded, session: cx.session, settings: &mut settings };
         let (mut notices, mut next) = (Vec::new(), None);
         let (statement, mut inserted_rows) = (&self.portal.statement, None);
-        if let Action::Ddl(_) | Action::CreateTable(_) = &plan.action {
-            let outer = Box::pin(ddl::begin(&plan.action, &namespace, cx.transaction)).await?;
+        if let Action::Ddl(_) | Action::CreateTable(_) = &plan.trees.action {
+            let outer =
+                Box::pin(ddl::begin(&plan.trees.action, &namespace, cx.transaction)).await?;
             let mut definer = Definer {
                 outer: &outer,
                 transaction: cx.transaction,
@@ -391,7 +426,7 @@ impl Step {
                 may_continue: cx.is_lone,
                 next: None,
             };
-            let defined = match (&plan.action, &*statement.syntax) {
+            let defined = match (&plan.trees.action, &*statement.syntax) {
                 (Action::Ddl(ddl), _) => definer.run(ddl).await.map(|()| None),
                 (Action::CreateTable(columns), Statement::CreateTableAs(table)) => {
                     let executed = statement.executed.as_deref();
@@ -406,7 +441,7 @@ impl Step {
                 .inspect_err(|error| cx.transaction.note_unbound(error, namespace.isolation))?;
             notices.retain(|_| self.settings.shows(false));
         }
-        let execution = Execution::new(&plan, &namespace, cx.transaction, effects, inputs);
+        let mut execution = Execution::new(&physical, &namespace, cx.transaction, effects, inputs);
         let mut sink = Sink {
             portal: &self.portal,
             unrepeated,
@@ -417,7 +452,12 @@ impl Step {
             digest: DefaultHasher::new(),
             has_copied: false,
         };
-        let count = sink.run(&execution).await?;
+        let count = match plan.explain.zip(planning) {
+            Some((options, planning)) => {
+                Box::pin(sink.explain(&mut execution, options, planning)).await?
+            }
+            None => sink.run(&execution).await?,
+        };
         let tag = match inserted_rows {
             Some(rows) => Some(format!("SELECT {rows}")),
             None => count.map(|count| tag(&self.portal.statement.syntax, &plan, count)),
@@ -452,20 +492,22 @@ impl Step {
     }
 }
 
-fn shortcut(plan: &Plan, settings: &Settings) -> Option<Shortcut> {
-    match &plan.action {
+fn shortcut(physical: &Plan, settings: &Settings) -> Option<Shortcut> {
+    let plan = &physical.logical;
+    match &physical.trees.action {
+        _ if plan.explain.is_some() => None,
         // It waits for locks within its commit, which no timeout ends.
         Action::Write(write)
             if plan.scans == 0
                 && settings.timeout("statement_timeout").is_none()
                 && write.on_conflict.is_none()
-                && plan.cte_writes.is_empty()
+                && plan.trees.cte_writes.is_empty()
                 && write.target.table.object.foreign_keys.is_empty()
                 && !write.target.table.object.indexes.iter().any(Index::is_checked_later) =>
         {
             Some(Shortcut::BlindInsert)
         }
-        Action::Rows(node, _)
+        Action::Rows { node, .. }
             if (plan.scans, plan.guards.len()) == (1, 1)
                 && !plan.needs_locks
                 && !plan.reads_catalog
@@ -477,11 +519,11 @@ fn shortcut(plan: &Plan, settings: &Settings) -> Option<Shortcut> {
     }
 }
 
-fn tag(syntax: &Statement, plan: &Plan, count: u64) -> String {
-    match (syntax, &plan.action) {
+fn tag(syntax: &Statement, plan: &LogicalPlan, count: u64) -> String {
+    match (syntax, &plan.trees.action) {
         (Statement::Ddl(tag, _), _) => tag.clone(),
         (Statement::CreateTableAs(_), _) => "CREATE TABLE AS".to_owned(),
-        (Statement::Explain(_), _) => "EXPLAIN".to_owned(),
+        (Statement::Explain(..), _) => "EXPLAIN".to_owned(),
         (Statement::Declare { .. }, _) => "DECLARE CURSOR".to_owned(),
         (Statement::Show(_), _) => "SHOW".to_owned(),
         _ if plan.copy.is_some() => format!("COPY {count}"),

@@ -72,8 +72,11 @@ impl Transaction {
         } else if self.store.planted.is(Fault::RepeatedCommit) {
             return Err(Retry::Conflict.into());
         }
-        if matches!(committed, Ok(true)) && self.changes_catalog() {
-            self.store.cache(self.catalog.clone());
+        if matches!(committed, Ok(true)) {
+            self.store.shared.statistics.count(self.catalog.keys.0, &self.row_changes);
+            if self.changes_catalog() {
+                self.store.cache(self.catalog.clone());
+            }
         }
         committed
     }

@@ -19,6 +19,7 @@ use palisade_sql_plan::{
         keys::Keys,
         stored::{Format, decode},
     },
+    rules::RuleFault,
     system::new_catalog,
 };
 use palisade_sql_values::{
@@ -80,6 +81,12 @@ pub enum Fault {
     UnseenCycles,
     /// A session takes a long wait for a deadlock.
     DeadlockByTimeout,
+    /// A rewrite of plans is wrong.
+    Rule(RuleFault),
+    /// Each plan is made for tables of random sizes. No answer may change.
+    FalseStatistics,
+    /// No statistics are gathered in the background, so that a test can count requests.
+    IdleStatistics,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.
@@ -144,6 +151,7 @@ impl Store {
             let snapshot = client.snapshot();
             match snapshot.get(SqlDatabases::key()).await {
                 Ok(_) if let Some(bound_ts) = bound_ts => {
+                    shared.statistics.bind(bound_ts);
                     let store = Self {
                         environment: Environment::of(&client),
                         yielding_client: OnceCell::new(),
@@ -323,6 +331,11 @@ impl Store {
     /// Returns the latest catalog of the same database that this thread has seen.
     pub(crate) fn cached(&self, known: &Rc<Catalog>) -> Rc<Catalog> {
         self.catalogs.borrow().get(&known.keys.0).unwrap_or(known).clone()
+    }
+
+    /// Returns one for each database that its sessions have opened.
+    pub(super) fn cached_catalogs(&self) -> Vec<Rc<Catalog>> {
+        self.catalogs.borrow().values().cloned().collect()
     }
 
     pub(super) fn cache(&self, catalog: Rc<Catalog>) {

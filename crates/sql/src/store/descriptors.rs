@@ -10,7 +10,9 @@ use palisade_sql_plan::catalog::{
 };
 use palisade_sql_values::error::{Result, Retry};
 
-use super::{databases::version_bytes, errors::of_client, transaction::Transaction};
+use super::{
+    databases::version_bytes, errors::of_client, statistics::RowChanges, transaction::Transaction,
+};
 
 impl Transaction {
     /// Locks the objects that a statement names, so that it sees them as their last holder has left
@@ -153,10 +155,13 @@ impl Transaction {
         self.locking().await?.clear_span(Prefix(prefix)).map_err(of_client)
     }
 
-    /// Deletes the rows of a table, and all their entries.
+    /// Deletes the rows of a table, all their entries, and their statistics.
     pub(crate) async fn clear_table(&mut self, table: Oid) -> Result<()> {
         let span =
             self.catalog.keys.prefix(&[table, 1])..self.catalog.keys.prefix(&[table, u32::MAX]);
-        self.locking().await?.clear_span(span).map_err(of_client)
+        let statistics = self.catalog.keys.statistics(table);
+        self.count_changes(table, RowChanges { has_cleared: true, ..RowChanges::default() });
+        let tx = self.locking().await?;
+        tx.clear_span(span).and_then(|()| tx.delete(statistics)).map_err(of_client)
     }
 }

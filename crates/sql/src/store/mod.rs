@@ -2,6 +2,7 @@
 
 mod advisory;
 mod advisory_cycles;
+mod analysis;
 mod catalog_changes;
 mod claim;
 mod commit;
@@ -19,6 +20,7 @@ mod reads;
 mod rebasing;
 mod shared;
 mod statements;
+mod statistics;
 mod transaction;
 mod wait_graphs;
 mod waits;
@@ -29,7 +31,8 @@ pub(crate) use deferred::KeyCheck;
 pub use errors::of_client;
 pub use inventory::{StoredTable, stored_tables};
 pub use other_sessions::{cancel_in_cluster, cluster_sessions};
-pub(crate) use reads::{Cursor, Pair};
+pub(crate) use reads::{Cursor, Pair, Traffic};
 pub use shared::Shared;
+pub(crate) use statistics::RowChanges;
 pub(crate) use transaction::{Shortcut, Transaction};
 pub(crate) use waits::Waiter;

@@ -1,10 +1,17 @@
 //! The reads of a transaction.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::{
+    cell::Cell,
+    hash::{DefaultHasher, Hash, Hasher},
+    rc::Rc,
+};
 
 use bytes::Bytes;
-use futures_util::{TryFutureExt, future::try_join};
-use palisade_client::{ClientError, MAX_KEY_BYTES, Prefix, Rejection};
+use futures_util::{
+    TryFutureExt,
+    future::{try_join, try_join_all},
+};
+use palisade_client::{ClientError, MAX_KEY_BYTES, Prefix, Rejection, Snapshot};
 use palisade_sql_plan::syntax::ast::{Lock, WaitPolicy};
 use palisade_sql_values::error::{Error, Result, Retry};
 use palisade_wire::{KeySpan, Strength};
@@ -23,8 +30,15 @@ const MAX_READ_SET: usize = 4096;
 /// A key and its value.
 pub(crate) type Pair = (Bytes, Bytes);
 
+/// The reads that a try has sent, and how often it has waited for some.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Traffic {
+    pub(crate) requests: u64,
+    pub(crate) round_trips: u64,
+}
+
 /// The part of a span that is still to be read.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Cursor {
     bounds: [Bytes; 2],
     is_backward: bool,
@@ -50,6 +64,10 @@ impl Cursor {
 
     pub(crate) fn over(prefix: Vec<u8>) -> Self {
         Self::between([(prefix.clone(), true), (prefix, true)])
+    }
+
+    pub(super) fn backward(self) -> Self {
+        Self { is_backward: true, ..self }
     }
 
     /// Returns cursors that read each key of these once, in order.
@@ -87,6 +105,21 @@ impl Cursor {
     }
 }
 
+/// Returns the next rows of a span in a snapshot, with the part of the span that they have.
+pub(super) async fn unlocked_page(
+    snapshot: &Snapshot,
+    cursor: &mut Cursor,
+    max_rows: u32,
+) -> Result<(Vec<Pair>, [Bytes; 2])> {
+    let [begin, end] = cursor.bounds.clone();
+    let scan = snapshot.scan(begin..end).page_rows(max_rows).across_ranges();
+    let mut scan = if cursor.is_backward { scan.backward() } else { scan };
+    let page = scan.next_page().await.map_err(of_client)?;
+    let rows = Vec::from_iter(page.into_iter().flatten().map(|row| (row.key, row.value)));
+    let passed = cursor.advance(rows.last().filter(|_| !scan.has_ended()).map(|(key, _)| key));
+    Ok((rows, passed))
+}
+
 fn digest(content: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     content.hash(&mut hasher);
@@ -105,9 +138,38 @@ impl ReadSet {
         }
         !self.is_incomplete
     }
+
+    /// Notes the rows of a span, and returns them.
+    fn add_page(&mut self, (rows, span): (Vec<Pair>, [Bytes; 2])) -> Vec<Pair> {
+        if self.has_room(1) {
+            self.spans.push((span, digest_of_rows(&rows)));
+        }
+        rows
+    }
 }
 
 impl Transaction {
+    /// Returns the counts of its reads from now on.
+    pub(crate) fn count_traffic(&mut self) -> Rc<Cell<Traffic>> {
+        self.traffic.get_or_insert_default().clone()
+    }
+
+    /// Counts some requests that are sent together.
+    pub(super) fn note_round_trip(&self, requests: usize) {
+        if let Some(traffic) = self.traffic.as_ref().filter(|_| requests > 0) {
+            let Traffic { requests: earlier, round_trips } = traffic.get();
+            traffic
+                .set(Traffic { requests: earlier + requests as u64, round_trips: round_trips + 1 });
+        }
+    }
+
+    /// Counts reads of a snapshot. Its first one goes alone, because that sets its timestamp.
+    fn note_reads_of(&self, snapshot: &Snapshot, reads: usize) {
+        let first = usize::from(snapshot.at_ts().is_none());
+        self.note_round_trip(first);
+        self.note_round_trip(reads - first);
+    }
+
     /// Without a lock, reads the snapshot of the try or of the statement, or else takes a shared
     /// lock. With `SKIP LOCKED`, reads the latest values and locks nothing.
     pub(crate) async fn get_many(
@@ -116,6 +178,12 @@ impl Transaction {
         lock: Option<Lock>,
     ) -> Result<Vec<Option<Bytes>>> {
         let Lock { strength, policy } = lock.unwrap_or_default();
+        if let (Some(_), [_, ..], Access::Snapshot(snapshot)) = (&self.traffic, keys, &self.access)
+        {
+            self.note_reads_of(snapshot, keys.len());
+        } else if let (None, Some(own), [_, ..]) = (lock, &self.statement_snapshot, keys) {
+            self.note_reads_of(&own.snapshot, keys.len());
+        }
         match (&mut self.access, policy, keys) {
             (_, _, []) => Ok(Vec::new()),
             (Access::Snapshot(_), _, [key]) if self.shortcut == Some(Shortcut::OneRead) => {
@@ -155,6 +223,7 @@ impl Transaction {
     ) -> Result<Vec<Option<Bytes>>> {
         let guard = self.guards.unchecked().find(|id| *id != WHOLE_CATALOG);
         let guard = guard.map(|id| self.catalog.keys.guard(id));
+        self.note_round_trip(reads.len());
         self.wait_for(async |tx| tx.get_locked(guard.as_ref(), reads).await).await
     }
 
@@ -204,6 +273,7 @@ impl Transaction {
                 let held = || error!(LockNotAvailable, "could not obtain lock on row");
                 self.try_lock(key, strength).await?.ok_or_else(held)?
             } else {
+                self.note_round_trip(1);
                 let scan = self.locking().await?.scan(key.clone()..=key.clone()).without_locks();
                 scan.all().await.map_err(of_client)?.pop().map(|(_, value)| value)
             });
@@ -217,6 +287,7 @@ impl Transaction {
         key: &Bytes,
         strength: Strength,
     ) -> Result<Option<Option<Bytes>>> {
+        self.note_round_trip(1);
         // After a failover, it may have to wait for its earlier locks.
         self.wait_for(async |tx| match tx.try_get_locked(key, strength).await {
             Err(ClientError::Rejected(Rejection::LockHeld)) => Ok(None),
@@ -265,44 +336,46 @@ impl Transaction {
             let rows = Box::pin(self.page(&mut cursor.clone(), max_rows, unlocked)).await?;
             self.get_many(&Vec::from_iter(rows.into_iter().map(|it| it.0)), Some(lock)).await?;
         }
-        let span = cursor.bounds[0].clone()..cursor.bounds[1].clone();
-        let (rows, has_ended) = if let Access::Snapshot(snapshot) = &self.access {
-            let scan = snapshot.scan(span).page_rows(max_rows).across_ranges();
-            let mut scan = if cursor.is_backward { scan.backward() } else { scan };
-            (
-                Vec::from_iter(
-                    scan.next_page()
-                        .await
-                        .map_err(of_client)?
-                        .into_iter()
-                        .flatten()
-                        .map(|it| (it.key, it.value)),
-                ),
-                scan.has_ended(),
-            )
-        } else {
-            let Lock { strength, policy } = lock.unwrap_or_default();
-            let Self { access: Access::Locking(tx), store, waiter, catalog, .. } = self else {
-                unreachable!("an insert that commits blindly reads nothing")
-            };
-            let watch = Watch::new(store, waiter, catalog, tx);
-            let own = self.statement_snapshot.as_ref().filter(|_| lock.is_none());
-            let scan = tx.scan(span).page_rows(max_rows).with_strength(strength);
-            let scan = if cursor.is_backward { scan.backward() } else { scan };
-            let (mut scan, may_wait) = match own {
-                Some(own) => (scan.in_snapshot(&own.snapshot), false),
-                None if policy == WaitPolicy::SkipLocked => (scan.without_locks(), false),
-                None => (scan, true),
-            };
-            let page = scan.next_page().map_err(of_client);
-            let rows = if may_wait { watch.over(page).await? } else { page.await? };
-            (rows.unwrap_or_default(), scan.has_ended())
-        };
-        let passed = cursor.advance(rows.last().filter(|_| !has_ended).map(|it| &it.0));
-        if matches!(self.access, Access::Snapshot(_)) && self.read_set.has_room(1) {
-            self.read_set.spans.push((passed, digest_of_rows(&rows)));
+        self.note_round_trip(1);
+        if let Access::Snapshot(snapshot) = &self.access {
+            let page = unlocked_page(snapshot, cursor, max_rows).await?;
+            return Ok(self.read_set.add_page(page));
         }
+        let Lock { strength, policy } = lock.unwrap_or_default();
+        let Self { access: Access::Locking(tx), store, waiter, catalog, .. } = self else {
+            unreachable!("an insert that commits blindly reads nothing")
+        };
+        let watch = Watch::new(store, waiter, catalog, tx);
+        let own = self.statement_snapshot.as_ref().filter(|_| lock.is_none());
+        let [begin, end] = cursor.bounds.clone();
+        let scan = tx.scan(begin..end).page_rows(max_rows).with_strength(strength);
+        let scan = if cursor.is_backward { scan.backward() } else { scan };
+        let (mut scan, may_wait) = match own {
+            Some(own) => (scan.in_snapshot(&own.snapshot), false),
+            None if policy == WaitPolicy::SkipLocked => (scan.without_locks(), false),
+            None => (scan, true),
+        };
+        let page = scan.next_page().map_err(of_client);
+        let rows = if may_wait { watch.over(page).await? } else { page.await? }.unwrap_or_default();
+        cursor.advance(rows.last().filter(|_| !scan.has_ended()).map(|(key, _)| key));
         Ok(rows)
+    }
+
+    /// Returns the next rows of each span, about so many. The try must not have begun to lock.
+    pub(crate) async fn pages(
+        &mut self,
+        cursors: &mut [Cursor],
+        max_rows: u32,
+    ) -> Result<Vec<Vec<Pair>>> {
+        let Access::Snapshot(snapshot) = &self.access else { unreachable!("it has no locks") };
+        self.note_reads_of(snapshot, cursors.len());
+        let (first, others) = cursors.split_at_mut(usize::from(snapshot.at_ts().is_none()));
+        let mut pages = Vec::new();
+        for wave in [first, others] {
+            let reads = wave.iter_mut().map(|cursor| unlocked_page(snapshot, cursor, max_rows));
+            pages.extend(try_join_all(reads).await?);
+        }
+        Ok(pages.into_iter().map(|page| self.read_set.add_page(page)).collect())
     }
 
     /// Locks what the snapshot has read, and checks that it has not changed.

@@ -5,16 +5,17 @@ use std::{collections::BTreeMap, sync::Arc};
 use palisade_sql_plan::{catalog::Oid, system::Progress};
 use parking_lot::Mutex;
 
-use super::{counters::Counters, wait_graphs::WaitGraphs};
+use super::{counters::Counters, statistics::KnownStatistics, wait_graphs::WaitGraphs};
 use crate::activity::SessionList;
 
-/// The sessions, the reserved numbers, the long statements and the known waits of a process. Clones
-/// share them.
+/// The sessions, the reserved numbers, the statistics, the long statements and the known waits of a
+/// process. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Shared {
     /// Each open session is in it.
     pub sessions: SessionList,
     pub(super) counters: Counters,
+    pub(super) statistics: KnownStatistics,
     pub(super) wait_graphs: WaitGraphs,
     /// By the ids of the database and of the session.
     progress: Arc<Mutex<BTreeMap<(Oid, u32), Progress>>>,

@@ -8,10 +8,7 @@
 //! - A try takes a newer catalog only if each object that its earlier statements have used is the
 //!   same there.
 
-use palisade_sql_plan::{
-    plan::{Action, Plan},
-    settings::Isolation,
-};
+use palisade_sql_plan::{logical::LogicalPlan, settings::Isolation};
 use palisade_sql_values::error::{Code, Error, Result};
 
 use super::{
@@ -25,7 +22,12 @@ use crate::activity::Activity;
 impl Transaction {
     /// Begins a try of a statement, which [`Transaction::end_statement`] ends. A lone one that is
     /// serializable runs again only with its transaction.
-    pub(crate) fn begin_statement(&mut self, plan: &Plan, isolation: Isolation, is_lone: bool) {
+    pub(crate) fn begin_statement(
+        &mut self,
+        plan: &LogicalPlan,
+        isolation: Isolation,
+        is_lone: bool,
+    ) {
         assert!(self.statement_mark.is_none(), "the statement before it has ended");
         if isolation == Isolation::ReadCommitted && self.past_us.is_none() {
             self.take_new_snapshot(plan);
@@ -38,7 +40,7 @@ impl Transaction {
     }
 
     /// DDL locks what it reads at each level.
-    fn take_new_snapshot(&mut self, plan: &Plan) {
+    fn take_new_snapshot(&mut self, plan: &LogicalPlan) {
         if let Access::Snapshot(snapshot) = &mut self.access {
             if !self.store.planted.is(Fault::ReusedSnapshot) {
                 *snapshot = self.store.client.snapshot();
@@ -48,7 +50,7 @@ impl Transaction {
                 return;
             }
         }
-        if !matches!(plan.action, Action::Ddl(_)) {
+        if !plan.is_ddl() {
             let guards = (!plan.needs_locks).then(Guards::default);
             self.statement_snapshot = Some(Box::new(StatementSnapshot {
                 snapshot: self.store.client.snapshot(),

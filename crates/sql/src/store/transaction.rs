@@ -1,7 +1,7 @@
 //! One try of a transaction. It reads a snapshot until it needs a lock, and from then on locks all
 //! that it reads. At `READ COMMITTED`, each [statement](super::statements) has a snapshot instead.
 
-use std::{mem, rc::Rc, time::Duration};
+use std::{cell::Cell, mem, rc::Rc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::TryFutureExt;
@@ -28,6 +28,8 @@ use super::{
     deferred::{Deferred, Mark},
     errors::{of_client, of_commit},
     guards::{Guards, WHOLE_CATALOG},
+    reads::Traffic,
+    statistics::RowChanges,
     waits::{Waiter, Watch},
 };
 
@@ -111,6 +113,10 @@ pub(crate) struct Transaction {
     /// The time of its snapshot and of its catalog, if they are past ones.
     pub(crate) past_us: Option<i64>,
     pub(super) savepoints: Vec<SavedState>,
+    /// By the ids of the tables. They include what has been rolled back.
+    pub(super) row_changes: Vec<(Oid, RowChanges)>,
+    /// `Some` once a statement is measured.
+    pub(super) traffic: Option<Rc<Cell<Traffic>>>,
 }
 
 impl Transaction {
@@ -137,6 +143,8 @@ impl Transaction {
             deferred: Deferred::default(),
             past_us: None,
             savepoints: Vec::new(),
+            row_changes: Vec::new(),
+            traffic: None,
         }
     }
 
@@ -251,6 +259,11 @@ impl Transaction {
         }
     }
 
+    /// Returns true if it has begun to lock.
+    pub(crate) fn has_locks(&self) -> bool {
+        matches!(self.access, Access::Locking(_))
+    }
+
     /// Returns true if it has writes that only its commit checks.
     pub(crate) fn commits_blindly(&self) -> bool {
         matches!(self.access, Access::Blind(_))
@@ -320,6 +333,7 @@ impl Transaction {
             return Ok(());
         }
         let (key, version) = self.guard(id);
+        self.note_round_trip(1);
         let found = snapshot.get(key).await.map_err(of_client)?.map(|row| row.value);
         if found == Some(version) { Ok(()) } else { Err(Retry::StaleCatalog.into()) }
     }

@@ -105,7 +105,9 @@ pub enum Ddl {
         names: Vec<Name>,
         is_deferred: bool,
     },
-    /// `VACUUM`, `ANALYZE` or `OWNER TO`, with the relations that must exist.
+    /// Without a name, it gathers the statistics of all tables.
+    Analyze(Vec<Name>),
+    /// `VACUUM` or `OWNER TO`, with the relations that must exist.
     Hint(Vec<Name>),
 }
 

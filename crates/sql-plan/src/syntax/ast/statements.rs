@@ -191,7 +191,15 @@ impl Query {
 #[derive(Debug, Default, PartialEq)]
 pub struct With {
     pub is_recursive: bool,
-    pub queries: Vec<(Alias, Query)>,
+    pub queries: Vec<NamedQuery>,
+}
+
+/// A query of `WITH`.
+#[derive(Debug, PartialEq)]
+pub struct NamedQuery {
+    pub alias: Alias,
+    pub query: Query,
+    pub is_materialized: bool,
 }
 
 #[derive(Debug, PartialEq)]
@@ -400,7 +408,7 @@ pub enum Statement {
     },
     /// With the table, if the statement names it in place of a query.
     CopyTo(Box<Query>, Option<Name>, Vec<CopyOption>),
-    Explain(Box<Statement>),
+    Explain(Box<Statement>, ExplainOptions),
     /// Shows a setting, or all.
     Show(Option<String>),
     Prepare {
@@ -428,9 +436,25 @@ impl Statement {
         match self {
             Self::Execute(name, _) => Some(name),
             Self::CreateTableAs(table) => table.source.executed_name(),
+            Self::Explain(explained, _) => explained.executed_name(),
             _ => None,
         }
     }
+}
+
+/// What `EXPLAIN` shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ExplainOptions {
+    /// True if the statement runs, and is measured.
+    pub analyzes: bool,
+    pub has_costs: bool,
+    /// True for the time of each operator.
+    pub has_timing: bool,
+    /// True for the totals of the statement.
+    pub has_summary: bool,
+    /// True for the columns that each operator passes on.
+    pub is_verbose: bool,
+    pub is_json: bool,
 }
 
 /// `CREATE TABLE AS`, or `SELECT INTO`.

@@ -1,0 +1,136 @@
+//! The plans of statements over tables with statistics, and the output of `EXPLAIN`.
+//!
+//! `PALISADE_BLESS=1` records `plans.txt` again.
+
+use std::{env, fs, path::Path};
+
+use serde_json::Value;
+
+use crate::support::{Wire, server, strings};
+
+/// Returns a connection to 1,200 customers with five orders each, of which 98% are paid.
+pub(crate) fn shop() -> Wire {
+    let mut wire = Wire::connect(server(), "postgres");
+    for statement in [
+        "CREATE TABLE c (id int PRIMARY KEY, name text UNIQUE)",
+        "CREATE TABLE o (id int PRIMARY KEY, state text, customer int NOT NULL, total int)",
+        "CREATE INDEX ON o (state, id)",
+        "CREATE INDEX ON o (customer)",
+        "CREATE VIEW totals AS SELECT customer, sum(total) FROM o GROUP BY customer",
+        "INSERT INTO c SELECT i, 'c' || i FROM generate_series(1, 1200) i",
+        "INSERT INTO o SELECT i, CASE WHEN i % 50 > 0 THEN 'paid' WHEN i % 1000 > 0 THEN 'open' \
+         ELSE 'void' END, 1 + i * 7 % 1200, i * 13 % 3000 FROM generate_series(1, 6000) i",
+    ] {
+        assert!(wire.ask(statement).starts_with(['C', 'I']), "{statement}");
+    }
+    wire
+}
+
+pub(crate) fn lines(wire: &mut Wire, statement: &str) -> Vec<String> {
+    wire.begin(statement);
+    let messages = wire.messages().into_iter();
+    messages.filter(|(tag, _)| b"DE".contains(tag)).map(|(_, text)| text).collect()
+}
+
+fn json(wire: &mut Wire, statement: &str) -> Value {
+    serde_json::from_str(&wire.ask(statement).replace("\\n", "\n")).unwrap()
+}
+
+#[test]
+fn statements_have_their_recorded_plans() {
+    let (mut wire, path) =
+        (shop(), Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sql/plans.txt"));
+    wire.ask("ANALYZE");
+    let (recorded, mut own) = (fs::read_to_string(&path).unwrap(), String::new());
+    for line in recorded.lines().filter(|line| !line.starts_with("    ")) {
+        own += &format!("{line}\n");
+        if !line.is_empty() && !line.starts_with("--") {
+            let explain = format!("EXPLAIN (ANALYZE, COSTS OFF, TIMING OFF, SUMMARY OFF) {line}");
+            own.extend(lines(&mut wire, &explain).iter().map(|line| format!("    {line}\n")));
+        }
+    }
+    if env::var_os("PALISADE_BLESS").is_some() {
+        return fs::write(path, own).unwrap();
+    }
+    own.lines().zip(recorded.lines()).for_each(|(own, recorded)| assert_eq!(own, recorded));
+    assert_eq!(own, recorded);
+}
+
+#[test]
+fn explain_has_estimates_and_measurements_in_json() {
+    let mut wire = shop();
+    wire.ask("ANALYZE");
+    let query = "SELECT total FROM o WHERE customer = 77 AND id > 1000";
+    let estimated = &json(&mut wire, &format!("EXPLAIN (FORMAT JSON) {query}"))[0]["Plan"];
+    assert_eq!(
+        (&estimated["Node Type"], &estimated["Plan Rows"]),
+        (&"Index Scan".into(), &4.into())
+    );
+    assert!(estimated.get("Actual Rows").is_none());
+    let measured = &json(&mut wire, &format!("EXPLAIN (ANALYZE, FORMAT JSON) {query}"))[0];
+    let counts = ["Actual Rows", "Rows Removed by Filter", "Keys Read", "Round Trips"];
+    assert_eq!(counts.map(|name| measured["Plan"][name].as_u64().unwrap()), [4, 1, 10, 2]);
+    assert!(measured["Execution Time"].is_f64() && measured["Plan"]["Actual Total Time"].is_f64());
+    assert_eq!(wire.ask(&format!("EXPLAIN (TIMING) {query}")), "22023");
+    assert_eq!(wire.ask(&format!("EXPLAIN (FAST) {query}")), "42601");
+}
+
+#[test]
+fn only_explain_analyze_runs_its_statement() {
+    let mut wire = shop();
+    let delete = "DELETE FROM c WHERE id <= 2 RETURNING id";
+    assert!(wire.ask(&format!("EXPLAIN {delete}")).starts_with("Delete on c"));
+    assert_eq!(wire.ask("SELECT min(id) FROM c"), "1");
+    assert_eq!(wire.ask(&format!("BEGIN READ ONLY; EXPLAIN ANALYZE {delete}")), "25006");
+    assert!(wire.ask(&format!("ROLLBACK; EXPLAIN ANALYZE {delete}")).contains("rows=2 loops=1"));
+    assert_eq!(wire.ask("SELECT min(id) FROM c"), "3");
+}
+
+#[test]
+fn replay_repeats_the_measurements_that_the_client_has_seen() {
+    let port = server();
+    let [mut a, mut b] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    a.ask("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0)");
+    assert!(a.ask("BEGIN; EXPLAIN ANALYZE SELECT n FROM t WHERE id = 1").contains("actual time"));
+    b.ask("UPDATE t SET n = 1 WHERE id = 1");
+    assert_eq!(a.ask("UPDATE t SET n = 2 WHERE id = 2; COMMIT"), "COMMIT");
+}
+
+#[test]
+fn prepared_statement_plans_again_for_a_rare_value() {
+    let mut wire = shop();
+    wire.ask("ANALYZE");
+    let statement = "EXPLAIN (COSTS OFF) SELECT total FROM o WHERE state = $1";
+    wire.send(b"P", &[&strings(&["s", statement])[..], &[0, 0]].concat());
+    for (state, expected) in [("paid", "Seq Scan"), ("void", "Index Scan"), ("paid", "Seq Scan")] {
+        let value = [&[0, 0, 0, 1, 0, 0, 0, 4], state.as_bytes(), &[0, 0]].concat();
+        wire.send(b"B", &[&b"\0s\0"[..], &value].concat());
+        wire.send(b"E", &[0; 5]);
+        wire.send(b"S", b"");
+        let answer = wire.until_ready().join(" ");
+        assert!(answer.contains(expected), "{state}: {answer}");
+    }
+}
+
+#[test]
+fn transaction_that_locks_keeps_its_lookups() {
+    let mut wire = shop();
+    wire.ask("ANALYZE");
+    let join = "EXPLAIN SELECT count(name) FROM o JOIN c ON c.id = o.customer WHERE o.id < 900";
+    assert!(wire.ask(join).contains("Seq Scan on c"));
+    wire.ask("BEGIN; UPDATE c SET name = name WHERE id = 1");
+    assert!(wire.ask(join).contains("Key Lookup using c_pkey"));
+}
+
+#[test]
+fn many_joins_are_planned_and_run() {
+    let mut wire = shop();
+    for kind in ["", "LEFT"] {
+        let join = |at: usize| format!(" {kind} JOIN c c{at} ON c{at}.id = c{}.id + 1", at - 1);
+        let joins = String::from_iter((1..=150).map(join));
+        assert_eq!(
+            wire.ask(&format!("SELECT c150.name FROM c c0 {joins} WHERE c0.id = 1")),
+            "c151"
+        );
+    }
+}
