@@ -32,10 +32,7 @@ mod store;
 pub use activity::{Activity, Admission, SessionList};
 pub use environment::default_settings;
 pub use palisade_sql_plan::settings::{Addresses, Settings};
-pub use palisade_sql_plan::{
-    rules::{RuleFault, names as rule_names},
-    system::Sessions,
-};
+pub use palisade_sql_plan::{rules::RuleFault, settings::RULE_NAMES, system::Sessions};
 pub use palisade_sql_values::{
     encoding::{Encoding, utf8},
     error::{Code, Error, Field, Report},

@@ -5,7 +5,7 @@ use std::{cell::RefCell, rc::Rc};
 use palisade_sql_plan::{
     catalog::{Namespace, rows::Table},
     logical::LogicalPlan,
-    optimizer::{Situation, optimize, tables_to_estimate},
+    optimizer::{Optimized, Situation, optimize, tables_to_estimate},
     physical::Plan,
     rules::rewrite,
     settings::Isolation,
@@ -24,7 +24,7 @@ pub(crate) struct Plans {
     pub(crate) logical: Rc<LogicalPlan>,
     /// Those whose statistics decide among the physical plans.
     tables: Vec<Table>,
-    physical: RefCell<Vec<Rc<Plan>>>,
+    physical: RefCell<Vec<Optimized>>,
 }
 
 impl Plans {
@@ -50,7 +50,11 @@ impl Plans {
 
     /// Returns the plan that suits all executions, if there is one and it is known.
     pub(crate) fn only(&self) -> Option<Rc<Plan>> {
-        self.physical.borrow().first().filter(|_| self.tables.is_empty()).cloned()
+        self.physical
+            .borrow()
+            .first()
+            .filter(|_| self.tables.is_empty())
+            .map(|own| own.plan.clone())
     }
 
     /// Returns a plan that suits the present statistics and parameters.
@@ -68,11 +72,11 @@ impl Plans {
         let locks_reads = locks && namespace.isolation == Isolation::Serializable;
         let situation = Situation { namespace, estimates: &estimates, parameters, locks_reads };
         let mut known = self.physical.borrow_mut();
-        if let Some(plan) = known.iter().find(|plan| plan.suits(&situation)) {
-            return plan.clone();
+        if let Some(own) = known.iter().find(|own| own.suits(&situation)) {
+            return own.plan.clone();
         }
         known.truncate(MAX_PLANS - 1);
-        known.insert(0, Rc::new(optimize(&self.logical, &situation)));
-        known[0].clone()
+        known.insert(0, optimize(&self.logical, &situation));
+        known[0].plan.clone()
     }
 }

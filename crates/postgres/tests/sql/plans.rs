@@ -134,3 +134,93 @@ fn many_joins_are_planned_and_run() {
         );
     }
 }
+
+#[test]
+fn table_scan_can_be_turned_off() {
+    let mut wire = shop();
+    let query = "EXPLAIN SELECT total FROM o WHERE state = 'paid'";
+    assert!(wire.ask(&format!("ANALYZE; {query}")).contains("Seq Scan"));
+    assert!(wire.ask(&format!("SET enable_seqscan = false; {query}")).contains("Index Scan"));
+    assert_eq!(wire.ask("SELECT count(total) FROM o"), "6000");
+    assert!(wire.ask(&format!("RESET enable_seqscan; {query}")).contains("Seq Scan"));
+}
+
+#[test]
+fn join_takes_no_more_rows_of_a_queue_than_it_needs() {
+    let mut wire = shop();
+    wire.ask("ANALYZE");
+    let queue = "(SELECT * FROM c WHERE id <= 20 ORDER BY id FOR UPDATE SKIP LOCKED) z";
+    for rest in
+        ["JOIN o ON o.total + 0 = z.id", "WHERE EXISTS (SELECT FROM o WHERE customer = z.id)"]
+    {
+        let explain = format!("EXPLAIN ANALYZE SELECT z.id FROM {queue} {rest} LIMIT 1");
+        let plan = lines(&mut wire, &explain);
+        let taken = plan.iter().find(|line| line.contains("Skip Locked")).expect("an operator");
+        assert!(taken.contains("rows=1 loops=1"), "{plan:#?}");
+    }
+}
+
+#[test]
+fn write_scans_its_whole_table_only_as_a_last_resort() {
+    let mut wire = shop();
+    wire.ask("ANALYZE");
+    let update =
+        "EXPLAIN UPDATE c SET name = name FROM o WHERE c.id = o.customer AND o.total + 0 < 3";
+    assert!(wire.ask(update).contains("Key Lookup using c_pkey"));
+}
+
+#[test]
+fn batches_do_not_run_a_volatile_function_ahead() {
+    let mut wire = shop();
+    wire.ask("CREATE SEQUENCE s");
+    let rows = "SELECT n = currval('s') AS is_current, (SELECT total FROM o WHERE o.id = a.id) \
+                FROM (SELECT nextval('s') n, id FROM c WHERE id < 20) a";
+    assert_eq!(
+        wire.ask(&format!("SELECT bool_and(is_current) AND count(total) = 19 FROM ({rows}) r")),
+        "t"
+    );
+}
+
+#[test]
+fn filters_by_subqueries_keep_the_order_of_their_rows() {
+    let mut wire = shop();
+    wire.ask("ANALYZE");
+    for rows in
+        ["unnest(ARRAY[3, 2, 1]) a(id)", "(SELECT id FROM c WHERE id < 4 ORDER BY id DESC) a"]
+    {
+        for rest in ["WHERE id IN (SELECT total + 0 FROM o)", "LEFT JOIN o ON o.id + 0 = a.id"] {
+            assert_eq!(wire.ask(&format!("SELECT array_agg(a.id) FROM {rows} {rest}")), "{3,2,1}");
+        }
+    }
+}
+
+#[test]
+fn condition_of_a_subquery_protects_a_cast() {
+    let mut wire = shop();
+    wire.ask(
+        "CREATE TABLE a (id int PRIMARY KEY, t text); INSERT INTO a VALUES (1, '1'), (0, 'x')",
+    );
+    for query in [
+        "SELECT id FROM a WHERE EXISTS (SELECT FROM c WHERE c.id = a.id AND c.id + 0 = a.t::int)",
+        "SELECT n FROM (SELECT t::int n FROM a WHERE id IN (SELECT id FROM c)) s WHERE n > 0",
+    ] {
+        assert_eq!(wire.ask(query), "1", "{query}");
+    }
+}
+
+#[test]
+fn nested_queries_are_planned_without_exponential_work() {
+    let mut wire = shop();
+    let mut doubled = "SELECT id::numeric AS n FROM c WHERE id = 1".to_owned();
+    let mut lateral = "SELECT 1 AS n".to_owned();
+    for at in 0..30 {
+        doubled = format!("SELECT n + n AS n FROM ({doubled}) s");
+        let (own, other) = (at + 1, at + 2);
+        lateral = format!(
+            "SELECT max(s.n) AS n FROM c a{own}, c b, LATERAL ({lateral}) s WHERE a{own}.id = a{other}.id \
+             AND b.id = a{own}.id AND s.n = a{own}.id AND s.n <= b.id"
+        );
+    }
+    assert_eq!(wire.ask(&format!("{doubled} ORDER BY 1")), (1 << 30).to_string());
+    assert_eq!(wire.ask(&format!("SELECT ({lateral}) FROM c a31 WHERE id = 1")), "1");
+}

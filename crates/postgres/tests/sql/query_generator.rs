@@ -1,5 +1,6 @@
-//! Random queries for the rewrites and the optimizer: nested and correlated subqueries, outer joins,
-//! groups, unions and windows, over skewed columns with NULLs. No answer depends on the plan.
+//! Random queries for the rewrites and the optimizer: nested and correlated subqueries, outer
+//! joins, groups, unions and windows, over skewed columns with NULLs. No answer depends on the
+//! plan.
 
 use fastrand::Rng;
 
@@ -180,8 +181,8 @@ impl Generator {
         query
     }
 
-    /// Returns an item of `FROM`, and makes it visible. It sees the relations before `own`, and if it
-    /// is lateral also the others.
+    /// Returns an item of `FROM`, and makes it visible. It sees the relations before `own`, and if
+    /// it is lateral also the others.
     fn item(&mut self, depth: u8, own: usize, may_be_lateral: bool) -> String {
         let source = match self.random.u8(..if depth == 0 { 1 } else { 4 }) {
             0 | 1 => self.pick("r0;r1;r2").to_owned(),

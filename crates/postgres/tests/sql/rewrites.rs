@@ -3,7 +3,7 @@
 use std::{env, ops::Range};
 
 use palisade_base::Planted;
-use palisade_sql::{Fault, RuleFault, rule_names};
+use palisade_sql::{Fault, RULE_NAMES, RuleFault};
 
 use crate::{
     query_generator::{queries, tables},
@@ -37,7 +37,7 @@ fn generated_queries_have_one_answer_with_any_plan() {
         [Planted::default(), Planted::new(Fault::FalseStatistics)].map(|own| server_with(own).0);
     for seed in seeds() {
         let (queries, mut plain) = (queries(seed), filled(port, seed, false));
-        disable(&mut plain, &rule_names());
+        disable(&mut plain, &RULE_NAMES);
         let expected = answers(&mut plain, &queries);
         let check = |wire: &mut Wire, variant: &str| {
             for (query, expected) in queries.iter().zip(&expected) {
@@ -51,7 +51,7 @@ fn generated_queries_have_one_answer_with_any_plan() {
         let mut deceived = filled(deceived, seed, true);
         (0..3).for_each(|_| check(&mut deceived, "with false statistics"));
         let mut indexed = filled(port, seed, true);
-        for rule in rule_names() {
+        for rule in RULE_NAMES {
             disable(&mut indexed, &[rule]);
             check(&mut indexed, &format!("without {rule}"));
         }
@@ -70,7 +70,7 @@ fn generated_queries_show_each_planted_fault_of_a_rule() {
         let differs = |seed| {
             let (queries, mut wire) = (queries(seed), filled(port, seed, true));
             let with_fault = answers(&mut wire, &queries);
-            disable(&mut wire, &rule_names());
+            disable(&mut wire, &RULE_NAMES);
             answers(&mut wire, &queries) != with_fault
         };
         assert!(seeds().any(differs), "{fault:?} is not caught");

@@ -94,8 +94,8 @@ impl Keys {
         self.prefix(&[0, 6])
     }
 
-    /// Returns the key of the [statistics](crate::statistics::Analysis) of a table. They are no part
-    /// of its descriptor, so new ones change no guard.
+    /// Returns the key of the [statistics](crate::statistics::Analysis) of a table. They are no
+    /// part of its descriptor, so new ones change no guard.
     pub fn statistics(self, table: Oid) -> Bytes {
         self.prefix(&[0, 6, table]).into()
     }

@@ -87,6 +87,7 @@ impl Namespace {
                 || own.path == others.path
                     && own.style == others.style
                     && own.is_strict() == others.is_strict()
+                    && own.avoids_table_scans() == others.avoids_table_scans()
                     && own.disabled_rules == others.disabled_rules)
     }
 

@@ -115,7 +115,8 @@ impl Table {
         self.columns_in_index(index).map(|(position, _)| position).chain(self.columns_in_key())
     }
 
-    /// Sets the columns of `row` that an entry of an index has. Fails with `XX001` for damaged bytes.
+    /// Sets the columns of `row` that an entry of an index has. Fails with `XX001` for damaged
+    /// bytes.
     pub fn decode_entry(
         &self,
         index: &Index,

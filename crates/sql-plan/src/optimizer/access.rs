@@ -108,7 +108,8 @@ impl<'a> IndexMatcher<'a> {
         Restriction::Null
     }
 
-    /// Returns the first condition from which `value_of` takes a value that is known before the scan.
+    /// Returns the first condition from which `value_of` takes a value that is known before the
+    /// scan.
     fn find<'e>(
         &self,
         conditions: &[&'e Expr],

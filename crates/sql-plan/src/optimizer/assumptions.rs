@@ -65,7 +65,7 @@ fn has_unique_lookup(scan: &TableScan, conditions: &[Expr]) -> bool {
 }
 
 #[derive(Debug)]
-pub(crate) struct Assumptions {
+pub(super) struct Assumptions {
     estimates: Estimates,
     locks_reads: bool,
     model: Model,
@@ -117,7 +117,7 @@ impl Assumptions {
         }
     }
 
-    pub(crate) fn hold(&self, situation: &Situation<'_>) -> bool {
+    pub(super) fn hold(&self, situation: &Situation<'_>) -> bool {
         let estimator = Estimator { model: &self.model, situation };
         let is_near = |(count, assumed): &(Count, f64)| {
             let rows = count.estimate(estimator);

@@ -20,6 +20,9 @@ pub(super) const READ_BYTE: f64 = 0.002;
 pub(super) const LOCK_ROW: f64 = 5.0;
 pub(super) const LOCK_TABLE: f64 = 2000.0;
 
+/// What a way costs that is taken only if there is no other.
+pub(super) const LAST_RESORT: f64 = 1e7;
+
 /// Passing one row from an operator to the next.
 pub(super) const ROW: f64 = 0.05;
 

@@ -27,32 +27,35 @@ mod planner;
 mod repetition;
 mod scans;
 mod selectivity;
+mod situation;
 
 use std::rc::Rc;
 
-pub(crate) use assumptions::Assumptions;
+use assumptions::Assumptions;
 pub use assumptions::tables_to_estimate;
-use palisade_sql_values::types::Value;
+pub use situation::Situation;
 
-use crate::{catalog::Namespace, logical::LogicalPlan, physical::Plan, statistics::Estimates};
+use crate::{logical::LogicalPlan, physical::Plan};
 
-/// What decides the plan of a statement, beside its text.
-#[derive(Clone, Copy, Debug)]
-pub struct Situation<'a> {
-    /// That of the statement.
-    pub namespace: &'a Namespace,
-    /// Those of [some of its tables](tables_to_estimate).
-    pub estimates: &'a Estimates,
-    /// The present values. The plan is also right for any others.
-    pub parameters: &'a [Value],
-    /// True if the transaction locks all that the statement reads, now or before its first write.
-    pub locks_reads: bool,
+/// A plan, with the estimates that have decided it.
+#[derive(Debug)]
+pub struct Optimized {
+    /// It can run with any parameters.
+    pub plan: Rc<Plan>,
+    assumptions: Assumptions,
+}
+
+impl Optimized {
+    /// Returns false if another plan may be much better. This one has the right answer in any case.
+    pub fn suits(&self, situation: &Situation<'_>) -> bool {
+        self.assumptions.hold(situation)
+    }
 }
 
 /// Returns the plan with the lowest estimated cost.
-pub fn optimize(logical: &Rc<LogicalPlan>, situation: &Situation<'_>) -> Plan {
+pub fn optimize(logical: &Rc<LogicalPlan>, situation: &Situation<'_>) -> Optimized {
     let model = model::Model::new(logical, situation);
     let (trees, operator_count) = finish::finish(planner::Planner::new(logical, &model, situation));
-    let assumptions = Assumptions::new(logical, model, situation);
-    Plan { logical: logical.clone(), trees, operator_count, assumptions }
+    let plan = Rc::new(Plan { logical: logical.clone(), trees, operator_count });
+    Optimized { plan, assumptions: Assumptions::new(logical, model, situation) }
 }

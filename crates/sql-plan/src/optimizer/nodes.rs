@@ -1,4 +1,4 @@
-//! The plans of the nodes that are neither scans of tables nor joins.
+//! The plans of each kind of node. Scans of tables and joins have their own modules.
 
 use palisade_sql_values::{
     functions::Aggregate,
@@ -7,9 +7,10 @@ use palisade_sql_values::{
 
 use super::{
     costs::{self, HASH_INSERT, HASH_PROBE, LOCK_ROW, ROUND_TRIP, ROW},
-    joins::nested_loop,
+    joins::{nested_loop, plan_full_join, plan_joins},
     paths::{Goal, OrderKey, Path, Paths, path},
     planner::{DEFAULT_RUNS, Planner, wanted_rows},
+    scans::ScanPlanner,
     selectivity::Estimator,
 };
 use crate::{
@@ -25,6 +26,9 @@ const DEFAULT_SET_ROWS: f64 = 10.0;
 /// The share of the rows that a limit keeps, if its value is unknown.
 const DEFAULT_LIMIT_SHARE: f64 = 0.1;
 
+/// No index has a larger key. Without a limit, nested views could make one grow exponentially.
+const MAX_ORDER_NODES: usize = 200;
+
 fn leaf(algorithm: Algorithm, rows: f64) -> Paths {
     path(algorithm, Estimate::new(rows, 0.0, rows * ROW)).into()
 }
@@ -34,7 +38,47 @@ fn order_by(slot: Slot, direction: Direction) -> OrderKey {
 }
 
 impl Planner<'_> {
-    pub(super) fn plan_node(&mut self, node: &Node, goal: &Goal<'_>) -> Paths {
+    /// Plans the rows of a node for which some conditions hold.
+    pub(super) fn plan(&mut self, node: &Node, conditions: &[&Expr], goal: &Goal<'_>) -> Paths {
+        if let Node::Filter { input, conditions: own } = node {
+            return self.plan(input, &Vec::from_iter(own.iter().chain(conditions.to_vec())), goal);
+        }
+        self.effort += 1;
+        match goal.runs {
+            Some(_) => self.plan_repeated(node, conditions, goal),
+            None => self.plan_directly(node, conditions, goal),
+        }
+    }
+
+    /// Like [`Planner::plan`], but keeps no rows from one run for the next. The node is no filter.
+    pub(super) fn plan_directly(
+        &mut self,
+        node: &Node,
+        conditions: &[&Expr],
+        goal: &Goal<'_>,
+    ) -> Paths {
+        match node {
+            Node::Scan(scan) => return ScanPlanner::new(self, scan, conditions, goal).plan(),
+            Node::Join(join) if join.kind != JoinKind::Full => {
+                return plan_joins(self, node, conditions, goal);
+            }
+            _ => {}
+        }
+        let selectivity = match conditions {
+            [] => 1.0,
+            _ => self.estimator.selectivity(conditions.iter().copied(), &node.slots()),
+        };
+        let paths = match node {
+            Node::Join(join) => plan_full_join(self, join, goal).into(),
+            _ => self.plan_node(node, &goal.before_filter(selectivity)),
+        };
+        paths.map(|input| {
+            let rows = input.estimate.rows * selectivity;
+            self.filter(input, conditions, rows)
+        })
+    }
+
+    fn plan_node(&mut self, node: &Node, goal: &Goal<'_>) -> Paths {
         match node {
             Node::Values { rows, slots } => {
                 let algorithm = Algorithm::Values { rows: rows.clone(), slots: slots.clone() };
@@ -107,7 +151,8 @@ impl Planner<'_> {
 
     fn project(&mut self, input: &Node, assignments: &[Assignment], goal: &Goal<'_>) -> Paths {
         let below = |key: &OrderKey| {
-            let value = key.value.substituted(assignments)?;
+            let value =
+                key.value.substituted(assignments).filter(|own| own.size() <= MAX_ORDER_NODES)?;
             Some(OrderKey { value, direction: key.direction })
         };
         let inputs = match goal.order.iter().map(below).collect::<Option<Vec<_>>>() {
@@ -129,9 +174,10 @@ impl Planner<'_> {
         let runs = outers.cheapest.estimate.rows * goal.runs.unwrap_or(1.0);
         let inner_goal = Goal { runs: Some(runs), is_batched: true, ..Goal::ALL };
         let inner = self.plan(inner, &[], &inner_goal).cheapest;
+        let may_read_ahead = !self.acts_for_each_row(input);
         outers.map(|outer| {
             let rows = outer.estimate.rows * inner.estimate.rows;
-            nested_loop(JoinKind::Inner, outer, inner.clone(), rows)
+            nested_loop(outer, inner.clone(), rows, may_read_ahead)
         })
     }
 

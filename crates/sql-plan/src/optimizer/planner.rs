@@ -7,15 +7,13 @@ use palisade_base::Planted;
 use super::{
     Situation,
     costs::{self, ROW, RUN},
-    joins::{plan_full_join, plan_joins},
     model::Model,
-    paths::{Goal, Path, Paths, path},
-    scans::ScanPlanner,
+    paths::{Goal, Path, path},
     selectivity::Estimator,
 };
 use crate::{
     expr::{Expr, Kind},
-    logical::{JoinKind, LogicalPlan, Node, Subquery, Trees},
+    logical::{LogicalPlan, Node, Subquery, Trees},
     physical::{Algorithm, Estimate, Operator},
     rules,
     syntax::ast::SubqueryKind,
@@ -58,46 +56,6 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Plans the rows of a node for which some conditions hold.
-    pub(super) fn plan(&mut self, node: &Node, conditions: &[&Expr], goal: &Goal<'_>) -> Paths {
-        if let Node::Filter { input, conditions: own } = node {
-            return self.plan(input, &Vec::from_iter(own.iter().chain(conditions.to_vec())), goal);
-        }
-        self.effort += 1;
-        match goal.runs {
-            Some(_) => self.plan_repeated(node, conditions, goal),
-            None => self.plan_directly(node, conditions, goal),
-        }
-    }
-
-    /// Like [`Planner::plan`], but keeps no rows from one run for the next. The node is no filter.
-    pub(super) fn plan_directly(
-        &mut self,
-        node: &Node,
-        conditions: &[&Expr],
-        goal: &Goal<'_>,
-    ) -> Paths {
-        match node {
-            Node::Scan(scan) => return ScanPlanner::new(self, scan, conditions, goal).plan(),
-            Node::Join(join) if join.kind != JoinKind::Full => {
-                return plan_joins(self, node, conditions, goal);
-            }
-            _ => {}
-        }
-        let selectivity = match conditions {
-            [] => 1.0,
-            _ => self.estimator.selectivity(conditions.iter().copied(), &node.slots()),
-        };
-        let paths = match node {
-            Node::Join(join) => plan_full_join(self, join, goal).into(),
-            _ => self.plan_node(node, &goal.before_filter(selectivity)),
-        };
-        paths.map(|input| {
-            let rows = input.estimate.rows * selectivity;
-            self.filter(input, conditions, rows)
-        })
-    }
-
     /// Returns a filter that leaves so many rows, or the input if there is no condition.
     pub(super) fn filter(&mut self, input: Path, conditions: &[&Expr], rows: f64) -> Path {
         if conditions.is_empty() {
@@ -137,6 +95,22 @@ impl<'a> Planner<'a> {
             });
         }
         cost
+    }
+
+    /// Returns true if taking a row from a node has an effect that the statement can observe, or
+    /// takes the row from other readers of a queue.
+    pub(super) fn acts_for_each_row(&self, node: &Node) -> bool {
+        let acts = |node: &Node| {
+            let mut acts = matches!(node, Node::SkipLocked { .. });
+            node.for_each_expr(|expr| acts |= !expr.is_movable());
+            acts
+        };
+        node.any(&|node| match node {
+            Node::Cte { number, .. } => {
+                self.logical.trees.ctes[*number].node.as_ref().is_some_and(|own| own.any(&acts))
+            }
+            _ => acts(node),
+        })
     }
 
     /// Returns the plan of a subquery. Its first use decides for how many runs that is made.

@@ -3,8 +3,11 @@
 use std::{ptr, rc::Rc};
 
 use super::{
+    Situation,
     access::{IndexMatcher, MatchedSpan},
-    costs::{self, LOCK_ROW, LOCK_TABLE, PAGE_ROWS, READ_BYTE, READ_ROW, ROUND_TRIP, SEEK},
+    costs::{
+        self, LAST_RESORT, LOCK_ROW, LOCK_TABLE, PAGE_ROWS, READ_BYTE, READ_ROW, ROUND_TRIP, SEEK,
+    },
     model::TableModel,
     paths::{Goal, OrderKey, Path, Paths, path},
     planner::Planner,
@@ -217,13 +220,20 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
             (true, false) => (of_entry + SEEK + of_row, 2.0),
         };
         cost_of_entry += round_trips * ROUND_TRIP / PAGE_ROWS;
+        let Situation { namespace, locks_reads, .. } = self.planner.estimator.situation;
         let mut of_locks = 0.0;
-        if self.planner.estimator.situation.locks_reads || self.scan.lock.is_some() {
+        if *locks_reads || self.scan.lock.is_some() {
             of_locks = entries * LOCK_ROW + if is_narrowed { 0.0 } else { LOCK_TABLE };
         }
+        // A write or a locking clause would keep all rows from others, also from their readers.
+        if self.scan.lock.is_some() && !is_narrowed {
+            of_locks += LAST_RESORT;
+        }
+        let is_avoided = index.is_none() && namespace.settings.avoids_table_scans();
         let is_shared = self.goal.is_batched && access.values().any(|value| value.uses(|_| true));
         let startup = self.planner.cost_of(access.values(), self.goal.runs.unwrap_or(1.0))
-            + if is_shared { 0.0 } else { round_trips * ROUND_TRIP };
+            + if is_shared { 0.0 } else { round_trips * ROUND_TRIP }
+            + if is_avoided { LAST_RESORT } else { 0.0 };
         let total = startup + seeks * SEEK + entries * cost_of_entry + of_locks;
         let scan = Scan {
             source: self.scan.clone(),

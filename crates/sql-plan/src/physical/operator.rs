@@ -228,7 +228,7 @@ impl Operator {
             }
             Algorithm::Window { window, .. } => window.exprs().for_each(visit),
             Algorithm::Limit { count, offset, .. } => {
-                [&**count, offset].into_iter().for_each(visit)
+                [&**count, offset].into_iter().for_each(visit);
             }
             Algorithm::System { .. }
             | Algorithm::Copy(_)

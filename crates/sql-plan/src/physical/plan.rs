@@ -3,10 +3,7 @@
 use std::rc::Rc;
 
 use super::operator::Operator;
-use crate::{
-    logical::{LogicalPlan, Trees},
-    optimizer::{Assumptions, Situation},
-};
+use crate::logical::{LogicalPlan, Trees};
 
 #[derive(Debug)]
 pub struct Plan {
@@ -14,12 +11,4 @@ pub struct Plan {
     pub logical: Rc<LogicalPlan>,
     pub trees: Trees<Rc<Operator>>,
     pub operator_count: usize,
-    pub(crate) assumptions: Assumptions,
-}
-
-impl Plan {
-    /// Returns false if another plan may be much better. This one has the right answer in any case.
-    pub fn suits(&self, situation: &Situation<'_>) -> bool {
-        self.assumptions.hold(situation)
-    }
 }

@@ -47,7 +47,7 @@ fn can_release(node: &Node, outer: &SlotSet) -> bool {
         return true;
     }
     let mut can_fail = false;
-    node.for_each_expr(|expr| can_fail |= expr.can_fail() && !outer.is_read_by(expr));
+    node.for_each_expr(|expr| can_fail |= expr.can_fail());
     let has_fixed_reads = match node {
         Node::Filter { .. } => false,
         Node::Join(join) if join.kind == JoinKind::Inner => false,

@@ -1,5 +1,5 @@
-//! Puts a query of `WITH` in the place of its only use, so that the other rules reach it. The binder
-//! does the same with each view.
+//! Puts a query of `WITH` in the place of its only use, so that the other rules reach it. The
+//! binder does the same with each view.
 //!
 //! ```text
 //! Filter id = 7             Filter id = 7

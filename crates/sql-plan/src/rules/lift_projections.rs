@@ -1,5 +1,5 @@
-//! Moves the computed columns of a view above the joins that use it. Its tables then join the others
-//! in any order, and the columns are computed only for the rows that are left.
+//! Moves the computed columns of a view above the joins that use it. Its tables then join the
+//! others in any order, and the columns are computed only for the rows that are left.
 //!
 //! ```text
 //! Inner Join id = l.purchase               Project o.id, o.total * 2

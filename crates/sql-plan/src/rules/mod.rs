@@ -24,7 +24,6 @@ mod tests;
 use std::cell::Cell;
 
 use palisade_base::Planted;
-use palisade_sql_values::error::{Field, Result};
 pub(crate) use push_filters::pushed;
 
 use crate::{
@@ -100,28 +99,6 @@ impl<'a> Context<'a> {
         }
         total <= MAX_COPIED_NODES
     }
-}
-
-/// Returns the names of all rules, in the order of their first runs.
-pub fn names() -> Vec<&'static str> {
-    let mut names = Vec::new();
-    for rule in RULES {
-        if !names.contains(&rule.name) {
-            names.push(rule.name);
-        }
-    }
-    names
-}
-
-/// Returns the rules in a list with commas.
-pub(crate) fn named(list: &str) -> Result<Vec<&'static str>> {
-    let find = |name: &str| {
-        RULES.iter().map(|rule| rule.name).find(|known| *known == name).ok_or_else(|| {
-            error!(InvalidParameter, "there is no rule \"{name}\"")
-                .with(Field::Hint, format_args!("The rules are {}.", names().join(", ")))
-        })
-    };
-    list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(find).collect()
 }
 
 /// Applies all rules. The error of a constant expression becomes [that of the

@@ -103,7 +103,11 @@ fn take_substituted(
 ) -> Vec<Expr> {
     let mut passing = Vec::new();
     let assigned: SlotSet = assignments.iter().map(|assignment| assignment.slot).collect();
-    let has_join = || input.any(&|node| matches!(node, Node::Join(_)));
+    let may_be_join = |node: &Node| match node {
+        Node::Filter { conditions, .. } => conditions.iter().any(Expr::has_subquery),
+        _ => matches!(node, Node::Join(_)),
+    };
+    let has_join = || input.any(&may_be_join);
     for condition in mem::take(conditions) {
         if !assigned.is_read_by(&condition) {
             passing.push(condition);

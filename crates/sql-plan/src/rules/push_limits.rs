@@ -1,4 +1,5 @@
-//! Repeats a limit and its order in the sides of `UNION ALL`, where an index may then end each scan.
+//! Repeats a limit and its order in the sides of `UNION ALL`, where an index may then end each
+//! scan.
 //!
 //! ```text
 //! Limit 5                Limit 5

@@ -6,7 +6,8 @@ use std::{collections::BTreeSet, env, fs, path::Path, rc::Rc};
 use palisade_base::Planted;
 use palisade_sql_values::types::{Modifier, Type};
 
-use super::{Context, names, rewrite_observed};
+use super::{Context, RULES, rewrite_observed};
+use crate::settings::RULE_NAMES;
 use crate::{
     binder::bind,
     catalog::{Body, Column, Namespace, Object, PUBLIC_SCHEMA, keys::Keys},
@@ -46,11 +47,13 @@ fn trees(text: &str, namespace: &Namespace) -> Vec<(String, String)> {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "only this test writes the file")]
 fn each_rule_yields_its_recorded_trees() {
     let (path, namespace) =
         (Path::new(env!("CARGO_MANIFEST_DIR")).join("src/rules/trees.txt"), namespace());
     let (recorded, mut own) = (fs::read_to_string(&path).unwrap(), String::new());
-    let mut unused = BTreeSet::from_iter(names());
+    let mut unused = BTreeSet::from(RULE_NAMES);
+    assert_eq!(unused, RULES.iter().map(|rule| rule.name).collect());
     for line in recorded.lines().filter(|line| !line.starts_with("  ")) {
         own += &format!("{line}\n");
         if line.is_empty() || line.starts_with("--") {

@@ -73,6 +73,7 @@ pub(super) const SETTINGS: &[Definition] = &[
     works("default_transaction_isolation", "serializable", ISOLATION_LEVELS),
     only("default_with_oids", "off", Boolean),
     only("exit_on_error", "off", Boolean),
+    works("enable_seqscan", "on", Boolean),
     works("extra_float_digits", "1", Integer(-15, 3, Unit::None)),
     works("idle_in_transaction_session_timeout", "0", TIMEOUT),
     works("idle_session_timeout", "0", TIMEOUT),

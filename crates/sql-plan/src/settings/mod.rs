@@ -6,9 +6,11 @@
 
 mod definition;
 mod effective;
+mod rule_names;
 mod state;
 mod tuning;
 mod values;
 
 pub use definition::Effect;
+pub use rule_names::RULE_NAMES;
 pub use state::{Addresses, Described, Isolation, Settings, WallClock};

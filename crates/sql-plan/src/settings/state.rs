@@ -12,13 +12,12 @@ use palisade_sql_values::{
 
 use super::{
     definition::{Definition, Effect},
-    effective, tuning,
+    effective,
+    rule_names::parse_rules,
+    tuning,
     values::{Unit, Values, invalid, show_bound},
 };
-use crate::{
-    missing::{self, Missing},
-    rules,
-};
+use crate::missing::{self, Missing};
 
 /// The size of all names and values that a session has set.
 const MAX_BYTES: usize = 64 << 10;
@@ -300,7 +299,7 @@ impl Settings {
                     if self.encoding.is_utf8() { "UTF8" } else { self.encoding.name() }.into()
                 );
             }
-            "palisade.disabled_rules" => self.disabled_rules = rules::named(&value)?,
+            "palisade.disabled_rules" => self.disabled_rules = parse_rules(&value)?,
             "palisade.read_time" if value.is_empty() => self.read_time_us = None,
             "palisade.read_time" => {
                 let time_us = self.parse_past(&value)?;
@@ -433,6 +432,11 @@ impl Settings {
     /// Returns true if statements fail that PostgreSQL refuses, although release 4 has run them.
     pub fn is_strict(&self) -> bool {
         self.values.get(STRICT_CHECKS).is_some_and(|value| value == "on")
+    }
+
+    /// Returns true if plans read a whole table only where no index can serve.
+    pub(crate) fn avoids_table_scans(&self) -> bool {
+        self.values.get("enable_seqscan").is_some_and(|value| value == "off")
     }
 
     /// Returns false in a read-only transaction, and in one that reads the past.

@@ -86,7 +86,6 @@ pub(super) const SETTINGS: &[Definition] = &[
     boolean("enable_partitionwise_join", "off"),
     boolean("enable_presorted_aggregate", "on"),
     boolean("enable_self_join_elimination", "on"),
-    boolean("enable_seqscan", "on"),
     boolean("enable_sort", "on"),
     boolean("enable_tidscan", "on"),
     boolean("escape_string_warning", "on"),

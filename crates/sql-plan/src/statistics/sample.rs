@@ -129,7 +129,8 @@ impl Sample {
         self.estimated_rows.unwrap_or(self.seen_rows)
     }
 
-    /// Returns the statistics of the columns. Each takes a sort, so a caller may yield between them.
+    /// Returns the statistics of the columns. Each takes a sort, so a caller may yield between
+    /// them.
     pub fn columns(&self) -> impl Iterator<Item = ColumnStatistics> {
         let count = if self.rows.is_empty() { 0 } else { self.table.object.columns.len() };
         let kept = MAX_KEPT_OF_COLUMN.min(MAX_KEPT_OF_TABLE / count.max(1));

@@ -15,7 +15,10 @@ use palisade_sql_values::{
     types::{Row, Value},
 };
 
-use super::execution::{Demand, Execution, Memory};
+use super::{
+    execution::{Demand, Execution},
+    memory::Memory,
+};
 
 impl Execution<'_> {
     pub(crate) fn eval(&self, expr: &Expr) -> impl Future<Output = Result<Value>> {

@@ -2,29 +2,25 @@
 
 use std::{
     cell::{Cell, RefCell},
-    collections::BTreeMap,
     future::poll_fn,
     mem,
     pin::Pin,
-    rc::Rc,
     task::Poll,
     time::{Duration, Instant},
 };
 
 use palisade_sql_plan::{
-    catalog::{Namespace, Oid},
+    catalog::Namespace,
     copy::CopyData,
     expr::Slot,
     physical::{Operator, Plan},
-    system::Sessions,
 };
 use palisade_sql_values::{
     error::Result,
-    limits::check_memory,
-    types::{Row, Value, row_bytes},
+    types::{Row, Value},
 };
 
-use super::{hash_join::Kept, prefetch::Prefetched, profile::Profiler, session_values::Effects};
+use super::{caches::Caches, memory::Memory, profiler::Profiler, session_values::Effects};
 use crate::{environment::Environment, store::Transaction};
 
 /// The time after which a statement lets the other connections of its thread run.
@@ -71,19 +67,6 @@ pub(crate) struct Execution<'a> {
     slice_end: Cell<Option<Instant>>,
 }
 
-#[derive(Default)]
-pub(super) struct Caches {
-    /// The values of the subqueries that are not correlated, and the sorted lists.
-    pub(super) subqueries: BTreeMap<usize, Value>,
-    pub(super) ctes: BTreeMap<usize, Rc<Vec<Row>>>,
-    /// The rows of the tables of the catalog, and true if they have their statistics.
-    pub(super) system: BTreeMap<(Oid, bool), Rc<Vec<Row>>>,
-    pub(super) sessions: Option<Rc<Sessions>>,
-    /// These two are by the ids of their operators.
-    pub(super) prefetched: BTreeMap<usize, Prefetched>,
-    pub(super) kept: BTreeMap<usize, Kept>,
-}
-
 /// The rows of a node.
 pub(crate) struct Rows<'a> {
     generator: Option<Generator<'a>>,
@@ -101,35 +84,6 @@ impl Rows<'_> {
         .await;
         self.generator.take_if(|_| !matches!(next, Ok(true)));
         next
-    }
-}
-
-/// A share of the statement's memory, until it is dropped.
-pub(super) struct Memory<'a> {
-    total: &'a Cell<usize>,
-    own: usize,
-}
-
-impl Memory<'_> {
-    pub(super) fn grow(&mut self, bytes: usize) -> Result<()> {
-        self.own += bytes;
-        self.total.update(|it| it + bytes);
-        check_memory(self.total.get(), bytes)
-    }
-
-    pub(super) fn hold(&mut self, row: Row) -> Result<Row> {
-        self.grow(row_bytes(&row)).map(|()| row)
-    }
-
-    /// Keeps the share until the statement ends.
-    pub(super) fn keep(mut self) {
-        self.own = 0;
-    }
-}
-
-impl Drop for Memory<'_> {
-    fn drop(&mut self) {
-        self.total.update(|it| it - self.own);
     }
 }
 
@@ -196,7 +150,7 @@ impl<'a> Execution<'a> {
     }
 
     pub(super) fn memory(&self) -> Memory<'_> {
-        Memory { total: &self.memory_bytes, own: 0 }
+        Memory::new(&self.memory_bytes)
     }
 
     /// Returns what must be kept of an operator's present row.

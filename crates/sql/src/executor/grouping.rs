@@ -14,7 +14,8 @@ use palisade_sql_values::{
 };
 
 use super::{
-    execution::{Demand, Execution, Memory},
+    execution::{Demand, Execution},
+    memory::Memory,
     sort::compare,
 };
 

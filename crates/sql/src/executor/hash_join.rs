@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use hashbrown::HashMap;
 use palisade_sql_plan::{
     expr::Expr,
     logical::JoinKind,
@@ -14,45 +13,13 @@ use palisade_sql_values::{
     types::{Row, Value},
 };
 
-use super::execution::{Demand, Execution, Memory};
+use super::{
+    execution::{Demand, Execution},
+    hash_table::{HashTable, Kept},
+};
 
 /// A lookup keeps no rows once its statement has this much memory, so that the rest has room.
 const MAX_KEPT_BYTES: usize = MAX_MEMORY_BYTES / 2;
-
-/// Rows in the order of their arrival, and their positions by their keys.
-#[derive(Default)]
-pub(super) struct HashTable {
-    rows: Vec<Row>,
-    positions: HashMap<Row, Vec<usize>>,
-}
-
-impl HashTable {
-    /// A row without a key matches no other.
-    fn insert(&mut self, key: Option<Row>, row: Row, memory: &mut Memory<'_>) -> Result<()> {
-        if let Some(key) = key {
-            match self.positions.get_mut(&key) {
-                Some(positions) => positions.push(self.rows.len()),
-                None => _ = self.positions.insert(memory.hold(key)?, vec![self.rows.len()]),
-            }
-        }
-        self.rows.push(memory.hold(row)?);
-        Ok(())
-    }
-
-    fn matches(&self, key: Option<&Row>) -> &[usize] {
-        key.and_then(|key| self.positions.get(key)).map_or(&[], Vec::as_slice)
-    }
-}
-
-/// The rows of a [`HashLookup`].
-#[derive(Clone)]
-pub(super) enum Kept {
-    /// It has run once, without keeping them.
-    NotYet,
-    Table(Rc<HashTable>),
-    /// They are too large, or one has raised an error.
-    Never,
-}
 
 /// The rows that a join emits.
 #[derive(Clone, Copy)]

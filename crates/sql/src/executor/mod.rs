@@ -1,7 +1,7 @@
 //! Runs plans.
 //!
-//! Each operator is a future that is also a generator: it sets its slots, and then suspends itself in
-//! `Execution::emit`. Expressions are evaluated without a future. One that needs a subquery or a
+//! Each operator is a future that is also a generator: it sets its slots, and then suspends itself
+//! in `Execution::emit`. Expressions are evaluated without a future. One that needs a subquery or a
 //! volatile function stops, and is evaluated again once that value is known.
 #![expect(
     clippy::await_holding_refcell_ref,
@@ -9,6 +9,7 @@
 )]
 
 mod batch;
+mod caches;
 mod deferrable_keys;
 mod descriptions;
 mod effects;
@@ -17,12 +18,15 @@ mod execution;
 mod foreign_keys;
 mod grouping;
 mod hash_join;
+mod hash_table;
+mod memory;
 mod nested;
 mod nested_loop;
 mod nodes;
 mod other_sessions;
 mod prefetch;
 mod profile;
+mod profiler;
 mod recorded;
 mod row_locks;
 mod scans;

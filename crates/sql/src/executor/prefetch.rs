@@ -4,12 +4,14 @@
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use hashbrown::HashMap;
 use palisade_client::MAX_PAGE_ROWS;
 use palisade_sql_plan::physical::{Algorithm, Operator, Scan};
 use palisade_sql_values::error::Result;
 
-use super::execution::Execution;
+use super::{
+    caches::{Prefetched, SpanStart},
+    execution::Execution,
+};
 use crate::store::{Cursor, Pair};
 
 /// The rows that a batch reads of all its spans, about, and of each at least.
@@ -31,21 +33,6 @@ impl<'x> Lookup<'x> {
     pub(super) fn new((operator, scan): PlannedScan<'x>) -> Self {
         Self { operator, scan, keys: Vec::new(), spans: Vec::new() }
     }
-}
-
-/// What has been read ahead for one scan.
-#[derive(Default)]
-pub(super) struct Prefetched {
-    /// By the keys in its index.
-    rows: HashMap<Bytes, Option<Pair>>,
-    spans: HashMap<Cursor, SpanStart>,
-}
-
-/// The first rows of a span, and the rest of it.
-#[derive(Clone)]
-pub(super) struct SpanStart {
-    pub(super) rows: Vec<Pair>,
-    pub(super) rest: Cursor,
 }
 
 /// Adds the lookups below an operator whose keys depend on no row.

@@ -1,31 +1,14 @@
 //! Measures the operators for `EXPLAIN ANALYZE`. A wrapper does that, so no operator has to.
 
-use std::{
-    cell::{Cell, RefCell},
-    future::poll_fn,
-    rc::Rc,
-    time::Duration,
-};
+use std::{future::poll_fn, time::Duration};
 
 use palisade_sql_plan::physical::{Measurement, Operator, Profile};
 use palisade_sql_values::error::Result;
 
-use super::execution::{Execution, Generator};
-use crate::store::Traffic;
-
-pub(super) struct Profiler {
-    operators: RefCell<Vec<Measurement>>,
-    /// That of the transaction.
-    traffic: Rc<Cell<Traffic>>,
-}
-
-impl Profiler {
-    fn add_traffic(&self, before: Traffic, measurement: &mut Measurement) {
-        let Traffic { requests, round_trips } = self.traffic.get();
-        measurement.requests += requests - before.requests;
-        measurement.round_trips += round_trips - before.round_trips;
-    }
-}
+use super::{
+    execution::{Execution, Generator},
+    profiler::Profiler,
+};
 
 impl Execution<'_> {
     /// Runs the whole statement, drops its rows, and returns what it has measured.

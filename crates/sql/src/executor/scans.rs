@@ -18,8 +18,9 @@ use palisade_sql_values::{
 };
 
 use super::{
+    caches::SpanStart,
     execution::{Demand, Execution},
-    prefetch::{PlannedScan, SpanStart, rows_of_span},
+    prefetch::{PlannedScan, rows_of_span},
     session_values::SessionValues,
 };
 use crate::store::{Cursor, Pair};
@@ -99,7 +100,7 @@ impl Execution<'_> {
                 match scan.index().filter(|_| scan.is_index_only) {
                     Some(index) => table.decode_entry(index, (&key, &value), row)?,
                     None => {
-                        table.decode((&key, &value), |position| scan.is_wanted[position], row)?
+                        table.decode((&key, &value), |position| scan.is_wanted[position], row)?;
                     }
                 }
             }

@@ -15,7 +15,7 @@ use palisade_sql_values::{
     types::Value,
 };
 
-use super::execution::{Execution, Memory};
+use super::{execution::Execution, memory::Memory};
 use crate::store::Cursor;
 
 impl Execution<'_> {

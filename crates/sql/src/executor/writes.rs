@@ -21,7 +21,8 @@ use palisade_wire::Strength;
 
 use super::{
     batch::Batch,
-    execution::{Demand, Execution, Memory},
+    execution::{Demand, Execution},
+    memory::Memory,
     nested::Nested,
 };
 use crate::store::RowChanges;

@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 use super::{
     errors::of_client,
     guards::WHOLE_CATALOG,
-    transaction::{Access, ReadSet, Shortcut, Transaction},
+    transaction::{Access, ReadSet, Shortcut, Traffic, Transaction},
     waits::Watch,
 };
 
@@ -29,13 +29,6 @@ const MAX_READ_SET: usize = 4096;
 
 /// A key and its value.
 pub(crate) type Pair = (Bytes, Bytes);
-
-/// The reads that a try has sent, and how often it has waited for some.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Traffic {
-    pub(crate) requests: u64,
-    pub(crate) round_trips: u64,
-}
 
 /// The part of a span that is still to be read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -267,6 +260,11 @@ impl Transaction {
         keys: &[Bytes],
         Lock { strength, policy }: Lock,
     ) -> Result<Vec<Option<Bytes>>> {
+        if policy == WaitPolicy::SkipLocked && keys.len() > 1 {
+            let snapshot = self.store.client.snapshot();
+            self.note_reads_of(&snapshot, keys.len());
+            return self.locking().await?.get_many_in(&snapshot, keys).await.map_err(of_client);
+        }
         let mut values = Vec::new();
         for key in keys {
             values.push(if policy == WaitPolicy::NoWait {

@@ -28,7 +28,6 @@ use super::{
     deferred::{Deferred, Mark},
     errors::{of_client, of_commit},
     guards::{Guards, WHOLE_CATALOG},
-    reads::Traffic,
     statistics::RowChanges,
     waits::{Waiter, Watch},
 };
@@ -76,6 +75,13 @@ pub(super) struct SavedState {
     pub(super) catalog: Rc<Catalog>,
     catalog_locks: usize,
     deferred: Mark,
+}
+
+/// The reads that a try has sent, and how often it has waited for some.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Traffic {
+    pub(crate) requests: u64,
+    pub(crate) round_trips: u64,
 }
 
 pub(crate) struct Transaction {

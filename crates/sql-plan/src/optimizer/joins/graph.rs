@@ -62,7 +62,8 @@ pub(super) struct Edge<'n> {
 }
 
 impl<'n> Edge<'n> {
-    /// Returns the side over some other items, and the side over one item, if it can key their join.
+    /// Returns the side over some other items, and the side over one item, if it can key their
+    /// join.
     pub(super) fn key_of(&self, item: usize) -> Option<[&'n Expr; 2]> {
         let (own, [left, right]) = (1 << item, self.sides?);
         let [first, second] = [0, 1].map(|side| &self.condition.operands[side]);

@@ -42,6 +42,18 @@ impl InnerSide {
         Estimate { once: outer.once + inner.once, ..own }
     }
 
+    /// Makes the loop take each outer row only when it needs it.
+    pub(super) fn without_batches(self) -> Self {
+        Self { round_trips: 0.0, ..self }
+    }
+
+    /// Returns true if it only looks up single rows.
+    pub(super) fn is_by_keys(&self) -> bool {
+        let mut scans = Vec::new();
+        self.path.first_scans(&mut scans);
+        scans.iter().all(|(_, scan)| scan.is_by_one_key())
+    }
+
     pub(super) fn join(self, kind: JoinKind, outer: Path, estimate: Estimate) -> Path {
         let is_batched = self.round_trips > 0.0;
         path(
@@ -51,16 +63,17 @@ impl InnerSide {
     }
 }
 
-/// Returns a nested loop that yields so many rows.
+/// Returns the nested loop of an inner join that yields so many rows.
 pub(in crate::optimizer) fn nested_loop(
-    kind: JoinKind,
     outer: Path,
     inner: Path,
     rows: f64,
+    may_read_ahead: bool,
 ) -> Path {
     let inner = InnerSide::new(inner);
-    let estimate = inner.estimate(kind, outer.estimate, rows);
-    inner.join(kind, outer, estimate)
+    let estimate = inner.estimate(JoinKind::Inner, outer.estimate, rows);
+    let inner = if may_read_ahead { inner } else { inner.without_batches() };
+    inner.join(JoinKind::Inner, outer, estimate)
 }
 
 /// What decides the cost of a hash join.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! graph      the joined items, and the conditions between them
+//! leader     the item that must come first, if any
 //! search     adds one item after the other, and keeps the best plans for each set of items
 //! methods    what a nested loop and a hash join cost
 //! ```
@@ -9,6 +10,7 @@
 //! Each plan adds one item at a time. A hash join may hold either side in memory, so that suffices.
 
 mod graph;
+mod leader;
 mod methods;
 mod search;
 

@@ -1,13 +1,14 @@
 //! Searches the orders of a graph's items.
 //!
-//! Round `n` has plans that join `n` items. It keeps the cheapest one for each set of items, and the
-//! cheapest one in the wanted order. Up to ten items it keeps all sets, which is dynamic programming.
-//! With more, it keeps only the best few, so that its time stays bounded.
+//! Round `n` has plans that join `n` items. It keeps the cheapest one for each set of items, and
+//! the cheapest one in the wanted order. Up to ten items it keeps all sets, which is dynamic
+//! programming. With more, it keeps only the best few, so that its time stays bounded.
 
 use std::{collections::BTreeMap, rc::Rc};
 
 use super::{
     graph::{Edge, Graph, Item, Items},
+    leader::Leader,
     methods::{HashInputs, InnerSide, hash_join},
 };
 use crate::{
@@ -26,8 +27,11 @@ use crate::{
 /// The plans that all rounds together extend by an item, about.
 const MAX_EXTENSIONS: usize = 50_000;
 
-/// From this [effort](Planner::effort) on, a subquery in `FROM` is no longer planned a second time
-/// as an inner side. Nested ones would take exponential time.
+/// So many extensions take about as long as the plan of one node.
+const EXTENSIONS_OF_NODE: usize = 32;
+
+/// From this [effort](Planner::effort) on, each round keeps one plan, and no subquery in `FROM` is
+/// planned a second time. Nested ones would take exponential time.
 const MAX_EFFORT: usize = 5000;
 
 /// A plan for some of the items.
@@ -62,12 +66,15 @@ pub(super) struct Search<'s, 'p, 'n> {
     planner: &'s mut Planner<'p>,
     graph: &'s Graph<'n>,
     goal: &'s Goal<'s>,
+    leader: Option<Leader>,
     /// The share of the joined rows that the goal reads.
     share: f64,
     /// For each semi join that may come first, its plan without duplicates.
     distinct: Vec<Option<Path>>,
     /// The plans of an item as an inner side, by the other items that its conditions read.
     inner_sides: BTreeMap<(usize, Items), Option<InnerSide>>,
+    /// The plans of the lateral items that are made only once, without the conditions of joins.
+    plain_sides: BTreeMap<usize, Path>,
 }
 
 impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
@@ -81,7 +88,9 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
         let inner = graph.items.iter().filter(|item| item.kind == JoinKind::Inner);
         let rows = inner.fold(1.0, |rows, item| clamp_rows(rows * rows_of(item)));
         let share = goal.rows / clamp_rows(rows * selectivity(&graph.edges));
-        Self { planner, graph, goal, share, distinct, inner_sides: BTreeMap::new() }
+        let leader = Leader::of(planner, graph, goal);
+        let (inner_sides, plain_sides) = Default::default();
+        Self { planner, graph, goal, leader, share, distinct, inner_sides, plain_sides }
     }
 
     pub(super) fn run(mut self) -> Paths {
@@ -96,7 +105,9 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
             }
             round = best.into_values().map(Rc::new).collect();
             round.sort_by(|a, b| self.cost(a).total_cmp(&self.cost(b)));
-            round.truncate(MAX_EXTENSIONS / (count * count));
+            let is_exhausted = self.planner.effort >= MAX_EFFORT;
+            round.truncate(if is_exhausted { 1 } else { MAX_EXTENSIONS / (count * count) });
+            self.planner.effort += round.len() * count / EXTENSIONS_OF_NODE;
         }
         let goal = self.goal;
         let paths = round.iter().map(|whole| Paths::new(self.build(whole), whole.is_ordered));
@@ -110,10 +121,8 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
     fn first_round(&self) -> Vec<Rc<Partial>> {
         let mut round = Vec::new();
         let items = self.graph.items.iter().enumerate();
-        let gate = self.graph.items.iter().position(|item| self.is_gate(item));
-        for (position, item) in
-            items.filter(|(position, _)| gate.is_none_or(|own| own == *position))
-        {
+        let may_lead = |position| self.leader.is_none_or(|leader| leader.position == position);
+        for (position, item) in items.filter(|(position, _)| may_lead(*position)) {
             let mut add = |path: &Path, is_ordered| {
                 let (joined, last) = (path.estimate, Step::First(path.clone()));
                 round.push(Rc::new(Partial {
@@ -133,25 +142,14 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
         round
     }
 
-    /// Returns true for a subquery that takes locks or has effects. It runs first, because the
-    /// statement may rely on it to decide which other rows it locks.
-    fn is_gate(&self, item: &Item<'_>) -> bool {
-        let reads_effects = |node: &Node| {
-            let Node::Cte { number, .. } = node else { return false };
-            self.planner.logical.trees.ctes[*number].node.as_ref().is_some_and(Node::has_effects)
-        };
-        (item.kind, item.lateral) == (JoinKind::Inner, 0)
-            && item.scan().is_none()
-            && (item.node.has_effects() || item.node.any(&reads_effects))
-    }
-
     fn cost(&self, partial: &Partial) -> f64 {
         let share = if partial.is_ordered || self.goal.order.is_empty() { self.share } else { 1.0 };
         partial.estimate.once
             + self.goal.runs.unwrap_or(1.0) * partial.estimate.cost_of_share(share)
     }
 
-    /// Returns the items that may join next. A cross product is left for when nothing else can join.
+    /// Returns the items that may join next. A cross product is left for when nothing else can
+    /// join.
     fn next_items(&self, joined: Items) -> Vec<usize> {
         let may_join = |position: &usize| {
             let is_ready = self.graph.items[*position].needs(*position) & !joined == 0;
@@ -233,7 +231,9 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
             if kind == JoinKind::Anti {
                 estimate.startup = estimate.total;
             }
-            methods.push((estimate, Method::Hash { right, builds_left: true }));
+            if !self.leader.is_some_and(|leader| leader.is_streamed) {
+                methods.push((estimate, Method::Hash { right, builds_left: true }));
+            }
         }
         for (joined, method) in methods {
             let later = meeting.later.iter().copied();
@@ -307,7 +307,7 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
         let outer = meeting.matching.iter().fold(item.lateral, |items, edge| items | edge.items);
         let key = (position, outer & !(1 << position));
         if !self.inner_sides.contains_key(&key) {
-            let path = self.plan_inner_side(item, key.1, meeting);
+            let path = self.plan_inner_side(position, key.1, meeting);
             self.inner_sides.insert(key, path.map(InnerSide::new));
         }
         self.inner_sides[&key].clone()
@@ -315,10 +315,11 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
 
     fn plan_inner_side(
         &mut self,
-        item: &Item<'_>,
+        position: usize,
         outer: Items,
         meeting: &Meeting<'_, '_>,
     ) -> Option<Path> {
+        let item = &self.graph.items[position];
         let others =
             self.graph.items.iter().enumerate().filter(|(other, _)| outer & 1 << other != 0);
         let runs = others.map(|(_, other)| rows_of(other)).reduce(f64::max)?;
@@ -343,7 +344,13 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
             let node = pushed(item.node.clone(), conditions, &self.planner.rules);
             return Some(self.planner.plan(&node, &[], &goal).cheapest);
         }
-        (item.lateral != 0).then(|| self.planner.plan(item.node, &conditions, &goal).cheapest)
+        if item.lateral == 0 {
+            return None;
+        }
+        let plan = || self.planner.plan(item.node, &Vec::from_iter(&item.filters), &goal).cheapest;
+        let plain = self.plain_sides.entry(position).or_insert_with(plan).clone();
+        let rows = plain.estimate.rows * selectivity(meeting.matching.iter().copied());
+        Some(self.planner.filter(plain, &conditions[item.filters.len()..], rows))
     }
 
     /// Returns true if a further run of a node has the same rows, and no effect.
@@ -360,16 +367,27 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
             Step::First(path) => return path.clone(),
             Step::Join { left, item, kind, method } => (left, *item, *kind, method),
         };
+        let acts = |(other, item): (usize, &Item<'_>)| {
+            left.items & 1 << other != 0 && self.planner.acts_for_each_row(item.node)
+        };
+        let may_read_ahead = !self.graph.items.iter().enumerate().any(acts);
         let (Meeting { matching, later }, left) =
             (self.meeting(left.items, position), self.build(left));
+        let is_lookup = |inner: &InnerSide| {
+            matches!(kind, JoinKind::Inner | JoinKind::Left) && inner.is_by_keys()
+        };
         let joined = match method {
+            // A worker that has taken a batch of jobs needs the row of each.
+            Method::Loop(inner) if !may_read_ahead && !is_lookup(inner) => {
+                inner.clone().without_batches().join(kind, left, partial.joined)
+            }
             Method::Loop(inner) => inner.clone().join(kind, left, partial.joined),
             Method::Hash { right, builds_left } => {
                 let (mut keys, mut conditions) = (Vec::new(), Vec::new());
                 for edge in matching {
                     match edge.key_of(position) {
                         Some([left, right]) => {
-                            keys.push(KeyPair { probe: left.clone(), build: right.clone() })
+                            keys.push(KeyPair { probe: left.clone(), build: right.clone() });
                         }
                         None => conditions.push(edge.condition.clone()),
                     }
@@ -397,8 +415,8 @@ fn selectivity<'g, 'n: 'g>(edges: impl IntoIterator<Item = &'g Edge<'n>>) -> f64
     edges.into_iter().map(|edge| edge.selectivity).product()
 }
 
-/// Returns the plan of a semi join's item in which each left row has at most one match. It exists if
-/// all conditions are equalities with columns of the item.
+/// Returns the plan of a semi join's item in which each left row has at most one match. It exists
+/// if all conditions are equalities with columns of the item.
 fn without_duplicates(planner: &Planner<'_>, graph: &Graph<'_>, position: usize) -> Option<Path> {
     let item = &graph.items[position];
     let paths =

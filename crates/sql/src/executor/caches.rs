@@ -1,0 +1,39 @@
+//! What a running statement keeps, so that it computes or reads it only once.
+
+use std::{collections::BTreeMap, rc::Rc};
+
+use bytes::Bytes;
+use hashbrown::HashMap;
+use palisade_sql_plan::{catalog::Oid, system::Sessions};
+use palisade_sql_values::types::{Row, Value};
+
+use super::hash_table::Kept;
+use crate::store::{Cursor, Pair};
+
+#[derive(Default)]
+pub(super) struct Caches {
+    /// The values of the subqueries that are not correlated, and the sorted lists.
+    pub(super) subqueries: BTreeMap<usize, Value>,
+    pub(super) ctes: BTreeMap<usize, Rc<Vec<Row>>>,
+    /// The rows of the tables of the catalog, and true if they have their statistics.
+    pub(super) system: BTreeMap<(Oid, bool), Rc<Vec<Row>>>,
+    pub(super) sessions: Option<Rc<Sessions>>,
+    /// These two are by the ids of their operators.
+    pub(super) prefetched: BTreeMap<usize, Prefetched>,
+    pub(super) kept: BTreeMap<usize, Kept>,
+}
+
+/// What has been read ahead for one scan.
+#[derive(Default)]
+pub(super) struct Prefetched {
+    /// By the keys in its index.
+    pub(super) rows: HashMap<Bytes, Option<Pair>>,
+    pub(super) spans: HashMap<Cursor, SpanStart>,
+}
+
+/// The first rows of a span, and the rest of it.
+#[derive(Clone)]
+pub(super) struct SpanStart {
+    pub(super) rows: Vec<Pair>,
+    pub(super) rest: Cursor,
+}
