@@ -41,7 +41,7 @@ impl Store {
         let all_keys = Span { begin: Bytes::new(), end: None };
         let mut store = Self {
             engine: Engine::open(StoredData::empty(&config), all_keys, config, Ticket::first(1, 0)),
-            disk: Disk::new(memory_bytes, format.block_bytes),
+            disk: Disk::new(memory_bytes),
             file: BTreeMap::new(),
             file_reads: Cell::new(0),
             records: 0,

@@ -349,7 +349,7 @@ fn write_until_killed(db: &BlockingClient, writers: usize) -> ! {
         for writer in 0..writers {
             scope.spawn(move || {
                 let first = db.scan_prefix(format!("{writer}/")).all().unwrap().len();
-                for number in first.. {
+                for number in first..usize::MAX {
                     writeln!(std::io::stdout().lock(), "{writer} {number}").unwrap();
                     let keys =
                         [format!("{writer}/{number:09}"), format!("copy/{writer}/{number:09}")];

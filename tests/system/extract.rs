@@ -30,7 +30,7 @@ fn killed_cluster_yields_all_acknowledged_transactions_whole() {
         let client = cluster.wait_until_serving().await.unwrap();
         let acknowledged = RefCell::new([0_u32; WRITERS as usize]);
         let writers = (0..WRITERS).map(async |writer| {
-            for version in 1_u32.. {
+            for version in 1..u32::MAX {
                 let ([one, other], value) = (pair(writer), version.to_be_bytes().repeat(500));
                 let commit = Commit::new().put(one, value.clone()).put(other, value);
                 client.commit(commit).await.unwrap();

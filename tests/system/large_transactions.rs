@@ -321,7 +321,7 @@ fn killed_process_leaves_all_or_nothing() {
     let batch = |version| Batch { rows: 30_000 - version % 3 * 100, value_bytes: 256, version };
     if let Some(path) = env::var_os(DIRECTORY) {
         let (client, mut parent) = (open_shards(path.as_ref()), io::stdout());
-        for version in fastrand::usize(..10_000_000).. {
+        for version in fastrand::usize(..10_000_000)..usize::MAX {
             run(client.commit(batch(version).commit())).unwrap();
             writeln!(parent, "{version}").unwrap();
         }

@@ -2,7 +2,7 @@
 #
 #     docker build -f tools/deploy/Dockerfile -t palisade .
 
-FROM docker.io/library/rust:1.95-trixie AS build
+FROM docker.io/library/rust:1.100-trixie AS build
 WORKDIR /src
 COPY . .
 # The commit that `palisade --version` prints.

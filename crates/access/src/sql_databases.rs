@@ -118,12 +118,12 @@ impl SqlDatabases {
 
     /// Returns the stored form.
     pub fn to_bytes(&self) -> Bytes {
-        let bytes = if self.dropped.is_empty() {
-            postcard::to_extend(self, vec![FORMAT])
-        } else {
-            postcard::to_extend(&(self, &self.dropped), vec![FORMAT])
-        };
-        bytes.expect("a list always encodes").into()
+        let mut out = vec![FORMAT];
+        postcard::to_extend(self, &mut out).expect("a list always encodes");
+        if !self.dropped.is_empty() {
+            postcard::to_extend(&self.dropped, &mut out).expect("a list always encodes");
+        }
+        out.into()
     }
 
     /// Returns `None` for bytes that are no list.

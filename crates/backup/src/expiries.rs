@@ -116,6 +116,6 @@ impl Records {
             bytes += row.key.len();
             batch.extend(key_of(&row).zip(ExpiryRecord::from_bytes(&row.value)));
         }
-        Ok(Some(batch).filter(|_| bytes > 0))
+        Ok((bytes > 0).then_some(batch))
     }
 }

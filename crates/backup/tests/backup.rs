@@ -203,7 +203,7 @@ struct Dying {
 
 impl Dying {
     fn next(&self) -> &Database {
-        let left = self.calls_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+        let left = self.calls_left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1));
         if left.is_ok() { &self.database } else { &self.closed }
     }
 }

@@ -46,11 +46,11 @@ impl ControlCommand {
         match self {
             Self::Decide(decision) => decision.to_bytes(),
             Self::Recover { chunk, proposed_us } => {
-                let encoded = postcard::to_stdvec(&(RECOVER, chunk, proposed_us));
+                let encoded = postcard::to_vec(&(RECOVER, chunk, proposed_us));
                 encoded.expect("a chunk always encodes").into()
             }
             Self::UpdatePolicy { update, proposed_us } => {
-                let encoded = postcard::to_stdvec(&(UPDATE_POLICY, update, proposed_us));
+                let encoded = postcard::to_vec(&(UPDATE_POLICY, update, proposed_us));
                 encoded.expect("an update always encodes").into()
             }
             Self::RecoverPolicy(policy) => {

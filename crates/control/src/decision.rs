@@ -62,7 +62,7 @@ pub enum Reason {
 impl Decision {
     /// Encodes the decision for the log.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a decision always encodes").into()
+        postcard::to_vec(self).expect("a decision always encodes").into()
     }
 
     /// Decodes the output of [`Decision::to_bytes`].

@@ -65,7 +65,7 @@ pub struct ShardReport {
 impl ShardReport {
     /// Encodes the report for a message.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a report always encodes").into()
+        postcard::to_vec(self).expect("a report always encodes").into()
     }
 
     /// Decodes the output of [`ShardReport::to_bytes`].

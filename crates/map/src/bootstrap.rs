@@ -157,7 +157,7 @@ impl Bootstrap {
 
     /// Encodes the shape for a shard's log.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a shape always encodes").into()
+        postcard::to_vec(self).expect("a shape always encodes").into()
     }
 
     /// Decodes the output of [`Bootstrap::to_bytes`].

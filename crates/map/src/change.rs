@@ -543,7 +543,7 @@ impl Change {
 
     /// Encodes the change for the log and for requests.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a change always encodes").into()
+        postcard::to_vec(self).expect("a change always encodes").into()
     }
 
     /// Decodes the output of [`Change::to_bytes`].

@@ -222,10 +222,7 @@ mod tests {
         for text in ["10.0.0.1:7000", "[::1]:1", "[fe80::1%eth0]:2", "db_1.example.org.:65535"] {
             let endpoint: Endpoint = text.parse().unwrap();
             assert_eq!(endpoint.to_string(), text);
-            assert_eq!(
-                postcard::from_bytes(&postcard::to_stdvec(&endpoint).unwrap()),
-                Ok(endpoint)
-            );
+            assert_eq!(postcard::from_bytes(&postcard::to_vec(&endpoint).unwrap()), Ok(endpoint));
         }
         assert!(" LocalHost ".parse::<Host>().unwrap().is_loopback());
     }
@@ -234,10 +231,7 @@ mod tests {
     fn ip_address_is_encoded_as_in_version_19() {
         for text in ["10.0.0.1:7000", "[2001:db8::1]:7000"] {
             let address: SocketAddr = text.parse().unwrap();
-            assert_eq!(
-                postcard::to_stdvec(&Endpoint::from(address)),
-                postcard::to_stdvec(&address)
-            );
+            assert_eq!(postcard::to_vec(&Endpoint::from(address)), postcard::to_vec(&address));
         }
     }
 
@@ -245,7 +239,7 @@ mod tests {
     fn text_that_is_no_name_is_refused_also_from_bytes() {
         for text in ["", "a b", "a:1", "http://a", "a\nb", "a%b", "<b>", &"a".repeat(255)] {
             assert!(text.parse::<Host>().is_err(), "{text}");
-            let bytes = postcard::to_stdvec(&Host::Name(text.to_owned())).unwrap();
+            let bytes = postcard::to_vec(&Host::Name(text.to_owned())).unwrap();
             assert!(postcard::from_bytes::<Host>(&bytes).is_err(), "{text}");
         }
         for text in ["a", "a:", ":1", "a:65536", "::1"] {

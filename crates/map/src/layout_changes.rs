@@ -339,7 +339,7 @@ mod tests {
             work_per_s: most,
             hot_key: None,
         };
-        let replica_bytes = postcard::to_stdvec(&(status, load)).unwrap().len();
+        let replica_bytes = postcard::to_vec(&(status, load)).unwrap().len();
         // The last third is for decisions, hot keys and peers.
         assert!(MAX_RANGES * replica_bytes < MAX_FRAME_BYTES / 3 * 2);
     }

@@ -145,7 +145,7 @@ impl Shape {
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Vec::from(self.bootstrap.to_bytes());
         if self.bootstrap.ranges_per_mode == 0 {
-            out = postcard::to_extend(&self.split_keys, out).expect("keys always encode");
+            postcard::to_extend(&self.split_keys, &mut out).expect("keys always encode");
         }
         out.extend(self.replicas.map(u8::from));
         self.first_version.encode_last(&mut out);

@@ -85,7 +85,7 @@ impl Topology {
 
     /// Encodes the topology for a response.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a topology always encodes").into()
+        postcard::to_vec(self).expect("a topology always encodes").into()
     }
 
     /// Decodes the output of [`Topology::to_bytes`].
@@ -114,8 +114,9 @@ pub struct TopologyPart {
 impl TopologyPart {
     /// Encodes the part for a response.
     pub fn to_bytes(&self) -> Bytes {
-        let head = postcard::to_extend(&(&self.nodes, self.now_ts), BytesMut::new());
-        let mut out = head.expect("a topology always encodes");
+        let mut out = BytesMut::new();
+        postcard::to_extend(&(&self.nodes, self.now_ts), &mut out)
+            .expect("a topology always encodes");
         self.reply.encode(&mut out);
         out.freeze()
     }

@@ -28,7 +28,7 @@ pub enum MapUpdate {
 impl MapUpdate {
     /// Encodes several updates for a message.
     pub fn to_bytes(updates: &[Self]) -> Bytes {
-        postcard::to_stdvec(updates).expect("an update always encodes").into()
+        postcard::to_vec(updates).expect("an update always encodes").into()
     }
 
     /// Decodes the output of [`MapUpdate::to_bytes`].

@@ -23,7 +23,7 @@ impl VisibleKeys {
 
     /// Returns the name of the view.
     pub fn id(&self) -> ViewId {
-        ViewId(crc32fast::hash(&postcard::to_stdvec(self).expect("keys always encode")))
+        ViewId(crc32fast::hash(&postcard::to_vec(self).expect("keys always encode")))
     }
 
     /// Returns true if it has a key.

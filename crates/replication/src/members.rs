@@ -78,7 +78,7 @@ impl Members {
                 let (first, second, third) = (value_of(first), value_of(second), value_of(third));
                 return third.clamp(first.min(second), first.max(second));
             }
-            let mut values: SmallVec<[u64; 8]> = voters.iter().map(|at| value_of(*at)).collect();
+            let mut values: SmallVec<u64, 8> = voters.iter().map(|at| value_of(*at)).collect();
             reached_by_majority(&mut values)
         };
         assert!(!self.voters.is_empty(), "a group has at least one voter");

@@ -39,7 +39,7 @@ pub trait Sealed: Serialize + DeserializeOwned {
     ///
     /// The system has no randomness.
     fn seal(&self, key: &[u8; 32]) -> Result<String, NoEntropy> {
-        let mut bytes = postcard::to_stdvec(self).expect("a message always encodes");
+        let mut bytes = postcard::to_vec(self).expect("a message always encodes");
         bytes.extend([0; TRAILER_BYTES]);
         Cipher::new(&EncryptionKey::from_bytes(*key))
             .encryptor()?

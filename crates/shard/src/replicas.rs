@@ -346,11 +346,11 @@ impl Replicas {
     /// Takes the ranges whose turn must end: those that were called, and those with work that the
     /// last turn left over. Their order rotates, so that each is the first to use the turn's work
     /// in some turn.
-    pub(crate) fn take_due(&mut self) -> SmallVec<[RangeId; 16]> {
+    pub(crate) fn take_due(&mut self) -> SmallVec<RangeId, 16> {
         while let Some(range) = self.unfinished.pop_first() {
             self.touched.insert(range);
         }
-        let mut ranges = SmallVec::from_slice(&self.touched.0);
+        let mut ranges = SmallVec::from(self.touched.0.as_slice());
         self.touched.0.clear();
         if ranges.len() > 1 {
             let first = ranges.partition_point(|range| *range <= self.last_ended);

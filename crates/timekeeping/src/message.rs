@@ -1,6 +1,6 @@
 //! The messages between the clocks of two nodes. Any of them may be lost, late or duplicated.
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 use palisade_clock::Interval;
 use palisade_wire::{ClusterVersion, Encode, NodeId, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
@@ -110,9 +110,9 @@ impl TimeMessage {
 
 impl Encode for TimeMessage {
     fn encode(&self, out: &mut BytesMut) {
-        postcard::to_io(self, out.writer()).expect("a message always encodes");
+        postcard::to_extend(self, out).expect("a message always encodes");
         if self.report.relayed != Relayed::default() {
-            postcard::to_io(&self.report.relayed, out.writer()).expect("a message always encodes");
+            postcard::to_extend(&self.report.relayed, out).expect("a message always encodes");
         }
     }
 }

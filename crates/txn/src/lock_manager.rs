@@ -344,7 +344,7 @@ impl<C: Copy, R> LockManager<C, R> {
         if self.planted.is(TxnFault::ForgetReadLocks) {
             return Vec::new();
         }
-        let mut keys = SmallVec::<[_; 4]>::new();
+        let mut keys = SmallVec::<_, 4>::new();
         writes.keys().for_each(|key| keys.push(key));
         keys.sort_unstable();
         let is_named = |span: &Span| {

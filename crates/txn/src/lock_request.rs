@@ -33,7 +33,7 @@ pub struct LockRequest {
     pub keeps: bool,
     /// The spans to lock, none of them empty. [`LockTable::request`](crate::LockTable::request)
     /// sorts them.
-    pub wants: SmallVec<[(Span, Strength); 1]>,
+    pub wants: SmallVec<(Span, Strength), 1>,
     /// False for a request that must neither wait nor wound, so that it can't ask for wider spans.
     pub may_escalate: bool,
     /// The staged keys to lock too, exclusively.

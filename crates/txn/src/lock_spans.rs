@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use crate::key_map::KeyMap;
 
 /// The holders of a key or a piece. Most have one, which takes no allocation.
-type Holds = SmallVec<[Hold; 1]>;
+type Holds = SmallVec<Hold, 1>;
 
 /// The locks that are held. Most of them cover a single key, and are found by one lookup.
 #[derive(Debug, Default)]

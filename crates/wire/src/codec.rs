@@ -1,6 +1,8 @@
 //! The fixed little-endian encoding of the frequent messages.
 
 use bytes::{Buf, Bytes, BytesMut};
+
+use crate::postcard_error::{PostcardError, SliceError};
 use thiserror::Error;
 
 use crate::{MAX_COUNT, MAX_ENTRY_BYTES, shared_copy::shared_copy};
@@ -58,7 +60,13 @@ pub enum WireError {
     Checksum,
     /// An infrequent message, encoded with postcard, could not be decoded.
     #[error("a control message could not be decoded: {0}")]
-    Cold(#[from] postcard::Error),
+    Cold(PostcardError),
+}
+
+impl From<SliceError> for WireError {
+    fn from(error: SliceError) -> Self {
+        Self::Cold(error.into())
+    }
 }
 
 /// A value with a fixed encoding.

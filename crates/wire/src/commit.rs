@@ -94,7 +94,7 @@ impl Deref for DeletedSpans {
 }
 
 /// The writes of a commit. Most have one, which takes no allocation.
-pub type Writes = SmallVec<[Write; 1]>;
+pub type Writes = SmallVec<Write, 1>;
 
 /// A write of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -267,7 +267,7 @@ impl Clone for Commit {
         // A `SmallVec` takes twice as long for its one write.
         if let Some(only) = self.only_write() {
             let (conditions, deleted_spans) = Default::default();
-            let writes = Writes::from_buf([only.clone()]);
+            let writes = Writes::from([only.clone()]);
             return Self { conditions, deleted_spans, writes, ..*self };
         }
         let writes = self.writes.clone();
@@ -389,8 +389,8 @@ impl Commit {
     }
 
     /// Returns the keys that are written one by one, in order and each once.
-    pub fn written_keys(&self) -> SmallVec<[&Bytes; 4]> {
-        let mut keys: SmallVec<_> = self.writes.iter().map(|write| &write.key).collect();
+    pub fn written_keys(&self) -> SmallVec<&Bytes, 4> {
+        let mut keys: SmallVec<_, _> = self.writes.iter().map(|write| &write.key).collect();
         keys.sort_unstable();
         keys.dedup();
         keys

@@ -35,7 +35,7 @@ impl RangeId {
 }
 
 /// Some ranges of a transaction. Most have few, which take no allocation.
-pub type RangeIds = SmallVec<[RangeId; 4]>;
+pub type RangeIds = SmallVec<RangeId, 4>;
 
 /// The address of a replica: a node and one of its shards.
 #[derive(

@@ -28,8 +28,8 @@ impl Span {
     /// Returns the span of one key. Copies the key.
     pub fn key(key: &[u8]) -> Self {
         // The bytes of a short key take one allocation, together with their reference count.
-        let mut both = SmallVec::<[u8; SHORT_KEY_BYTES + 1]>::with_capacity(key.len() + 1);
-        both.extend_from_slice(key);
+        let mut both = SmallVec::<u8, { SHORT_KEY_BYTES + 1 }>::with_capacity(key.len() + 1);
+        both.extend_from_slice_copy(key);
         both.push(0);
         let both = Bytes::from_owner(both);
         Self { begin: both.slice(..key.len()), end: Some(both) }

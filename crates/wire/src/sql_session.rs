@@ -173,7 +173,7 @@ impl Decode for SessionRequest {
 
 impl Encode for SessionReply {
     fn encode(&self, out: &mut BytesMut) {
-        put_bytes(out, &postcard::to_extend(self, Vec::new()).expect("it always encodes"));
+        put_bytes(out, &postcard::to_vec(self).expect("it always encodes"));
     }
 }
 

@@ -251,15 +251,16 @@ impl ShardStatus {
     pub fn to_bytes(&self) -> Bytes {
         let of_version_20 = |clock| (self, clock, self.cluster_version, &self.loads);
         // About the size of the histograms.
-        let out = Vec::with_capacity(2048);
+        let mut out = Vec::with_capacity(2048);
         let encoded = match &self.clock {
             Some(clock) if self.lapses.is_empty() => {
-                postcard::to_extend(&of_version_20(clock), out)
+                postcard::to_extend(&of_version_20(clock), &mut out)
             }
-            Some(clock) => postcard::to_extend(&(of_version_20(clock), &self.lapses), out),
-            None => postcard::to_extend(self, out),
+            Some(clock) => postcard::to_extend(&(of_version_20(clock), &self.lapses), &mut out),
+            None => postcard::to_extend(self, &mut out),
         };
-        encoded.expect("a status always encodes").into()
+        encoded.expect("a status always encodes");
+        out.into()
     }
 
     /// Returns the source of the clock's bound.

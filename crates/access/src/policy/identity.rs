@@ -67,7 +67,7 @@ impl Identity {
 
     /// Encodes it for [`Outcome::Identity`](palisade_wire::Outcome::Identity).
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("an identity always encodes").into()
+        postcard::to_vec(self).expect("an identity always encodes").into()
     }
 
     /// Decodes the output of [`Identity::to_bytes`].

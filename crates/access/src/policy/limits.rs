@@ -72,6 +72,5 @@ impl fmt::Display for PolicyLimit {
 
 /// Returns the length of a value's encoding.
 pub(super) fn encoded_bytes(value: &impl Serialize) -> usize {
-    let size = postcard::ser_flavors::Size::default();
-    postcard::serialize_with_flavor(value, size).expect("counting bytes can't fail")
+    postcard::serialized_size(value).expect("counting bytes can't fail")
 }

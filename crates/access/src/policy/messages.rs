@@ -23,7 +23,7 @@ pub enum PolicyRequest {
 impl PolicyRequest {
     /// Encodes the request.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a request always encodes").into()
+        postcard::to_vec(self).expect("a request always encodes").into()
     }
 
     /// Decodes the output of [`PolicyRequest::to_bytes`].
@@ -60,7 +60,7 @@ pub enum PolicyReply {
 impl PolicyReply {
     /// Encodes the reply.
     pub fn to_outcome(&self) -> Outcome {
-        Outcome::Policy(postcard::to_stdvec(self).expect("a reply always encodes").into())
+        Outcome::Policy(postcard::to_vec(self).expect("a reply always encodes").into())
     }
 
     /// Decodes the payload of an outcome. Invalid bytes become [`PolicyError::Malformed`].

@@ -205,7 +205,7 @@ impl Policy {
 
     /// Encodes the policy.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a policy always encodes").into()
+        postcard::to_vec(self).expect("a policy always encodes").into()
     }
 
     /// Decodes the output of [`Policy::to_bytes`].

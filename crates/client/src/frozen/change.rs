@@ -112,7 +112,7 @@ impl Change {
     /// Encodes the change.
     #[expect(clippy::missing_panics_doc, reason = "all fields can be encoded")]
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a change always encodes").into()
+        postcard::to_vec(self).expect("a change always encodes").into()
     }
 
     /// Decodes the output of [`Change::to_bytes`].

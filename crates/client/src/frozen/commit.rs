@@ -19,7 +19,7 @@ pub struct Commit {
     /// The conditions. If one does not hold, no key is changed.
     pub conditions: Vec<Condition>,
     /// The writes. If several write the same key, the last one takes effect.
-    pub writes: SmallVec<[Write; 1]>,
+    pub writes: SmallVec<Write, 1>,
     /// The parts that have no public field: the deleted spans and the lower bounds.
     rest: wire::Commit,
     pub(crate) expiries: Expiries,

@@ -132,7 +132,7 @@ impl RangeDescriptor {
     #[expect(clippy::missing_panics_doc, reason = "all fields can be encoded")]
     pub fn to_bytes<'a>(descriptors: impl Iterator<Item = &'a Self>) -> Bytes {
         let all: Vec<_> = descriptors.collect();
-        postcard::to_stdvec(&all).expect("a descriptor always encodes").into()
+        postcard::to_vec(&all).expect("a descriptor always encodes").into()
     }
 
     /// Decodes the output of [`RangeDescriptor::to_bytes`].

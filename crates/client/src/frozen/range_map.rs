@@ -109,7 +109,7 @@ impl RangeMap {
         if self.has_layout() {
             return self.internal.to_bytes();
         }
-        postcard::to_stdvec(self).expect("a range map always encodes").into()
+        postcard::to_vec(self).expect("a range map always encodes").into()
     }
 
     /// Decodes the output of [`RangeMap::to_bytes`].
@@ -149,7 +149,7 @@ impl<'de> Deserialize<'de> for RangeMap {
         }
 
         let fields = Fields::deserialize(deserializer)?;
-        let bytes = postcard::to_stdvec(&fields).map_err(de::Error::custom)?;
+        let bytes = postcard::to_vec(&fields).map_err(de::Error::custom)?;
         Self::from_bytes(&bytes).map_err(de::Error::custom)
     }
 }

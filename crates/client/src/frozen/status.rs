@@ -109,7 +109,7 @@ impl ShardStatus {
     /// Encodes the status.
     #[expect(clippy::missing_panics_doc, reason = "all fields can be encoded")]
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a status always encodes").into()
+        postcard::to_vec(self).expect("a status always encodes").into()
     }
 
     /// Decodes the result of [`ShardStatus::to_bytes`].

@@ -37,7 +37,7 @@ impl Topology {
         if self.ranges.has_layout() {
             return self.clone().internal().to_bytes();
         }
-        postcard::to_stdvec(self).expect("a topology always encodes").into()
+        postcard::to_vec(self).expect("a topology always encodes").into()
     }
 
     /// Decodes the output of [`Topology::to_bytes`].
@@ -92,8 +92,7 @@ mod tests {
         ] {
             assert_eq!((&map, map.version()), (&later.ranges, 3));
         }
-        let by_serde: Topology =
-            postcard::from_bytes(&postcard::to_stdvec(&later).unwrap()).unwrap();
+        let by_serde: Topology = postcard::from_bytes(&postcard::to_vec(&later).unwrap()).unwrap();
         assert_eq!(by_serde, later);
         let map = by_serde.ranges;
         assert_eq!(

@@ -206,7 +206,7 @@ impl Client {
         let started = {
             write.check().map_err(ClientError::rejected)?;
             let mut commit = wire::Commit::new();
-            commit.writes = wire::Writes::from_buf([write]);
+            commit.writes = wire::Writes::from([write]);
             if self.needs_deadlines(&commit) {
                 Either::Right(Box::pin(self.commit_internal(commit)))
             } else {

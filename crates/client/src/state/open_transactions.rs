@@ -28,7 +28,7 @@ struct State {
 
 #[derive(Debug)]
 struct Open {
-    tokens: SmallVec<[LockToken; 4]>,
+    tokens: SmallVec<LockToken, 4>,
     deadline: Instant,
     /// True until a round of renewals has skipped it.
     is_new: bool,

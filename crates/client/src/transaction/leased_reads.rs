@@ -119,7 +119,7 @@ impl Transaction {
 
     /// Returns the present leases, if they cover the reads and suit the commit.
     /// They may be later ones than those of the reads, so a long transaction needs no lock.
-    fn leases_for(&self, commit: &Commit) -> Option<SmallVec<[ReadLease; 4]>> {
+    fn leases_for(&self, commit: &Commit) -> Option<SmallVec<ReadLease, 4>> {
         // No range would check the deadline of the one, and the other would outlast it.
         if commit.is_empty() && !self.locks.is_any() || Chunking::default().is_large(commit) {
             return None;

@@ -40,7 +40,7 @@ impl Chunk {
 
     /// Encodes the chunk.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a chunk always encodes").into()
+        postcard::to_vec(self).expect("a chunk always encodes").into()
     }
 
     /// Decodes the output of [`Chunk::to_bytes`].

@@ -49,7 +49,7 @@ impl RecoveryCall {
             }
             None => Message::Request(self.request[0].clone()),
         };
-        Operation::Recover(postcard::to_stdvec(&message).expect("a message always encodes").into())
+        Operation::Recover(postcard::to_vec(&message).expect("a message always encodes").into())
     }
 
     /// Takes in the outcome of the last operation. Returns the inventory once it is complete.

@@ -116,7 +116,7 @@ impl ReplicaInventory {
 impl RecoveryRequest {
     /// Encodes the request.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a request always encodes").into()
+        postcard::to_vec(self).expect("a request always encodes").into()
     }
 
     /// Decodes the output of [`RecoveryRequest::to_bytes`].
@@ -146,7 +146,7 @@ impl RecoveryRequest {
 impl Inventory {
     /// Encodes the inventory for a response.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("an inventory always encodes").into()
+        postcard::to_vec(self).expect("an inventory always encodes").into()
     }
 
     /// Decodes the output of [`Inventory::to_bytes`].

@@ -290,7 +290,7 @@ impl RangeMap {
 impl RangeMap {
     /// Encodes the map for a snapshot.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a range map always encodes").into()
+        postcard::to_vec(self).expect("a range map always encodes").into()
     }
 
     /// Decodes the output of [`RangeMap::to_bytes`].

@@ -1,6 +1,7 @@
 //! Values that serde encodes.
 
 use palisade_client::{Bytes, Cause};
+use palisade_wire::PostcardError;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{stable_name::StableName, value::Value};
@@ -55,16 +56,17 @@ impl SerdeFormat {
     fn serialize(self, value: &impl Serialize) -> Result<Vec<u8>, Cause> {
         match self {
             Self::Json => serde_json::to_vec(value).map_err(Cause::new),
-            Self::Postcard => postcard::to_stdvec(value).map_err(Cause::new),
+            Self::Postcard => postcard::to_vec(value).map_err(Cause::new),
         }
     }
 
     fn deserialize<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, Cause> {
         match self {
             Self::Json => serde_json::from_slice(bytes).map_err(Cause::new),
-            Self::Postcard => match postcard::take_from_bytes(bytes).map_err(Cause::new)? {
-                (value, []) => Ok(value),
-                (_, rest) => Err(Cause::new(format!("{} bytes follow the value", rest.len()))),
+            Self::Postcard => match postcard::take_from_bytes(bytes) {
+                Ok((value, [])) => Ok(value),
+                Ok((_, rest)) => Err(Cause::new(format!("{} bytes follow the value", rest.len()))),
+                Err(error) => Err(Cause::new(PostcardError::from(error))),
             },
         }
     }

@@ -56,7 +56,7 @@ impl Cut {
         let places: RangeIds = commit.keys().map(|key| routes.range_of(key)).collect();
         let spans: Vec<_> =
             commit.deleted_spans().iter().flat_map(|span| routes.parts_of(span)).collect();
-        let mut ranges = RangeIds::from_slice(&places);
+        let mut ranges = places.clone();
         // Most locks are on written keys, and a short list takes no allocation.
         let is_new = |range: &RangeId| places.spilled() || !places.contains(range);
         let deleted = spans.iter().map(|(range, _)| *range);

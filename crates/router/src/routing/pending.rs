@@ -278,7 +278,7 @@ pub(super) struct Requests {
     /// The requests that wait for a retry, by its time and their id.
     retries: BTreeSet<(u64, u64)>,
     /// The reads that take locks, by their transaction. No list is empty.
-    locking: HashMap<TxnId, SmallVec<[u64; 2]>>,
+    locking: HashMap<TxnId, SmallVec<u64, 2>>,
     /// When the deadlines are checked next. `u64::MAX` if there is none.
     next_check_us: u64,
     /// The memory of requests that have ended, for the next ones. Their calls are empty.
@@ -358,7 +358,7 @@ impl Requests {
     }
 
     /// Returns the reads that take locks for a transaction, and have one of some numbers.
-    pub(super) fn locking_for(&self, owner: TxnId, numbers: &Range<u32>) -> SmallVec<[u64; 2]> {
+    pub(super) fn locking_for(&self, owner: TxnId, numbers: &Range<u32>) -> SmallVec<u64, 2> {
         let has_number = |request_id: &u64| {
             self.pending[request_id].call.locks().is_some_and(|it| numbers.contains(&it.number))
         };

@@ -29,7 +29,7 @@ impl Popularity {
     /// Counts the writes of a commit, each with its range. Returns the range that stands out.
     pub(super) fn record(&mut self, writes: &[Write], ranges: &[RangeId]) -> Option<RangeId> {
         let computed = writes.iter().zip(ranges).filter(|(write, _)| write.is_computed());
-        let counts: SmallVec<[_; 4]> =
+        let counts: SmallVec<_, 4> =
             computed.map(|(write, range)| (self.count(&write.key), *range)).collect();
         let &(most, range) = counts.iter().max()?;
         let others = counts.iter().filter(|(_, other)| *other != range).map(|(count, _)| *count);

@@ -247,7 +247,7 @@ impl Routes {
         {
             return last;
         }
-        let mut written = RangeIds::from_slice(places);
+        let mut written = RangeIds::from(places);
         for span in commit.deleted_spans() {
             written.extend(self.parts_of(span).map(|(range, _)| range));
         }
@@ -264,7 +264,7 @@ impl Routes {
                 Reverse(locked_at),
             )
         };
-        let ranks: SmallVec<[_; 4]> = ranges.iter().map(of).collect();
+        let ranks: SmallVec<_, 4> = ranges.iter().map(of).collect();
         let best = ranks.iter().min().expect("a commit without parts and locks was refused");
         let equal = ranges.iter().zip(&ranks).filter(|(_, rank)| *rank == best);
         let equal: RangeIds = equal.map(|(range, _)| *range).collect();

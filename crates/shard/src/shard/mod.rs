@@ -128,7 +128,7 @@ impl Shard {
         let Recovered { groups, bounds, shard } = recovered;
         let mut random = fastrand::Rng::with_seed(config.random_seed);
         let mut cluster = Cluster::new(&mut config, ranges, shard, &mut random, now)?;
-        let mut disk = Disk::new(config.memory_bytes, config.tables.block_bytes);
+        let mut disk = Disk::new(config.memory_bytes);
         let replicas =
             cluster.recover_replicas(groups, &bounds, &config, &mut disk, &mut random, now)?;
         let throttle = Throttle::new(&config);

@@ -18,8 +18,8 @@ use palisade_txn::{
     Settled, Settling, SpareParts, StageTable, TxnMap, Verdict,
 };
 use palisade_wire::{
-    Commit, Decode, Encode, Evaluation, Outcome, ParticipantCount, RangeId, RangeIds, Reader,
-    Rejection, Span, TxnId, WireError,
+    Commit, Decode, Encode, Evaluation, Outcome, ParticipantCount, RangeId, Reader, Rejection,
+    Span, TxnId, WireError,
 };
 
 use super::{
@@ -317,7 +317,7 @@ impl Parts<'_> {
             // This range decides: the entry is the decision.
             let participants = mem::take(&mut prepare.participants);
             if let Some(commit_ts) = commit_ts.filter(|_| !participants.is_empty()) {
-                let participants = RangeIds::from_slice(&participants);
+                let participants = participants.clone();
                 distributed.decided.insert(txn, Decided { commit_ts, expires_ts, participants });
             }
             effect.outcome = match commit_ts {

@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 use super::deadlines::RowsAt;
 
 /// A list with an item for each key of an entry.
-pub(super) type PerKey<T> = SmallVec<[T; MAX_BATCH_WRITES]>;
+pub(super) type PerKey<T> = SmallVec<T, MAX_BATCH_WRITES>;
 
 /// Writing a key takes about as long as reading this many.
 pub(super) const WRITE_KEYS: usize = 4;
@@ -89,7 +89,7 @@ pub(super) fn write_blind(
 #[inline]
 pub(super) fn prefetch(engine: &Engine, keys: &[&[u8]], hints: &mut PerKey<KeyHint>) {
     for some in keys.chunks(MAX_PREFETCHED_KEYS).filter(|_| keys.len() > 1) {
-        hints.extend_from_slice(&engine.prefetch_values(some.iter().copied()));
+        hints.extend(&engine.prefetch_values(some.iter().copied()));
     }
 }
 

@@ -291,7 +291,7 @@ impl Binder {
         for position in BTreeSet::from_iter(parts.map(|(_, position)| position)) {
             row[position] = self.assign(row[position].clone(), &table.columns[position])?;
         }
-        Ok(Some(row).filter(|_| !assignments.is_empty()))
+        Ok((!assignments.is_empty()).then_some(row))
     }
 
     /// Returns true if a key of an index has the collation and the class that a clause names.

@@ -341,8 +341,8 @@ impl<'a> Deparser<'a> {
             Form::In => Text(list(Precedence::Atom).join(" IN "), Precedence::Other),
             Form::Case { .. } => {
                 let parts = list(Precedence::Or);
-                let branches =
-                    parts.chunks_exact(2).map(|it| format!(" WHEN {} THEN {}", it[0], it[1]));
+                let (pairs, _) = parts.as_chunks();
+                let branches = pairs.iter().map(|[when, then]| format!(" WHEN {when} THEN {then}"));
                 Text::atom(format!(
                     "CASE{} ELSE {} END",
                     String::from_iter(branches),

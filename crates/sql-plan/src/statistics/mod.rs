@@ -54,7 +54,9 @@ pub struct Analysis {
 impl Analysis {
     /// Returns the stored bytes.
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![FORMAT]).expect("a vector takes any bytes")
+        let mut out = vec![FORMAT];
+        postcard::to_extend(self, &mut out).expect("a vector takes any bytes");
+        out
     }
 
     /// Returns `None` for another format, and for damaged bytes.

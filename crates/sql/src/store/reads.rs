@@ -202,7 +202,7 @@ impl Transaction {
                 Box::pin(tx.get_many_in(&own.snapshot, keys)).await.map_err(of_client)
             }
             (_, WaitPolicy::Wait, _) => {
-                let reads: SmallVec<[_; 4]> = keys.iter().map(|key| (key, strength)).collect();
+                let reads: SmallVec<_, 4> = keys.iter().map(|key| (key, strength)).collect();
                 self.get_locked(&reads).await
             }
             _ => Box::pin(self.get_without_waiting(keys, Lock { strength, policy })).await,

@@ -51,12 +51,11 @@ impl Weighter<BlockId, Bytes> for BlockBytes {
 }
 
 impl BlockCache {
-    /// Creates a cache that takes at most `limit_bytes` bytes, for blocks of about `block_bytes`.
-    pub(crate) fn new(limit_bytes: u64, block_bytes: usize) -> Self {
-        let blocks = usize::try_from(limit_bytes / block_bytes as u64).unwrap_or(usize::MAX);
+    /// Creates a cache that takes at most `limit_bytes` bytes.
+    pub(crate) fn new(limit_bytes: u64) -> Self {
         let (hasher, lifecycle) = (FixedState::default(), DefaultLifecycle::default());
         Self {
-            blocks: Mutex::new(Cache::with(blocks, limit_bytes, BlockBytes, hasher, lifecycle)),
+            blocks: Mutex::new(Cache::with(limit_bytes, BlockBytes, hasher, lifecycle)),
             bytes: AtomicU64::new(0),
             hits: AtomicU64::new(0),
             next_table: AtomicU64::new(0),
@@ -96,7 +95,7 @@ impl BlockCache {
 impl Default for BlockCache {
     /// Returns a cache that keeps nothing.
     fn default() -> Self {
-        Self::new(0, 1)
+        Self::new(0)
     }
 }
 
@@ -117,7 +116,7 @@ mod tests {
 
     #[test]
     fn blocks_that_are_read_once_evict_no_popular_ones() {
-        let cache = BlockCache::new(100_000, BLOCK_BYTES);
+        let cache = BlockCache::new(100_000);
         let popular = || (0..40).filter(|block| read(&cache, (0, *block))).count();
         assert_eq!((popular(), popular()), (0, 40));
         assert!((0..1_000).all(|block| !read(&cache, (1, block))));
@@ -128,7 +127,7 @@ mod tests {
     #[test]
     fn same_reads_have_same_hits() {
         let hits = || {
-            let cache = BlockCache::new(100_000, BLOCK_BYTES);
+            let cache = BlockCache::new(100_000);
             let mut random = fastrand::Rng::with_seed(1);
             Vec::from_iter(
                 (0..10_000).map(|_| read(&cache, (random.u64(..20), random.usize(..20)))),

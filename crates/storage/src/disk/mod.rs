@@ -154,11 +154,11 @@ pub enum AwaitedProgress {
 }
 
 impl Disk {
-    /// Creates the disk of a shard with `memory_bytes` for rows, and blocks of about `block_bytes`.
-    /// It has no slots until [`Disk::set_file`].
-    pub fn new(memory_bytes: u64, block_bytes: usize) -> Self {
+    /// Creates the disk of a shard with `memory_bytes` for rows. It has no slots until
+    /// [`Disk::set_file`].
+    pub fn new(memory_bytes: u64) -> Self {
         let cache_bytes = (memory_bytes / BLOCK_CACHE_PART).min(MAX_BLOCK_CACHE_BYTES);
-        Self { blocks: Arc::new(BlockCache::new(cache_bytes, block_bytes)), ..Self::default() }
+        Self { blocks: Arc::new(BlockCache::new(cache_bytes)), ..Self::default() }
     }
 
     /// Returns the memory of the block cache, in bytes.

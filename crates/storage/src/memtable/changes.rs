@@ -130,13 +130,13 @@ impl ChangedKeys {
     fn add(&mut self, key: &[u8], value_bytes: u64) {
         self.size.keys += 1;
         self.size.bytes += key.len() as u64 + value_bytes;
-        self.unsorted.push(Key::from_slice(key));
+        self.unsorted.push(Key::from(key));
         self.lower_to(key);
     }
 
     fn lower_to(&mut self, key: &[u8]) {
         if self.lowest().is_none_or(|lowest| key < lowest) {
-            self.lowest = Some(Key::from_slice(key));
+            self.lowest = Some(Key::from(key));
         }
     }
 
@@ -236,7 +236,7 @@ impl ChangedKeys {
         let mut ahead = keys.clone().map(|key| &key[..]);
         for (number, key) in keys.enumerate() {
             if number.is_multiple_of(MAX_PREFETCHED_KEYS) {
-                let next: SmallVec<[_; MAX_PREFETCHED_KEYS]> =
+                let next: SmallVec<_, MAX_PREFETCHED_KEYS> =
                     ahead.by_ref().take(MAX_PREFETCHED_KEYS).collect();
                 prefetch(&next);
             }

@@ -78,7 +78,7 @@ impl Coverage {
         if end.is_some_and(|end| begin >= end) {
             return;
         }
-        let (mut begin, mut end) = (Key::from_slice(begin), end.map(Key::from_slice));
+        let (mut begin, mut end) = (Key::from(begin), end.map(Key::from));
         let up_to = (Bound::Unbounded, Bound::Included(&begin[..]));
         if let Some((before, reaches)) = self.spans.range::<[u8], _>(up_to).next_back()
             && reaches.as_ref().is_none_or(|reaches| *reaches >= begin)
@@ -103,13 +103,13 @@ impl Coverage {
     /// Takes in that the row of a key is only in SSTables from now on.
     pub(crate) fn remove(&mut self, key: &[u8]) {
         let Some((begin, end)) = self.around(key) else { return };
-        let (begin, end) = (Key::from_slice(begin), end.map(Key::from_slice));
+        let (begin, end) = (Key::from(begin), end.map(Key::from));
         self.is_all = false;
         self.spans.remove(&begin);
         if begin[..] < *key {
-            self.spans.insert(begin, Some(Key::from_slice(key)));
+            self.spans.insert(begin, Some(Key::from(key)));
         }
-        let mut next = Key::from_slice(key);
+        let mut next = Key::from(key);
         next.push(0);
         if end.as_ref().is_none_or(|end| next < *end) {
             self.spans.insert(next, end);

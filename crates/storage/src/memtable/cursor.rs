@@ -48,7 +48,7 @@ impl WriteCursor {
         for write in writes.map(WriteRef::from).take_while(|write| write.ts <= last_ts) {
             let (ts, key) = position_of(write);
             if cost >= max_cost && copied != Some((ts, key)) {
-                *self = Self { ts, key: key.map(Key::from_slice) };
+                *self = Self { ts, key: key.map(Key::from) };
                 return false;
             }
             copied = Some((ts, key));

@@ -122,7 +122,7 @@ impl EmptySpans {
         let spans = self.spans.get_mut();
         let at = spans.first_from(key);
         if spans.list.get(at).is_some_and(|span| *span.begin <= *key) {
-            let mut next = Key::from_slice(key);
+            let mut next = Key::from(key);
             next.push(0);
             spans.cut_out(at..at + 1, key, Some(&next));
             spans.limit();
@@ -160,8 +160,8 @@ impl Spans {
         let extends_pinned = neighbours.any(|it| it.is_pinned && it.since_ts == since_ts);
         self.additions += 1;
         let span = EmptySpan {
-            begin: Key::from_slice(begin),
-            end: end.map(Key::from_slice),
+            begin: Key::from(begin),
+            end: end.map(Key::from),
             since_ts,
             first_ts: since_ts,
             is_pinned: was_too_late && is_costly || extends_pinned,
@@ -233,12 +233,12 @@ impl EmptySpan {
     }
 
     fn part_below(&self, key: &[u8]) -> Option<Self> {
-        let (end, is_cut) = (Some(Key::from_slice(key)), [self.is_cut[0], true]);
+        let (end, is_cut) = (Some(Key::from(key)), [self.is_cut[0], true]);
         (*self.begin < *key).then(|| Self { begin: self.begin.clone(), end, is_cut, ..*self })
     }
 
     fn part_from(&self, key: &[u8]) -> Option<Self> {
-        let (begin, is_cut) = (Key::from_slice(key), [true, self.is_cut[1]]);
+        let (begin, is_cut) = (Key::from(key), [true, self.is_cut[1]]);
         self.ends_above(key).then(|| Self { begin, end: self.end.clone(), is_cut, ..*self })
     }
 

@@ -30,7 +30,7 @@ impl Memtable {
         if self.tables.is_none() {
             return Evicted { has_seen_all: true, ..evicted };
         }
-        let mut unused = SmallVec::<[SlotId; 128]>::new();
+        let mut unused = SmallVec::<SlotId, 128>::new();
         for _ in 0..max_keys {
             let Some(id) = self.slots.id(self.hand) else {
                 (self.hand, evicted.has_seen_all) = (0, true);

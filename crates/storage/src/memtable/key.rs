@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 /// A key. Up to 24 bytes are stored in place: comparing it then touches no other memory, and it
 /// takes no allocation.
-pub(crate) type Key = SmallVec<[u8; 24]>;
+pub(crate) type Key = SmallVec<u8, 24>;
 
 /// Keys that [`Memtable::prefetch`](crate::Memtable::prefetch) takes at once, at most.
 pub const MAX_PREFETCHED_KEYS: usize = 16;

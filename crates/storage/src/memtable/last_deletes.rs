@@ -38,7 +38,7 @@ impl LastDeletes {
         // A neighbour may have the same timestamp.
         self.cut(bounds);
         let is_inside = |piece: &[u8]| bounds.1.as_deref().is_none_or(|end| piece < end);
-        let from_begin = self.by_ts.range((ts, Key::from_slice(&bounds.0))..);
+        let from_begin = self.by_ts.range((ts, Key::from(&*bounds.0))..);
         let own = from_begin.take_while(|(last, piece)| *last == ts && is_inside(piece));
         let own: Vec<_> = own.map(|(_, piece)| piece.clone()).collect();
         self.replace(&own, None, bounds);
@@ -65,7 +65,7 @@ impl LastDeletes {
     /// Makes a piece begin at each end of a span.
     fn cut(&mut self, (begin, end): &KeyBounds) {
         for at in [begin].into_iter().chain(end) {
-            self.set(Key::from_slice(at), self.of(at));
+            self.set(Key::from(&**at), self.of(at));
         }
     }
 
@@ -75,7 +75,7 @@ impl LastDeletes {
         for piece in pieces {
             let next = self.pieces((Bound::Excluded(piece), Bound::Unbounded)).next();
             if let Some((next, _)) = next.filter(|(_, next_last)| *next_last == last) {
-                self.merge_with_previous(&Key::from_slice(next));
+                self.merge_with_previous(&Key::from(next));
             }
             self.merge_with_previous(piece);
         }
@@ -105,7 +105,7 @@ impl LastDeletes {
 
     fn unlist(&mut self, last: Option<Timestamp>, piece: &[u8]) {
         if let Some(last) = last {
-            self.by_ts.remove(&(last, Key::from_slice(piece)));
+            self.by_ts.remove(&(last, Key::from(piece)));
         }
     }
 }

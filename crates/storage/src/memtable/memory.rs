@@ -411,7 +411,7 @@ mod tests {
                         } else {
                             let from = begin.first().copied().unwrap_or_default();
                             let to = from + random.u8(1..4);
-                            last = Some(vec![to]).filter(|_| to < KEYS).or(last);
+                            last = (to < KEYS).then(|| vec![to]).or(last);
                         }
                         let span = (&first[..], last.as_deref());
                         let lies_in =

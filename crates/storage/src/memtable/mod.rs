@@ -347,7 +347,7 @@ impl Memtable {
         is_based: bool,
     ) -> SlotId {
         self.live.add(key, newest.1.as_ref());
-        let key = Key::from_slice(key);
+        let key = Key::from(key);
         let (previous, is_used) = (LastReplaced::default(), AtomicBool::new(false));
         let slot = Slot { key, hash, changed_in, is_based, is_used, newest, previous };
         let id = self.slots.insert(slot);

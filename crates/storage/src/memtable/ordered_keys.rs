@@ -56,7 +56,7 @@ struct LeafBound {
 
 impl LeafBound {
     fn new(key: &[u8]) -> Self {
-        Self { abbreviated: (abbreviate(key, 0), abbreviate(key, 8)), key: Key::from_slice(key) }
+        Self { abbreviated: (abbreviate(key, 0), abbreviate(key, 8)), key: Key::from(key) }
     }
 }
 
@@ -329,7 +329,7 @@ mod tests {
                 let next = leaves.get(at + 1).map(|(bound, _)| *bound);
                 for entry in entries {
                     let key = &slots[entry.id].key;
-                    assert!(key >= bound && next.is_none_or(|next| key < next), "{key:?}");
+                    assert!(key >= *bound && next.is_none_or(|next| key < next), "{key:?}");
                     assert!(key.starts_with(&bound[..*prefix_len]), "{key:?} in {bound:?}");
                     assert_eq!(entry.head, head(key, *prefix_len), "{key:?} in {bound:?}");
                 }
@@ -373,7 +373,7 @@ mod tests {
                     keys.check();
                     let mut begin = random_key(seed, &mut random);
                     begin.truncate(random.usize(..=2 * begin.len()));
-                    let end = Some(random_key(seed, &mut random)).filter(|_| random.bool());
+                    let end = random.bool().then(|| random_key(seed, &mut random));
                     let from_begin = expected.range(begin.clone()..);
                     let inside =
                         from_begin.take_while(|(key, _)| end.as_ref().is_none_or(|end| *key < end));

@@ -50,7 +50,7 @@ impl RecentWrites {
         let tail = self.in_order.tail_mut();
         // All writes of the timestamp must be in the tail, which bounds their number.
         if tail.first().is_none_or(|(first_ts, _)| *first_ts >= ts) {
-            self.sorted.insert((ts, Key::from_slice(key)), id);
+            self.sorted.insert((ts, Key::from(key)), id);
             return self.add_other(ts);
         }
         let later = tail.iter().rev().take_while(|(other_ts, _)| *other_ts > ts).count();

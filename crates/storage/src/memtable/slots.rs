@@ -134,7 +134,7 @@ impl SlotId {
 impl Slot {
     pub(crate) fn for_test(key: &[u8]) -> Self {
         Self {
-            key: Key::from_slice(key),
+            key: Key::from(key),
             hash: KeyHash(0),
             changed_in: 0,
             is_based: true,

@@ -85,7 +85,7 @@ impl Memtable {
     ) -> Result<impl Iterator<Item = RecentWrite<'_>>, Collected> {
         self.check(after_ts)?;
         let first_ts = after_ts.min(self.last_ts).next();
-        Ok(self.writes_from(first_ts, (first_ts, Key::from_slice(begin))))
+        Ok(self.writes_from(first_ts, (first_ts, Key::from(begin))))
     }
 
     /// Returns the range tombstones from `spans_ts` on, among the writes of keys from `first` on.

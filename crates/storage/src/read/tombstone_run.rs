@@ -22,7 +22,7 @@ pub(crate) struct TombstoneRun {
     /// True if the step ends before its first row, even after few tombstones.
     ends_at_row: bool,
     /// The last key of a long run.
-    last_key: SmallVec<[u8; 24]>,
+    last_key: SmallVec<u8, 24>,
 }
 
 impl TombstoneRun {
@@ -44,7 +44,7 @@ impl TombstoneRun {
                 self.len += 1;
                 if self.is_long() {
                     self.last_key.clear();
-                    self.last_key.extend_from_slice(key);
+                    self.last_key.extend_from_slice_copy(key);
                 }
             }
             _ if self.is_long() || self.ends_at_row => return false,

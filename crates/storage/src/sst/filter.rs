@@ -70,8 +70,8 @@ pub(crate) fn may_contain(filter: &[u8], hash: u64) -> bool {
         return false;
     }
     let block = block_of(hash, filter.len());
-    let mut words = filter[block..block + BLOCK_BYTES].chunks_exact(4).zip(bits(hash));
-    words.all(|(word, bit)| word[bit / 8] & 1 << (bit % 8) != 0)
+    let (words, _) = filter[block..block + BLOCK_BYTES].as_chunks::<4>();
+    words.iter().zip(bits(hash)).all(|(word, bit)| word[bit / 8] & 1 << (bit % 8) != 0)
 }
 
 /// Starts to load what [`may_contain`] tests into the processor's caches.

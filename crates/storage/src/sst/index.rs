@@ -111,7 +111,7 @@ impl SsTableIndex {
         let (entries, rest) = bytes[HEADER_BYTES..].split_at_checked(entries_bytes)?;
         let (mut blocks, mut whole) = (Vec::with_capacity(count), Vec::with_capacity(count));
         let (mut last_end, mut filter_at) = (0, 0);
-        for entry in entries.chunks_exact(ENTRY_BYTES) {
+        for entry in entries.as_chunks::<ENTRY_BYTES>().0 {
             let [begin, bytes, checksum, separator_end] = [0, 4, 8, 12].map(|at| u32_at(entry, at));
             let padding = begin?.checked_sub(last_end).filter(|it| *it < MAX_PADDING_BYTES)?;
             last_end = begin.filter(|begin| *begin < MAX_TABLE_BYTES)?.checked_add(bytes?)?;

@@ -64,9 +64,9 @@ impl Drive {
     }
 
     /// Loses some pending writes. All engines must be opened again.
-    pub(crate) fn crash(&mut self, block_bytes: usize, random: &mut fastrand::Rng) {
+    pub(crate) fn crash(&mut self, random: &mut fastrand::Rng) {
         self.write(|| random.bool());
-        (self.disk, self.reads) = (Disk::new(100_000, block_bytes), BTreeMap::new());
+        (self.disk, self.reads) = (Disk::new(100_000), BTreeMap::new());
         self.sync_file();
     }
 }

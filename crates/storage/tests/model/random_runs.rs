@@ -361,8 +361,7 @@ impl Run {
 
     fn crash(&mut self) {
         self.range_change = None;
-        let block_bytes = self.owner().config.format.block_bytes;
-        self.drives.iter().for_each(|it| it.borrow_mut().crash(block_bytes, &mut self.random));
+        self.drives.iter().for_each(|it| it.borrow_mut().crash(&mut self.random));
         self.owners.iter_mut().for_each(Owner::reopen);
     }
 

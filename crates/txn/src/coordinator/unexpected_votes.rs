@@ -43,7 +43,7 @@ impl<C: Copy> Coordinator<C> {
         {
             let request =
                 CommitRequest { txn, settled_below: 0, expires_ts, commit: Commit::new() };
-            self.propose_abort(&request, RangeIds::from_slice(&[from]), host);
+            self.propose_abort(&request, RangeIds::from(&[from]), host);
         }
     }
 }

@@ -27,7 +27,7 @@ pub(super) type Place = (Priority, u64);
 pub(super) struct Owner {
     pub(super) token: LockToken,
     pub(super) priority: Priority,
-    pub(super) locks: SmallVec<[(Span, Strength); 2]>,
+    pub(super) locks: SmallVec<(Span, Strength), 2>,
     /// The size of their spans.
     pub(super) locks_bytes: usize,
     /// The ticket of its last request for spans that cover them.
@@ -47,7 +47,7 @@ pub(super) struct Owner {
 #[derive(Debug, Default)]
 pub(super) struct PatientReader {
     /// The number of the request of each lock, in the order of [`Owner::locks`].
-    pub(super) numbers: SmallVec<[u32; 8]>,
+    pub(super) numbers: SmallVec<u32, 8>,
     /// The number of its last read, and the time at which that first arrived.
     pub(super) arrival: Option<(u32, Timestamp)>,
     /// The numbers of its last release, which a late hand-over must not undo.
@@ -89,7 +89,7 @@ impl Owner {
     /// Makes it a patient reader, unless it is one.
     pub(super) fn begin_reading(&mut self) -> &mut PatientReader {
         self.reader.get_or_insert_with(|| {
-            let numbers = SmallVec::from_elem(OF_COMMIT, self.locks.len());
+            let numbers = smallvec::from_elem(OF_COMMIT, self.locks.len());
             Box::new(PatientReader { numbers, ..PatientReader::default() })
         })
     }

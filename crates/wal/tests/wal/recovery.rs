@@ -233,7 +233,7 @@ fn recovery_tolerates_any_subset_of_unsynced_pages() {
         crash(log);
         // Power loss: any subset of the pages written since the last sync is on disk.
         let written = fs::read(&path).unwrap();
-        let mut landed = synced.clone();
+        let mut landed = synced;
         for page in (0..written.len()).step_by(PAGE) {
             if rng.bool() {
                 landed[page..page + PAGE].copy_from_slice(&written[page..page + PAGE]);

@@ -121,7 +121,7 @@ impl Transaction {
             match rest {
                 // The token shows that nothing has changed.
                 _ if new.token == old.token => continue,
-                Some(target) => log.push(LockedRead { target, digest, ..old.clone() }),
+                Some(target) => log.push(LockedRead { target, digest, ..old }),
                 None if digest != 0 && old.protects_answer() => return Ok(false),
                 None => {}
             }

@@ -83,7 +83,7 @@ impl RangeLoad {
 impl LoadReport {
     /// Encodes the report for a message.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a report always encodes").into()
+        postcard::to_vec(self).expect("a report always encodes").into()
     }
 
     /// Decodes the output of [`LoadReport::to_bytes`].

@@ -24,7 +24,8 @@ pub(super) fn write(object: &current::Object, out: &mut Vec<u8>) -> Result<(), N
     if object.body == current::Body::Table && object.columns.iter().any(has_fields) {
         return Err(NewFeature("an interval with fields or a precision"));
     }
-    postcard::to_io(&Object::freeze(object.clone())?, out).expect("a descriptor always encodes");
+    postcard::to_extend(&Object::freeze(object.clone())?, out)
+        .expect("a descriptor always encodes");
     Ok(())
 }
 

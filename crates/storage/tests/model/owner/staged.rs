@@ -54,7 +54,7 @@ fn flush(owner: &mut Owner) {
 }
 
 fn crash(owner: &mut Owner) {
-    owner.drive.borrow_mut().crash(owner.config.format.block_bytes, &mut owner.random);
+    owner.drive.borrow_mut().crash(&mut owner.random);
     owner.reopen();
 }
 

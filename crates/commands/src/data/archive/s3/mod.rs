@@ -114,8 +114,9 @@ impl S3 {
             tags.push(tag.ok_or_else(|| io::Error::other("a part has got no ETag"))?.to_owned());
         }
         let tags = tags.iter().map(String::as_str);
-        let list =
-            self.service.bucket().complete_multipart_upload(None, key, id, tags.clone()).body();
+        let completion =
+            self.service.bucket().complete_multipart_upload(None, key, id, tags.clone());
+        let list = completion.body().map_err(unreadable)?;
         let reply =
             self.service.send(&Call::with_body(list.as_bytes()), |call, bucket, credentials| {
                 call.sign(bucket.complete_multipart_upload(credentials, key, id, tags.clone()))
