@@ -7,8 +7,8 @@ use palisade_wire::{
     AccessRole, Arithmetic, ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRequest,
     ChangeFeedStep as Step, Commit, CommitProtocol, CommitRequest, Expected, KeySpan, LeaseStep,
     LockChange, LockClaim, Locking, MapQuery, NodeId, Operation, Outcome, Participant, PeerAddress,
-    Prefix, Protection, RangeId, ReadKind, Request, RestoreMark, ScanRequest, SessionId,
-    SessionRequest, ShardId, Span, StageRequest, TxnId,
+    Prefix, Protection, RangeId, ReadItem, ReadKind, ReadTarget, Request, RestoreMark, ScanRequest,
+    SessionId, SessionRequest, ShardId, Span, StageRequest, Strength, TxnId,
 };
 
 use crate::support::{
@@ -52,6 +52,7 @@ fn rows() -> Vec<(&'static str, Operation)> {
     use Operation as Op;
     use ReadKind::{AsOf, Latest, LatestOfKey, NextChange, Snapshot, Stale};
     let (none, stale) = (Commit::new, Stale { max_us: 1, at_least: TS });
+    let locking = ReadKind::Locking(Locking::new(CLAIM, false));
     let next = NextChange { max_hold_us: 1 };
     let recallable = ReadKind::RecallableLease { holder: TXN, step: LeaseStep::Take };
     table! {
@@ -63,6 +64,14 @@ fn rows() -> Vec<(&'static str, Operation)> {
             "..r.bR..CK" get("a/", stale),
             ".....R..CK" get("a", Latest),
             ".....R..CK" get("a0", Latest),
+        }
+        Op::ReadMany { .. } => {
+            "..r.bR..CK" read_many(["a/1", "a/2"], Prefix("a/"), Snapshot, Strength::Exclusive),
+            ".....R..CK" read_many(["a/1", "a0"], Prefix("a/"), Snapshot, Strength::Shared),
+            ".....R..CK" read_many(["a/1", "a/2"], Prefix("a"), Snapshot, Strength::Shared),
+            "..r.bR..CK" read_many(["a/1", "a/2"], Prefix("a/"), locking, Strength::Shared),
+            "....b...CK" read_many(["a/1", "a/2"], Prefix("a/"), locking, Strength::Exclusive),
+            "....b...CK" read_many(["a/1", "a/2"], Prefix("a/"), locking, Strength::Update),
         }
         Op::Get { kind: NextChange { .. }, .. } => { "..r.bR..CK" get("a/1", next), }
         Op::Get { kind: ReadKind::RecallableLease { .. }, .. } => {
@@ -246,6 +255,20 @@ fn page(span: impl KeySpan, after_ts: Option<Timestamp>) -> ScanRequest {
 
 fn scan(span: impl KeySpan, kind: ReadKind) -> Operation {
     Operation::Scan { scan: page(span, None), kind }
+}
+
+/// Reads two keys and a span. Only the last item has the strength.
+fn read_many(
+    keys: [&'static str; 2],
+    span: impl KeySpan,
+    kind: ReadKind,
+    strength: Strength,
+) -> Operation {
+    let (begin, end) = span.into_bounds();
+    let target = ReadTarget::Page { span: Span { begin, end }, backward: false, max_rows: 1 };
+    let mut items = Vec::from(keys.map(|key| ReadItem::from(ReadTarget::Key(key.into()))));
+    items.push(ReadItem { target, strength, number: 0 });
+    Operation::ReadMany { range: RANGE, items, kind }
 }
 
 fn watch(span: impl KeySpan, kind: ReadKind) -> Operation {

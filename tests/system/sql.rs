@@ -112,6 +112,9 @@ fn token_logs_in_over_tls_with_the_rights_of_its_roles() {
                 .await,
             "1"
         );
+        let of_root = "SELECT calls FROM pg_stat_statements WHERE query = 'CREATE DATABASE shop'";
+        assert_eq!(ask(&log_in("root", &root, "shop").await.unwrap(), of_root).await, "1");
+        assert_eq!(ask(&client, of_root).await, "");
         assert_eq!(ask(&client, "CREATE DATABASE other").await, "42501");
         assert_eq!(ask(&client, "ALTER DATABASE shop SET search_path = public").await, "");
         assert_eq!(ask(&client, "ALTER DATABASE postgres SET search_path = a").await, "42501");

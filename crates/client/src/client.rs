@@ -14,7 +14,7 @@ use crate::{
     ClientBuilder, ClientError, ClientOptions, ClientState, InProcess, Simulation,
     in_process::Command,
     results::ClientStats,
-    state::open_snapshots::OpenSnapshot,
+    state::open_snapshots::{FirstRenewal, OpenSnapshot},
     transport::{StartedCall, Target, Transport},
 };
 
@@ -249,10 +249,10 @@ impl Client {
     }
 
     /// Registers an open snapshot, so that the cluster keeps its versions until it is dropped.
-    pub(crate) fn open_snapshot(&self, at_ts: Timestamp) -> OpenSnapshot {
+    pub(crate) fn open_snapshot(&self, at_ts: Timestamp, renewal: FirstRenewal) -> OpenSnapshot {
         let open = self.state.snapshots.open(at_ts);
         if !self.state.snapshots.is_covered(at_ts) {
-            self.transport.snapshot_opened();
+            self.transport.snapshot_opened(renewal);
         }
         open
     }

@@ -4,14 +4,20 @@ use std::{net::SocketAddr, sync::Arc};
 
 use palisade_map::Endpoint;
 use tokio::{
-    sync::{Notify, mpsc, oneshot, watch},
+    sync::{mpsc, oneshot, watch},
     task::coop::unconstrained,
 };
 
 use crate::{
     Client, ClientBuilder, ClientError, ClientOptions, ClientState,
     entropy::fresh_session,
-    remote::{access::Access, dialer::Dialer, driver::Driver, handle::Remote, resolver::Resolver},
+    remote::{
+        access::Access,
+        dialer::Dialer,
+        driver::Driver,
+        handle::{OpenedSnapshots, Remote},
+        resolver::Resolver,
+    },
     transport::Target,
 };
 
@@ -99,7 +105,8 @@ impl Client {
     ) -> Result<Self, ClientError> {
         let (calls, queued) = mpsc::channel(MAX_CALLS);
         let (ready, is_ready) = oneshot::channel();
-        let (state, snapshot_opened) = (Arc::new(ClientState::default()), Arc::new(Notify::new()));
+        let (state, snapshot_opened) =
+            (Arc::new(ClientState::default()), Arc::new(OpenedSnapshots::default()));
         let (access, (dialing, dialed)) = (Access::load(builder)?, watch::channel(()));
         start(Driver {
             dialer: Dialer { seeds, access, resolver: Resolver::default() },

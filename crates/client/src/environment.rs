@@ -18,7 +18,7 @@ use futures_timer::Delay;
 use futures_util::future::BoxFuture;
 use palisade_wire::Outcome;
 
-use crate::{ClientError, in_process::Command};
+use crate::{ClientError, FirstRenewal, in_process::Command};
 
 /// The result of a call that a [`Simulation`] has started. Dropping it does not cancel the call.
 pub type SimulatedCall = Pin<Box<dyn Future<Output = Result<Outcome, ClientError>> + Send + Sync>>;
@@ -43,8 +43,9 @@ pub trait Simulation: fmt::Debug + Send + Sync {
     /// Passes a call to the router.
     fn start(&self, command: Command) -> SimulatedCall;
 
-    /// Makes the router send [`ClientState::versions`](crate::ClientState::versions) soon.
-    fn snapshot_opened(&self);
+    /// Makes the router send [`ClientState::versions`](crate::ClientState::versions) after the
+    /// delay of a renewal.
+    fn snapshot_opened(&self, renewal: FirstRenewal);
 }
 
 impl dyn Simulation {

@@ -120,10 +120,14 @@ pub use remote::resolver;
 pub use results::{ClientStats, CommitResults, Committed, Versioned};
 pub use state::ClientState;
 #[doc(hidden)]
+pub use state::open_snapshots::FirstRenewal;
+#[doc(hidden)]
 pub use state::read_lease_cache::ReadLease;
 pub use tls_failure::TlsFailure;
 #[cfg(feature = "remote")]
 pub use tls_options::TlsOptions;
+#[doc(hidden)]
+pub use transaction::first_pages::{FirstPage, PageSource};
 #[doc(hidden)]
 pub use transaction::patient::{LockMark, ReadyCommit};
 pub use transaction::{

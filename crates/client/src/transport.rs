@@ -19,7 +19,8 @@ use palisade_wire::{Outcome, ReadKind};
 #[cfg(feature = "remote")]
 use crate::remote::handle::{Remote, RemoteCall, WeakRemote};
 use crate::{
-    ClientError, InProcess, SimulatedCall, Simulation, fork::Creator, in_process::Command,
+    ClientError, FirstRenewal, InProcess, SimulatedCall, Simulation, fork::Creator,
+    in_process::Command,
 };
 
 /// Reaches a database from the process that has created it. A forked child's calls do nothing.
@@ -237,12 +238,12 @@ impl Transport {
     }
 
     /// Makes the cluster keep the versions of a snapshot that was just opened.
-    pub(crate) fn snapshot_opened(&self) {
+    pub(crate) fn snapshot_opened(&self, renewal: FirstRenewal) {
         let Some(target) = self.target() else { return };
         match target {
             #[cfg(feature = "remote")]
-            Target::Remote(remote) => remote.snapshot_opened(),
-            Target::Simulated(simulation) => simulation.snapshot_opened(),
+            Target::Remote(remote) => remote.snapshot_opened(renewal),
+            Target::Simulated(simulation) => simulation.snapshot_opened(renewal),
             // Every version is kept for one second, and the next renewal comes sooner.
             Target::InProcess(_) => {}
         }

@@ -4,9 +4,7 @@ use std::{net::TcpListener, thread, time::Duration};
 
 use clap::Args;
 use palisade_map::Endpoint;
-use palisade_postgres::{
-    Listener, Metrics, Node, Options, Source, StatementTimes, TlsSource, serve,
-};
+use palisade_postgres::{Listener, Metrics, Node, Options, Source, TlsSource, serve};
 use palisade_server::{Config, StartedNode, own_address};
 use palisade_sql::{MemoryBudget, MemoryMeter, Shared};
 use prometheus_client::registry::Registry;
@@ -92,7 +90,7 @@ pub(crate) fn bind(address: &Endpoint) -> Result<TcpListener, Failure> {
 pub(crate) fn prepare(
     config: &Config,
     registry: &mut Registry,
-    (times, shared): (StatementTimes, Shared),
+    shared: Shared,
     meter: MemoryMeter,
 ) -> Result<Option<impl FnOnce(StartedNode) -> std::io::Result<Listener> + use<>>, Failure> {
     let Some(sql) = &config.sql else { return Ok(None) };
@@ -117,6 +115,6 @@ pub(crate) fn prepare(
             memory: Some(budget),
             ..Options::new(source, threads, metrics)
         };
-        serve(listener, Options { tls, times, slow_statement, connections_per_user, ..defaults })
+        serve(listener, Options { tls, slow_statement, connections_per_user, ..defaults })
     }))
 }

@@ -11,9 +11,8 @@ use std::{
 };
 
 use palisade_client::{Bytes, Client};
-use palisade_postgres::StatementTimes;
 use palisade_server::{RangeSizes, SqlOverview};
-use palisade_sql::{Error, stored_tables};
+use palisade_sql::{Error, StatementTimes, stored_tables};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::json;

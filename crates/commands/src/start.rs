@@ -67,11 +67,10 @@ pub(crate) fn serve(
     }
     let (node, shards) = (config.node, config.shards);
     let mut registry = Registry::default();
-    let times = palisade_postgres::StatementTimes::default();
     let shared = palisade_sql::Shared::default();
-    let start_sql = sql::prepare(&config, &mut registry, (times.clone(), shared.clone()), meter)?;
+    let start_sql = sql::prepare(&config, &mut registry, shared.clone(), meter)?;
     let listener = start_sql.is_some().then(|| palisade_server::SqlListener {
-        overview: sql_overview::of(times),
+        overview: sql_overview::of(shared.statement_times.clone()),
         sessions: std::sync::Arc::new(move |request, viewer| {
             shared.sessions.answer(request, viewer)
         }),

@@ -380,7 +380,9 @@ impl Connection<'_> {
         let (options, duration) =
             (&self.worker.options, since.map_or(Duration::ZERO, |it| it.elapsed()));
         tag.iter().for_each(|tag| options.metrics.record(tag, duration));
-        options.times.record(statement.normalized_text(), duration);
+        // The tag of a statement with rows ends with their number.
+        let rows = tag.ok().and_then(|tag| tag.rsplit_once(' ')?.1.parse().ok());
+        self.session.count_call(statement, duration, rows.unwrap_or(0));
         if options.slow_statement.is_some_and(|limit| duration > limit) {
             let text = &statement.text()[..statement.text().floor_char_boundary(LOGGED_BYTES)];
             tracing::warn!(

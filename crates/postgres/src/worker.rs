@@ -18,7 +18,6 @@ use tokio::sync::{OnceCell, watch};
 
 use crate::{
     account::Account, connections::Connections, metrics::Metrics, pending_logins::PendingLogins,
-    statement_times::StatementTimes,
 };
 
 /// The connections of all threads that have not logged in, at most. With the sessions, that is less
@@ -73,8 +72,6 @@ pub struct Options {
     pub slow_statement: Option<Duration>,
     /// Where it counts.
     pub metrics: Metrics,
-    /// Where it adds up the time of each statement.
-    pub times: StatementTimes,
     /// For tests.
     pub planted: Planted<Fault>,
 }
@@ -92,7 +89,6 @@ impl Options {
             memory: None,
             slow_statement: None,
             metrics,
-            times: StatementTimes::default(),
             planted: Planted::default(),
         }
     }

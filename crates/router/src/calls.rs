@@ -7,8 +7,8 @@ use palisade_access::PolicyRequest;
 use palisade_clock::Timestamp;
 use palisade_wire::{
     ChangeFeedRequest, Commit, CommitProtocol, KeySpan, LeaseStep, LockChange, LockClaim,
-    LockToken, Locking, MAX_PAGE_ROWS, Mode, PeerAddress, RangeId, ReadKind, Rejection,
-    RestoreMark, SessionRequest, StageRequest, TxnId, check_bounds,
+    LockToken, Locking, MAX_PAGE_ROWS, Mode, PeerAddress, RangeId, ReadItem, ReadKind, ReadTarget,
+    Rejection, RestoreMark, SessionRequest, Span, StageRequest, TxnId, check_bounds,
 };
 
 /// Bytes of a request beside its keys and values, about.
@@ -60,6 +60,16 @@ pub enum Call {
         /// The span that is still to be read.
         span: ScanSpan,
         /// The consistency of the read.
+        mode: ReadMode,
+    },
+    /// Reads several keys and first pages, with one request for each of their ranges. The result is
+    /// [`Outcome::Many`](palisade_wire::Outcome::Many), and the caller reads each item alone that
+    /// has no answer there. None has one unless the cluster is known to have version 22. A read
+    /// that is to choose its timestamp covers only the range of its first item.
+    ReadMany {
+        /// The reads. Their number is not limited.
+        items: Vec<ReadItem>,
+        /// A timestamp, or locks.
         mode: ReadMode,
     },
     /// Waits until a span has changes after its `after_ts`, or until some time has passed. For a
@@ -178,9 +188,11 @@ impl Call {
     #[must_use]
     pub fn bound_to(self, bound_ts: Timestamp) -> Self {
         match self {
-            Self::Commit { .. } | Self::Get { .. } | Self::Scan { .. } | Self::WideScan { .. } => {
-                Self::Bound(bound_ts, Box::new(self))
-            }
+            Self::Commit { .. }
+            | Self::Get { .. }
+            | Self::Scan { .. }
+            | Self::WideScan { .. }
+            | Self::ReadMany { .. } => Self::Bound(bound_ts, Box::new(self)),
             other => other,
         }
     }
@@ -197,6 +209,9 @@ impl Call {
             Self::Commit { commit, .. } => commit.bytes(),
             Self::Stage { request, .. } => request.writes.bytes(),
             Self::Get { key, .. } => key.len(),
+            Self::ReadMany { items, .. } => {
+                items.iter().map(|it| it.target.bytes() + OVERHEAD_BYTES).sum()
+            }
             Self::Scan { span, .. }
             | Self::WideScan { span, .. }
             | Self::AwaitChanges { span, .. } => {
@@ -233,7 +248,10 @@ impl Call {
             Self::Commit { locks, .. } => locks.is_some(),
             Self::Stage { .. } | Self::AwaitChanges { .. } => false,
             Self::Bound(_, call) => call.is_urgent(),
-            Self::Get { mode, .. } | Self::Scan { mode, .. } | Self::WideScan { mode, .. } => {
+            Self::Get { mode, .. }
+            | Self::Scan { mode, .. }
+            | Self::WideScan { mode, .. }
+            | Self::ReadMany { mode, .. } => {
                 matches!(mode, ReadMode::Locked(locks) if !locks.tokens.is_empty())
             }
             Self::Rollback(_)
@@ -263,7 +281,8 @@ impl Call {
     pub(crate) fn locks(&self) -> Option<&Locks> {
         match self {
             Self::Get { mode: ReadMode::Locked(locks), .. }
-            | Self::Scan { mode: ReadMode::Locked(locks), .. } => Some(locks),
+            | Self::Scan { mode: ReadMode::Locked(locks), .. }
+            | Self::ReadMany { mode: ReadMode::Locked(locks), .. } => Some(locks),
             _ => None,
         }
     }
@@ -343,14 +362,16 @@ impl Call {
     /// Returns true if the next try may go to any replica of a range in this mode.
     pub(crate) fn may_read_anywhere(&self, replication: Mode) -> bool {
         match self {
-            Self::Get { mode, .. } | Self::Scan { mode, .. } => match mode {
-                ReadMode::AtTimestamp { anywhere, .. } => *anywhere,
-                ReadMode::LatestOfKey { anywhere } => *anywhere && replication == Mode::Chain,
-                ReadMode::Latest
-                | ReadMode::Leased
-                | ReadMode::RecallableLease { .. }
-                | ReadMode::Locked(_) => false,
-            },
+            Self::Get { mode, .. } | Self::Scan { mode, .. } | Self::ReadMany { mode, .. } => {
+                match mode {
+                    ReadMode::AtTimestamp { anywhere, .. } => *anywhere,
+                    ReadMode::LatestOfKey { anywhere } => *anywhere && replication == Mode::Chain,
+                    ReadMode::Latest
+                    | ReadMode::Leased
+                    | ReadMode::RecallableLease { .. }
+                    | ReadMode::Locked(_) => false,
+                }
+            }
             _ => false,
         }
     }
@@ -359,15 +380,17 @@ impl Call {
     /// they do already.
     pub(crate) fn read_at_sequencer(&mut self) -> bool {
         match self {
-            Self::Get { mode, .. } | Self::Scan { mode, .. } => match mode {
-                ReadMode::AtTimestamp { anywhere, .. } | ReadMode::LatestOfKey { anywhere } => {
-                    std::mem::take(anywhere)
+            Self::Get { mode, .. } | Self::Scan { mode, .. } | Self::ReadMany { mode, .. } => {
+                match mode {
+                    ReadMode::AtTimestamp { anywhere, .. } | ReadMode::LatestOfKey { anywhere } => {
+                        std::mem::take(anywhere)
+                    }
+                    ReadMode::Latest
+                    | ReadMode::Leased
+                    | ReadMode::RecallableLease { .. }
+                    | ReadMode::Locked(_) => false,
                 }
-                ReadMode::Latest
-                | ReadMode::Leased
-                | ReadMode::RecallableLease { .. }
-                | ReadMode::Locked(_) => false,
-            },
+            }
             _ => false,
         }
     }
@@ -511,6 +534,12 @@ impl ScanSpan {
     /// at one are not checked.
     pub fn check(&self) -> Result<(), Rejection> {
         check_bounds(&self.begin, self.end.as_deref())
+    }
+
+    /// Returns its first page, as an item of a [`Call::ReadMany`] reads it.
+    pub fn first_page(&self) -> ReadTarget {
+        let span = Span { begin: self.begin.clone(), end: self.end.clone() };
+        ReadTarget::Page { span, backward: self.backward, max_rows: self.max_rows }
     }
 
     /// Returns true if the span can hold no key.

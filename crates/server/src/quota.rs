@@ -68,7 +68,9 @@ impl Usage {
 
     pub(crate) fn of(operation: &Operation) -> Self {
         match operation {
-            Operation::Get { kind, .. } | Operation::Scan { kind, .. } => match kind {
+            Operation::Get { kind, .. }
+            | Operation::Scan { kind, .. }
+            | Operation::ReadMany { kind, .. } => match kind {
                 ReadKind::Locking(Locking { claim, .. }) if claim.start_ts.is_some() => Self::Step,
                 _ if kind.is_held() => Self::Watch,
                 _ => Self::Request,
@@ -93,7 +95,8 @@ impl Usage {
 pub(crate) fn claim_of(operation: &Operation) -> Option<&LockClaim> {
     match operation {
         Operation::Get { kind: ReadKind::Locking(locking), .. }
-        | Operation::Scan { kind: ReadKind::Locking(locking), .. } => Some(&locking.claim),
+        | Operation::Scan { kind: ReadKind::Locking(locking), .. }
+        | Operation::ReadMany { kind: ReadKind::Locking(locking), .. } => Some(&locking.claim),
         Operation::Commit { claim, .. } => claim.as_ref(),
         Operation::CommitDistributed { claim, .. } => Some(claim),
         Operation::Prepare { part, .. } => Some(&part.claim),
@@ -101,7 +104,7 @@ pub(crate) fn claim_of(operation: &Operation) -> Option<&LockClaim> {
     }
 }
 
-/// Returns the number of a request's writes and conditions.
+/// Returns the number of a request's writes and conditions, or of its items.
 fn parts_of(operation: &Operation) -> usize {
     match operation {
         Operation::Commit { request, .. } => request.commit.parts(),
@@ -111,6 +114,7 @@ fn parts_of(operation: &Operation) -> usize {
         }
         Operation::Prepare { part, .. } => part.commit.parts(),
         Operation::Stage { request, .. } => request.writes.parts(),
+        Operation::ReadMany { items, .. } => items.len(),
         _ => 0,
     }
 }

@@ -46,6 +46,10 @@ pub enum TestFault {
     EarlyLockedReads,
     /// The value of a pending commit is returned as if it were committed.
     UnmarkedSpeculation,
+    /// A read of several items locks only the first one.
+    UnlockedItems,
+    /// A read of several items waits only for the decisions about the first one.
+    UndecidedItems,
     /// Commits take effect even if they have expired.
     RunExpired,
     /// Reports requests that were passed on and got no response as rejected, although they may have

@@ -29,7 +29,7 @@ mod scoped_settings;
 mod session;
 mod store;
 
-pub use activity::{Activity, Admission, SessionList};
+pub use activity::{Activity, Admission, SessionList, StatementTimes};
 pub use environment::default_settings;
 pub use palisade_sql_plan::settings::{Addresses, Settings};
 pub use palisade_sql_plan::{rules::RuleFault, settings::RULE_NAMES, system::Sessions};

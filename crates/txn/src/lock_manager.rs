@@ -272,6 +272,30 @@ impl<C: Copy, R> LockManager<C, R> {
         Ok(None)
     }
 
+    /// Takes the lock of a read if that needs no wait and wounds nobody. Returns false otherwise.
+    ///
+    /// # Errors
+    ///
+    /// [`LockError::Full`] if the table is full, or if the owner has so many locks that its next
+    /// request must escalate them.
+    pub fn try_lock_read(
+        &mut self,
+        lock: (Span, Strength),
+        priority: Priority,
+        number: u32,
+    ) -> Result<bool, LockError> {
+        if self.table.must_escalate(priority.txn) {
+            return Err(LockError::Full);
+        }
+        if !self.is_free(lock.clone(), priority) {
+            return Ok(false);
+        }
+        let request = LockRequest::new(self.ticket(), priority, [lock], u64::MAX);
+        let is_granted = self.lock(LockRequest { may_escalate: false, number, ..request })?;
+        assert!(is_granted, "a free lock is granted at once");
+        Ok(true)
+    }
+
     /// Releases the locks of a transaction that commits nothing.
     pub fn roll_back(&mut self, claim: LockClaim) {
         // A client without a token may own locks: the reply with the token may not have arrived.

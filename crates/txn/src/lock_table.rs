@@ -358,6 +358,11 @@ impl LockTable {
         self.conflicting(request).next().is_none() && self.older_obstacle(request).is_none()
     }
 
+    /// Returns true if a transaction has so many locks that its next request may escalate them.
+    pub(crate) fn must_escalate(&self, txn: TxnId) -> bool {
+        self.owners.get(&txn).is_some_and(|owner| owner.has_too_many(self.locks))
+    }
+
     /// Releases all locks of a transaction, unless it is prepared. Its waiting requests end as
     /// [`LockEvent::Wounded`].
     pub fn release(&mut self, txn: TxnId) {

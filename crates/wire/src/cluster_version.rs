@@ -92,6 +92,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "transactions of SQL queue for their locks, and keep them",
             "sessions of SQL see and end those of other nodes",
             "DDL does not wait for the end of a read lease",
+            "reads of many keys and spans share a request",
         ],
     },
 ];
@@ -164,6 +165,9 @@ impl ClusterVersion {
 
     /// The holders of a read lease may give it back, and an entry may end it.
     pub const RECALLED_LEASES: Self = Self(22);
+
+    /// A request may read several keys and spans.
+    pub const READ_MANY: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

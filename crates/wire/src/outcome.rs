@@ -5,8 +5,8 @@ use palisade_clock::Timestamp;
 
 use crate::{
     Basis, ChangeFeedRefusal, ChangeFeedReply, ClusterVersion, CompactionProgress, Decode, Encode,
-    LockWait, MAX_PIECE_BYTES, NodeVersions, Page, RangeId, Reader, Rejection, SessionReply,
-    ShardStatus, WireError, codec::put_bytes,
+    LockWait, MAX_PIECE_BYTES, MAX_READ_ITEMS, NodeVersions, Page, RangeId, Reader, Rejection,
+    SessionReply, ShardStatus, WireError, codec::put_bytes,
 };
 
 /// The response to a [`Request`](crate::Request).
@@ -71,6 +71,9 @@ pub enum Outcome {
         /// The rows, and where to resume. Boxed, because each outcome is moved many times.
         page: Box<Page>,
     },
+    /// Only answers [`Operation::ReadMany`](crate::Operation::ReadMany). For each item, it has a
+    /// `Value`, a `Page`, [`Rejection::LockHeld`], or `None` if the item must be read alone.
+    Many(Vec<Option<Self>>),
     /// This replica holds no locks for the claim of the request.
     RolledBack,
     /// The versions at the requested timestamp are protected from garbage collection, or the locks
@@ -122,6 +125,15 @@ impl Outcome {
         longest.filter(|bytes| *bytes > MAX_PIECE_BYTES)
     }
 
+    /// Returns the state that the answer to a read describes, unless it has found nothing.
+    pub fn basis(&self) -> Option<Basis> {
+        match self {
+            Self::Value { basis, .. } | Self::Page { basis, .. } => Some(*basis),
+            Self::Many(answers) => answers.iter().flatten().find_map(Self::basis),
+            _ => None,
+        }
+    }
+
     /// Returns the outcome that a client of version 19 or 20 gets, if it can't decode this one.
     fn replacement_for(&self, version: ClusterVersion) -> Option<Self> {
         let is_oldest = version == ClusterVersion::OLDEST;
@@ -155,6 +167,7 @@ impl Outcome {
                 Some(*ts)
             }
             Self::Page { page, .. } => Some(page.as_of_ts),
+            Self::Many(answers) => answers.iter().flatten().filter_map(Self::visible_ts).max(),
             Self::ChangeFeed(reply) => match **reply {
                 ChangeFeedReply::Position(position_ts) => Some(position_ts),
                 _ => None,
@@ -191,19 +204,13 @@ impl Encode for Response {
                 out.put_u64_le(commit_ts.to_bits());
                 out.put_u32_le(*waited_us);
             }
-            Outcome::Value { basis, version_ts, value } => {
-                out.put_u8(2);
-                basis.encode(out);
-                out.put_u64_le(version_ts.to_bits());
-                out.put_u8(u8::from(value.is_some()));
-                if let Some(value) = value {
-                    put_bytes(out, value);
-                }
+            Outcome::Value { .. } | Outcome::Page { .. } | Outcome::Rejected(_) => {
+                encode_answer(Some(&self.outcome), out);
             }
-            Outcome::Page { basis, page } => {
-                out.put_u8(9);
-                basis.encode(out);
-                page.encode(out);
+            Outcome::Many(answers) => {
+                out.put_u8(45);
+                out.put_u16_le(answers.len().try_into().expect("a request has fewer items"));
+                answers.iter().for_each(|answer| encode_answer(answer.as_ref(), out));
             }
             Outcome::Computed { commit_ts, waited_us, results } => {
                 out.put_u8(32);
@@ -281,12 +288,64 @@ impl Encode for Response {
                 out.put_u8(11);
                 versions.encode(out);
             }
-            Outcome::Rejected(rejection) => {
-                out.put_u8(7);
-                rejection.encode(out);
-            }
         }
     }
+}
+
+/// Appends the answer to one read, or the lack of one.
+#[inline(always)]
+fn encode_answer(answer: Option<&Outcome>, out: &mut BytesMut) {
+    match answer {
+        None => out.put_u8(0),
+        Some(Outcome::Value { basis, version_ts, value }) => {
+            out.put_u8(2);
+            basis.encode(out);
+            out.put_u64_le(version_ts.to_bits());
+            out.put_u8(u8::from(value.is_some()));
+            if let Some(value) = value {
+                put_bytes(out, value);
+            }
+        }
+        Some(Outcome::Rejected(rejection)) => {
+            out.put_u8(7);
+            rejection.encode(out);
+        }
+        Some(Outcome::Page { basis, page }) => {
+            out.put_u8(9);
+            basis.encode(out);
+            page.encode(out);
+        }
+        Some(other) => unreachable!("{other:?} answers no read"),
+    }
+}
+
+#[inline(always)]
+fn decode_value(reader: &mut Reader) -> Result<Outcome, WireError> {
+    Ok(Outcome::Value {
+        basis: Basis::decode(reader)?,
+        version_ts: Timestamp::from_bits(reader.u64()?),
+        value: if reader.bool()? { Some(reader.bytes()?) } else { None },
+    })
+}
+
+fn decode_page(reader: &mut Reader) -> Result<Outcome, WireError> {
+    Ok(Outcome::Page { basis: Basis::decode(reader)?, page: Box::new(Page::decode(reader)?) })
+}
+
+/// Decodes the answers of [`Outcome::Many`].
+fn decode_answers(reader: &mut Reader) -> Result<Vec<Option<Outcome>>, WireError> {
+    let count = usize::from(reader.u16()?);
+    let mut answers = Vec::with_capacity(count.min(MAX_READ_ITEMS));
+    for _ in 0..count {
+        answers.push(match reader.u8()? {
+            0 => None,
+            2 => Some(decode_value(reader)?),
+            7 => Some(Outcome::Rejected(Rejection::decode(reader)?)),
+            9 => Some(decode_page(reader)?),
+            tag => return Err(WireError::UnknownTag { what: "answer to an item", tag }),
+        });
+    }
+    Ok(answers)
 }
 
 impl Decode for Response {
@@ -297,15 +356,9 @@ impl Decode for Response {
                 commit_ts: Timestamp::from_bits(reader.u64()?),
                 waited_us: reader.u32()?,
             },
-            2 => Outcome::Value {
-                basis: Basis::decode(reader)?,
-                version_ts: Timestamp::from_bits(reader.u64()?),
-                value: if reader.bool()? { Some(reader.bytes()?) } else { None },
-            },
-            9 => Outcome::Page {
-                basis: Basis::decode(reader)?,
-                page: Box::new(Page::decode(reader)?),
-            },
+            2 => decode_value(reader)?,
+            9 => decode_page(reader)?,
+            45 => Outcome::Many(decode_answers(reader)?),
             32 => Outcome::Computed {
                 commit_ts: Timestamp::from_bits(reader.u64()?),
                 waited_us: reader.u32()?,

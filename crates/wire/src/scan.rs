@@ -3,7 +3,10 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
-use crate::{Decode, Encode, RangeId, Reader, Span, WireError, codec::put_bytes};
+use crate::{
+    Decode, Encode, MAX_KEY_BYTES, RangeId, Reader, Rejection, Span, WireError, check_key,
+    codec::put_bytes,
+};
 
 /// Maximum number of rows of a page.
 pub const MAX_PAGE_ROWS: u32 = 1024;
@@ -69,6 +72,13 @@ pub struct Row {
     pub version_ts: Timestamp,
     /// The value.
     pub value: Bytes,
+}
+
+/// Checks the bounds of a scan. One may be empty, and one byte longer than a key: that is where a
+/// page in descending order ends.
+pub(crate) fn check_scan_bounds(begin: &Bytes, end: Option<&Bytes>) -> Result<(), Rejection> {
+    let too_long = [Some(begin), end].into_iter().flatten().find(|it| it.len() > MAX_KEY_BYTES + 1);
+    too_long.map_or(Ok(()), |bound| check_key(bound))
 }
 
 fn put_optional(out: &mut BytesMut, bytes: Option<&Bytes>) {

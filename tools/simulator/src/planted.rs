@@ -557,6 +557,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::EndLeaseAtRecall);
     }),
+    fault("sql-unlocked-items", "", 0, |p| {
+        *p = Parameters::draw_sql(p.seed);
+        plant(p, TestFault::UnlockedItems);
+    }),
+    fault("sql-undecided-items", "", 0, |p| {
+        *p = Parameters::draw_sql(p.seed);
+        plant(p, TestFault::UndecidedItems);
+    }),
     fault("sql-wounded-sessions", KEPT_LOCKS, 0, |p| planned_sql(p, SqlFault::WoundedSessions)),
     fault("sql-unseen-cycles", "every wait ends", 2, |p| planned_sql(p, SqlFault::UnseenCycles)),
     fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 1, |p| {

@@ -61,9 +61,8 @@ fn keys_of(Span { begin, end }: &Span) -> String {
 /// Returns the name of a kind of request in the audit log.
 pub fn request_kind(operation: &Operation) -> &'static str {
     match operation {
-        Operation::Get { kind: ReadKind::Locking(_), .. }
-        | Operation::Scan { kind: ReadKind::Locking(_), .. } => "lock",
-        Operation::Get { .. } => "get",
+        _ if matches!(operation.read_kind(), Some(ReadKind::Locking(_))) => "lock",
+        Operation::Get { .. } | Operation::ReadMany { .. } => "get",
         Operation::Scan { scan, .. } if scan.after_ts.is_some() => "watch",
         Operation::Scan { .. } => "scan",
         Operation::Commit { .. } | Operation::CommitDistributed { .. } => "commit",

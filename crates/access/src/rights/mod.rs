@@ -14,7 +14,7 @@ mod system_keys;
 use bytes::Bytes;
 use palisade_wire::{
     ChangeFeedRequest, ChangeFeedStep, Commit, INVITATION_PREFIX, Locking, Operation, Protection,
-    ReadKind, Request, ScanRequest, Span, is_system_key,
+    ReadItem, ReadKind, ReadTarget, Request, Span, is_system_key,
 };
 
 pub use denial::{Denial, request_kind};
@@ -69,11 +69,13 @@ impl Rights {
             self.check_administers()?;
         }
         match &request.operation {
-            Operation::Get { key, kind, .. } => {
-                self.check_read(key)?;
-                if locks_exclusively(kind) { self.check_write(key) } else { Ok(()) }
+            Operation::Get { key, kind, .. } => self.check_get(key, locks_exclusively(kind)),
+            Operation::Scan { scan, kind } => {
+                self.check_scan(&scan.begin, scan.end.as_ref(), locks_exclusively(kind))
             }
-            Operation::Scan { scan, kind } => self.check_scan(scan, kind),
+            Operation::ReadMany { items, kind, .. } => {
+                items.iter().try_for_each(|item| self.check_item(item, kind))
+            }
             Operation::Commit { request, .. } => self.check_commit(&request.commit),
             Operation::CommitDistributed { request, participants, .. } => {
                 self.check_commit(&request.commit)?;
@@ -115,11 +117,31 @@ impl Rights {
         }
     }
 
-    fn check_scan(&self, scan: &ScanRequest, kind: &ReadKind) -> Result<(), Denial> {
-        let is_in = |keys: &KeySet| covers(keys, &scan.begin, scan.end.as_deref());
-        let span = || Span { begin: scan.begin.clone(), end: scan.end.clone() };
+    fn check_get(&self, key: &Bytes, is_exclusive: bool) -> Result<(), Denial> {
+        self.check_read(key)?;
+        if is_exclusive { self.check_write(key) } else { Ok(()) }
+    }
+
+    fn check_scan(
+        &self,
+        begin: &Bytes,
+        end: Option<&Bytes>,
+        is_exclusive: bool,
+    ) -> Result<(), Denial> {
+        let is_in = |keys: &KeySet| covers(keys, begin, end.map(Bytes::as_ref));
+        let span = || Span { begin: begin.clone(), end: end.cloned() };
         require(is_in(&self.read), || Denial::ReadSpan(span()))?;
-        require(!locks_exclusively(kind) || is_in(&self.write), || Denial::WriteSpan(span()))
+        require(!is_exclusive || is_in(&self.write), || Denial::WriteSpan(span()))
+    }
+
+    fn check_item(&self, item: &ReadItem, kind: &ReadKind) -> Result<(), Denial> {
+        let is_exclusive = matches!(kind, ReadKind::Locking(_)) && item.strength.is_exclusive();
+        match &item.target {
+            ReadTarget::Key(key) => self.check_get(key, is_exclusive),
+            ReadTarget::Page { span, .. } => {
+                self.check_scan(&span.begin, span.end.as_ref(), is_exclusive)
+            }
+        }
     }
 
     /// A feed holds the history of all ranges, so only the users of all keys create or delete one.

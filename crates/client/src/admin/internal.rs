@@ -9,7 +9,9 @@ use palisade_map::{Change, Goal, NodeAddress, Topology};
 use palisade_router::Call;
 use palisade_wire::{ClusterVersion, NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
-use crate::{Client, ClientError, ReadLease, Simulation, admin::goals, error::unexpected};
+use crate::{
+    Client, ClientError, FirstRenewal, ReadLease, Simulation, admin::goals, error::unexpected,
+};
 
 /// The administrative calls of a [`Client`], with the types of `palisade-wire` and
 /// `palisade-map`. Those change with each release, so this is no part of the public API.
@@ -116,7 +118,7 @@ impl InternalClient<'_> {
     #[must_use]
     pub fn protect_backup(self, at_ts: Timestamp) -> impl Send + Sync + use<> {
         let open = self.0.state.backups.open(at_ts);
-        self.0.transport.snapshot_opened();
+        self.0.transport.snapshot_opened(FirstRenewal::AtOnce);
         open
     }
 

@@ -10,7 +10,8 @@ use palisade_router::{Call, REAPER_TIMEOUT, ReadMode, Reaper, RouterError, ScanS
 use palisade_wire::{self as wire, Outcome, Prefix, RecordKey};
 
 use crate::{
-    ClientError, InternalClient, Rejection, error::unexpected, state::open_snapshots::OpenSnapshot,
+    ClientError, FirstRenewal, InternalClient, Rejection, error::unexpected,
+    state::open_snapshots::OpenSnapshot,
 };
 
 /// How long a reaper without records runs on, in microseconds. A lease may soon follow another.
@@ -88,7 +89,9 @@ impl InternalClient<'_> {
                 return Ok(());
             }
             if reaper.protected_ts() != protected.as_ref().map(|open| open.at_ts) {
-                protected = reaper.protected_ts().map(|at_ts| client.open_snapshot(at_ts));
+                protected = reaper
+                    .protected_ts()
+                    .map(|at_ts| client.open_snapshot(at_ts, FirstRenewal::AtOnce));
             }
             let answer =
                 async { if calls.is_empty() { pending().await } else { calls.next().await } };

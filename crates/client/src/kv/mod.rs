@@ -1,6 +1,7 @@
 //! Reads and writes outside of transactions.
 
 mod arithmetic;
+mod many_reads;
 mod read_leases;
 mod reads;
 pub(crate) mod rows;

@@ -6,19 +6,15 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
 use palisade_router::{Call, ReadMode, ScanSpan};
 use palisade_wire::{Basis, Outcome, ReadKind, check_key};
 
 use crate::{
-    Client, ClientError, Rejection, Versioned, error::unexpected,
-    state::open_snapshots::OpenSnapshot,
+    Client, ClientError, Rejection, Versioned,
+    error::unexpected,
+    state::open_snapshots::{FirstRenewal, OpenSnapshot},
 };
-
-/// Limit on the pending reads of one [`Snapshot::get_many`], so that the client's queue has room
-/// for other calls.
-const MAX_CONCURRENT_GETS: usize = 1024;
 
 impl Client {
     /// Returns a snapshot of all ranges at one timestamp, without locks. It contains every write
@@ -199,42 +195,13 @@ impl Snapshot {
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Versioned>, ClientError> {
         let key = key.as_ref();
         check_key(key).map_err(ClientError::rejected)?;
-        let immediate = |kind| self.client.transport.get(key, kind);
-        let call = |mode| Call::Get { key: Bytes::copy_from_slice(key), mode };
-        Versioned::of(self.read(immediate, call).await?)
+        Versioned::of(self.read_key(key).await?)
     }
 
-    /// Reads several keys. Returns the values in the order of the keys.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Snapshot::get`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
-    /// let values = client.snapshot().get_many(["one", "other"]).await?;
-    /// # Ok::<(), Error>(()) }).unwrap();
-    /// ```
-    pub async fn get_many<K: AsRef<[u8]>>(
-        &self,
-        keys: impl IntoIterator<Item = K>,
-    ) -> Result<Vec<Option<Versioned>>, ClientError> {
-        // Collected, so that the future is `Send` although the iterator may not be.
-        let mut keys = keys.into_iter().collect::<Vec<_>>().into_iter();
-        let mut values = Vec::with_capacity(keys.len());
-        if self.at_ts().is_none()
-            && let Some(first) = keys.next()
-        {
-            // It sets the timestamp, which the others then share.
-            values.push(self.get(first).await?);
-        }
-        while keys.len() > 0 {
-            let reads = keys.by_ref().take(MAX_CONCURRENT_GETS).map(|key| self.get(key));
-            values.extend(try_join_all(reads).await?);
-        }
-        Ok(values)
+    pub(super) async fn read_key(&self, key: &[u8]) -> Result<Outcome, ClientError> {
+        let immediate = |kind| self.client.transport.get(key, kind);
+        let call = |mode| Call::Get { key: Bytes::copy_from_slice(key), mode };
+        self.read(immediate, call).await
     }
 
     /// Reads a page. `call` makes the request, unless the rows can be read immediately.
@@ -253,7 +220,7 @@ impl Snapshot {
     }
 
     /// Tries `immediate` first, then sends a call.
-    async fn read(
+    pub(super) async fn read(
         &self,
         immediate: impl Fn(ReadKind) -> Option<Outcome>,
         call: impl Fn(ReadMode) -> Call,
@@ -284,15 +251,25 @@ impl Snapshot {
                 }
                 answer => answer?,
             };
-            let (Outcome::Value { basis, .. } | Outcome::Page { basis, .. }) = &outcome else {
-                return Err(unexpected(&outcome));
+            let at_ts = match outcome.basis() {
+                Some(Basis::AsOf(at_ts)) => at_ts,
+                None if matches!(outcome, Outcome::Many(_)) => return Ok(outcome),
+                _ => return Err(unexpected(&outcome)),
             };
-            let Basis::AsOf(at_ts) = *basis else { return Err(unexpected(&outcome)) };
             // Of several concurrent first reads, one sets the timestamp. The others read again at
             // it.
-            if self.open.get_or_init(|| self.client.open_snapshot(at_ts)).at_ts == at_ts {
+            if self.open.get_or_init(|| self.client.open_snapshot(at_ts, self.renewal())).at_ts
+                == at_ts
+            {
                 return Ok(outcome);
             }
+        }
+    }
+
+    fn renewal(&self) -> FirstRenewal {
+        match self.first {
+            First::Fresh => FirstRenewal::Deferred,
+            First::At(_) | First::Stale { .. } => FirstRenewal::AtOnce,
         }
     }
 

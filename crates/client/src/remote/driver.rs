@@ -30,7 +30,7 @@ use palisade_router::{
 };
 use palisade_wire::{NodeId, Outcome, PeerAddress, Request, Response, SessionId};
 use tokio::{
-    sync::{Notify, mpsc, oneshot, watch},
+    sync::{mpsc, oneshot, watch},
     task::{JoinSet, LocalSet},
     time::{MissedTickBehavior, interval, sleep},
 };
@@ -40,9 +40,10 @@ use super::{
     connection::{Connection, ConnectionEvent},
     dialer::Dialer,
     discovery::{ask_all, discover},
+    handle::OpenedSnapshots,
     lockout::Lockout,
 };
-use crate::{ClientError, ClientState, entropy::fresh_session, in_process::Command};
+use crate::{ClientError, ClientState, FirstRenewal, entropy::fresh_session, in_process::Command};
 
 /// Interval of [`ClientState::renewals`].
 const KEEP: Duration = Duration::from_secs(1);
@@ -76,8 +77,7 @@ pub(crate) struct Driver {
     pub(crate) session: SessionId,
     pub(crate) queued: mpsc::Receiver<Queued>,
     pub(crate) state: Arc<ClientState>,
-    /// Notified when a snapshot is opened, so that it is reported to the shards at once.
-    pub(crate) snapshot_opened: Arc<Notify>,
+    pub(crate) snapshot_opened: Arc<OpenedSnapshots>,
     /// Receives the dialer for the cluster once it is found, or the error.
     pub(crate) ready: oneshot::Sender<Result<Arc<Dialer>, ClientError>>,
     /// Dropped with all its clones once each of the first shards was dialed.
@@ -101,6 +101,7 @@ impl Driver {
         // The tasks end together, also if one panics.
         let mut tasks = JoinSet::new();
         tasks.spawn_local(shared.clone().search());
+        tasks.spawn_local(shared.clone().renew_deferred(self.snapshot_opened.clone()));
         tasks.spawn_local(shared.clone().renew(self.snapshot_opened));
         tasks.spawn_local(run(shared, queued, self.dialing));
         if let Some(Err(error)) = tasks.join_next().await
@@ -259,14 +260,24 @@ impl Shared {
     }
 
     /// Renews the versions of open snapshots, and the locks of open transactions.
-    async fn renew(self: Rc<Self>, snapshot_opened: Arc<Notify>) {
+    async fn renew(self: Rc<Self>, opened: Arc<OpenedSnapshots>) {
         let mut renewals = interval(KEEP);
         renewals.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                () = snapshot_opened.notified() => self.process(self.state.versions()),
+                () = opened.of(FirstRenewal::AtOnce).notified() => self.process(self.state.versions()),
                 _ = renewals.tick() => self.process(self.state.renewals()),
             }
+            self.end_batch();
+        }
+    }
+
+    /// Reports the snapshots that are still open a while after a fresh one was opened.
+    async fn renew_deferred(self: Rc<Self>, opened: Arc<OpenedSnapshots>) {
+        loop {
+            opened.of(FirstRenewal::Deferred).notified().await;
+            sleep(FirstRenewal::Deferred.delay()).await;
+            self.process(self.state.versions());
             self.end_batch();
         }
     }

@@ -13,24 +13,39 @@ use tokio::{
 };
 
 use super::{dialer::Dialer, driver::Queued};
-use crate::{ClientError, in_process::Command};
+use crate::{ClientError, FirstRenewal, in_process::Command};
 
 /// The handle of the driver: the queue of its calls.
 #[derive(Clone, Debug)]
 pub(crate) struct Remote {
     pub(crate) calls: mpsc::Sender<Queued>,
-    /// Notified when a snapshot is opened.
-    pub(crate) snapshot_opened: Arc<Notify>,
+    pub(crate) snapshot_opened: Arc<OpenedSnapshots>,
     pub(crate) dialer: Arc<Dialer>,
     /// Closes once each of the first shards was dialed.
     pub(crate) dialed: watch::Receiver<()>,
+}
+
+/// Tells the driver that snapshots were opened.
+#[derive(Debug, Default)]
+pub(crate) struct OpenedSnapshots {
+    at_once: Notify,
+    deferred: Notify,
+}
+
+impl OpenedSnapshots {
+    pub(super) fn of(&self, renewal: FirstRenewal) -> &Notify {
+        match renewal {
+            FirstRenewal::AtOnce => &self.at_once,
+            FirstRenewal::Deferred => &self.deferred,
+        }
+    }
 }
 
 /// A [`Remote`] that does not keep the driver running.
 #[derive(Debug)]
 pub(crate) struct WeakRemote {
     calls: mpsc::WeakSender<Queued>,
-    snapshot_opened: Arc<Notify>,
+    snapshot_opened: Arc<OpenedSnapshots>,
     dialer: Arc<Dialer>,
     dialed: watch::Receiver<()>,
 }
@@ -94,8 +109,8 @@ impl Remote {
         WeakRemote { calls: calls.downgrade(), snapshot_opened, dialer, dialed }
     }
 
-    pub(crate) fn snapshot_opened(&self) {
-        self.snapshot_opened.notify_one();
+    pub(crate) fn snapshot_opened(&self, renewal: FirstRenewal) {
+        self.snapshot_opened.of(renewal).notify_one();
     }
 }
 

@@ -10,14 +10,18 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures_lite::future::poll_once;
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
-use palisade_router::{Call, ReadMode, ScanSpan};
-use palisade_wire::{Basis, BytesLike, Outcome};
+use palisade_router::{Call, Locks, ReadMode, ScanSpan};
+use palisade_wire::{Basis, BytesLike, Outcome, ReadItem, ReadTarget, Strength};
 
 use super::Transaction;
 use crate::{ClientError, Snapshot, error::unexpected};
 
 /// Limit on the pending reads of one call.
 pub(super) const MAX_WAVE_READS: usize = 1024;
+
+/// From so many keys on, those of one range share a request. A key that others have locked then
+/// takes a second round trip, which outweighs a few requests.
+const MIN_SHARING_READS: usize = 8;
 
 /// A key, and true if its lock is exclusive.
 pub(super) type Read<'a> = (&'a Bytes, bool);
@@ -32,8 +36,9 @@ impl Transaction {
     /// keys, as [`Transaction::get`] would.
     ///
     /// The keys may repeat, and lie in any ranges. Their number is not limited: up to 1,024 share a
-    /// round trip. If the future is dropped, the transaction may continue, but its commit may wait
-    /// for the locks that were requested.
+    /// round trip. From eight keys on, those of one range also share a request, and a key that is
+    /// locked by others or on the disk takes a second round trip. If the future is dropped, the
+    /// transaction may continue, but its commit may wait for the locks that were requested.
     ///
     /// # Errors
     ///
@@ -258,7 +263,17 @@ impl Transaction {
         self.locks.unanswered.reserve(reads.len());
         let client = self.client.clone();
         let (mut pending, mut answers) = (FuturesUnordered::new(), vec![None; reads.len()]);
+        // Only a read of its own can speculate.
+        if reads.len() >= MIN_SHARING_READS
+            && !client.transport.is_in_process()
+            && !(may_speculate && reads.iter().any(|(_, for_update)| *for_update))
+        {
+            answers = Box::pin(self.read_free_keys(reads, deadline)).await;
+        }
         for (at, &(key, for_update)) in reads.iter().enumerate() {
+            if answers[at].is_some() {
+                continue;
+            }
             let exclusive = for_update || self.writes.get(key).is_some();
             let mut locks = self.locks(ScanSpan::new(key.clone(), None), exclusive);
             locks.speculates = may_speculate && for_update;
@@ -275,6 +290,39 @@ impl Transaction {
             answers[at] = Some(answer.and_then(|it| self.accept(reads[at].0, exclusive, it)));
         }
         answers.into_iter().map(|answer| answer.expect("each read has ended")).collect()
+    }
+
+    /// Locks and reads the keys that need no wait, with one request for each range. Returns `None`
+    /// for the others.
+    async fn read_free_keys(
+        &mut self,
+        reads: &[Read<'_>],
+        deadline: Instant,
+    ) -> Vec<Option<Answer>> {
+        let is_exclusive =
+            |&(key, for_update): &Read<'_>| for_update || self.writes.get(key).is_some();
+        let exclusive = Vec::from_iter(reads.iter().map(is_exclusive));
+        let items = reads.iter().zip(&exclusive).map(|(&(key, _), exclusive)| {
+            let strength = if *exclusive { Strength::Exclusive } else { Strength::Shared };
+            ReadItem { target: ReadTarget::Key(key.clone()), strength, number: 0 }
+        });
+        let spans = reads.iter().map(|&(key, _)| ScanSpan::new(key.clone(), None));
+        self.locks.unanswered.extend(self.reading.take().into_iter().chain(spans));
+        let locks = Locks {
+            tokens: self.locks.tokens.clone(),
+            ..Locks::new(self.locks.owner, self.locks.start_ts)
+        };
+        let call = Call::ReadMany { items: items.collect(), mode: ReadMode::Locked(locks) };
+        let found = match self.client.call_until(call, deadline).await {
+            Ok(Outcome::Many(found)) => found,
+            Ok(other) => return vec![Some(Err(unexpected(&other))); reads.len()],
+            Err(error) => return vec![Some(Err(error)); reads.len()],
+        };
+        let accept = |((&(key, _), exclusive), answer): ((&Read<'_>, bool), Option<Outcome>)| {
+            let value = answer.filter(|it| matches!(it, Outcome::Value { .. }))?;
+            Some(self.accept(key, exclusive, value))
+        };
+        reads.iter().zip(exclusive).zip(found).map(accept).collect()
     }
 
     /// Records the lock of a pipelined read. Fails if its range has granted two tokens, because the

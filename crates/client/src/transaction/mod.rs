@@ -3,6 +3,7 @@
 mod arithmetic;
 mod batches;
 mod expiries;
+pub(crate) mod first_pages;
 mod leased_reads;
 mod many_reads;
 pub(crate) mod patient;

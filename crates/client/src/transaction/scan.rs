@@ -99,6 +99,8 @@ pub struct TransactionScan<'a> {
     locking: Locking,
     /// The source of the stored rows, if they are not the latest ones.
     snapshot: Option<&'a Snapshot>,
+    /// The stored first page, if it was read with those of other scans.
+    read_ahead: Option<Box<Outcome>>,
     system_rows: SystemRows,
     /// Whether the bounds have the size of a key.
     checked: Result<(), wire::Rejection>,
@@ -113,7 +115,7 @@ enum Locking {
 }
 
 impl<'a> TransactionScan<'a> {
-    fn new(transaction: &'a mut Transaction, span: ScanSpan) -> Self {
+    pub(super) fn new(transaction: &'a mut Transaction, span: ScanSpan) -> Self {
         let (checked, system_rows, left) = (span.check(), SystemRows::of(&span), Some(span));
         let (max_rows, strength, locking) = (usize::MAX, Strength::Shared, Locking::Wait);
         Self {
@@ -124,8 +126,14 @@ impl<'a> TransactionScan<'a> {
             strength,
             locking,
             snapshot: None,
+            read_ahead: None,
             system_rows,
         }
+    }
+
+    /// Takes the answer to its first request, which must have had the same locks or snapshot.
+    pub(super) fn beginning_with(self, stored: Option<Outcome>) -> Self {
+        Self { read_ahead: stored.map(Box::new), ..self }
     }
 
     /// Makes the scan return keys in descending order.
@@ -333,11 +341,14 @@ impl<'a> TransactionScan<'a> {
         let (is_hidden, outer) = self.system_rows.first_stretch(span);
         let (is_deleted, bound) = self.transaction.own().first_stretch(&up_to(&outer));
         let bound = bound.or(outer);
+        let read_ahead = self.read_ahead.take().filter(|_| bound.is_none());
         if is_hidden || is_deleted {
             return Ok((Vec::new(), bound));
         }
         let span = up_to(&bound);
-        let outcome = if let Some(snapshot) = self.snapshot {
+        let outcome = if let Some(outcome) = read_ahead {
+            *outcome
+        } else if let Some(snapshot) = self.snapshot {
             // Boxed, so that the futures of all scans stay small.
             Box::pin(snapshot.page(&span, |span, mode| Call::Scan { span, mode })).await?
         } else if self.locking == Locking::Wait && self.transaction.is_patient() {

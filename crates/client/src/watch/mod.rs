@@ -15,7 +15,7 @@ use palisade_router::{Call, ScanSpan, WatchLoop};
 use palisade_wire::{Basis, MAX_HOLD_US, MAX_KEY_BYTES, Outcome};
 
 use crate::{
-    Client, ClientError, KeySpan, Rejection, WatchEvent, error::unexpected,
+    Client, ClientError, FirstRenewal, KeySpan, Rejection, WatchEvent, error::unexpected,
     state::open_snapshots::OpenSnapshot, system_rows::SystemRows, transport::StartedCall,
 };
 
@@ -105,7 +105,7 @@ impl Client {
     }
 
     fn watch_of(&self, system_rows: SystemRows, state: WatchLoop) -> Watch {
-        let protected = Some(self.open_snapshot(state.seen_ts()));
+        let protected = Some(self.open_snapshot(state.seen_ts(), FirstRenewal::AtOnce));
         let (client, epoch) = (self.clone(), Instant::now());
         Watch { client, state, system_rows, protected, waiting: None, epoch }
     }
@@ -232,7 +232,8 @@ impl Watch {
             }
             if let Some(mut events) = answered? {
                 self.system_rows.filter_events(&mut events);
-                self.protected = Some(self.client.open_snapshot(self.seen_ts()));
+                self.protected =
+                    Some(self.client.open_snapshot(self.seen_ts(), FirstRenewal::AtOnce));
                 if !events.is_empty() || wake_ts <= self.seen_ts() {
                     return Ok(events);
                 }

@@ -79,7 +79,10 @@ impl UserView {
             // The prefixes of the user's own roles.
             Outcome::Identity(_) | Outcome::Denied(_) => return None,
             // Their keys lie within those of the request.
-            Outcome::Page { .. } | Outcome::Computed { .. } | Outcome::ChangeFeed(_) => {
+            Outcome::Page { .. }
+            | Outcome::Many(_)
+            | Outcome::Computed { .. }
+            | Outcome::ChangeFeed(_) => {
                 return None;
             }
             Outcome::Committed { .. }

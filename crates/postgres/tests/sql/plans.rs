@@ -76,6 +76,76 @@ fn explain_has_estimates_and_measurements_in_json() {
 }
 
 #[test]
+fn query_about_one_table_computes_only_its_rows_of_the_catalog() {
+    fn catalog_rows(step: &Value) -> u64 {
+        let [rows, loops] =
+            ["Actual Rows", "Actual Loops"].map(|name| step[name].as_u64().unwrap());
+        let own = if step["Node Type"] == "Catalog Scan" { rows * loops } else { 0 };
+        own + step["Plans"].as_array().into_iter().flatten().map(catalog_rows).sum::<u64>()
+    }
+    let mut wire = Wire::connect(server(), "postgres");
+    let query = "SELECT s.* FROM pg_class c LEFT JOIN information_schema.columns s \
+        ON s.table_name = c.relname WHERE c.relname = 't7'";
+    let mut counts = Vec::new();
+    for tables in [0..20, 20..200] {
+        for table in tables {
+            wire.ask(&format!("CREATE TABLE t{table} (id serial PRIMARY KEY, a text, b int[])"));
+        }
+        assert_eq!(lines(&mut wire, query).len(), 3);
+        let measured = json(&mut wire, &format!("EXPLAIN (ANALYZE, FORMAT JSON) {query}"));
+        counts.push(catalog_rows(&measured[0]["Plan"]));
+    }
+    assert!(counts[0] == counts[1] && counts[0] < 40, "{counts:?}");
+    // The key 0 names no object.
+    let toasts = "EXPLAIN (ANALYZE, FORMAT JSON) SELECT (SELECT t.relname FROM pg_class t \
+        WHERE t.oid = c.reltoastrelid) FROM pg_class c";
+    let relations: u64 = wire.ask("SELECT count(*) FROM pg_class").parse().unwrap();
+    assert!(catalog_rows(&json(&mut wire, toasts)[0]["Plan"]) <= 2 * relations);
+}
+
+#[test]
+fn each_key_of_the_catalog_finds_all_its_rows() {
+    let mut wire = shop();
+    wire.ask(
+        "CREATE SCHEMA s; CREATE TABLE s.c (id int GENERATED ALWAYS AS IDENTITY, n int DEFAULT 1 \
+         REFERENCES c); CREATE TYPE e AS ENUM ('a'); CREATE TYPE r AS (a int); CREATE EXTENSION citext; \
+         CREATE DOMAIN d AS int CHECK (VALUE > 0)",
+    );
+    for (table, key) in [
+        ("pg_namespace", "oid"),
+        ("pg_class", "oid"),
+        ("pg_class", "relname"),
+        ("pg_attribute", "attrelid"),
+        ("pg_attrdef", "adrelid"),
+        ("pg_index", "indexrelid"),
+        ("pg_index", "indrelid"),
+        ("pg_sequence", "seqrelid"),
+        ("pg_constraint", "conrelid"),
+        ("pg_type", "oid"),
+    ] {
+        let query = format!(
+            "WITH a AS MATERIALIZED (SELECT {key} k, count(*) n FROM {table} GROUP BY 1) \
+             SELECT bool_and(n = (SELECT count(*) FROM (SELECT FROM {table} WHERE {key} = k LIMIT 999) s)) FROM a"
+        );
+        assert!(wire.ask(&format!("EXPLAIN {query}")).contains("Key: "), "{query}");
+        assert_eq!(wire.ask(&query), "t", "{query}");
+    }
+}
+
+#[test]
+fn statements_of_the_process_show_with_their_calls_and_rows() {
+    let mut wire = shop();
+    assert_eq!(wire.ask("CREATE EXTENSION pg_stat_statements"), "CREATE EXTENSION");
+    for limit in [2, 5] {
+        wire.ask(&format!("SELECT id FROM c LIMIT {limit}"));
+    }
+    let query = "SELECT query, calls, rows, datname, min_exec_time <= mean_exec_time AND \
+        mean_exec_time <= max_exec_time AND max_exec_time < total_exec_time \
+        FROM pg_stat_statements JOIN pg_database d ON d.oid = dbid WHERE query LIKE 'SELECT id%'";
+    assert_eq!(wire.ask(query), "SELECT id FROM c LIMIT ?|2|7|postgres|t");
+}
+
+#[test]
 fn only_explain_analyze_runs_its_statement() {
     let mut wire = shop();
     let delete = "DELETE FROM c WHERE id <= 2 RETURNING id";

@@ -21,10 +21,14 @@ impl KnownVersion {
         self.reported = self.reported.max(Some(version));
     }
 
+    pub(super) fn is_at_least(&self, version: ClusterVersion) -> bool {
+        self.reported >= Some(version)
+    }
+
     /// Returns true if the cluster has version 20, which a layout needs too.
     pub(super) fn evaluates_parts(&self, map: &RangeMap) -> bool {
         let has_layout = map.layout().number() > 0 || map.layout().is_automatic();
-        has_layout || self.reported >= Some(ClusterVersion::RECORDED_VERSIONS)
+        has_layout || self.is_at_least(ClusterVersion::RECORDED_VERSIONS)
     }
 
     /// Returns true if a shard may be asked now.

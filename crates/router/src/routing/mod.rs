@@ -32,6 +32,7 @@ mod fault;
 mod heirs;
 mod known_version;
 mod links;
+mod many_reads;
 mod pending;
 mod popularity;
 mod redirects;
@@ -70,6 +71,7 @@ use crate::{
 use change_waits::ChangeWaits;
 use known_version::KnownVersion;
 use links::Due;
+use many_reads::ManyReads;
 use pending::{NewCall, Pending, PendingCommit, Requests};
 use refreshes::{Fetch, Refreshes};
 use retries::{RetryBudget, pause_us, reason, reason_of_wait};
@@ -248,6 +250,7 @@ pub struct Router {
     sessions: Sessions,
     requests: Requests,
     wide_scans: WideScans,
+    many_reads: BTreeMap<CallId, ManyReads>,
     change_waits: ChangeWaits,
     staged: BTreeMap<CallId, StagedCommit>,
     /// Their requests that have ended in this step.
@@ -285,6 +288,7 @@ impl Router {
             sessions: Sessions::new(session, now_ts, now_us),
             requests: Requests::default(),
             wide_scans: WideScans::default(),
+            many_reads: BTreeMap::new(),
             change_waits: ChangeWaits::default(),
             staged: BTreeMap::new(),
             staged_results: VecDeque::new(),
@@ -421,6 +425,7 @@ impl Router {
             Call::Rollback(locks) => return self.roll_back(&locks, new),
             Call::Withdraw(locks, numbers) => return self.withdraw(&locks, &numbers, new),
             Call::WideScan { span, mode } => return self.scan_wide(span, mode, new),
+            Call::ReadMany { items, mode } => return self.read_many(items, &mode, new),
             Call::AwaitChanges { span, max_hold_us } => {
                 return self.await_changes(span, max_hold_us, new);
             }
@@ -442,8 +447,21 @@ impl Router {
 
     /// Sends the first request of a call, and returns its id.
     fn begin(&mut self, call: Call, commit: Option<PendingCommit>, new: NewCall) -> u64 {
-        let NewCall { id, deadline_us, timeout_us, is_restore, bound_ts } = new;
         let request_id = self.next_request_id();
+        self.begin_as(request_id, call, commit, new);
+        request_id
+    }
+
+    /// Sends the first request of a call under an id that was drawn for it.
+    #[inline(always)]
+    fn begin_as(
+        &mut self,
+        request_id: u64,
+        call: Call,
+        commit: Option<PendingCommit>,
+        new: NewCall,
+    ) {
+        let NewCall { id, deadline_us, timeout_us, is_restore, bound_ts } = new;
         let bytes = call.bytes();
         let pending = self.requests.allocate(|| Pending {
             id,
@@ -467,7 +485,6 @@ impl Router {
         });
         self.requests.insert(request_id, pending);
         self.dispatch_again(request_id);
-        request_id
     }
 
     /// Sends a request to the replica that serves it, according to the client's view. `range` is
@@ -673,6 +690,9 @@ impl Router {
             return self.end_wait(request_id, result);
         }
         let Some(id) = pending.id else { return };
+        if let Call::ReadMany { .. } = pending.call {
+            return self.join_items(id, request_id, result);
+        }
         let result = match &pending.commit {
             Some(commit) => result.and_then(|outcome| commit.cut.whole_outcome(outcome)),
             None => result,

@@ -236,6 +236,9 @@ impl Pending {
                 let scan = ScanRequest { range, begin, end, backward, max_rows, after_ts };
                 Operation::Scan { scan, kind: mode.kind(range) }
             }
+            Call::ReadMany { items, mode } => {
+                Operation::ReadMany { range, items: items.clone(), kind: mode.kind(range) }
+            }
             Call::Release { claim, range } => Operation::Rollback { range: *range, claim: *claim },
             Call::KeepLocks { claim, range } => {
                 Operation::KeepLocks { range: *range, claim: *claim }

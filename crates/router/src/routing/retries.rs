@@ -92,7 +92,9 @@ pub(super) fn reason_of_wait(call: &Call) -> Option<&'static str> {
         Call::Get { mode: ReadMode::Locked(_), .. }
         | Call::Scan { mode: ReadMode::Locked(_), .. } => "another transaction holds the lock",
         Call::Commit { .. } => "the commit waits for a lock, for replicas, or for a checkpoint",
-        Call::Get { .. } | Call::Scan { .. } => "the read waits for an earlier commit",
+        Call::Get { .. } | Call::Scan { .. } | Call::ReadMany { .. } => {
+            "the read waits for an earlier commit"
+        }
         _ => return None,
     })
 }

@@ -12,7 +12,8 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_map::{NodeAddress, RangeDescriptor, Topology};
 use palisade_wire::{
-    Commit, LockToken, Mode, PeerAddress, RangeId, RangeIds, ShardId, Span, Write, is_system_key,
+    Commit, LockToken, Mode, PeerAddress, RangeId, RangeIds, ReadItem, ReadTarget, ShardId, Span,
+    Write, is_system_key,
 };
 use smallvec::SmallVec;
 
@@ -125,6 +126,7 @@ impl Routes {
     pub(super) fn range_for(&self, call: &Call) -> Option<RangeId> {
         match call {
             Call::Get { key, .. } => Some(self.range_of(key)),
+            Call::ReadMany { items, .. } => items.first().map(|item| self.range_of_item(item)),
             Call::Scan { span, .. }
             | Call::WideScan { span, .. }
             | Call::AwaitChanges { span, .. } => Some(self.range_of_page(span)),
@@ -155,6 +157,16 @@ impl Routes {
             self.topology.ranges.find_before(span.end.as_deref()).range
         } else {
             self.range_of(&span.begin)
+        }
+    }
+
+    /// Returns the range that holds the key or the page of an item.
+    pub(super) fn range_of_item(&self, item: &ReadItem) -> RangeId {
+        match &item.target {
+            ReadTarget::Page { span, backward: true, .. } => {
+                self.topology.ranges.find_before(span.end.as_deref()).range
+            }
+            target => self.range_of(target.first_key()),
         }
     }
 

@@ -61,10 +61,16 @@ impl Router {
 
     /// Returns true if the cluster is known to have version 20. Otherwise asks, for later calls.
     pub(super) fn has_version_20(&mut self) -> bool {
+        let is_known = self.version.evaluates_parts(&self.routes.topology.ranges);
+        is_known && !self.expects_old_nodes || self.has_version(ClusterVersion::RECORDED_VERSIONS)
+    }
+
+    /// Returns true if a shard has reported a version. Otherwise asks, for later calls.
+    pub(super) fn has_version(&mut self, version: ClusterVersion) -> bool {
         if self.expects_old_nodes {
             return false;
         }
-        let is_known = self.version.evaluates_parts(&self.routes.topology.ranges);
+        let is_known = self.version.is_at_least(version);
         if !is_known
             && self.version.take_inquiry(self.now_us)
             && let Some(at) = self.routes.random_open_shard()

@@ -58,6 +58,12 @@ impl Sampler {
                 let bound = bound.map_or(&[u8::MAX][..], |bound| bound);
                 self.take_read(bound, &[bound, &[0]].concat(), kind);
             }
+            // A split cuts the request at little cost, so it counts like a page at its middle.
+            Operation::ReadMany { items, kind, .. } => {
+                let Some(item) = items.get(items.len() / 2) else { return };
+                let key = item.target.first_key();
+                self.take_read(key, &[key, &[0][..]].concat(), kind);
+            }
             _ => {}
         }
     }

@@ -31,6 +31,7 @@ mod member;
 mod pending_writes;
 mod proposals;
 mod range_change;
+mod read_many;
 mod reads;
 mod requests;
 mod restoring;

@@ -101,13 +101,7 @@ impl CommitWait {
                 Outcome::Committed { waited_us, .. } | Outcome::Computed { waited_us, .. } => {
                     *waited_us = u32::try_from(waited).unwrap_or(u32::MAX);
                 }
-                Outcome::Value { value: Some(value), .. } => released_bytes += value.len(),
-                Outcome::Page { page, .. } => {
-                    let rows = page.rows.iter();
-                    released_bytes +=
-                        rows.map(|row| ROW_BYTES + row.key.len() + row.value.len()).sum::<usize>();
-                }
-                _ => {}
+                other => released_bytes += read_bytes(other),
             }
             replies.push((connection, response));
         }
@@ -192,6 +186,20 @@ impl PartialOrd for Waiting {
 impl Ord for Waiting {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         (self.visible_ts, self.number).cmp(&(other.visible_ts, other.number))
+    }
+}
+
+/// Returns about how many bytes the answer to a read has, or 0 for another answer.
+fn read_bytes(outcome: &Outcome) -> usize {
+    match outcome {
+        Outcome::Value { value: Some(value), .. } => value.len(),
+        Outcome::Page { page, .. } => {
+            page.rows.iter().map(|row| ROW_BYTES + row.key.len() + row.value.len()).sum()
+        }
+        Outcome::Many(answers) => {
+            answers.iter().flatten().map(|it| ROW_BYTES + read_bytes(it)).sum()
+        }
+        _ => 0,
     }
 }
 

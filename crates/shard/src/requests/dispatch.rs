@@ -53,7 +53,7 @@ pub(crate) fn dispatch(
         return served;
     }
     let operation = mem::replace(operation, Operation::Status);
-    let is_read = matches!(operation, Operation::Scan { .. });
+    let is_read = operation.read_kind().is_some();
     let served = match operation {
         Operation::Transfer { range, to } => serving(replicas, range)?.transfer(to, turn),
         // Range 0 could not decode an entry of a transaction, and would stop.
@@ -95,6 +95,9 @@ pub(crate) fn dispatch(
         }
         Operation::Scan { scan, kind } => {
             serving(replicas, scan.range)?.scan(origin, scan, kind, turn)
+        }
+        Operation::ReadMany { range, items, kind } => {
+            serving(replicas, range)?.read_many(origin, &items, kind, turn)
         }
         Operation::Rollback { range, claim } => serving(replicas, range)?.rollback(claim, turn),
         Operation::KeepLocks { range, claim } => serving(replicas, range)?.keep_locks(claim, turn),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use palisade_clock::{Interval, Now, Timestamp};
-use palisade_wire::{Operation, ReadKind, Rejection};
+use palisade_wire::{Operation, ReadItem, ReadKind, Rejection};
 
 use crate::turn::{RequestOrigin, settled_ts};
 
@@ -47,7 +47,10 @@ impl EarlyReads {
         hasty: bool,
         now: Now,
     ) -> Result<bool, Rejection> {
-        let (Operation::Get { kind, .. } | Operation::Scan { kind, .. }) = operation else {
+        let (Operation::Get { kind, .. }
+        | Operation::Scan { kind, .. }
+        | Operation::ReadMany { kind, .. }) = operation
+        else {
             return Ok(true);
         };
         let certain_us = now.wall.latest_us - now.wall.earliest_us;
@@ -119,6 +122,11 @@ fn detached(operation: Operation) -> Operation {
             scan.end = scan.end.as_ref().map(copy);
             Operation::Scan { scan, kind }
         }
+        Operation::ReadMany { range, items, kind } => Operation::ReadMany {
+            range,
+            items: items.iter().map(ReadItem::detached).collect(),
+            kind,
+        },
         other => other,
     }
 }

@@ -265,7 +265,9 @@ fn continues_transaction(operation: &Operation) -> bool {
         | Operation::Rollback { .. }
         | Operation::ChangeLocks { .. }
         | Operation::KeepLocks { .. } => true,
-        Operation::Get { kind, .. } | Operation::Scan { kind, .. } => {
+        Operation::Get { kind, .. }
+        | Operation::Scan { kind, .. }
+        | Operation::ReadMany { kind, .. } => {
             matches!(kind, ReadKind::Locking(Locking { claim, .. }) if claim.token.is_some())
         }
         _ => false,

@@ -354,6 +354,7 @@ impl LogRoom {
         match operation {
             Operation::Get { .. }
             | Operation::Scan { .. }
+            | Operation::ReadMany { .. }
             | Operation::Rollback { .. }
             | Operation::ChangeLocks { .. }
             | Operation::KeepLocks { .. } => true,

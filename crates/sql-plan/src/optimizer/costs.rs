@@ -16,6 +16,9 @@ pub(super) const SEEK: f64 = 2.0;
 pub(super) const READ_ROW: f64 = 0.4;
 pub(super) const READ_BYTE: f64 = 0.002;
 
+/// Computing one row of a table of the catalog.
+pub(super) const CATALOG_ROW: f64 = 1.5;
+
 /// What a locked row costs other transactions, and what all rows of a table and its inserts do.
 pub(super) const LOCK_ROW: f64 = 5.0;
 pub(super) const LOCK_TABLE: f64 = 2000.0;

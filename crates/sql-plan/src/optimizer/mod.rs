@@ -3,6 +3,7 @@
 //! ```text
 //! model, selectivity    how many rows a table has, and a condition keeps
 //! access, scans         the indexes and spans of one table
+//! catalog_scans         the keys of a table of the catalog
 //! joins                 the order and the methods of joins
 //! nodes                 all other nodes
 //! finish                numbers the operators, and finds the columns that each passes on
@@ -17,6 +18,7 @@
 
 mod access;
 mod assumptions;
+mod catalog_scans;
 mod costs;
 mod finish;
 mod joins;

@@ -59,6 +59,9 @@ impl Planner<'_> {
     ) -> Paths {
         match node {
             Node::Scan(scan) => return ScanPlanner::new(self, scan, conditions, goal).plan(),
+            Node::System { table, slots } => {
+                return self.catalog_scan(table, slots, conditions).into();
+            }
             Node::Join(join) if join.kind != JoinKind::Full => {
                 return plan_joins(self, node, conditions, goal);
             }
@@ -83,10 +86,6 @@ impl Planner<'_> {
             Node::Values { rows, slots } => {
                 let algorithm = Algorithm::Values { rows: rows.clone(), slots: slots.clone() };
                 leaf(algorithm, rows.len() as f64)
-            }
-            Node::System { table, slots } => {
-                let rows = self.estimator.model.table_of(slots.start).expect("it has all").rows;
-                leaf(Algorithm::System { table: table.clone(), slots: slots.clone() }, rows)
             }
             Node::Copy(slots) => leaf(Algorithm::Copy(slots.clone()), 1000.0),
             Node::Cte { number, slots, needs } => {
@@ -127,7 +126,7 @@ impl Planner<'_> {
             }),
             Node::Limit { input, count, offset } => self.limit(input, count, offset, goal),
             Node::Set(set) => self.set_operation(set, goal).into(),
-            Node::Scan(_) | Node::Filter { .. } | Node::Join(_) => {
+            Node::Scan(_) | Node::System { .. } | Node::Filter { .. } | Node::Join(_) => {
                 unreachable!("it is planned together with its conditions")
             }
         }

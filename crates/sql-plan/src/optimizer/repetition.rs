@@ -44,6 +44,11 @@ impl Planner<'_> {
                 }
                 paths
             }
+            Node::System { table, slots }
+                if self.catalog_lookup(table, slots, conditions).is_some() =>
+            {
+                self.plan_directly(node, conditions, goal)
+            }
             _ if (!keys.is_empty() || has_inputs(node)) && is_same_in_all_runs(node) => {
                 self.kept(node, conditions, keys, &row, goal)
             }

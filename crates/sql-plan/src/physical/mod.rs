@@ -10,6 +10,8 @@ mod plan;
 mod scan;
 
 pub use explain::{Measurement, Profile, explain};
-pub use operator::{Algorithm, Estimate, HashJoin, HashLookup, KeyPair, NestedLoop, Operator};
+pub use operator::{
+    Algorithm, CatalogLookup, Estimate, HashJoin, HashLookup, KeyPair, NestedLoop, Operator,
+};
 pub use plan::Plan;
 pub use scan::{Access, Bound, KeyValues, Restriction, Scan, Span};

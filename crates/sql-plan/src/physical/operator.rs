@@ -42,6 +42,7 @@ pub enum Algorithm {
     System {
         table: Rc<Object>,
         slots: Range<Slot>,
+        lookup: Option<Box<CatalogLookup>>,
     },
     Copy(Range<Slot>),
     Cte {
@@ -103,6 +104,14 @@ pub enum Algorithm {
     /// The rows of each input in turn. All set the same slots.
     Append(Vec<Rc<Operator>>),
     Set(Box<SetOperation<Rc<Operator>>>),
+}
+
+/// Narrows the scan of a table of the catalog to some objects. A filter above it has the condition.
+#[derive(Clone, Debug)]
+pub struct CatalogLookup {
+    /// The equality between a key column and `key`.
+    pub condition: Expr,
+    pub key: Expr,
 }
 
 /// Runs the inner side for each outer row, in their order. That side has the conditions.
@@ -230,8 +239,8 @@ impl Operator {
             Algorithm::Limit { count, offset, .. } => {
                 [&**count, offset].into_iter().for_each(visit);
             }
-            Algorithm::System { .. }
-            | Algorithm::Copy(_)
+            Algorithm::System { lookup, .. } => lookup.iter().map(|own| &own.key).for_each(visit),
+            Algorithm::Copy(_)
             | Algorithm::Cte { .. }
             | Algorithm::NestedLoop(_)
             | Algorithm::Distinct { .. }

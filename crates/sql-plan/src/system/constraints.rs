@@ -2,16 +2,19 @@
 
 use palisade_sql_values::types::{Oid, Value};
 
-use super::declaration::{NULL, SystemTable, column_numbers, node_tree, system_table};
+use super::{
+    declaration::{NULL, Source, SystemTable, column_numbers, node_tree, system_table},
+    keys::CatalogKey,
+};
 use crate::{
     catalog::{Body, ForeignKey, Object},
     syntax::ast::{Deferral, ReferentialAction},
 };
 
-pub(super) const TABLES: &[SystemTable] = &[PG_CONSTRAINT];
+pub(super) const TABLES: &[SystemTable] = &[PG_CONSTRAINT.keyed(&["conrelid"])];
 
 const PG_CONSTRAINT: SystemTable = system_table!(2606 pg_constraint |source|
-    for (table, constraint) in source.objects().flat_map(constraints) => {
+    for (table, constraint) in owners(source).into_iter().flat_map(constraints) => {
         oid: Oid = constraint.id,
         conname: Name = constraint.name,
         connamespace: Oid = table.schema,
@@ -42,6 +45,14 @@ const PG_CONSTRAINT: SystemTable = system_table!(2606 pg_constraint |source|
         conbin: NodeTree = constraint.condition.as_deref(),
     }
 );
+
+/// Returns the objects whose constraints are wanted. Those of a domain have 0 as their key.
+fn owners<'a>(source: &'a Source<'_>) -> Vec<&'a Object> {
+    match source.key {
+        Some(CatalogKey::Id(0)) => source.namespace.catalog.objects().map(|it| &**it).collect(),
+        _ => source.objects().collect(),
+    }
+}
 
 /// What the three kinds of constraints have in common.
 struct Constraint<'a> {

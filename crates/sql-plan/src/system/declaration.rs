@@ -8,7 +8,7 @@ use palisade_sql_values::{
     types::{Oid, Row, Type, Value},
 };
 
-use super::{listing::Listing, sessions::Sessions};
+use super::{keys::CatalogKey, listing::Listing, sessions::Sessions, statements::StatementRecord};
 use crate::{
     catalog::{Column, Database, Namespace, Object},
     functions::Procedure,
@@ -22,17 +22,31 @@ pub struct SystemTable {
     pub(super) name: &'static str,
     /// A column whose type Palisade lacks has [`Type::Unknown`], and can't be read.
     pub(super) columns: &'static [(&'static str, Type)],
+    /// The columns whose values are [keys](CatalogKey).
+    pub(super) keys: &'static [&'static str],
     /// Those that its rows need in [`Source::databases`].
     pub databases: Databases,
     /// True if its rows need [`Source::sessions`].
     pub needs_sessions: bool,
+    /// True if its rows need [`Source::statements`].
+    pub needs_statements: bool,
     /// The columns whose values need [`Source::analyses`].
     pub(super) statistics: Statistics,
-    /// Returns all its rows.
+    /// Returns all its rows, or at least those with [`Source::key`].
     pub rows: fn(&Source<'_>) -> Result<Vec<Row>>,
 }
 
 impl SystemTable {
+    /// Returns it with some columns as its keys.
+    pub(super) const fn keyed(self, keys: &'static [&'static str]) -> Self {
+        Self { keys, ..self }
+    }
+
+    /// Returns true if the values of the column at a position are [keys](CatalogKey).
+    pub fn is_key(&self, position: usize) -> bool {
+        self.columns.get(position).is_some_and(|(name, _)| self.keys.contains(name))
+    }
+
     /// Returns true if the columns at some positions need [`Source::analyses`].
     pub fn needs_statistics(&self, positions: &[usize]) -> bool {
         let mut columns = positions.iter().filter_map(|position| self.columns.get(*position));
@@ -66,12 +80,16 @@ pub enum Databases {
 pub struct Source<'a> {
     /// That of the statement.
     pub namespace: &'a Namespace,
+    /// The value of a key column, if only the rows with that are wanted.
+    pub key: Option<&'a CatalogKey>,
     /// Those that the table [needs](SystemTable::databases).
     pub databases: Vec<Database>,
     /// By the ids of their tables, if the statement [needs](SystemTable::needs_statistics) them.
     pub analyses: BTreeMap<Oid, Analysis>,
     /// None unless the table [needs](SystemTable::needs_sessions) them.
     pub sessions: Rc<Sessions>,
+    /// None unless the table [needs](SystemTable::needs_statements) them.
+    pub statements: Vec<StatementRecord>,
     /// That of the session.
     pub listing: &'a Listing,
     /// The long statements of this process in the database, each with the id of its session.
@@ -79,8 +97,11 @@ pub struct Source<'a> {
 }
 
 impl Source<'_> {
+    /// Returns all objects, or those that its key names.
     pub(super) fn objects(&self) -> impl Iterator<Item = &Object> {
-        self.namespace.catalog.objects().map(|object| &**object)
+        let catalog = &self.namespace.catalog;
+        let all = self.key.is_none().then(|| catalog.objects().map(|object| &**object));
+        all.into_iter().flatten().chain(self.key.into_iter().flat_map(|key| key.objects(catalog)))
     }
 
     /// Returns the OID of a column's collation, or 0.
@@ -119,7 +140,9 @@ macro_rules! system_table {
             name: stringify!($name),
             columns: &[$((stringify!($column), system_table!(@type $ty))),*],
             databases: $crate::system::declaration::Databases::None,
+            keys: &[],
             needs_sessions: false,
+            needs_statements: false,
             statistics: $crate::system::declaration::Statistics::Columns(&[]),
             rows: |_| Ok(Vec::new()),
         }

@@ -2,7 +2,7 @@
 //!
 //! A table is one declaration, which gives each column its value. Its
 //! rows are computed from the descriptors and from the declarations of types and functions, once
-//! for each statement that reads it. A view is a query in `views.sql`.
+//! for each statement that reads it, or for each [key](CatalogKey) that this looks up. A view is a query in `views.sql`.
 //!
 //! Invariants:
 //! - Each table has the OID and the columns that it has in PostgreSQL 15.
@@ -16,6 +16,7 @@ mod declaration;
 mod dependencies;
 mod empty;
 mod extensions;
+mod keys;
 mod listing;
 mod registry;
 mod relations;
@@ -23,11 +24,14 @@ mod routines;
 mod server;
 mod session;
 mod sessions;
+mod statements;
 mod statistics;
 mod types;
 
 pub use declaration::{Databases, Progress, Source, SystemTable};
+pub use keys::CatalogKey;
 pub use listing::{Entry, EntryKind, Listing};
-pub(crate) use registry::estimated_rows;
+pub(crate) use registry::{estimated_rows, rows_of_object};
 pub use registry::{new_catalog, table};
 pub use sessions::Sessions;
+pub use statements::{StatementRecord, StatementTotals};

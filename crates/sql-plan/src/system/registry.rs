@@ -4,7 +4,7 @@ use palisade_sql_values::types::{Modifier, Oid};
 
 use super::{
     access_methods, activity, constraints, declaration::SystemTable, dependencies, empty,
-    extensions, relations, routines, server, session, statistics, types,
+    extensions, relations, routines, server, session, statements, statistics, types,
 };
 use crate::catalog::{
     Body, Catalog, Column, Definition, INFORMATION_SCHEMA, Object, SYSTEM_SCHEMA, keys::Keys,
@@ -21,6 +21,7 @@ const TABLES: &[&[SystemTable]] = &[
     routines::TABLES,
     server::TABLES,
     session::TABLES,
+    statements::TABLES,
     statistics::TABLES,
     types::TABLES,
 ];
@@ -38,11 +39,15 @@ pub fn table(id: Oid) -> Option<&'static SystemTable> {
 pub(crate) fn estimated_rows(table: &Object, catalog: &Catalog) -> f64 {
     let objects = catalog.id_count() as f64;
     match &*table.name {
-        "pg_attribute" => 8.0 * objects,
         "pg_proc" => 2000.0,
         "pg_namespace" | "pg_database" | "pg_am" | "pg_roles" => 5.0,
-        _ => objects,
+        _ => objects * rows_of_object(table),
     }
+}
+
+/// Returns about how many rows a table of the system has for one object.
+pub(crate) fn rows_of_object(table: &Object) -> f64 {
+    if table.name == "pg_attribute" { 8.0 } else { 1.0 }
 }
 
 /// Returns a catalog that has only the objects of the system.

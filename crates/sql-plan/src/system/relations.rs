@@ -23,8 +23,15 @@ use crate::{
     syntax::ast::{Deferral, Identity, ObjectKind},
 };
 
-pub(super) const TABLES: &[SystemTable] =
-    &[PG_NAMESPACE, PG_CLASS, PG_ATTRIBUTE, PG_ATTRDEF, PG_INDEX, PG_SEQUENCE, PG_REWRITE];
+pub(super) const TABLES: &[SystemTable] = &[
+    PG_NAMESPACE.keyed(&["oid"]),
+    PG_CLASS.keyed(&["oid", "relname"]),
+    PG_ATTRIBUTE.keyed(&["attrelid"]),
+    PG_ATTRDEF.keyed(&["adrelid"]),
+    PG_INDEX.keyed(&["indexrelid", "indrelid"]),
+    PG_SEQUENCE.keyed(&["seqrelid"]),
+    PG_REWRITE,
+];
 
 /// PostgreSQL's default for the schema `public`. With other rights, a dump would revoke these.
 const PUBLIC_RIGHTS: [&str; 2] = ["pg_database_owner=UC/pg_database_owner", "=U/pg_database_owner"];

@@ -8,8 +8,11 @@ use palisade_sql_values::{
     types::{Cast, CastMethod, Category, Coercion, FIRST_OID, Oid, Type, Value},
 };
 
-use super::declaration::{
-    Databases, NULL, Source, SystemTable, function, no_function, node_tree, system_table,
+use super::{
+    declaration::{
+        Databases, NULL, Source, SystemTable, function, no_function, node_tree, system_table,
+    },
+    keys::CatalogKey,
 };
 use crate::{
     binder::{Role, show_definition},
@@ -17,7 +20,8 @@ use crate::{
     functions::{DOMAIN_IN, DOMAIN_RECV},
 };
 
-pub(super) const TABLES: &[SystemTable] = &[PG_TYPE, PG_ENUM, PG_CAST, PG_COLLATION];
+pub(super) const TABLES: &[SystemTable] =
+    &[PG_TYPE.keyed(&["oid"]), PG_ENUM, PG_CAST, PG_COLLATION];
 
 const PG_TYPE: SystemTable = system_table!(1247 pg_type |source|
     for row @ NamedType { declared: DataType { ty, domain, .. }, base, .. } in &types(source)? => {
@@ -122,7 +126,8 @@ impl NamedType<'_> {
 
 fn types<'a>(source: &'a Source<'_>) -> Result<Vec<NamedType<'a>>> {
     let (namespace, mut all) = (source.namespace, Vec::new());
-    for ty in Type::builtins() {
+    let is_wanted = |ty: &Type| source.key.is_none_or(|key| *key == CatalogKey::Id(ty.oid()));
+    for ty in Type::builtins().filter(is_wanted) {
         let schema = match Extension::of_type(ty) {
             Some(_) => namespace.schema_of_extension_type(ty),
             None => Some(SYSTEM_SCHEMA),

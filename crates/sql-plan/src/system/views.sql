@@ -92,8 +92,8 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON
   JOIN pg_type t ON t.oid = coalesce(d.typbasetype, atttypid)
   JOIN pg_namespace u ON u.oid = t.typnamespace
   LEFT JOIN pg_attrdef ON adrelid = c.oid AND adnum = attnum
-  LEFT JOIN pg_depend ON refobjid = c.oid AND refobjsubid = attnum AND deptype = 'i'
-  LEFT JOIN pg_sequence ON seqrelid = objid
+  LEFT JOIN pg_sequence ON seqrelid = CASE WHEN attidentity <> ''
+    THEN pg_get_serial_sequence(c.oid::regclass::text, attname)::regclass::oid END
 WHERE relkind IN ('r', 'v');
 
 CREATE VIEW information_schema.table_constraints AS

@@ -25,8 +25,16 @@ const CITEXT: &Extension = &Extension {
     ty: Some(Type::Citext),
 };
 
+/// Its view is always there, in `pg_catalog`.
+const STATEMENTS: &Extension = &Extension {
+    name: "pg_stat_statements",
+    version: "1.10",
+    comment: "track planning and execution statistics of all SQL statements executed",
+    ty: None,
+};
+
 /// All that can be created.
-pub const EXTENSIONS: &[&Extension] = &[CITEXT, CRYPTO, UUID];
+pub const EXTENSIONS: &[&Extension] = &[CITEXT, STATEMENTS, CRYPTO, UUID];
 
 impl Extension {
     /// Returns the extension that has a type, or the elements of an array.

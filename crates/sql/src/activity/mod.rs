@@ -7,7 +7,9 @@
 
 mod list;
 mod record;
+mod statement_times;
 
 pub(crate) use list::Membership;
 pub use list::SessionList;
 pub use record::{Activity, Admission};
+pub use statement_times::StatementTimes;

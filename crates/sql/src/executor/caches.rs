@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, rc::Rc};
 
 use bytes::Bytes;
 use hashbrown::HashMap;
-use palisade_sql_plan::{catalog::Oid, system::Sessions};
+use palisade_sql_plan::{
+    catalog::Oid,
+    system::{CatalogKey, Sessions},
+};
 use palisade_sql_values::types::{Row, Value};
 
 use super::hash_table::Kept;
@@ -15,12 +18,20 @@ pub(super) struct Caches {
     /// The values of the subqueries that are not correlated, and the sorted lists.
     pub(super) subqueries: BTreeMap<usize, Value>,
     pub(super) ctes: BTreeMap<usize, Rc<Vec<Row>>>,
-    /// The rows of the tables of the catalog, and true if they have their statistics.
-    pub(super) system: BTreeMap<(Oid, bool), Rc<Vec<Row>>>,
+    pub(super) system: BTreeMap<CatalogRows, Rc<Vec<Row>>>,
     pub(super) sessions: Option<Rc<Sessions>>,
     /// These two are by the ids of their operators.
     pub(super) prefetched: BTreeMap<usize, Prefetched>,
     pub(super) kept: BTreeMap<usize, Kept>,
+}
+
+/// Names some rows of a table of the catalog.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct CatalogRows {
+    pub(super) table: Oid,
+    pub(super) has_statistics: bool,
+    /// `None` for all rows.
+    pub(super) key: Option<CatalogKey>,
 }
 
 /// What has been read ahead for one scan.

@@ -10,6 +10,7 @@
 
 mod batch;
 mod caches;
+mod catalog_scans;
 mod deferrable_keys;
 mod descriptions;
 mod effects;

@@ -5,7 +5,7 @@ use std::iter::repeat;
 use palisade_sql_plan::{
     expr::Slot,
     logical::JoinKind,
-    physical::{Algorithm, NestedLoop, Operator},
+    physical::{Algorithm, NestedLoop, Operator, Scan},
 };
 use palisade_sql_values::{
     error::{Error, Result},
@@ -88,7 +88,9 @@ impl Execution<'_> {
         if join.is_batched {
             join.inner.first_scans(&mut scans);
         }
-        scans.retain(|(_, scan)| scan.is_by_key() || self.reads_spans_together(scan));
+        // A span is not locked for a write before the join is certain to get to its row.
+        let is_read = |scan: &Scan| scan.lock().is_none() && self.reads_spans_together(scan);
+        scans.retain(|(_, scan)| scan.is_by_key() || is_read(scan));
         scans
     }
 

@@ -34,8 +34,8 @@ impl Execution<'_> {
             }),
             Algorithm::Scan(scan) if scan.is_by_key() => Box::pin(self.scan_keys((operator, scan))),
             Algorithm::Scan(scan) => Box::pin(self.scan_spans((operator, scan), demand)),
-            Algorithm::System { table, slots } => {
-                Box::pin(self.system_table(operator, table, slots))
+            Algorithm::System { table, slots, lookup } => {
+                Box::pin(self.system_table(operator, (table, slots), lookup.as_deref()))
             }
             Algorithm::Copy(slots) => Box::pin(self.copied_rows(slots)),
             Algorithm::Cte { number, slots, .. } => Box::pin(self.cte(*number, slots, demand)),

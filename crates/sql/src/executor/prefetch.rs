@@ -5,7 +5,10 @@
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_client::MAX_PAGE_ROWS;
-use palisade_sql_plan::physical::{Algorithm, Operator, Scan};
+use palisade_sql_plan::{
+    physical::{Algorithm, Operator, Scan},
+    syntax::ast::WaitPolicy,
+};
 use palisade_sql_values::error::Result;
 
 use super::{
@@ -73,7 +76,10 @@ impl Execution<'_> {
 
     /// Returns true if several spans of a scan can share a round trip.
     pub(super) fn reads_spans_together(&self, scan: &Scan) -> bool {
-        scan.lock().is_none() && !self.transaction.borrow().has_locks()
+        let transaction = self.transaction.borrow();
+        let keeps_order = self.plan.logical.locks_in_order && transaction.has_locks();
+        let waits = scan.lock().is_none_or(|lock| lock.policy == WaitPolicy::Wait);
+        waits && !keeps_order && transaction.reads_spans_together()
     }
 
     /// Returns how many runs of a scan read ahead together, at most.
@@ -159,7 +165,8 @@ impl Execution<'_> {
         mut spans: Vec<Cursor>,
         max_rows: usize,
     ) -> Result<Vec<SpanStart>> {
-        let pages = self.transaction.borrow_mut().pages(&mut spans, max_rows as u32).await?;
+        let lock = planned.1.lock();
+        let pages = self.transaction.borrow_mut().pages(&mut spans, max_rows as u32, lock).await?;
         let lengths: Vec<_> = pages.iter().map(Vec::len).collect();
         let entries = pages.into_iter().flatten().map(Some).collect();
         let mut rows = self.rows_of_entries(planned, entries).await?.into_iter();

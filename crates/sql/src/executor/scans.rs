@@ -1,27 +1,16 @@
-//! The operators that read tables, the catalog, or the data of `COPY`.
+//! The operators that read tables, or the data of `COPY`.
 
-use std::{collections::BTreeMap, ops::Range, rc::Rc, vec};
+use std::{ops::Range, vec};
 
 use bytes::Bytes;
 use palisade_client::MAX_PAGE_ROWS;
-use palisade_sql_plan::{
-    catalog::{Object, Oid},
-    copy::CopyData,
-    expr::Slot,
-    physical::{Operator, Scan},
-    syntax::ast::WaitPolicy,
-    system::{self, Databases, Source, SystemTable},
-};
-use palisade_sql_values::{
-    error::{Error, Field, Result},
-    types::Row,
-};
+use palisade_sql_plan::{copy::CopyData, expr::Slot, physical::Scan, syntax::ast::WaitPolicy};
+use palisade_sql_values::error::{Error, Field, Result};
 
 use super::{
     caches::SpanStart,
     execution::{Demand, Execution},
     prefetch::{PlannedScan, rows_of_span},
-    session_values::SessionValues,
 };
 use crate::store::{Cursor, Pair};
 
@@ -52,11 +41,14 @@ impl Execution<'_> {
     ) -> Result<()> {
         let mut page_rows = demand.rows.clamp(1, MAX_PAGE_ROWS as usize);
         let mut spans = &self.cursors(scan).await?[..];
+        // Rows beyond a limit are not locked for a write.
+        let may_read_ahead =
+            (scan.lock().is_none() || !demand.is_limit) && self.reads_spans_together(scan);
         while let Some(first) = spans.first() {
             let together = spans.len().min(page_rows).min(MAX_SPANS_TOGETHER);
             let starts = match self.prefetched_span(operator, first) {
                 Some(start) => vec![start],
-                None if together > 1 && self.reads_spans_together(scan) => {
+                None if together > 1 && may_read_ahead => {
                     let each = (rows_of_span(planned) / together).max(64).min(page_rows);
                     page_rows = (4 * page_rows).min(MAX_PAGE_ROWS as usize);
                     Box::pin(self.start_spans(planned, spans[..together].to_vec(), each)).await?
@@ -156,65 +148,6 @@ impl Execution<'_> {
             };
         }
         Ok(entries)
-    }
-
-    pub(super) async fn system_table(
-        &self,
-        operator: &Operator,
-        table: &Object,
-        slots: &Range<Slot>,
-    ) -> Result<()> {
-        let declaration = system::table(table.id).expect("the table is one of the system");
-        let wanted: Vec<_> = operator.outputs.iter().map(|slot| slot - slots.start).collect();
-        let key = (table.id, declaration.needs_statistics(&wanted));
-        let known = self.caches.borrow().system.get(&key).cloned();
-        let rows = match known {
-            Some(rows) => rows,
-            None => Rc::new(Box::pin(self.system_rows(declaration, key)).await?),
-        };
-        self.caches.borrow_mut().system.insert(key, rows.clone());
-        for row in rows.iter() {
-            self.set(
-                operator.outputs.iter().copied(),
-                wanted.iter().map(|position| row[*position].clone()),
-            );
-            self.emit().await;
-        }
-        Ok(())
-    }
-
-    async fn system_rows(
-        &self,
-        declaration: &SystemTable,
-        (id, needs_statistics): (Oid, bool),
-    ) -> Result<Vec<Row>> {
-        let (store, catalog) = (self.transaction.borrow().store.clone(), &self.namespace.catalog);
-        let (listing, activity) = &{
-            let SessionValues { listing, activity, .. } = &self.effects.borrow().session;
-            (listing.clone(), activity.clone())
-        };
-        let sessions =
-            if declaration.needs_sessions { self.sessions(activity).await? } else { Rc::default() };
-        let mut source = Source {
-            namespace: self.namespace,
-            databases: Vec::new(),
-            analyses: BTreeMap::new(),
-            sessions,
-            listing,
-            progress: store.shared.progress(catalog.keys.0),
-        };
-        if declaration.databases != Databases::None {
-            let is_wanted =
-                |_: &str, id| declaration.databases == Databases::All || id == catalog.keys.0;
-            source.databases = store.described_databases(&is_wanted).await?;
-        }
-        if needs_statistics {
-            source.analyses = store.analyses(catalog).await?;
-        }
-        let mut rows = (declaration.rows)(&source)?;
-        // The last slot is that of `tableoid`.
-        rows.iter_mut().for_each(|row| row.push(id.into()));
-        Ok(rows)
     }
 
     pub(super) async fn copied_rows(&self, slots: &Range<Slot>) -> Result<()> {

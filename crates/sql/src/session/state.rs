@@ -6,6 +6,7 @@ use std::{
     pin::{Pin, pin},
     rc::Rc,
     sync::Arc,
+    time::Duration,
 };
 
 use palisade_sql_plan::{
@@ -15,6 +16,7 @@ use palisade_sql_plan::{
     logical::LogicalPlan,
     settings::{Isolation, Settings},
     syntax::ast::{self, CursorOptions},
+    system::StatementTotals,
     system::{Entry, EntryKind},
 };
 use palisade_sql_values::{
@@ -163,6 +165,14 @@ impl Session {
     /// Returns the part of it that other sessions reach.
     pub fn activity(&self) -> &Arc<Activity> {
         &self.values.activity
+    }
+
+    /// Adds a call of a statement to `pg_stat_statements`, with the rows that it has returned or
+    /// changed.
+    pub fn count_call(&self, statement: &Statement, time: Duration, rows: u64) {
+        let caller = (self.catalog.keys.0, &*self.settings.present.user);
+        let call = StatementTotals::of_call(time, rows);
+        self.store.shared.statement_times.record(statement.normalized_text(), caller, call);
     }
 
     /// Shows other sessions that it waits for its client.

@@ -15,7 +15,8 @@ use palisade_sql_values::{error::Result, integer_encoding::read_integer};
 use super::{
     databases::{Fault, Store, version_bytes},
     errors::of_client,
-    reads::{Cursor, Pair, unlocked_page},
+    reads::{Cursor, Pair},
+    snapshot_reads::unlocked_page,
     statistics::{Found, RowChanges, TableId},
     transaction::Transaction,
 };

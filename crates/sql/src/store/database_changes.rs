@@ -34,7 +34,7 @@ impl Transaction {
     async fn lock_databases(&mut self, strength: Strength) -> Result<SqlDatabases> {
         let key = SqlDatabases::key();
         let stored =
-            self.wait_for(async |tx| tx.get_locked(None, &[(&key, strength)]).await).await?;
+            self.wait_for(async |tx| tx.get_locked(&[], &[(&key, strength)]).await).await?;
         stored[0].as_ref().map_or(Ok(SqlDatabases::default()), |bytes| decode_databases(bytes))
     }
 

@@ -199,6 +199,11 @@ impl Store {
         self.yielding_client.get().is_some()
     }
 
+    /// Returns true if its reads go to a cluster in which they can share a request.
+    pub(super) fn shares_requests(&self) -> bool {
+        self.has_patient_locks() && !self.client.internal().is_embedded()
+    }
+
     /// Returns the waits for locks in the cluster, from a fetch that has begun after some time.
     pub(super) async fn wait_graph(&self, after: Instant) -> Arc<WaitGraph> {
         self.shared.wait_graphs.fetch(&self.client, &self.environment, after).await

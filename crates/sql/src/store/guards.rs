@@ -15,7 +15,15 @@ pub(super) struct Guards(Vec<Guard>);
 
 struct Guard {
     id: Oid,
-    is_checked: bool,
+    check: Check,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Check {
+    Due,
+    /// It is still due, although a read has taken the guard along.
+    Sent,
+    Passed,
 }
 
 impl Guards {
@@ -23,8 +31,9 @@ impl Guards {
     /// holds only for one statement.
     pub(super) fn add(&mut self, id: Oid) {
         match self.0.iter_mut().find(|guard| guard.id == id) {
-            Some(known) => known.is_checked &= id != WHOLE_CATALOG,
-            None => self.0.push(Guard { id, is_checked: false }),
+            Some(known) if id == WHOLE_CATALOG => known.check = Check::Due,
+            Some(_) => {}
+            None => self.0.push(Guard { id, check: Check::Due }),
         }
     }
 
@@ -34,18 +43,31 @@ impl Guards {
     }
 
     pub(super) fn unchecked(&self) -> impl DoubleEndedIterator<Item = Oid> {
-        self.0.iter().filter(|guard| !guard.is_checked).map(|guard| guard.id)
+        self.0.iter().filter(|guard| guard.check != Check::Passed).map(|guard| guard.id)
+    }
+
+    /// Returns the unchecked ones that no read has taken along yet.
+    pub(super) fn unsent(&self) -> impl Iterator<Item = Oid> {
+        self.0.iter().filter(|guard| guard.check == Check::Due).map(|guard| guard.id)
+    }
+
+    pub(super) fn note_sent(&mut self, id: Oid, has_passed: bool) {
+        self.set(id, if has_passed { Check::Passed } else { Check::Sent });
     }
 
     pub(super) fn set_checked(&mut self, id: Oid, is_checked: bool) {
+        self.set(id, if is_checked { Check::Passed } else { Check::Due });
+    }
+
+    fn set(&mut self, id: Oid, check: Check) {
         if let Some(guard) = self.0.iter_mut().find(|guard| guard.id == id) {
-            guard.is_checked = is_checked;
+            guard.check = check;
         }
     }
 
     pub(super) fn uncheck_all(&mut self) {
         for guard in self.0.iter_mut().filter(|guard| guard.id != WHOLE_CATALOG) {
-            guard.is_checked = false;
+            guard.check = Check::Due;
         }
     }
 

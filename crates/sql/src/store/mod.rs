@@ -19,6 +19,7 @@ mod other_sessions;
 mod reads;
 mod rebasing;
 mod shared;
+mod snapshot_reads;
 mod statements;
 mod statistics;
 mod transaction;

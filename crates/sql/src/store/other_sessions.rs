@@ -5,7 +5,10 @@ use std::time::Duration;
 use futures_util::future::join;
 use palisade_access::{Grant, SessionViewer};
 use palisade_client::{Client, ClientError};
-use palisade_sql_plan::{catalog::Oid, system::Sessions};
+use palisade_sql_plan::{
+    catalog::Oid,
+    system::{Sessions, StatementRecord},
+};
 use palisade_sql_values::error::Result;
 use palisade_wire::{ClusterVersion, SessionReply, SessionRequest, WaitGraph, process_ids};
 
@@ -64,6 +67,12 @@ impl Store {
         let graph = self.wait_graph(self.environment.now());
         let (remote, graph) = join(self.client.internal().sql_sessions(), graph).await;
         Ok(Sessions::new(local.into_iter().chain(remote.map_err(of_client)?), &graph))
+    }
+
+    /// Returns the totals of this process's statements that the user of a session may see.
+    pub(crate) async fn statements(&self, own: &Activity, user: &str) -> Vec<StatementRecord> {
+        let sees_all = self.administers(own).await;
+        self.shared.statement_times.of_user((!sees_all).then_some(user))
     }
 
     /// Returns the session that holds an advisory lock in the database of another one.

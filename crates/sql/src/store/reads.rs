@@ -4,24 +4,25 @@ use std::{
     cell::Cell,
     hash::{DefaultHasher, Hash, Hasher},
     rc::Rc,
+    slice,
 };
 
 use bytes::Bytes;
-use futures_util::{
-    TryFutureExt,
-    future::{try_join, try_join_all},
+use futures_util::future::try_join;
+use palisade_client::{
+    ClientError, FirstPage, MAX_KEY_BYTES, PageSource, Prefix, Rejection, Snapshot,
+    routing::ScanSpan,
 };
-use palisade_client::{ClientError, MAX_KEY_BYTES, Prefix, Rejection, Snapshot};
 use palisade_sql_plan::syntax::ast::{Lock, WaitPolicy};
 use palisade_sql_values::error::{Error, Result, Retry};
-use palisade_wire::{KeySpan, Strength};
+use palisade_wire::{KeySpan, MAX_READ_ITEMS, Strength};
 use smallvec::SmallVec;
 
 use super::{
     errors::of_client,
     guards::WHOLE_CATALOG,
+    snapshot_reads::CoveredPage,
     transaction::{Access, ReadSet, Shortcut, Traffic, Transaction},
-    waits::Watch,
 };
 
 /// The reads of a snapshot that are noted, at most. After more, its first write needs a replay.
@@ -81,6 +82,12 @@ impl Cursor {
         cursors
     }
 
+    /// Returns the scan of what is left, with pages of so many rows.
+    pub(super) fn to_span(&self, max_rows: u32) -> ScanSpan {
+        let [begin, end] = self.bounds.clone();
+        ScanSpan { backward: self.is_backward, max_rows, ..ScanSpan::new(begin, Some(end)) }
+    }
+
     pub(crate) fn has_ended(&self) -> bool {
         self.bounds[0] >= self.bounds[1]
     }
@@ -96,21 +103,6 @@ impl Cursor {
         passed[1 - own] = self.bounds[own].clone();
         passed
     }
-}
-
-/// Returns the next rows of a span in a snapshot, with the part of the span that they have.
-pub(super) async fn unlocked_page(
-    snapshot: &Snapshot,
-    cursor: &mut Cursor,
-    max_rows: u32,
-) -> Result<(Vec<Pair>, [Bytes; 2])> {
-    let [begin, end] = cursor.bounds.clone();
-    let scan = snapshot.scan(begin..end).page_rows(max_rows).across_ranges();
-    let mut scan = if cursor.is_backward { scan.backward() } else { scan };
-    let page = scan.next_page().await.map_err(of_client)?;
-    let rows = Vec::from_iter(page.into_iter().flatten().map(|row| (row.key, row.value)));
-    let passed = cursor.advance(rows.last().filter(|_| !scan.has_ended()).map(|(key, _)| key));
-    Ok((rows, passed))
 }
 
 fn digest(content: impl Hash) -> u64 {
@@ -133,7 +125,7 @@ impl ReadSet {
     }
 
     /// Notes the rows of a span, and returns them.
-    fn add_page(&mut self, (rows, span): (Vec<Pair>, [Bytes; 2])) -> Vec<Pair> {
+    fn add_page(&mut self, (rows, span): CoveredPage) -> Vec<Pair> {
         if self.has_room(1) {
             self.spans.push((span, digest_of_rows(&rows)));
         }
@@ -156,11 +148,23 @@ impl Transaction {
         }
     }
 
-    /// Counts reads of a snapshot. Its first one goes alone, because that sets its timestamp.
-    fn note_reads_of(&self, snapshot: &Snapshot, reads: usize) {
-        let first = usize::from(snapshot.at_ts().is_none());
-        self.note_round_trip(first);
-        self.note_round_trip(reads - first);
+    /// Counts reads that are sent together. Those that share a request count as if all of them lay
+    /// in one range, and needed no disk.
+    fn note_reads(&self, reads: usize) {
+        if self.traffic.is_some() {
+            let shares = self.store.shares_requests();
+            self.note_round_trip(if shares { reads.div_ceil(MAX_READ_ITEMS) } else { reads });
+        }
+    }
+
+    /// Counts reads of a snapshot. Its first request goes alone, because that sets its timestamp.
+    pub(super) fn note_reads_of(&self, snapshot: &Snapshot, reads: usize) {
+        if self.traffic.is_some() {
+            let in_one = if self.store.shares_requests() { MAX_READ_ITEMS } else { 1 };
+            let first = if snapshot.at_ts().is_none() { reads.min(in_one) } else { 0 };
+            self.note_reads(first);
+            self.note_reads(reads - first);
+        }
     }
 
     /// Without a lock, reads the snapshot of the try or of the statement, or else takes a shared
@@ -171,26 +175,18 @@ impl Transaction {
         lock: Option<Lock>,
     ) -> Result<Vec<Option<Bytes>>> {
         let Lock { strength, policy } = lock.unwrap_or_default();
-        if let (Some(_), [_, ..], Access::Snapshot(snapshot)) = (&self.traffic, keys, &self.access)
-        {
-            self.note_reads_of(snapshot, keys.len());
-        } else if let (None, Some(own), [_, ..]) = (lock, &self.statement_snapshot, keys) {
+        if let (None, Some(own)) = (lock, &self.statement_snapshot) {
             self.note_reads_of(&own.snapshot, keys.len());
         }
         match (&mut self.access, policy, keys) {
             (_, _, []) => Ok(Vec::new()),
             (Access::Snapshot(_), _, [key]) if self.shortcut == Some(Shortcut::OneRead) => {
+                self.note_round_trip(1);
                 Ok(vec![self.read_alone(key).await?])
             }
-            (Access::Snapshot(snapshot), ..) => {
-                let values = Vec::from_iter(
-                    snapshot
-                        .get_many(keys)
-                        .await
-                        .map_err(of_client)?
-                        .into_iter()
-                        .map(|it| Some(it?.value)),
-                );
+            (Access::Snapshot(_), ..) => {
+                // Boxed, so that the futures of lone lookups stay small.
+                let values = Box::pin(self.snapshot_values(keys)).await?;
                 if self.read_set.has_room(keys.len()) {
                     self.read_set.keys.extend(keys.iter().cloned().zip(values.iter().map(digest)));
                 }
@@ -209,15 +205,19 @@ impl Transaction {
         }
     }
 
-    /// Locks keys in their order. One guard shares their round trip.
+    /// Locks keys in their order. The unchecked guards share their round trip.
     pub(crate) async fn get_locked(
         &mut self,
         reads: &[(&Bytes, Strength)],
     ) -> Result<Vec<Option<Bytes>>> {
-        let guard = self.guards.unchecked().find(|id| *id != WHOLE_CATALOG);
-        let guard = guard.map(|id| self.catalog.keys.guard(id));
-        self.note_round_trip(reads.len());
-        self.wait_for(async |tx| tx.get_locked(guard.as_ref(), reads).await).await
+        let guards = self.keys_of_unchecked_guards();
+        self.note_reads(reads.len());
+        self.wait_for(async |tx| tx.get_locked(&guards, reads).await).await
+    }
+
+    fn keys_of_unchecked_guards(&self) -> SmallVec<Bytes, 1> {
+        let objects = self.guards.unchecked().filter(|id| *id != WHOLE_CATALOG);
+        objects.map(|id| self.catalog.keys.guard(id)).collect()
     }
 
     /// Finds out which keys exist, and keeps that true. The values of those may change.
@@ -334,46 +334,62 @@ impl Transaction {
             let rows = Box::pin(self.page(&mut cursor.clone(), max_rows, unlocked)).await?;
             self.get_many(&Vec::from_iter(rows.into_iter().map(|it| it.0)), Some(lock)).await?;
         }
-        self.note_round_trip(1);
-        if let Access::Snapshot(snapshot) = &self.access {
-            let page = unlocked_page(snapshot, cursor, max_rows).await?;
+        if let Access::Snapshot(_) = &self.access {
+            let page = self.snapshot_page(cursor, max_rows).await?;
             return Ok(self.read_set.add_page(page));
         }
-        let Lock { strength, policy } = lock.unwrap_or_default();
-        let Self { access: Access::Locking(tx), store, waiter, catalog, .. } = self else {
-            unreachable!("an insert that commits blindly reads nothing")
-        };
-        let watch = Watch::new(store, waiter, catalog, tx);
-        let own = self.statement_snapshot.as_ref().filter(|_| lock.is_none());
+        if lock.is_none_or(|it| it.policy != WaitPolicy::SkipLocked) {
+            return Ok(self.pages(slice::from_mut(cursor), max_rows, lock).await?.remove(0));
+        }
+        self.note_round_trip(1);
         let [begin, end] = cursor.bounds.clone();
-        let scan = tx.scan(begin..end).page_rows(max_rows).with_strength(strength);
-        let scan = if cursor.is_backward { scan.backward() } else { scan };
-        let (mut scan, may_wait) = match own {
-            Some(own) => (scan.in_snapshot(&own.snapshot), false),
-            None if policy == WaitPolicy::SkipLocked => (scan.without_locks(), false),
-            None => (scan, true),
-        };
-        let page = scan.next_page().map_err(of_client);
-        let rows = if may_wait { watch.over(page).await? } else { page.await? }.unwrap_or_default();
+        let scan = self.locking().await?.scan(begin..end).page_rows(max_rows).without_locks();
+        let mut scan = if cursor.is_backward { scan.backward() } else { scan };
+        let rows = scan.next_page().await.map_err(of_client)?.unwrap_or_default();
         cursor.advance(rows.last().filter(|_| !scan.has_ended()).map(|(key, _)| key));
         Ok(rows)
     }
 
-    /// Returns the next rows of each span, about so many. The try must not have begun to lock.
+    /// Returns true if [`Transaction::pages`] takes one round trip for all spans.
+    pub(crate) fn reads_spans_together(&self) -> bool {
+        !self.has_locks() || self.store.shares_requests()
+    }
+
+    /// Returns the next rows of each span, about so many. It waits for its locks, in their order.
     pub(crate) async fn pages(
         &mut self,
         cursors: &mut [Cursor],
         max_rows: u32,
+        lock: Option<Lock>,
     ) -> Result<Vec<Vec<Pair>>> {
-        let Access::Snapshot(snapshot) = &self.access else { unreachable!("it has no locks") };
-        self.note_reads_of(snapshot, cursors.len());
-        let (first, others) = cursors.split_at_mut(usize::from(snapshot.at_ts().is_none()));
-        let mut pages = Vec::new();
-        for wave in [first, others] {
-            let reads = wave.iter_mut().map(|cursor| unlocked_page(snapshot, cursor, max_rows));
-            pages.extend(try_join_all(reads).await?);
+        if let Access::Snapshot(_) = &self.access {
+            let pages = Box::pin(self.snapshot_pages(cursors, max_rows)).await?;
+            return Ok(pages.into_iter().map(|page| self.read_set.add_page(page)).collect());
         }
-        Ok(pages.into_iter().map(|page| self.read_set.add_page(page)).collect())
+        assert!(self.has_locks(), "an insert that commits blindly reads nothing");
+        if self.store.shares_requests() {
+            self.note_reads(cursors.len());
+        } else {
+            cursors.iter().for_each(|_| self.note_round_trip(1));
+        }
+        let spans = cursors.iter().map(|cursor| cursor.to_span(max_rows)).collect();
+        let pages = match (&mut self.access, &self.statement_snapshot) {
+            (Access::Locking(tx), Some(own)) if lock.is_none() => {
+                let source = PageSource::Snapshot(&own.snapshot);
+                Box::pin(tx.first_pages(&[], spans, source)).await.map_err(of_client)?
+            }
+            _ => {
+                let guards = self.keys_of_unchecked_guards();
+                let source = PageSource::Locked(lock.unwrap_or_default().strength);
+                Box::pin(self.wait_for(async |tx| tx.first_pages(&guards, spans, source).await))
+                    .await?
+            }
+        };
+        let advance = |(cursor, FirstPage { rows, has_ended }): (&mut Cursor, _)| {
+            cursor.advance(rows.last().filter(|_| !has_ended).map(|(key, _)| key));
+            rows
+        };
+        Ok(cursors.iter_mut().zip(pages).map(advance).collect())
     }
 
     /// Locks what the snapshot has read, and checks that it has not changed.

@@ -138,7 +138,7 @@ impl Transaction {
             CatalogLock::Whole => Some((keys.version(), Strength::Exclusive)),
         }));
         let reads = Vec::from_iter(wanted.iter().map(|(key, strength)| (key, *strength)));
-        self.wait_for(async |tx| tx.get_locked(None, &reads).await).await?;
+        self.wait_for(async |tx| tx.get_locked(&[], &reads).await).await?;
         self.catch_up().await?;
         self.changes().set_checked();
         Ok(())
@@ -158,7 +158,7 @@ impl Transaction {
             return Ok(());
         }
         let reads = [(&key, if has_changes { Strength::Exclusive } else { Strength::Shared })];
-        let stored = self.wait_for(async |tx| tx.get_locked(None, &reads).await).await?.remove(0);
+        let stored = self.wait_for(async |tx| tx.get_locked(&[], &reads).await).await?.remove(0);
         if stored != Some(version_bytes(self.base_catalog().version)) {
             self.catch_up().await?;
             if stored != Some(version_bytes(self.base_catalog().version)) {

@@ -6,7 +6,7 @@ use palisade_sql_plan::{catalog::Oid, system::Progress};
 use parking_lot::Mutex;
 
 use super::{counters::Counters, statistics::KnownStatistics, wait_graphs::WaitGraphs};
-use crate::activity::SessionList;
+use crate::activity::{SessionList, StatementTimes};
 
 /// The sessions, the reserved numbers, the statistics, the long statements and the known waits of a
 /// process. Clones share them.
@@ -14,6 +14,8 @@ use crate::activity::SessionList;
 pub struct Shared {
     /// Each open session is in it.
     pub sessions: SessionList,
+    /// The totals of the statements that [`Session::count_call`](crate::Session::count_call) got.
+    pub statement_times: StatementTimes,
     pub(super) counters: Counters,
     pub(super) statistics: KnownStatistics,
     pub(super) wait_graphs: WaitGraphs,

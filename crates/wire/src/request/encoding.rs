@@ -6,8 +6,9 @@ use palisade_clock::Timestamp;
 use super::{Operation, Request};
 use crate::{
     ChangeFeedRequest, CommitProtocol, CommitRequest, Decode, Encode, LockChange, LockClaim,
-    MapQuery, Participant, ParticipantCount, PeerAddress, Protection, RangeId, ReadKind, Reader,
-    RestoreMark, ScanRequest, SessionRequest, StageRequest, TxnId, WireError, codec::put_bytes,
+    MapQuery, Participant, ParticipantCount, PeerAddress, Protection, RangeId, ReadItem, ReadKind,
+    Reader, RestoreMark, ScanRequest, SessionRequest, StageRequest, TxnId, WireError,
+    codec::put_bytes,
 };
 
 /// Encodes a commit, followed by its deadline if it has one.
@@ -28,6 +29,14 @@ fn decode_commit(reader: &mut Reader, has_deadline: bool) -> Result<CommitReques
     request.commit.deadline_ts = Timestamp::from_bits(reader.u64()?);
     let is_valid = request.commit.has_deadline();
     is_valid.then_some(request).ok_or(WireError::Invalid("a commit without a deadline states one"))
+}
+
+fn decode_kind_of_many(reader: &mut Reader) -> Result<ReadKind, WireError> {
+    use ReadKind::{AsOf, Locking, Snapshot, Stale};
+    match ReadKind::decode(reader)? {
+        kind @ (Locking(_) | Snapshot | AsOf(_) | Stale { .. }) => Ok(kind),
+        _ => Err(WireError::Invalid("a read of several items has neither locks nor a timestamp")),
+    }
 }
 
 impl Encode for Request {
@@ -88,6 +97,12 @@ impl Encode for Request {
             Operation::Scan { scan, kind } => {
                 out.put_u8(7);
                 scan.encode(out);
+                kind.encode(out);
+            }
+            Operation::ReadMany { range, items, kind } => {
+                out.put_u8(45);
+                out.put_u32_le(range.0);
+                ReadItem::encode_all(items, out);
                 kind.encode(out);
             }
             Operation::Rollback { range, claim } => {
@@ -219,6 +234,11 @@ impl Decode for Request {
             7 => Operation::Scan {
                 scan: ScanRequest::decode(reader)?,
                 kind: ReadKind::decode(reader)?,
+            },
+            45 => Operation::ReadMany {
+                range: RangeId(reader.u32()?),
+                items: ReadItem::decode_all(reader)?,
+                kind: decode_kind_of_many(reader)?,
             },
             8 => Operation::Rollback {
                 range: RangeId(reader.u32()?),

@@ -7,9 +7,9 @@ use palisade_clock::Timestamp;
 
 use crate::{
     ChangeFeedRequest, ClusterVersion, Commit, CommitProtocol, CommitRequest, ExpiryRecord,
-    LockChange, LockClaim, MAX_KEY_BYTES, MapQuery, Participant, PeerAddress, Protection, RangeId,
-    RangeIds, ReadKind, Rejection, RestoreMark, ScanRequest, SessionRequest, StageRequest, TxnId,
-    check_key, check_parts,
+    LockChange, LockClaim, MapQuery, Participant, PeerAddress, Protection, RangeId, RangeIds,
+    ReadItem, ReadKind, Rejection, RestoreMark, ScanRequest, SessionRequest, StageRequest, TxnId,
+    check_key, check_parts, scan::check_scan_bounds,
 };
 
 /// A client's request.
@@ -134,6 +134,18 @@ pub enum Operation {
         /// The consistency of the read.
         kind: ReadKind,
     },
+    /// Reads several keys and first pages, as far as none of them needs a wait of its own. The
+    /// answer is [`Outcome::Many`](crate::Outcome::Many). From version 22 on.
+    ReadMany {
+        /// The range in which the first item begins. The items of other ranges get no answer.
+        range: RangeId,
+        /// One to [`MAX_READ_ITEMS`](crate::MAX_READ_ITEMS) reads, within
+        /// [`MAX_READ_ITEMS_BYTES`](crate::MAX_READ_ITEMS_BYTES).
+        items: Vec<ReadItem>,
+        /// A read at a timestamp, or one under locks. Of those, only the claim counts: each item
+        /// has its own strength and number, and none waits or speculates.
+        kind: ReadKind,
+    },
     /// Ends a transaction without a commit, and releases its locks.
     Rollback {
         /// The range in which it holds locks.
@@ -242,6 +254,7 @@ impl Operation {
             | Self::Stage { range, .. }
             | Self::Discard { range, .. }
             | Self::Get { range, .. }
+            | Self::ReadMany { range, .. }
             | Self::Rollback { range, .. }
             | Self::KeepLocks { range, .. }
             | Self::ChangeLocks { range, .. }
@@ -258,6 +271,17 @@ impl Operation {
         }
     }
 
+    /// Returns the consistency of a read, or `None` for another operation.
+    #[inline]
+    pub fn read_kind(&self) -> Option<&ReadKind> {
+        match self {
+            Self::Get { kind, .. } | Self::Scan { kind, .. } | Self::ReadMany { kind, .. } => {
+                Some(kind)
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the bytes of its keys and values.
     pub fn bytes(&self) -> usize {
         match self {
@@ -270,6 +294,7 @@ impl Operation {
             Self::Stage { request, .. } => request.writes.bytes(),
             Self::Get { key, .. } => key.len(),
             Self::Scan { scan, .. } => scan.begin.len() + scan.end.as_ref().map_or(0, Bytes::len),
+            Self::ReadMany { items, .. } => items.iter().map(|item| item.target.bytes()).sum(),
             Self::Control(bytes) | Self::Recover(bytes) | Self::Policy(bytes) => bytes.len(),
             _ => 0,
         }
@@ -297,12 +322,8 @@ impl Operation {
             Self::Stage { request, .. } => request.check(),
             Self::Prepare { part, .. } => part.commit.check(),
             Self::Get { key, .. } => check_key(key),
-            Self::Scan { scan, .. } => {
-                let bounds = [Some(&scan.begin), scan.end.as_ref()];
-                let mut too_long =
-                    bounds.into_iter().flatten().filter(|bound| bound.len() > MAX_KEY_BYTES + 1);
-                too_long.next().map_or(Ok(()), |bound| check_key(bound))
-            }
+            Self::Scan { scan, .. } => check_scan_bounds(&scan.begin, scan.end.as_ref()),
+            Self::ReadMany { items, .. } => items.iter().try_for_each(ReadItem::check),
             _ => Ok(()),
         }
     }
@@ -403,6 +424,7 @@ impl Operation {
         let is_known = match self {
             _ if version >= ClusterVersion::PATIENT_LOCKS => return Ok(()),
             _ if self.is_patient() => false,
+            Self::ReadMany { .. } => false,
             Self::Get { kind: ReadKind::RecallableLease { .. }, .. }
             | Self::Scan { kind: ReadKind::RecallableLease { .. }, .. } => false,
             // `check` has the limits of this version.
@@ -457,7 +479,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        Encode, LeaseStep, LockToken, Locking, NodeId, SessionId, ShardId, WireError, decode_exact,
+        Encode, LeaseStep, LockToken, Locking, MAX_KEY_BYTES, NodeId, SessionId, ShardId,
+        WireError, decode_exact,
     };
 
     fn claim(start_us: Option<u64>, number: Option<u64>) -> LockClaim {

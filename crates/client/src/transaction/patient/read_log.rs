@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bytes::Bytes;
 use palisade_router::{Call, Locks, ReadMode, ScanSpan};
-use palisade_wire::{Basis, LockGrant, LockToken, Outcome, Row, Strength};
+use palisade_wire::{Basis, LockGrant, LockToken, Outcome, ReadTarget, Row, Strength};
 
 use crate::{ClientError, error::unexpected};
 
@@ -33,6 +33,13 @@ impl Target {
         match self {
             Self::Key(key) => ScanSpan::new(key.clone(), None),
             Self::Span(span) => (**span).clone(),
+        }
+    }
+
+    pub(super) fn to_item(&self) -> ReadTarget {
+        match self {
+            Self::Key(key) => ReadTarget::Key(key.clone()),
+            Self::Span(span) => span.first_page(),
         }
     }
 

@@ -8,14 +8,17 @@
 //! then               b waits
 //! wave                           c
 //! ```
+//!
+//! In a cluster, the reads of one range share a request, which stops at the first refusal. Only such
+//! a wave may have spans, because a scan of its own always waits.
 
 use std::ops::Range;
 
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
 use palisade_clock::Timestamp;
-use palisade_router::{Call, Locks, ScanSpan};
-use palisade_wire::{LockChange, Outcome, RangeIds, Span, Strength, check_key};
+use palisade_router::{Call, Locks, ReadMode, ScanSpan};
+use palisade_wire::{LockChange, Outcome, RangeIds, ReadItem, Span, Strength, check_key};
 
 use super::{
     Transaction, Validity,
@@ -31,35 +34,73 @@ pub(super) type Answer = Result<Outcome, ClientError>;
 const LOCK_HELD: ClientError = ClientError::Rejected(Rejection::LockHeld);
 
 impl Transaction {
-    /// Locks keys in their order, and returns their values. Before those, caches `guard` as
+    /// Locks keys in their order, and returns their values. Before those, caches `guards` as
     /// `get_guarded` does.
     #[doc(hidden)]
     pub async fn get_locked(
         &mut self,
-        guard: Option<&Bytes>,
+        guards: &[Bytes],
         reads: &[(&Bytes, Strength)],
     ) -> Result<Vec<Option<Bytes>>, ClientError> {
-        self.cache_leased(guard).await;
-        if !self.is_patient() {
-            return Box::pin(self.get_side_by_side(guard, reads)).await;
+        for guard in guards {
+            self.cache_leased(Some(guard)).await;
         }
-        let guard = guard
-            .filter(|key| self.cached_value(key, false).is_none() && self.writes.needs_stored(key));
-        let mut wanted = Vec::with_capacity(reads.len() + 1);
-        for read @ &(key, strength) in guard.map(|key| (key, Strength::Shared)).iter().chain(reads)
-        {
+        if !self.is_patient() {
+            return Box::pin(self.get_side_by_side(guards, reads)).await;
+        }
+        let mut wanted = self.uncached(guards, reads.len())?;
+        let uncached = wanted.len();
+        for read @ &(key, strength) in reads {
             check_key(key).map_err(ClientError::rejected)?;
             wanted.extend(self.needs_request(*read).then(|| (Target::Key(key.clone()), strength)));
         }
-        let mut stored = self.read_in_order(&wanted).await?.into_iter().map(value_of);
-        if let Some(key) = guard {
-            self.cached.insert(key.clone(), stored.next().flatten());
-        }
+        let mut answers = self.read_in_order(&wanted).await?.into_iter();
+        self.cache_guards(&wanted[..uncached], &mut answers);
+        let mut stored = answers.map(value_of);
         let resolve = |read: &(&Bytes, Strength)| {
             let value = if self.needs_request(*read) { stored.next().flatten() } else { None };
             self.writes.resolve(read.0, value)
         };
         reads.iter().map(resolve).collect()
+    }
+
+    /// Locks the first page of each span in their order, and returns its stored rows. Before those,
+    /// caches `guards`. Only for a cluster.
+    pub(in crate::transaction) async fn lock_pages(
+        &mut self,
+        guards: &[Bytes],
+        spans: &[ScanSpan],
+        strength: Strength,
+    ) -> Result<Vec<Outcome>, ClientError> {
+        for guard in guards {
+            self.cache_leased(Some(guard)).await;
+        }
+        let mut wanted = self.uncached(guards, spans.len())?;
+        let uncached = wanted.len();
+        let page_of = |span: &ScanSpan| ScanSpan { max_rows: span.max_rows.max(1), ..span.clone() };
+        wanted.extend(spans.iter().map(|span| (page_of(span).into(), strength)));
+        let mut answers = self.read_in_order(&wanted).await?.into_iter();
+        self.cache_guards(&wanted[..uncached], &mut answers);
+        Ok(answers.collect())
+    }
+
+    /// Returns the reads of the guards that need one, with room for so many more.
+    fn uncached(&self, guards: &[Bytes], more: usize) -> Result<Vec<Wanted>, ClientError> {
+        let mut wanted = Vec::with_capacity(guards.len() + more);
+        for key in guards {
+            if self.cached_value(key, false).is_none() && self.needs_stored(key)? {
+                wanted.push((Target::Key(key.clone()), Strength::Shared));
+            }
+        }
+        Ok(wanted)
+    }
+
+    /// Takes the answer for each of those reads.
+    fn cache_guards(&mut self, reads: &[Wanted], answers: &mut impl Iterator<Item = Outcome>) {
+        for ((target, _), answer) in reads.iter().zip(answers) {
+            let Target::Key(key) = target else { unreachable!("a guard is a key") };
+            self.cached.insert(key.clone(), value_of(answer));
+        }
     }
 
     /// The lock under which it has written a key may not allow the delete of that.
@@ -69,13 +110,13 @@ impl Transaction {
 
     async fn get_side_by_side(
         &mut self,
-        guard: Option<&Bytes>,
+        guards: &[Bytes],
         reads: &[(&Bytes, Strength)],
     ) -> Result<Vec<Option<Bytes>>, ClientError> {
         let reads: Vec<_> =
             reads.iter().map(|(key, strength)| (*key, strength.is_exclusive())).collect();
-        let guard = guard.map(|key| (key, false));
-        self.read_and_cache(&reads, guard.as_slice(), self.call_deadline()).await
+        let guards = Vec::from_iter(guards.iter().map(|key| (key, false)));
+        self.read_and_cache(&reads, &guards, self.call_deadline()).await
     }
 
     /// Reads a key as [`Transaction::try_get_for_update`] does, under a lock of any strength.
@@ -146,11 +187,17 @@ impl Transaction {
         wanted: &[Wanted],
     ) -> Result<Vec<Outcome>, ClientError> {
         let (mut answers, mut was_refused) = (Vec::new(), false);
+        let mut most = MAX_WAVE_READS;
         while answers.len() < wanted.len() {
             let left = &wanted[answers.len()..];
-            let waits = was_refused || left.len() == 1;
-            let wave = &left[..if waits { 1 } else { left.len().min(MAX_WAVE_READS) }];
-            let granted = self.request(wave, waits).await?;
+            let wave = &left[..if was_refused { 1 } else { left.len().min(most) }];
+            let granted = self.request(wave, wave.len() == 1).await?;
+            // A span on the disk is refused too, and so may be all that follow it.
+            most = match wave.get(granted.len()) {
+                Some((Target::Span(_), _)) => granted.len().max(1),
+                None if !was_refused => MAX_WAVE_READS.min(2 * most),
+                _ => most,
+            };
             was_refused = granted.len() < wave.len();
             if answers.is_empty() {
                 answers = granted;
@@ -173,7 +220,11 @@ impl Transaction {
                 Box::pin(self.await_releases()).await?;
             }
             let numbers = self.next_numbers(wave.len())?;
-            let answers = self.send_reads(wave.iter().zip(numbers.clone()), waits).await;
+            let answers = if wave.len() > 1 && !self.client.transport.is_in_process() {
+                Box::pin(self.send_together(wave, numbers.clone())).await
+            } else {
+                self.send_reads(wave.iter().zip(numbers.clone()), waits).await
+            };
             match answers.and_then(|answers| self.keep_granted(wave, &numbers, answers)) {
                 Ok(granted) => return Ok(granted),
                 Err(error) => {
@@ -204,6 +255,48 @@ impl Transaction {
         Ok(patient.pending.insert(first..end).clone())
     }
 
+    /// Does the work of [`Transaction::send_reads`] for reads that do not wait, with one request
+    /// for each range. A key without an answer is read alone, and such a span counts as refused.
+    async fn send_together(
+        &mut self,
+        wave: &[Wanted],
+        numbers: Range<u32>,
+    ) -> Result<Vec<Answer>, ClientError> {
+        self.admit()?;
+        let unanswered = self.locks.unanswered.len();
+        self.locks.unanswered.extend(wave.iter().map(|(target, _)| target.to_span()));
+        let numbered = wave.iter().zip(numbers.clone());
+        let item_of = |((target, strength), number): (&Wanted, u32)| ReadItem {
+            target: target.to_item(),
+            strength: *strength,
+            number,
+        };
+        let locks = Locks {
+            tokens: self.locks.tokens.clone(),
+            waits: false,
+            number: numbers.start,
+            ..Locks::new(self.locks.owner, self.locks.start_ts)
+        };
+        let items = numbered.clone().map(item_of).collect();
+        let call = Call::ReadMany { items, mode: ReadMode::Locked(locks) };
+        let found = match self.client.start_until(call, self.call_deadline()).await? {
+            Outcome::Many(found) => found,
+            other => return Err(unexpected(&other)),
+        };
+        let answer_of = |((target, _), found): (&Wanted, Option<Outcome>)| match (found, target) {
+            (None, Target::Key(_)) => None,
+            (None | Some(Outcome::Rejected(_)), _) => Some(Err(LOCK_HELD)),
+            (Some(outcome), _) => Some(Ok(outcome)),
+        };
+        let answers = Vec::from_iter(wave.iter().zip(found).map(answer_of));
+        self.record_answers(answers.iter().flatten())?;
+        let left = numbered.zip(&answers).filter(|(_, answer)| answer.is_none());
+        let left = Vec::from_iter(left.map(|(read, _)| read));
+        let mut alone = self.send_reads(left.into_iter(), false).await?.into_iter();
+        self.locks.unanswered.truncate(unanswered);
+        Ok(answers.into_iter().filter_map(|answer| answer.or_else(|| alone.next())).collect())
+    }
+
     /// Sends reads side by side, each with its number, and records their tokens. Fails with the
     /// first error other than a refusal.
     pub(super) async fn send_reads(
@@ -226,7 +319,16 @@ impl Transaction {
             self.client.start_until(target.to_call(locks), deadline)
         });
         let answers = join_all(calls).await;
-        for answer in answers.iter().filter(|answer| **answer != Err(LOCK_HELD)) {
+        self.record_answers(answers.iter())?;
+        self.locks.unanswered.truncate(unanswered);
+        Ok(answers)
+    }
+
+    fn record_answers<'a>(
+        &mut self,
+        answers: impl Iterator<Item = &'a Answer>,
+    ) -> Result<(), ClientError> {
+        for answer in answers.filter(|answer| **answer != Err(LOCK_HELD)) {
             let answer = answer.as_ref().map_err(Clone::clone)?;
             answer.visible_ts().into_iter().for_each(|ts| self.client.state.observe(ts));
             let grant = grant_of(answer)?;
@@ -241,8 +343,7 @@ impl Transaction {
             }
             self.record_grant(grant);
         }
-        self.locks.unanswered.truncate(unanswered);
-        Ok(answers)
+        Ok(())
     }
 
     /// Logs the reads before the first refusal, and notes the locks of later ones for their

@@ -51,6 +51,7 @@ impl Action {
             | Operation::Discard { .. }
             | Operation::Get { .. }
             | Operation::Scan { .. }
+            | Operation::ReadMany { .. }
             | Operation::Rollback { .. }
             | Operation::KeepLocks { .. }
             | Operation::ChangeLocks { .. }

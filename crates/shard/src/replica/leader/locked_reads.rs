@@ -8,12 +8,18 @@ use palisade_clock::Timestamp;
 use palisade_replication::EntryKind;
 use palisade_storage::span_of;
 use palisade_txn::{Commands, CommitCommand, Prepared, Priority, ReadLock, Strength, Until};
-use palisade_wire::{LockClaim, Locking, NewValue, Rejection, ScanRequest, Span, Write};
+use palisade_wire::{
+    LockClaim, Locking, NewValue, Outcome, ReadItem, ReadTarget, Rejection, ScanRequest, Span,
+    Write,
+};
 
 use super::{Leading, sequencer::Sequencer};
 use crate::{
     TestFault,
-    replica::reads::pending::{Confirmation, Level, Locked, PendingRead, Read, UnappliedVersion},
+    replica::reads::{
+        many::Item,
+        pending::{Confirmation, Level, Locked, PendingRead, Read, UnappliedVersion},
+    },
     turn::{RequestOrigin, Served, Turn},
 };
 
@@ -57,6 +63,17 @@ impl Leading<'_> {
         locking: Locking,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
+        let span = self.narrow_to_page(&mut scan, resume.as_ref());
+        let lock = span.map(|span| (span, Strength::of(&locking)));
+        let (locked, priority) = self.enter_read(origin, locking.claim, turn)?;
+        let level = Level::Locked(Box::new(Locked { resume, ..locked }));
+        let read = PendingRead::new(origin, Read::Span(Box::new(scan)), level);
+        self.lock_and_read(read, read_lock(lock, locking, priority), turn)
+    }
+
+    /// Narrows a scan to this range and to a page that ends at `resume`. Returns its span, unless
+    /// that is empty.
+    fn narrow_to_page(&self, scan: &mut ScanRequest, resume: Option<&Bytes>) -> Option<Span> {
         let (start, end) = (&self.sequencer.descriptor.start, &self.sequencer.descriptor.end);
         if **start > *scan.begin {
             scan.begin = Bytes::copy_from_slice(start);
@@ -66,20 +83,90 @@ impl Leading<'_> {
         {
             scan.end = Some(Bytes::copy_from_slice(end));
         }
-        if let Some(resume) = &resume {
+        if let Some(resume) = resume {
             if scan.backward {
-                scan.begin = resume.clone().max(scan.begin);
+                scan.begin = resume.max(&scan.begin).clone();
             } else if scan.end.as_ref().is_none_or(|end| resume < end) {
                 scan.end = Some(resume.clone());
             }
         }
-        let span = span_of(&scan);
-        let lock =
-            Some(span).filter(|span| !span.is_empty()).map(|span| (span, Strength::of(&locking)));
-        let (locked, priority) = self.enter_read(origin, locking.claim, turn)?;
-        let level = Level::Locked(Box::new(Locked { resume, ..locked }));
-        let read = PendingRead::new(origin, Read::Span(Box::new(scan)), level);
-        self.lock_and_read(read, read_lock(lock, locking, priority), turn)
+        Some(span_of(scan)).filter(|span| !span.is_empty())
+    }
+
+    /// Locks the items that are free, and starts to read them. A patient transaction takes its
+    /// locks in order, so it gets none after one for which it must wait.
+    pub(crate) fn lock_many(
+        &mut self,
+        origin: RequestOrigin,
+        claim: LockClaim,
+        mut items: Vec<Item>,
+        wanted: &[ReadItem],
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        // Its client would never learn of a registration without a lock.
+        if claim.owner.is_patient() && self.must_wait_for(&mut items[0], &wanted[0], claim, turn) {
+            let refusal = Some(Outcome::Rejected(Rejection::LockHeld));
+            return Ok(Served::Done(Outcome::Many(vec![refusal; items.len()])));
+        }
+        let (locked, priority) = self.enter_read(origin, claim, turn)?;
+        let is_planted = self.sequencer.config.planted.is(TestFault::UnlockedItems);
+        let to_lock = if is_planted { 1 } else { items.len() };
+        let mut must_wait = false;
+        for (item, wanted) in items.iter_mut().zip(wanted).take(to_lock) {
+            if must_wait {
+                *item = Item::Refused;
+                continue;
+            }
+            self.lock_item(item, wanted, priority);
+            // A page that is read alone waits for its lock.
+            let is_page = matches!(wanted.target, ReadTarget::Page { .. });
+            must_wait = claim.owner.is_patient()
+                && (matches!(item, Item::Refused) || is_page && matches!(item, Item::Skipped));
+        }
+        let level = Level::Locked(Box::new(locked));
+        self.read_locked(PendingRead::new(origin, Read::Many(items.into()), level), turn);
+        self.continue_locked(turn);
+        Ok(Served::Pending)
+    }
+
+    /// Returns true if a patient transaction gets the lock of an item only by a read that may wait.
+    fn must_wait_for(
+        &mut self,
+        item: &mut Item,
+        wanted: &ReadItem,
+        claim: LockClaim,
+        turn: &mut Turn<'_>,
+    ) -> bool {
+        match self.span_of_item(item) {
+            Some(span) => !self.is_free((span, wanted.strength), claim, turn),
+            None => item.read().is_none(),
+        }
+    }
+
+    /// Returns the span to lock for an item, unless it reads no key.
+    fn span_of_item(&mut self, item: &mut Item) -> Option<Span> {
+        match item {
+            Item::Wanted { read: Read::Key(key), .. } => Some(self.sequencer.locks.key_span(key)),
+            Item::Wanted { read: Read::Span(scan), resume } => {
+                self.narrow_to_page(scan, resume.as_ref())
+            }
+            _ => None,
+        }
+    }
+
+    /// Locks an item, or marks it as one that is not read.
+    fn lock_item(&mut self, item: &mut Item, wanted: &ReadItem, priority: Priority) {
+        let Some(span) = self.span_of_item(item) else { return };
+        let (strength, number) = match wanted.strength {
+            strength if priority.txn.is_patient() => (strength, wanted.number),
+            strength if strength.is_exclusive() => (Strength::Exclusive, 0),
+            _ => (Strength::Shared, 0),
+        };
+        match self.sequencer.locks.try_lock_read((span, strength), priority, number) {
+            Ok(true) => {}
+            Ok(false) => *item = Item::Refused,
+            Err(_) => *item = Item::Skipped,
+        }
     }
 
     /// Locks the part of a span that lies in this range. The answer is a page without rows.

@@ -6,7 +6,10 @@ use std::collections::VecDeque;
 use palisade_wire::{Commit, TxnId};
 
 use crate::{
-    replica::{pending_writes::PendingWrites, reads::pending::Read},
+    replica::{
+        pending_writes::PendingWrites,
+        reads::{many::Item, pending::Read},
+    },
     state::Applied,
 };
 
@@ -72,6 +75,10 @@ impl Unapplied {
         match read {
             Read::Key(key) => self.before_key(key),
             Read::Span(_) => self.before_span(),
+            Read::Many(items) => {
+                let reads = items.iter().filter_map(Item::read);
+                reads.map(|read| self.before(read)).fold(self.barrier_index, u64::max)
+            }
         }
     }
 

@@ -8,7 +8,10 @@ use palisade_wire::{
     Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, Stage, TxnId,
 };
 
-use super::pending::{HistoryRequest, Level, Locked, Promise, Read, UnappliedVersion};
+use super::{
+    many::Item,
+    pending::{HistoryRequest, Level, Locked, Promise, Read, UnappliedVersion},
+};
 use crate::{
     TestFault,
     config::ReplicaConfig,
@@ -53,6 +56,7 @@ impl ReadContext<'_> {
             Read::Span(scan) => {
                 read_page(self.member.applied, self.member.config, scan, as_of, fetched, work)
             }
+            Read::Many(_) => unreachable!("its items are read one by one"),
         };
         match answer {
             Ok(mut answer) => {
@@ -89,6 +93,7 @@ impl ReadContext<'_> {
                 Operation::Get { range: self.member.descriptor.range, key: key.clone(), kind }
             }
             Read::Span(scan) => Operation::Scan { scan: (**scan).clone(), kind },
+            Read::Many(_) => unreachable!("it has a timestamp or locks"),
         };
         turn.effects.restarted_reads.push((origin, operation));
     }
@@ -189,6 +194,11 @@ impl ReadContext<'_> {
         match read {
             Read::Key(key) => prepared.writer_of(key, until),
             Read::Span(scan) => prepared.writer_within(&scan.begin, scan.end.as_deref(), until),
+            Read::Many(items) => {
+                let checked = if planted.is(TestFault::UndecidedItems) { 1 } else { items.len() };
+                let mut reads = items.iter().take(checked).filter_map(Item::read);
+                reads.find_map(|read| self.undecided_writer(read, until))
+            }
         }
     }
 
@@ -209,6 +219,7 @@ impl ReadContext<'_> {
         let scan = match read {
             Read::Key(key) => return poisoned.affect(&Span::key(key), at_ts),
             Read::Span(scan) => scan,
+            Read::Many(_) => unreachable!("its items are read one by one"),
         };
         let mut span = span_of(scan);
         match answer {
@@ -240,12 +251,13 @@ impl ReadContext<'_> {
         outcome: Outcome,
         turn: &mut Turn<'_>,
     ) {
-        let at_ts = match outcome {
-            Outcome::Value { basis: Basis::AsOf(at_ts), .. }
-            | Outcome::Page { basis: Basis::AsOf(at_ts), .. } => Some(at_ts),
-            _ => None,
+        let checked = match outcome.basis() {
+            Some(Basis::AsOf(at_ts)) => self.check_restored(origin, Some(at_ts), turn),
+            // It shows nothing, and the reads of its items are checked by themselves.
+            None if matches!(outcome, Outcome::Many(_)) => Ok(()),
+            _ => self.check_restored(origin, None, turn),
         };
-        if let Err(rejection) = self.check_restored(origin, at_ts, turn) {
+        if let Err(rejection) = checked {
             return turn.reject(origin, rejection);
         }
         let waited_us = turn.now.monotonic_us.saturating_sub(origin.since_us);

@@ -28,6 +28,7 @@ pub(super) mod answers;
 mod change_reads;
 mod change_waits;
 mod dirty_keys;
+pub(super) mod many;
 pub(super) mod pending;
 mod safe_time;
 mod timestamp_reads;
@@ -264,13 +265,28 @@ impl Reads {
     /// Returns the outcome of a read that waits for no decision, or the rows to fetch first.
     /// Returns `None` if the read starts again, because the latest state has a row that may have
     /// expired.
+    #[inline(always)]
     fn evaluate(
         &mut self,
         PendingRead { origin, read, level, rows: fetched, .. }: &PendingRead,
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<Option<Outcome>, Wanted> {
+        if let Read::Many(items) = read {
+            return Ok(Some(self.evaluate_many((*origin, items, level), cx, turn)));
+        }
         let fetched = fetched.as_deref().unwrap_or(FetchedRows::EMPTY);
+        self.evaluate_one((*origin, read, level), fetched, cx, turn)
+    }
+
+    /// Does that for a key or a span.
+    fn evaluate_one(
+        &mut self,
+        (origin, read, level): (RequestOrigin, &Read, &Level),
+        fetched: &FetchedRows,
+        cx: &mut ReadContext<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<Option<Outcome>, Wanted> {
         let rows = cx.rows_at(match level {
             Level::AsOf(at_ts) => *at_ts,
             Level::Latest | Level::LatestAt(_) | Level::Locked(_) | Level::Leased(_) => {
@@ -297,7 +313,7 @@ impl Reads {
                 return Ok(Some(Outcome::Rejected(Rejection::ClockUncertain)));
             }
             if !matches!(level, Level::Locked(_)) {
-                cx.restart_read(*origin, read, turn);
+                cx.restart_read(origin, read, turn);
                 return Ok(None);
             }
         }
@@ -385,6 +401,7 @@ impl Reads {
         let query = match read {
             Read::Key(key) => Query::Key(key.clone(), at_ts),
             Read::Span(scan) => Query::Span((**scan).clone(), at_ts),
+            Read::Many(_) => return false,
         };
         match cx.member.applied.engine.read_history(query, turn.disk, turn.work) {
             Some(Started::Done(answer)) => cx.answer_from_history(request, answer, turn),

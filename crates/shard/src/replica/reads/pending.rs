@@ -12,6 +12,7 @@ use palisade_storage::FetchedRows;
 use palisade_txn::{Attempt, Until};
 use palisade_wire::{LockGrant, PeerAddress, RangeId, ScanRequest, TxnId};
 
+use super::many::Item;
 use crate::turn::RequestOrigin;
 
 /// The keys that a read covers.
@@ -19,6 +20,8 @@ use crate::turn::RequestOrigin;
 pub(crate) enum Read {
     Key(Bytes),
     Span(Box<ScanRequest>),
+    /// Only at a timestamp, or under locks. No item is of this kind.
+    Many(Box<[Item]>),
 }
 
 impl Read {

@@ -141,9 +141,11 @@ impl Describer<'_> {
         match algorithm {
             Algorithm::Values { .. } | Algorithm::Copy(_) => plain("Values"),
             Algorithm::Scan(scan) => self.scan(scan, measurement),
-            Algorithm::System { table, .. } => {
+            Algorithm::System { table, lookup, .. } => {
                 let step = Step::new("Catalog Scan", &format!(" on {}", table.name));
+                let key = Vec::from_iter(lookup.iter().map(|own| own.condition.clone()));
                 step.with_property("Relation Name", &table.name)
+                    .with_detail("Key", self.names.show_conditions(&key))
             }
             Algorithm::Cte { number, .. } => {
                 let name = format!("CTE {}", number + 1);

@@ -13,7 +13,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use palisade_client::{ClientError, Command, SimulatedCall, Simulation};
+use palisade_client::{ClientError, Command, FirstRenewal, SimulatedCall, Simulation};
 use palisade_wire::Outcome;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -45,7 +45,8 @@ struct State {
 pub(super) struct Requests {
     pub(super) calls: Vec<(Command, Reply)>,
     pub(super) tasks: Vec<(BoxFuture<'static, ()>, Arc<Readiness>)>,
-    pub(super) has_opened_snapshot: bool,
+    /// The time after which the open snapshots are to be renewed.
+    pub(super) renewal_delay: Option<Duration>,
     /// The time during which the process is to reach no node.
     pub(super) cut_off_us: Option<Range<u64>>,
 }
@@ -144,8 +145,9 @@ impl Simulation for Machine {
         Box::pin(async { result.await.unwrap_or(Err(ClientError::Closed)) })
     }
 
-    fn snapshot_opened(&self) {
-        self.state.lock().requests.has_opened_snapshot = true;
+    fn snapshot_opened(&self, renewal: FirstRenewal) {
+        let delay = &mut self.state.lock().requests.renewal_delay;
+        *delay = Some(renewal.delay().min(delay.unwrap_or(Duration::MAX)));
     }
 }
 

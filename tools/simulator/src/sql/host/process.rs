@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions, Command};
 use palisade_router::{Call, CallId, RouterInput};
+use palisade_wire::ReadTarget;
 
 use super::machine::{Machine, Readiness, Reply, Requests};
 use crate::expiry::stage::Stage;
@@ -32,6 +33,8 @@ pub(crate) struct Process {
     /// The calls that the router has not completed.
     calls: BTreeMap<CallId, Reply>,
     renewal_due_us: u64,
+    /// When newly opened snapshots are renewed, or `u64::MAX`.
+    first_renewal_us: u64,
     last_read_key: Option<Bytes>,
 }
 
@@ -53,6 +56,7 @@ impl Process {
             tasks: Vec::new(),
             calls: BTreeMap::new(),
             renewal_due_us: now_us + RENEWAL_US,
+            first_renewal_us: u64::MAX,
             last_read_key: None,
         }
     }
@@ -74,7 +78,7 @@ impl Process {
         self.tasks.iter().all(|task| task.is_background)
     }
 
-    /// Returns the key of its last read of a single key.
+    /// Returns the last key that it has read outside of scans.
     pub(crate) fn last_read_key(&self) -> Option<&Bytes> {
         self.last_read_key.as_ref()
     }
@@ -88,6 +92,12 @@ impl Process {
                 break;
             }
             self.serve(self.machine.take_requests(), stage);
+        }
+        if stage.now_us >= self.first_renewal_us {
+            self.first_renewal_us = u64::MAX;
+            for renewal in self.client.internal().state().versions() {
+                stage.input(self.router, renewal);
+            }
         }
         if stage.now_us >= self.renewal_due_us {
             self.renewal_due_us = stage.now_us + RENEWAL_US;
@@ -129,10 +139,9 @@ impl Process {
         for (future, readiness) in requests.tasks {
             self.tasks.push(Task { future, readiness, is_background: true });
         }
-        if requests.has_opened_snapshot {
-            for renewal in self.client.internal().state().versions() {
-                stage.input(self.router, renewal);
-            }
+        if let Some(delay) = requests.renewal_delay {
+            let due_us = stage.now_us + delay.as_micros() as u64;
+            self.first_renewal_us = self.first_renewal_us.min(due_us);
         }
         for (command, reply) in requests.calls {
             self.start(command, reply, stage);
@@ -141,8 +150,15 @@ impl Process {
 
     fn start(&mut self, command: Command, reply: Reply, stage: &mut Stage<'_>) {
         let Command { call, deadline, timeout_us, is_restore } = command;
-        if let Call::Get { key, .. } = call.unbound() {
-            self.last_read_key = Some(key.clone());
+        match call.unbound() {
+            Call::Get { key, .. } => self.last_read_key = Some(key.clone()),
+            Call::ReadMany { items, .. } => {
+                let is_key = |target: &&ReadTarget| matches!(target, ReadTarget::Key(_));
+                if let Some(key) = items.iter().map(|item| &item.target).rfind(is_key) {
+                    self.last_read_key = Some(key.first_key().clone());
+                }
+            }
+            _ => {}
         }
         let (id, deadline_us) = (stage.clients.next_direct_id(), self.machine.true_us(deadline));
         self.calls.insert(id, reply);

@@ -191,8 +191,12 @@ impl Operation {
                 reads(keys.clone(), &connection.run(text, &[keys.start(), keys.end()]).await?.rows)
             }
             Self::ScanBucket(bucket) => {
-                let (text, first) =
-                    ("SELECT k, v FROM lists WHERE bucket = $1", bucket * KEYS_PER_BUCKET);
+                // No row has a negative bucket, but those spans share a request with the wanted one.
+                let text = match bucket % 2 {
+                    0 => "SELECT k, v FROM lists WHERE bucket = $1",
+                    _ => "SELECT k, v FROM lists WHERE bucket IN (-9, -7, $1)",
+                };
+                let first = bucket * KEYS_PER_BUCKET;
                 reads(
                     first..=first + KEYS_PER_BUCKET - 1,
                     &connection.run(text, &[bucket]).await?.rows,

@@ -2,6 +2,7 @@
 
 pub(crate) mod client;
 pub(crate) mod database;
+pub(crate) mod driver;
 pub(crate) mod faulty_client;
 pub(crate) mod plans;
 pub(crate) mod transactions;
