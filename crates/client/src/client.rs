@@ -11,10 +11,10 @@ use palisade_router::Call;
 use palisade_wire::{CommitProtocol, Outcome, SessionId, TxnId};
 
 use crate::{
-    ClientBuilder, ClientError, ClientOptions, ClientState, InProcess, Simulation,
+    ClientBuilder, ClientError, ClientOptions, ClientState, FirstRenewal, InProcess, Simulation,
     in_process::Command,
     results::ClientStats,
-    state::open_snapshots::{FirstRenewal, OpenSnapshot},
+    state::open_snapshots::OpenSnapshot,
     transport::{StartedCall, Target, Transport},
 };
 

@@ -12,11 +12,8 @@ use crate::{
     Client, ClientBuilder, ClientError, ClientOptions, ClientState,
     entropy::fresh_session,
     remote::{
-        access::Access,
-        dialer::Dialer,
-        driver::Driver,
-        handle::{OpenedSnapshots, Remote},
-        resolver::Resolver,
+        access::Access, dialer::Dialer, driver::Driver, handle::Remote,
+        opened_snapshots::OpenedSnapshots, resolver::Resolver,
     },
     transport::Target,
 };

@@ -54,6 +54,7 @@ mod environment;
 mod error;
 mod error_kind;
 mod expiry;
+mod first_renewal;
 mod fork;
 mod frozen;
 mod in_process;
@@ -96,6 +97,8 @@ pub use environment::{SimulatedCall, Simulation};
 pub use error::{Cause, ClientError};
 pub use error_kind::ErrorKind;
 pub use expiry::lease::Lease;
+#[doc(hidden)]
+pub use first_renewal::FirstRenewal;
 pub use frozen::{
     Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,
     DataChange, Expected, NewValue, NodeAddress, NodeDescriptor, NodeLocation, NodeProblem,
@@ -119,8 +122,6 @@ pub use palisade_wire::{
 pub use remote::resolver;
 pub use results::{ClientStats, CommitResults, Committed, Versioned};
 pub use state::ClientState;
-#[doc(hidden)]
-pub use state::open_snapshots::FirstRenewal;
 #[doc(hidden)]
 pub use state::read_lease_cache::ReadLease;
 pub use tls_failure::TlsFailure;

@@ -272,7 +272,8 @@ impl<C: Copy, R> LockManager<C, R> {
         Ok(None)
     }
 
-    /// Takes the lock of a read if that needs no wait and wounds nobody. Returns false otherwise.
+    /// Takes the lock of a read if that needs no wait and wounds no holder. Otherwise returns
+    /// false.
     ///
     /// # Errors
     ///

@@ -11,9 +11,8 @@ use palisade_router::{Call, ReadMode, ScanSpan};
 use palisade_wire::{Basis, Outcome, ReadKind, check_key};
 
 use crate::{
-    Client, ClientError, Rejection, Versioned,
-    error::unexpected,
-    state::open_snapshots::{FirstRenewal, OpenSnapshot},
+    Client, ClientError, FirstRenewal, Rejection, Versioned, error::unexpected,
+    state::open_snapshots::OpenSnapshot,
 };
 
 impl Client {

@@ -40,8 +40,8 @@ use super::{
     connection::{Connection, ConnectionEvent},
     dialer::Dialer,
     discovery::{ask_all, discover},
-    handle::OpenedSnapshots,
     lockout::Lockout,
+    opened_snapshots::OpenedSnapshots,
 };
 use crate::{ClientError, ClientState, FirstRenewal, entropy::fresh_session, in_process::Command};
 

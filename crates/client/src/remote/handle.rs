@@ -8,11 +8,11 @@ use std::{
 
 use palisade_wire::Outcome;
 use tokio::{
-    sync::{Notify, mpsc, oneshot, watch},
+    sync::{mpsc, oneshot, watch},
     task::coop::unconstrained,
 };
 
-use super::{dialer::Dialer, driver::Queued};
+use super::{dialer::Dialer, driver::Queued, opened_snapshots::OpenedSnapshots};
 use crate::{ClientError, FirstRenewal, in_process::Command};
 
 /// The handle of the driver: the queue of its calls.
@@ -23,22 +23,6 @@ pub(crate) struct Remote {
     pub(crate) dialer: Arc<Dialer>,
     /// Closes once each of the first shards was dialed.
     pub(crate) dialed: watch::Receiver<()>,
-}
-
-/// Tells the driver that snapshots were opened.
-#[derive(Debug, Default)]
-pub(crate) struct OpenedSnapshots {
-    at_once: Notify,
-    deferred: Notify,
-}
-
-impl OpenedSnapshots {
-    pub(super) fn of(&self, renewal: FirstRenewal) -> &Notify {
-        match renewal {
-            FirstRenewal::AtOnce => &self.at_once,
-            FirstRenewal::Deferred => &self.deferred,
-        }
-    }
 }
 
 /// A [`Remote`] that does not keep the driver running.

@@ -20,5 +20,6 @@ pub(crate) mod driver;
 pub(crate) mod handle;
 mod handshake;
 mod lockout;
+pub(crate) mod opened_snapshots;
 pub mod resolver;
 mod stream;

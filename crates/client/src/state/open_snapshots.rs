@@ -1,6 +1,6 @@
 //! The open snapshots of a client, whose versions the cluster must keep.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use palisade_clock::Timestamp;
 use palisade_wire::Protection;
@@ -13,26 +13,6 @@ const SPACING_US: u64 = 5_000_000;
 /// Most timestamps that are renewed one by one. They cover the last 70 seconds at least, which is
 /// enough for the default age at nodes of version 19.
 const MAX_PROTECTED: usize = 16;
-
-/// When the shards are first told of an open snapshot. No part of the public API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FirstRenewal {
-    /// Its versions may be about to be collected.
-    AtOnce,
-    /// Its timestamp is that of the present, and shards keep all versions for a second. Most such
-    /// snapshots end before anything is sent.
-    Deferred,
-}
-
-impl FirstRenewal {
-    /// Returns how long the renewal waits.
-    pub const fn delay(self) -> Duration {
-        match self {
-            Self::AtOnce => Duration::ZERO,
-            Self::Deferred => Duration::from_millis(200),
-        }
-    }
-}
 
 /// The timestamps of the open snapshots of a client and its clones.
 #[derive(Debug, Default)]

@@ -122,6 +122,7 @@ fn each_key_of_the_catalog_finds_all_its_rows() {
         ("pg_sequence", "seqrelid"),
         ("pg_constraint", "conrelid"),
         ("pg_type", "oid"),
+        ("pg_collation", "oid"),
     ] {
         let query = format!(
             "WITH a AS MATERIALIZED (SELECT {key} k, count(*) n FROM {table} GROUP BY 1) \

@@ -7,23 +7,13 @@ use std::collections::BTreeMap;
 
 use palisade_wire::{
     ClusterVersion, MAX_READ_ITEMS, MAX_READ_ITEMS_BYTES, Outcome, RangeId, ReadItem, ReadKind,
-    Rejection,
 };
 
-use super::{Router, pending::NewCall};
+use super::{Router, joined_answers::JoinedAnswers, pending::NewCall};
 use crate::{
     RouterError,
     calls::{Call, CallId, ReadMode},
 };
-
-/// A call whose requests have not all ended.
-#[derive(Debug)]
-pub(super) struct ManyReads {
-    /// The places of the items of each request that has not ended, by its id.
-    pending: BTreeMap<u64, Vec<usize>>,
-    /// The first error takes the place of the answers.
-    answers: Result<Vec<Option<Outcome>>, RouterError>,
-}
 
 /// The items of one request, with their places in the call.
 #[derive(Debug, Default)]
@@ -40,27 +30,13 @@ impl Part {
     }
 }
 
-impl ManyReads {
-    fn take_result(&mut self, request_id: u64, result: Result<Outcome, RouterError>) {
-        let places = self.pending.remove(&request_id).expect("each request ends once");
-        let Ok(answers) = &mut self.answers else { return };
-        match result {
-            Ok(Outcome::Many(own)) if own.len() == places.len() => {
-                places.into_iter().zip(own).for_each(|(place, answer)| answers[place] = answer);
-            }
-            Ok(_) => self.answers = Err(RouterError::Rejected(Rejection::Unknown)),
-            Err(error) => self.answers = Err(error),
-        }
-    }
-}
-
 impl Router {
     /// Starts a [`Call::ReadMany`].
     pub(super) fn read_many(&mut self, items: Vec<ReadItem>, mode: &ReadMode, call: NewCall) {
         let Some(id) = call.id else { return };
-        let answers = vec![None; items.len()];
+        let mut answers = JoinedAnswers::new(items.len());
         if items.is_empty() || !self.has_version(ClusterVersion::READ_MANY) {
-            return self.complete(call.id, Ok(Outcome::Many(answers)));
+            return self.complete(call.id, answers.into_result());
         }
         let mut parts = self.cut_items(items);
         if let ReadMode::AtTimestamp { kind: ReadKind::Snapshot | ReadKind::Stale { .. }, .. } =
@@ -70,13 +46,13 @@ impl Router {
             parts.truncate(1);
         }
         // A request may end while it begins, so all of them are registered first.
-        let (mut pending, mut requests) = (BTreeMap::new(), Vec::new());
+        let mut requests = Vec::new();
         for Part { items, places, .. } in parts {
             let request_id = self.next_request_id();
-            pending.insert(request_id, places);
+            answers.expect(request_id, places);
             requests.push((request_id, items));
         }
-        self.many_reads.insert(id, ManyReads { pending, answers: Ok(answers) });
+        self.many_reads.insert(id, answers);
         for (request_id, items) in requests {
             self.begin_as(request_id, Call::ReadMany { items, mode: mode.clone() }, None, call);
         }
@@ -108,8 +84,8 @@ impl Router {
     ) {
         let mut reads = self.many_reads.remove(&id).expect("it stays until its last request ends");
         reads.take_result(request_id, result);
-        if reads.pending.is_empty() {
-            self.complete(Some(id), reads.answers.map(Outcome::Many));
+        if reads.is_complete() {
+            self.complete(Some(id), reads.into_result());
         } else {
             self.many_reads.insert(id, reads);
         }

@@ -30,6 +30,7 @@ mod change_waits;
 mod cut;
 mod fault;
 mod heirs;
+mod joined_answers;
 mod known_version;
 mod links;
 mod many_reads;
@@ -69,9 +70,9 @@ use crate::{
     calls::{Call, CallId},
 };
 use change_waits::ChangeWaits;
+use joined_answers::JoinedAnswers;
 use known_version::KnownVersion;
 use links::Due;
-use many_reads::ManyReads;
 use pending::{NewCall, Pending, PendingCommit, Requests};
 use refreshes::{Fetch, Refreshes};
 use retries::{RetryBudget, pause_us, reason, reason_of_wait};
@@ -250,7 +251,7 @@ pub struct Router {
     sessions: Sessions,
     requests: Requests,
     wide_scans: WideScans,
-    many_reads: BTreeMap<CallId, ManyReads>,
+    many_reads: BTreeMap<CallId, JoinedAnswers>,
     change_waits: ChangeWaits,
     staged: BTreeMap<CallId, StagedCommit>,
     /// Their requests that have ended in this step.

@@ -7,8 +7,8 @@ use palisade_wire::{Locking, ReadItem, ReadKind, ReadTarget, Rejection, ScanRequ
 use super::{
     Replica,
     reads::{
-        many::{AnswerRoom, Item},
-        pending::Read,
+        many::AnswerRoom,
+        pending::{Item, Read},
     },
 };
 use crate::turn::{RequestOrigin, Served, Turn};
@@ -59,8 +59,8 @@ impl Replica {
     }
 
     /// Finds where a page ends now, because only that span is locked. Skips one that needs the
-    /// disk, that exceeds the room, or that is read backward from the end of all keys. Returns false
-    /// then.
+    /// disk, that exceeds the room, or that is read backward from the end of all keys. Returns
+    /// false then.
     fn find_end_of_page(
         &self,
         item: &mut Item,

@@ -8,7 +8,9 @@ use palisade_sql_values::{
     types::{Oid, Row, Type, Value},
 };
 
-use super::{keys::CatalogKey, listing::Listing, sessions::Sessions, statements::StatementRecord};
+use super::{
+    keys::CatalogKey, listing::Listing, sessions::Sessions, statement_totals::StatementRecord,
+};
 use crate::{
     catalog::{Column, Database, Namespace, Object},
     functions::Procedure,

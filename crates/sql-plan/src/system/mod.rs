@@ -2,7 +2,8 @@
 //!
 //! A table is one declaration, which gives each column its value. Its
 //! rows are computed from the descriptors and from the declarations of types and functions, once
-//! for each statement that reads it, or for each [key](CatalogKey) that this looks up. A view is a query in `views.sql`.
+//! for each statement that reads it, or for each [key](CatalogKey) that this looks up. A view
+//! is a query in `views.sql`.
 //!
 //! Invariants:
 //! - Each table has the OID and the columns that it has in PostgreSQL 15.
@@ -24,6 +25,7 @@ mod routines;
 mod server;
 mod session;
 mod sessions;
+mod statement_totals;
 mod statements;
 mod statistics;
 mod types;
@@ -34,4 +36,4 @@ pub use listing::{Entry, EntryKind, Listing};
 pub(crate) use registry::{estimated_rows, rows_of_object};
 pub use registry::{new_catalog, table};
 pub use sessions::Sessions;
-pub use statements::{StatementRecord, StatementTotals};
+pub use statement_totals::{StatementRecord, StatementTotals};

@@ -21,7 +21,7 @@ use crate::{
 };
 
 pub(super) const TABLES: &[SystemTable] =
-    &[PG_TYPE.keyed(&["oid"]), PG_ENUM, PG_CAST, PG_COLLATION];
+    &[PG_TYPE.keyed(&["oid"]), PG_ENUM, PG_CAST, PG_COLLATION.keyed(&["oid"])];
 
 const PG_TYPE: SystemTable = system_table!(1247 pg_type |source|
     for row @ NamedType { declared: DataType { ty, domain, .. }, base, .. } in &types(source)? => {
@@ -93,7 +93,7 @@ const PG_CAST: SystemTable = system_table!(2605 pg_cast |_|
 
 const PG_COLLATION: SystemTable = SystemTable {
     databases: Databases::Own,
-    ..system_table!(3456 pg_collation |source| for collation in Collation::all() => {
+    ..system_table!(3456 pg_collation |source| for collation in collations(source) => {
         oid: Oid = collation.oid(),
         collname: Name = &*collation.name(),
         collnamespace: Oid = SYSTEM_SCHEMA,
@@ -107,6 +107,13 @@ const PG_COLLATION: SystemTable = SystemTable {
         collversion: Text = collation.locale().and_then(|_| icu_version(source)),
     })
 };
+
+fn collations(source: &Source<'_>) -> Vec<Collation> {
+    match source.key {
+        Some(&CatalogKey::Id(oid)) => Vec::from_iter(Collation::with_oid(oid)),
+        _ => Collation::all().collect(),
+    }
+}
 
 struct NamedType<'a> {
     declared: DataType,

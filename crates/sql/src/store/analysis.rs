@@ -13,9 +13,9 @@ use palisade_sql_plan::{
 use palisade_sql_values::{error::Result, integer_encoding::read_integer};
 
 use super::{
+    cursor::{Cursor, Pair},
     databases::{Fault, Store, version_bytes},
     errors::of_client,
-    reads::{Cursor, Pair},
     snapshot_reads::unlocked_page,
     statistics::{Found, RowChanges, TableId},
     transaction::Transaction,

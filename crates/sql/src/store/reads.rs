@@ -9,16 +9,14 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::future::try_join;
-use palisade_client::{
-    ClientError, FirstPage, MAX_KEY_BYTES, PageSource, Prefix, Rejection, Snapshot,
-    routing::ScanSpan,
-};
+use palisade_client::{ClientError, FirstPage, PageSource, Rejection, Snapshot};
 use palisade_sql_plan::syntax::ast::{Lock, WaitPolicy};
 use palisade_sql_values::error::{Error, Result, Retry};
-use palisade_wire::{KeySpan, MAX_READ_ITEMS, Strength};
+use palisade_wire::{MAX_READ_ITEMS, Strength};
 use smallvec::SmallVec;
 
 use super::{
+    cursor::{Cursor, Pair},
     errors::of_client,
     guards::WHOLE_CATALOG,
     snapshot_reads::CoveredPage,
@@ -27,83 +25,6 @@ use super::{
 
 /// The reads of a snapshot that are noted, at most. After more, its first write needs a replay.
 const MAX_READ_SET: usize = 4096;
-
-/// A key and its value.
-pub(crate) type Pair = (Bytes, Bytes);
-
-/// The part of a span that is still to be read.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Cursor {
-    bounds: [Bytes; 2],
-    is_backward: bool,
-}
-
-impl Cursor {
-    /// Reads from the first key with one prefix to the last key with another, or from behind the
-    /// one or until before the other, where the flag is false.
-    pub(crate) fn between([(first, has_first), (last, has_last)]: [(Vec<u8>, bool); 2]) -> Self {
-        // No key is longer, so a cut bound must be included.
-        let bound = |prefix: &[u8], is_after: bool| {
-            let (begin, end) = Prefix(&prefix[..prefix.len().min(MAX_KEY_BYTES)]).into_bounds();
-            if is_after { end.expect("the prefix of SQL has an end") } else { begin }
-        };
-        Self {
-            bounds: [
-                bound(&first, !has_first && first.len() <= MAX_KEY_BYTES),
-                bound(&last, has_last || last.len() > MAX_KEY_BYTES),
-            ],
-            is_backward: false,
-        }
-    }
-
-    pub(crate) fn over(prefix: Vec<u8>) -> Self {
-        Self::between([(prefix.clone(), true), (prefix, true)])
-    }
-
-    pub(super) fn backward(self) -> Self {
-        Self { is_backward: true, ..self }
-    }
-
-    /// Returns cursors that read each key of these once, in order.
-    pub(crate) fn union(mut cursors: Vec<Self>, is_backward: bool) -> Vec<Self> {
-        cursors.retain(|it| !it.has_ended());
-        cursors.sort_unstable_by(|a, b| a.bounds[0].cmp(&b.bounds[0]));
-        cursors.dedup_by(|Self { bounds: [begin, end], .. }, earlier| {
-            let touches = *begin <= earlier.bounds[1];
-            if touches && *end > earlier.bounds[1] {
-                earlier.bounds[1] = end.clone();
-            }
-            touches
-        });
-        if is_backward {
-            cursors.reverse();
-            cursors.iter_mut().for_each(|it| it.is_backward = true);
-        }
-        cursors
-    }
-
-    /// Returns the scan of what is left, with pages of so many rows.
-    pub(super) fn to_span(&self, max_rows: u32) -> ScanSpan {
-        let [begin, end] = self.bounds.clone();
-        ScanSpan { backward: self.is_backward, max_rows, ..ScanSpan::new(begin, Some(end)) }
-    }
-
-    pub(crate) fn has_ended(&self) -> bool {
-        self.bounds[0] >= self.bounds[1]
-    }
-
-    /// Moves behind a key, or to the end. Returns the span that it has passed.
-    pub(crate) fn advance(&mut self, last: Option<&Bytes>) -> [Bytes; 2] {
-        let (mut passed, own) = (self.bounds.clone(), usize::from(self.is_backward));
-        self.bounds[own] = match last {
-            None => passed[1 - own].clone(),
-            Some(key) if self.is_backward => key.clone(),
-            Some(key) => [key, &b"\0"[..]].concat().into(),
-        };
-        passed[1 - own] = self.bounds[own].clone();
-        passed
-    }
-}
 
 fn digest(content: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();

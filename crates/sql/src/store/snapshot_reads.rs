@@ -8,9 +8,9 @@ use palisade_sql_values::error::Result;
 use palisade_wire::{Outcome, ReadTarget};
 
 use super::{
+    cursor::{Cursor, Pair},
     errors::of_client,
     guards::WHOLE_CATALOG,
-    reads::{Cursor, Pair},
     transaction::{Access, Transaction},
 };
 

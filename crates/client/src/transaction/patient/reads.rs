@@ -9,8 +9,8 @@
 //! wave                           c
 //! ```
 //!
-//! In a cluster, the reads of one range share a request, which stops at the first refusal. Only such
-//! a wave may have spans, because a scan of its own always waits.
+//! In a cluster, the reads of one range share a request, which stops at the first refusal. Only
+//! such a wave may have spans, because a scan of its own always waits.
 
 use std::ops::Range;
 

@@ -16,9 +16,8 @@ use palisade_wire::{
 use super::{Leading, sequencer::Sequencer};
 use crate::{
     TestFault,
-    replica::reads::{
-        many::Item,
-        pending::{Confirmation, Level, Locked, PendingRead, Read, UnappliedVersion},
+    replica::reads::pending::{
+        Confirmation, Item, Level, Locked, PendingRead, Read, UnappliedVersion,
     },
     turn::{RequestOrigin, Served, Turn},
 };

@@ -8,7 +8,7 @@ use palisade_wire::{Commit, TxnId};
 use crate::{
     replica::{
         pending_writes::PendingWrites,
-        reads::{many::Item, pending::Read},
+        reads::pending::{Item, Read},
     },
     state::Applied,
 };

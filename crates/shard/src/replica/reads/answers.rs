@@ -8,10 +8,7 @@ use palisade_wire::{
     Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, Stage, TxnId,
 };
 
-use super::{
-    many::Item,
-    pending::{HistoryRequest, Level, Locked, Promise, Read, UnappliedVersion},
-};
+use super::pending::{HistoryRequest, Item, Level, Locked, Promise, Read, UnappliedVersion};
 use crate::{
     TestFault,
     config::ReplicaConfig,

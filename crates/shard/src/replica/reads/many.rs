@@ -12,33 +12,12 @@ use palisade_wire::{Basis, MAX_PAGE_ROWS, MAX_PIECE_BYTES, Outcome, Page, Reject
 use super::{
     Reads,
     answers::ReadContext,
-    pending::{Level, Read},
+    pending::{Item, Level, Read},
 };
 use crate::{
     TURN_WORK,
     turn::{RequestOrigin, Turn},
 };
-
-/// One item of a request.
-#[derive(Debug)]
-pub(crate) enum Item {
-    /// It is read. A locked page continues at `resume`.
-    Wanted { read: Read, resume: Option<Bytes> },
-    /// Another transaction has its lock, or that of an item which must be locked before it.
-    Refused,
-    /// It is left to a request of its own.
-    Skipped,
-}
-
-impl Item {
-    pub(crate) fn of(read: Read) -> Self {
-        Self::Wanted { read, resume: None }
-    }
-
-    pub(crate) fn read(&self) -> Option<&Read> {
-        if let Self::Wanted { read, .. } = self { Some(read) } else { None }
-    }
-}
 
 /// The room that is left in the answer to a request. It bounds the work of a turn, and keeps the
 /// answer within one message between shards.
@@ -46,7 +25,7 @@ impl Item {
 pub(crate) struct AnswerRoom {
     rows: usize,
     bytes: usize,
-    /// The work of the turn at which it ends. Tombstones and pages that need the disk take only that.
+    /// The work of the turn at which it ends. Tombstones take no other room.
     end_of_work: u64,
 }
 

@@ -12,7 +12,6 @@ use palisade_storage::FetchedRows;
 use palisade_txn::{Attempt, Until};
 use palisade_wire::{LockGrant, PeerAddress, RangeId, ScanRequest, TxnId};
 
-use super::many::Item;
 use crate::turn::RequestOrigin;
 
 /// The keys that a read covers.
@@ -28,6 +27,27 @@ impl Read {
     /// Returns true if it reads the writes after a timestamp, for a watch.
     pub(crate) fn is_of_writes(&self) -> bool {
         matches!(self, Self::Span(scan) if scan.after_ts.is_some())
+    }
+}
+
+/// One item of a [`Read::Many`].
+#[derive(Debug)]
+pub(crate) enum Item {
+    /// It is read. A locked page continues at `resume`.
+    Wanted { read: Read, resume: Option<Bytes> },
+    /// Another transaction has its lock, or that of an item which must be locked before it.
+    Refused,
+    /// It is left to a request of its own.
+    Skipped,
+}
+
+impl Item {
+    pub(crate) fn of(read: Read) -> Self {
+        Self::Wanted { read, resume: None }
+    }
+
+    pub(crate) fn read(&self) -> Option<&Read> {
+        if let Self::Wanted { read, .. } = self { Some(read) } else { None }
     }
 }
 

@@ -191,7 +191,7 @@ impl Operation {
                 reads(keys.clone(), &connection.run(text, &[keys.start(), keys.end()]).await?.rows)
             }
             Self::ScanBucket(bucket) => {
-                // No row has a negative bucket, but those spans share a request with the wanted one.
+                // No row has a negative bucket, but their spans share the request.
                 let text = match bucket % 2 {
                     0 => "SELECT k, v FROM lists WHERE bucket = $1",
                     _ => "SELECT k, v FROM lists WHERE bucket IN (-9, -7, $1)",

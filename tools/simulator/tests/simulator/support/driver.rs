@@ -1,4 +1,4 @@
-//! Runs the asynchronous client of production against a simulated cluster, and counts what it sends.
+//! Runs production's asynchronous client against a simulated cluster, and counts what it sends.
 
 use std::{
     collections::BTreeMap,
@@ -45,7 +45,7 @@ pub(crate) struct Driver {
 impl Driver {
     pub(crate) fn new(mut world: World) -> Self {
         let router = Client::connect(&mut world, Chunking::default());
-        let machine = Arc::new(Machine::new());
+        let machine = Arc::new(Machine::new(world.now_us()));
         let client = ClientBuilder::from(ClientOptions::default()).simulated(machine.clone());
         Self { world, client, machine, router, calls: BTreeMap::new(), round_trips: 0 }
     }
@@ -126,9 +126,9 @@ struct State {
 
 impl Machine {
     #[expect(clippy::disallowed_methods, reason = "an `Instant` has no other constructor")]
-    fn new() -> Self {
+    fn new(now_us: u64) -> Self {
         let random = fastrand::Rng::with_seed(7);
-        let state = State { now_us: 0, random, calls: Vec::new(), renewals: Vec::new() };
+        let state = State { now_us, random, calls: Vec::new(), renewals: Vec::new() };
         Self { epoch: Instant::now(), state: Mutex::new(state) }
     }
 }
