@@ -70,7 +70,10 @@ fn function_sections() -> String {
     for extension in EXTENSIONS {
         let has =
             |function: &Function| function.extension.is_some_and(|own| own.name == extension.name);
-        text += &section(&format!("The extension {}", extension.name), function_names(has));
+        let names = function_names(has);
+        if !names.is_empty() {
+            text += &section(&format!("The extension {}", extension.name), names);
+        }
     }
     text
 }

@@ -31,6 +31,8 @@ use std::{
 };
 
 use clap::Parser;
+// It is a dependency for the features that it selects.
+use palisade_commands as _;
 
 use crate::{
     budgets::{Budgets, Toolchain},

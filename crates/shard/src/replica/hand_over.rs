@@ -8,7 +8,12 @@ use crate::turn::Turn;
 
 impl Replica {
     /// Takes in the locks that a leader of this range or of a parent has sent.
-    pub(crate) fn receive_locks(&mut self, from: RangeId, locks: HandOver, turn: &Turn<'_>) {
+    pub(crate) fn receive_locks(&mut self, from: RangeId, locks: HandOver, turn: &mut Turn<'_>) {
+        if from == self.descriptor.range {
+            let Parts { member, plan_role, .. } = self.parts();
+            let here = [member.config.me];
+            Inheritance::send_to_children(&locks.owners, &here, &member, plan_role, turn);
+        }
         self.inheritance.receive(from, locks, turn.now.monotonic_us);
         self.inherit_locks(turn);
     }

@@ -5,8 +5,9 @@
 //!                                             └─▶ the first that leads reserves the locks
 //! ```
 //!
-//! The message is sent once, and is in no log. If it is lost, the transactions lock their keys
-//! again as after a failover, and may find them changed.
+//! The message is in no log. If it is lost or late, the transactions lock their keys again as after
+//! a failover, and may find them changed. So a child also gets it from the replica of its parent at
+//! its own node.
 
 use palisade_txn::{HandOver, HandedOwner, IDLE_US, LockTable};
 use palisade_wire::{PeerAddress, RangeId};
@@ -77,23 +78,35 @@ impl Inheritance {
         if owners.is_empty() || config.planted.is(TestFault::ForgetPatientLocks) {
             return;
         }
-        let mut post = |to: PeerAddress, to_range, locks: &HandOver| {
-            let message = RangeMessage::HandOver(Box::new(locks.clone()));
-            let from = (config.me, descriptor.range);
-            turn.effects.hand_overs.push_back(RangeEnvelope::new(from, (to, to_range), message));
-        };
         let (members, _) = group.members();
         let own = HandOver::within(term, owners, &descriptor.bounds());
         for to in members.iter().filter(|to| **to != config.me) {
-            post(*to, descriptor.range, &own);
+            post(member, (*to, descriptor.range), &own, turn);
         }
+        Self::send_to_children(owners, &members, member, plan_role, turn);
+    }
+
+    /// Sends locks to the replicas of the pending children that lie at the nodes of some members.
+    pub(super) fn send_to_children(
+        owners: &[HandedOwner],
+        members: &[PeerAddress],
+        member: &Member<'_>,
+        plan_role: &PlanRole,
+        turn: &mut Turn<'_>,
+    ) {
         for ((range, shard), bounds) in plan_role.children() {
             let mut part = HandOver::within(0, owners, bounds);
             // A child begins with all entries before the seal.
             part.owners.retain(|owner| owner.commit_index.is_none());
             for to in members.iter().filter(|_| !part.owners.is_empty()) {
-                post(PeerAddress { shard, ..*to }, range, &part);
+                post(member, (PeerAddress { shard, ..*to }, range), &part, turn);
             }
         }
     }
+}
+
+fn post(member: &Member<'_>, to: (PeerAddress, RangeId), locks: &HandOver, turn: &mut Turn<'_>) {
+    let from = (member.config.me, member.descriptor.range);
+    let message = RangeMessage::HandOver(Box::new(locks.clone()));
+    turn.effects.hand_overs.push_back(RangeEnvelope::new(from, to, message));
 }
