@@ -114,6 +114,8 @@ impl Joiner<'_> {
                 let sides = vec![value.clone(), subquery.columns[0].clone()];
                 vec![Expr::new(Kind::Call(operator.clone()), sides, Type::Bool)]
             }
+            // A row of constants has become one value.
+            _ if value.kind != Kind::Form(Form::Array) => return None,
             _ => {
                 let pairs = value.operands.iter().cloned().zip(subquery.columns.iter().cloned());
                 pairs.map(|(field, column)| Expr::equality(field, column)).collect::<Option<_>>()?

@@ -44,6 +44,7 @@ pub(super) const SETTINGS: &[Definition] = &[
     integer("client_connection_check_interval", "0", 0, MAX, Unit::Milliseconds),
     integer("commit_delay", "0", 0, 100_000, Unit::None),
     integer("commit_siblings", "5", 0, 1000, Unit::None),
+    one_of("composite_type_mismatch", "error", &["error", "warn", "disabled"]),
     one_of("compute_query_id", "auto", &["auto", "regress", "on", "off"]),
     one_of("constraint_exclusion", "partition", &["partition", "on", "off"]),
     real("cpu_index_tuple_cost", "0.005", 0.0, f64::MAX, Unit::None),

@@ -1,10 +1,14 @@
 //! The functions about PostgreSQL's internals: binary formats, hashes, and log positions.
 
-use bigdecimal::BigDecimal;
+use bigdecimal::{BigDecimal, ToPrimitive};
 use bytes::Buf;
 
 use super::{call::Call, declaration::Function};
-use crate::functions;
+use crate::{
+    decimal::{self, Numeric},
+    error::Result,
+    functions,
+};
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
@@ -28,6 +32,14 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => hash(text.as_bytes(), seed as u64) as i64;
 
         3165 pg_wal_lsn_diff(a: Lsn, b: Lsn) -> Numeric => log_distance(call);
+        3237 pg_lsn_mi(a: Lsn, b: Lsn) -> Numeric, operator(3228, "-") => log_distance(call);
+        5022 pg_lsn_pli(start: Lsn, bytes: Numeric) -> Lsn, operator(5025, "+")
+            => log_position(offset_of(call, 0) + finite(bytes)?)?;
+        5023 numeric_pl_pg_lsn(bytes: Numeric, start: Lsn) -> Lsn, operator(5026, "+")
+            => log_position(offset_of(call, 1) + finite(bytes)?)?;
+        5024 pg_lsn_mii(start: Lsn, bytes: Numeric) -> Lsn, operator(5027, "-")
+            => log_position(offset_of(call, 0) - finite(bytes)?)?;
+        6103 pg_lsn(bytes: Numeric) -> Lsn => log_position(finite(bytes)?.clone())?;
 
         68 xideq(a: Xid, b: Xid) -> Bool, operator(352, "=") => a == b;
         3308 xidneq(a: Xid, b: Xid) -> Bool, operator(3315, "<>") => a != b;
@@ -37,9 +49,24 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
 };
 
+/// Returns the bytes of the log before the position that an argument names.
+fn offset_of(call: &Call<'_>, argument: usize) -> BigDecimal {
+    call.arguments[argument].bytes().get_u64().into()
+}
+
 fn log_distance(call: &Call<'_>) -> BigDecimal {
-    let [a, b] = [0, 1].map(|at| i128::from(call.arguments[at].bytes().get_u64()));
-    (a - b).into()
+    offset_of(call, 0) - offset_of(call, 1)
+}
+
+fn finite(bytes: Numeric<'_>) -> Result<&BigDecimal> {
+    bytes.finite().ok_or_else(|| error!(NotSupported, "cannot convert NaN or infinity to pg_lsn"))
+}
+
+fn log_position(bytes: BigDecimal) -> Result<Vec<u8>> {
+    match decimal::round(bytes, 0)?.to_u64() {
+        Some(offset) => Ok(offset.to_be_bytes().into()),
+        None => fail!(InvalidParameter, "pg_lsn out of range"),
+    }
 }
 
 fn binary(call: &Call<'_>) -> Vec<u8> {
