@@ -203,8 +203,10 @@ impl Binder {
         }
         let earlier_sets = self.scope().sets.len();
         let mut arguments = self.exprs(&syntax.arguments)?;
-        let may_be_cast =
-            candidates.is_empty() && arguments.len() == 1 && syntax.argument_names.is_empty();
+        // `pg_lsn('0/1')` casts its literal, although a function has that name too.
+        let may_be_cast = syntax.argument_names.is_empty()
+            && matches!(&arguments[..], [only] if candidates.is_empty()
+                || only.ty == Type::Unknown && Type::named(name).is_some());
         let (mut bound, body) = if may_be_cast
             && let Some(ty) = self.type_as_function(&syntax.name)?
         {
