@@ -467,7 +467,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 3, |p| {
+    fault("ignore-deleted-spans", "", 28, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
@@ -537,31 +537,31 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         deadlines(p, TestFault::Txn(TxnFault::IgnoreVotedDeadlines));
     }),
     fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
-    fault("sql-ignored-settings", SQL_ORDER, 1, |p| sql(p, SqlFault::IgnoredSettings)),
-    fault("sql-unfenced-commit", "advisory lock", 33, |p| {
+    fault("sql-ignored-settings", SQL_ORDER, 3, |p| sql(p, SqlFault::IgnoredSettings)),
+    fault("sql-unfenced-commit", "advisory lock", 29, |p| {
         sql(p, SqlFault::UnfencedCommit);
         // The holder must be cut off for longer than its lease, without a crash.
         (p.fault_us, p.think_us, p.faults) = (28_000_000, 200_000, Vec::new());
     }),
     fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredDigest)),
-    fault("sql-write-without-replay", SQL_ORDER, 5, |p| sql(p, SqlFault::WriteWithoutReplay)),
+    fault("sql-write-without-replay", SQL_ORDER, 3, |p| sql(p, SqlFault::WriteWithoutReplay)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 26, |p| sql(p, SqlFault::UnlockedBuild)),
-    fault("sql-repeated-commit", SQL_ORDER, 0, |p| sql(p, SqlFault::RepeatedCommit)),
-    fault("sql-ignored-change", SQL_ORDER, 0, |p| sql(p, SqlFault::IgnoredChange)),
-    fault("sql-reused-snapshot", SQL_ORDER, 19, |p| sql(p, SqlFault::ReusedSnapshot)),
-    fault("sql-unlocked-check", "constraints", 57, |p| sql(p, SqlFault::UnlockedCheck)),
+    fault("sql-unlocked-build", "", 100, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-repeated-commit", SQL_ORDER, 9, |p| sql(p, SqlFault::RepeatedCommit)),
+    fault("sql-ignored-change", SQL_ORDER, 3, |p| sql(p, SqlFault::IgnoredChange)),
+    fault("sql-reused-snapshot", SQL_ORDER, 26, |p| sql(p, SqlFault::ReusedSnapshot)),
+    fault("sql-unlocked-check", "constraints", 33, |p| sql(p, SqlFault::UnlockedCheck)),
     fault("sql-unchecked-merge", "each name has one", 4, |p| sql(p, SqlFault::UncheckedMerge)),
-    fault("sql-ended-lease", "", 22, |p| {
+    fault("sql-ended-lease", "", 48, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::EndLeaseAtRecall);
     }),
-    fault("sql-unlocked-items", "", 0, |p| {
+    fault("sql-unlocked-items", "", 1, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::UnlockedItems);
     }),
-    fault("sql-undecided-items", "", 0, |p| {
+    fault("sql-undecided-items", "", 64, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::UndecidedItems);
     }),
@@ -574,8 +574,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         *p = Parameters::draw_planned_sql(p.seed);
         plant(p, TestFault::ForgetPatientLocks);
     }),
-    fault("sql-unbound-session", "after a restore", 14, |p| sql(p, SqlFault::UnboundSession)),
-    fault("sql-lock-never-expires", "SQL works again", 12, |p| {
+    fault("sql-unbound-session", "after a restore", 13, |p| sql(p, SqlFault::UnboundSession)),
+    fault("sql-lock-never-expires", "SQL works again", 6, |p| {
         *p = Parameters::draw_sql(p.seed);
         p.reaper_fault = Planted::new(ReaperFault::NoScan);
     }),
