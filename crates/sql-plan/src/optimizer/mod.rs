@@ -9,7 +9,7 @@
 //! finish                numbers the operators, and finds the columns that each passes on
 //! ```
 //!
-//! A node is planned for a [`Goal`](paths::Goal), and yields its cheapest plan and its cheapest one
+//! A node is planned for a `Goal`, and yields its cheapest plan and its cheapest one
 //! in the wanted order. So each node is planned once, except for the inner sides of joins.
 //!
 //! Invariants:
