@@ -10,6 +10,12 @@ use crate::{
     support::{Wire, server_with},
 };
 
+/// A query is left out if one of its operators returns more rows. A bad plan would take minutes.
+const MAX_OPERATOR_ROWS: u64 = 20_000;
+
+/// Each database has other false statistics.
+const DECEIVED_DATABASES: usize = 6;
+
 fn seeds() -> Range<u64> {
     0..env::var("PALISADE_SEEDS").map_or(4, |count| count.parse().unwrap())
 }
@@ -27,6 +33,23 @@ fn answers(wire: &mut Wire, queries: &[String]) -> Vec<String> {
     queries.iter().map(|query| wire.answer(query)).collect()
 }
 
+/// Returns the queries of a seed that have no large intermediate result.
+fn light_queries(wire: &mut Wire, seed: u64) -> Vec<String> {
+    let mut all = queries(seed);
+    let generated = all.len();
+    all.retain(|query| {
+        let plan = wire.ask(&format!("EXPLAIN (ANALYZE, COSTS OFF, TIMING OFF) {query}"));
+        let counts = |name| {
+            let values = plan.split([' ', ')']).filter_map(move |word| word.strip_prefix(name));
+            values.map(|value: &str| value.parse::<u64>().unwrap())
+        };
+        let rows = counts("rows=").zip(counts("loops=")).map(|(rows, loops)| rows * loops);
+        rows.max().unwrap_or_else(|| panic!("{query} fails with {plan}")) <= MAX_OPERATOR_ROWS
+    });
+    assert!(all.len() * 10 >= generated * 8, "seed {seed} has {} light queries", all.len());
+    all
+}
+
 fn disable(wire: &mut Wire, rules: &[&str]) {
     assert_eq!(wire.ask(&format!("SET palisade.disabled_rules = '{}'", rules.join(","))), "SET");
 }
@@ -36,8 +59,9 @@ fn generated_queries_have_one_answer_with_any_plan() {
     let [port, deceived] =
         [Planted::default(), Planted::new(Fault::FalseStatistics)].map(|own| server_with(own).0);
     for seed in seeds() {
-        let (queries, mut plain) = (queries(seed), filled(port, seed, false));
+        let mut plain = filled(port, seed, false);
         disable(&mut plain, &RULE_NAMES);
+        let queries = light_queries(&mut plain, seed);
         let expected = answers(&mut plain, &queries);
         let check = |wire: &mut Wire, variant: &str| {
             for (query, expected) in queries.iter().zip(&expected) {
@@ -48,8 +72,9 @@ fn generated_queries_have_one_answer_with_any_plan() {
         disable(&mut plain, &[]);
         check(&mut plain, "without indexes");
         check(&mut filled(deceived, seed, false), "with false statistics, without indexes");
-        let mut deceived = filled(deceived, seed, true);
-        (0..3).for_each(|_| check(&mut deceived, "with false statistics"));
+        for _ in 0..DECEIVED_DATABASES {
+            check(&mut filled(deceived, seed, true), "with false statistics");
+        }
         let mut indexed = filled(port, seed, true);
         for rule in RULE_NAMES {
             disable(&mut indexed, &[rule]);

@@ -1,6 +1,12 @@
 //! Gathers the statistics of tables. No read here takes a lock, or belongs to a transaction.
 
-use std::{collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::future::try_join;
@@ -31,6 +37,12 @@ fn id_of(table: &Table) -> TableId {
     (table.catalog.keys.0, table.object.id)
 }
 
+/// Returns a power of ten up to ten million that depends only on the ids, so a test can be repeated.
+fn false_rows(table: TableId) -> f64 {
+    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(table);
+    10_f64.powi((hash % 8) as i32)
+}
+
 impl Transaction {
     /// Returns what is known of a table, with the try's own rows. If that is too little, it reads
     /// stored statistics or a few rows first.
@@ -51,7 +63,7 @@ impl Transaction {
             estimate.rows = own.added as f64 + if own.has_cleared { 0.0 } else { estimate.rows };
         }
         if self.store.planted.is(Fault::FalseStatistics) {
-            estimate.rows = 10_f64.powi((self.store.environment.random_u64() % 8) as i32);
+            estimate.rows = false_rows(id_of(table));
         }
         Some(estimate)
     }
@@ -86,7 +98,7 @@ impl Store {
     /// Keeps the statistics of the databases that it has opened up to date. Call it about once a
     /// second. It ignores errors, and tries again later.
     pub async fn maintain_statistics(&self) {
-        if self.planted.is(Fault::IdleStatistics) {
+        if self.planted.is(Fault::IdleStatistics) || self.planted.is(Fault::FalseStatistics) {
             return;
         }
         for catalog in self.cached_catalogs() {
