@@ -203,13 +203,8 @@ impl Binder {
         }
         let earlier_sets = self.scope().sets.len();
         let mut arguments = self.exprs(&syntax.arguments)?;
-        // `pg_lsn('0/1')` casts its literal, although a function has that name too.
-        let may_be_cast = syntax.argument_names.is_empty()
-            && matches!(&arguments[..], [only] if candidates.is_empty()
-                || only.ty == Type::Unknown && Type::named(name).is_some());
-        let (mut bound, body) = if may_be_cast
-            && let Some(ty) = self.type_as_function(&syntax.name)?
-        {
+        let cast = self.type_as_function(syntax, &arguments, !candidates.is_empty())?;
+        let (mut bound, body) = if let Some(ty) = cast {
             (self.explicit(arguments.remove(0), ty)?, None)
         } else {
             let (mut callee, mut arguments) = self.apply(Spelling::of_call(syntax), arguments)?;
@@ -252,7 +247,20 @@ impl Binder {
     }
 
     /// Returns the type to which a call such as `text(1)` casts, if the name is that of a type.
-    fn type_as_function(&mut self, name: &ast::Name) -> Result<Option<DataType>> {
+    ///
+    /// A function of that name prevails, unless a built-in type gets a literal, as in
+    /// `pg_lsn('0/1')`. So no type of a user changes the meaning of a call.
+    fn type_as_function(
+        &mut self,
+        call: &ast::Call,
+        arguments: &[Expr],
+        has_function: bool,
+    ) -> Result<Option<DataType>> {
+        let ([argument], []) = (arguments, &call.argument_names[..]) else { return Ok(None) };
+        let name = &call.name;
+        if has_function && (argument.ty != Type::Unknown || Type::named(&name.name).is_none()) {
+            return Ok(None);
+        }
         let syntax = ast::TypeName { name: name.clone(), modifiers: Vec::new(), is_array: false };
         match self.data_type(&syntax) {
             Ok(declared) if declared.domain.is_none() && declared.ty.is_row() => Ok(None),
