@@ -170,6 +170,8 @@ pub enum TestFault {
     ForgetReadLeases,
     /// A leader does not pass the locks of patient transactions to other replicas.
     ForgetPatientLocks,
+    /// A leader ends its term before the other replicas have acknowledged those locks.
+    HastyHandOver,
     /// Snapshots and checkpoints leave out the read leases.
     SnapshotWithoutReadLeases,
     /// Children do not inherit the read leases.

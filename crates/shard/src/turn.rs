@@ -88,7 +88,7 @@ pub struct ShardEffects {
     pub relays: Vec<RangeEnvelope>,
     /// Messages for ranges whose shards are not known yet.
     pub(crate) addressed: VecDeque<Addressed>,
-    /// Messages with the locks of a term that ends. Their receivers are known.
+    /// Messages with the locks of a term, and their acknowledgements. Their receivers are known.
     pub(crate) hand_overs: VecDeque<RangeEnvelope>,
     /// Reads that the shard starts again at a timestamp, in the same turn: those of watches that
     /// have waited long enough, and those that have found an expired row.

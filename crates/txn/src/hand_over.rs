@@ -10,13 +10,13 @@ use crate::{Priority, Strength};
 const MAX_BYTES: usize = MAX_ENTRY_BYTES;
 
 /// The encoded size of an owner without its locks, and of a lock without its bounds, at most.
-const OWNER_BYTES: usize = 44;
+const OWNER_BYTES: usize = 52;
 const LOCK_BYTES: usize = 14;
 
 /// The locks that a leader passes on. From cluster version 22 on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandOver {
-    /// The term or epoch that ends, or 0 for a new range. The locks are for the one after it.
+    /// The term or epoch that ends, in the range of the sender.
     pub term: u64,
     /// Each has some locks. Where those conflict, the earlier owner prevails.
     pub owners: Vec<HandedOwner>,
@@ -28,9 +28,9 @@ pub struct HandedOwner {
     pub(crate) priority: Priority,
     /// The time since its last request, in microseconds.
     pub idle_us: u64,
-    /// The index of the entry with its commit, if that has released its locks. It needs them only
-    /// if the next leader lacks that entry.
-    pub commit_index: Option<u64>,
+    /// The index and the term of the entry with its commit, if that has released its locks. It needs
+    /// them only if a later leader lacks that entry.
+    pub commit_at: Option<(u64, u64)>,
     pub(crate) locks: Vec<HandedLock>,
 }
 
@@ -101,7 +101,9 @@ impl Encode for HandedOwner {
         self.priority.txn.encode(out);
         out.put_u64_le(self.priority.start_ts.to_bits());
         out.put_u64_le(self.idle_us);
-        out.put_u64_le(self.commit_index.unwrap_or(0));
+        let (index, term) = self.commit_at.unwrap_or_default();
+        out.put_u64_le(index);
+        out.put_u64_le(term);
         put_list(out, &self.locks);
     }
 }
@@ -110,9 +112,9 @@ impl Decode for HandedOwner {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let (txn, start_ts) = (TxnId::decode(reader)?, Timestamp::from_bits(reader.u64()?));
         let priority = Priority { start_ts, txn };
-        let (idle_us, commit_index) =
-            (reader.count()?, Some(reader.u64()?).filter(|index| *index > 0));
-        Ok(Self { priority, idle_us, commit_index, locks: list(reader)? })
+        let (idle_us, [index, term]) = (reader.count()?, reader.u64s()?);
+        let commit_at = (index > 0).then_some((index, term));
+        Ok(Self { priority, idle_us, commit_at, locks: list(reader)? })
     }
 }
 
@@ -147,7 +149,7 @@ mod tests {
         let lock = |span| HandedLock { span, strength: Strength::Update, number: 7 };
         let locks = spans.into_iter().map(lock).collect();
         let priority = Priority { start_ts: Timestamp::ZERO, txn };
-        HandedOwner { priority, idle_us: 5, commit_index: Some(9), locks }
+        HandedOwner { priority, idle_us: 5, commit_at: Some((9, 2)), locks }
     }
 
     fn span(begin: &'static str, end: &'static str) -> Span {

@@ -38,6 +38,8 @@ const MAX_WAITING_BYTES: usize = 64 * 1024 * 1024;
 pub struct LockManager<C, R> {
     /// The locks. Request them through the manager, which keeps the requests that wait.
     pub table: LockTable,
+    /// True while the next leader has a copy of the patient locks. No client may see a further one.
+    pub is_frozen: bool,
     next_ticket: u64,
     /// Requests that wait for locks, by ticket, and since when on the monotonic clock.
     waiting: BTreeMap<u64, (Waiter<C, R>, u64)>,
@@ -104,6 +106,7 @@ impl<C: Copy, R> LockManager<C, R> {
             Default::default();
         Self {
             table,
+            is_frozen: false,
             next_ticket,
             waiting,
             waiting_bytes,
@@ -399,7 +402,8 @@ impl<C: Copy, R> LockManager<C, R> {
         if owner.is_patient()
             && let Some(handed) = self.table.handed(owner, 0)
         {
-            self.committing.push_back(HandedOwner { commit_index: Some(index), ..handed });
+            let commit_at = Some((index, self.table.term()));
+            self.committing.push_back(HandedOwner { commit_at, ..handed });
         }
         self.table.release(owner);
     }
@@ -407,7 +411,9 @@ impl<C: Copy, R> LockManager<C, R> {
     /// Records that the entries up to `applied_index` are applied.
     pub fn applied(&mut self, applied_index: u64) {
         while self.proposed.pop_front_if(|(index, _)| *index <= applied_index).is_some() {}
-        let is_applied = |owner: &mut HandedOwner| owner.commit_index <= Some(applied_index);
+        let is_applied = |owner: &mut HandedOwner| {
+            owner.commit_at.is_none_or(|(index, _)| index <= applied_index)
+        };
         while self.committing.pop_front_if(is_applied).is_some() {}
     }
 
@@ -415,6 +421,16 @@ impl<C: Copy, R> LockManager<C, R> {
     /// commit. So its locks come first, before those that others have got since its proposal.
     pub fn hand_over(&self, now_us: u64) -> Vec<HandedOwner> {
         self.committing.iter().cloned().chain(self.table.hand_over(now_us)).collect()
+    }
+
+    /// Reserves the locks that an earlier leader has handed over. Those of a pending commit are only
+    /// kept for the next leader, until its entry is applied.
+    pub fn inherit(&mut self, owner: HandedOwner, now_us: u64) {
+        if owner.commit_at.is_none() {
+            return self.table.inherit(owner, now_us);
+        }
+        let place = self.committing.partition_point(|other| other.commit_at <= owner.commit_at);
+        self.committing.insert(place, owner);
     }
 
     /// Returns true if a commit with locks is proposed and not applied.
@@ -476,10 +492,15 @@ mod tests {
                 locks.proposed(7, txn, owner);
             }
         }
-        for (applied_index, handed) in [(6, &[Some(7), None][..]), (7, &[None])] {
-            locks.applied(applied_index);
-            let found = Vec::from_iter(locks.hand_over(0).iter().map(|owner| owner.commit_index));
-            assert_eq!(found, handed);
+        let mut next =
+            LockManager::<(), ()>::new(LockTable::new(RangeId(1), 90), Planted::default());
+        locks.hand_over(0).into_iter().for_each(|owner| next.inherit(owner, 0));
+        for (applied_index, handed) in [(6, &[Some((7, 0)), None][..]), (7, &[None])] {
+            for locks in [&mut locks, &mut next] {
+                locks.applied(applied_index);
+                let found = Vec::from_iter(locks.hand_over(0).iter().map(|owner| owner.commit_at));
+                assert_eq!(found, handed);
+            }
         }
     }
 

@@ -393,6 +393,11 @@ impl LockTable {
         self.events.pop_front()
     }
 
+    /// Returns the term or epoch in which locks are granted.
+    pub(crate) fn term(&self) -> u64 {
+        self.term
+    }
+
     /// Grants locks in this term or epoch from now on.
     ///
     /// # Panics

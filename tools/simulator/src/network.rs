@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use palisade_shard::{PeerBody, RangeMessage};
 use palisade_wire::NodeId;
 
 use crate::parameters::{Parameters, stream};
@@ -45,6 +46,8 @@ pub(crate) struct Network {
     client_cuts: BTreeSet<(NodeId, ClientLink)>,
     /// Sender and receiver whose messages are recorded, for a script to replay.
     pub(crate) recorded: Option<(NodeId, NodeId)>,
+    /// Messages that hand locks over take this much longer, in microseconds.
+    pub(crate) hand_over_delay_us: u64,
 }
 
 impl Network {
@@ -60,6 +63,7 @@ impl Network {
             slow: BTreeMap::new(),
             client_cuts: BTreeSet::new(),
             recorded: None,
+            hand_over_delay_us: 0,
         }
     }
 
@@ -79,6 +83,14 @@ impl Network {
         }
         let slow_us = self.slow.get(&(from, to)).copied().unwrap_or(0);
         out[first..].iter_mut().for_each(|delay_us| *delay_us += slow_us);
+    }
+
+    /// Returns how much longer a message takes because of its content, in microseconds.
+    pub(crate) fn added_delay_us(&self, body: &PeerBody) -> u64 {
+        let PeerBody::Envelopes(envelopes) = body else { return 0 };
+        let has_locks =
+            envelopes.iter().any(|it| matches!(it.message, RangeMessage::HandOver { .. }));
+        if has_locks { self.hand_over_delay_us } else { 0 }
     }
 
     /// Makes all messages between two nodes take longer, in each direction.

@@ -171,6 +171,11 @@ impl World {
         self.network.slow_down(NodeId(one), NodeId(other), by_us);
     }
 
+    /// Makes the messages between nodes that hand locks over take longer, so others overtake them.
+    pub fn slow_hand_overs(&mut self, by_us: u64) {
+        self.network.hand_over_delay_us = by_us;
+    }
+
     /// Restores all links.
     pub fn mend(&mut self) {
         self.network.mend();

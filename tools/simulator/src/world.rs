@@ -576,9 +576,10 @@ impl World {
                 self.script.recorded.push((from, to, message.clone()));
             }
             let message = self.lies.alter((from.node, to.node), through_codec(&message));
+            let sent_us = now_us + self.network.added_delay_us(&message.body);
             for delay_us in deliveries.drain(..) {
                 let message = Box::new(message.clone());
-                self.schedule(now_us + delay_us, Event::Peer { from, to, message });
+                self.schedule(sent_us + delay_us, Event::Peer { from, to, message });
             }
             self.deliveries = deliveries;
         }

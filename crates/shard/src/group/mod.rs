@@ -240,6 +240,12 @@ impl Group {
         }
     }
 
+    /// Returns true in a Raft leader that steps down once its latest configuration is complete.
+    pub(crate) fn is_outgoing_leader(&self, me: PeerAddress) -> bool {
+        let Self::Raft(Running { protocol, .. }) = self else { return false };
+        protocol.holds_proposals() && !protocol.members().voters.contains(&me)
+    }
+
     /// Leader of a Raft group that moves: takes the next step towards its placement.
     pub(crate) fn move_on(&mut self, descriptor: &RangeDescriptor, cx: Context<'_>) {
         if let Self::Raft(running) = self
@@ -564,6 +570,12 @@ impl Group {
 
     pub(crate) fn entry(&self, index: u64) -> Option<&Entry> {
         either!(self, running => running.protocol.entry(index))
+    }
+
+    /// Returns true if the log has no entry of this term at this index. One that it has dropped from
+    /// memory counts as present.
+    pub(crate) fn lacks(&self, (index, term): (u64, u64)) -> bool {
+        index > self.last_index() || self.entry(index).is_some_and(|entry| entry.term != term)
     }
 
     /// Returns true if the replica can serve, or follows one that can, as far as it knows: it hears

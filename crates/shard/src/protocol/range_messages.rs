@@ -57,7 +57,17 @@ pub enum RangeMessage {
     /// [`ShardReport::to_bytes`](palisade_control::ShardReport::to_bytes).
     Reports(Bytes),
     /// To one replica, which may be the next leader of some keys. From version 22 on.
-    HandOver(Box<HandOver>),
+    HandOver {
+        /// The locks of patient transactions. They replace those of the sender's earlier messages.
+        locks: Box<HandOver>,
+        /// When the sender has collected them.
+        sent_ts: Timestamp,
+    },
+    /// Acknowledges a [`RangeMessage::HandOver`]. From version 22 on.
+    HandOverReceived {
+        /// That of the acknowledged message.
+        sent_ts: Timestamp,
+    },
     /// Between a parent and a pending child on the same node. It has no encoding.
     CatchUp(CatchUpMessage),
     /// Between shard 0 and another shard of the same node. It has no encoding.
@@ -161,9 +171,14 @@ impl Encode for RangeEnvelope {
                 out.put_u8(13);
                 to.encode(out);
             }
-            RangeMessage::HandOver(locks) => {
+            RangeMessage::HandOver { locks, sent_ts } => {
                 out.put_u8(42);
                 locks.encode(out);
+                out.put_u64_le(sent_ts.to_bits());
+            }
+            RangeMessage::HandOverReceived { sent_ts } => {
+                out.put_u8(43);
+                out.put_u64_le(sent_ts.to_bits());
             }
             RangeMessage::CatchUp(_) | RangeMessage::Greeting(_) | RangeMessage::Policy(_) => {
                 unreachable!("this message never leaves its node")
@@ -188,7 +203,11 @@ impl Decode for RangeEnvelope {
             8 => RangeMessage::Reports(reader.bytes()?),
             12 => RangeMessage::Load(reader.bytes()?),
             13 => RangeMessage::Transfer { to: PeerAddress::decode(reader)? },
-            42 => RangeMessage::HandOver(Box::new(HandOver::decode(reader)?)),
+            42 => RangeMessage::HandOver {
+                locks: Box::new(HandOver::decode(reader)?),
+                sent_ts: Timestamp::from_bits(reader.u64()?),
+            },
+            43 => RangeMessage::HandOverReceived { sent_ts: Timestamp::from_bits(reader.u64()?) },
             tag => RangeMessage::Txn(TxnMessage::decode_after(tag, reader)?),
         };
         Ok(Self { from, from_range, to, to_range, redirects, message })
@@ -241,7 +260,11 @@ mod tests {
             RangeMessage::Txn(TxnMessage::Done { txn }),
             RangeMessage::Load(Bytes::from_static(b"load")),
             RangeMessage::Transfer { to: at(3) },
-            RangeMessage::HandOver(Box::new(HandOver { term: 3, owners: Vec::new() })),
+            RangeMessage::HandOver {
+                locks: Box::new(HandOver { term: 3, owners: Vec::new() }),
+                sent_ts: ts,
+            },
+            RangeMessage::HandOverReceived { sent_ts: ts },
             RangeMessage::Txn(TxnMessage::Prevent { txn, expires_ts: ts }),
             RangeMessage::Txn(TxnMessage::Prevented { txn, expires_ts: ts }),
             RangeMessage::Txn(TxnMessage::Release { txn, ballot, commit_ts: ts }),

@@ -1,29 +1,38 @@
-//! Passes the locks of patient transactions from one leader to the next.
-//!
-//! ```text
-//! leader ── transfer, seal or end of term ──▶ the replicas of the range and of its children
-//!                                             └─▶ the first that leads reserves the locks
-//! ```
-//!
-//! The message is in no log. If it is lost or late, the transactions lock their keys again as after
-//! a failover, and may find them changed. So a child also gets it from the replica of its parent at
-//! its own node.
+//! The locks of patient transactions that a replica has received, in case it is the next leader.
 
-use palisade_txn::{HandOver, HandedOwner, IDLE_US, LockTable};
+use palisade_clock::Timestamp;
+use palisade_txn::{HandOver, HandedOwner, IDLE_US};
 use palisade_wire::{PeerAddress, RangeId};
 
-use super::{member::Member, range_change::PlanRole};
-use crate::{RangeEnvelope, RangeMessage, TestFault, group::Group, turn::Turn};
+use crate::group::Group;
 
-/// The locks that a replica keeps, in case it is the next leader.
+/// The latest locks of each range that has sent some. A merged range has those of two.
 #[derive(Debug, Default)]
 pub(super) struct Inheritance(Vec<Received>);
 
+/// The locks of one message.
 #[derive(Debug)]
-struct Received {
-    from: RangeId,
-    locks: HandOver,
-    at_us: u64,
+pub(super) struct Received {
+    /// The range of the sender.
+    pub(super) from: RangeId,
+    /// True if that is a parent, whose terms are not those of this range.
+    pub(super) is_of_parent: bool,
+    pub(super) locks: HandOver,
+    pub(super) sent_ts: Timestamp,
+    /// When they have arrived, on the monotonic clock.
+    pub(super) at_us: u64,
+}
+
+impl Received {
+    /// Returns the first term of this range whose leader may inherit the locks.
+    fn term(&self) -> u64 {
+        if self.is_of_parent { 0 } else { self.locks.term }
+    }
+
+    /// Orders the messages of a range. A former leader may send its last one after its successor.
+    fn version(&self) -> (u64, Timestamp) {
+        (self.locks.term, self.sent_ts)
+    }
 }
 
 impl Inheritance {
@@ -31,10 +40,13 @@ impl Inheritance {
         self.0.is_empty()
     }
 
-    /// Keeps the locks of a range instead of its earlier ones. A merged range has those of two.
-    pub(super) fn receive(&mut self, from: RangeId, locks: HandOver, now_us: u64) {
-        self.0.retain(|received| received.from != from);
-        self.0.push(Received { from, locks, at_us: now_us });
+    /// Keeps the locks of a range, unless it has sent later ones.
+    pub(super) fn receive(&mut self, new: Received) {
+        match self.0.iter_mut().find(|known| known.from == new.from) {
+            None => self.0.push(new),
+            Some(known) if known.version() < new.version() => *known = new,
+            Some(_) => {}
+        }
     }
 
     /// Drops the locks that another replica has inherited, and those of dead clients.
@@ -44,69 +56,48 @@ impl Inheritance {
             && group.leader().is_some_and(|leader| leader != me)
             && group.held_seal().is_none();
         self.0.retain(|received| {
-            now_us < received.at_us + IDLE_US && !(follows && received.locks.term < group.term())
+            now_us < received.at_us + IDLE_US && !(follows && received.term() < group.term())
         });
     }
 
-    /// Reserves the locks that earlier terms have left in the table of this one.
-    pub(super) fn take_into(&mut self, table: &mut LockTable, group: &Group, now_us: u64) {
-        let is_earlier = |received: &mut Received| received.locks.term <= group.term();
-        for Received { locks: HandOver { term, owners }, at_us, .. } in
-            self.0.extract_if(.., is_earlier)
-        {
-            let is_lost = |index| {
-                index > group.last_index()
-                    || group.entry(index).is_some_and(|entry| entry.term != term)
-            };
-            for mut owner in
-                owners.into_iter().filter(|owner| owner.commit_index.is_none_or(is_lost))
-            {
-                owner.idle_us += now_us.saturating_sub(at_us);
-                table.inherit(owner, now_us);
+    /// Returns the owners that earlier terms have left to the present one.
+    pub(super) fn owners(&self, term: u64, now_us: u64) -> Vec<HandedOwner> {
+        let mut owners = Vec::new();
+        for received in self.0.iter().filter(|received| received.term() <= term) {
+            for mut owner in received.locks.owners.iter().cloned() {
+                owner.idle_us += now_us.saturating_sub(received.at_us);
+                owners.push(owner);
             }
         }
+        owners
     }
 
-    /// Sends the locks of a term to all replicas that may lead their keys next.
-    pub(super) fn send(
-        (term, owners): (u64, &[HandedOwner]),
-        member: &Member<'_>,
-        plan_role: &PlanRole,
-        turn: &mut Turn<'_>,
-    ) {
-        let Member { descriptor, config, group, .. } = member;
-        if owners.is_empty() || config.planted.is(TestFault::ForgetPatientLocks) {
-            return;
+    /// Like [`Inheritance::owners`], and forgets them. It still ignores earlier messages.
+    pub(super) fn take_owners(&mut self, term: u64, now_us: u64) -> Vec<HandedOwner> {
+        let owners = self.owners(term, now_us);
+        for received in self.0.iter_mut().filter(|received| received.term() <= term) {
+            received.locks.owners.clear();
         }
-        let (members, _) = group.members();
-        let own = HandOver::within(term, owners, &descriptor.bounds());
-        for to in members.iter().filter(|to| **to != config.me) {
-            post(member, (*to, descriptor.range), &own, turn);
-        }
-        Self::send_to_children(owners, &members, member, plan_role, turn);
-    }
-
-    /// Sends locks to the replicas of the pending children that lie at the nodes of some members.
-    pub(super) fn send_to_children(
-        owners: &[HandedOwner],
-        members: &[PeerAddress],
-        member: &Member<'_>,
-        plan_role: &PlanRole,
-        turn: &mut Turn<'_>,
-    ) {
-        for ((range, shard), bounds) in plan_role.children() {
-            let mut part = HandOver::within(0, owners, bounds);
-            // A child begins with all entries before the seal.
-            part.owners.retain(|owner| owner.commit_index.is_none());
-            for to in members.iter().filter(|_| !part.owners.is_empty()) {
-                post(member, (PeerAddress { shard, ..*to }, range), &part, turn);
-            }
-        }
+        owners
     }
 }
 
-fn post(member: &Member<'_>, to: (PeerAddress, RangeId), locks: &HandOver, turn: &mut Turn<'_>) {
-    let from = (member.config.me, member.descriptor.range);
-    let message = RangeMessage::HandOver(Box::new(locks.clone()));
-    turn.effects.hand_overs.push_back(RangeEnvelope::new(from, to, message));
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn message_of_an_earlier_term_or_time_replaces_nothing() {
+        let mut inheritance = Inheritance::default();
+        for (term, sent_us, kept_us) in [(2, 5, 5), (1, 6, 5), (2, 4, 5), (2, 7, 7), (3, 1, 1)] {
+            inheritance.receive(Received {
+                from: RangeId(1),
+                is_of_parent: true,
+                locks: HandOver { term, owners: Vec::new() },
+                sent_ts: Timestamp::from_physical_us(sent_us),
+                at_us: sent_us,
+            });
+            assert_eq!(Vec::from_iter(inheritance.0.iter().map(|kept| kept.at_us)), [kept_us]);
+        }
+    }
 }

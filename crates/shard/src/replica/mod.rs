@@ -28,6 +28,7 @@ mod inheritance;
 mod inventory;
 mod leader;
 mod member;
+mod pending_hand_over;
 mod pending_writes;
 mod proposals;
 mod range_change;
@@ -72,6 +73,7 @@ use inheritance::Inheritance;
 use inventory::{inventory, logged_control};
 use leader::{Leader, LeaderContext, Leading, TermCounters};
 use member::Member;
+use pending_hand_over::PendingHandOver;
 use proposals::Proposals;
 use range_change::PlanRole;
 use reads::{Reads, answers::ReadContext};
@@ -95,6 +97,7 @@ pub(crate) struct Replica {
     /// The counters with which the last term has ended.
     term_counters: TermCounters,
     inheritance: Inheritance,
+    pending_hand_over: Option<Box<PendingHandOver>>,
     reads: Reads,
     fetches: Fetches,
     checked_commits: CheckedCommits,
@@ -201,6 +204,7 @@ impl Replica {
             leader: None,
             term_counters: TermCounters::new(first_token),
             inheritance: Inheritance::default(),
+            pending_hand_over: None,
             reads: Reads::default(),
             fetches: Fetches::default(),
             checked_commits: CheckedCommits::default(),
@@ -301,6 +305,7 @@ impl Replica {
         self.progress.ticked_index = self.applied.index;
         self.group.tick(turn.context());
         self.group.move_on(&self.descriptor, turn.context());
+        self.tick_hand_over(turn);
         self.seal_if_due(turn);
         self.tick_requests(turn);
         self.tick_comparison(turn);
@@ -365,6 +370,7 @@ impl Replica {
             || self.group.has_surplus_entries()
             || self.leader.as_deref().is_some_and(Leader::wants_ticks)
             || !self.inheritance.is_empty()
+            || self.awaits_hand_over()
             || self.reads.wants_ticks()
             || self.reads.has_ended_holds(turn)
             || self.group.orders_writes() && self.has_undecided()
@@ -377,7 +383,7 @@ impl Replica {
         if descriptor.version > self.descriptor.version {
             self.descriptor.clone_from(descriptor);
             if !self.switch_mode(turn) {
-                self.group.install(descriptor, turn.context());
+                self.enter_epoch(turn);
             }
             if let Some(early) = self.plan_role.end_pending_child() {
                 // The keys are not served until the group has a leader, so nothing waits for a
@@ -448,13 +454,17 @@ impl Replica {
 
     /// Seals the log if the range is to retire or to switch, and this replica sequences the writes.
     fn seal_if_due(&mut self, turn: &mut Turn<'_>) {
-        let is_due = self.descriptor.is_switching && self.group.is_current(self.descriptor.epoch);
         let drains = self.plan_role.is_parent();
-        if is_due
-            && self.lead(turn).is_ok_and(|mut it| (!drains || it.drain(turn)) && it.seal(turn))
-        {
+        let is_ready = self.is_due_to_seal()
+            && self.lead(turn).is_ok_and(|mut leading| !drains || leading.drain(turn))
+            && self.has_handed_over(turn);
+        if is_ready && self.leading().expect("it leads").seal(turn) {
             self.stop_leading(turn);
         }
+    }
+
+    fn is_due_to_seal(&self) -> bool {
+        self.descriptor.is_switching && self.group.is_current(self.descriptor.epoch)
     }
 
     /// Continues in the other mode if the range has changed it. Returns false if it has not.
@@ -523,7 +533,7 @@ impl Replica {
         let Effects { appends, sends, committed, reads, refused_reads, .. } = effects;
         effects.invalid.drain(..).for_each(|message| turn.invalid(range, message));
         // Do this before applying entries of a later leader, which ignored the locks held here.
-        self.check_leadership(turn);
+        self.check_leadership(sends, turn);
         turn.effects.installs.append(&mut self.map_updates);
         let had_backlog = !self.backlog.committed().is_empty();
         if !committed.is_empty() {
@@ -594,7 +604,10 @@ impl Replica {
     /// Returns true if this replica can be dropped: its range has moved away, and nothing waits for
     /// it.
     pub(crate) fn has_left(&self) -> bool {
-        self.is_idle() && !self.transfers.is_sending() && self.group.has_left(&self.descriptor)
+        self.is_idle()
+            && !self.transfers.is_sending()
+            && !self.awaits_hand_over()
+            && self.group.has_left(&self.descriptor)
     }
 
     /// Drops a replica that is no longer needed: see [`Engine::close`].
@@ -649,21 +662,20 @@ impl Replica {
         Ok(())
     }
 
-    /// Drops all locks and rejects all waiting requests if leadership has ended. Sends the locks
-    /// ahead if a transfer has begun.
-    fn check_leadership(&mut self, turn: &mut Turn<'_>) {
-        match self.current_leader().filter(|_| self.group.holds_proposals()) {
-            None => self.stop_leading(turn),
-            Some(leader) if leader.successor != self.group.successor() => {
-                self.follow_transfer(turn);
-            }
-            Some(_) => {}
+    /// Drops all locks and rejects all waiting requests if leadership has ended. Hands the locks
+    /// over if it is about to end.
+    fn check_leadership(&mut self, sends: &mut Vec<Outgoing<PeerBody>>, turn: &mut Turn<'_>) {
+        if self.current_leader().is_none() || !self.group.holds_proposals() {
+            self.stop_leading(turn);
+        }
+        if self.is_stepping_down() || self.pending_hand_over.is_some() {
+            self.follow_hand_over(sends, turn);
         }
     }
 
     fn stop_leading(&mut self, turn: &mut Turn<'_>) {
         if let Some(leader) = self.leader.take() {
-            self.hand_over_locks(&leader, turn);
+            self.hand_over_last_locks(&leader, turn);
             self.term_counters = leader.end(turn);
         }
     }

@@ -188,9 +188,15 @@ impl Shard {
             });
             return;
         }
-        if let RangeMessage::HandOver(locks) = envelope.message {
+        if let RangeMessage::HandOver { locks, sent_ts } = envelope.message {
             self.with_replica(envelope.to_range, now, |replica, turn| {
-                replica.receive_locks(envelope.from_range, *locks, turn);
+                replica.receive_locks((envelope.from, envelope.from_range), *locks, sent_ts, turn);
+            });
+            return;
+        }
+        if let RangeMessage::HandOverReceived { sent_ts } = envelope.message {
+            self.with_replica(envelope.to_range, now, |replica, turn| {
+                replica.locks_received((envelope.from, envelope.from_range), sent_ts, turn);
             });
             return;
         }
@@ -229,7 +235,8 @@ impl Shard {
             RangeMessage::Greeting(_)
             | RangeMessage::Policy(_)
             | RangeMessage::CatchUp(_)
-            | RangeMessage::HandOver(_) => {
+            | RangeMessage::HandOver { .. }
+            | RangeMessage::HandOverReceived { .. } => {
                 unreachable!("it was handled above")
             }
         }

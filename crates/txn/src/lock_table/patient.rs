@@ -178,7 +178,7 @@ impl LockTable {
         let is_busy = owner.prepared.is_some() || !owner.waiting.is_empty();
         let idle_us = if is_busy { 0 } else { now_us.saturating_sub(owner.idle_since_us) };
         let priority = Priority { start_ts: owner.start_ts(), txn };
-        (!locks.is_empty()).then_some(HandedOwner { priority, idle_us, commit_index: None, locks })
+        (!locks.is_empty()).then_some(HandedOwner { priority, idle_us, commit_at: None, locks })
     }
 
     /// Reserves the locks that an earlier leader has handed over. Leaves out those that this leader

@@ -14,6 +14,7 @@ mod failed_plans;
 mod faults;
 mod full_disks;
 mod gray_failures;
+mod hand_overs;
 mod hot_rows;
 mod large_commit_waits;
 mod large_commits;

@@ -188,13 +188,13 @@ impl Leading<'_> {
         self.continue_locked(turn);
     }
 
-    /// Refuses a patient transaction during a transfer: the next leader has a copy of its locks.
+    /// Refuses a patient transaction while the next leader has a copy of the locks.
     #[inline]
     pub(crate) fn check_not_handed_over(&self, owner: TxnId) -> Result<(), Rejection> {
-        match owner.is_patient().then(|| self.sequencer.group.successor()).flatten() {
-            Some(to) => Err(Rejection::NotServing { hint: Some(to) }),
-            None => Ok(()),
+        if owner.is_patient() && self.sequencer.locks.is_frozen {
+            return Err(Rejection::NotServing { hint: self.sequencer.group.successor() });
         }
+        Ok(())
     }
 
     /// Releases the locks of all transactions that are not prepared.
@@ -225,7 +225,7 @@ impl Leading<'_> {
             turn.work.keys(1, 0);
             turn.metrics.stage(Stage::LockWait).record(now_us.saturating_sub(since_us));
             match (waiter, result) {
-                (Waiter::Read(read), Ok(())) => self.read_locked(read, turn),
+                (Waiter::Read(read), Ok(())) => self.read_after_wait(read, turn),
                 (Waiter::Read(read), Err(rejection)) => turn.reject(read.origin, rejection),
                 (Waiter::Commit(commit), _) => {
                     let client = commit.client();

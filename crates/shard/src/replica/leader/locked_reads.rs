@@ -223,10 +223,20 @@ impl Leading<'_> {
         Ok(Served::Pending)
     }
 
+    /// Continues a read that has waited for its lock. A hand-over may have begun meanwhile.
+    pub(super) fn read_after_wait(&mut self, read: PendingRead, turn: &mut Turn<'_>) {
+        if let Level::Locked(locked) = &read.level
+            && let Err(rejection) = self.check_not_handed_over(locked.owner)
+        {
+            return turn.reject(read.origin, rejection);
+        }
+        self.read_locked(read, turn);
+    }
+
     /// Answers a locked read once all writes proposed before it are certain and leadership is
     /// confirmed. What it reads must be true even if the transaction never commits: its caller may
     /// act on it, unless it speculates.
-    pub(super) fn read_locked(&mut self, mut read: PendingRead, turn: &mut Turn<'_>) {
+    fn read_locked(&mut self, mut read: PendingRead, turn: &mut Turn<'_>) {
         let mut after = self.sequencer.unapplied.before(&read.read);
         if let (Level::Locked(locked), Read::Key(key)) = (&mut read.level, &read.read)
             && after > self.sequencer.applied.index

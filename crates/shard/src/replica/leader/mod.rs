@@ -26,7 +26,7 @@ use palisade_clock::Timestamp;
 use palisade_txn::{
     Command, HandedOwner, LockTable, PrepareRequest, Settling, TwoPhaseCommit, TxnMessage, Waiter,
 };
-use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, TxnId};
+use palisade_wire::{Outcome, RangeId, Rejection, TxnId};
 
 use super::{
     checkpoint::Checkpoints,
@@ -73,8 +73,6 @@ pub(super) struct Leader {
     restore_index: u64,
     /// Since when transactions over several ranges are refused, because the range is to retire.
     drains_since_us: Option<u64>,
-    /// The target of the pending transfer, once the locks were sent for it.
-    pub(super) successor: Option<PeerAddress>,
 }
 
 /// The counters that a term passes to the next one at the same replica.
@@ -131,7 +129,6 @@ impl Leader {
             expiry_pacing: ExpiryPacing::default(),
             restore_index: find_unapplied_mark(applied, group),
             drains_since_us: None,
-            successor: None,
         });
         if applied.state.distributed().is_some() {
             let mut commands: Vec<_> = unapplied_commands(applied, group).collect();
@@ -198,8 +195,14 @@ impl Leader {
         self.locks.hand_over(now_us)
     }
 
-    pub(super) fn lock_table_mut(&mut self) -> &mut LockTable {
-        &mut self.locks.table
+    /// Sets whether patient transactions are refused, because their locks were handed over.
+    pub(super) fn set_frozen(&mut self, is_frozen: bool) {
+        self.locks.is_frozen = is_frozen;
+    }
+
+    /// Takes over the locks of an owner from an earlier leader.
+    pub(super) fn inherit(&mut self, owner: HandedOwner, now_us: u64) {
+        self.locks.inherit(owner, now_us);
     }
 
     /// Returns true if locks may expire, or messages may have to be repeated.
