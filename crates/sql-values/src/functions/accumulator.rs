@@ -6,7 +6,7 @@ use bigdecimal::{BigDecimal, Zero};
 
 use super::{call::Call, declaration::Aggregate, ranks::rank, regression::Moments};
 use crate::{
-    decimal::{self, NonFinite, Numeric},
+    decimal::{self, Decimal, NonFinite, Numeric},
     encoding::utf8,
     error::Result,
     limits::check_size,
@@ -91,7 +91,8 @@ impl Accumulator {
         let Value::Float(number) = *value else {
             self.value = unchecked_plus(&self.value, value.numeric());
             if let Numeric::Finite(number) = value.numeric() {
-                self.squares = unchecked_plus(&self.squares, Numeric::Finite(&number.square()));
+                let square = Decimal::from(number.big().square());
+                self.squares = unchecked_plus(&self.squares, Numeric::Finite(&square));
             }
             return Ok(());
         };
@@ -132,9 +133,7 @@ impl Accumulator {
         match self.value {
             Value::Null if call.result == Type::Int8 => call.integer(self.total.try_into().ok()),
             Value::Null => Ok(BigDecimal::from(self.total).into()),
-            Value::Numeric(ref sum) => {
-                decimal::round(BigDecimal::clone(sum), decimal::scale(sum)).map(Value::from)
-            }
+            Value::Numeric(ref sum) => sum.rounded(sum.scale()).map(Value::from),
             _ => Ok(self.value.clone()),
         }
     }
@@ -146,7 +145,7 @@ impl Accumulator {
             Value::Float(sum) => ((sum + 0.0) / self.count as f64).into(),
             Value::Interval(sum) => sum.scaled(|part| part / self.count as f64)?.into(),
             Value::NonFinite(sum) => (*sum).into(),
-            sum => decimal::divide(sum.finite(), &self.count.into())?.into(),
+            sum => decimal::divide(&sum.finite(), &self.count.into())?.into(),
         })
     }
 
@@ -159,10 +158,10 @@ impl Accumulator {
             let variance = squares / divisor as f64;
             return Ok(if takes_root { variance.sqrt() } else { variance }.into());
         }
-        let Numeric::Finite(sum) = self.value.numeric() else { return Ok(NonFinite::NaN.into()) };
+        let Some(sum) = self.value.numeric().finite() else { return Ok(NonFinite::NaN.into()) };
         let count = BigDecimal::from(self.count);
         let numerator =
-            (&count * self.squares.finite() - sum.square()).with_scale(2 * decimal::scale(sum));
+            (&count * &*self.squares.finite() - sum.square()).with_scale(2 * decimal::scale(&sum));
         if numerator.is_zero() {
             return Ok(BigDecimal::zero().into());
         }
@@ -180,9 +179,7 @@ fn unchecked_plus(sum: &Value, number: Numeric<'_>) -> Value {
     let (Numeric::Finite(sum), Numeric::Finite(number)) = (sum, number) else {
         return NonFinite::of(sum.as_operand() + number.as_operand()).into();
     };
-    let scale = decimal::scale(sum).max(decimal::scale(number));
-    let total = sum + number;
-    if decimal::scale(&total) == scale { total } else { total.with_scale(scale) }.into()
+    sum.unchecked_plus(number).into()
 }
 
 /// Adds a value to a sum of a type. The sum of no values is NULL.

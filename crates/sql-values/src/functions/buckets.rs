@@ -70,7 +70,7 @@ fn numeric_bucket(
         return Ok(bucket);
     }
     let [x, first, last] = [x, first, last].map(|number| number.finite().expect("it is bounded"));
-    let (offset, width) = (decimal::subtract(x, first)?, decimal::subtract(last, first)?);
+    let (offset, width) = (decimal::subtract(&x, &first)?, decimal::subtract(&last, &first)?);
     let before = decimal::divide(&decimal::multiply(&offset, &count.into())?, &width)?;
     Ok(before.with_scale(0).to_i64().expect("it is at most the count") + 1)
 }

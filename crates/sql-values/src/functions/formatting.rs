@@ -22,7 +22,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         3334 pg_size_bytes(size: Text) -> Int8 => parse_size(size, call)?;
         2288 pg_size_pretty(bytes: Int8) -> Text => pretty_size(&bytes.into())?;
         3166 pg_size_pretty(bytes: Numeric) -> Text => match bytes {
-            Numeric::Finite(bytes) => pretty_size(bytes)?,
+            Numeric::Finite(bytes) => pretty_size(&bytes.big())?,
             Numeric::NonFinite(bytes) => format!("{} PB", bytes.text()),
         };
     }
@@ -85,6 +85,6 @@ fn parse_size(text: &str, call: &Call<'_>) -> Result<Value> {
         Err(error) if error.code == Code::OutOfRange => return Err(error),
         _ => return Err(invalid()),
     };
-    let bytes = Value::from(&*number * BigDecimal::from(1_u64 << (10 * power)));
+    let bytes = Value::from(&*number.big() * BigDecimal::from(1_u64 << (10 * power)));
     cast(&bytes, Type::Numeric, Type::Int8, call.context)
 }

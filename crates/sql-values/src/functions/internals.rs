@@ -1,5 +1,7 @@
 //! The functions about PostgreSQL's internals: binary formats, hashes, and log positions.
 
+use std::borrow::Cow;
+
 use bigdecimal::{BigDecimal, ToPrimitive};
 use bytes::Buf;
 
@@ -39,7 +41,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => log_position(offset_of(call, 1) + finite(bytes)?)?;
         5024 pg_lsn_mii(start: Lsn, bytes: Numeric) -> Lsn, operator(5027, "-")
             => log_position(offset_of(call, 0) - finite(bytes)?)?;
-        6103 pg_lsn(bytes: Numeric) -> Lsn => log_position(finite(bytes)?.clone())?;
+        6103 pg_lsn(bytes: Numeric) -> Lsn => log_position(finite(bytes)?)?;
 
         68 xideq(a: Xid, b: Xid) -> Bool, operator(352, "=") => a == b;
         3308 xidneq(a: Xid, b: Xid) -> Bool, operator(3315, "<>") => a != b;
@@ -58,8 +60,11 @@ fn log_distance(call: &Call<'_>) -> BigDecimal {
     offset_of(call, 0) - offset_of(call, 1)
 }
 
-fn finite(bytes: Numeric<'_>) -> Result<&BigDecimal> {
-    bytes.finite().ok_or_else(|| error!(NotSupported, "cannot convert NaN or infinity to pg_lsn"))
+fn finite(bytes: Numeric<'_>) -> Result<BigDecimal> {
+    bytes
+        .finite()
+        .map(Cow::into_owned)
+        .ok_or_else(|| error!(NotSupported, "cannot convert NaN or infinity to pg_lsn"))
 }
 
 fn log_position(bytes: BigDecimal) -> Result<Vec<u8>> {

@@ -125,7 +125,7 @@ fn float_power(call: &Call<'_>, base: f64, exponent: f64) -> Result<f64> {
 
 /// Returns the scale for a result of about ten to the power of `weight`.
 fn result_scale(call: &Call<'_>, weight: i64) -> i64 {
-    let scales = call.arguments.iter().map(|argument| scale(argument.finite()));
+    let scales = call.arguments.iter().map(|argument| scale(&argument.finite()));
     scales.fold(MIN_SIGNIFICANT - weight, i64::max).clamp(0, MAX_INEXACT_SCALE)
 }
 

@@ -13,7 +13,7 @@ use super::{
     integers::series,
 };
 use crate::{
-    decimal::{self, NonFinite, Numeric},
+    decimal::{self, Decimal, NonFinite, Numeric},
     error::Result,
     functions,
     limits::check_work,
@@ -23,11 +23,11 @@ use crate::{
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     Immutable Strict {
         1724 numeric_add(a: Numeric, b: Numeric) -> Numeric, operator(1758, "+")
-            => binary(a, b, decimal::add, |a, b| Ok(a + b))?;
+            => arithmetic(a, b, Decimal::plus, |a, b| Ok(a + b))?;
         1725 numeric_sub(a: Numeric, b: Numeric) -> Numeric, operator(1759, "-")
-            => binary(a, b, decimal::subtract, |a, b| Ok(a - b))?;
+            => arithmetic(a, b, Decimal::minus, |a, b| Ok(a - b))?;
         1726 numeric_mul(a: Numeric, b: Numeric) -> Numeric, operator(1760, "*")
-            => binary(a, b, decimal::multiply, |a, b| Ok(a * b))?;
+            => arithmetic(a, b, Decimal::times, |a, b| Ok(a * b))?;
         1727 numeric_div(a: Numeric, b: Numeric) -> Numeric, operator(1761, "/")
             => binary(a, b, decimal::divide, float_quotient)?;
         1729 numeric_mod(a: Numeric, b: Numeric) -> Numeric, operator(1762, "%")
@@ -42,8 +42,8 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => unary(x, |x| Ok(x.abs()), |x| Ok(x.abs()))?;
         1705 abs(x: Numeric) -> Numeric => unary(x, |x| Ok(x.abs()), |x| Ok(x.abs()))?;
         1706 sign(x: Numeric) -> Numeric => unary(x, |x| Ok(x.signum()), |x| Ok(x.signum()))?;
-        3281 scale(x: Numeric) -> Int4 => x.finite().map(decimal::scale);
-        5042 min_scale(x: Numeric) -> Int4 => x.finite().map(least_scale);
+        3281 scale(x: Numeric) -> Int4 => x.finite().as_deref().map(decimal::scale);
+        5042 min_scale(x: Numeric) -> Int4 => x.finite().as_deref().map(least_scale);
         5043 trim_scale(x: Numeric) -> Numeric
             => unary(x, |x| Ok(x.with_scale(least_scale(x))), Ok)?;
         5048 gcd(a: Numeric, b: Numeric) -> Numeric => binary(a, b, gcd, |_, _| Ok(f64::NAN))?;
@@ -74,23 +74,33 @@ pub(super) fn unary(
     of_float: fn(f64) -> Result<f64>,
 ) -> Result<Value> {
     match x {
-        Numeric::Finite(x) => exact(x).map(Value::from),
+        Numeric::Finite(x) => exact(&x.big()).map(Value::from),
         Numeric::NonFinite(_) => of_float(x.as_operand()).map(from_float_result),
     }
 }
 
 /// Applies `exact` to finite numbers, and else `of_floats` to [floats](Numeric::as_operand).
 #[inline]
-pub(super) fn binary(
+fn arithmetic(
     a: Numeric<'_>,
     b: Numeric<'_>,
-    exact: impl FnOnce(&BigDecimal, &BigDecimal) -> Result<BigDecimal>,
+    exact: impl FnOnce(&Decimal, &Decimal) -> Result<Decimal>,
     of_floats: fn(f64, f64) -> Result<f64>,
 ) -> Result<Value> {
     match (a, b) {
         (Numeric::Finite(a), Numeric::Finite(b)) => exact(a, b).map(Value::from),
         _ => of_floats(a.as_operand(), b.as_operand()).map(from_float_result),
     }
+}
+
+/// Like [`arithmetic`], for an operation that needs big digits.
+pub(super) fn binary(
+    a: Numeric<'_>,
+    b: Numeric<'_>,
+    exact: impl FnOnce(&BigDecimal, &BigDecimal) -> Result<BigDecimal>,
+    of_floats: fn(f64, f64) -> Result<f64>,
+) -> Result<Value> {
+    arithmetic(a, b, |a, b| exact(&a.big(), &b.big()).map(Decimal::from), of_floats)
 }
 
 /// An operand that is not finite leaves only -1, 0 and 1 as finite results.
@@ -167,7 +177,7 @@ fn numeric_series(call: &Call<'_>) -> Result<Values> {
     if call.arguments.iter().any(|argument| argument.numeric().finite().is_none()) {
         fail!(InvalidParameter, "the bounds and the step of a series must be finite");
     }
-    let step = call.arguments.get(2).map_or_else(|| 1.into(), |step| step.finite().clone());
+    let step = call.arguments.get(2).map_or_else(|| 1.into(), |step| step.finite().into_owned());
     let sign = step.signum().to_i64().expect("a sign is small");
-    series(call, sign, move |last| decimal::add(last.finite(), &step).ok().map(Value::from))
+    series(call, sign, move |last| decimal::add(&last.finite(), &step).ok().map(Value::from))
 }

@@ -23,7 +23,7 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => write_number(Number::Exact(&number.into()), template)?;
         1772 to_char(number: Numeric, template: Text) -> Text
             => match number.finite() {
-                Some(finite) => write_number(Number::Exact(finite), template)?,
+                Some(finite) => write_number(Number::Exact(&finite), template)?,
                 None => write_number(Number::Float8(number.as_operand()), template)?,
             };
         1775 to_char(number: Float4, template: Text) -> Text

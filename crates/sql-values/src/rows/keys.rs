@@ -72,7 +72,7 @@ pub fn write_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
             out.push(START);
             out.put_u64(Value::ordered_bits(*number));
         }
-        Value::Numeric(number) => write_numeric(number, out),
+        Value::Numeric(number) => write_numeric(&number.big(), out),
         Value::NonFinite(NonFinite::NegativeInfinity) => out.push(ZERO - 2),
         Value::NonFinite(NonFinite::Infinity) => out.push(ZERO + 2),
         Value::NonFinite(NonFinite::NaN) => out.push(ZERO + 3),

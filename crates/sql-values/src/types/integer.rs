@@ -16,10 +16,7 @@ use super::{
     json::number_of_jsonb,
     value::Value,
 };
-use crate::{
-    decimal::{self, Numeric},
-    error::Result,
-};
+use crate::{decimal::Numeric, error::Result};
 
 /// What the integers have in common, also with `oid`.
 pub(super) const INTEGER: Declaration = Declaration {
@@ -163,7 +160,7 @@ fn from_float(value: &Value, to: Type, _: &dyn Context) -> Result<Value> {
 
 fn from_numeric(value: &Value, to: Type, _: &dyn Context) -> Result<Value> {
     match value.numeric() {
-        Numeric::Finite(number) => checked_integer(decimal::round(number.clone(), 0)?.to_i64(), to),
+        Numeric::Finite(number) => checked_integer(number.to_integer()?, to),
         Numeric::NonFinite(number) => {
             fail!(NotSupported, "cannot convert {} to {to}", number.text())
         }

@@ -1,6 +1,6 @@
 //! `numeric`. Its arithmetic is in [`decimal`].
 
-use bigdecimal::{BigDecimal, Signed, Zero, num_bigint::BigInt};
+use bigdecimal::{BigDecimal, Signed, num_bigint::BigInt};
 use bytes::{Buf, BufMut};
 
 use super::{
@@ -15,7 +15,7 @@ use super::{
     value::Value,
 };
 use crate::{
-    decimal::{self, NonFinite, Numeric},
+    decimal::{self, Decimal, NonFinite, Numeric},
     error::Result,
     integer_encoding::{read_integer, write_integer},
 };
@@ -30,7 +30,7 @@ pub(super) static NUMERIC: Declaration = Declaration {
     category: Category::Number,
     parse_text,
     format_text: |value, _, _| match value.numeric() {
-        Numeric::Finite(number) => Ok(number.to_plain_string().into()),
+        Numeric::Finite(number) => Ok(number.to_string().into()),
         Numeric::NonFinite(number) => Ok(number.text().into()),
     },
     parse_binary,
@@ -64,7 +64,7 @@ fn sign_of(number: NonFinite) -> u16 {
 }
 
 fn parse_text(text: &str, ty: Type, _: &dyn Context) -> Result<Value> {
-    match decimal::parse(text.trim_ascii())? {
+    match Decimal::parse(text.trim_ascii())? {
         Some(number) => Ok(number.into()),
         None => {
             Ok(NonFinite::parse(text.trim_ascii()).ok_or_else(|| invalid_text(text, ty))?.into())
@@ -96,7 +96,7 @@ fn parse_binary(bytes: &mut &[u8], ty: Type, _: &dyn Context) -> Result<Value> {
 
 fn write_binary(value: &Value, _: Type, out: &mut Vec<u8>) {
     let number = match value.numeric() {
-        Numeric::Finite(number) => number,
+        Numeric::Finite(number) => number.big(),
         Numeric::NonFinite(number) => {
             // PostgreSQL sends a part of the sign as the scale too.
             let scale = if number == NonFinite::NaN { 0 } else { 32 };
@@ -104,7 +104,7 @@ fn write_binary(value: &Value, _: Type, out: &mut Vec<u8>) {
                 .extend([0, 0, sign_of(number), scale].into_iter().flat_map(u16::to_be_bytes));
         }
     };
-    let scale = decimal::scale(number);
+    let scale = decimal::scale(&number);
     let fraction_groups = (scale + 3) / 4;
     let (digits, _) = number.with_scale(4 * fraction_groups).into_bigint_and_scale();
     // The library knows no base above 256. These lists begin with the lowest digit.
@@ -127,9 +127,8 @@ fn write_binary(value: &Value, _: Type, out: &mut Vec<u8>) {
 fn write_stored(value: &Value, out: &mut Vec<u8>) {
     match value.numeric() {
         Numeric::Finite(number) => {
-            let (digits, scale) = number.as_bigint_and_scale();
-            write_integer(scale, out);
-            out.extend(digits.to_signed_bytes_be());
+            write_integer(number.scale(), out);
+            number.write_digit_bytes(out);
         }
         Numeric::NonFinite(NonFinite::NaN) => write_integer(-1, out),
         Numeric::NonFinite(NonFinite::Infinity) => write_integer(-2, out),
@@ -142,9 +141,7 @@ fn read_stored(mut bytes: &[u8]) -> Option<Value> {
         -1 => NonFinite::NaN.into(),
         -2 => NonFinite::Infinity.into(),
         -3 => NonFinite::NegativeInfinity.into(),
-        scale => {
-            decimal::scaled(BigInt::from_signed_bytes_be(bytes), scale.try_into().ok()?).into()
-        }
+        scale => Decimal::from_digit_bytes(bytes, scale.try_into().ok()?).into(),
     })
 }
 
@@ -166,18 +163,18 @@ fn format_modifier(declaration: &Declaration, modifier: Modifier) -> String {
 fn fit(value: Value, _: Type, modifier: Modifier, _: Coercion) -> Result<Value> {
     let Some((precision, scale)) = modifier.digits() else { return Ok(value) };
     let rounded = match value.numeric() {
-        Numeric::Finite(number) => decimal::round(number.clone(), scale)?,
+        Numeric::Finite(number) => number.rounded(scale)?,
         Numeric::NonFinite(NonFinite::NaN) => return Ok(value),
         Numeric::NonFinite(_) => fail!(OutOfRange, "numeric field overflow"),
     };
-    if !rounded.is_zero() && decimal::magnitude(&rounded) > precision - scale {
+    if rounded.magnitude().is_some_and(|digits| digits > precision - scale) {
         fail!(OutOfRange, "numeric field overflow");
     }
     Ok(rounded.into())
 }
 
 fn from_integer(value: &Value, _: Type, _: &dyn Context) -> Result<Value> {
-    Ok(BigDecimal::from(value.int()).into())
+    Ok(Decimal::from(value.int()).into())
 }
 
 fn from_float4(value: &Value, _: Type, context: &dyn Context) -> Result<Value> {

@@ -1,6 +1,7 @@
 //! Values, with their order and their hash.
 
 use std::{
+    borrow::Cow,
     cmp::Ordering,
     hash::{Hash, Hasher},
     rc::Rc,
@@ -12,7 +13,7 @@ use super::data_type::{Modifier, Oid, Type};
 use crate::{
     characters::lowercase,
     collation::Collation,
-    decimal::{NonFinite, Numeric},
+    decimal::{Decimal, NonFinite, Numeric},
     error::Result,
     json::{Json, Member},
     limits::{MAX_NESTED_RECORDS, check_size},
@@ -36,7 +37,7 @@ pub enum Value {
     /// A `real` is kept as the equal `double precision`.
     Float(f64),
     /// Its scale is never negative, and is the number of digits that are shown.
-    Numeric(Rc<BigDecimal>),
+    Numeric(Decimal),
     /// A `numeric` that is NaN or infinite.
     NonFinite(NonFinite),
     /// A string, a `json`, or the digits of a bit string.
@@ -179,7 +180,7 @@ impl Value {
             Self::NonFinite(number) => Numeric::NonFinite(*number)
         }
         /// Returns a `numeric` that is known to be finite.
-        finite -> &BigDecimal { Self::Numeric(number) => number }
+        finite -> Cow<'_, BigDecimal> { Self::Numeric(number) => number.big() }
         /// Returns the text of a value that is kept as one.
         text -> &str {
             Self::Text(text) | Self::Padded(text) | Self::Caseless(text) => text,
@@ -224,9 +225,7 @@ impl Value {
         };
         match (self, other) {
             (Self::Float(a), Self::Float(b)) => a.to_bits() == b.to_bits(),
-            (Self::Numeric(a), Self::Numeric(b)) => {
-                a.as_bigint_and_scale() == b.as_bigint_and_scale()
-            }
+            (Self::Numeric(a), Self::Numeric(b)) => a == b && a.scale() == b.scale(),
             (Self::Padded(a) | Self::Caseless(a) | Self::Jsonb(a), _) if !other.is_null() => {
                 **a == *other.text()
             }
@@ -245,14 +244,10 @@ impl Value {
     /// Returns about how much memory it takes. A shared part counts for each use.
     pub fn memory_bytes(&self) -> usize {
         const COUNTERS_BYTES: usize = 16;
-        const DECIMAL_BYTES: usize = 64;
         let heap_bytes = match self {
             Self::Null | Self::Int(_) | Self::Float(_) | Self::NonFinite(_) => 0,
             Self::Interval(_) => 0,
-            Self::Numeric(number) => {
-                let (digits, _) = number.as_bigint_and_scale();
-                DECIMAL_BYTES + digits.bits() as usize / 8
-            }
+            Self::Numeric(number) => number.heap_bytes(),
             Self::Text(text)
             | Self::Padded(text)
             | Self::Caseless(text)
@@ -337,7 +332,7 @@ impl Hash for Value {
             Self::Null => hasher.write_u8(0),
             Self::Int(_) | Self::Named(..) => self.int().hash(hasher),
             Self::Float(number) => Self::ordered_bits(*number).hash(hasher),
-            Self::Numeric(number) => number.normalized().as_bigint_and_scale().hash(hasher),
+            Self::Numeric(number) => number.hash(hasher),
             Self::NonFinite(number) => number.hash(hasher),
             Self::Text(_) | Self::Bytes(_) => self.bytes().hash(hasher),
             Self::Caseless(text) => String::from_iter(text.chars().map(lowercase)).hash(hasher),
@@ -364,7 +359,7 @@ macro_rules! conversions {
 conversions! {
     Int: bool, i16, i32, u32, i64;
     Float: f64;
-    Numeric: BigDecimal;
+    Numeric: Decimal, BigDecimal;
     NonFinite: NonFinite;
     Text: &str, String;
     Bytes: &[u8], Vec<u8>;

@@ -2,13 +2,18 @@
 //!
 //! The *scale* of a number is the count of its digits behind the point. It is part of the value:
 //! `1.50` equals `1.5`, but is shown with its zero. Each result has a scale from 0 to
-//! [`MAX_SCALE`].
+//! [`MAX_SCALE`]. The functions here take digits of any length. A value holds a [`Decimal`], which
+//! needs them only for large numbers and for rare operations.
 
-use std::cmp::Ordering;
+mod finite;
+
+use std::{borrow::Cow, cmp::Ordering};
 
 use bigdecimal::{BigDecimal, One, RoundingMode, Signed, ToPrimitive, Zero, num_bigint::BigInt};
 
 use crate::error::{Error, Result};
+
+pub use finite::Decimal;
 
 /// The digits before the point, at most.
 pub const MAX_DIGITS: i64 = 131_072;
@@ -67,14 +72,14 @@ impl NonFinite {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Numeric<'a> {
     /// A number with its scale.
-    Finite(&'a BigDecimal),
+    Finite(&'a Decimal),
     /// NaN or an infinity.
     NonFinite(NonFinite),
 }
 
 impl<'a> Numeric<'a> {
-    pub(crate) fn finite(self) -> Option<&'a BigDecimal> {
-        if let Self::Finite(number) = self { Some(number) } else { None }
+    pub(crate) fn finite(self) -> Option<Cow<'a, BigDecimal>> {
+        if let Self::Finite(number) = self { Some(number.big()) } else { None }
     }
 
     /// Returns about its value, unless that is not finite.
@@ -88,7 +93,7 @@ impl<'a> Numeric<'a> {
     /// the number is an odd or an even integer. So -12 stands as -2, and 0.001 as 0.5.
     pub(crate) fn as_operand(self) -> f64 {
         let number = match self {
-            Self::Finite(number) => number,
+            Self::Finite(number) => number.big(),
             Self::NonFinite(NonFinite::NegativeInfinity) => return f64::NEG_INFINITY,
             Self::NonFinite(NonFinite::Infinity) => return f64::INFINITY,
             Self::NonFinite(NonFinite::NaN) => return f64::NAN,
