@@ -28,8 +28,8 @@ pub struct HandedOwner {
     pub(crate) priority: Priority,
     /// The time since its last request, in microseconds.
     pub idle_us: u64,
-    /// The index and the term of the entry with its commit, if that has released its locks. It needs
-    /// them only if a later leader lacks that entry.
+    /// The index and the term of the entry with its commit, if that has released its locks. It
+    /// needs them only if a later leader lacks that entry.
     pub commit_at: Option<(u64, u64)>,
     pub(crate) locks: Vec<HandedLock>,
 }

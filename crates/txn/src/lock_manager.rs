@@ -423,8 +423,8 @@ impl<C: Copy, R> LockManager<C, R> {
         self.committing.iter().cloned().chain(self.table.hand_over(now_us)).collect()
     }
 
-    /// Reserves the locks that an earlier leader has handed over. Those of a pending commit are only
-    /// kept for the next leader, until its entry is applied.
+    /// Reserves the locks that an earlier leader has handed over. Those of a pending commit are
+    /// only kept for the next leader, until its entry is applied.
     pub fn inherit(&mut self, owner: HandedOwner, now_us: u64) {
         if owner.commit_at.is_none() {
             return self.table.inherit(owner, now_us);

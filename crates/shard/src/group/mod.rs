@@ -572,8 +572,8 @@ impl Group {
         either!(self, running => running.protocol.entry(index))
     }
 
-    /// Returns true if the log has no entry of this term at this index. One that it has dropped from
-    /// memory counts as present.
+    /// Returns true if the log has no entry of this term at this index. One that it has dropped
+    /// from memory counts as present.
     pub(crate) fn lacks(&self, (index, term): (u64, u64)) -> bool {
         index > self.last_index() || self.entry(index).is_some_and(|entry| entry.term != term)
     }

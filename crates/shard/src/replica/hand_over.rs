@@ -78,7 +78,8 @@ impl Replica {
         }
     }
 
-    /// Returns true once the term may end by plan. The first call freezes the locks, and sends them.
+    /// Returns true once the term may end by plan. The first call freezes the locks, and sends
+    /// them.
     pub(super) fn has_handed_over(&mut self, turn: &mut Turn<'_>) -> bool {
         let term = self.group.term();
         if self.pending_hand_over.as_ref().is_none_or(|pending| pending.term() != term) {
@@ -143,8 +144,8 @@ impl Replica {
             || self.descriptor.is_moving && self.group.is_outgoing_leader(self.config.me)
     }
 
-    /// Lets a Raft leader that steps down wait for its hand-over, and ends a hand-over that has lost
-    /// its reason. `sends` has the messages of this turn.
+    /// Lets a Raft leader that steps down wait for its hand-over, and ends a hand-over that has
+    /// lost its reason. `sends` has the messages of this turn.
     #[cold]
     pub(super) fn follow_hand_over(
         &mut self,

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! - A number is small if its digits fit an `i64` and its scale is at most [`MAX_SMALL_SCALE`].
-//! - No result depends on that: each operation that leaves those bounds is repeated with big digits.
+//! - No result depends on that: each operation that leaves those bounds is repeated with big
+//!   digits.
 //!
 //! `12.50` has the digits 1250 and the scale 2. Its sum with `0.125` is 12500 + 125, at scale 3.
 

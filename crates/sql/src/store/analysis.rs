@@ -37,7 +37,8 @@ fn id_of(table: &Table) -> TableId {
     (table.catalog.keys.0, table.object.id)
 }
 
-/// Returns a power of ten up to ten million that depends only on the ids, so a test can be repeated.
+/// Returns a power of ten up to ten million that depends only on the ids, so a test can be
+/// repeated.
 fn false_rows(table: TableId) -> f64 {
     let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(table);
     10_f64.powi((hash % 8) as i32)

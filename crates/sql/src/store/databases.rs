@@ -83,8 +83,8 @@ pub enum Fault {
     DeadlockByTimeout,
     /// A rewrite of plans is wrong.
     Rule(RuleFault),
-    /// Plans take each table for an arbitrary size, and no statistics are gathered in the background.
-    /// No answer may change.
+    /// Plans take each table for an arbitrary size, and no statistics are gathered in the
+    /// background. No answer may change.
     FalseStatistics,
     /// No statistics are gathered in the background, so that a test can count requests.
     IdleStatistics,
