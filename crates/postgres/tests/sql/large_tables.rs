@@ -185,3 +185,13 @@ fn copy_of_a_rebuilt_index_is_shared_and_ends_with_that_index() {
         assert_eq!(wire.ask(&indexes("t")), left);
     }
 }
+
+/// If each row added its whole frame again, the query would take five billion steps.
+#[test]
+fn window_whose_start_moves_ends_on_many_rows() {
+    let mut wire = Wire::connect(server(), "postgres");
+    let query = "SELECT sum(rest), sum(least) FROM (SELECT sum(i) OVER o rest, min(i) OVER o least
+        FROM generate_series(1, 100000) i
+        WINDOW o AS (ORDER BY i ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING)) s";
+    assert_eq!(wire.ask(query), "333338333350000|5000050000");
+}

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The state of an aggregate for one group. Each [`Aggregate`] uses some of the fields.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Accumulator {
     /// The rows that were not skipped.
     count: i64,
@@ -84,6 +84,53 @@ impl Accumulator {
             }
         }
         Ok(0)
+    }
+
+    /// Returns true if [`Accumulator::merge`] gives exactly the result of adding row by row. That
+    /// is not so for sums of floats, which depend on the order of their additions.
+    pub fn can_merge(aggregate: Aggregate, call: &Call<'_>) -> bool {
+        match aggregate {
+            Aggregate::Count | Aggregate::Extreme(_) | Aggregate::Fold(_) => true,
+            Aggregate::Sum | Aggregate::Average | Aggregate::Variance { .. } => {
+                !matches!(call.result, Type::Float4 | Type::Float8)
+            }
+            _ => false,
+        }
+    }
+
+    /// Adds the rows of a state that follow its own. The call has no arguments.
+    ///
+    /// # Panics
+    ///
+    /// Unless the aggregate [can merge](Accumulator::can_merge).
+    pub fn merge(&mut self, later: &Self, aggregate: Aggregate, call: &Call<'_>) -> Result<()> {
+        assert!(Self::can_merge(aggregate, call), "{aggregate:?} depends on each addition");
+        self.count += later.count;
+        self.total += later.total;
+        if !later.squares.is_null() {
+            self.squares = plus(&self.squares, &later.squares, call.result)?;
+        }
+        self.value = match aggregate {
+            _ if later.value.is_null() => return Ok(()),
+            _ if self.value.is_null() => later.value.clone(),
+            Aggregate::Extreme(wanted) if call.compare(&self.value, &later.value)? == wanted => {
+                return Ok(());
+            }
+            Aggregate::Extreme(_) => later.value.clone(),
+            Aggregate::Fold(fold) => fold(mem::take(&mut self.value), &later.value),
+            _ => plus(&self.value, &later.value, call.result)?,
+        };
+        Ok(())
+    }
+
+    /// Returns about how much memory a state takes that can merge. An extreme is shared with its
+    /// row.
+    pub fn merged_bytes(&self) -> usize {
+        let digits_bytes = |value: &Value| match value {
+            Value::Numeric(number) => number.heap_bytes(),
+            _ => 0,
+        };
+        size_of::<Self>() + digits_bytes(&self.value) + digits_bytes(&self.squares)
     }
 
     /// Floats follow the algorithm of Youngs and Cramer, as in PostgreSQL.

@@ -17,6 +17,7 @@ mod effects;
 mod evaluation;
 mod execution;
 mod foreign_keys;
+mod frames;
 mod grouping;
 mod hash_join;
 mod hash_table;

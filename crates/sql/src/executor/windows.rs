@@ -1,6 +1,6 @@
 //! Window functions. The rows of one partition are in memory at a time.
 
-use std::{cmp::Ordering, mem, ops::Range};
+use std::{cmp::Ordering, mem};
 
 use palisade_sql_plan::{
     expr::{Expr, Slot, Window, WindowCall},
@@ -10,12 +10,13 @@ use palisade_sql_plan::{
 use palisade_sql_values::{
     decimal::NonFinite,
     error::Result,
-    functions::{Accumulator, Body, Position},
+    functions::{Body, Position},
     types::{Row, Value},
 };
 
 use super::{
     execution::{Demand, Execution},
+    frames::FrameAggregate,
     memory::Memory,
     sort::compare,
 };
@@ -144,7 +145,6 @@ impl Execution<'_> {
         Ok(values)
     }
 
-    /// An aggregate continues from the previous row while the start of its frame stays.
     async fn window_values(&self, partition: &Partition<'_>, call: &WindowCall) -> Result<Row> {
         let (mut values, memory) = (Vec::new(), &mut self.memory());
         let filters = self.for_each_row(partition, &call.filter, |_| true, memory).await?;
@@ -152,26 +152,21 @@ impl Execution<'_> {
         let arguments = &self.for_each_row(partition, &call.arguments, counts, memory).await?;
         let starts = self.for_each_row(partition, &call.bounds[0].1, |_| true, memory).await?;
         let ends = self.for_each_row(partition, &call.bounds[1].1, |_| true, memory).await?;
-        let (mut accumulator, mut added): (Accumulator, Range<usize>) = Default::default();
+        let mut frames = match call.callee.function.body {
+            Body::Aggregate(aggregate) => {
+                Some(FrameAggregate::new(self, aggregate, &call.callee, arguments, &filters))
+            }
+            _ => None,
+        };
         for row in 0..partition.rows.len() {
             let group = partition.groups.partition_point(|start| *start <= row) - 1;
             let peers = partition.start_of(group)..partition.start_of(group + 1);
             let mut at = Position { arguments, row, peers, group, frame: 0..0 };
             let start = partition.bound(call, 0, &starts, &at)?;
             at.frame = start..partition.bound(call, 1, &ends, &at)?.max(start);
-            let value = match call.callee.function.body {
-                Body::Window(body) => body(&at)?,
-                Body::Aggregate(aggregate) => {
-                    if added.start != start || added.end > at.frame.end {
-                        (accumulator, added) = (Accumulator::default(), start..start);
-                    }
-                    for row in (added.end..at.frame.end).filter(|row| counts(*row)) {
-                        accumulator.add(aggregate, &self.call(&call.callee, &arguments[row]))?;
-                        self.step().await;
-                    }
-                    added = at.frame;
-                    accumulator.finish(aggregate, &self.call(&call.callee, &[]))?
-                }
+            let value = match (call.callee.function.body, &mut frames) {
+                (Body::Window(body), _) => body(&at)?,
+                (_, Some(frames)) => frames.over(at.frame).await?,
                 _ => unreachable!("the binder has refused it"),
             };
             memory.grow(value.memory_bytes())?;
