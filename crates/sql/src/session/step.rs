@@ -400,6 +400,8 @@ impl Step {
         let planning = began.map(|began| cx.transaction.store.environment.now() - began);
         cx.transaction.shortcut = shortcut(&physical, &self.settings)
             .filter(|_| cx.is_lone && cx.is_first_try && self.settings.read_time_us.is_none());
+        cx.transaction.expects_no_write =
+            cx.is_first_try && (cx.is_lone || self.settings.is_read_only());
         if plan.needs_locks && cx.transaction.shortcut.is_none() {
             cx.transaction.locking().await?;
             // The snapshot must show the writes of a transaction that has locked a table.

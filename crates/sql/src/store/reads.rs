@@ -37,24 +37,27 @@ fn digest_of_rows(rows: &[Pair]) -> u64 {
     rows.iter().map(digest).fold(0, u64::wrapping_add)
 }
 
-impl ReadSet {
-    fn has_room(&mut self, reads: usize) -> bool {
-        if self.is_incomplete || self.keys.len() + self.spans.len() + reads > MAX_READ_SET {
-            *self = Self { is_incomplete: true, ..Self::default() };
+impl Transaction {
+    /// Returns true if so many reads of its snapshot are to be noted. Otherwise it drops all.
+    fn has_room_in_read_set(&mut self, reads: usize) -> bool {
+        let ReadSet { keys, spans, is_incomplete } = &self.read_set;
+        if self.expects_no_write
+            || *is_incomplete
+            || keys.len() + spans.len() + reads > MAX_READ_SET
+        {
+            self.read_set = ReadSet { is_incomplete: true, ..ReadSet::default() };
         }
-        !self.is_incomplete
+        !self.read_set.is_incomplete
     }
 
-    /// Notes the rows of a span, and returns them.
-    fn add_page(&mut self, (rows, span): CoveredPage) -> Vec<Pair> {
-        if self.has_room(1) {
-            self.spans.push((span, digest_of_rows(&rows)));
+    /// Notes the rows of a span in its snapshot, and returns them.
+    fn add_to_read_set(&mut self, (rows, span): CoveredPage) -> Vec<Pair> {
+        if self.has_room_in_read_set(1) {
+            self.read_set.spans.push((span, digest_of_rows(&rows)));
         }
         rows
     }
-}
 
-impl Transaction {
     /// Returns the counts of its reads from now on.
     pub(crate) fn count_traffic(&mut self) -> Rc<Cell<Traffic>> {
         self.traffic.get_or_insert_default().clone()
@@ -108,7 +111,7 @@ impl Transaction {
             (Access::Snapshot(_), ..) => {
                 // Boxed, so that the futures of lone lookups stay small.
                 let values = Box::pin(self.snapshot_values(keys)).await?;
-                if self.read_set.has_room(keys.len()) {
+                if self.has_room_in_read_set(keys.len()) {
                     self.read_set.keys.extend(keys.iter().cloned().zip(values.iter().map(digest)));
                 }
                 Ok(values)
@@ -257,7 +260,7 @@ impl Transaction {
         }
         if let Access::Snapshot(_) = &self.access {
             let page = self.snapshot_page(cursor, max_rows).await?;
-            return Ok(self.read_set.add_page(page));
+            return Ok(self.add_to_read_set(page));
         }
         if lock.is_none_or(|it| it.policy != WaitPolicy::SkipLocked) {
             return Ok(self.pages(slice::from_mut(cursor), max_rows, lock).await?.remove(0));
@@ -285,7 +288,7 @@ impl Transaction {
     ) -> Result<Vec<Vec<Pair>>> {
         if let Access::Snapshot(_) = &self.access {
             let pages = Box::pin(self.snapshot_pages(cursors, max_rows)).await?;
-            return Ok(pages.into_iter().map(|page| self.read_set.add_page(page)).collect());
+            return Ok(pages.into_iter().map(|page| self.add_to_read_set(page)).collect());
         }
         assert!(self.has_locks(), "an insert that commits blindly reads nothing");
         if self.store.shares_requests() {

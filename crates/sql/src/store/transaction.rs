@@ -90,6 +90,8 @@ pub(crate) struct Transaction {
     /// It was current before the first read, and has the transaction's own changes.
     pub(crate) catalog: Rc<Catalog>,
     pub(crate) shortcut: Option<Shortcut>,
+    /// True if its snapshot notes no reads, because no write is expected. One would need a replay.
+    pub(crate) expects_no_write: bool,
     /// That of an earlier try, or of this one.
     pub(crate) priority: Option<TransactionPriority>,
     pub(super) access: Access,
@@ -133,6 +135,7 @@ impl Transaction {
             waiter,
             catalog,
             shortcut: None,
+            expects_no_write: false,
             priority: None,
             read_set: ReadSet::default(),
             guards: Guards::default(),
