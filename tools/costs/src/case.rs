@@ -13,6 +13,7 @@ use crate::{
     counters::{Counters, PROFILES},
     embedded,
     failure::Failure,
+    sql::QUERY_ROWS,
     workload::{Load, MAX_BATCH, Workload},
 };
 
@@ -46,7 +47,8 @@ impl fmt::Display for Case {
 impl Case {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let of = |&workload| [1, MAX_BATCH].map(|batch| Self { workload, batch });
-        Workload::value_variants().iter().flat_map(of)
+        let all = Workload::value_variants().iter().flat_map(of);
+        all.filter(|case| case.batch == 1 || case.workload.query().is_none())
     }
 
     /// Returns the costs of one operation. The working directory takes the data.
@@ -56,6 +58,17 @@ impl Case {
                 let db = palisade::open("file:data").await?;
                 let load = Load::prepare(self.workload, self.batch, db.clone()).await?;
                 embedded::enter_virtual_time(db.clone());
+                self.count_on(&db, &load).await
+            });
+        }
+        if self.workload.query().is_some() {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+            return runtime.block_on(async {
+                let db = palisade::open("mem:").await?;
+                let load = Load::prepare(self.workload, self.batch, db.clone()).await?;
+                embedded::enter_virtual_time(db.clone());
+                // The first run plans the query.
+                load.operate(0).await?;
                 self.count_on(&db, &load).await
             });
         }
@@ -119,6 +132,12 @@ impl Case {
                 }
             }
         };
+        if workload.query().is_some() {
+            for _ in 0..operations / QUERY_ROWS {
+                load.operate(0).await?;
+            }
+            return Ok(operations);
+        }
         for _ in 0..operations / STRETCH_OPERATIONS {
             run_stretch().await?;
         }

@@ -11,7 +11,7 @@ use palisade::{Client, ClientError, Commit, Index, Table, Transaction};
 
 use crate::{
     failure::Failure,
-    pgbench::{BY_KEY, DEFAULT_SCRIPT, Pgbench},
+    sql::{self, Script, Sessions},
 };
 
 /// The largest batch.
@@ -53,6 +53,12 @@ pub(crate) enum Workload {
     Pgbench,
     /// Selects, deletes, inserts and updates a row through SQL, in a transaction each
     SqlByKey,
+    /// One row of a `count(*)` in memory
+    SqlCount,
+    /// One row of a sum in memory, whose filter keeps a tenth of the rows
+    SqlFilteredSum,
+    /// One row of a join in memory, to a table with a tenth of the rows
+    SqlJoin,
     /// Replaces a row of a typed table, which moves its entry in an index
     TypedPut,
     /// Replaces a value in a directory. A batch is one commit
@@ -61,7 +67,17 @@ pub(crate) enum Workload {
 
 impl Workload {
     pub(crate) fn writes(self) -> bool {
-        !matches!(self, Self::Get | Self::Scan)
+        !matches!(self, Self::Get | Self::Scan) && self.query().is_none()
+    }
+
+    /// Returns its query, if its operation is one row of that.
+    pub(crate) fn query(self) -> Option<Script> {
+        match self {
+            Self::SqlCount => Some(sql::COUNT),
+            Self::SqlFilteredSum => Some(sql::FILTERED_SUM),
+            Self::SqlJoin => Some(sql::JOIN),
+            _ => None,
+        }
     }
 
     pub(crate) fn ranges(self) -> usize {
@@ -81,6 +97,7 @@ impl Workload {
                 Some(4_096)
             }
             Self::PutOverTwelve | Self::Tpcb => Some(24_576),
+            Self::SqlCount | Self::SqlFilteredSum | Self::SqlJoin => Some(10 * sql::QUERY_ROWS),
             Self::Put | Self::Transfer | Self::TypedPut | Self::EmbeddedPut => None,
         }
     }
@@ -115,7 +132,7 @@ pub(crate) struct Load {
     tellers: Vec<Bytes>,
     branches: Vec<Bytes>,
     players: Option<Table<u64, Player>>,
-    pgbench: Option<Pgbench>,
+    sessions: Option<Sessions>,
     history_rows: Cell<usize>,
     random: RefCell<fastrand::Rng>,
 }
@@ -135,16 +152,21 @@ impl Load {
             tellers: Vec::new(),
             branches: Vec::new(),
             players: None,
-            pgbench: None,
+            sessions: None,
             history_rows: Cell::new(0),
             random: RefCell::new(fastrand::Rng::with_seed(1)),
         };
         match workload {
             Workload::TypedPut => load.players = Some(load.fill_players().await?),
             Workload::Pgbench | Workload::SqlByKey => {
-                let rows = [workload.rows(), TELLERS, BRANCHES];
-                let script = if workload == Workload::Pgbench { DEFAULT_SCRIPT } else { BY_KEY };
-                load.pgbench = Some(Pgbench::prepare(&load.db, script, rows, batch).await?);
+                let tables = sql::pgbench_tables(workload.rows(), TELLERS, BRANCHES);
+                let is_pgbench = workload == Workload::Pgbench;
+                let script = if is_pgbench { sql::DEFAULT_SCRIPT } else { sql::BY_KEY };
+                load.sessions = Some(Sessions::prepare(&load.db, script, &tables, batch).await?);
+            }
+            _ if let Some(query) = workload.query() => {
+                let tables = sql::query_tables();
+                load.sessions = Some(Sessions::prepare(&load.db, query, &tables, batch).await?);
             }
             Workload::Tpcb => {
                 load.users = load.fill("account", workload.rows(), &TPCB_ROW).await?;
@@ -177,7 +199,7 @@ impl Load {
         Ok(players)
     }
 
-    /// Carries out one operation for a caller.
+    /// Carries out one operation for a caller, or a whole query.
     pub(crate) async fn operate(&self, caller: usize) -> Result<(), Failure> {
         let (db, rows) = (&self.db, self.workload.rows());
         let row = self.choose(caller, rows);
@@ -212,10 +234,14 @@ impl Load {
                 };
                 db.run(deposit).await?;
             }
-            Workload::Pgbench | Workload::SqlByKey => {
+            Workload::Pgbench
+            | Workload::SqlByKey
+            | Workload::SqlCount
+            | Workload::SqlFilteredSum
+            | Workload::SqlJoin => {
                 let values = [row, self.choose(caller, TELLERS), self.choose(caller, BRANCHES), 7];
                 // Boxed, so that the futures of the other workloads keep their size.
-                Box::pin(self.pgbench.as_ref().expect("it was prepared").transact(caller, values))
+                Box::pin(self.sessions.as_ref().expect("it was prepared").transact(caller, values))
                     .await?;
             }
             Workload::TypedPut => {

@@ -1,4 +1,4 @@
-//! Scripts on the tables of pgbench, as prepared statements in sessions without a socket.
+//! Scripts of SQL, as prepared statements in sessions without a socket.
 
 use std::{cell::RefCell, future::pending, rc::Rc};
 
@@ -7,14 +7,17 @@ use palisade_sql::{Admission, Header, Output, Portal, Session, Settings, Stateme
 
 use crate::failure::Failure;
 
-const TABLES: &str = "
+const PGBENCH_TABLES: &str = "
     CREATE TABLE accounts (aid int PRIMARY KEY, bid int, abalance int, filler char(84));
     CREATE TABLE tellers (tid int PRIMARY KEY, bid int, tbalance int, filler char(84));
     CREATE TABLE branches (bid int PRIMARY KEY, bbalance int, filler char(88));
     CREATE TABLE history (tid int, bid int, aid int, delta int, mtime timestamp, filler char(22))";
 
+/// The rows of the larger table that the queries read.
+pub(crate) const QUERY_ROWS: usize = 20_000;
+
 /// Statements, each with the positions of its parameters among account, teller, branch and amount.
-type Script = &'static [(&'static str, &'static [usize])];
+pub(crate) type Script = &'static [(&'static str, &'static [usize])];
 
 /// These take one, two, one and two round trips.
 pub(crate) const BY_KEY: Script = &[
@@ -34,6 +37,32 @@ pub(crate) const DEFAULT_SCRIPT: Script = &[
     ("END", &[]),
 ];
 
+pub(crate) const COUNT: Script = &[("SELECT count(*) FROM t", &[])];
+pub(crate) const FILTERED_SUM: Script = &[("SELECT sum(amount) FROM t WHERE kind < 200", &[])];
+pub(crate) const JOIN: Script = &[("SELECT count(u.name) FROM t JOIN u ON u.id = t.kind", &[])];
+
+/// Returns the statements that create the tables of pgbench with so many rows.
+pub(crate) fn pgbench_tables(accounts: usize, tellers: usize, branches: usize) -> String {
+    format!(
+        "{PGBENCH_TABLES};
+        INSERT INTO accounts SELECT i, 1, 0, '' FROM generate_series(0, {accounts} - 1) i;
+        INSERT INTO tellers SELECT i, 1, 0 FROM generate_series(0, {tellers} - 1) i;
+        INSERT INTO branches SELECT i, 0 FROM generate_series(0, {branches} - 1) i"
+    )
+}
+
+/// Returns the statements that create the tables of the queries. Ten rows of `t` name one of `u`.
+pub(crate) fn query_tables() -> String {
+    format!(
+        "CREATE TABLE t (id int PRIMARY KEY, kind int, amount numeric(12,2), at timestamptz, note text);
+        CREATE TABLE u (id int PRIMARY KEY, name text);
+        INSERT INTO t SELECT i, i * 7 % ({QUERY_ROWS} / 10), i * 0.37, to_timestamp(i), 'note ' || i
+            FROM generate_series(1, {QUERY_ROWS}) i;
+        INSERT INTO u SELECT i, 'name ' || i FROM generate_series(0, {QUERY_ROWS} / 10 - 1) i;
+        ANALYZE"
+    )
+}
+
 /// A client that drops its rows.
 struct Discard;
 
@@ -48,7 +77,7 @@ impl Output for Discard {
     }
 }
 
-pub(crate) struct Pgbench {
+pub(crate) struct Sessions {
     sessions: Vec<RefCell<Session>>,
     script: Vec<(Rc<Statement>, &'static [usize])>,
 }
@@ -73,12 +102,12 @@ async fn run(
     Ok(())
 }
 
-impl Pgbench {
-    /// Creates so many accounts, tellers and branches, and a session for each caller.
+impl Sessions {
+    /// Runs the statements `tables`, and prepares a session for each caller.
     pub(crate) async fn prepare(
         db: &Client,
         texts: Script,
-        rows: [usize; 3],
+        tables: &str,
         callers: usize,
     ) -> Result<Self, Failure> {
         let (store, mut sessions, mut script) = (
@@ -97,14 +126,7 @@ impl Pgbench {
                 .await?,
             );
         }
-        let fill =
-            ["accounts SELECT i, 1, 0, ''", "tellers SELECT i, 1, 0", "branches SELECT i, 0"]
-                .iter()
-                .zip(rows);
-        let fill = fill.map(|(rest, rows)| {
-            format!("; INSERT INTO {rest} FROM generate_series(0, {rows} - 1) i")
-        });
-        for statement in Statement::parse(&(TABLES.to_owned() + &String::from_iter(fill)))? {
+        for statement in Statement::parse(tables)? {
             run(&mut sessions[0], Rc::new(statement), [].into_iter()).await?;
         }
         for &(text, positions) in texts {
