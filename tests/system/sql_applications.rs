@@ -1,4 +1,4 @@
-//! Foreign keys, online index builds, advisory locks and TPC-C on real nodes.
+//! Foreign keys, online index builds, advisory locks, TPC-C and TPC-H on real nodes.
 
 use std::{cell::Cell, time::Duration};
 
@@ -10,7 +10,7 @@ use tokio_postgres::Client;
 
 use crate::{
     sql::{ANY_USER, ask, connect, split_and_switch, start_cluster},
-    support::{self, pause, run},
+    support::{self, job::Job, pause, run, shell::Shell},
 };
 
 const SCHEMA: &str = "
@@ -164,5 +164,39 @@ fn tpcc_keeps_its_conditions_and_replaces_no_schema() {
             assert_eq!((run.errors, &*run.check.verdict), (0, "ok"));
         }
         dataset.remove().await.unwrap();
+    });
+}
+
+#[test]
+fn bench_runs_tpch_refuses_the_options_of_tpcc_and_leaves_no_schema() {
+    let shell = Shell::new();
+    let mut server = Job::start(
+        &mut shell.command("exec palisade sql --json --listen 127.0.0.1:0 --connect mem:"),
+    );
+    let line = server.first_line();
+    let (_, port) = line["sql"].as_str().unwrap().rsplit_once(':').unwrap();
+    let bench = format!("palisade bench sql --server 'host=127.0.0.1 port={port} {ANY_USER}'");
+    for (options, refusal) in [
+        ("--scale 1", "--scale needs --workload tpch"),
+        ("--workload tpch --scale 0", "expected a number from 0.01"),
+        ("--workload tpch --clients 2", "tpch takes only"),
+        ("--workload tpch --warehouses 2", "tpch takes only"),
+    ] {
+        let lines = shell.run(&format!("{bench} {options} 2>&1 || echo failed")).join("\n");
+        assert!(lines.contains(refusal) && lines.ends_with("failed"), "{options}: {lines}");
+    }
+    let options = "--workload tpch --scale 0.01 --repeats 1 --quiet --json times.json";
+    let table = shell.run(&format!("{bench} {options}"));
+    assert_eq!(table.len(), 24, "{table:?}");
+    let results: serde_json::Value =
+        serde_json::from_str(&shell.run("cat times.json").concat()).unwrap();
+    assert_eq!(results["queries"][0]["rows"], 4);
+    assert_eq!(results["queries"][21]["times_ms"].as_array().unwrap().len(), 1);
+    run(async {
+        let client = connect(port.parse().unwrap(), ANY_USER, None).await.unwrap();
+        assert_eq!(
+            ask(&client, "SELECT count(*) FROM pg_namespace WHERE nspname = 'tpch'").await,
+            "0"
+        );
     });
 }

@@ -45,7 +45,7 @@ enum Step {
     Run(Box<Run>),
     /// Remove the rows and the ranges that `bench` has created under a prefix, and no others
     Cleanup(Cleanup),
-    /// Run TPC-C through SQL, in a new schema `tpcc` that is dropped afterwards
+    /// Run TPC-C or TPC-H through SQL, in a new schema `tpcc` or `tpch` that is dropped afterwards
     Sql(Box<Sql>),
     /// Run a share of the load of `bench` or `compare` with --agents on another machine
     Agent(AgentStep),
@@ -56,7 +56,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let cleanup = match arguments.step.as_deref() {
         None if arguments.all_steps.target.kind()? != Kind::Existing => None,
         None | Some(Step::Load(_) | Step::Agent(_)) => Some(CLEANUP),
-        Some(Step::Sql(_)) => Some("DROP SCHEMA tpcc CASCADE"),
+        Some(Step::Sql(sql)) => Some(sql.cleanup()),
         Some(_) => None,
     };
     let trial = Trial {

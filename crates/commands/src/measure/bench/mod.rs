@@ -9,6 +9,7 @@ mod runner;
 mod schedule;
 mod sql;
 mod target;
+mod tpch;
 mod values;
 mod workloads;
 mod ycsb;

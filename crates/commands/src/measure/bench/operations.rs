@@ -8,7 +8,7 @@ use palisade_load::{Distribution, Tuning, Workload, Ycsb};
 use super::values::refuse;
 use crate::Failure;
 
-#[derive(Debug, Args)]
+#[derive(Debug, PartialEq, Args)]
 pub(super) struct Operations {
     /// How keys are chosen [default: uniform; zipfian or latest for `ycsb-a` to `ycsb-f`]
     #[arg(long, value_enum)]
@@ -108,7 +108,7 @@ impl Operations {
     }
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum ProtocolArgument {
     /// All ranges prepare their parts at once: the client waits for one round of replication
     Parallel,
@@ -116,7 +116,7 @@ enum ProtocolArgument {
     Classic,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum DistributionArgument {
     /// All keys are equally likely
     Uniform,

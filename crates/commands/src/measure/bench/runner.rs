@@ -8,7 +8,7 @@ use std::{
     slice,
 };
 
-use clap::Args;
+use clap::{Args, Command, FromArgMatches};
 use palisade_bench::{
     Dataset, Finished, Histograms, Plan, Report, Servers, StolenTime, Testbed, Trial,
     check_histories, machine,
@@ -30,7 +30,7 @@ use crate::{
     version,
 };
 
-#[derive(Debug, Args)]
+#[derive(Debug, PartialEq, Args)]
 pub(super) struct Measurement {
     #[command(flatten)]
     operations: Operations,
@@ -49,6 +49,26 @@ pub(super) struct Measurement {
     /// File for the history, as JSON lines, of every operation; it is also checked
     #[arg(long, value_name = "FILE", value_parser = no_stream())]
     history: Option<PathBuf>,
+}
+
+/// The arguments that also apply to a workload without clients and rates.
+pub(super) struct Repetition<'a> {
+    pub(super) repeats: Option<u32>,
+    pub(super) is_quiet: bool,
+    pub(super) json_file: Option<&'a Path>,
+}
+
+impl Measurement {
+    /// Returns `None` if any other argument differs from its default.
+    pub(super) fn as_repetition(&self) -> Option<Repetition<'_>> {
+        let no_arguments = Self::augment_args(Command::new("bench")).get_matches_from(["bench"]);
+        let mut plain = Self::from_arg_matches(&no_arguments).expect("no argument is required");
+        let Schedule { repeats, quiet, .. } = self.schedule;
+        (plain.schedule.repeats, plain.schedule.quiet) = (repeats, quiet);
+        plain.json_file.clone_from(&self.json_file);
+        let json_file = self.json_file.as_deref();
+        (*self == plain).then_some(Repetition { repeats, is_quiet: quiet, json_file })
+    }
 }
 
 /// A benchmark whose arguments are checked.

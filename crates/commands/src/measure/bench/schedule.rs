@@ -12,7 +12,7 @@ use crate::Failure;
 pub(super) const MAX_CLIENTS: i64 = 100_000;
 pub(super) const MAX_SECONDS: u64 = 86_400;
 
-#[derive(Debug, Args)]
+#[derive(Debug, PartialEq, Args)]
 pub(super) struct Schedule {
     /// Number of clients of the closed loop [default: 64; for `tpcc` 10 for each warehouse]
     #[arg(long, value_parser = value_parser!(u32).range(1..=MAX_CLIENTS))]
@@ -38,7 +38,7 @@ pub(super) struct Schedule {
     /// Number of runs of each load; several give confidence intervals [default: 1; with --baseline
     /// 3]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u32).range(1..=1_000))]
-    repeats: Option<u32>,
+    pub(super) repeats: Option<u32>,
     /// Run a closed loop with each of these numbers of clients, comma-separated
     #[arg(long, value_name = "CLIENTS", value_delimiter = ',', conflicts_with_all = ["clients", "rate"], value_parser = value_parser!(u32).range(1..=MAX_CLIENTS))]
     sweep_clients: Vec<u32>,
@@ -51,7 +51,7 @@ pub(super) struct Schedule {
     latency_limit: Option<Duration>,
     /// Print no lines of progress
     #[arg(long)]
-    quiet: bool,
+    pub(super) quiet: bool,
 }
 
 impl Schedule {
