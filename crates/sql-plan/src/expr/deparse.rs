@@ -234,7 +234,8 @@ impl<'a> Deparser<'a> {
     }
 
     fn constant(&self, value: &Value, ty: Type) -> Text {
-        if let Value::Record(record) = value {
+        // Only an anonymous record has no literal. `ROW` would lose the names of the fields.
+        if let (Value::Record(record), Type::Record) = (value, ty) {
             let values = record.entries().map(|(field, value)| self.constant(value, field.ty).0);
             return Text::atom(format!("ROW({})", values.collect::<Vec<_>>().join(", ")));
         }
