@@ -16,6 +16,7 @@ use crate::{
 
 const SAMPLE_SEEDS: Range<u64> = 0..12;
 const NOT_SUPPORTED: &str = "0A000";
+const CANCELED: &str = "57014";
 
 pub(crate) fn data(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sql/answers").join(name)
@@ -202,8 +203,14 @@ fn compare(lists: impl Iterator<Item = Vec<String>>, with_errors: bool) {
     let (ports, [mut all, mut refused, mut wrong]) = ([server(), postgres()], [0; 3]);
     for list in lists {
         let mut wires = ports.map(|port| Wire::fresh(port, "compared"));
+        // Without statistics, PostgreSQL takes many minutes for a few queries.
+        assert_eq!(wires[1].ask("SET statement_timeout = '30s'"), "SET");
         for statement in list {
             let theirs = wires[1].answer(&statement);
+            if theirs == CANCELED {
+                println!("{statement}\n  is left out, because PostgreSQL has no answer in time");
+                continue;
+            }
             if !with_errors && theirs.len() == 5 && theirs.starts_with(char::is_numeric) {
                 continue;
             }

@@ -1,7 +1,7 @@
 //! A server, and a client that shows each message as text.
 
 use std::{
-    io::{BufReader, Read, Write},
+    io::{BufReader, ErrorKind, Read, Write},
     net::{TcpListener, TcpStream},
     sync::Arc,
 };
@@ -148,7 +148,11 @@ impl Wire {
     /// Returns the tag and the body of the next message, or `None` at the end of the connection.
     pub(crate) fn receive_bytes(&mut self) -> Option<(u8, Vec<u8>)> {
         let mut head = [0; 5];
-        self.socket.read_exact(&mut head).ok()?;
+        if let Err(error) = self.socket.read_exact(&mut head) {
+            // The answer may still come, and would be taken for that of the next statement.
+            assert_ne!(error.kind(), ErrorKind::WouldBlock, "the server has not answered in time");
+            return None;
+        }
         let mut body = vec![0; (&head[1..]).get_u32() as usize - 4];
         self.socket.read_exact(&mut body).ok()?;
         Some((head[0], body))
