@@ -54,7 +54,8 @@ pub(crate) fn pgbench_tables(accounts: usize, tellers: usize, branches: usize) -
 /// Returns the statements that create the tables of the queries. Ten rows of `t` name one of `u`.
 pub(crate) fn query_tables() -> String {
     format!(
-        "CREATE TABLE t (id int PRIMARY KEY, kind int, amount numeric(12,2), at timestamptz, note text);
+        "CREATE TABLE t (id int PRIMARY KEY, kind int, amount numeric(12,2), at timestamptz,
+            note text);
         CREATE TABLE u (id int PRIMARY KEY, name text);
         INSERT INTO t SELECT i, i * 7 % ({QUERY_ROWS} / 10), i * 0.37, to_timestamp(i), 'note ' || i
             FROM generate_series(1, {QUERY_ROWS}) i;

@@ -1,16 +1,15 @@
 //! The schema `tpch` of a server, and the times of its queries.
 
-use std::{error::Error, pin::pin, time::Instant};
+use std::{pin::pin, time::Instant};
 
 use bytes::Bytes;
 use futures_util::SinkExt;
+use palisade_load::Cause;
+use palisade_tpcc::sql::{connect, explained};
 use serde::Serialize;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 use crate::{TABLES, chunks, query};
-
-/// The error of a server or of a connection, with its cause in its message.
-pub type Cause = Box<dyn Error + Send + Sync>;
 
 /// The schema `tpch`. Each call fails with the error of the server or of the connection.
 #[derive(Debug)]
@@ -39,25 +38,11 @@ impl Measured {
     }
 }
 
-/// The message of the driver's own error lacks its cause.
-fn explained(error: tokio_postgres::Error) -> Cause {
-    match error.source() {
-        Some(cause) => format!("{error}: {cause}").into(),
-        None => error.into(),
-    }
-}
-
-async fn connect(server: &str) -> Result<Client, Cause> {
-    let (client, connection) = tokio_postgres::connect(server, NoTls).await.map_err(explained)?;
-    tokio::spawn(connection);
-    Ok(client)
-}
-
 impl Dataset {
     /// Creates the schema and its tables, and fails if it exists. `server` is a connection string
     /// of a listener that needs no TLS.
     pub async fn create(server: &str) -> Result<Self, Cause> {
-        let client = connect(server).await?;
+        let client = connect(server).await.map_err(explained)?;
         let statements = format!("CREATE SCHEMA tpch; SET search_path = tpch; {TABLES}");
         client.batch_execute(&statements).await.map_err(explained)?;
         Ok(Self { server: server.to_owned(), client })
@@ -100,7 +85,7 @@ impl Dataset {
     pub async fn remove(self) -> Result<(), Cause> {
         self.client.cancel_token().cancel_query(NoTls).await.map_err(explained)?;
         drop(self.client);
-        let client = connect(&self.server).await?;
+        let client = connect(&self.server).await.map_err(explained)?;
         client.batch_execute("DROP SCHEMA tpch CASCADE").await.map_err(explained)
     }
 }

@@ -5,9 +5,9 @@
 //! deviations from the specification.
 //!
 //! ```no_run
-//! use palisade_tpch::{Cause, Dataset};
+//! use palisade_tpch::Dataset;
 //!
-//! # async fn example() -> Result<(), Cause> {
+//! # async fn example() -> Result<(), palisade_load::Cause> {
 //! let dataset = Dataset::create("postgres://postgres@127.0.0.1:7900/postgres").await?;
 //! dataset.load(0.05).await?;
 //! println!("query 6 takes {} ms", dataset.measure(6, 3).await?.least_ms());
@@ -20,6 +20,6 @@ mod dataset;
 mod queries;
 mod tables;
 
-pub use dataset::{Cause, Dataset, Measured};
+pub use dataset::{Dataset, Measured};
 pub use queries::{QUERIES, query};
 pub use tables::{Chunk, MIN_SCALE, TABLES, chunks};

@@ -4,9 +4,13 @@ use std::{sync::Arc, time::Instant};
 
 use futures_util::future::LocalBoxFuture;
 use palisade_load::{Cause, LoadError, Measured, OnMoment, Scenario, Schedule};
-use tokio_postgres::Error;
 
-use super::{check::check, load::load, server::connect, session::Session};
+use super::{
+    check::check,
+    load::load,
+    server::{connect, explained},
+    session::Session,
+};
 use crate::{Consistency, Population, Terminals, spec::Terminal};
 
 /// The schema `tpcc`. Each call fails with the error of the server or of the connection.
@@ -14,14 +18,6 @@ use crate::{Consistency, Population, Terminals, spec::Terminal};
 pub struct SqlDataset {
     server: String,
     population: Population,
-}
-
-/// The message of the driver's own error lacks its cause.
-fn explained(error: Error) -> Cause {
-    match std::error::Error::source(&error) {
-        Some(cause) => format!("{error}: {cause}").into(),
-        None => error.into(),
-    }
 }
 
 impl SqlDataset {

@@ -10,4 +10,4 @@ mod session;
 mod statements;
 
 pub use database::{SqlDataset, SqlTpcc};
-pub use server::connect;
+pub use server::{connect, explained};
