@@ -6,7 +6,7 @@ use clap::Args;
 use palisade_map::Endpoint;
 use palisade_postgres::{Listener, Metrics, Node, Options, Source, TlsSource, serve};
 use palisade_server::{Config, StartedNode, own_address};
-use palisade_sql::{MemoryBudget, MemoryMeter, Shared};
+use palisade_sql::{MemoryBudget, MemoryMeter, Shared, SpillDisk};
 use prometheus_client::registry::Registry;
 use serde_json::json;
 
@@ -16,7 +16,7 @@ use crate::{
     failed,
     output::Output,
     signals::StopSignals,
-    usage,
+    spills, usage,
 };
 
 const DEFAULT_SLOW_STATEMENT_MS: u64 = 1000;
@@ -52,7 +52,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let (source, metrics) =
                 (Source::Client(client.clone()), Metrics::new(&mut Registry::default()));
             let slow_statement = limit(slow_statement_ms);
-            let options = Options { slow_statement, ..Options::new(source, threads, metrics) };
+            let shared = Shared::with_spill_disk(spills::temporary_disk());
+            let options =
+                Options { shared, slow_statement, ..Options::new(source, threads, metrics) };
             let listener = serve(listener, options).map_err(failed)?;
             output.result(
                 format!("SQL is served until Ctrl-C: {}", psql_line(&address)),
@@ -90,7 +92,7 @@ pub(crate) fn bind(address: &Endpoint) -> Result<TcpListener, Failure> {
 pub(crate) fn prepare(
     config: &Config,
     registry: &mut Registry,
-    shared: Shared,
+    mut shared: Shared,
     meter: MemoryMeter,
 ) -> Result<Option<impl FnOnce(StartedNode) -> std::io::Result<Listener> + use<>>, Failure> {
     let Some(sql) = &config.sql else { return Ok(None) };
@@ -100,11 +102,20 @@ pub(crate) fn prepare(
     let slow_statement = limit(sql.slow_statement_ms.unwrap_or(DEFAULT_SLOW_STATEMENT_MS));
     let connections_per_user = sql.connections_per_user.filter(|limit| *limit > 0);
     let limit_gauge = Metrics::register_memory(registry, meter);
+    let spill_usage = shared.spill_disk.usage().clone();
+    let spill_limit_gauge = Metrics::register_spills(registry, &spill_usage);
+    let (spill_directory, spill_limit_bytes) =
+        (spills::node_directory(config), sql.spill_limit_bytes);
     let id = config.node;
     Ok(Some(move |StartedNode { builder, own_builder, addresses, identity, sql_memory_bytes }| {
         let limit_bytes = usize::try_from(sql_memory_bytes).unwrap_or(usize::MAX);
         limit_gauge.set(i64::try_from(sql_memory_bytes).unwrap_or(i64::MAX));
         let budget = MemoryBudget { meter, limit_bytes };
+        let spill_limit_bytes =
+            spill_limit_bytes.unwrap_or_else(|| spills::default_limit_bytes(&spill_directory));
+        spill_limit_gauge.set(i64::try_from(spill_limit_bytes).unwrap_or(i64::MAX));
+        shared.spill_disk =
+            SpillDisk::in_directory(spill_directory, spill_limit_bytes, spill_usage);
         let builder = Box::new(builder.timeout(palisade::ClientOptions::default().timeout));
         let tls = identity.map(|identity| Box::new(move || identity.sql_port()) as TlsSource);
         let source = Source::Cluster { builder, addresses, needs_token };

@@ -67,6 +67,8 @@ mod open;
 pub mod recipes;
 #[cfg(feature = "remote")]
 mod remote;
+#[cfg(feature = "sql")]
+pub mod sql;
 mod table;
 #[cfg(all(test, feature = "embedded"))]
 mod tests;
@@ -88,8 +90,6 @@ pub use table::{SerdeFormat, SerdeValue};
 
 #[cfg(feature = "backup")]
 pub use palisade_backup as backup;
-#[cfg(feature = "sql")]
-pub use palisade_sql::api as sql;
 
 // Calls, and what they return.
 pub use palisade_client::{

@@ -2,9 +2,9 @@
 
 use std::{fmt, time::Duration};
 
-use palisade_sql::{Code, Error, MemoryMeter};
+use palisade_sql::{Code, Error, MemoryMeter, SpillUsage};
 use prometheus_client::{
-    encoding::{EncodeMetric, MetricEncoder},
+    encoding::{EncodeMetric, MetricEncoder, NoLabelSet},
     metrics::{
         MetricType,
         counter::Counter,
@@ -76,6 +76,17 @@ impl Metrics {
         limit
     }
 
+    /// Registers the metrics of the spills. Returns that of their limit, which the caller sets.
+    pub fn register_spills(registry: &mut Registry, usage: &SpillUsage) -> Gauge {
+        let registry = registry.sub_registry_with_prefix("palisade_sql");
+        let limit = Gauge::default();
+        let (held, written) = (HeldSpills(usage.clone()), WrittenSpills(usage.clone()));
+        registry.register("spill_bytes", "Size of the temporary files of statements", held);
+        registry.register("spill_limit_bytes", "Size that those files may have", limit.clone());
+        registry.register("spilled_bytes", "Bytes that were written to those files", written);
+        limit
+    }
+
     pub(crate) fn record(&self, tag: &str, duration: Duration) {
         let kind =
             KINDS.iter().position(|it| tag.starts_with(it.0)).expect("the last one fits all");
@@ -98,5 +109,33 @@ impl EncodeMetric for UsedMemory {
 
     fn metric_type(&self) -> MetricType {
         MetricType::Gauge
+    }
+}
+
+/// A gauge of the bytes that are spilled now.
+#[derive(Debug)]
+struct HeldSpills(SpillUsage);
+
+impl EncodeMetric for HeldSpills {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+        encoder.encode_gauge(&(self.0.held_bytes() as i64))
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Gauge
+    }
+}
+
+/// A counter of the bytes that were ever spilled.
+#[derive(Debug)]
+struct WrittenSpills(SpillUsage);
+
+impl EncodeMetric for WrittenSpills {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+        encoder.encode_counter::<NoLabelSet, _, u64>(&self.0.written_bytes(), None)
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Counter
     }
 }

@@ -135,6 +135,7 @@ codes! {
     DiskFull "53100",
     OutOfMemory "53200",
     TooManyConnections "53300",
+    ConfiguredLimit "53400",
     LimitExceeded "54000",
     TooComplex "54001",
     TooManyColumns "54011",
@@ -148,6 +149,7 @@ codes! {
     CannotConnect "57P03",
     IdleSessionTimeout "57P05",
     System "58000",
+    Io "58030",
     SnapshotTooOld "72000",
     DataCorrupted "XX001",
 }

@@ -27,6 +27,7 @@ mod executor;
 mod planning;
 mod scoped_settings;
 mod session;
+mod spill;
 mod store;
 
 pub use activity::{Activity, Admission, SessionList, StatementTimes};
@@ -43,6 +44,9 @@ pub use palisade_sql_values::{
 pub use session::{
     Completion, CopyHeader, CursorUse, Description, Header, Listed, Output, Portal, Release,
     Session, Statement, Status,
+};
+pub use spill::{
+    BlockId, NewSpillCipher, SpillCipher, SpillDirectory, SpillDisk, SpillFile, SpillUsage,
 };
 pub use store::{
     Fault, Shared, Store, StoredTable, cancel_in_cluster, cluster_sessions, of_client,

@@ -205,11 +205,13 @@ fn too_low(key: &str, value: u64, least: u64, example: &str) -> Problem {
 /// Returns the values that pass [`check`] and can't be meant. Release 2 started with
 /// them, so a node that has data still does.
 pub(super) fn nonsense(config: &Config) -> Vec<Problem> {
+    let spill_limit_bytes = config.sql.as_ref().and_then(|sql| sql.spill_limit_bytes);
     let floors = [
         ("memory_limit_bytes", config.memory_limit_bytes, MIN_LIMIT_BYTES, "8GiB"),
         ("log.data_limit_bytes", config.log.data_limit_bytes, MIN_LIMIT_BYTES, "64GiB"),
         ("log.history_limit_bytes", config.log.history_limit_bytes, MIN_LIMIT_BYTES, "1GiB"),
         ("log.checkpoint_bytes", Some(config.log.checkpoint_bytes), MIN_CHECKPOINT_BYTES, "8MiB"),
+        ("sql.spill_limit_bytes", spill_limit_bytes, MIN_LIMIT_BYTES, "16GiB"),
         ("max_snapshot_age_s", config.max_snapshot_age_s, 1, "1h"),
         ("clock.max_offset_us", Some(config.clock.max_offset_us), 1, "500ms"),
     ];

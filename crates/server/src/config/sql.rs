@@ -25,6 +25,9 @@ pub struct SqlConfig {
     /// Statements that take longer are logged, or none if this is 0. One second by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slow_statement_ms: Option<u64>,
+    /// The temporary files of all statements. By default, a 16th of the data directory's disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spill_limit_bytes: Option<u64>,
 }
 
 impl SqlConfig {
@@ -35,6 +38,7 @@ impl SqlConfig {
             connections_per_user: None,
             memory_limit_bytes: None,
             slow_statement_ms: None,
+            spill_limit_bytes: None,
         }
     }
 

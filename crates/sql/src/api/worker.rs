@@ -31,6 +31,7 @@ use super::{row::Row, values::Kind};
 use crate::{
     activity::Admission,
     session::{Collector, Portal, Release, Session, Statement},
+    spill::SpillDisk,
     store::{Shared, Store},
 };
 
@@ -57,12 +58,14 @@ pub(super) struct Answer {
 pub(super) fn start(
     client: Client,
     database: String,
+    spill_disk: SpillDisk,
     requests: mpsc::UnboundedReceiver<(Request, Reply)>,
     end: oneshot::Sender<()>,
 ) -> io::Result<()> {
     let work = move || {
         let runtime = runtime::Builder::new_current_thread().enable_time().build();
-        runtime.expect("timers need no resource").block_on(serve(client, &database, requests));
+        let served = serve(client, &database, Shared::with_spill_disk(spill_disk), requests);
+        runtime.expect("timers need no resource").block_on(served);
         drop(end);
     };
     thread::Builder::new()
@@ -75,9 +78,10 @@ pub(super) fn start(
 async fn serve(
     client: Client,
     database: &str,
+    shared: Shared,
     mut requests: mpsc::UnboundedReceiver<(Request, Reply)>,
 ) {
-    let store = Store::connect(&client, Shared::default(), Planted::default()).await.map(Rc::new);
+    let store = Store::connect(&client, shared, Planted::default()).await.map(Rc::new);
     let session = match store.clone() {
         Ok(store) => {
             let ids = process_ids(None);

@@ -6,16 +6,21 @@ use palisade_sql_plan::{catalog::Oid, system::Progress};
 use parking_lot::Mutex;
 
 use super::{counters::Counters, statistics::KnownStatistics, wait_graphs::WaitGraphs};
-use crate::activity::{SessionList, StatementTimes};
+use crate::{
+    activity::{SessionList, StatementTimes},
+    spill::SpillDisk,
+};
 
-/// The sessions, the reserved numbers, the statistics, the long statements and the known waits of a
-/// process. Clones share them.
+/// The sessions, the reserved numbers, the statistics, the long statements, the known waits and the
+/// disk of a process. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Shared {
     /// Each open session is in it.
     pub sessions: SessionList,
     /// The totals of the statements that [`Session::count_call`](crate::Session::count_call) got.
     pub statement_times: StatementTimes,
+    /// Takes the rows that statements can't keep in memory. The default itself lies in memory.
+    pub spill_disk: SpillDisk,
     pub(super) counters: Counters,
     pub(super) statistics: KnownStatistics,
     pub(super) wait_graphs: WaitGraphs,
@@ -30,6 +35,11 @@ pub(crate) struct Reporter {
 }
 
 impl Shared {
+    /// Returns the state of a new process whose statements spill to a disk.
+    pub fn with_spill_disk(spill_disk: SpillDisk) -> Self {
+        Self { spill_disk, ..Self::default() }
+    }
+
     pub(crate) fn reporter(&self, database: Oid, process_id: u32) -> Reporter {
         Reporter { shared: self.clone(), key: (database, process_id) }
     }
