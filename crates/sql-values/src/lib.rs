@@ -1,7 +1,7 @@
 //! The types and the functions of SQL, without a catalog and without I/O.
 //!
 //! ```text
-//! error, limits, memory ── characters, collation, decimal, json, time
+//! error, limits, memory, work ── characters, collation, decimal, json, time
 //!     ── types ── rows ── linguistic ── functions
 //! ```
 //!
@@ -33,3 +33,4 @@ pub mod rows;
 mod templates;
 pub mod time;
 pub mod types;
+pub mod work;

@@ -1,6 +1,6 @@
 //! The limits of a statement.
 
-use crate::{error::Result, memory::check_growth};
+use crate::{error::Result, memory::check_growth, work};
 
 /// The stack that a thread needs to run any statement within the limits.
 pub const STACK_BYTES: usize = 256 << 20;
@@ -56,6 +56,9 @@ pub const MAX_SLOTS: usize = 1 << 20;
 /// The columns of a table or a result.
 pub const MAX_COLUMNS: usize = 1600;
 
+/// The steps of one call of a function that can't be cancelled. They take a few seconds.
+pub(crate) const MAX_UNINTERRUPTED_STEPS: usize = 1 << 30;
+
 /// Checks the size of a value before it is built.
 pub fn check_size(bytes: usize) -> Result<()> {
     if bytes > MAX_VALUE_BYTES {
@@ -64,9 +67,10 @@ pub fn check_size(bytes: usize) -> Result<()> {
     Ok(())
 }
 
-/// Checks a function whose time is the product of two sizes. It can't be cancelled.
+/// Checks a function whose time is the product of two sizes, and which [spends](work::spend) that.
+/// It is limited only in a place where it can't be cancelled, such as the expression of an index.
 pub fn check_work(size: usize, other: usize) -> Result<()> {
-    if size.saturating_mul(other) > 1 << 30 {
+    if size.saturating_mul(other) > MAX_UNINTERRUPTED_STEPS && !work::can_stop() {
         fail!(LimitExceeded, "the arguments are too large to compare them with each other");
     }
     Ok(())

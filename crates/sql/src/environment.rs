@@ -10,7 +10,7 @@ use std::{
 use futures_util::future::{Either, select};
 use palisade_client::{Client, Simulation};
 use palisade_sql_plan::settings::{Settings, WallClock};
-use palisade_sql_values::time::calendar::UNIX_EPOCH_US;
+use palisade_sql_values::{functions::forget_patterns, time::calendar::UNIX_EPOCH_US, work};
 
 /// The clocks, timers and random numbers of a session. The default is those of the machine.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +33,14 @@ impl Environment {
     /// Returns the environment in which a client runs.
     pub(crate) fn of(client: &Client) -> Self {
         Self(client.internal().simulation())
+    }
+
+    /// In a simulation, forgets the thread's earlier work, which would move the ends of slices.
+    pub(crate) fn isolate_thread(&self) {
+        if self.0.is_some() {
+            work::begin_slice();
+            forget_patterns();
+        }
     }
 
     /// Returns the monotonic time.

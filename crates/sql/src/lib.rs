@@ -27,6 +27,7 @@ mod executor;
 mod planning;
 mod scoped_settings;
 mod session;
+mod slices;
 mod spill;
 mod store;
 

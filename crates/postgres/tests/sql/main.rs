@@ -20,6 +20,7 @@ mod restores;
 mod rewrites;
 mod rust_api;
 mod sequences;
+mod slices;
 mod statistics;
 mod storage;
 mod support;

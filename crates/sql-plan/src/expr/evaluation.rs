@@ -9,6 +9,7 @@ use palisade_sql_values::{
     limits::{check_memory, check_size},
     linguistic,
     types::{Oid, Record, Row, Value, fit, row_bytes},
+    work,
 };
 
 use super::{
@@ -16,6 +17,10 @@ use super::{
     tree::{Expr, Kind, Rule, Rules},
 };
 use crate::{catalog::Namespace, syntax::ast::Form};
+
+/// The work for each element of an array: in a search for an equal one, and in a call.
+const SEARCHED_ELEMENT_UNITS: usize = 5;
+const CALL_UNITS: usize = 30;
 
 /// The reason why an evaluation has no value.
 pub enum Stop<'e> {
@@ -121,16 +126,17 @@ impl<'a> Evaluation<'a> {
                     }
                 }
                 (left, array) if !is_all && operator.symbol() == Some("=") => {
+                    work::spend(SEARCHED_ELEMENT_UNITS * array.array().len())?;
                     let is_found = array.array().contains(&left);
                     (is_found || !has_null(&array)).then_some(is_found).into()
                 }
-                (left, array) => combine(
-                    !is_all,
-                    array
-                        .array()
-                        .iter()
-                        .map(|it| self.apply(operator, &[left.clone(), it.clone()])),
-                )?,
+                (left, array) => {
+                    let compare = |element: &Value| {
+                        work::spend(CALL_UNITS)?;
+                        self.apply(operator, &[left.clone(), element.clone()])
+                    };
+                    combine(!is_all, array.array().iter().map(compare))?
+                }
             },
             Kind::Form(form) => self.form(*form, expr)?,
             &Kind::Extreme(wanted, collation) => extreme(self.operands(expr)?, wanted, collation)?,
@@ -151,9 +157,10 @@ impl<'a> Evaluation<'a> {
             (Rule::Domain(id, checks), _) => self.check_domain(*id, checks, value),
             (Rule::Base(inner), _) => self.check(inner, value),
             (_, Value::Null) => Ok(()),
-            (Rule::Elements(inner), _) => {
-                value.array().iter().try_for_each(|element| self.check(inner, element))
-            }
+            (Rule::Elements(inner), _) => value.array().iter().try_for_each(|element| {
+                work::spend(CALL_UNITS)?;
+                self.check(inner, element)
+            }),
             (Rule::Field(position, inner), _) => {
                 self.check(inner, &value.record().values()[*position])
             }

@@ -2,7 +2,10 @@
 //!
 //! Conditions count as independent, except for the bounds of one value.
 
-use palisade_sql_values::types::{Type, Value};
+use palisade_sql_values::{
+    types::{Type, Value},
+    work,
+};
 
 use super::{
     Situation,
@@ -182,14 +185,16 @@ impl Estimator<'_> {
         }
     }
 
-    /// Returns the present value of an expression that depends on no row, unless it fails.
+    /// Returns the present value of an expression that depends on no row, unless it fails or is
+    /// slow.
     pub(super) fn value_of(&self, expr: &Expr) -> Option<Value> {
         let Situation { namespace, parameters, .. } = self.situation;
         let is_unknown = |part: &Expr| matches!(part.kind, Kind::Slot(_) | Kind::Subject);
         if expr.any(&mut { is_unknown }) {
             return None;
         }
-        Evaluation { parameters, ..Evaluation::without_inputs(namespace) }.value(expr).ok()
+        let evaluation = Evaluation { parameters, ..Evaluation::without_inputs(namespace) };
+        work::interruptible(|| evaluation.value(expr)).ok()
     }
 
     /// Returns the present value of `LIMIT` or `OFFSET`. NULL counts as infinite.

@@ -2,6 +2,8 @@
 //!
 //! `SELECT 1 / 0 WHERE false` fails. `CASE WHEN false THEN 1 / 0 END` and `x / 0 = NULL` do not.
 //! It also removes the subqueries and the queries of `WITH` that can't run.
+//!
+//! Planning can't yield, so a slow constant becomes a subquery, which the executor computes once.
 
 use std::{mem, rc::Rc};
 
@@ -9,6 +11,7 @@ use palisade_sql_values::{
     error::Result,
     functions::Body,
     types::{Type, Value, Volatility},
+    work,
 };
 
 use super::Context;
@@ -16,18 +19,23 @@ use crate::{
     catalog::Namespace,
     expr::{AggregateCall, BoundIndex, Evaluation, Expr, Kind},
     logical::{Action, LogicalPlan, Node, Subquery, Trees, Write},
-    syntax::ast::Form,
+    syntax::ast::{Form, SubqueryKind},
 };
 
 /// Folding ends once its results have this size, because a plan keeps them.
 const MAX_FOLDED_BYTES: usize = 1 << 20;
+
+/// Folding also ends after so many slow constants. Each has wasted two slices of the planning, and
+/// its value stays in memory until the end of the statement.
+const MAX_SLOW_CONSTANTS: usize = 16;
 
 pub(super) fn apply(plan: &mut LogicalPlan, context: &Context<'_>) {
     let trees = &mut plan.trees;
     let (mut action, mut writes) = (mem::take(&mut trees.action), mem::take(&mut trees.cte_writes));
     let subqueries = trees.subqueries.iter_mut().map(Option::take).collect();
     let ctes = trees.ctes.iter_mut().map(|cte| cte.node.take()).collect();
-    let mut folder = Folder { trees, subqueries, ctes, namespace: context.namespace, bytes: 0 };
+    let namespace = context.namespace;
+    let mut folder = Folder { trees, subqueries, ctes, namespace, bytes: 0, slow_constants: 0 };
     let folded = writes.iter_mut().try_for_each(|cte| folder.write(&mut cte.write));
     plan.failure = folded.and_then(|()| folder.action(&mut action)).err();
     (plan.trees.action, plan.trees.cte_writes) = (action, writes);
@@ -41,6 +49,7 @@ struct Folder<'a> {
     ctes: Vec<Option<Node>>,
     namespace: &'a Namespace,
     bytes: usize,
+    slow_constants: usize,
 }
 
 impl Folder<'_> {
@@ -142,7 +151,7 @@ impl Folder<'_> {
     }
 
     fn subquery(&mut self, number: usize) -> Result<()> {
-        if let Some(mut own) = self.subqueries[number].take() {
+        if let Some(mut own) = self.subqueries.get_mut(number).and_then(Option::take) {
             self.query(&mut own.node, &mut own.columns)?;
             self.trees.subqueries[number] = Some(own);
         }
@@ -206,14 +215,50 @@ impl Folder<'_> {
             _ => {}
         }
         let is_immutable = expr.kind.volatility() == Volatility::Immutable;
-        if is_immutable && self.bytes < MAX_FOLDED_BYTES && constants.all(|it| it.is_some()) {
-            let value = Evaluation::without_inputs(self.namespace).immediate(expr)?;
-            self.bytes += value.memory_bytes() - size_of::<Value>();
-            if self.bytes < MAX_FOLDED_BYTES {
-                replace(expr, value);
+        let is_known = |operand| Expr::as_constant(operand).is_some() || self.is_deferred(operand);
+        if !is_immutable || !expr.operands.iter().all(is_known) {
+            return Ok(());
+        }
+        if !constants.all(|constant| constant.is_some()) {
+            self.defer(expr);
+        } else if self.bytes < MAX_FOLDED_BYTES && self.slow_constants < MAX_SLOW_CONSTANTS {
+            let evaluation = Evaluation::without_inputs(self.namespace);
+            match work::interruptible(|| evaluation.immediate(expr)) {
+                Ok(value) => {
+                    self.bytes += value.memory_bytes() - size_of::<Value>();
+                    if self.bytes < MAX_FOLDED_BYTES {
+                        replace(expr, value);
+                    }
+                }
+                Err(error) if work::is_interruption(&error) => {
+                    self.slow_constants += 1;
+                    self.defer(expr);
+                }
+                Err(error) => return Err(error),
             }
         }
         Ok(())
+    }
+
+    /// Returns true for a subquery of [`Folder::defer`]. Those follow the statement's own ones.
+    fn is_deferred(&self, expr: &Expr) -> bool {
+        matches!(expr.kind, Kind::Subquery { number, .. } if number >= self.subqueries.len())
+    }
+
+    /// Moves a constant expression into a new subquery, together with its deferred operands.
+    fn defer(&mut self, expr: &mut Expr) {
+        for operand in &mut expr.operands {
+            if let Kind::Subquery { number, .. } = operand.kind
+                && let Some(mut deferred) = self.trees.subqueries[number].take()
+            {
+                *operand = deferred.columns.remove(0);
+            }
+        }
+        let number = self.trees.subqueries.len();
+        let reference = expr.stand_in(Kind::Subquery { number, has_effects: false });
+        let columns = vec![mem::replace(expr, reference)];
+        let subquery = Subquery { kind: SubqueryKind::Scalar, node: Node::default(), columns };
+        self.trees.subqueries.push(Some(subquery));
     }
 }
 

@@ -17,7 +17,7 @@ use std::{
 
 use bigdecimal::{BigDecimal, ToPrimitive, num_bigint::BigInt};
 
-use crate::error::Result;
+use crate::{error::Result, work};
 
 /// The highest power of ten in an `i64`.
 const MAX_SMALL_SCALE: u32 = 18;
@@ -241,7 +241,9 @@ impl Decimal {
         other: &Self,
         operation: fn(&BigDecimal, &BigDecimal) -> Result<BigDecimal>,
     ) -> Result<Self> {
-        operation(&self.big(), &other.big()).map(Self::from)
+        let (left, right) = (self.big(), other.big());
+        work::spend(super::work_of(&left).max(super::work_of(&right)))?;
+        operation(&left, &right).map(Self::from)
     }
 
     /// Rounds half away from zero, and checks the range. A negative scale rounds before the point.
@@ -322,6 +324,7 @@ impl Hash for Decimal {
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(Small { digits, scale }) = self.small() else {
+            work::add(super::work_of(&self.big()));
             return self.big().write_plain_string(f);
         };
         if scale == 0 {

@@ -11,7 +11,10 @@ use std::{borrow::Cow, cmp::Ordering};
 
 use bigdecimal::{BigDecimal, One, RoundingMode, Signed, ToPrimitive, Zero, num_bigint::BigInt};
 
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    work,
+};
 
 pub use finite::Decimal;
 
@@ -147,6 +150,16 @@ pub(crate) fn magnitude(number: &BigDecimal) -> i64 {
     number.digits() as i64 - scale(number)
 }
 
+/// Returns the work of a product, a quotient or a conversion to text. It is quadratic in the words
+/// of the number, and in those of the power of ten that its scale stands for.
+pub(crate) fn work_of(number: &BigDecimal) -> usize {
+    const OPERATION_UNITS: usize = 50;
+    const DIGITS_OF_WORD: u64 = 19;
+    let (digits, scale) = number.as_bigint_and_scale();
+    let words = (digits.bits() / 64).max(scale.unsigned_abs() / DIGITS_OF_WORD) as usize;
+    OPERATION_UNITS + words.saturating_mul(words)
+}
+
 /// Returns `digits` divided by ten to the power of `scale`.
 pub(crate) fn scaled(digits: impl Into<BigInt>, scale: u16) -> BigDecimal {
     BigDecimal::new(digits.into(), scale.into())
@@ -159,6 +172,7 @@ pub(crate) fn round(mut number: BigDecimal, to_scale: i64) -> Result<BigDecimal>
         number =
             number.with_scale_round(to_scale, RoundingMode::HalfUp).with_scale(to_scale.max(0));
     }
+    work::spend(work_of(&number))?;
     // Counting bits is much cheaper than counting digits.
     let (digits, _) = number.as_bigint_and_scale();
     if digits.bits() as i64 > MAX_DIGITS && magnitude(&number) > MAX_DIGITS {

@@ -10,6 +10,7 @@ use crate::{
     functions,
     limits::{check_size, check_work},
     types::{Bounds, Dimension, Record, Type, Value, row_bytes, slice},
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -89,6 +90,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
 };
 
+/// The work of making one element from a part of a text.
+const ELEMENT_UNITS: usize = 50;
+
 const NUMBERED: &[Column] = &[Column { name: "x", ty: None }, Column::new("n", Type::Int4)];
 
 /// Returns the dimensions of the first argument.
@@ -109,7 +113,14 @@ fn subscripts(call: &Call<'_>, number: i64, is_reversed: bool) -> Vec<i64> {
 /// Counts the elements of one array that another has too. NULL is in no array.
 fn common(elements: &[Value], others: &[Value]) -> Result<usize> {
     check_work(elements.len(), 8 * others.len())?;
-    Ok(elements.iter().filter(|element| !element.is_null() && others.contains(element)).count())
+    // A search reads about four bytes of the other array in a unit of work.
+    let search_units = row_bytes(others) / 4;
+    let mut count = 0;
+    for element in elements.iter().filter(|element| !element.is_null()) {
+        work::spend(search_units)?;
+        count += usize::from(others.contains(element));
+    }
+    Ok(count)
 }
 
 fn or_null(element: Option<&Value>) -> &Value {
@@ -233,6 +244,7 @@ fn filled(element: &Value, lengths: &Value, lower_bounds: Option<&Value>) -> Res
     }
     let count = Dimension::count_elements(&dimensions)?;
     check_size(count.saturating_mul(element.memory_bytes()))?;
+    work::spend(count * size_of::<Value>())?;
     Value::with_dimensions(dimensions, vec![element.clone(); count])
 }
 
@@ -253,7 +265,11 @@ fn split_to_array(text: &str, separator: Option<&str>, null_text: Option<&str>) 
         }
     };
     check_size(parts().count() * size_of::<Value>())?;
-    Ok(parts().map(|part| Some(part).filter(|part| Some(*part) != null_text)).collect())
+    let element = |part| {
+        work::spend(ELEMENT_UNITS)?;
+        Ok(Some(part).filter(|part| Some(*part) != null_text))
+    };
+    parts().map(element).collect()
 }
 
 /// Leaves out the NULLs, unless there is a text for them.

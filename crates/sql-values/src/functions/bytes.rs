@@ -16,6 +16,7 @@ use crate::{
     functions,
     limits::{check_size, check_work},
     types::{parse_escaped, parse_hex},
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -51,12 +52,12 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
 
         1946 encode(bytes: Bytea, format: Text) -> Text => encode(bytes, format)?;
         1947 decode(text: Text, format: Text) -> Bytea => decode(text, format)?;
-        2311 md5(text: Text) -> Text => hex::encode(Md5::digest(text));
-        2321 md5(bytes: Bytea) -> Text => hex::encode(Md5::digest(bytes));
-        3419 sha224(bytes: Bytea) -> Bytea => Sha224::digest(bytes).to_vec();
-        3420 sha256(bytes: Bytea) -> Bytea => Sha256::digest(bytes).to_vec();
-        3421 sha384(bytes: Bytea) -> Bytea => Sha384::digest(bytes).to_vec();
-        3422 sha512(bytes: Bytea) -> Bytea => Sha512::digest(bytes).to_vec();
+        2311 md5(text: Text) -> Text => hex::encode(digest::<Md5>(text.as_bytes())?);
+        2321 md5(bytes: Bytea) -> Text => hex::encode(digest::<Md5>(bytes)?);
+        3419 sha224(bytes: Bytea) -> Bytea => digest::<Sha224>(bytes)?;
+        3420 sha256(bytes: Bytea) -> Bytea => digest::<Sha256>(bytes)?;
+        3421 sha384(bytes: Bytea) -> Bytea => digest::<Sha384>(bytes)?;
+        3422 sha512(bytes: Bytea) -> Bytea => digest::<Sha512>(bytes)?;
     }
     Stable Strict {
         1717 convert_to(text: Text, encoding: Name) -> Bytea, follows_arguments()
@@ -72,6 +73,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
 
 /// The bytes that one line of base64 encodes.
 const BASE64_LINE_BYTES: usize = 57;
+
+/// The work of starting a comparison at one offset.
+const OFFSET_UNITS: usize = 4;
 
 fn concatenate(parts: &[&[u8]]) -> Result<Vec<u8>> {
     check_size(parts.iter().map(|part| part.len()).sum())?;
@@ -93,8 +97,30 @@ fn overlay(bytes: &[u8], new: &[u8], start: i64, count: i64) -> Result<Vec<u8>> 
 fn position(bytes: &[u8], part: &[u8]) -> Result<usize> {
     // A comparison covers about 16 bytes in a step.
     check_work(bytes.len(), part.len() / 16)?;
-    let offset = (0..=bytes.len()).find(|offset| bytes[*offset..].starts_with(part));
-    Ok(offset.map_or(0, |offset| offset + 1))
+    for offset in 0..=bytes.len() {
+        work::spend(OFFSET_UNITS + part.len() / 16)?;
+        if bytes[offset..].starts_with(part) {
+            return Ok(offset + 1);
+        }
+    }
+    Ok(0)
+}
+
+pub(super) fn digest<D: Digest>(bytes: &[u8]) -> Result<Vec<u8>> {
+    let mut hasher = D::new();
+    hash_in_pieces(bytes, |piece| hasher.update(piece))?;
+    Ok(hasher.finalize().to_vec())
+}
+
+/// Passes bytes to a hash function, which may take several slices.
+pub(super) fn hash_in_pieces(bytes: &[u8], mut update: impl FnMut(&[u8])) -> Result<()> {
+    const PIECE_BYTES: usize = 64 << 10;
+    const BYTE_UNITS: usize = 2;
+    for piece in bytes.chunks(PIECE_BYTES) {
+        work::spend(BYTE_UNITS * piece.len())?;
+        update(piece);
+    }
+    Ok(())
 }
 
 fn one_of(bytes: &[u8]) -> impl Fn(&&u8) -> bool {

@@ -8,6 +8,7 @@ use crate::{
     error::Result,
     linguistic,
     types::{Context, Row, Style, Type, Value, cast, checked_integer},
+    work,
 };
 
 /// The rows of a function that returns a set.
@@ -59,7 +60,7 @@ impl<'a> Call<'a> {
         if self.collation.is_linguistic() {
             return linguistic::lower(self.collation, text);
         }
-        Ok(self.rules.lower(text))
+        convert_in_pieces(text, |piece| self.rules.lower(piece))
     }
 
     /// Checks that a result fits its integer type. `None` stands for an overflow.
@@ -67,6 +68,24 @@ impl<'a> Call<'a> {
     pub(super) fn integer(&self, number: Option<i64>) -> Result<Value> {
         checked_integer(number, self.result)
     }
+}
+
+/// Applies a conversion of single characters to a text, which may take several slices.
+#[inline]
+pub(super) fn convert_in_pieces(text: &str, convert: impl Fn(&str) -> String) -> Result<String> {
+    const PIECE_BYTES: usize = 32 << 10;
+    const BYTE_UNITS: usize = 4;
+    if text.len() <= PIECE_BYTES {
+        return Ok(convert(text));
+    }
+    let (mut rest, mut converted) = (text, String::with_capacity(text.len()));
+    while !rest.is_empty() {
+        let (piece, after) = rest.split_at(rest.floor_char_boundary(PIECE_BYTES));
+        work::spend(BYTE_UNITS * piece.len())?;
+        converted += &convert(piece);
+        rest = after;
+    }
+    Ok(converted)
 }
 
 /// A value with its type.
@@ -146,6 +165,28 @@ impl<'a> Arguments<'a> {
         };
         Rest { values, types: &types[self.position..], is_packed }
     }
+}
+
+/// Returns the text of an argument, after the work of one pass. Only `functions!` uses it.
+#[inline]
+pub fn counted_text(value: &Value) -> Result<&str> {
+    let text = value.text();
+    work::spend(text.len()).map(|()| text)
+}
+
+/// Like [`counted_text`], for a `bytea`.
+#[inline]
+pub fn counted_bytes(value: &Value) -> Result<&[u8]> {
+    let bytes = value.bytes();
+    work::spend(bytes.len()).map(|()| bytes)
+}
+
+/// Like [`counted_text`], for an array.
+#[inline]
+pub fn counted_array(value: &Value) -> Result<&[Value]> {
+    const ELEMENT_UNITS: usize = 10;
+    let elements = value.array();
+    work::spend(ELEMENT_UNITS * elements.len()).map(|()| elements)
 }
 
 /// The place of a row in its partition, for a window function.

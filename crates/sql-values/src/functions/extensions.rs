@@ -5,7 +5,10 @@ use md5::Md5;
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
-use super::declaration::{Effect, Extension, Function};
+use super::{
+    bytes::{digest, hash_in_pieces},
+    declaration::{Effect, Extension, Function},
+};
 use crate::{error::Result, functions, types::Type};
 
 const UUID: &Extension = &Extension {
@@ -56,13 +59,13 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => uuid_of_name::<Sha1>(5, namespace.bytes(), name);
 
         0 digest(data: Text, algorithm: Text) -> Bytea, of_extension(CRYPTO)
-            => (Algorithm::named(algorithm)?.digest)(data.as_bytes());
+            => (Algorithm::named(algorithm)?.digest)(data.as_bytes())?;
         0 digest(data: Bytea, algorithm: Text) -> Bytea, of_extension(CRYPTO)
-            => (Algorithm::named(algorithm)?.digest)(data);
+            => (Algorithm::named(algorithm)?.digest)(data)?;
         0 hmac(data: Text, key: Text, algorithm: Text) -> Bytea, of_extension(CRYPTO)
-            => (Algorithm::named(algorithm)?.hmac)(data.as_bytes(), key.as_bytes());
+            => (Algorithm::named(algorithm)?.hmac)(data.as_bytes(), key.as_bytes())?;
         0 hmac(data: Bytea, key: Bytea, algorithm: Text) -> Bytea, of_extension(CRYPTO)
-            => (Algorithm::named(algorithm)?.hmac)(data, key);
+            => (Algorithm::named(algorithm)?.hmac)(data, key)?;
     }
     Volatile Effect {
         0 uuid_generate_v4() -> Uuid, of_extension(UUID) => Effect::Uuid;
@@ -106,8 +109,8 @@ fn uuid_of_name<D: Digest>(version: u8, namespace: &[u8], name: &str) -> Vec<u8>
 }
 
 struct Algorithm {
-    digest: fn(data: &[u8]) -> Vec<u8>,
-    hmac: fn(data: &[u8], key: &[u8]) -> Vec<u8>,
+    digest: fn(data: &[u8]) -> Result<Vec<u8>>,
+    hmac: fn(data: &[u8], key: &[u8]) -> Result<Vec<u8>>,
 }
 
 impl Algorithm {
@@ -125,10 +128,11 @@ impl Algorithm {
 
     fn of<D: Digest + EagerHash>() -> Self {
         Self {
-            digest: |data| D::digest(data).to_vec(),
+            digest: digest::<D>,
             hmac: |data, key| {
-                let mac = Hmac::<D>::new_from_slice(key).expect("a key may have any length");
-                mac.chain_update(data).finalize().into_bytes().to_vec()
+                let mut mac = Hmac::<D>::new_from_slice(key).expect("a key may have any length");
+                hash_in_pieces(data, |piece| mac.update(piece))?;
+                Ok(mac.finalize().into_bytes().to_vec())
             },
         }
     }

@@ -13,6 +13,7 @@ use crate::{
     keywords::{quote_identifier, quote_literal},
     limits::{check_size, check_work},
     types::Type,
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -23,6 +24,9 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
             => pattern.map(|pattern| format(call, pattern, Some(values))).transpose()?;
     }
 };
+
+/// The work of one specifier, beside that for its text.
+const SPECIFIER_UNITS: usize = 50;
 
 /// The argument that a specifier takes its value or its width from.
 #[derive(Clone, Copy)]
@@ -133,6 +137,7 @@ impl<'a> Formatter<'a> {
         let Some(text) = self.take(source)?.text(self.call.style())? else { return Ok(0) };
         self.width_bytes += text.len();
         check_work(self.width_bytes, 1)?;
+        work::spend(text.len())?;
         let width = Type::Int4.parse_text(&text, self.call.context)?.int();
         if width == i64::from(i32::MIN) {
             fail!(OutOfRange, "number is out of range");
@@ -153,6 +158,7 @@ impl<'a> Formatter<'a> {
         };
         let spaces = (width.unsigned_abs() as usize).saturating_sub(text.chars().count());
         check_size(self.out.len() + text.len() + spaces)?;
+        work::spend(SPECIFIER_UNITS + text.len() + spaces)?;
         let leading = if specifier.is_left_aligned || width < 0 { 0 } else { spaces };
         self.out.extend(iter::repeat_n(' ', leading));
         self.out += &text;

@@ -7,6 +7,7 @@ use crate::{
     json::{self, Json, Member},
     limits::{check_size, check_work},
     types::Value,
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -88,11 +89,13 @@ fn without_keys(text: &str, keys: &[Value]) -> Result<Value> {
     match &mut json {
         Json::Object(members) => {
             for key in keys {
+                work::spend(text.len() / 2)?;
                 members.retain(|member| member.key != key);
             }
         }
         Json::Array(elements) => {
             for key in keys.map(json::quote) {
+                work::spend(text.len() / 2)?;
                 elements.retain(|element| *element != key);
             }
         }

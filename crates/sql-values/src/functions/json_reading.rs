@@ -10,6 +10,7 @@ use crate::{
     json::{self, Json, Member},
     limits::check_work,
     types::{Record, Type, Value},
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -205,8 +206,9 @@ fn has_key(json: &Json<'_>, key: &str) -> bool {
 /// Returns [`has_key`] for each key other than NULL.
 fn has_keys(json: &str, keys: &[Value]) -> Result<Vec<bool>> {
     check_work(json.len(), keys.len())?;
-    let json = Json::open(json)?;
-    Ok(keys.iter().filter_map(Value::non_null).map(|key| has_key(&json, key.text())).collect())
+    let level = Json::open(json)?;
+    let search = |key: &Value| work::spend(json.len() / 2).map(|()| has_key(&level, key.text()));
+    keys.iter().filter_map(Value::non_null).map(search).collect()
 }
 
 /// Only at the first level does an array contain a scalar that is one of its elements.
@@ -215,6 +217,7 @@ fn contains(whole: &str, wanted: &str, is_first_level: bool) -> Result<bool> {
     match (Json::open(whole)?, Json::open(wanted)?) {
         (object @ Json::Object(_), Json::Object(members)) => {
             for Member { key, value } in members {
+                work::spend(whole.len() / 2)?;
                 if !any_contains(object.member(&key).as_slice(), value)? {
                     return Ok(false);
                 }

@@ -9,6 +9,7 @@ use crate::{
     json::{self, Json},
     limits::{check_size, check_work},
     types::{Coercion, Context, Field, Record, Type, Value, fit},
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -84,6 +85,7 @@ impl Reader<'_> {
         };
         let (mut values, mut bytes) = (Vec::new(), 0);
         for (position, field) in fields.iter().enumerate() {
+            work::spend(json.len() / 2)?;
             let old = base.and_then(|base| base.record().values().get(position)?.non_null());
             let value = match object.member(&field.name) {
                 Some(member) => self.value(field, field.ty, old, member, depth + 1)?,

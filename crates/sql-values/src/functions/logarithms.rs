@@ -18,6 +18,7 @@ use crate::{
     error::{Result, unsupported},
     functions,
     types::Value,
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -53,6 +54,10 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
 
 /// Further digits of intermediate results.
 const GUARD_DIGITS: i64 = 40;
+
+/// The work of one term of a series and of one square root, as multiples of that of a product.
+const OPERATIONS_OF_TERM: usize = 4;
+const OPERATIONS_OF_ROOT: usize = 16;
 
 /// The digits of a power that is computed exactly, at most.
 const MAX_EXACT_DIGITS: u64 = 50_000;
@@ -143,7 +148,7 @@ fn weight_of_ln(number: &BigDecimal) -> Result<i64> {
     } else if distance <= decimal::scaled(1, 1) {
         magnitude(&distance) - 1
     } else {
-        approximate(&ln(number, 0)).abs().log10() as i64
+        approximate(&ln(number, 0)?).abs().log10() as i64
     })
 }
 
@@ -157,10 +162,11 @@ fn divide(dividend: &BigDecimal, divisor: i64, to_scale: i64) -> BigDecimal {
 }
 
 /// Takes square roots until the number is near 1, and then sums the series of `ln(1 + x)`.
-fn ln(number: &BigDecimal, to_scale: i64) -> BigDecimal {
+fn ln(number: &BigDecimal, to_scale: i64) -> Result<BigDecimal> {
     let (digits, one) = (to_scale + GUARD_DIGITS, BigDecimal::one());
     let (mut root, mut factor) = (number.with_scale(digits - magnitude(number)), 1_i64);
     while magnitude(&(&root - &one)) > -3 && root != one {
+        work::spend(OPERATIONS_OF_ROOT * decimal::work_of(&root))?;
         let root_scale = digits - magnitude(&root) / 2;
         let (square, _) = root.with_scale(2 * root_scale).into_bigint_and_scale();
         root = BigDecimal::new(square.sqrt(), root_scale);
@@ -168,15 +174,16 @@ fn ln(number: &BigDecimal, to_scale: i64) -> BigDecimal {
     }
     let (x, mut power, mut sum) = (&one - root, one, BigDecimal::zero());
     for divisor in 1..=digits / 3 + 1 {
+        work::spend(OPERATIONS_OF_TERM * decimal::work_of(&x))?;
         power = (power * &x).with_scale(digits);
         sum -= divide(&power, divisor, digits);
     }
-    sum * BigDecimal::from(factor)
+    Ok(sum * BigDecimal::from(factor))
 }
 
 fn natural_logarithm(call: &Call<'_>, number: &BigDecimal) -> Result<BigDecimal> {
     let to_scale = result_scale(call, weight_of_ln(number)?);
-    round(ln(number, to_scale), to_scale)
+    round(ln(number, to_scale)?, to_scale)
 }
 
 fn logarithm(call: &Call<'_>, base: &BigDecimal, number: &BigDecimal) -> Result<BigDecimal> {
@@ -187,7 +194,7 @@ fn logarithm(call: &Call<'_>, base: &BigDecimal, number: &BigDecimal) -> Result<
     let to_scale = result_scale(call, weight_of_ln(number)? - base_weight);
     let digits = to_scale + 2 * base_weight.abs();
     let quotient =
-        decimal::truncated_quotient(&ln(number, digits), &ln(base, digits), to_scale + 1)?;
+        decimal::truncated_quotient(&ln(number, digits)?, &ln(base, digits)?, to_scale + 1)?;
     round(quotient, to_scale)
 }
 
@@ -205,6 +212,7 @@ fn exp(exponent: &BigDecimal, scale_for: impl Fn(i64) -> i64) -> Result<BigDecim
     let x = divide(exponent, 1 << 16, digits);
     let (mut term, mut sum) = (BigDecimal::one(), BigDecimal::one());
     for divisor in 1..digits {
+        work::spend(OPERATIONS_OF_TERM * decimal::work_of(&x))?;
         term = divide(&(term * &x), divisor, digits);
         sum += &term;
     }
@@ -236,15 +244,15 @@ fn power(call: &Call<'_>, base: &BigDecimal, exponent: &BigDecimal) -> Result<Bi
         let size = power(call, &base.abs(), exponent)?;
         return Ok(if exponent.half().is_integer() { size } else { -size });
     }
-    let product = |digits| ln(base, digits) * exponent;
-    let weight = (approximate(&product(0)) * LOG10_E).max(0.0) as i64;
+    let product = |digits| ln(base, digits).map(|logarithm| logarithm * exponent);
+    let weight = (approximate(&product(0)?) * LOG10_E).max(0.0) as i64;
     // With an integer as the exponent, PostgreSQL returns any result that fits the type.
     if count.is_some() && (MAX_EXP_DIGITS..decimal::MAX_DIGITS).contains(&weight) {
         return unsupported("a power of this size");
     }
     let scale_for =
         |weight| if count.is_some() { integer_scale } else { result_scale(call, weight) };
-    exp(&product(result_scale(call, 0) + weight.min(3000)), scale_for)
+    exp(&product(result_scale(call, 0) + weight.min(3000))?, scale_for)
 }
 
 /// The power of an integer needs no rounding, so it may be as large as any number.

@@ -25,6 +25,8 @@
 ///   `Numeric`, an `Interval`, the `&[Value]` of an array, a `Typed` for `Any`, a `Rest` if it
 ///   is variadic, and else a `&Value`. If a body is called on NULL, all but a `Typed` and a `Rest`
 ///   are optional.
+/// - Each string and each array [spends](crate::work::spend) the work of one pass over it. A body
+///   that takes much longer spends the rest.
 /// - It also sees the [`Call`](crate::functions::Call), or the `Position` in a section `Window`.
 /// - It returns anything that converts to a `Value`, or a list of those in a section `Set`, and may
 ///   use `?`. In the sections `Aggregate` and `Effect` it is a constant, and in `Unsupported` `()`.
@@ -144,23 +146,23 @@ macro_rules! function_part {
     (native Float4 $value:expr) => { $value.float() };
     (native Float8 $value:expr) => { $value.float() };
     (native Numeric $value:expr) => { $value.numeric() };
-    (native Text $value:expr) => { $value.text() };
-    (native Bpchar $value:expr) => { $value.text() };
-    (native Citext $value:expr) => { $value.text() };
-    (native Bit $value:expr) => { $value.text() };
-    (native Varbit $value:expr) => { $value.text() };
+    (native Text $value:expr) => { $crate::functions::counted_text($value)? };
+    (native Bpchar $value:expr) => { $crate::functions::counted_text($value)? };
+    (native Citext $value:expr) => { $crate::functions::counted_text($value)? };
+    (native Bit $value:expr) => { $crate::functions::counted_text($value)? };
+    (native Varbit $value:expr) => { $crate::functions::counted_text($value)? };
     (native Inet $value:expr) => { $crate::types::Address::of($value) };
     (native Cidr $value:expr) => { $crate::types::Address::of($value) };
     (native Timetz $value:expr) => { $crate::time::ZonedTime::unpack($value.int()) };
     (native Name $value:expr) => { $value.text() };
     (native Char $value:expr) => { $value.text() };
-    (native Json $value:expr) => { $value.text() };
-    (native Jsonb $value:expr) => { $value.text() };
-    (native Bytea $value:expr) => { $value.bytes() };
+    (native Json $value:expr) => { $crate::functions::counted_text($value)? };
+    (native Jsonb $value:expr) => { $crate::functions::counted_text($value)? };
+    (native Bytea $value:expr) => { $crate::functions::counted_bytes($value)? };
     (native Interval $value:expr) => { $value.interval() };
     (native Record $value:expr) => { $value.record() };
-    (native AnyArray $value:expr) => { $value.array() };
-    (native CompatibleArray $value:expr) => { $value.array() };
-    (native [$ty:ident] $value:expr) => { $value.array() };
+    (native AnyArray $value:expr) => { $crate::functions::counted_array($value)? };
+    (native CompatibleArray $value:expr) => { $crate::functions::counted_array($value)? };
+    (native [$ty:ident] $value:expr) => { $crate::functions::counted_array($value)? };
     (native $ty:ident $value:expr) => { $value };
 }

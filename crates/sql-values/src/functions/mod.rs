@@ -58,7 +58,9 @@ mod windows;
 mod zoned_times;
 
 pub use accumulator::Accumulator;
-pub use call::{Arguments, Call, Position, Rest, Typed, Values};
+pub use call::{
+    Arguments, Call, Position, Rest, Typed, Values, counted_array, counted_bytes, counted_text,
+};
 pub use declaration::{
     Aggregate, Body, Column, Effect, Extension, Function, Operator, Parameter, ParameterType, Rank,
     Scalar,
@@ -66,6 +68,7 @@ pub use declaration::{
 pub use extensions::{EXTENSIONS, uuid_with_version};
 pub use json_changes::with_json_part;
 pub use patterns::like_prefix;
+pub use regex::forget_patterns;
 pub use regression::Moments;
 pub use resolution::{Callee, Notation, common_type, resolve};
 

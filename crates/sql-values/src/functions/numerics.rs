@@ -18,6 +18,7 @@ use crate::{
     functions,
     limits::check_work,
     types::Value,
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -74,7 +75,11 @@ pub(super) fn unary(
     of_float: fn(f64) -> Result<f64>,
 ) -> Result<Value> {
     match x {
-        Numeric::Finite(x) => exact(&x.big()).map(Value::from),
+        Numeric::Finite(x) => {
+            let x = x.big();
+            work::spend(decimal::work_of(&x))?;
+            exact(&x).map(Value::from)
+        }
         Numeric::NonFinite(_) => of_float(x.as_operand()).map(from_float_result),
     }
 }
@@ -100,7 +105,12 @@ pub(super) fn binary(
     exact: impl FnOnce(&BigDecimal, &BigDecimal) -> Result<BigDecimal>,
     of_floats: fn(f64, f64) -> Result<f64>,
 ) -> Result<Value> {
-    arithmetic(a, b, |a, b| exact(&a.big(), &b.big()).map(Decimal::from), of_floats)
+    let with_big_digits = |a: &Decimal, b: &Decimal| {
+        let (a, b) = (a.big(), b.big());
+        work::spend(decimal::work_of(&a).max(decimal::work_of(&b)))?;
+        exact(&a, &b).map(Decimal::from)
+    };
+    arithmetic(a, b, with_big_digits, of_floats)
 }
 
 /// An operand that is not finite leaves only -1, 0 and 1 as finite results.
@@ -150,10 +160,18 @@ fn gcd(a: &BigDecimal, b: &BigDecimal) -> Result<BigDecimal> {
     // Each step removes about one bit, and reads all words.
     check_work(a.bits() as usize, b.bits() as usize / 32)?;
     while !b.is_zero() {
+        spend_pass(&a)?;
         let remainder = a % &b;
         (a, b) = (b, remainder);
     }
     Ok(BigDecimal::new(a, scale))
+}
+
+/// Spends the work of an operation that reads each word of a number a few times.
+fn spend_pass(digits: &BigInt) -> Result<()> {
+    const OPERATION_UNITS: usize = 50;
+    const BITS_OF_UNIT: u64 = 16;
+    work::spend(OPERATION_UNITS + (digits.bits() / BITS_OF_UNIT) as usize)
 }
 
 fn lcm(a: &BigDecimal, b: &BigDecimal) -> Result<BigDecimal> {
@@ -168,7 +186,14 @@ fn lcm(a: &BigDecimal, b: &BigDecimal) -> Result<BigDecimal> {
 fn factorial(n: i64) -> Result<BigDecimal> {
     match n {
         ..0 => fail!(OutOfRange, "factorial of a negative number is undefined"),
-        0..=MAX_FACTORIAL => Ok((1..=n).product::<BigInt>().into()),
+        0..=MAX_FACTORIAL => {
+            let mut product = BigInt::from(1);
+            for factor in 2..=n {
+                spend_pass(&product)?;
+                product *= factor;
+            }
+            Ok(product.into())
+        }
         _ => Err(decimal::overflow()),
     }
 }

@@ -1,6 +1,6 @@
 //! `LIKE`, and the comparisons that serve its indexes.
 
-use std::{cmp::Ordering, iter};
+use std::{cmp::Ordering, iter, mem};
 
 use super::{
     call::Call,
@@ -10,6 +10,7 @@ use crate::{
     error::Result,
     functions,
     limits::{check_size, check_work},
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -96,6 +97,12 @@ fn bytes_like(bytes: &[u8], pattern: &[u8]) -> Result<bool> {
     matches(bytes, pattern, |_| 1)
 }
 
+/// The work of comparing one byte.
+const STEP_UNITS: usize = 2;
+
+/// The steps that `LIKE` counts by itself, which is cheaper than spending each one.
+const UNSPENT_STEPS: usize = 1 << 10;
+
 /// Matches from left to right, and after a mismatch lets the last `%` take one more character.
 /// `character_bytes` returns the size of a character from its first byte.
 fn matches(
@@ -106,6 +113,7 @@ fn matches(
     check_work(text.len(), pattern.len())?;
     // The text and the pattern behind the last `%`.
     let mut retry = None;
+    let mut steps = 0;
     loop {
         (text, pattern) = match (text, pattern) {
             (_, [b'%', rest @ ..]) => *retry.insert((text, rest)),
@@ -117,8 +125,12 @@ fn matches(
                 [b'\\', wanted, rest @ ..] | [wanted @ (..b'\\' | b']'..), rest @ ..],
             ) if first == wanted => (others, rest),
             _ => match retry {
-                Some((text @ [first, ..], pattern)) => {
-                    *retry.insert((&text[character_bytes(*first)..], pattern))
+                Some((start @ [first, ..], pattern)) => {
+                    steps += 1 + start.len() - text.len();
+                    if steps > UNSPENT_STEPS {
+                        work::spend(STEP_UNITS * mem::take(&mut steps))?;
+                    }
+                    *retry.insert((&start[character_bytes(*first)..], pattern))
                 }
                 _ => return Ok(false),
             },

@@ -13,6 +13,7 @@ use crate::{
     functions,
     limits::{check_size, check_work},
     types::Value,
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = &classifying_characters(functions! { |call|
@@ -293,6 +294,7 @@ pub(super) fn replace(
             // References to empty groups take time, although they add nothing to the result.
             read_bytes += replacement.len();
             check_work(read_bytes, 1)?;
+            work::spend(replacement.len())?;
             let groups = if needs_groups { matches.groups(&found)? } else { vec![Some(found)] };
             let group = |number: usize| Some(&text[groups.get(number)?.clone()?]);
             write_replacement(replacement, group, &mut out)?;

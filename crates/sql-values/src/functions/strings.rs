@@ -8,6 +8,7 @@ use crate::{
     functions,
     limits::{check_size, check_work},
     types::Type,
+    work,
 };
 
 pub(super) const FUNCTIONS: &[Function] = functions! { |call|
@@ -31,11 +32,11 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
         881 ltrim(text: Text) -> Text => text.trim_start_matches(' ');
         882 rtrim(text: Text) -> Text => text.trim_end_matches(' ');
         884 btrim(text: Text, characters: Text) -> Text
-            => text.trim_matches(one_of(text, characters)?);
+            => trim_end(trim_start(text, characters)?, characters)?;
         875 ltrim(text: Text, characters: Text) -> Text
-            => text.trim_start_matches(one_of(text, characters)?);
+            => trim_start(text, characters)?;
         876 rtrim(text: Text, characters: Text) -> Text
-            => text.trim_end_matches(one_of(text, characters)?);
+            => trim_end(text, characters)?;
         879 lpad(text: Text, length: Int4) -> Text => pad_left(text, length, " ")?;
         873 lpad(text: Text, length: Int4, fill: Text) -> Text => pad_left(text, length, fill)?;
         880 rpad(text: Text, length: Int4) -> Text => pad_right(text, length, " ")?;
@@ -71,6 +72,12 @@ pub(super) const FUNCTIONS: &[Function] = functions! { |call|
     }
 };
 
+/// The work of looking at one character by itself.
+const CHARACTER_UNITS: usize = 5;
+
+/// The work of making one part of a text, beside that for its bytes.
+const PART_UNITS: usize = 40;
+
 /// Joins texts, within the limit on the size of a value.
 pub(super) fn join<T: AsRef<str>>(
     separator: &str,
@@ -86,7 +93,9 @@ pub(super) fn try_join<T: AsRef<str>>(
 ) -> Result<String> {
     let mut text = String::new();
     for (position, part) in parts.enumerate() {
-        text.extend([if position > 0 { separator } else { "" }, part?.as_ref()]);
+        let part = part?;
+        work::spend(PART_UNITS + separator.len() + part.as_ref().len())?;
+        text.extend([if position > 0 { separator } else { "" }, part.as_ref()]);
         check_size(text.len())?;
     }
     Ok(text)
@@ -113,11 +122,32 @@ fn character(code: i64) -> Result<String> {
     }
 }
 
-/// Returns the test for the characters that are trimmed from a text.
-fn one_of(text: &str, characters: &str) -> Result<impl Fn(char) -> bool> {
+fn trim_start<'a>(text: &'a str, removed: &str) -> Result<&'a str> {
+    Ok(&text[trimmed_bytes(text.len(), text.chars(), removed)?..])
+}
+
+fn trim_end<'a>(text: &'a str, removed: &str) -> Result<&'a str> {
+    Ok(&text[..text.len() - trimmed_bytes(text.len(), text.chars().rev(), removed)?])
+}
+
+/// Returns the size of the characters of a text before the first one that is not in `removed`.
+fn trimmed_bytes(
+    text_bytes: usize,
+    text: impl Iterator<Item = char>,
+    removed: &str,
+) -> Result<usize> {
     // A search for one character covers about 16 bytes in a step.
-    check_work(text.len(), characters.len() / 16)?;
-    Ok(|character| characters.contains(character))
+    let steps = removed.len() / 16;
+    check_work(text_bytes, steps)?;
+    let mut bytes = 0;
+    for character in text {
+        work::spend(CHARACTER_UNITS + steps)?;
+        if !removed.contains(character) {
+            break;
+        }
+        bytes += character.len_utf8();
+    }
+    Ok(bytes)
 }
 
 /// Returns the characters with these numbers, as far as they exist. The first one is 0.
@@ -139,6 +169,7 @@ pub(super) fn substring_range(start: i64, count: i64) -> Result<Range<i64>> {
 fn padding(text: &str, to_length: i64, fill: &str) -> Result<String> {
     let count = (to_length - length(text)).max(0) as usize;
     check_size(count)?;
+    work::spend(CHARACTER_UNITS * count)?;
     Ok(fill.chars().cycle().take(count).collect())
 }
 
@@ -153,6 +184,7 @@ fn pad_right(text: &str, length: i64, fill: &str) -> Result<String> {
 fn repeat(text: &str, count: i64) -> Result<String> {
     let count = count.max(0) as usize;
     check_size(text.len() * count)?;
+    work::spend(text.len() * count)?;
     Ok(text.repeat(count))
 }
 
@@ -191,11 +223,15 @@ pub(super) fn position(text: &str, part: &str) -> i64 {
 /// A character of `from` without a partner in `to` is removed.
 pub(super) fn translate(text: &str, from: &str, to: &str) -> Result<String> {
     check_work(text.len(), 4 * from.len())?;
-    let translated = |old| match from.chars().position(|character| character == old) {
-        Some(position) => to.chars().nth(position),
-        None => Some(old),
-    };
-    Ok(text.chars().filter_map(translated).collect())
+    let mut translated = String::new();
+    for old in text.chars() {
+        work::spend(CHARACTER_UNITS + 2 * from.len())?;
+        translated.extend(match from.chars().position(|character| character == old) {
+            Some(position) => to.chars().nth(position),
+            None => Some(old),
+        });
+    }
+    Ok(translated)
 }
 
 /// A negative number counts from the end.

@@ -3,10 +3,10 @@
 use unicode_normalization::UnicodeNormalization;
 
 use super::{
-    call::Call,
+    call::{Call, convert_in_pieces},
     declaration::{Function, classifying_characters},
 };
-use crate::{error::Result, functions, limits::check_size, linguistic};
+use crate::{error::Result, functions, limits::check_size, linguistic, work};
 
 pub(super) const OF_CASE: &[Function] = &classifying_characters(functions! { |call|
     Immutable Strict {
@@ -28,7 +28,7 @@ fn upper(call: &Call<'_>, text: &str) -> Result<String> {
     if call.collation.is_linguistic() {
         return linguistic::upper(call.collation, text);
     }
-    Ok(call.rules.upper(text))
+    convert_in_pieces(text, |piece| call.rules.upper(piece))
 }
 
 fn capitalized(call: &Call<'_>, text: &str) -> Result<String> {
@@ -39,6 +39,7 @@ fn capitalized(call: &Call<'_>, text: &str) -> Result<String> {
 }
 
 fn normalize(text: &str, form: &str) -> Result<String> {
+    const CHARACTER_UNITS: usize = 30;
     let characters: &mut dyn Iterator<Item = char> = match &*form.to_ascii_uppercase() {
         "NFC" => &mut text.nfc(),
         "NFD" => &mut text.nfd(),
@@ -48,6 +49,7 @@ fn normalize(text: &str, form: &str) -> Result<String> {
     };
     let mut normal = String::new();
     for character in characters {
+        work::spend(CHARACTER_UNITS)?;
         normal.push(character);
         check_size(normal.len())?;
     }

@@ -5,7 +5,14 @@ use std::fmt;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    work,
+};
+
+/// The work of opening a text, and that for each of its bytes.
+const LEVEL_UNITS: usize = 50;
+const BYTE_UNITS: usize = 2;
 
 /// The first level of a valid text, with the texts of its parts.
 pub(crate) enum Json<'a> {
@@ -51,6 +58,7 @@ impl<'a> Visitor<'a> for MemberVisitor {
 impl<'a> Json<'a> {
     /// Fails for a string or a key with `\u0000`, which no `text` can hold.
     pub(crate) fn open(text: &'a str) -> Result<Self> {
+        work::spend(LEVEL_UNITS + BYTE_UNITS * text.len())?;
         let text = text.trim_ascii();
         let json = match text.bytes().next() {
             Some(b'n') => Self::Null,

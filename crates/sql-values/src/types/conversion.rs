@@ -12,7 +12,13 @@ use super::{
     declaration::{Cast, Category, Coercion, TextDependency, Volatility},
     value::{Record, Value},
 };
-use crate::{error::Result, limits::check_size};
+use crate::{error::Result, limits::check_size, work};
+
+/// The work of casting one element of an array.
+const ELEMENT_UNITS: usize = 50;
+
+/// The work of writing and reading one byte, in a cast by way of text.
+const TEXT_BYTE_UNITS: usize = 4;
 
 /// The way in which a value gets from one type to another.
 enum Path {
@@ -92,14 +98,21 @@ pub fn cast(value: &Value, from: Type, to: Type, context: &dyn Context) -> Resul
         }
         Some(Path::Declared(Cast { convert: Some(convert), .. })) => convert(value, to, context),
         Some(Path::Elements { from: element, to }) => {
-            let elements = value.array().iter().map(|value| cast(value, element, to, context));
+            let elements = value.array().iter().map(|value| {
+                work::spend(ELEMENT_UNITS)?;
+                cast(value, element, to, context)
+            });
             Value::with_dimensions(from.dimensions_of(value), elements.collect::<Result<_>>()?)
         }
         Some(Path::Vector { from, to }) => {
             value.array().iter().map(|element| cast(element, from, to, context)).collect()
         }
         Some(Path::Fields) => cast_fields(value.record(), to, context),
-        Some(Path::Text(_)) => to.parse_text(&from.format_text(value, context.style())?, context),
+        Some(Path::Text(_)) => {
+            let text = from.format_text(value, context.style())?;
+            work::spend(TEXT_BYTE_UNITS * text.len())?;
+            to.parse_text(&text, context)
+        }
         None => fail!(CannotCoerce, "cannot cast type {from} to {to}"),
     }
 }

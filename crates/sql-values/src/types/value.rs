@@ -18,6 +18,7 @@ use crate::{
     json::{Json, Member},
     limits::{MAX_NESTED_RECORDS, check_size},
     time::Interval,
+    work,
 };
 
 /// The values of some columns.
@@ -409,7 +410,11 @@ impl<T: Into<Self>> FromIterator<T> for Value {
 /// Returns a value that has the order and the equality of a `jsonb`. Indexes store its key.
 pub(crate) fn jsonb_key(text: &str) -> Value {
     // PostgreSQL sorts an empty array first, but only at the first level.
-    if text == "[]" { Value::Array([].into()) } else { key_of_part(text).unwrap_or_default() }
+    if text == "[]" {
+        return Value::Array([].into());
+    }
+    // A comparison can't fail.
+    work::uninterrupted(|| key_of_part(text)).unwrap_or_default()
 }
 
 /// A key has the rank of the kind, and then a scalar, or a length and the parts.

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_sql_plan::{
-    expr::{Evaluation, Expr, Kind, Stop, has_null},
+    expr::{Detached, Evaluation, Expr, Kind, Stop, has_null},
     logical::Subquery,
     physical::Operator,
     syntax::ast::SubqueryKind,
@@ -13,12 +13,14 @@ use palisade_sql_values::{
     error::Result,
     functions::{Body, Call, Callee},
     types::{Row, Value},
+    work,
 };
 
 use super::{
     execution::{Demand, Execution},
     memory::Memory,
 };
+use crate::slices;
 
 impl Execution<'_> {
     pub(crate) fn eval(&self, expr: &Expr) -> impl Future<Output = Result<Value>> {
@@ -29,7 +31,14 @@ impl Execution<'_> {
     pub(super) async fn eval_over(&self, expr: &Expr, row: Option<&[Value]>) -> Result<Value> {
         let mut awaited = Vec::new();
         loop {
-            match self.attempt(expr, row, &awaited) {
+            let result = match self.attempt(expr, row, &awaited) {
+                Ok(value) => return Ok(value),
+                Err(Stop::Failed(error)) if work::is_interruption(&error) => {
+                    Box::pin(self.attempt_in_slices(expr, row, &awaited)).await
+                }
+                stopped => stopped,
+            };
+            match result {
                 Ok(value) => return Ok(value),
                 Err(Stop::Failed(error)) => return Err(error),
                 Err(Stop::Awaits(part, arguments)) => {
@@ -39,21 +48,41 @@ impl Execution<'_> {
         }
     }
 
+    /// Evaluates an expression without a future. A slow one fails with an interruption.
     pub(super) fn attempt<'e>(
         &self,
         expr: &'e Expr,
         row: Option<&[Value]>,
         awaited: &[(&Expr, Value)],
     ) -> Result<Value, Stop<'e>> {
-        Evaluation {
+        self.with_inputs(row, awaited, |evaluation| work::interruptible(|| evaluation.value(expr)))
+    }
+
+    /// Like [`Execution::attempt`], but yields instead of an interruption.
+    async fn attempt_in_slices<'e>(
+        &self,
+        expr: &'e Expr,
+        row: Option<&[Value]>,
+        awaited: &[(&Expr, Value)],
+    ) -> Result<Value, Stop<'e>> {
+        let detached = self.with_inputs(row, awaited, |evaluation| Detached::new(evaluation, expr));
+        slices::run(move || detached.value()).await.map_err(|stop| stop.within(expr))
+    }
+
+    fn with_inputs<T>(
+        &self,
+        row: Option<&[Value]>,
+        awaited: &[(&Expr, Value)],
+        evaluate: impl FnOnce(&Evaluation<'_>) -> T,
+    ) -> T {
+        evaluate(&Evaluation {
             slots: row.unwrap_or(&self.slots.borrow()),
             parameters: &self.inputs.parameters,
             subqueries: &self.caches.borrow().subqueries,
             awaited,
             memory_bytes: self.memory_bytes.get(),
             ..Evaluation::without_inputs(self.namespace)
-        }
-        .value(expr)
+        })
     }
 
     pub(crate) async fn eval_all(&self, exprs: &[Expr]) -> Result<Row> {

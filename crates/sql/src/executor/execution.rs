@@ -6,7 +6,6 @@ use std::{
     mem,
     pin::Pin,
     task::Poll,
-    time::{Duration, Instant},
 };
 
 use palisade_sql_plan::{
@@ -18,13 +17,14 @@ use palisade_sql_plan::{
 use palisade_sql_values::{
     error::Result,
     types::{Row, Value},
+    work,
 };
 
 use super::{caches::Caches, memory::Memory, profiler::Profiler, session_values::Effects};
-use crate::{environment::Environment, store::Transaction};
+use crate::{environment::Environment, slices, store::Transaction};
 
-/// The time after which a statement lets the other connections of its thread run.
-const TIME_SLICE: Duration = Duration::from_micros(500);
+/// The work of one row in one operator, beside that of its functions.
+const STEP_UNITS: usize = 200;
 
 #[derive(Clone, Default)]
 pub(crate) struct Inputs {
@@ -63,8 +63,6 @@ pub(crate) struct Execution<'a> {
     pub(super) profile: Option<Box<Profiler>>,
     has_row: Cell<bool>,
     pub(super) memory_bytes: Cell<usize>,
-    steps: Cell<u32>,
-    slice_end: Cell<Option<Instant>>,
 }
 
 /// The rows of a node.
@@ -95,7 +93,7 @@ impl<'a> Execution<'a> {
         effects: Effects<'a>,
         inputs: Inputs,
     ) -> Self {
-        let (caches, has_row, memory_bytes, steps, slice_end) = Default::default();
+        let (caches, has_row, memory_bytes) = Default::default();
         let slots = vec![Value::Null; plan.logical.slot_count].into();
         Self {
             environment: transaction.store.environment.clone(),
@@ -109,8 +107,6 @@ impl<'a> Execution<'a> {
             profile: None,
             has_row,
             memory_bytes,
-            steps,
-            slice_end,
         }
     }
 
@@ -140,13 +136,8 @@ impl<'a> Execution<'a> {
 
     /// Counts some work. Now and then, lets other tasks and a cancellation take effect.
     pub(super) async fn step(&self) {
-        self.steps.update(|it| it.wrapping_add(1));
-        if self.steps.get().is_multiple_of(32)
-            && self.slice_end.get().is_none_or(|end| end < self.environment.now())
-        {
-            tokio::task::yield_now().await;
-            self.slice_end.set(Some(self.environment.now() + TIME_SLICE));
-        }
+        work::add(STEP_UNITS);
+        slices::yield_if_due().await;
     }
 
     pub(super) fn memory(&self) -> Memory<'_> {

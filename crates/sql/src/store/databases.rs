@@ -163,6 +163,7 @@ impl Store {
                         catalogs: RefCell::default(),
                         planted,
                     };
+                    store.environment.isolate_thread();
                     return store.follow_version().await.map(|()| store);
                 }
                 Ok(_) => shared.counters.rebind(None, snapshot.at_ts()),

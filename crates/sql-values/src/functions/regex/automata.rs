@@ -1,11 +1,12 @@
-//! The lazy DFAs for the pieces of one pattern, and the limit on their work.
+//! The lazy DFAs for the pieces of one pattern, and the count of their work.
 //!
-//! A DFA takes one step for each byte, and builds a state when it first reaches it. A call can't be
-//! cancelled, so both kinds of work are counted. States from earlier calls cost nothing, so a call
-//! that is close to the limit may pass on one thread and fail on another.
+//! A DFA takes one step for each byte, and builds a state when it first reaches it. Both kinds of
+//! work are spent, and a call that can't be cancelled has a limit on them. States from earlier
+//! calls cost nothing, so a call close to that limit may pass on one thread and fail on another.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
+    mem,
     ops::{ControlFlow, Range},
 };
 
@@ -20,10 +21,18 @@ use super::{
     parser::too_complex,
     tree::{Bounds, Preference},
 };
-use crate::error::Result;
+use crate::{
+    error::Result,
+    limits::{MAX_UNINTERRUPTED_STEPS, check_memory},
+    work,
+};
 
-/// The work of one call, in steps of a DFA. It takes a few seconds.
-const MAX_WORK: usize = 1 << 30;
+/// The units of work in one step of a DFA, and those of beginning a scan.
+const STEP_UNITS: usize = 2;
+const SCAN_UNITS: usize = 50;
+
+/// The steps between two checks of the memory. Each step adds at most a quarter of a byte.
+const STEPS_OF_MEMORY_CHECK: usize = 1 << 24;
 
 /// The size of the NFA from which a DFA is built. One for backward scans is the largest.
 const MAX_NFA_BYTES: usize = 4 << 20;
@@ -38,7 +47,7 @@ const MAX_NESTING: u32 = 1100;
 const WORK_OF_COMPILED_BYTE: usize = 32;
 
 /// The steps between two checks of the work.
-const STEPS_OF_CHECK: usize = 256;
+const STEPS_OF_CHECK: usize = 64;
 
 /// A part of the translation of a pattern.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,17 +81,44 @@ pub(super) enum Scan {
 pub(super) struct Automata {
     translation: String,
     compiled: BTreeMap<(Piece, Scan), Automaton>,
-    /// The work of the current call.
-    work: usize,
+    steps: Steps,
+    /// The steps at the last check of the memory, and the size that it has found.
+    checked_steps: usize,
+    checked_bytes: usize,
+}
+
+/// The work of the current call, in steps of a DFA.
+#[derive(Default)]
+struct Steps {
+    total: usize,
+    /// The part that the thread's meter has got.
+    spent: usize,
+}
+
+impl Steps {
+    fn spend(&mut self) -> Result<()> {
+        if self.total > MAX_UNINTERRUPTED_STEPS && !work::can_stop() {
+            fail!(LimitExceeded, "the regular expression needs too much work for this text");
+        }
+        let unspent = self.total - mem::replace(&mut self.spent, self.total);
+        work::spend(STEP_UNITS * unspent)
+    }
 }
 
 impl Automata {
     pub(super) fn new(translation: String) -> Self {
-        Self { translation, compiled: BTreeMap::new(), work: 0 }
+        Self {
+            translation,
+            compiled: BTreeMap::new(),
+            steps: Steps::default(),
+            checked_steps: 0,
+            checked_bytes: 0,
+        }
     }
 
     pub(super) fn begin_call(&mut self) {
-        self.work = 0;
+        self.steps = Steps::default();
+        self.checked_steps = 0;
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
@@ -118,16 +154,28 @@ impl Automata {
         span: Span<'_>,
         mut report: impl FnMut(usize) -> ControlFlow<()>,
     ) -> Result<()> {
+        work::add(SCAN_UNITS);
+        if self.steps.total - self.checked_steps > STEPS_OF_MEMORY_CHECK {
+            self.check_memory()?;
+        }
         let automaton = match self.compiled.entry((piece, scan)) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
                 let source = &self.translation[piece.start..piece.end];
                 let automaton = Automaton::compile(source, piece.repetitions, scan)?;
-                self.work += (source.len() + automaton.memory_bytes()) * WORK_OF_COMPILED_BYTE;
+                self.steps.total +=
+                    (source.len() + automaton.memory_bytes()) * WORK_OF_COMPILED_BYTE;
                 entry.insert(automaton)
             }
         };
-        automaton.run(span, scan == Scan::Backward, &mut self.work, &mut report)
+        automaton.run(span, scan == Scan::Backward, &mut self.steps, &mut report)
+    }
+
+    /// The groups of a pattern may need thousands of automata.
+    fn check_memory(&mut self) -> Result<()> {
+        let bytes = self.memory_bytes();
+        self.checked_steps = self.steps.total;
+        check_memory(bytes, bytes.saturating_sub(mem::replace(&mut self.checked_bytes, bytes)))
     }
 }
 
@@ -177,7 +225,7 @@ impl Automaton {
         &mut self,
         Span { text, start, end }: Span<'_>,
         is_backward: bool,
-        work: &mut usize,
+        steps: &mut Steps,
         report: &mut dyn FnMut(usize) -> ControlFlow<()>,
     ) -> Result<()> {
         let after = |place: usize| text.as_bytes().get(place).copied();
@@ -194,28 +242,25 @@ impl Automaton {
                 None => self.dfa.next_eoi_state(&mut self.states, state),
             };
             state = next.map_err(|_| too_complex())?;
-            *work += 1;
+            steps.total += 1;
             if state.is_dead() || state.is_match() && report(place).is_break() {
                 break;
             }
             if step % STEPS_OF_CHECK == STEPS_OF_CHECK - 1 {
-                self.check_work(work)?;
+                self.spend(steps)?;
             }
         }
-        self.check_work(work)
+        self.spend(steps)
     }
 
-    /// Adds the work for the new states. The transitions of a state are computed one by one, so it
-    /// costs more if the pattern distinguishes more bytes.
-    fn check_work(&mut self, work: &mut usize) -> Result<()> {
+    /// Spends the steps and the new states. The transitions of a state are computed one by one, so
+    /// it costs more if the pattern distinguishes more bytes.
+    fn spend(&mut self, steps: &mut Steps) -> Result<()> {
         let built_bytes = self.states.clear_count() * MAX_STATES_BYTES + self.states.memory_usage();
         let work_of_byte = 4 + self.dfa.byte_classes().alphabet_len() / 4;
-        *work += built_bytes.saturating_sub(self.counted_bytes) * work_of_byte;
+        steps.total += built_bytes.saturating_sub(self.counted_bytes) * work_of_byte;
         self.counted_bytes = built_bytes;
-        if *work > MAX_WORK {
-            fail!(LimitExceeded, "the regular expression needs too much work for this text");
-        }
-        Ok(())
+        steps.spend()
     }
 }
 
@@ -228,7 +273,7 @@ mod tests {
     fn search(translation: &str, text: &str, work_left: usize) -> Result<Option<usize>> {
         let piece = Piece::of(&(0..translation.len()));
         let mut automata = Automata::new(translation.to_owned());
-        automata.work = MAX_WORK - work_left;
+        automata.steps.total = MAX_UNINTERRUPTED_STEPS - work_left;
         let span = Span { text, start: 0, end: text.len() };
         automata.pick(piece, Scan::Search, span, Preference::Longest, |_| true)
     }

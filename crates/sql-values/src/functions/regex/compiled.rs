@@ -15,7 +15,8 @@ use super::{
 };
 use crate::{
     error::{Field, Result},
-    limits::check_work,
+    limits::MAX_UNINTERRUPTED_STEPS,
+    work,
 };
 
 const MAX_PATTERN_BYTES: usize = 16 << 10;
@@ -33,6 +34,11 @@ thread_local! {
     static KEPT: RefCell<Vec<Regex>> = RefCell::default();
 }
 
+/// Empties the patterns that the thread keeps. They decide how much work a call counts.
+pub fn forget_patterns() {
+    KEPT.take();
+}
+
 pub(in crate::functions) struct Regex {
     pattern: String,
     options: Options,
@@ -42,7 +48,7 @@ pub(in crate::functions) struct Regex {
 }
 
 impl Regex {
-    /// Runs one call of a function with a pattern. All its searches share one limit on their work.
+    /// Runs one call of a function with a pattern. All its searches share one count of their work.
     pub(in crate::functions) fn with<T>(
         pattern: &str,
         options: Options,
@@ -73,7 +79,11 @@ impl Regex {
         }
         // Each class or range has one of these signs, and tests each character of the alphabet.
         let classes = pattern.matches(['\\', '[', '-']).count();
-        check_work(classes * WORK_OF_CLASSIFYING, options.alphabet.size())?;
+        let units = classes * WORK_OF_CLASSIFYING * options.alphabet.size();
+        if units > MAX_UNINTERRUPTED_STEPS {
+            fail!(LimitExceeded, "the regular expression has too many classes for this text");
+        }
+        work::spend(units)?;
         let Parsed { translation, root, groups } = parse(pattern, options)?;
         if options.alphabet.has_letters && translation.contains(ONLY_ASCII) {
             let error = error!(

@@ -26,5 +26,6 @@ mod options;
 mod parser;
 mod tree;
 
+pub use compiled::forget_patterns;
 pub(super) use compiled::{Matches, Regex};
 pub(super) use options::Options;
