@@ -1,7 +1,7 @@
 //! From the text of a statement to its plan, without I/O.
 //!
 //! ```text
-//! text ── syntax ── binder ── logical ── rules ── optimizer ── physical
+//! text ── syntax ── binder ── logical ── rules ── optimizer ── physical ── batches
 //!                     │                               │
 //!          catalog, settings, functions, system    statistics
 //! ```
@@ -18,6 +18,7 @@
 #[macro_use]
 extern crate palisade_sql_values;
 
+pub mod batches;
 pub mod binder;
 pub mod catalog;
 mod context;

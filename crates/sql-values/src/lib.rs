@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! error, limits, memory, work ── characters, collation, decimal, json, time
-//!     ── types ── rows ── linguistic ── functions
+//!     ── types ── rows ── vectors ── linguistic ── functions
 //! ```
 //!
 //! A type is one [declaration](types::Declaration), and so is a [function](functions::Function).
@@ -33,4 +33,5 @@ pub mod rows;
 mod templates;
 pub mod time;
 pub mod types;
+pub mod vectors;
 pub mod work;

@@ -63,21 +63,33 @@ pub fn check_growth(own_bytes: usize, more_bytes: usize) -> Result<()> {
     if own_bytes <= SMALL_BYTES { Ok(()) } else { check_large_growth(more_bytes) }
 }
 
+/// Like [`check_growth`], for a part that can spill. It leaves a quarter of the budget to those
+/// that can't.
+pub fn has_spare_room(own_bytes: usize, more_bytes: usize) -> bool {
+    own_bytes <= SMALL_BYTES || exceeded_limit(more_bytes, |limit| limit / 4 * 3).is_none()
+}
+
 fn check_large_growth(more_bytes: usize) -> Result<()> {
+    let Some(limit_bytes) = exceeded_limit(more_bytes, |limit| limit) else { return Ok(()) };
+    fail!(
+        OutOfMemory,
+        "the sessions of this node may use {} MiB together: repeat the statement later, or raise \
+         sql.memory_limit_bytes",
+        limit_bytes >> 20
+    )
+}
+
+/// Returns the limit of the budget if some growth exceeds the allowed part of that.
+fn exceeded_limit(more_bytes: usize, allowed_part: fn(usize) -> usize) -> Option<usize> {
     UNMEASURED_BYTES.set(UNMEASURED_BYTES.get().saturating_add(more_bytes));
     if UNMEASURED_BYTES.get() < STEP_BYTES {
-        return Ok(());
+        return None;
     }
     if let Some(MemoryBudget { meter, limit_bytes }) = BUDGET.get()
-        && (meter.used_bytes)().saturating_add(more_bytes) > limit_bytes
+        && (meter.used_bytes)().saturating_add(more_bytes) > allowed_part(limit_bytes)
     {
-        fail!(
-            OutOfMemory,
-            "the sessions of this node may use {} MiB together: repeat the statement later, or \
-             raise sql.memory_limit_bytes",
-            limit_bytes >> 20
-        );
+        return Some(limit_bytes);
     }
     UNMEASURED_BYTES.set(0);
-    Ok(())
+    None
 }

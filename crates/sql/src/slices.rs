@@ -33,8 +33,15 @@ thread_local! {
     static YIELDER: Cell<Option<NonNull<Yielder<Resumption, ()>>>> = const { Cell::new(None) };
 }
 
-/// Lets the other sessions of the thread run, and a cancel take effect, if the slice has ended.
-pub(crate) async fn yield_if_due() {
+/// The work of handling one value in a batch.
+pub(crate) const VALUE_WORK: usize = 10;
+
+/// The work of handling one row by itself.
+pub(crate) const ROW_WORK: usize = 500;
+
+/// Counts some work. If that ends the slice, other sessions run, and a cancel takes effect.
+pub(crate) async fn spend(units: usize) {
+    work::add(units);
     if work::slice_has_ended() {
         // The other tasks get whole slices too.
         work::begin_slice();
@@ -47,7 +54,7 @@ pub(crate) async fn yield_if_due() {
 pub(crate) async fn run<T: 'static, E: From<Error> + 'static>(
     function: impl FnOnce() -> Result<T, E> + 'static,
 ) -> Result<T, E> {
-    yield_if_due().await;
+    spend(0).await;
     // Only the pages that the function touches take memory.
     let stack = DefaultStack::new(STACK_BYTES).map_err(|cause| {
         error!(InsufficientResources, "cannot reserve a stack for a slow function: {cause}")
@@ -60,7 +67,7 @@ pub(crate) async fn run<T: 'static, E: From<Error> + 'static>(
     }));
     loop {
         match sliced.resume(Resumption::NextSlice) {
-            CoroutineResult::Yield(()) => yield_if_due().await,
+            CoroutineResult::Yield(()) => spend(0).await,
             CoroutineResult::Return(result) => return result,
         }
     }

@@ -45,7 +45,7 @@ fn transcript(port: u16, name: &str) -> String {
 }
 
 /// Returns the statements of all generators.
-fn generated(seed: u64) -> Vec<String> {
+pub(crate) fn generated(seed: u64) -> Vec<String> {
     let (tables, queries) = (query_generator::tables(seed, true), query_generator::queries(seed));
     [statements(seed), type_generator::statements(seed), tables, queries].concat()
 }

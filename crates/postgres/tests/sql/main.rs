@@ -10,6 +10,7 @@ mod copy;
 mod databases;
 mod drivers;
 mod endings;
+mod executor;
 mod formats;
 mod generator;
 mod large_tables;

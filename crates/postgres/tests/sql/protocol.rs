@@ -183,7 +183,7 @@ fn statements_beyond_a_limit_are_refused() {
     check(&format!("{}; SELECT 40::d32", domains(32)), "40");
     check("SELECT array_fill(1, '{100000,100000}')", "54000");
     check("SELECT repeat('x', 1000000000)", "54000");
-    check("SELECT repeat('x', 9000000) || i FROM generate_series(1, 50) i ORDER BY 1", "53200");
+    check("SELECT ARRAY(SELECT repeat('x', 9000000) || i FROM generate_series(1, 50) i)", "53200");
     check("INSERT INTO t VALUES (repeat('k', 5000))", "54000");
     check("INSERT INTO t VALUES ('k', repeat('v', 17000000))", "54000");
     check("SELECT count(*) FROM t WHERE k = repeat('k', 5000)", "0");

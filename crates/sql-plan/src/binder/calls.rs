@@ -295,6 +295,7 @@ impl Binder {
 
     fn note_effect(&mut self, effect: Effect) {
         self.volatile_calls += 1;
+        self.plan.is_volatile = true;
         self.plan.has_session_effects |= matches!(
             effect,
             Effect::CurrentValue

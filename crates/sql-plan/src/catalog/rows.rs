@@ -28,6 +28,12 @@ pub struct Table {
     pub catalog: Rc<Catalog>,
 }
 
+/// Returns true if the bits at the start of a value state that it holds a column.
+#[inline]
+pub(crate) fn is_stored(bits: &[u8], position: usize) -> bool {
+    bits[position / 8] >> (position % 8) & 1 == 1
+}
+
 impl Table {
     /// Returns the beginning of the keys of an index.
     pub fn prefix(&self, index_number: u32) -> Vec<u8> {
@@ -96,7 +102,7 @@ impl Table {
     }
 
     /// Returns the first columns of the primary key, as long as the key loses nothing of them.
-    fn columns_in_key(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn columns_in_key(&self) -> impl Iterator<Item = usize> {
         let columns = self.object.clustered_index().into_iter().flat_map(Index::columns);
         columns.take_while(|position| is_kept_by_key(self.object.columns[*position].ty))
     }
@@ -159,9 +165,12 @@ impl Table {
         let decoded = self
             .decode_value(value, is_wanted, row)
             .and_then(|()| self.decode_row_key(self.row_key(key), row));
-        decoded.ok_or_else(|| {
-            error!(DataCorrupted, "a row of \"{}\" does not match its columns", self.object.name)
-        })
+        decoded.ok_or_else(|| self.damage())
+    }
+
+    /// Returns the error for a row that can't be decoded.
+    pub(crate) fn damage(&self) -> Error {
+        error!(DataCorrupted, "a row of \"{}\" does not match its columns", self.object.name)
     }
 
     fn decode_value(
@@ -174,7 +183,7 @@ impl Table {
         let bits = value.split_off(..count.div_ceil(8))?;
         for (position, (slot, column)) in row.iter_mut().zip(&self.object.columns).enumerate() {
             let read = |bytes| read_column(bytes, column.ty, is_wanted(position), &*self.catalog);
-            *slot = if position < count && bits[position / 8] >> (position % 8) & 1 == 1 {
+            *slot = if position < count && is_stored(bits, position) {
                 read(&mut value)?
             } else if position >= count && !column.missing.is_empty() {
                 read_column(&mut &column.missing[..], column.ty, true, &*self.catalog)?

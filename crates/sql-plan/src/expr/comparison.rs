@@ -1,5 +1,7 @@
 //! The conditions that indexes, hash tables and statistics understand.
 
+use std::cmp::Ordering;
+
 use palisade_sql_values::{
     functions::{Callee, Notation, resolve},
     types::Type,
@@ -29,6 +31,18 @@ impl Comparator {
             ">=" => Self::GreaterOrEqual,
             _ => return None,
         })
+    }
+
+    /// Returns true if it holds for two values with this order.
+    pub(crate) fn holds(self, order: Ordering) -> bool {
+        match self {
+            Self::Equal => order.is_eq(),
+            Self::NotEqual => order.is_ne(),
+            Self::Less => order.is_lt(),
+            Self::LessOrEqual => order.is_le(),
+            Self::Greater => order.is_gt(),
+            Self::GreaterOrEqual => order.is_ge(),
+        }
     }
 
     /// Returns the one that has the same meaning if the sides are exchanged.

@@ -204,7 +204,7 @@ impl<'a> Evaluation<'a> {
         Ok(values)
     }
 
-    fn apply(&self, callee: &Callee, arguments: &[Value]) -> Result<Value> {
+    pub(crate) fn apply(&self, callee: &Callee, arguments: &[Value]) -> Result<Value> {
         match callee.function.body {
             Body::Strict(_) if arguments.iter().any(Value::is_null) => Ok(Value::Null),
             Body::CalledOnNull(_) if callee.lacks_array(arguments) => Ok(Value::Null),

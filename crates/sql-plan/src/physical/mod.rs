@@ -1,8 +1,8 @@
 //! Physical plans: all that the executor does for a statement, with the estimates behind it.
 //!
-//! A statement has one array of [slots](crate::expr). An operator passes on no row: it sets its
-//! slots, and each one that keeps rows saves and restores the [outputs](Operator::outputs) of its
-//! input.
+//! An operator passes on batches with a column for each of its [outputs](Operator::outputs). A
+//! statement also has one array of [slots](crate::expr), in which an inner side or a subquery finds
+//! the present outer row.
 
 mod explain;
 mod operator;

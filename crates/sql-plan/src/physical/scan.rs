@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use palisade_sql_values::{error::Result, types::Value};
 use palisade_wire::Strength;
 
 use crate::{
@@ -124,6 +125,14 @@ impl Scan {
     /// Returns true if it looks up a row for each entry of its index.
     pub fn follows_entries(&self) -> bool {
         !self.is_index_only && self.index().is_some_and(|index| !index.holds_rows())
+    }
+
+    /// Sets the wanted columns of `row`, and may set others. Fails with `XX001` for damaged bytes.
+    pub fn decode(&self, key: &[u8], value: &[u8], row: &mut [Value]) -> Result<()> {
+        match self.index().filter(|_| self.is_index_only) {
+            Some(index) => self.table().decode_entry(index, (key, value), row),
+            None => self.table().decode((key, value), |position| self.is_wanted[position], row),
+        }
     }
 
     pub fn is_by_key(&self) -> bool {

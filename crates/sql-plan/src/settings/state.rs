@@ -85,6 +85,10 @@ pub struct Settings {
     pub path: Vec<String>,
     /// The names of the [rewrites](crate::rules) that its statements go without.
     pub(crate) disabled_rules: Vec<&'static str>,
+    /// The memory beyond which an operator spills.
+    pub work_mem_bytes: usize,
+    /// The rows that an operator passes on together, at most.
+    pub max_batch_rows: usize,
     /// The past time at which transactions read.
     pub read_time_us: Option<i64>,
     /// The clock from which a relative time counts. Without one, no past time can be set.
@@ -163,6 +167,8 @@ impl Settings {
             style: Style::DEFAULT,
             encoding: Encoding::default(),
             disabled_rules: Vec::new(),
+            work_mem_bytes: 64 << 20,
+            max_batch_rows: 1024,
             read_time_us: None,
             clock: None,
             addresses: None,
@@ -300,6 +306,9 @@ impl Settings {
                 );
             }
             "palisade.disabled_rules" => self.disabled_rules = parse_rules(&value)?,
+            "palisade.max_batch_rows" => {
+                self.max_batch_rows = value.parse().map_err(|_| invalid())?
+            }
             "palisade.read_time" if value.is_empty() => self.read_time_us = None,
             "palisade.read_time" => {
                 let time_us = self.parse_past(&value)?;
@@ -307,6 +316,9 @@ impl Settings {
                 let shown = Type::Timestamptz.format_text(&time, &Style::DEFAULT)?;
                 self.read_time_us = Some(time_us);
                 return Ok(shown.into_owned());
+            }
+            "palisade.work_mem" => {
+                self.work_mem_bytes = Unit::Bytes.parse(&value).ok_or_else(invalid)? as usize;
             }
             "role" if value == "none" => {}
             "role" | "session_authorization" if value != self.user => {

@@ -37,12 +37,13 @@ enum Digits {
 
 /// `digits` divided by ten to the power of `scale`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Small {
-    digits: i64,
-    scale: u32,
+pub(crate) struct Small {
+    pub(crate) digits: i64,
+    pub(crate) scale: u32,
 }
 
-fn power_of_ten(exponent: u32) -> i64 {
+#[inline]
+pub(crate) fn power_of_ten(exponent: u32) -> i64 {
     const POWERS: [i64; MAX_SMALL_SCALE as usize + 1] = {
         let (mut powers, mut exponent) = ([1; _], 1);
         while exponent < powers.len() {
@@ -56,9 +57,20 @@ fn power_of_ten(exponent: u32) -> i64 {
 
 /// Each operation returns `None` if its result is not small.
 impl Small {
-    fn new(digits: i64, scale: i64) -> Option<Self> {
+    #[inline]
+    pub(crate) fn new(digits: i64, scale: i64) -> Option<Self> {
         let scale = u32::try_from(scale).ok().filter(|scale| *scale <= MAX_SMALL_SCALE)?;
         Some(Self { digits, scale })
+    }
+
+    /// Reads digits in big-endian two's complement.
+    #[inline]
+    pub(crate) fn from_digit_bytes(bytes: &[u8], scale: i64) -> Option<Self> {
+        if bytes.len() > size_of::<i64>() {
+            return None;
+        }
+        let sign_bits = bytes.first().map_or(0, |first| i64::from(first.cast_signed() >> 7));
+        Self::new(bytes.iter().fold(sign_bits, |all, byte| all << 8 | i64::from(*byte)), scale)
     }
 
     fn of(number: &BigDecimal) -> Option<Self> {
@@ -97,7 +109,7 @@ impl Small {
     }
 
     #[inline]
-    fn compare(self, other: Self) -> Ordering {
+    pub(crate) fn compare(self, other: Self) -> Ordering {
         let widened = |own: Self, scale| i128::from(own.digits) * i128::from(power_of_ten(scale));
         widened(self, other.scale).cmp(&widened(other, self.scale))
     }
@@ -136,14 +148,10 @@ impl Decimal {
     /// Returns the number with a scale, and with digits in big-endian two's complement.
     #[inline]
     pub(crate) fn from_digit_bytes(bytes: &[u8], scale: u16) -> Self {
-        if bytes.len() <= size_of::<i64>() {
-            let sign_bits = bytes.first().map_or(0, |first| i64::from(first.cast_signed() >> 7));
-            let digits = bytes.iter().fold(sign_bits, |all, byte| all << 8 | i64::from(*byte));
-            if let Some(small) = Small::new(digits, scale.into()) {
-                return small.into();
-            }
+        match Small::from_digit_bytes(bytes, scale.into()) {
+            Some(small) => small.into(),
+            None => super::scaled(BigInt::from_signed_bytes_be(bytes), scale).into(),
         }
-        super::scaled(BigInt::from_signed_bytes_be(bytes), scale).into()
     }
 
     /// Appends its digits in big-endian two's complement, with as few bytes as possible.
@@ -158,7 +166,7 @@ impl Decimal {
     }
 
     #[inline]
-    fn small(&self) -> Option<Small> {
+    pub(crate) fn small(&self) -> Option<Small> {
         if let Digits::Small(small) = self.0 { Some(small) } else { None }
     }
 
@@ -207,6 +215,19 @@ impl Decimal {
             return sum;
         }
         (&*self.big() + &*other.big()).with_scale(self.scale().max(other.scale())).into()
+    }
+
+    /// Like [`Decimal::unchecked_plus`], in place.
+    #[inline(always)]
+    pub(crate) fn add_small(&mut self, other: Small) {
+        if let Digits::Small(own) = &mut self.0
+            && own.scale == other.scale
+            && let Some(digits) = own.digits.checked_add(other.digits)
+        {
+            own.digits = digits;
+        } else {
+            *self = self.unchecked_plus(&other.into());
+        }
     }
 
     #[inline]

@@ -17,6 +17,7 @@ use crate::{
 };
 
 pub use finite::Decimal;
+pub(crate) use finite::{Small, power_of_ten};
 
 /// The digits before the point, at most.
 pub const MAX_DIGITS: i64 = 131_072;

@@ -11,6 +11,7 @@ use crate::{
     error::Result,
     limits::check_size,
     types::{Row, Type, Value, checked_float},
+    vectors::{Column, Datum},
 };
 
 /// The state of an aggregate for one group. Each [`Aggregate`] uses some of the fields.
@@ -28,6 +29,15 @@ pub struct Accumulator {
     parts: Row,
     /// It is boxed, because few aggregates need it.
     moments: Option<Box<Moments>>,
+}
+
+/// A row of a batch, with the number of its group.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupedRow {
+    /// Its position in the batch.
+    pub row: usize,
+    /// The position of its state.
+    pub group: usize,
 }
 
 impl Accumulator {
@@ -86,6 +96,42 @@ impl Accumulator {
         Ok(0)
     }
 
+    /// Adds some rows of the argument's column, each to its state, if that needs no [`Call`] and
+    /// can't fail. Otherwise it adds nothing, and returns false.
+    pub fn add_column(
+        states: &mut [Self],
+        (aggregate, types): (Aggregate, &[Type]),
+        arguments: &[&Column],
+        rows: impl Iterator<Item = GroupedRow>,
+    ) -> bool {
+        match (aggregate, arguments) {
+            (Aggregate::Count, []) => rows.for_each(|own| states[own.group].count += 1),
+            (Aggregate::Count, [values]) => {
+                rows.for_each(|own| states[own.group].count += i64::from(!values.is_null(own.row)));
+            }
+            (Aggregate::Sum | Aggregate::Average, [values])
+                if types[0].is_integer() || types[0] == Type::Numeric =>
+            {
+                rows.for_each(|own| states[own.group].add_number(values.datum(own.row)));
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// Adds an integer or a `numeric` to a sum.
+    #[inline(always)]
+    fn add_number(&mut self, number: Datum<'_>) {
+        match (number, &mut self.value) {
+            (Datum::Null, _) => return,
+            (Datum::Int(number), _) => self.total += i128::from(number),
+            (Datum::Other(Value::Named(oid, _)), _) => self.total += i128::from(*oid),
+            (Datum::Decimal(number), Value::Numeric(sum)) => sum.add_small(number),
+            _ => self.value = unchecked_plus(&self.value, number.to_value().numeric()),
+        }
+        self.count += 1;
+    }
+
     /// Returns true if [`Accumulator::merge`] gives exactly the result of adding row by row. That
     /// is not so for sums of floats, which depend on the order of their additions.
     pub fn can_merge(aggregate: Aggregate, call: &Call<'_>) -> bool {
@@ -125,7 +171,7 @@ impl Accumulator {
 
     /// Returns about how much memory a state takes that can merge. An extreme is shared with its
     /// row.
-    pub fn merged_bytes(&self) -> usize {
+    pub fn memory_bytes(&self) -> usize {
         let digits_bytes = |value: &Value| match value {
             Value::Numeric(number) => number.heap_bytes(),
             _ => 0,

@@ -7,7 +7,7 @@ use crate::{
     collation::Collation,
     error::Result,
     linguistic,
-    types::{Context, Row, Style, Type, Value, cast, checked_integer},
+    types::{Context, Style, Type, Value, cast, checked_integer},
     work,
 };
 
@@ -191,14 +191,33 @@ pub fn counted_array(value: &Value) -> Result<&[Value]> {
 
 /// The place of a row in its partition, for a window function.
 pub struct Position<'a> {
-    /// Those of each row of the partition.
-    pub arguments: &'a [Row],
+    /// Those of the row.
+    pub arguments: &'a [Value],
+    /// Those of the first row of the partition.
+    pub first_arguments: &'a [Value],
     /// The number of the row, from 0 on.
     pub row: usize,
+    /// The number of the rows in the partition.
+    pub rows: usize,
     /// The rows that are equal to it in the order.
     pub peers: Range<usize>,
     /// The number of such groups before them.
     pub group: usize,
     /// The rows of its frame.
     pub frame: Range<usize>,
+}
+
+/// The result of a window function. It reads no other row itself, because that may be on the disk.
+#[derive(Clone, Debug)]
+pub enum WindowValue {
+    /// This value.
+    Known(Value),
+    /// The first argument in this row of the partition.
+    ArgumentIn(usize),
+}
+
+impl<T: Into<Value>> From<T> for WindowValue {
+    fn from(value: T) -> Self {
+        Self::Known(value.into())
+    }
 }

@@ -3,7 +3,7 @@
 use std::{cmp::Ordering, rc::Rc};
 
 use super::{
-    call::{Call, Position, Values},
+    call::{Call, Position, Values, WindowValue},
     regression::Moments,
 };
 use crate::{
@@ -285,7 +285,7 @@ pub enum Body {
     /// An [`Accumulator`](super::Accumulator) computes it from the rows of a group.
     Aggregate(Aggregate),
     /// It needs `OVER`.
-    Window(fn(&Position<'_>) -> Result<Value>),
+    Window(fn(&Position<'_>) -> Result<WindowValue>),
     /// The executor does it, and remembers its result for a replay.
     Effect(Effect),
     /// PostgreSQL has this signature, and a call fails with `0A000`. It is declared so that such a

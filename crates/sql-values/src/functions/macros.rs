@@ -104,7 +104,7 @@ macro_rules! function_part {
         })
     };
     (body Window $call:ident $parameters:tt $body:expr) => {
-        $crate::functions::Body::Window(|$call| Ok($crate::types::Value::from($body)))
+        $crate::functions::Body::Window(|$call| Ok($crate::functions::WindowValue::from($body)))
     };
     (body Unsupported $call:ident $parameters:tt $body:expr) => {
         $crate::functions::Body::Unsupported

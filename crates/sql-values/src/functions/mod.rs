@@ -57,9 +57,10 @@ mod unquoting;
 mod windows;
 mod zoned_times;
 
-pub use accumulator::Accumulator;
+pub use accumulator::{Accumulator, GroupedRow};
 pub use call::{
-    Arguments, Call, Position, Rest, Typed, Values, counted_array, counted_bytes, counted_text,
+    Arguments, Call, Position, Rest, Typed, Values, WindowValue, counted_array, counted_bytes,
+    counted_text,
 };
 pub use declaration::{
     Aggregate, Body, Column, Effect, Extension, Function, Operator, Parameter, ParameterType, Rank,

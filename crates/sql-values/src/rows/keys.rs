@@ -7,12 +7,11 @@
 
 use std::fmt;
 
-use bigdecimal::{BigDecimal, num_bigint::Sign};
 use bytes::BufMut;
 
 use crate::{
     characters::CharacterRules,
-    decimal::{self, NonFinite},
+    decimal::{Decimal, NonFinite},
     integer_encoding::{ZERO, read_integer, write_integer},
     types::{Record, Storage, Type, Value, WithoutCatalog, jsonb_key},
 };
@@ -72,7 +71,7 @@ pub fn write_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
             out.push(START);
             out.put_u64(Value::ordered_bits(*number));
         }
-        Value::Numeric(number) => write_numeric(&number.big(), out),
+        Value::Numeric(number) => write_numeric(number, out),
         Value::NonFinite(NonFinite::NegativeInfinity) => out.push(ZERO - 2),
         Value::NonFinite(NonFinite::Infinity) => out.push(ZERO + 2),
         Value::NonFinite(NonFinite::NaN) => out.push(ZERO + 3),
@@ -87,6 +86,15 @@ pub fn write_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
         Value::Array(_) | Value::Shaped(_) => write_array(value, out),
         Value::Record(record) => write_record(record, out),
     }
+    if direction.is_descending {
+        invert(&mut out[start..]);
+    }
+}
+
+/// Appends the key of a text that is given as its bytes.
+pub(crate) fn write_text_key(text: &[u8], direction: Direction, out: &mut Vec<u8>) {
+    let start = out.len();
+    write_bytes(text, out);
     if direction.is_descending {
         invert(&mut out[start..]);
     }
@@ -155,8 +163,12 @@ fn write_record(record: &Record, out: &mut Vec<u8>) {
 
 fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(START);
-    for &byte in bytes {
-        if byte <= ESCAPE { out.extend([ESCAPE, byte + 1]) } else { out.push(byte) }
+    if bytes.iter().min().is_none_or(|least| *least > ESCAPE) {
+        out.extend_from_slice(bytes);
+    } else {
+        for &byte in bytes {
+            if byte <= ESCAPE { out.extend([ESCAPE, byte + 1]) } else { out.push(byte) }
+        }
     }
     out.push(END);
 }
@@ -174,18 +186,26 @@ fn read_bytes(key: &mut &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Writes the sign, the magnitude, and the digits without trailing zeros.
-fn write_numeric(number: &BigDecimal, out: &mut Vec<u8>) {
-    out.push(match number.sign() {
-        Sign::Minus => ZERO - 1,
-        Sign::NoSign => return out.push(ZERO),
-        Sign::Plus => ZERO + 1,
-    });
+fn write_numeric(number: &Decimal, out: &mut Vec<u8>) {
+    let Some(magnitude) = number.magnitude() else { return out.push(ZERO) };
+    let (mut small_digits, big_digits);
+    let signed_digits = match number.small() {
+        Some(small) => {
+            small_digits = itoa::Buffer::new();
+            small_digits.format(small.digits)
+        }
+        None => {
+            big_digits = number.big().as_bigint_and_scale().0.to_string();
+            &big_digits
+        }
+    };
+    let is_negative = signed_digits.starts_with('-');
+    out.push(if is_negative { ZERO - 1 } else { ZERO + 1 });
     let start = out.len();
-    write_integer(decimal::magnitude(number), out);
-    let (digits, _) = number.as_bigint_and_scale();
-    out.extend(digits.magnitude().to_string().trim_end_matches('0').bytes());
+    write_integer(magnitude, out);
+    out.extend(signed_digits.trim_start_matches('-').trim_end_matches('0').as_bytes());
     out.push(END);
-    if number.sign() == Sign::Minus {
+    if is_negative {
         invert(&mut out[start..]);
     }
 }

@@ -23,7 +23,7 @@ use palisade_sql_values::{
 
 use super::definer::Definer;
 use crate::{
-    executor::Batch,
+    executor::WriteSet,
     store::{Cursor, Fault},
 };
 
@@ -275,7 +275,7 @@ impl Definer<'_, '_> {
         let (table, mut row) = (&target.table, vec![Value::Null; object.columns.len()]);
         let mut cursor = Cursor::over(table.prefix(ROWS));
         after.into_iter().for_each(|key| _ = cursor.advance(Some(&key.to_vec().into())));
-        let (mut batch, mut rows, mut last) = (Batch::new(&target, &namespace), 0, None);
+        let (mut batch, mut rows, mut last) = (WriteSet::new(&target, &namespace), 0, None);
         let is_planted = self.transaction.store.planted.is(Fault::UnlockedBuild);
         let lock = is_planted.then_some(Lock { policy: WaitPolicy::SkipLocked, ..Lock::default() });
         while !cursor.has_ended() && rows < max_rows {
@@ -297,7 +297,7 @@ impl Definer<'_, '_> {
         if index.is_valid && index.has_unique_entries() && rows > 0 {
             self.transaction.clear_index(object.id, index.number).await?;
         }
-        Batch::apply(&mut [batch], self.transaction).await?;
+        WriteSet::apply(&mut [batch], self.transaction).await?;
         if index.is_checked_later() {
             self.nested().validate_key(&object, index).await?;
         }

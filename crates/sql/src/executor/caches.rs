@@ -10,19 +10,29 @@ use palisade_sql_plan::{
 };
 use palisade_sql_values::types::{Row, Value};
 
-use super::hash_table::Kept;
+use super::buffers::{JoinTable, Spool};
 use crate::store::{Cursor, Pair};
 
 #[derive(Default)]
 pub(super) struct Caches {
     /// The values of the subqueries that are not correlated, and the sorted lists.
     pub(super) subqueries: BTreeMap<usize, Value>,
-    pub(super) ctes: BTreeMap<usize, Rc<Vec<Row>>>,
+    pub(super) ctes: BTreeMap<usize, Rc<Spool>>,
     pub(super) system: BTreeMap<CatalogRows, Rc<Vec<Row>>>,
     pub(super) sessions: Option<Rc<Sessions>>,
     /// These two are by the ids of their operators.
     pub(super) prefetched: BTreeMap<usize, Prefetched>,
     pub(super) kept: BTreeMap<usize, Kept>,
+}
+
+/// The rows of a [`HashLookup`](palisade_sql_plan::physical::HashLookup).
+#[derive(Clone)]
+pub(super) enum Kept {
+    /// It has run once, without keeping them.
+    NotYet,
+    Table(Rc<JoinTable>),
+    /// They are too large, or one has raised an error.
+    Never,
 }
 
 /// Names some rows of a table of the catalog.

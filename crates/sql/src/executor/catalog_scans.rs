@@ -13,7 +13,11 @@ use palisade_sql_values::{
     types::{Row, Value},
 };
 
-use super::{caches::CatalogRows, execution::Execution, session_values::SessionValues};
+use super::{
+    caches::CatalogRows,
+    execution::{Demand, Execution},
+    session_values::SessionValues,
+};
 
 impl Execution<'_> {
     pub(super) async fn system_table(
@@ -21,6 +25,7 @@ impl Execution<'_> {
         operator: &Operator,
         (table, slots): (&Object, &Range<Slot>),
         lookup: Option<&CatalogLookup>,
+        demand: Demand,
     ) -> Result<()> {
         // The filter above it reports the error of a key.
         let key = match lookup.and_then(|lookup| self.attempt(&lookup.key, None, &[]).ok()) {
@@ -37,14 +42,15 @@ impl Execution<'_> {
             None => Rc::new(Box::pin(self.system_rows(declaration, &wanted)).await?),
         };
         self.caches.borrow_mut().system.insert(wanted, rows.clone());
+        let mut output = self.output(operator, demand);
         for row in rows.iter() {
             self.set(
                 operator.outputs.iter().copied(),
                 positions.iter().map(|position| row[*position].clone()),
             );
-            self.emit().await;
+            output.push_row().await;
         }
-        Ok(())
+        output.finish(Ok(())).await
     }
 
     async fn system_rows(

@@ -8,7 +8,7 @@
 use palisade_sql_plan::catalog::{Index, Object, Oid, rows::Table};
 use palisade_sql_values::{error::Result, keywords::quote_identifier, types::Row};
 
-use super::{batch::duplicate_key, nested::Nested};
+use super::{nested::Nested, write_set::duplicate_key};
 use crate::store::Cursor;
 
 impl Nested<'_> {

@@ -4,21 +4,22 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_sql_plan::{
+    batches::BatchEvaluation,
     expr::{Detached, Evaluation, Expr, Kind, Stop, has_null},
     logical::Subquery,
     physical::Operator,
     syntax::ast::SubqueryKind,
 };
 use palisade_sql_values::{
-    error::Result,
+    error::{Error, Result},
     functions::{Body, Call, Callee},
     types::{Row, Value},
     work,
 };
 
 use super::{
+    buffers::Memory,
     execution::{Demand, Execution},
-    memory::Memory,
 };
 use crate::slices;
 
@@ -75,13 +76,33 @@ impl Execution<'_> {
         awaited: &[(&Expr, Value)],
         evaluate: impl FnOnce(&Evaluation<'_>) -> T,
     ) -> T {
+        let own;
+        let slots = match row {
+            Some(row) => row,
+            None => {
+                own = self.slots.borrow();
+                &own[..]
+            }
+        };
         evaluate(&Evaluation {
-            slots: row.unwrap_or(&self.slots.borrow()),
+            slots,
             parameters: &self.inputs.parameters,
             subqueries: &self.caches.borrow().subqueries,
             awaited,
-            memory_bytes: self.memory_bytes.get(),
+            memory_bytes: self.kept_memory.borrow().total_bytes(),
             ..Evaluation::without_inputs(self.namespace)
+        })
+    }
+
+    /// Evaluates expressions for whole batches. Returns `None` if that gives up.
+    pub(super) fn evaluate_batch<T>(
+        &self,
+        evaluate: impl FnOnce(&mut BatchEvaluation<'_>) -> Option<T>,
+    ) -> Option<T> {
+        self.with_inputs(Some(&[]), &[], |inputs| {
+            let slots = &mut self.slots.borrow_mut();
+            let mut evaluation = BatchEvaluation::new(*inputs, slots);
+            work::interruptible(|| Ok::<_, Error>(evaluate(&mut evaluation))).ok().flatten()
         })
     }
 
@@ -122,7 +143,7 @@ impl Execution<'_> {
                     let (value, memory) =
                         self.collect_subquery(self.plan.trees.subquery(number)).await?;
                     if part.operands.is_empty() {
-                        memory.keep();
+                        self.keep(memory);
                         self.caches.borrow_mut().subqueries.insert(number, value.clone());
                     }
                     Ok(value)
@@ -145,15 +166,18 @@ impl Execution<'_> {
     pub(super) async fn collect_subquery(
         &self,
         subquery: &Subquery<Rc<Operator>>,
-    ) -> Result<(Value, Memory<'_>)> {
+    ) -> Result<(Value, Memory)> {
         let Subquery { kind, node, columns } = subquery;
         let most = match kind {
             SubqueryKind::Exists => 1,
             SubqueryKind::Scalar => 2,
             _ => usize::MAX,
         };
-        let (mut rows, mut values, mut memory) =
-            (self.open(node, Demand { rows: most, is_limit: true }), Vec::new(), self.memory());
+        let (mut rows, mut values, mut memory) = (
+            self.open_rows(node, Demand { rows: most, is_limit: true }),
+            Vec::new(),
+            self.memory(),
+        );
         while values.len() < most && rows.next().await? {
             let value = match &columns[..] {
                 [only] => self.eval(only).await?,

@@ -1,14 +1,9 @@
 //! The state of a running statement.
 
-use std::{
-    cell::{Cell, RefCell},
-    future::poll_fn,
-    mem,
-    pin::Pin,
-    task::Poll,
-};
+use std::{cell::RefCell, future::poll_fn, mem, pin::Pin, task::Poll};
 
 use palisade_sql_plan::{
+    batches::Batch,
     catalog::Namespace,
     copy::CopyData,
     expr::Slot,
@@ -17,14 +12,16 @@ use palisade_sql_plan::{
 use palisade_sql_values::{
     error::Result,
     types::{Row, Value},
-    work,
+    vectors::Column,
 };
 
-use super::{caches::Caches, memory::Memory, profiler::Profiler, session_values::Effects};
-use crate::{environment::Environment, slices, store::Transaction};
-
-/// The work of one row in one operator, beside that of its functions.
-const STEP_UNITS: usize = 200;
+use super::{
+    buffers::{BlockFile, Memory, Spool},
+    caches::Caches,
+    profiler::Profiler,
+    session_values::Effects,
+};
+use crate::{environment::Environment, store::Transaction};
 
 #[derive(Clone, Default)]
 pub(crate) struct Inputs {
@@ -57,32 +54,15 @@ pub(crate) struct Execution<'a> {
     pub(crate) effects: RefCell<Effects<'a>>,
     pub(super) environment: Environment,
     pub(super) inputs: Inputs,
+    /// The row that is evaluated by itself, and the rows of the queries around it.
     pub(super) slots: RefCell<Row>,
     pub(super) caches: RefCell<Caches>,
     /// `Some` for `EXPLAIN ANALYZE`.
     pub(super) profile: Option<Box<Profiler>>,
-    has_row: Cell<bool>,
-    pub(super) memory_bytes: Cell<usize>,
-}
-
-/// The rows of a node.
-pub(crate) struct Rows<'a> {
-    generator: Option<Generator<'a>>,
-    has_row: &'a Cell<bool>,
-}
-
-impl Rows<'_> {
-    /// Returns true if the slots of the node have its next row.
-    pub(crate) async fn next(&mut self) -> Result<bool> {
-        let Some(generator) = &mut self.generator else { return Ok(false) };
-        let next = poll_fn(|cx| match generator.as_mut().poll(cx) {
-            Poll::Pending if self.has_row.take() => Poll::Ready(Ok(true)),
-            ended => ended.map_ok(|()| false),
-        })
-        .await;
-        self.generator.take_if(|_| !matches!(next, Ok(true)));
-        next
-    }
+    /// The batch with which an operator has just suspended itself.
+    pub(super) emitted: RefCell<Option<Batch>>,
+    /// That of the values which stay until the statement ends.
+    pub(super) kept_memory: RefCell<Memory>,
 }
 
 impl<'a> Execution<'a> {
@@ -93,8 +73,7 @@ impl<'a> Execution<'a> {
         effects: Effects<'a>,
         inputs: Inputs,
     ) -> Self {
-        let (caches, has_row, memory_bytes) = Default::default();
-        let slots = vec![Value::Null; plan.logical.slot_count].into();
+        let total_bytes = effects.session.memory_bytes.clone();
         Self {
             environment: transaction.store.environment.clone(),
             plan,
@@ -102,46 +81,60 @@ impl<'a> Execution<'a> {
             transaction: transaction.into(),
             effects: effects.into(),
             inputs,
-            slots,
-            caches,
+            slots: vec![Value::Null; plan.logical.slot_count].into(),
+            caches: RefCell::default(),
             profile: None,
-            has_row,
-            memory_bytes,
+            emitted: RefCell::default(),
+            kept_memory: Memory::new(total_bytes, namespace.settings.work_mem_bytes).into(),
         }
     }
 
-    pub(super) fn has_row(&self) -> bool {
-        self.has_row.get()
-    }
-
-    /// Returns the rows of a generator that runs an operator.
-    pub(super) fn rows<'x>(
-        &'x self,
-        operator: &'x Operator,
-        mut generator: Generator<'x>,
-    ) -> Rows<'x> {
-        if self.profile.is_some() {
-            generator = self.measured(operator, generator);
+    /// Passes a batch to the reader of the present operator, unless it is empty.
+    pub(super) async fn emit(&self, batch: Batch) {
+        let max_rows = self.namespace.settings.max_batch_rows;
+        if batch.len() > max_rows {
+            for first in (0..batch.len()).step_by(max_rows) {
+                self.hand_over(batch.slice(first..batch.len().min(first + max_rows))).await;
+            }
+        } else if !batch.is_empty() {
+            self.hand_over(batch).await;
         }
-        Rows { generator: Some(generator), has_row: &self.has_row }
     }
 
-    /// Passes the slots to the reader of the present node.
-    pub(super) async fn emit(&self) {
-        self.step().await;
-        self.has_row.set(true);
+    fn hand_over(&self, batch: Batch) -> impl Future<Output = ()> + use<> {
+        self.emitted.replace(Some(batch));
         let mut is_first = true;
-        poll_fn(|_| if mem::take(&mut is_first) { Poll::Pending } else { Poll::Ready(()) }).await;
+        poll_fn(move |_| if mem::take(&mut is_first) { Poll::Pending } else { Poll::Ready(()) })
     }
 
-    /// Counts some work. Now and then, lets other tasks and a cancellation take effect.
-    pub(super) async fn step(&self) {
-        work::add(STEP_UNITS);
-        slices::yield_if_due().await;
+    /// Returns a new share of the statement's memory.
+    pub(super) fn memory(&self) -> Memory {
+        self.kept_memory.borrow().new_share()
     }
 
-    pub(super) fn memory(&self) -> Memory<'_> {
-        Memory::new(&self.memory_bytes)
+    /// Keeps a share until the statement ends.
+    pub(super) fn keep(&self, memory: Memory) {
+        self.kept_memory.borrow_mut().absorb(memory);
+    }
+
+    pub(super) fn block_file(&self) -> BlockFile {
+        BlockFile::new(&self.transaction.borrow().store.shared.spill_disk)
+    }
+
+    /// Returns a spool with a file of its own.
+    pub(super) fn spool(&self, slots: Vec<Slot>) -> Spool {
+        Spool::new(slots, self.memory(), self.block_file())
+    }
+
+    /// Copies a row of a batch to the slots.
+    pub(super) fn load(&self, batch: &Batch, row: usize) {
+        batch.load(row, &mut self.slots.borrow_mut());
+    }
+
+    /// Returns a column of a batch, or else the value of an outer row.
+    pub(super) fn column(&self, batch: &Batch, slot: Slot) -> Column {
+        let of_outer_row = || Column::Constant(self.slots.borrow()[slot].clone());
+        batch.get(slot).cloned().unwrap_or_else(of_outer_row)
     }
 
     /// Returns what must be kept of an operator's present row.

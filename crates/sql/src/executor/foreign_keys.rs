@@ -24,10 +24,10 @@ use palisade_sql_values::{
 };
 
 use super::{
-    batch::{KeyEvent, KeyEvents},
     nested::Nested,
     recorded::Recorded,
     session_values::{Effects, SessionValues, StatementSettings},
+    write_set::{KeyEvent, KeyEvents},
 };
 use crate::{
     scoped_settings::ScopedSettings,

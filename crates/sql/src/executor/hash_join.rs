@@ -1,194 +1,260 @@
-//! Hash joins, and the lookups of correlated subqueries in rows that are kept.
+//! Hash joins.
+//!
+//! If the table does not fit the memory, both sides are divided into *partitions* by the hashes of
+//! their keys, and those are joined one by one. A partition that is still too large, because its
+//! rows have few keys, is joined in several passes. The results carry the numbers of their rows, and
+//! are sorted by those, so they have the order that a single table would have given them.
 
-use std::rc::Rc;
+use std::ops::Range;
 
 use palisade_sql_plan::{
-    expr::Expr,
-    logical::JoinKind,
-    physical::{HashJoin, HashLookup, KeyPair, Operator},
+    batches::Batch,
+    expr::{Expr, Slot, SortKey},
+    physical::{HashJoin, KeyPair, Operator},
 };
-use palisade_sql_values::{
-    error::Result,
-    limits::MAX_MEMORY_BYTES,
-    types::{Row, Value},
-};
+use palisade_sql_values::{error::Result, rows::Direction, vectors::Vector};
 
 use super::{
+    buffers::{JoinTable, JoinTableBuilder, Memory, Sorter, Spool, hashes_of},
+    computed::{Computations, Computed},
     execution::{Demand, Execution},
-    hash_table::{HashTable, Kept},
+    probe::{Emitted, Prober, Side},
 };
+use crate::slices::{VALUE_WORK, spend};
 
-/// A lookup keeps no rows once its statement has this much memory, so that the rest has room.
-const MAX_KEPT_BYTES: usize = MAX_MEMORY_BYTES / 2;
+/// Each partition has an open block in memory.
+const MAX_PARTITIONS: usize = 256;
 
-/// The rows that a join emits.
-#[derive(Clone, Copy)]
-struct Emitted {
-    pairs: bool,
-    /// For each side, those with a match and those without.
-    probe: Side,
-    build: Side,
+/// A partition is not made smaller than this for the sake of other statements.
+const MIN_PARTITION_BYTES: usize = 1 << 20;
+
+/// The work of adding a row to a table.
+const INSERT_WORK: usize = 10 * VALUE_WORK;
+
+/// One run of a hash join.
+struct Joining<'x, 'plan> {
+    execution: &'x Execution<'plan>,
+    join: &'x HashJoin,
+    outputs: &'x [Slot],
+    /// The scratch slots of the keys, in the batches of both sides.
+    keys: Range<Slot>,
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-struct Side {
-    matched: bool,
-    unmatched: bool,
+/// One side of a join in a file.
+struct Partitions {
+    spools: Vec<Spool>,
+    /// The scratch slot for the number of each row.
+    number_slot: Slot,
+    rows: i64,
 }
 
-impl Emitted {
-    fn of(&HashJoin { kind, builds_left, .. }: &HashJoin) -> Self {
-        let left = Side {
-            matched: kind == JoinKind::Semi,
-            unmatched: matches!(kind, JoinKind::Left | JoinKind::Full | JoinKind::Anti),
-        };
-        let right = Side { matched: false, unmatched: kind == JoinKind::Full };
-        let [probe, build] = if builds_left { [right, left] } else { [left, right] };
-        Self { pairs: !matches!(kind, JoinKind::Semi | JoinKind::Anti), probe, build }
-    }
-}
-
-impl Execution<'_> {
-    /// Returns `None` if a part is NULL.
-    async fn key<'e>(&self, parts: impl ExactSizeIterator<Item = &'e Expr>) -> Result<Option<Row>> {
-        let mut key = Vec::with_capacity(parts.len());
-        for part in parts {
-            key.push(self.eval(part).await?);
+impl Partitions {
+    async fn push(&mut self, mut batch: Batch, keys: Range<Slot>) -> Result<()> {
+        let first = self.rows;
+        self.rows += batch.len() as i64;
+        batch.set(self.number_slot, Vector::from(Vec::from_iter(first..self.rows)).into());
+        // A hash table uses the lowest and the highest bits.
+        let count = self.spools.len();
+        let hashes = hashes_of(&batch.columns_of(keys), batch.len());
+        let partition_of = |row: &u32| (hashes[*row as usize] >> 32) as u16 as usize % count;
+        let mut rows = Vec::from_iter(0..batch.len() as u32);
+        rows.sort_by_cached_key(partition_of);
+        for own in rows.chunk_by(|a, b| partition_of(a) == partition_of(b)) {
+            self.spools[partition_of(&own[0])].push_rows(&batch, own).await?;
         }
-        Ok(Some(key).filter(|key| !key.iter().any(Value::is_null)))
-    }
-
-    pub(super) async fn hash_join(&self, join: &HashJoin, demand: Demand) -> Result<()> {
-        let (HashJoin { probe, build, keys, .. }, emitted) = (join, Emitted::of(join));
-        let mut probes =
-            self.open(probe, if emitted.build.unmatched { Demand::ALL } else { demand.as_hint() });
-        // Without a row on the left, the right side does not run.
-        let mut has_probe = join.builds_left || probes.next().await?;
-        if !has_probe && !emitted.build.unmatched {
-            return Ok(());
-        }
-        let (mut table, mut memory) = (HashTable::default(), self.memory());
-        let mut rows = self.open(build, Demand::ALL);
-        while rows.next().await? {
-            let key = self.key(keys.iter().map(|key| &key.build)).await?;
-            table.insert(key, self.save_outputs(build), &mut memory)?;
-        }
-        if table.rows.is_empty() && !emitted.probe.unmatched {
-            return Ok(());
-        }
-        if join.builds_left {
-            has_probe = probes.next().await?;
-        }
-        let mut is_matched = vec![false; table.rows.len()];
-        while has_probe {
-            self.probe(join, emitted, &mut table, &mut is_matched).await?;
-            has_probe = probes.next().await?;
-        }
-        for (row, _) in table.rows.iter().zip(is_matched).filter(|(_, is_matched)| !is_matched) {
-            if emitted.build.unmatched {
-                self.restore(&build.outputs, row);
-                self.emit_with_nulls(&probe.outputs).await;
-            }
-        }
+        spend(batch.len() * INSERT_WORK).await;
         Ok(())
     }
 
-    /// Emits the results of the present row of the probing side.
-    async fn probe(
+    async fn close(mut self) -> Result<Vec<Spool>> {
+        for spool in &mut self.spools {
+            spool.close().await?;
+        }
+        Ok(self.spools)
+    }
+}
+
+impl<'plan> Execution<'plan> {
+    /// Returns the batches of one side, with its keys in the first scratch slots.
+    pub(super) fn open_with_keys<'x>(
+        &'x self,
+        side: &'x Operator,
+        keys: impl Iterator<Item = &'x Expr>,
+        demand: Demand,
+    ) -> (Computed<'x, 'plan>, Range<Slot>) {
+        let mut computations = Computations::new(self);
+        let slots = computations.add(keys);
+        (Computed::new(self, self.open(side, demand), computations), slots)
+    }
+
+    pub(super) async fn hash_join(
         &self,
-        HashJoin { build, keys, conditions, builds_left, .. }: &HashJoin,
-        emitted: Emitted,
-        table: &mut HashTable,
-        is_matched: &mut [bool],
+        operator: &Operator,
+        join: &HashJoin,
+        demand: Demand,
     ) -> Result<()> {
-        let key = self.key(keys.iter().map(|key| &key.probe)).await?;
-        let mut has_match = false;
-        for &position in table.matches(key.as_ref()) {
-            self.step().await;
-            if !emitted.pairs && *builds_left && is_matched[position] {
-                continue;
-            }
-            self.restore(&build.outputs, &table.rows[position]);
-            if !self.holds(conditions).await? {
-                continue;
-            }
-            (has_match, is_matched[position]) = (true, true);
-            if emitted.pairs || emitted.build.matched {
-                self.emit().await;
-            } else if !builds_left {
+        let emitted = Emitted::of(join);
+        let demand = if emitted.build.unmatched { Demand::ALL } else { demand.as_hint() };
+        let of_probe = join.keys.iter().map(|KeyPair { probe, .. }| probe);
+        let (mut probes, keys) = self.open_with_keys(&join.probe, of_probe, demand);
+        // Without a row on the left, the right side does not run.
+        if !join.builds_left && !probes.has_rows().await? && !emitted.build.unmatched {
+            return Ok(());
+        }
+        let joining = Joining { execution: self, join, outputs: &operator.outputs, keys };
+        let rows = joining.read_build_side().await?;
+        if rows.len() == 0 && !emitted.probe.unmatched {
+            return Ok(());
+        }
+        let (table_bytes, mut memory) = (table_bytes(&rows), self.memory());
+        if rows.has_spilled() || !memory.try_resize(table_bytes) {
+            drop(memory);
+            return Box::pin(joining.join_partitions(rows, probes, demand)).await;
+        }
+        let table = joining.table(&rows, &mut (0..rows.block_count()), None).await?;
+        drop(rows);
+        joining.probe_all(table, probes).await
+    }
+}
+
+/// Returns about the size of a table with some rows.
+fn table_bytes(rows: &Spool) -> usize {
+    rows.bytes() + rows.len() * JoinTableBuilder::ROW_BYTES
+}
+
+impl<'plan> Joining<'_, 'plan> {
+    fn slots_of(&self, side: &Operator, number_slot: Option<Slot>) -> Vec<Slot> {
+        side.outputs.iter().copied().chain(self.keys.clone()).chain(number_slot).collect()
+    }
+
+    /// Returns the scratch slots for the numbers of the probing and of the building rows.
+    fn number_slots(&self) -> [Slot; 2] {
+        [self.keys.end, self.keys.end + 1]
+    }
+
+    async fn read_build_side(&self) -> Result<Spool> {
+        let (execution, HashJoin { build, keys, .. }) = (self.execution, self.join);
+        let (mut batches, _) =
+            execution.open_with_keys(build, keys.iter().map(|key| &key.build), Demand::ALL);
+        let mut rows = execution.spool(self.slots_of(build, None));
+        while let Some(batch) = batches.next().await? {
+            rows.push(batch).await?;
+        }
+        rows.close().await?;
+        Ok(rows)
+    }
+
+    /// Returns a table with the first of some blocks: with all of them, or with as many as a share
+    /// of memory has room for. Those of a partition have the numbers of their rows.
+    async fn table(
+        &self,
+        rows: &Spool,
+        blocks: &mut Range<usize>,
+        mut partition_memory: Option<&mut Memory>,
+    ) -> Result<JoinTable> {
+        let mut slots = self.join.build.outputs.clone();
+        slots.extend(partition_memory.is_some().then_some(self.number_slots()[1]));
+        let mut table = JoinTableBuilder::default();
+        for block in blocks {
+            let batch = rows.read(block).await?;
+            table.push(&batch, &batch.columns_of(self.keys.clone()), &slots);
+            spend(batch.len() * INSERT_WORK).await;
+            if partition_memory.as_mut().is_some_and(|own| !own.try_resize(table.memory_bytes())) {
                 break;
             }
         }
-        // In a semi or anti join, a left row needs only one match.
-        if let Some(positions) = key
-            .filter(|_| !emitted.pairs && *builds_left && has_match)
-            .and_then(|key| table.positions.get_mut(&key))
-        {
-            positions.retain(|position| !is_matched[*position]);
+        Ok(table.finish(&slots))
+    }
+
+    async fn probe_all(&self, table: JoinTable, mut probes: Computed<'_, 'plan>) -> Result<()> {
+        let Self { execution, join, outputs, .. } = *self;
+        let mut prober = Prober::new(execution, (join, Emitted::of(join)), table, outputs);
+        while let Some(batch) = probes.next().await? {
+            let mut is_matched = vec![false; batch.len()];
+            let mut probe = prober.begin(&batch, self.keys.clone(), &mut is_matched);
+            while let Some(results) = prober.next(&mut probe).await? {
+                execution.emit(results).await;
+            }
         }
-        if has_match && emitted.probe.matched {
-            self.emit().await;
-        } else if !has_match && emitted.probe.unmatched {
-            self.emit_with_nulls(&build.outputs).await;
+        while let Some(results) = prober.next_unmatched() {
+            execution.emit(results).await;
         }
         Ok(())
     }
 
-    pub(super) async fn hash_lookup(
+    async fn join_partitions(
         &self,
-        id: usize,
-        lookup: &HashLookup,
+        rows: Spool,
+        mut probes: Computed<'_, 'plan>,
         demand: Demand,
     ) -> Result<()> {
-        let HashLookup { input, keys, is_lazy } = lookup;
-        let known = self.caches.borrow().kept.get(&id).cloned();
-        let kept = match known {
-            None if *is_lazy => Kept::NotYet,
-            None | Some(Kept::NotYet) => Box::pin(self.keep(input, keys)).await?,
-            Some(decided) => decided,
+        let (execution, file) = (self.execution, self.execution.block_file());
+        let limit_bytes = execution.memory().limit_bytes();
+        let room_bytes = rows.memory_bytes().max(MIN_PARTITION_BYTES).min(limit_bytes);
+        let count = (2 * table_bytes(&rows) / room_bytes).clamp(1, MAX_PARTITIONS);
+        let partitions = |side: &Operator, number_slot| {
+            let slots = self.slots_of(side, Some(number_slot));
+            let spool = |_| Spool::new(slots.clone(), execution.memory(), file.clone()).spilling();
+            Partitions { spools: (0..count).map(spool).collect(), number_slot, rows: 0 }
         };
-        self.caches.borrow_mut().kept.insert(id, kept.clone());
-        if let Kept::Table(table) = kept
-            && let Some(key) = unless_failed(self.key(keys.iter().map(|key| &key.probe)).await)?
-        {
-            for position in table.matches(key.as_ref()) {
-                self.restore(&input.outputs, &table.rows[*position]);
-                self.emit().await;
+        let [of_probe, of_build] = self.number_slots();
+        let mut builds = partitions(&self.join.build, of_build);
+        for block in 0..rows.block_count() {
+            builds.push(Batch::clone(&*rows.read(block).await?), self.keys.clone()).await?;
+        }
+        drop(rows);
+        let (builds, mut probed) = (builds.close().await?, partitions(&self.join.probe, of_probe));
+        // The rows before an error are joined, because the reader may need no others.
+        let end = loop {
+            match probes.next().await {
+                Ok(Some(batch)) => probed.push(batch, self.keys.clone()).await?,
+                Err(error) if !error.is_repeatable() => return Err(error),
+                end => break end.map(drop),
             }
-            return Ok(());
+        };
+        let mut emitted = Emitted::of(self.join);
+        emitted.build.unmatched &= end.is_ok();
+        // NULLs come last, as the rows without a partner on the probing side must.
+        let by_number = |slot| SortKey { slot, direction: Direction::default() };
+        let keys = self.number_slots().map(by_number).into();
+        let mut results = execution.sorter(keys, self.outputs.to_vec());
+        for (build, probe) in builds.into_iter().zip(probed.close().await?) {
+            self.join_partition((&build, &probe), emitted, &mut results).await?;
         }
-        let mut rows = self.open(input, demand.as_hint());
-        while rows.next().await? {
-            self.emit().await;
-        }
-        Ok(())
+        drop(file);
+        execution.emit_sorted(results, demand).await?;
+        end
     }
 
-    async fn keep(&self, input: &Operator, keys: &[KeyPair]) -> Result<Kept> {
-        let (mut table, mut memory) = (HashTable::default(), self.memory());
-        let fill = async {
-            let mut rows = self.open(input, Demand::ALL);
-            while self.memory_bytes.get() < MAX_KEPT_BYTES {
-                if !rows.next().await? {
-                    return Ok(true);
+    async fn join_partition(
+        &self,
+        (build, probes): (&Spool, &Spool),
+        emitted: Emitted,
+        results: &mut Sorter,
+    ) -> Result<()> {
+        let outputs = [self.outputs, &self.number_slots()].concat();
+        let (mut blocks, mut is_matched) = (0..build.block_count(), vec![false; probes.len()]);
+        loop {
+            let mut memory = self.execution.memory();
+            let table = self.table(build, &mut blocks, Some(&mut memory)).await?;
+            let unmatched = emitted.probe.unmatched && blocks.is_empty();
+            let of_pass = Emitted { probe: Side { unmatched, ..emitted.probe }, ..emitted };
+            let mut prober = Prober::new(self.execution, (self.join, of_pass), table, &outputs);
+            let mut later_rows = &mut is_matched[..];
+            for block in 0..probes.block_count() {
+                let batch = probes.read(block).await?;
+                let own = later_rows.split_off_mut(..batch.len()).expect("each row has a flag");
+                let mut probe = prober.begin(&batch, self.keys.clone(), own);
+                while let Some(batch) = prober.next(&mut probe).await? {
+                    results.push(&batch).await?;
                 }
-                let key = self.key(keys.iter().map(|key| &key.build)).await?;
-                table.insert(key, self.save_outputs(input), &mut memory)?;
             }
-            Ok(false)
-        };
-        if unless_failed(fill.await)? != Some(true) {
-            return Ok(Kept::Never);
+            while let Some(batch) = prober.next_unmatched() {
+                results.push(&batch).await?;
+            }
+            if blocks.is_empty() {
+                return Ok(());
+            }
         }
-        memory.keep();
-        Ok(Kept::Table(Rc::new(table)))
-    }
-}
-
-/// Returns `None` for an error of the data, which the statement may never reach by itself.
-fn unless_failed<T>(result: Result<T>) -> Result<Option<T>> {
-    match result {
-        Err(error) if error.is_repeatable() => Ok(None),
-        other => other.map(Some),
     }
 }

@@ -14,9 +14,9 @@ use palisade_sql_values::{
 };
 
 use super::{
-    batch::{Batch, KeyEvents},
     execution::{Execution, Inputs},
     session_values::Effects,
+    write_set::{KeyEvents, WriteSet},
 };
 use crate::{
     planning::Plans,
@@ -61,13 +61,13 @@ impl<'a> Nested<'a> {
     ) -> Result<(Vec<Row>, KeyEvents)> {
         let plan = self.plan(bind_over_keys(text, types, &self.namespace)?).await?;
         let execution = self.execution(&plan);
-        execution.caches.borrow_mut().ctes.insert(0, keys.into());
-        let mut batches = Vec::new();
-        let (_, rows) = execution.collect(&mut batches).await?;
-        if !batches.is_empty() {
-            Batch::apply(&mut batches, &mut execution.transaction.borrow_mut()).await?;
+        execution.supply_cte(0, keys).await?;
+        let mut sets = Vec::new();
+        let (_, rows) = execution.collect(&mut sets).await?;
+        if !sets.is_empty() {
+            WriteSet::apply(&mut sets, &mut execution.transaction.borrow_mut()).await?;
         }
-        Ok((rows, batches.pop().map(|it| it.events).unwrap_or_default()))
+        Ok((rows, sets.pop().map(|it| it.events).unwrap_or_default()))
     }
 
     pub(crate) async fn first_row(&mut self, query: &str) -> Result<Option<Row>> {
@@ -78,15 +78,15 @@ impl<'a> Nested<'a> {
     pub(crate) async fn replace_rows(&mut self, logical: LogicalPlan) -> Result<()> {
         let plan = self.plan(logical).await?;
         let execution = self.execution(&plan);
-        let mut batches = Vec::new();
-        let (count, _) = execution.collect(&mut batches).await?;
+        let mut sets = Vec::new();
+        let (count, _) = execution.collect(&mut sets).await?;
         if count > 0 {
             let (mut transaction, table) =
-                (execution.transaction.borrow_mut(), batches[0].target.table.object.id);
+                (execution.transaction.borrow_mut(), sets[0].target.table.object.id);
             transaction.clear_table(table).await?;
             let changes = RowChanges { added: count as i64, changed: count, has_cleared: false };
             transaction.count_changes(table, changes);
-            Batch::apply(&mut batches, &mut transaction).await?;
+            WriteSet::apply(&mut sets, &mut transaction).await?;
         }
         Ok(())
     }

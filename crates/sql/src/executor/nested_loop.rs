@@ -1,20 +1,20 @@
 //! Nested loops, whose lookups for many outer rows share their round trips.
 
-use std::iter::repeat;
-
 use palisade_sql_plan::{
-    expr::Slot,
+    batches::Batch,
     logical::JoinKind,
     physical::{Algorithm, NestedLoop, Operator, Scan},
 };
 use palisade_sql_values::{
     error::{Error, Result},
-    types::{Row, Value, row_bytes},
+    types::{Row, row_bytes},
 };
 
 use super::{
-    execution::{Demand, Execution, Rows},
+    execution::{Demand, Execution},
+    output::Output,
     prefetch::{Lookup, PlannedScan},
+    streams::Rows,
 };
 
 /// The outer rows whose lookups share a round trip, at most, and their size.
@@ -33,24 +33,32 @@ struct OuterBatch {
 }
 
 impl Execution<'_> {
-    pub(super) async fn emit_with_nulls(&self, slots: &[Slot]) {
-        self.set(slots.iter().copied(), repeat(Value::Null));
-        self.emit().await;
-    }
-
     /// `later` has the lookups of the joins above this one, which it may read ahead.
     pub(super) async fn nested_loop<'x>(
+        &'x self,
+        operator: &'x Operator,
+        join: &'x NestedLoop,
+        demand: Demand,
+        later: Vec<PlannedScan<'x>>,
+    ) -> Result<()> {
+        let mut output = self.careful_output(operator, demand);
+        let result = self.join_all(join, demand, later, &mut output).await;
+        output.finish(result).await
+    }
+
+    async fn join_all<'x>(
         &'x self,
         join: &'x NestedLoop,
         demand: Demand,
         mut later: Vec<PlannedScan<'x>>,
+        output: &mut Output<'_, '_>,
     ) -> Result<()> {
         later.retain(|(_, scan)| !scan.depends_on(|slot| join.inner.outputs.contains(&slot)));
         let scans = self.batched_scans(join);
         let mut rows = self.open_outer(join, demand, &later);
         if scans.is_empty() {
             while rows.next().await? {
-                self.join_row(join, demand).await?;
+                self.join_row(join, demand, output).await?;
             }
             return Ok(());
         }
@@ -71,10 +79,9 @@ impl Execution<'_> {
                 }
             }
             self.prefetch(lookups).await?;
-            // The last row is restored last, so the outer side continues with its own slots.
             for row in &batch.rows {
                 self.restore(&join.outer.outputs, row);
-                self.join_row(join, demand).await?;
+                self.join_row(join, demand, output).await?;
             }
             if batch.error.is_some() || batch.rows.is_empty() {
                 return batch.error.map_or(Ok(()), Err);
@@ -101,7 +108,7 @@ impl Execution<'_> {
         later: &[PlannedScan<'x>],
     ) -> Rows<'x> {
         let Algorithm::NestedLoop(below) = &join.outer.algorithm else {
-            return self.open(&join.outer, demand.as_hint());
+            return self.open_rows(&join.outer, demand.as_hint());
         };
         let may_read_ahead = |(_, scan): &PlannedScan<'_>| {
             scan.is_by_one_key()
@@ -109,7 +116,8 @@ impl Execution<'_> {
                 && !scan.strength().is_exclusive()
         };
         let later = later.iter().copied().chain(join.inner.as_scan().filter(may_read_ahead));
-        self.rows(&join.outer, Box::pin(self.nested_loop(below, demand.as_hint(), later.collect())))
+        let run = self.nested_loop(&join.outer, below, demand.as_hint(), later.collect());
+        Rows::new(self, self.batches(&join.outer, Box::pin(run)))
     }
 
     async fn next_batch(
@@ -130,26 +138,40 @@ impl Execution<'_> {
         Ok(batch)
     }
 
-    /// Emits the results of the present outer row.
+    /// Adds the results of the outer row that is in the slots.
     async fn join_row(
         &self,
-        NestedLoop { kind, inner, .. }: &NestedLoop,
+        NestedLoop { kind, outer, inner, .. }: &NestedLoop,
         demand: Demand,
+        output: &mut Output<'_, '_>,
     ) -> Result<()> {
-        if let JoinKind::Semi | JoinKind::Anti = kind {
-            let has_match = self.open(inner, Demand { rows: 1, is_limit: true }).next().await?;
-            if has_match == (*kind == JoinKind::Semi) {
-                self.emit().await;
-            }
-            return Ok(());
-        }
-        let (mut matches, mut has_match) = (self.open(inner, demand.as_hint()), false);
-        while matches.next().await? {
+        let wants_pairs = !matches!(kind, JoinKind::Semi | JoinKind::Anti);
+        let demand =
+            if wants_pairs { demand.as_hint() } else { Demand { rows: 1, is_limit: true } };
+        let (mut matches, mut has_match) = (self.open(inner, demand), false);
+        while let Some(batch) = matches.next().await? {
             has_match = true;
-            self.emit().await;
+            if !wants_pairs {
+                break;
+            }
+            output.add(batch, &outer.outputs);
+            if output.is_full() {
+                // The reader puts other outer rows into the slots.
+                let row = self.save_outputs(outer);
+                output.flush().await;
+                self.set(outer.outputs.iter().copied(), row);
+            }
         }
-        if !has_match && *kind == JoinKind::Left {
-            self.emit_with_nulls(&inner.outputs).await;
+        let is_emitted_alone = match kind {
+            JoinKind::Semi => has_match,
+            JoinKind::Left | JoinKind::Anti => !has_match,
+            JoinKind::Inner | JoinKind::Full => false,
+        };
+        if is_emitted_alone {
+            output.add(Batch::of_row(&[], []), &outer.outputs);
+            if output.is_full() {
+                output.flush().await;
+            }
         }
         Ok(())
     }

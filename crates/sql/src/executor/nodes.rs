@@ -1,168 +1,180 @@
-//! The operators that need neither a table nor a join nor groups.
+//! Starts each operator. The simple ones are here.
 
-use std::{iter::repeat, mem, ops::Range, rc::Rc};
+use std::ops::Range;
 
-use hashbrown::{HashMap, HashSet};
 use palisade_sql_plan::{
+    batches::Batch,
     expr::{Assignment, Expr, Kind, Slot},
-    logical::SetOperation,
     physical::{Algorithm, Operator},
-    syntax::ast::SetOperator,
 };
 use palisade_sql_values::{
     error::Result,
     functions::{Body, Values},
-    types::{Row, Value},
+    types::Value,
 };
 
-use super::execution::{Demand, Execution, Generator, Rows};
+use super::{
+    computed::{Computations, Computed},
+    execution::{Demand, Execution, Generator},
+    streams::{Batches, Pieces, Rows},
+};
 
 impl Execution<'_> {
-    pub(crate) fn open<'x>(&'x self, operator: &'x Operator, demand: Demand) -> Rows<'x> {
-        self.rows(operator, self.run(operator, demand))
+    /// Returns the batches of an operator. Each has exactly its outputs.
+    pub(super) fn open<'x>(&'x self, operator: &'x Operator, demand: Demand) -> Batches<'x> {
+        self.batches(operator, self.run(operator, demand))
+    }
+
+    /// Like [`Execution::open`], for a reader that takes one row at a time.
+    pub(crate) fn open_rows<'x>(&'x self, operator: &'x Operator, demand: Demand) -> Rows<'x> {
+        Rows::new(self, self.open(operator, demand))
+    }
+
+    /// Returns the batches of a generator that runs an operator.
+    pub(super) fn batches<'x>(&'x self, operator: &'x Operator, run: Generator<'x>) -> Batches<'x> {
+        Batches::new(self, if self.profile.is_some() { self.measured(operator, run) } else { run })
     }
 
     /// Emits the rows of an operator to the present reader.
     fn run<'x>(&'x self, operator: &'x Operator, demand: Demand) -> Generator<'x> {
+        let outputs = &operator.outputs[..];
         match &operator.algorithm {
-            Algorithm::Values { rows, slots } => Box::pin(async move {
-                for row in rows.iter() {
-                    self.set(slots.clone(), self.eval_all(row).await?);
-                    self.emit().await;
-                }
-                Ok(())
-            }),
+            Algorithm::Values { rows, slots } => {
+                Box::pin(self.values(operator, rows, slots, demand))
+            }
             Algorithm::Scan(scan) if scan.is_by_key() => Box::pin(self.scan_keys((operator, scan))),
             Algorithm::Scan(scan) => Box::pin(self.scan_spans((operator, scan), demand)),
             Algorithm::System { table, slots, lookup } => {
-                Box::pin(self.system_table(operator, (table, slots), lookup.as_deref()))
+                Box::pin(self.system_table(operator, (table, slots), lookup.as_deref(), demand))
             }
-            Algorithm::Copy(slots) => Box::pin(self.copied_rows(slots)),
-            Algorithm::Cte { number, slots, .. } => Box::pin(self.cte(*number, slots, demand)),
+            Algorithm::Copy(slots) => Box::pin(self.copied_rows(operator, slots)),
+            Algorithm::Cte { number, slots, .. } => {
+                Box::pin(self.cte(operator, (*number, slots), demand))
+            }
             Algorithm::Functions { calls, ordinality } => {
-                Box::pin(self.functions(calls, *ordinality))
+                Box::pin(self.functions(operator, calls, *ordinality, demand))
             }
             Algorithm::Filter { input, conditions } => {
-                Box::pin(self.filter(input, conditions, demand))
+                Box::pin(self.filter(self.open(input, demand.as_hint()), conditions, outputs))
             }
             Algorithm::Project { input, assignments } => {
-                Box::pin(self.project(input, assignments, demand))
+                Box::pin(self.project(self.open(input, demand), assignments, outputs))
             }
-            Algorithm::NestedLoop(join) => Box::pin(self.nested_loop(join, demand, Vec::new())),
-            Algorithm::HashJoin(join) => Box::pin(self.hash_join(join, demand)),
-            Algorithm::HashLookup(lookup) => {
-                Box::pin(self.hash_lookup(operator.id, lookup, demand))
+            Algorithm::NestedLoop(join) => {
+                Box::pin(self.nested_loop(operator, join, demand, Vec::new()))
             }
-            Algorithm::Collect { subquery, slot } => Box::pin(async move {
+            Algorithm::HashJoin(join) => Box::pin(self.hash_join(operator, join, demand)),
+            Algorithm::HashLookup(lookup) => Box::pin(self.hash_lookup(operator, lookup, demand)),
+            Algorithm::Collect { subquery, .. } => Box::pin(async move {
                 let (value, _memory) = self.collect_subquery(subquery).await?;
-                self.set([*slot], [value]);
-                self.emit().await;
+                self.emit(Batch::of_row(outputs, [value])).await;
                 Ok(())
             }),
             Algorithm::Aggregate { input, keys, calls, is_sorted } => {
                 Box::pin(self.aggregate(operator, input, (keys, *is_sorted), calls, demand))
             }
-            Algorithm::Distinct { input, keys } => Box::pin(self.distinct(input, keys, demand)),
-            Algorithm::Window { input, window } => Box::pin(self.window(input, window)),
-            Algorithm::Sort { input, keys } => Box::pin(self.sort(input, keys, demand)),
+            Algorithm::Distinct { input, keys } => {
+                let batches = self.open(input, demand.as_hint());
+                Box::pin(self.distinct(batches, (&input.outputs, outputs), keys))
+            }
+            Algorithm::Window { input, window } => Box::pin(self.window(operator, input, window)),
+            Algorithm::Sort { input, keys } => Box::pin(self.sort(operator, input, keys, demand)),
             Algorithm::SkipLocked { input, locks } => {
-                Box::pin(self.skip_locked(input, locks, demand))
+                Box::pin(self.skip_locked(operator, input, locks, demand))
             }
-            Algorithm::LockRows { input, locks } => Box::pin(self.lock_rows(input, locks, demand)),
+            Algorithm::LockRows { input, locks } => {
+                Box::pin(self.lock_rows(operator, input, locks, demand))
+            }
             Algorithm::Limit { input, count, offset } => {
-                Box::pin(self.limit(input, [count, offset], demand))
+                Box::pin(self.limit(input, [count, offset], outputs, demand))
             }
-            Algorithm::Append(inputs) => Box::pin(async move {
-                for input in inputs {
-                    let mut rows = self.open(input, demand);
-                    while rows.next().await? {
-                        self.emit().await;
-                    }
-                }
-                Ok(())
-            }),
-            Algorithm::Set(set) if set.operator == SetOperator::Union => {
-                Box::pin(self.union(set, demand))
-            }
-            Algorithm::Set(set) => Box::pin(self.intersect_or_except(set)),
+            Algorithm::Append(inputs) => Box::pin(self.append(inputs, outputs, demand)),
+            Algorithm::Set(set) => Box::pin(self.set_operation(operator, set, demand)),
         }
     }
 
-    async fn filter(&self, input: &Operator, conditions: &[Expr], demand: Demand) -> Result<()> {
-        let mut rows = self.open(input, demand.as_hint());
-        while rows.next().await? {
-            if self.holds(conditions).await? {
-                self.emit().await;
+    /// Emits the rows of an input as they are.
+    pub(super) async fn pass_on(
+        &self,
+        input: &Operator,
+        outputs: &[Slot],
+        demand: Demand,
+    ) -> Result<()> {
+        let mut batches = self.open(input, demand);
+        while let Some(batch) = batches.next().await? {
+            self.emit(batch.keep(outputs).with_nulls(outputs)).await;
+        }
+        Ok(())
+    }
+
+    async fn values(
+        &self,
+        operator: &Operator,
+        rows: &[Vec<Expr>],
+        slots: &Range<Slot>,
+        demand: Demand,
+    ) -> Result<()> {
+        let mut output = self.careful_output(operator, demand);
+        for row in rows {
+            match self.eval_all(row).await {
+                Ok(values) => self.set(slots.clone(), values),
+                Err(error) => return output.finish(Err(error)).await,
             }
+            output.push_row().await;
+        }
+        output.finish(Ok(())).await
+    }
+
+    pub(super) async fn filter(
+        &self,
+        input: Batches<'_>,
+        conditions: &[Expr],
+        outputs: &[Slot],
+    ) -> Result<()> {
+        let mut pieces = Pieces::new(input);
+        while let Some(batch) = pieces.next().await? {
+            let passed = if batch.len() == 1 {
+                self.load(&batch, 0);
+                if self.holds(conditions).await? { batch.keep(outputs) } else { continue }
+            } else {
+                match self.evaluate_batch(|own| own.matching_rows(conditions, &batch)) {
+                    Some(rows) if rows.len() == batch.len() => batch.keep(outputs),
+                    Some(rows) => batch.take(&rows, outputs),
+                    None => {
+                        pieces.split(batch);
+                        continue;
+                    }
+                }
+            };
+            self.emit(passed).await;
         }
         Ok(())
     }
 
     async fn project(
         &self,
-        input: &Operator,
+        input: Batches<'_>,
         assignments: &[Assignment],
+        outputs: &[Slot],
+    ) -> Result<()> {
+        let mut batches =
+            Computed::new(self, input, Computations::of_assignments(self, assignments));
+        while let Some(batch) = batches.next().await? {
+            // A chain of projections holds a batch at each level.
+            let (batch, mut memory) = (batch.keep(outputs), self.memory());
+            memory.grow(batch.memory_bytes())?;
+            self.emit(batch).await;
+        }
+        Ok(())
+    }
+
+    async fn functions(
+        &self,
+        operator: &Operator,
+        calls: &[Assignment],
+        ordinality: Slot,
         demand: Demand,
     ) -> Result<()> {
-        let mut rows = self.open(input, demand);
-        while rows.next().await? {
-            let mut memory = self.memory();
-            for Assignment { slot, value } in assignments {
-                let value = self.eval(value).await?;
-                memory.grow(value.memory_bytes())?;
-                self.set([*slot], [value]);
-            }
-            self.emit().await;
-        }
-        Ok(())
-    }
-
-    async fn distinct(&self, input: &Operator, keys: &[Slot], demand: Demand) -> Result<()> {
-        let (mut seen, mut memory) = (HashSet::new(), self.memory());
-        let mut rows = self.open(input, demand.as_hint());
-        while rows.next().await? {
-            let row = self.save(keys.iter().copied());
-            if !seen.contains(&row) {
-                seen.insert(memory.hold(row)?);
-                self.emit().await;
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) async fn emit_all(&self, slots: &[Slot], rows: &[Row]) {
-        for row in rows {
-            self.restore(slots, row);
-            self.emit().await;
-        }
-    }
-
-    async fn cte(&self, number: usize, slots: &Range<Slot>, demand: Demand) -> Result<()> {
-        let (cte, mut memory) = (&self.plan.trees.ctes[number], self.memory());
-        let mut kept = self.caches.borrow().ctes.get(&number).cloned();
-        if let Some(node) = cte.node.as_ref().filter(|_| kept.is_none()) {
-            let (mut rows, mut all) =
-                (self.open(node, if cte.is_shared { Demand::ALL } else { demand }), Vec::new());
-            while rows.next().await? {
-                let row = self.save(cte.columns.iter().copied());
-                if cte.is_shared {
-                    all.push(memory.hold(row)?);
-                } else {
-                    self.set(slots.clone(), row);
-                    self.emit().await;
-                }
-            }
-            let all = kept.insert(Rc::new(all));
-            if cte.is_shared && !cte.is_correlated {
-                self.caches.borrow_mut().ctes.insert(number, all.clone());
-                mem::replace(&mut memory, self.memory()).keep();
-            }
-        }
-        self.emit_all(&Vec::from_iter(slots.clone()), &kept.unwrap_or_default()).await;
-        Ok(())
-    }
-
-    async fn functions(&self, calls: &[Assignment], ordinality: Slot) -> Result<()> {
         let mut sets = Vec::<Values>::new();
         for Assignment { value: expr, .. } in calls {
             let arguments = self.eval_all(&expr.operands).await?;
@@ -175,28 +187,29 @@ impl Execution<'_> {
                 _ => unreachable!("it returns a set"),
             });
         }
+        let mut output = self.output(operator, demand);
         for number in 1_i64.. {
-            let values = Vec::from_iter(sets.iter_mut().map(Iterator::next));
-            if values.iter().all(Option::is_none) {
+            let mut has_row = false;
+            let values = sets.iter_mut().map(|set| set.next().inspect(|_| has_row = true).into());
+            self.set(calls.iter().map(|call| call.slot), values);
+            if !has_row {
                 break;
             }
-            self.set(
-                calls.iter().map(|call| call.slot).chain([ordinality]),
-                values.into_iter().map(Value::from).chain([number.into()]),
-            );
-            self.emit().await;
+            self.set([ordinality], [number.into()]);
+            output.push_row().await;
         }
-        Ok(())
+        output.finish(Ok(())).await
     }
 
     async fn limit(
         &self,
         input: &Operator,
         [count, offset]: [&Expr; 2],
+        outputs: &[Slot],
         demand: Demand,
     ) -> Result<()> {
         let number = |value: Value, default| {
-            value.non_null().map_or(Ok(default), |it| usize::try_from(it.int()))
+            value.non_null().map_or(Ok(default), |number| usize::try_from(number.int()))
         };
         let offset = number(self.eval(offset).await?, 0)
             .map_err(|_| error!(InvalidOffset, "OFFSET must not be negative"))?;
@@ -204,74 +217,18 @@ impl Execution<'_> {
             .map_err(|_| error!(InvalidLimit, "LIMIT must not be negative"))?;
         let demand =
             if count == usize::MAX { demand } else { Demand { rows: count, is_limit: true } };
-        let (mut rows, mut taken) =
-            (self.open(input, Demand { rows: demand.rows.saturating_add(offset), ..demand }), 0);
-        while count > 0 && taken < count.saturating_add(offset) && rows.next().await? {
-            taken += 1;
-            if taken > offset {
-                self.emit().await;
-            }
-        }
-        Ok(())
-    }
-
-    async fn union(&self, set: &SetOperation<Rc<Operator>>, demand: Demand) -> Result<()> {
-        let (SetOperation { sides, slots, is_all, .. }, work_table) = (set, set.work_table);
-        let (mut seen, mut memory, mut _work_memory) =
-            (HashSet::new(), self.memory(), self.memory());
-        for (round, side) in [&sides[0]].into_iter().chain(repeat(&sides[1])).enumerate() {
-            let (mut rows, mut next, mut next_memory) =
-                (self.open(side, demand.as_hint()), Vec::new(), self.memory());
-            while rows.next().await? {
-                let row = self.save(slots.clone());
-                if seen.contains(&row) {
-                    continue;
-                }
-                if !is_all {
-                    seen.insert(memory.hold(row.clone())?);
-                }
-                if work_table.is_some() {
-                    next.push(next_memory.hold(row)?);
-                }
-                self.emit().await;
-            }
-            match work_table {
-                Some(table) if !next.is_empty() => {
-                    _ = self.caches.borrow_mut().ctes.insert(table.number, Rc::new(next));
-                }
-                None if round == 0 => {}
-                _ => break,
-            }
-            _work_memory = next_memory;
-        }
-        Ok(())
-    }
-
-    async fn intersect_or_except(&self, set: &SetOperation<Rc<Operator>>) -> Result<()> {
-        let SetOperation { sides: [left, right], slots, .. } = set;
-        let (is_all, is_intersection) = (set.is_all, set.operator == SetOperator::Intersect);
-        let (mut counts, mut memory, mut rows) =
-            (HashMap::<Row, u64>::new(), self.memory(), self.open(right, Demand::ALL));
-        while rows.next().await? {
-            let row = self.save(slots.clone());
-            match counts.get_mut(&row) {
-                Some(count) => *count += u64::from(is_all),
-                None => _ = counts.insert(memory.hold(row)?, 1),
-            }
-        }
-        let mut rows = self.open(left, Demand::ALL);
-        while rows.next().await? {
-            let row = self.save(slots.clone());
-            let count = counts.get_mut(&row).filter(|count| **count > 0);
-            let is_found = count.is_some();
-            match count {
-                Some(count) => *count -= u64::from(is_all || is_intersection),
-                None if !is_all && !is_intersection => _ = counts.insert(memory.hold(row)?, 1),
-                None => {}
-            }
-            if is_found == is_intersection {
-                self.emit().await;
-            }
+        let demand = Demand { rows: demand.rows.saturating_add(offset), ..demand };
+        let (mut batches, end, mut taken) =
+            (self.open(input, demand), count.saturating_add(offset), 0);
+        while count > 0
+            && taken < end
+            && let Some(batch) = batches.next().await?
+        {
+            let rows = batch.len();
+            let wanted = offset.saturating_sub(taken).min(rows)..rows.min(end - taken);
+            taken += rows;
+            let batch = batch.keep(outputs);
+            self.emit(if wanted.len() == rows { batch } else { batch.slice(wanted) }).await;
         }
         Ok(())
     }

@@ -2,7 +2,10 @@
 
 use std::{future::poll_fn, time::Duration};
 
-use palisade_sql_plan::physical::{Measurement, Operator, Profile};
+use palisade_sql_plan::{
+    batches::Batch,
+    physical::{Measurement, Operator, Profile},
+};
 use palisade_sql_values::error::Result;
 
 use super::{
@@ -41,16 +44,17 @@ impl Execution<'_> {
     ) -> Generator<'x> {
         let profiler = self.profile.as_ref().expect("the statement is measured");
         self.measure(operator, |own| own.runs += 1);
-        // `Some` from the request of a row until its arrival, also while the operator waits.
+        // `Some` from the request of a batch until its arrival, also while the operator waits.
         let (mut requested, mut is_first) = (None, true);
         Box::pin(poll_fn(move |cx| {
             let (began, before) =
                 *requested.get_or_insert_with(|| (self.environment.now(), profiler.traffic.get()));
             let polled = run.as_mut().poll(cx);
-            if polled.is_ready() || self.has_row() {
+            let rows = self.emitted.borrow().as_ref().map(Batch::len);
+            if polled.is_ready() || rows.is_some() {
                 let time = self.environment.now() - began;
                 self.measure(operator, |own| {
-                    own.rows += u64::from(polled.is_pending());
+                    own.rows += rows.unwrap_or(0) as u64;
                     own.startup += if is_first { time } else { Duration::ZERO };
                     own.total += time;
                     profiler.add_traffic(before, own);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use palisade_client::MAX_PAGE_ROWS;
-use palisade_sql_plan::{logical::RowLock, physical::Operator, syntax::ast::Lock};
+use palisade_sql_plan::{batches::Batch, logical::RowLock, physical::Operator, syntax::ast::Lock};
 use palisade_sql_values::{
     error::{Result, Retry},
     types::{Row, Value},
@@ -17,11 +17,12 @@ impl Execution<'_> {
     /// unseen. It then has their locks, and finds these rows unchanged.
     pub(super) async fn lock_rows(
         &self,
+        operator: &Operator,
         input: &Operator,
         locks: &[RowLock],
         demand: Demand,
     ) -> Result<()> {
-        let (slots, mut rows) = (&input.outputs, self.open(input, demand));
+        let (slots, mut rows) = (&input.outputs, self.open_rows(input, demand));
         let batch_rows = if demand.is_limit { demand.rows.max(1) } else { usize::MAX };
         loop {
             let (mut batch, mut memory) = (Vec::new(), self.memory());
@@ -41,7 +42,12 @@ impl Execution<'_> {
             if is_outdated && !self.transaction.borrow().store.planted.is(Fault::IgnoredChange) {
                 return Err(Retry::ChangedRow.into());
             }
-            self.emit_all(slots, &batch).await;
+            let mut output = self.output(operator, demand);
+            for row in batch {
+                self.set(slots.iter().copied(), row);
+                output.push_row().await;
+            }
+            output.flush().await;
         }
     }
 
@@ -59,13 +65,14 @@ impl Execution<'_> {
     /// A row that has changed since its scan was locked in between, and is skipped too.
     pub(super) async fn skip_locked(
         &self,
+        operator: &Operator,
         input: &Operator,
         locks: &[RowLock],
         demand: Demand,
     ) -> Result<()> {
         // Other workers hold the first rows.
         let mut rows =
-            self.open(input, Demand { rows: demand.rows.saturating_add(16), is_limit: false });
+            self.open_rows(input, Demand { rows: demand.rows.saturating_add(16), is_limit: false });
         'rows: while rows.next().await? {
             for RowLock { key_slot, lock } in locks {
                 let scanned = self.save(*key_slot..key_slot + 2);
@@ -78,7 +85,7 @@ impl Execution<'_> {
                     continue 'rows;
                 }
             }
-            self.emit().await;
+            self.emit(Batch::of_row(&operator.outputs, self.save_outputs(operator))).await;
         }
         Ok(())
     }

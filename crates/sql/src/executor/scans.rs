@@ -1,10 +1,16 @@
 //! The operators that read tables, or the data of `COPY`.
 
-use std::{ops::Range, vec};
+use std::{cmp::Ordering, mem, ops::Range, vec};
 
 use bytes::Bytes;
 use palisade_client::MAX_PAGE_ROWS;
-use palisade_sql_plan::{copy::CopyData, expr::Slot, physical::Scan, syntax::ast::WaitPolicy};
+use palisade_sql_plan::{
+    batches::{Batch, MAX_BATCH_ROWS, RowDecoder},
+    copy::CopyData,
+    expr::Slot,
+    physical::Operator,
+    syntax::ast::WaitPolicy,
+};
 use palisade_sql_values::error::{Error, Field, Result};
 
 use super::{
@@ -16,6 +22,9 @@ use crate::store::{Cursor, Pair};
 
 /// The spans of one scan that share a round trip, at most.
 const MAX_SPANS_TOGETHER: usize = 256;
+
+/// Fewer rows are decoded one by one, which needs no vectors.
+const MIN_VECTOR_ROWS: usize = 4;
 
 impl Execution<'_> {
     pub(super) async fn scan_keys(
@@ -29,7 +38,7 @@ impl Execution<'_> {
                 let values = self.transaction.borrow_mut().get_many(keys, scan.lock()).await?;
                 self.rows_of_keys(planned, keys, &mut values.into_iter()).await?
             };
-            self.emit_rows(scan, rows.into_iter().flatten()).await?;
+            self.emit_rows(planned, rows.iter().flatten()).await?;
         }
         Ok(())
     }
@@ -57,7 +66,7 @@ impl Execution<'_> {
             };
             spans = &spans[starts.len()..];
             for SpanStart { rows, rest } in starts {
-                self.emit_rows(scan, rows.into_iter()).await?;
+                self.emit_rows(planned, rows.iter()).await?;
                 self.scan_span(planned, rest, &mut page_rows).await?;
             }
         }
@@ -78,32 +87,55 @@ impl Execution<'_> {
                 .page(&mut span, *page_rows as u32, scan.lock())
                 .await?;
             let rows = self.rows_of_entries(planned, page.into_iter().map(Some).collect()).await?;
-            self.emit_rows(scan, rows.into_iter().flatten()).await?;
+            self.emit_rows(planned, rows.iter().flatten()).await?;
             *page_rows = (4 * *page_rows).min(MAX_PAGE_ROWS as usize);
         }
         Ok(())
     }
 
-    async fn emit_rows(&self, scan: &Scan, rows: impl Iterator<Item = Pair>) -> Result<()> {
-        let (table, slots) = (scan.table(), &scan.source.slots);
-        for (key, value) in rows {
-            {
-                let row = &mut self.slots.borrow_mut()[slots.clone()];
-                match scan.index().filter(|_| scan.is_index_only) {
-                    Some(index) => table.decode_entry(index, (&key, &value), row)?,
-                    None => {
-                        table.decode((&key, &value), |position| scan.is_wanted[position], row)?;
-                    }
-                }
+    async fn emit_rows<'r>(
+        &self,
+        planned @ (operator, scan): PlannedScan<'_>,
+        rows: impl Iterator<Item = &'r Pair> + Clone,
+    ) -> Result<()> {
+        if rows.clone().nth(MIN_VECTOR_ROWS - 1).is_none() {
+            for (key, value) in rows {
+                self.emit(self.decode_row(planned, key, value)?).await;
             }
-            for (slot, bytes) in (slots.end..).zip([key, value]) {
-                if scan.is_wanted[slot - slots.start] {
-                    self.set([slot], [bytes[..].into()]);
-                }
-            }
-            self.emit().await;
+            return Ok(());
         }
-        Ok(())
+        let mut rows = rows.map(|(key, value)| (&key[..], &value[..]));
+        Box::pin(self.emit_decoded(&RowDecoder::new(scan, &operator.outputs), &mut rows)).await
+    }
+
+    pub(super) async fn emit_decoded<'r>(
+        &self,
+        decoder: &RowDecoder<'_>,
+        rows: &mut dyn Iterator<Item = (&'r [u8], &'r [u8])>,
+    ) -> Result<()> {
+        loop {
+            let batch = decoder.decode(rows, MAX_BATCH_ROWS)?;
+            if batch.is_empty() {
+                return Ok(());
+            }
+            self.emit(batch).await;
+        }
+    }
+
+    fn decode_row(
+        &self,
+        (operator, scan): PlannedScan<'_>,
+        key: &[u8],
+        value: &[u8],
+    ) -> Result<Batch> {
+        let (mut slots, key_slot) = (self.slots.borrow_mut(), scan.source.key_slot());
+        scan.decode(key, value, &mut slots[scan.source.slots.clone()])?;
+        let value_of = |&slot: &Slot| match slot.cmp(&key_slot) {
+            Ordering::Less => mem::take(&mut slots[slot]),
+            Ordering::Equal => key.into(),
+            Ordering::Greater => value.into(),
+        };
+        Ok(Batch::of_row(&operator.outputs, operator.outputs.iter().map(value_of)))
     }
 
     /// Takes a value for each key of the scan's index, and returns its row.
@@ -150,7 +182,7 @@ impl Execution<'_> {
         Ok(entries)
     }
 
-    pub(super) async fn copied_rows(&self, slots: &Range<Slot>) -> Result<()> {
+    pub(super) async fn copied_rows(&self, operator: &Operator, slots: &Range<Slot>) -> Result<()> {
         let format = self.plan.logical.copy.as_ref().expect("the plan copies");
         let CopyData { earlier_records, target, encoding, .. } = &self.inputs.copy_data;
         let bytes = format.decode(&self.inputs.copy_data)?;
@@ -161,15 +193,18 @@ impl Execution<'_> {
             format.read_header(&mut data).map_err(|error| at_line(1, error))?;
             line += 1;
         }
+        let mut output = self.output(operator, Demand::ALL);
         loop {
             line += 1;
             let set = |position, value| self.set([slots.start + position], [value]);
-            let has_row = format.read_row(&mut data, *encoding, self.namespace, set);
-            if !has_row.map_err(|error| at_line(line, error))? {
-                break;
+            match format.read_row(&mut data, *encoding, self.namespace, set) {
+                Ok(true) => output.push_row().await,
+                end => {
+                    return output
+                        .finish(end.map(drop).map_err(|error| at_line(line, error)))
+                        .await;
+                }
             }
-            self.emit().await;
         }
-        Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! What the functions of a statement read and change beside the keys of its transaction.
 
-use std::{collections::BTreeMap, rc::Rc, sync::Arc};
+use std::{cell::Cell, collections::BTreeMap, rc::Rc, sync::Arc};
 
 use palisade_sql_plan::{
     catalog::{Body, Object, Oid, Sequence},
@@ -26,6 +26,8 @@ pub(crate) struct SessionValues {
     /// A replay does not set these back.
     pub(crate) locks: Rc<AdvisoryLocks>,
     pub(crate) listing: Rc<Listing>,
+    /// The memory of its statement, together with the statements that that one runs.
+    pub(crate) memory_bytes: Rc<Cell<usize>>,
 }
 
 impl SessionValues {

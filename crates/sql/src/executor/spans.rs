@@ -15,7 +15,7 @@ use palisade_sql_values::{
     types::Value,
 };
 
-use super::{execution::Execution, memory::Memory};
+use super::{buffers::Memory, execution::Execution};
 use crate::store::Cursor;
 
 impl Execution<'_> {
@@ -54,7 +54,7 @@ impl Execution<'_> {
         &self,
         scan: &Scan,
         span: &Span,
-        memory: &mut Memory<'_>,
+        memory: &mut Memory,
     ) -> Result<Vec<Vec<u8>>> {
         let index = scan.index().expect("a span is of an index");
         let mut prefixes = vec![scan.table().prefix(index.number)];

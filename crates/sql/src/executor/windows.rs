@@ -1,178 +1,224 @@
-//! Window functions. The rows of one partition are in memory at a time.
+//! Window functions.
+//!
+//! The rows wait in a spool, with the operands of all calls, until their partition is complete. A
+//! large partition spills, and the calls then read it through cursors.
 
-use std::{cmp::Ordering, mem};
+use std::{mem, ops::Range};
 
 use palisade_sql_plan::{
-    expr::{Expr, Slot, Window, WindowCall},
+    batches::{Batch, MAX_BATCH_BYTES},
+    expr::{Slot, Window, WindowCall},
     physical::Operator,
-    syntax::ast::{Edge, FrameUnit},
 };
 use palisade_sql_values::{
-    decimal::NonFinite,
     error::Result,
-    functions::{Body, Position},
+    functions::{Body, Position, WindowValue},
     types::{Row, Value},
+    vectors::Vector,
 };
 
 use super::{
+    boundaries::Boundaries,
+    buffers::{Spool, SpoolCursor},
+    computed::{Computations, Computed, Operands},
     execution::{Demand, Execution},
+    frame_bounds::{Bound, BoundSearch, Numbering, Place, Places},
     frames::FrameAggregate,
-    memory::Memory,
-    sort::compare,
 };
+use crate::slices::{ROW_WORK, spend};
 
-struct Partition<'a> {
-    window: &'a Window,
-    slots: &'a [Slot],
-    rows: Vec<Row>,
-    /// The first row of each group of peers.
-    groups: Vec<usize>,
-    memory: Memory<'a>,
-    /// True with `palisade.strict_checks`.
-    is_strict: bool,
+/// A window, with the slots of its batches.
+struct Layout<'x> {
+    partition_keys: Range<Slot>,
+    order_keys: Range<Slot>,
+    numbering: Numbering,
+    calls: Vec<PlannedCall<'x>>,
+    /// The slots that wait in the spool, and those that the operator emits.
+    kept: Vec<Slot>,
+    outputs: &'x [Slot],
 }
 
-impl Partition<'_> {
-    fn start_of(&self, group: usize) -> usize {
-        self.groups.get(group).copied().unwrap_or(self.rows.len())
+struct PlannedCall<'x> {
+    call: &'x WindowCall,
+    operands: Operands,
+    bounds: [Bound; 2],
+}
+
+/// Computes one call for the rows of a spool, in their order.
+struct CallValues<'x, 'plan> {
+    planned: &'x PlannedCall<'x>,
+    bounds: [BoundSearch<'x>; 2],
+    /// `Some` for an aggregate.
+    frames: Option<FrameAggregate<'x, 'plan>>,
+    other_rows: SpoolCursor<'x>,
+    arguments: Row,
+    first_arguments: Row,
+}
+
+/// Returns a column that counts the marked rows up to each row, and advances the count.
+fn running_count(count: &mut i64, marks: &[bool]) -> Vector {
+    let advance = |is_marked: &bool| {
+        *count += i64::from(*is_marked);
+        *count
+    };
+    Vec::from_iter(marks.iter().map(advance)).into()
+}
+
+impl<'x, 'plan> CallValues<'x, 'plan> {
+    fn new(execution: &'x Execution<'plan>, planned: &'x PlannedCall<'x>, rows: &'x Spool) -> Self {
+        let PlannedCall { call: WindowCall { callee, .. }, operands, bounds } = planned;
+        let frames = match callee.function.body {
+            Body::Aggregate(own) => {
+                Some(FrameAggregate::new(execution, (own, callee), operands, rows))
+            }
+            _ => None,
+        };
+        Self {
+            planned,
+            bounds: bounds.each_ref().map(|bound| BoundSearch::new(bound, rows)),
+            frames,
+            other_rows: SpoolCursor::new(rows),
+            arguments: Vec::new(),
+            first_arguments: Vec::new(),
+        }
     }
 
-    /// Returns the first row of a frame, or the row after it. `offsets` has the values of the
-    /// bound's expressions for each row.
-    fn bound(
-        &self,
-        call: &WindowCall,
-        side: usize,
-        offsets: &[Row],
-        at: &Position<'_>,
-    ) -> Result<usize> {
-        let (edge, own) = (call.bounds[side].0, &offsets[at.row][..]);
-        let negative = || error!(InvalidFrameOffset, "frame offset must not be negative or NaN");
-        let offset = match (edge, own) {
-            (Edge::First, _) => return Ok(0),
-            (Edge::Last, _) => return Ok(self.rows.len()),
-            (_, []) => 0,
-            (_, [Value::Null, ..]) => fail!(NullNotAllowed, "frame offset must not be null"),
-            (_, [Value::NonFinite(NonFinite::NaN), ..]) => return Err(negative()),
-            (_, [Value::Float(offset), ..]) if offset.is_nan() && self.is_strict => {
-                return Err(negative());
-            }
-            (_, [_, key, shifted]) => {
-                let order = |key: &Value| compare(key, shifted, self.window.directions[0]);
-                if order(key)
-                    == if edge == Edge::Preceding { Ordering::Less } else { Ordering::Greater }
-                {
-                    return Err(negative());
-                }
-                return Ok(offsets.partition_point(|it| {
-                    if side == 0 { order(&it[1]).is_lt() } else { order(&it[1]).is_le() }
-                }));
-            }
-            (_, [count, ..]) => usize::try_from(count.int()).map_err(|_| negative())?,
+    /// Returns the value for the row at a place, which is `own` of a batch.
+    async fn value(&mut self, place: &Place, batch: &Batch, own: usize) -> Result<Value> {
+        let start = self.bounds[0].find(place, batch, own).await?;
+        let end = self.bounds[1].find(place, batch, own).await?.max(start);
+        if let Some(frames) = &mut self.frames {
+            return frames.over(start..end).await;
+        }
+        let PlannedCall { call, operands, .. } = self.planned;
+        let Body::Window(body) = call.callee.function.body else {
+            unreachable!("the binder has refused it")
         };
-        let shift = |from: usize| {
-            if edge == Edge::Preceding {
-                (from + side).saturating_sub(offset)
-            } else {
-                from + side + offset
-            }
+        let first = place.partition.start;
+        operands.read(batch, own, usize::MAX, &mut self.arguments);
+        if place.row == first {
+            self.first_arguments.clone_from(&self.arguments);
+        }
+        let position = Position {
+            arguments: &self.arguments,
+            first_arguments: &self.first_arguments,
+            row: place.row - first,
+            rows: place.partition.len(),
+            peers: place.peers.start - first..place.peers.end - first,
+            group: (place.group - place.first_group) as usize,
+            frame: start - first..end - first,
         };
-        Ok(if call.unit == FrameUnit::Rows {
-            shift(at.row).min(self.rows.len())
-        } else {
-            self.start_of(shift(at.group))
-        })
+        match body(&position)? {
+            WindowValue::Known(value) => Ok(value),
+            WindowValue::ArgumentIn(row) => {
+                let (batch, row) = self.other_rows.seek(first + row).await?;
+                Ok(batch.column(operands.inputs.start).value(row))
+            }
+        }
     }
 }
 
 impl Execution<'_> {
-    pub(super) async fn window(&self, input: &Operator, window: &Window) -> Result<()> {
-        let (slots, mut rows) = (&input.outputs, self.open(input, Demand::ALL));
-        let empty = || Partition {
-            window,
-            slots,
-            rows: Vec::new(),
-            groups: Vec::new(),
-            memory: self.memory(),
-            is_strict: self.namespace.settings.is_strict(),
+    fn layout<'x>(
+        &self,
+        (inputs, outputs): (&[Slot], &'x [Slot]),
+        window: &'x Window,
+        computations: &mut Computations<'x>,
+    ) -> Layout<'x> {
+        let partition_keys = computations.add(&window.partition);
+        let order_keys = computations.add(&window.order);
+        let numbering =
+            Numbering { partition: computations.reserve(), group: computations.reserve() };
+        let plan_call = |call: &'x WindowCall| PlannedCall {
+            call,
+            operands: computations.add_call(call.filter.first(), &call.arguments),
+            bounds: [0, 1].map(|side| Bound {
+                edge: call.bounds[side].0,
+                unit: call.unit,
+                is_end: side == 1,
+                operands: computations.add(&call.bounds[side].1),
+                direction: window.directions.first().copied().unwrap_or_default(),
+                group_slot: numbering.group,
+                is_strict: self.namespace.settings.is_strict(),
+            }),
         };
-        let (mut partition, mut last) = (empty(), None::<[Row; 2]>);
-        while rows.next().await? {
-            let keys =
-                [self.eval_all(&window.partition).await?, self.eval_all(&window.order).await?];
-            let row = self.save(slots.iter().copied());
-            if last.as_ref().is_some_and(|it| it[0] != keys[0]) {
-                self.emit_partition(mem::replace(&mut partition, empty())).await?;
-                // The input continues with its own slots.
-                self.restore(slots, &row);
-            }
-            partition.groups.extend((last.as_ref() != Some(&keys)).then_some(partition.rows.len()));
-            partition.rows.push(partition.memory.hold(row)?);
-            last = Some(keys);
-        }
-        self.emit_partition(partition).await
+        let calls = window.calls.iter().map(plan_call).collect();
+        let passed = outputs.iter().copied().filter(|slot| inputs.binary_search(slot).is_ok());
+        let kept = passed.chain(numbering.partition..computations.end()).collect();
+        Layout { partition_keys, order_keys, numbering, calls, kept, outputs }
     }
 
-    async fn emit_partition(&self, partition: Partition<'_>) -> Result<()> {
-        let (calls, mut columns, mut memory) = (&partition.window.calls, Vec::new(), self.memory());
-        for call in calls {
-            columns.push(memory.hold(self.window_values(&partition, call).await?)?.into_iter());
+    pub(super) async fn window(
+        &self,
+        operator: &Operator,
+        input: &Operator,
+        window: &Window,
+    ) -> Result<()> {
+        let mut computations = Computations::new(self);
+        let layout = self.layout((&input.outputs, &operator.outputs), window, &mut computations);
+        let mut input = Computed::new(self, self.open(input, Demand::ALL), computations);
+        let mut partitions = Boundaries::new(layout.partition_keys.clone());
+        let mut groups = Boundaries::new(layout.partition_keys.start..layout.order_keys.end);
+        let (mut waiting, mut partition, mut group) = (self.spool(layout.kept.clone()), 0, 0);
+        let end = loop {
+            let mut batch = match input.next().await {
+                Ok(Some(batch)) => batch,
+                end => break end.map(drop),
+            };
+            let (begins, begins_group) = (partitions.find(&batch), groups.find(&batch));
+            batch.set(layout.numbering.partition, running_count(&mut partition, &begins).into());
+            batch.set(layout.numbering.group, running_count(&mut group, &begins_group).into());
+            batch = batch.keep(&layout.kept);
+            if let Some(last_start) = begins.iter().rposition(|begins_partition| *begins_partition)
+            {
+                let mut complete = mem::replace(&mut waiting, self.spool(layout.kept.clone()));
+                complete.push(batch.slice(0..last_start)).await?;
+                self.emit_partitions(&layout, complete).await?;
+                batch = batch.slice(last_start..batch.len());
+            }
+            waiting.push(batch).await?;
+        };
+        if end.is_ok() || input.failed_row().is_some_and(|row| partitions.begins_group(row)) {
+            self.emit_partitions(&layout, waiting).await?;
         }
-        for row in &partition.rows {
-            self.restore(partition.slots, row);
-            self.set(calls.iter().map(|it| it.slot), columns.iter_mut().flat_map(Iterator::next));
-            self.emit().await;
+        end
+    }
+
+    async fn emit_partitions(&self, layout: &Layout<'_>, mut rows: Spool) -> Result<()> {
+        rows.close().await?;
+        let mut places = Places::new(&rows, layout.numbering);
+        let mut calls =
+            Vec::from_iter(layout.calls.iter().map(|own| CallValues::new(self, own, &rows)));
+        let (mut cursor, mut next_row) = (SpoolCursor::new(&rows), 0);
+        while next_row < rows.len() {
+            let (batch, first) = cursor.seek(next_row).await?;
+            let (mut results, mut end) = (vec![Vector::default(); calls.len()], first);
+            let computed: Result<()> = async {
+                while end < batch.len()
+                    && results.iter().map(Vector::memory_bytes).sum::<usize>() < MAX_BATCH_BYTES
+                {
+                    let place = places.advance(next_row, batch, end).await?;
+                    for (call, values) in calls.iter_mut().zip(&mut results) {
+                        values.push(call.value(place, batch, end).await?);
+                    }
+                    (next_row, end) = (next_row + 1, end + 1);
+                    spend(ROW_WORK).await;
+                }
+                Ok(())
+            }
+            .await;
+            // After an error, some calls have a value for the row that has failed.
+            let mut batch = batch.slice(first..end).keep(layout.outputs);
+            for (planned, values) in layout.calls.iter().zip(results) {
+                let values = match computed {
+                    Ok(()) => values,
+                    Err(_) => values.take(&Vec::from_iter(0..batch.len() as u32)),
+                };
+                batch.set(planned.call.slot, values.into());
+            }
+            self.emit(batch.keep(layout.outputs)).await;
+            computed?;
         }
         Ok(())
-    }
-
-    /// Evaluates expressions for the wanted rows. The others get no values.
-    async fn for_each_row(
-        &self,
-        partition: &Partition<'_>,
-        exprs: &[Expr],
-        is_wanted: impl Fn(usize) -> bool,
-        memory: &mut Memory<'_>,
-    ) -> Result<Vec<Row>> {
-        let mut values = vec![Vec::new(); partition.rows.len()];
-        for (at, row) in
-            partition.rows.iter().enumerate().filter(|it| !exprs.is_empty() && is_wanted(it.0))
-        {
-            self.restore(partition.slots, row);
-            values[at] = memory.hold(self.eval_all(exprs).await?)?;
-            self.step().await;
-        }
-        Ok(values)
-    }
-
-    async fn window_values(&self, partition: &Partition<'_>, call: &WindowCall) -> Result<Row> {
-        let (mut values, memory) = (Vec::new(), &mut self.memory());
-        let filters = self.for_each_row(partition, &call.filter, |_| true, memory).await?;
-        let counts = |row: usize| filters[row].iter().all(Value::is_true);
-        let arguments = &self.for_each_row(partition, &call.arguments, counts, memory).await?;
-        let starts = self.for_each_row(partition, &call.bounds[0].1, |_| true, memory).await?;
-        let ends = self.for_each_row(partition, &call.bounds[1].1, |_| true, memory).await?;
-        let mut frames = match call.callee.function.body {
-            Body::Aggregate(aggregate) => {
-                Some(FrameAggregate::new(self, aggregate, &call.callee, arguments, &filters))
-            }
-            _ => None,
-        };
-        for row in 0..partition.rows.len() {
-            let group = partition.groups.partition_point(|start| *start <= row) - 1;
-            let peers = partition.start_of(group)..partition.start_of(group + 1);
-            let mut at = Position { arguments, row, peers, group, frame: 0..0 };
-            let start = partition.bound(call, 0, &starts, &at)?;
-            at.frame = start..partition.bound(call, 1, &ends, &at)?.max(start);
-            let value = match (call.callee.function.body, &mut frames) {
-                (Body::Window(body), _) => body(&at)?,
-                (_, Some(frames)) => frames.over(at.frame).await?,
-                _ => unreachable!("the binder has refused it"),
-            };
-            memory.grow(value.memory_bytes())?;
-            values.push(value);
-            self.step().await;
-        }
-        Ok(values)
     }
 }

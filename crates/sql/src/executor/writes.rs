@@ -20,10 +20,10 @@ use palisade_sql_values::{
 use palisade_wire::Strength;
 
 use super::{
-    batch::Batch,
+    buffers::Memory,
     execution::{Demand, Execution},
-    memory::Memory,
     nested::Nested,
+    write_set::WriteSet,
 };
 use crate::store::RowChanges;
 
@@ -35,23 +35,23 @@ type Write = logical::Write<Rc<Operator>>;
 /// What a statement has changed so far.
 struct Changes<'b, 'x> {
     write: &'x Write,
-    batch: &'b mut Batch<'x>,
+    set: &'b mut WriteSet<'x>,
     count: u64,
     /// The inserted rows, less the deleted ones.
     added: i64,
     returned: Vec<Row>,
-    memory: Memory<'x>,
+    memory: Memory,
 }
 
 impl Execution<'_> {
     /// Runs a statement that writes, with its foreign keys. Returns its count and its rows.
     pub(crate) fn modify(&self) -> LocalBoxFuture<'_, Result<(u64, Vec<Row>)>> {
         Box::pin(async move {
-            let mut batches = Vec::new();
-            let answer = self.collect(&mut batches).await?;
+            let mut sets = Vec::new();
+            let answer = self.collect(&mut sets).await?;
             let transaction = &mut **self.transaction.borrow_mut();
-            Batch::apply(&mut batches, transaction).await?;
-            let events = Vec::from_iter(batches.into_iter().flat_map(|it| it.events));
+            WriteSet::apply(&mut sets, transaction).await?;
+            let events = Vec::from_iter(sets.into_iter().flat_map(|it| it.events));
             if !events.is_empty() {
                 let mut effects = self.effects.borrow_mut();
                 Box::pin(
@@ -73,27 +73,27 @@ impl Execution<'_> {
         else {
             return self.modify().await.map(drop);
         };
-        let mut rows = self.open(node, Demand::ALL);
+        let mut rows = self.open_rows(node, Demand::ALL);
         while rows.next().await? {
             self.eval_all(columns).await?;
         }
         Ok(())
     }
 
-    /// Runs all parts of a statement, and leaves a batch for each table that it writes.
+    /// Runs all parts of a statement, and leaves a write set for each table that it writes.
     pub(super) async fn collect<'x>(
         &'x self,
-        batches: &mut Vec<Batch<'x>>,
+        sets: &mut Vec<WriteSet<'x>>,
     ) -> Result<(u64, Vec<Row>)> {
         for CteWrite { number, write } in self.plan.trees.cte_writes(true) {
-            let (_, rows) = self.write(write, batches).await?;
-            self.caches.borrow_mut().ctes.insert(*number, rows.into());
+            let (_, rows) = self.write(write, sets).await?;
+            Box::pin(self.supply_cte(*number, rows)).await?;
         }
         let answer = match &self.plan.trees.action {
-            Action::Write(write) => self.write(write, batches).await,
+            Action::Write(write) => self.write(write, sets).await,
             Action::Rows { node, columns: exprs } => {
                 let (mut rows, mut all, mut memory) =
-                    (self.open(node, Demand::ALL), Vec::new(), self.memory());
+                    (self.open_rows(node, Demand::ALL), Vec::new(), self.memory());
                 while rows.next().await? {
                     all.push(memory.hold(self.eval_all(exprs).await?)?);
                 }
@@ -111,7 +111,7 @@ impl Execution<'_> {
         }
         // This is the order of PostgreSQL.
         for CteWrite { write, .. } in self.plan.trees.cte_writes(false).rev() {
-            self.write(write, batches).await?;
+            self.write(write, sets).await?;
         }
         Ok(answer)
     }
@@ -119,28 +119,28 @@ impl Execution<'_> {
     async fn write<'x>(
         &'x self,
         write: &'x Write,
-        batches: &mut Vec<Batch<'x>>,
+        sets: &mut Vec<WriteSet<'x>>,
     ) -> Result<(u64, Vec<Row>)> {
         let known =
-            batches.iter().position(|it| it.target.table.object.id == write.target.table.object.id);
-        let at = known.unwrap_or(batches.len());
-        batches.extend(known.is_none().then(|| Batch::new(&write.target, self.namespace)));
+            sets.iter().position(|it| it.target.table.object.id == write.target.table.object.id);
+        let at = known.unwrap_or(sets.len());
+        sets.extend(known.is_none().then(|| WriteSet::new(&write.target, self.namespace)));
         let mut changes = Changes {
             write,
-            batch: &mut batches[at],
+            set: &mut sets[at],
             count: 0,
             added: 0,
             returned: Vec::new(),
             memory: self.memory(),
         };
         let (mut rows, mut proposed, mut memory) =
-            (self.open(&write.source, Demand::ALL), Vec::new(), self.memory());
+            (self.open_rows(&write.source, Demand::ALL), Vec::new(), self.memory());
         while rows.next().await? {
             let old_key = write
                 .has_old_rows
                 .then(|| Bytes::copy_from_slice(self.slots.borrow()[write.slots.end].bytes()));
             // A join may find a row several times.
-            if old_key.as_ref().is_some_and(|key| changes.batch.has_changed(key)) {
+            if old_key.as_ref().is_some_and(|key| changes.set.has_changed(key)) {
                 continue;
             }
             let new = match &write.new_row {
@@ -162,7 +162,7 @@ impl Execution<'_> {
         let change =
             RowChanges { added: changes.added, changed: changes.count, has_cleared: false };
         self.transaction.borrow_mut().count_changes(write.target.table.object.id, change);
-        changes.memory.keep();
+        self.keep(changes.memory);
         Ok((changes.count, changes.returned))
     }
 
@@ -210,7 +210,7 @@ impl Execution<'_> {
             (_, None, Some((key, _))) => Some(key.clone()),
             (_, None, None) => Some(self.hidden_key(&write.target.table).await?),
         };
-        changes.batch.change(
+        changes.set.change(
             old.as_ref().map(|(key, row)| (key, &row[..])),
             new_key.as_ref().zip(new.as_deref()),
         )?;
@@ -253,7 +253,7 @@ impl Execution<'_> {
             keys.iter().zip(self.lock_arbiters(clause, &keys).await?).collect();
         for (row, entries) in rows.iter().zip(entries) {
             let conflict = entries.into_iter().find_map(|(index, key)| {
-                Some((index, changes.batch.get(&key).unwrap_or(&stored[&key]).clone()?, key))
+                Some((index, changes.set.get(&key).unwrap_or(&stored[&key]).clone()?, key))
             });
             let Some((index, found, entry)) = conflict else {
                 self.change(changes, None, Some(row.clone())).await?;
@@ -261,7 +261,7 @@ impl Execution<'_> {
             };
             let Some(exprs) = &clause.new_row else { continue };
             let key = if index.holds_rows() { entry.clone() } else { table.key_of_row(&found) };
-            if changes.batch.get(&key).is_some() {
+            if changes.set.get(&key).is_some() {
                 fail!(
                     CardinalityViolation,
                     "ON CONFLICT DO UPDATE command cannot affect row a second time"

@@ -210,7 +210,7 @@ impl<O: Output> Sink<'_, O> {
             Action::Rows { node, columns: exprs } if execution.plan.trees.cte_writes.is_empty() => {
                 let wanted =
                     self.output.as_ref().map_or(usize::MAX, |it| it.wanted_rows() as usize);
-                let mut rows = execution.open(node, Demand { rows: wanted, is_limit: false });
+                let mut rows = execution.open_rows(node, Demand { rows: wanted, is_limit: false });
                 while rows.next().await? {
                     count += 1;
                     if !self.push(&execution.eval_all(exprs).await?, execution).await? {

@@ -38,7 +38,7 @@ pub(crate) enum KeyEvent {
 /// The values of the events of each constraint.
 pub(crate) type KeyEvents = BTreeMap<(Oid, KeyEvent), Vec<Row>>;
 
-pub(crate) struct Batch<'a> {
+pub(crate) struct WriteSet<'a> {
     pub(super) target: &'a Target,
     namespace: &'a Namespace,
     /// The foreign keys that refer to the table.
@@ -79,7 +79,7 @@ pub(super) fn duplicate_key<'a>(
     error.with(Field::Constraint, &index.name)
 }
 
-impl<'a> Batch<'a> {
+impl<'a> WriteSet<'a> {
     pub(crate) fn new(target: &'a Target, namespace: &'a Namespace) -> Self {
         let referring =
             namespace.catalog.references_to(target.table.object.id).map(|it| it.1).collect();
@@ -260,38 +260,38 @@ impl<'a> Batch<'a> {
         duplicate_key(self.namespace, table, &table.indexes[at], values.iter().flatten().flatten())
     }
 
-    /// Writes the batches of distinct tables. Their checks of uniqueness share a round trip.
-    pub(crate) async fn apply(batches: &mut [Self], transaction: &mut Transaction) -> Result<()> {
-        for batch in &mut *batches {
-            transaction.rely_on(&[batch.target.table.object.id], false);
-            if let Some(feature) = batch.new_feature {
+    /// Applies the write sets of distinct tables. Their checks of uniqueness share a round trip.
+    pub(crate) async fn apply(sets: &mut [Self], transaction: &mut Transaction) -> Result<()> {
+        for set in &mut *sets {
+            transaction.rely_on(&[set.target.table.object.id], false);
+            if let Some(feature) = set.new_feature {
                 Box::pin(transaction.admit(feature)).await?;
             }
             // The lock of an update admits those who rely on the key of its row.
-            if !batch.moved.is_empty() {
-                Box::pin(transaction.lock_deleted(&batch.moved)).await?;
+            if !set.moved.is_empty() {
+                Box::pin(transaction.lock_deleted(&set.moved)).await?;
             }
-            if !batch.doubtful.is_empty() {
-                Box::pin(batch.remove_doubtful(transaction)).await?;
+            if !set.doubtful.is_empty() {
+                Box::pin(set.remove_doubtful(transaction)).await?;
             }
-            batch.unique.retain(|(_, key, _)| !batch.writes[key].1);
+            set.unique.retain(|(_, key, _)| !set.writes[key].1);
         }
-        let mut unique = batches.iter().flat_map(|batch| repeat(batch).zip(&batch.unique));
+        let mut unique = sets.iter().flat_map(|set| repeat(set).zip(&set.unique));
         let keys = Vec::from_iter(unique.clone().map(|(_, it)| it.1.clone()));
-        let count = batches.iter().map(|it| it.writes.len()).sum();
-        let writes = batches.iter().flat_map(|it| &it.writes);
+        let count = sets.iter().map(|it| it.writes.len()).sum();
+        let writes = sets.iter().flat_map(|it| &it.writes);
         let writes = writes.map(|(key, (value, _))| (key.clone(), value.clone()));
         let Some(at) = transaction.write(count, writes, &keys).await? else { return Ok(()) };
-        let (batch, (index, _, key)) = unique.nth(at).expect("it is one of the keys");
-        let value = match batch.get(key) {
+        let (set, (index, _, key)) = unique.nth(at).expect("it is one of the keys");
+        let value = match set.get(key) {
             Some(own) => own.clone(),
             None => transaction.get_many(std::slice::from_ref(key), None).await?.remove(0),
         };
-        let mut row = vec![Value::Null; batch.target.table.object.columns.len()];
+        let mut row = vec![Value::Null; set.target.table.object.columns.len()];
         if let Some(value) = &value {
-            batch.target.table.decode((key, value), |_| true, &mut row)?;
+            set.target.table.decode((key, value), |_| true, &mut row)?;
         }
-        Err(batch.duplicate(*index, &row))
+        Err(set.duplicate(*index, &row))
     }
 
     async fn remove_doubtful(&mut self, transaction: &mut Transaction) -> Result<()> {
