@@ -1,9 +1,9 @@
-//! The plans of one bound statement.
+//! The plans of one bound statement, and those that a session keeps for its foreign keys.
 
-use std::{cell::RefCell, rc::Rc};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
 use palisade_sql_plan::{
-    catalog::{Namespace, rows::Table},
+    catalog::{Namespace, Oid, rows::Table},
     logical::LogicalPlan,
     optimizer::{Optimized, Situation, optimize, tables_to_estimate},
     physical::Plan,
@@ -17,6 +17,9 @@ use crate::store::{Fault, Store, Transaction};
 
 /// The physical plans that a statement keeps. A further one displaces the oldest.
 const MAX_PLANS: usize = 4;
+
+/// The statements of foreign keys that a session keeps. A further one displaces all.
+const MAX_KEY_STATEMENTS: usize = 128;
 
 /// A logical plan, with the physical plans that its executions have needed.
 #[derive(Debug)]
@@ -44,8 +47,18 @@ impl Plans {
         parameters: &[Value],
     ) -> Result<Rc<Plan>> {
         let plans = Self::new(logical, namespace, &transaction.store);
-        plans.logical.failure.clone().map_or(Ok(()), Err)?;
-        Ok(Box::pin(plans.choose(namespace, transaction, parameters)).await)
+        plans.for_run(namespace, transaction, parameters).await
+    }
+
+    /// Like [`Plans::choose`], but fails with the error of a constant.
+    pub(crate) async fn for_run(
+        &self,
+        namespace: &Namespace,
+        transaction: &Transaction,
+        parameters: &[Value],
+    ) -> Result<Rc<Plan>> {
+        self.logical.failure.clone().map_or(Ok(()), Err)?;
+        Ok(Box::pin(self.choose(namespace, transaction, parameters)).await)
     }
 
     /// Returns the plan that suits all executions, if there is one and it is known.
@@ -78,5 +91,47 @@ impl Plans {
         known.truncate(MAX_PLANS - 1);
         known.insert(0, optimize(&self.logical, &situation));
         known[0].plan.clone()
+    }
+}
+
+/// What a foreign key does with the children of some keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum KeyAction {
+    /// It looks for one.
+    Find,
+    Delete,
+    SetNewKey,
+    SetNull,
+    SetDefault,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct KeyStatement {
+    pub(crate) foreign_key: Oid,
+    pub(crate) action: KeyAction,
+}
+
+/// The prepared statements of foreign keys, each with the namespace in which it was bound.
+#[derive(Debug, Default)]
+pub(crate) struct KeyPlans(RefCell<BTreeMap<KeyStatement, (Namespace, Rc<Plans>)>>);
+
+impl KeyPlans {
+    /// Returns the plans of a statement. It prepares those again if their meaning may have changed.
+    pub(crate) fn get(
+        &self,
+        statement: KeyStatement,
+        namespace: &Namespace,
+        prepare: impl FnOnce() -> Result<Plans>,
+    ) -> Result<Rc<Plans>> {
+        let mut known = self.0.borrow_mut();
+        if let Some((bound_in, plans)) = known.get(&statement)
+            && bound_in.means_the_same(namespace)
+        {
+            return Ok(plans.clone());
+        }
+        let (plans, is_full) = (Rc::new(prepare()?), known.len() >= MAX_KEY_STATEMENTS);
+        known.retain(|_, (old, _)| !is_full && old.catalog.version == namespace.catalog.version);
+        known.insert(statement, (namespace.clone(), plans.clone()));
+        Ok(plans)
     }
 }

@@ -69,7 +69,6 @@ impl Definer<'_, '_> {
         let inputs = query.inputs.clone();
         let execution =
             Execution::new(&plan, self.outer, self.transaction, self.effects.nested(), inputs);
-        let (count, _) = execution.modify().await?;
-        Ok(count)
+        Ok(execution.modify().await?.count)
     }
 }

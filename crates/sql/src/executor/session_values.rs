@@ -11,6 +11,7 @@ use palisade_sql_values::{error::Result, functions::Effect, types::Value};
 use super::recorded::Recorded;
 use crate::{
     activity::Activity,
+    planning::KeyPlans,
     scoped_settings::ScopedSettings,
     store::{AdvisoryLocks, Transaction, Waiter},
 };
@@ -26,6 +27,7 @@ pub(crate) struct SessionValues {
     /// A replay does not set these back.
     pub(crate) locks: Rc<AdvisoryLocks>,
     pub(crate) listing: Rc<Listing>,
+    pub(crate) key_plans: Rc<KeyPlans>,
     /// The memory of its statement, together with the statements that that one runs.
     pub(crate) memory_bytes: Rc<Cell<usize>>,
 }

@@ -373,7 +373,8 @@ impl Block {
         let (mut stop, mut deadline) = (pin!(stop), None);
         loop {
             until(&mut stop, pin!(self.repair(session, settings))).await?;
-            let checked = until(&mut stop, pin!(check_deferred(&mut self.transaction))).await;
+            let checked =
+                until(&mut stop, pin!(check_deferred(&mut self.transaction, session))).await;
             let committed = match checked {
                 Ok(()) => self.commit_try(&mut stop).await,
                 Err(error) => self.confirm(error, &mut stop).await,

@@ -219,9 +219,9 @@ impl<O: Output> Sink<'_, O> {
                 }
             }
             Action::Rows { .. } | Action::Write(_) => {
-                let rows;
-                (count, rows) = execution.modify().await?;
-                for row in rows {
+                let written = execution.modify().await?;
+                count = written.count;
+                for row in written.rows {
                     if !self.push(&row, execution).await? {
                         return Ok(None);
                     }
@@ -466,7 +466,7 @@ impl Step {
         };
         drop(execution);
         if cx.is_lone {
-            check_deferred(cx.transaction).await?;
+            check_deferred(cx.transaction, cx.session).await?;
         }
         let StatementSettings { scoped, changes } = settings;
         Ok(Outcome {

@@ -25,17 +25,24 @@ use palisade_sql_values::{
 
 use super::{
     nested::Nested,
-    recorded::Recorded,
-    session_values::{Effects, SessionValues, StatementSettings},
     write_set::{KeyEvent, KeyEvents},
 };
 use crate::{
+    executor::{
+        recorded::Recorded,
+        session_values::{Effects, SessionValues, StatementSettings},
+    },
+    planning::{KeyAction, KeyStatement},
     scoped_settings::ScopedSettings,
+    slices::{ROW_WORK, spend},
     store::{Fault, KeyCheck, Transaction},
 };
 
 /// The parents that one round trip locks, at most.
 const BATCH_KEYS: usize = 1024;
+
+/// The work of starting a prepared statement.
+const STATEMENT_WORK: usize = 20 * ROW_WORK;
 
 /// A foreign key with its tables.
 struct Link {
@@ -63,8 +70,23 @@ impl Link {
         Vec::from_iter(names.enumerate().map(|(number, name)| item(number, name))).join(separator)
     }
 
-    fn matches_keys(&self) -> String {
-        self.list(" AND ", |number, name| format!("c.{name} = keys.k{number}"))
+    /// Returns the statement that applies an action to the children of some keys.
+    fn text_of(&self, action: KeyAction) -> String {
+        let child = self.name_of(&self.child);
+        let matches = self.list(" AND ", |number, name| format!("c.{name} = keys.k{number}"));
+        let update = |value: &dyn Fn(usize) -> String| {
+            let assignments = self.list(", ", |number, name| format!("{name} = {}", value(number)));
+            format!("UPDATE {child} c SET {assignments} FROM keys WHERE {matches}")
+        };
+        match action {
+            KeyAction::Find => format!("{} JOIN keys ON {matches} LIMIT 1", self.children()),
+            KeyAction::Delete => format!("DELETE FROM {child} c USING keys WHERE {matches}"),
+            KeyAction::SetNewKey => {
+                update(&|number| format!("keys.k{}", self.key.columns.len() + number))
+            }
+            KeyAction::SetNull => update(&|_| "NULL".to_owned()),
+            KeyAction::SetDefault => update(&|_| "DEFAULT".to_owned()),
+        }
     }
 
     /// Returns the entries of the parent's index for some values, with which each row begins.
@@ -149,7 +171,10 @@ impl Link {
 }
 
 /// Does the checks that have waited for the commit.
-pub(crate) async fn check_deferred(transaction: &mut Transaction) -> Result<()> {
+pub(crate) async fn check_deferred(
+    transaction: &mut Transaction,
+    session: &mut SessionValues,
+) -> Result<()> {
     if transaction.deferred.pending().next().is_none() {
         return Ok(());
     }
@@ -157,7 +182,7 @@ pub(crate) async fn check_deferred(transaction: &mut Transaction) -> Result<()> 
     let namespace = Namespace::new(transaction.catalog.clone(), Rc::new(Settings::new("")), 0);
     let effects = Effects {
         recorded: &mut Recorded::default(),
-        session: &mut SessionValues::default(),
+        session,
         settings: &mut StatementSettings::new(ScopedSettings::new(namespace.settings.clone())),
     };
     Nested::new(&namespace, transaction, effects).check_pending(None).await
@@ -231,11 +256,7 @@ impl Nested<'_> {
         event: KeyEvent,
         keys: &[Row],
     ) -> Result<KeyEvents> {
-        let update = |value: &dyn Fn(usize) -> String| {
-            let assignments = link.list(", ", |number, name| format!("{name} = {}", value(number)));
-            format!("UPDATE {} c SET {assignments} FROM keys", link.name_of(&link.child))
-        };
-        let change = match (action, event) {
+        let action = match (action, event) {
             (ReferentialAction::NoAction, _) => return Ok(KeyEvents::new()),
             (ReferentialAction::Restrict, _) => {
                 return self
@@ -243,20 +264,28 @@ impl Nested<'_> {
                     .await
                     .map(|()| KeyEvents::new());
             }
-            (ReferentialAction::Cascade, KeyEvent::ParentDeleted) => {
-                format!("DELETE FROM {} c USING keys", link.name_of(&link.child))
-            }
+            (ReferentialAction::Cascade, KeyEvent::ParentDeleted) => KeyAction::Delete,
             (ReferentialAction::Cascade, _) => {
                 link.refuse_repeated_cascade(keys)?;
-                update(&|number| format!("keys.k{}", link.key.columns.len() + number))
+                KeyAction::SetNewKey
             }
-            (ReferentialAction::SetNull, _) => update(&|_| "NULL".to_owned()),
-            (ReferentialAction::SetDefault, _) => update(&|_| "DEFAULT".to_owned()),
+            (ReferentialAction::SetNull, _) => KeyAction::SetNull,
+            (ReferentialAction::SetDefault, _) => KeyAction::SetDefault,
         };
+        let (_, events) = self.apply_to_children(link, action, keys.to_vec()).await?;
+        Ok(events)
+    }
+
+    async fn apply_to_children(
+        &mut self,
+        link: &Link,
+        action: KeyAction,
+        keys: Vec<Row>,
+    ) -> Result<(Vec<Row>, KeyEvents)> {
         // A cascade may be long, and read nothing but the transaction's own writes.
-        tokio::task::yield_now().await;
-        let text = format!("{change} WHERE {}", link.matches_keys());
-        Ok(self.run(&text, &link.types(), keys.to_vec()).await?.1)
+        spend(STATEMENT_WORK).await;
+        let statement = KeyStatement { foreign_key: link.key.id, action };
+        self.run_for_keys(statement, || (link.text_of(action), link.types()), keys).await
     }
 
     /// Does the deferred checks of one constraint, or of all.
@@ -321,8 +350,7 @@ impl Nested<'_> {
         if keys.is_empty() {
             return Ok(());
         }
-        let query = format!("{} JOIN keys ON {} LIMIT 1", link.children(), link.matches_keys());
-        let (rows, _) = self.run(&query, &link.types(), keys).await?;
+        let (rows, _) = self.apply_to_children(link, KeyAction::Find, keys).await?;
         rows.first().map_or(Ok(()), |row| Err(link.violation(row, is_removal)))
     }
 

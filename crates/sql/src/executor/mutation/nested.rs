@@ -14,12 +14,15 @@ use palisade_sql_values::{
 };
 
 use super::{
-    execution::{Execution, Inputs},
-    session_values::Effects,
+    pipeline::Written,
     write_set::{KeyEvents, WriteSet},
 };
 use crate::{
-    planning::Plans,
+    executor::{
+        execution::{Execution, Inputs},
+        session_values::Effects,
+    },
+    planning::{KeyStatement, Plans},
     store::{RowChanges, Transaction},
 };
 
@@ -40,11 +43,15 @@ impl<'a> Nested<'a> {
         Self { namespace: Namespace { catalog, isolation, ..outer.clone() }, transaction, effects }
     }
 
-    async fn plan(&mut self, logical: LogicalPlan) -> Result<Rc<Plan>> {
-        self.transaction.rely_on(&logical.guards, logical.reads_catalog);
-        // It locks what it reads, even if it is the first statement to lock.
+    /// Its reads take locks, even if it is the first statement to lock.
+    fn prepare(&self, logical: LogicalPlan) -> Plans {
         let logical = LogicalPlan { needs_locks: true, ..logical };
-        Plans::of_one_run(logical, &self.namespace, self.transaction, &[]).await
+        Plans::new(logical, &self.namespace, &self.transaction.store)
+    }
+
+    async fn plan(&mut self, plans: &Plans) -> Result<Rc<Plan>> {
+        self.transaction.rely_on(&plans.logical.guards, plans.logical.reads_catalog);
+        plans.for_run(&self.namespace, self.transaction, &[]).await
     }
 
     fn execution<'x>(&'x mut self, plan: &'x Plan) -> Execution<'x> {
@@ -52,18 +59,27 @@ impl<'a> Nested<'a> {
         Execution::new(plan, &self.namespace, self.transaction, self.effects.nested(), inputs)
     }
 
-    /// Runs a statement that may [read some keys](bind_over_keys). Returns its rows and its events.
-    pub(super) async fn run(
+    /// Runs a statement of a foreign key that [reads some keys](bind_over_keys) of some types. Its
+    /// text is needed only if the session has not prepared it. Returns its rows and its events.
+    pub(super) async fn run_for_keys(
         &mut self,
-        text: &str,
-        types: &[Type],
+        statement: KeyStatement,
+        text_and_types: impl FnOnce() -> (String, Vec<Type>),
         keys: Vec<Row>,
     ) -> Result<(Vec<Row>, KeyEvents)> {
-        let plan = self.plan(bind_over_keys(text, types, &self.namespace)?).await?;
+        let plans = self.effects.session.key_plans.get(statement, &self.namespace, || {
+            let (text, types) = text_and_types();
+            Ok(self.prepare(bind_over_keys(&text, &types, &self.namespace)?))
+        })?;
+        self.run(&plans, keys).await
+    }
+
+    async fn run(&mut self, plans: &Plans, keys: Vec<Row>) -> Result<(Vec<Row>, KeyEvents)> {
+        let plan = self.plan(plans).await?;
         let execution = self.execution(&plan);
         execution.supply_cte(0, keys).await?;
         let mut sets = Vec::new();
-        let (_, rows) = execution.collect(&mut sets).await?;
+        let Written { rows, .. } = execution.collect(&mut sets).await?;
         if !sets.is_empty() {
             WriteSet::apply(&mut sets, &mut execution.transaction.borrow_mut()).await?;
         }
@@ -71,15 +87,17 @@ impl<'a> Nested<'a> {
     }
 
     pub(crate) async fn first_row(&mut self, query: &str) -> Result<Option<Row>> {
-        Ok(self.run(&format!("{query} LIMIT 1"), &[], Vec::new()).await?.0.pop())
+        let plans =
+            self.prepare(bind_over_keys(&format!("{query} LIMIT 1"), &[], &self.namespace)?);
+        Ok(self.run(&plans, Vec::new()).await?.0.pop())
     }
 
     /// Replaces all rows of a table by those that a plan inserts. Checks no foreign key.
     pub(crate) async fn replace_rows(&mut self, logical: LogicalPlan) -> Result<()> {
-        let plan = self.plan(logical).await?;
+        let plan = self.plan(&self.prepare(logical)).await?;
         let execution = self.execution(&plan);
         let mut sets = Vec::new();
-        let (count, _) = execution.collect(&mut sets).await?;
+        let Written { count, .. } = execution.collect(&mut sets).await?;
         if count > 0 {
             let (mut transaction, table) =
                 (execution.transaction.borrow_mut(), sets[0].target.table.object.id);
