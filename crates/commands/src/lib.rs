@@ -29,7 +29,6 @@ mod output;
 mod reference;
 mod security;
 mod signals;
-mod spills;
 mod sql;
 mod sql_overview;
 mod sql_waits;

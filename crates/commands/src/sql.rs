@@ -6,7 +6,7 @@ use clap::Args;
 use palisade_map::Endpoint;
 use palisade_postgres::{Listener, Metrics, Node, Options, Source, TlsSource, serve};
 use palisade_server::{Config, StartedNode, own_address};
-use palisade_sql::{MemoryBudget, MemoryMeter, Shared, SpillDisk};
+use palisade_sql::{MemoryBudget, MemoryMeter, Shared, SpillDirectory, SpillDisk};
 use prometheus_client::registry::Registry;
 use serde_json::json;
 
@@ -16,10 +16,13 @@ use crate::{
     failed,
     output::Output,
     signals::StopSignals,
-    spills, usage,
+    usage,
 };
 
 const DEFAULT_SLOW_STATEMENT_MS: u64 = 1000;
+
+/// By default, SSTables take up to 7/8 of a node's disk. Spills share the rest with the logs.
+const DEFAULT_SPILL_PART: u64 = 16;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -52,7 +55,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let (source, metrics) =
                 (Source::Client(client.clone()), Metrics::new(&mut Registry::default()));
             let slow_statement = limit(slow_statement_ms);
-            let shared = Shared::with_spill_disk(spills::temporary_disk());
+            let shared = Shared::with_spill_disk(SpillDisk::temporary());
             let options =
                 Options { shared, slow_statement, ..Options::new(source, threads, metrics) };
             let listener = serve(listener, options).map_err(failed)?;
@@ -104,15 +107,16 @@ pub(crate) fn prepare(
     let limit_gauge = Metrics::register_memory(registry, meter);
     let spill_usage = shared.spill_disk.usage().clone();
     let spill_limit_gauge = Metrics::register_spills(registry, &spill_usage);
-    let (spill_directory, spill_limit_bytes) =
-        (spills::node_directory(config), sql.spill_limit_bytes);
+    let is_encrypted = config.encryption_key_file.is_some();
+    let spill_directory = SpillDirectory { path: config.data_dir.clone(), is_encrypted };
+    let spill_limit_bytes = sql.spill_limit_bytes;
     let id = config.node;
     Ok(Some(move |StartedNode { builder, own_builder, addresses, identity, sql_memory_bytes }| {
         let limit_bytes = usize::try_from(sql_memory_bytes).unwrap_or(usize::MAX);
         limit_gauge.set(i64::try_from(sql_memory_bytes).unwrap_or(i64::MAX));
         let budget = MemoryBudget { meter, limit_bytes };
-        let spill_limit_bytes =
-            spill_limit_bytes.unwrap_or_else(|| spills::default_limit_bytes(&spill_directory));
+        let spill_limit_bytes = spill_limit_bytes
+            .unwrap_or_else(|| spill_directory.file_system_bytes() / DEFAULT_SPILL_PART);
         spill_limit_gauge.set(i64::try_from(spill_limit_bytes).unwrap_or(i64::MAX));
         shared.spill_disk =
             SpillDisk::in_directory(spill_directory, spill_limit_bytes, spill_usage);

@@ -67,8 +67,6 @@ mod open;
 pub mod recipes;
 #[cfg(feature = "remote")]
 mod remote;
-#[cfg(feature = "sql")]
-pub mod sql;
 mod table;
 #[cfg(all(test, feature = "embedded"))]
 mod tests;
@@ -90,6 +88,8 @@ pub use table::{SerdeFormat, SerdeValue};
 
 #[cfg(feature = "backup")]
 pub use palisade_backup as backup;
+#[cfg(feature = "sql")]
+pub use palisade_sql::api as sql;
 
 // Calls, and what they return.
 pub use palisade_client::{

@@ -46,9 +46,7 @@ pub use session::{
     Completion, CopyHeader, CursorUse, Description, Header, Listed, Output, Portal, Release,
     Session, Statement, Status,
 };
-pub use spill::{
-    BlockId, NewSpillCipher, SpillCipher, SpillDirectory, SpillDisk, SpillFile, SpillUsage,
-};
+pub use spill::{SpillDirectory, SpillDisk, SpillUsage};
 pub use store::{
     Fault, Shared, Store, StoredTable, cancel_in_cluster, cluster_sessions, of_client,
     stored_tables,

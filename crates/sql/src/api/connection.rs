@@ -11,13 +11,14 @@ use super::{
     values::ToSql,
     worker::{self, Answer, Reply, Request},
 };
-use crate::spill::SpillDisk;
 
-/// A session, with a thread of its own.
+/// A session, with a thread of its own. The [module](super) has an example.
 ///
 /// Each call is one transaction, unless it lies between `BEGIN` and `COMMIT`. Dropping the future
 /// of a call cancels the statement, which may have ended already. Dropping the connection rolls
 /// back its transaction.
+///
+/// A large statement spills rows to encrypted files without names in [`std::env::temp_dir`].
 #[derive(Debug)]
 pub struct Connection {
     requests: mpsc::UnboundedSender<(Request, Reply)>,
@@ -43,30 +44,16 @@ impl From<&Self> for Statement {
 
 impl Connection {
     /// Opens a database with the rights of a client. The database `postgres` exists from the first
-    /// use, and the name of the user is `postgres` too. Its statements spill to memory.
+    /// use, and the name of the user is `postgres` too.
     ///
     /// # Errors
     ///
     /// `3D000` if the database does not exist, and `42501` without the right to read it.
     pub async fn open(client: &Client, database: &str) -> Result<Self, Error> {
-        Self::open_with_disk(client, database, SpillDisk::default()).await
-    }
-
-    /// Like [`Connection::open`], but its statements spill to a disk.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Connection::open`].
-    #[doc(hidden)]
-    pub async fn open_with_disk(
-        client: &Client,
-        database: &str,
-        disk: SpillDisk,
-    ) -> Result<Self, Error> {
         let ((requests, received), (end, ended)) = (mpsc::unbounded_channel(), oneshot::channel());
-        worker::start(client.clone(), database.to_owned(), disk, received, end).map_err(
-            |error| Error(error!(InsufficientResources, "cannot start a thread: {error}")),
-        )?;
+        worker::start(client.clone(), database.to_owned(), received, end).map_err(|error| {
+            Error(error!(InsufficientResources, "cannot start a thread: {error}"))
+        })?;
         let mut connection = Self { requests, ended };
         connection.prepare("").await.map(|_| connection)
     }

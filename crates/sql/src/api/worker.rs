@@ -58,14 +58,12 @@ pub(super) struct Answer {
 pub(super) fn start(
     client: Client,
     database: String,
-    spill_disk: SpillDisk,
     requests: mpsc::UnboundedReceiver<(Request, Reply)>,
     end: oneshot::Sender<()>,
 ) -> io::Result<()> {
     let work = move || {
         let runtime = runtime::Builder::new_current_thread().enable_time().build();
-        let served = serve(client, &database, Shared::with_spill_disk(spill_disk), requests);
-        runtime.expect("timers need no resource").block_on(served);
+        runtime.expect("timers need no resource").block_on(serve(client, &database, requests));
         drop(end);
     };
     thread::Builder::new()
@@ -78,10 +76,15 @@ pub(super) fn start(
 async fn serve(
     client: Client,
     database: &str,
-    shared: Shared,
     mut requests: mpsc::UnboundedReceiver<(Request, Reply)>,
 ) {
-    let store = Store::connect(&client, shared, Planted::default()).await.map(Rc::new);
+    let store = Store::connect(
+        &client,
+        Shared::with_spill_disk(SpillDisk::temporary()),
+        Planted::default(),
+    )
+    .await
+    .map(Rc::new);
     let session = match store.clone() {
         Ok(store) => {
             let ids = process_ids(None);

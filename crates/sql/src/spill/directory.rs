@@ -5,7 +5,7 @@ use std::{fs::File, io, os::unix::fs::FileExt, path::PathBuf};
 use palisade_sql_values::error::{Code, Error, Result};
 use rustix::fs::{fstatvfs, statvfs};
 
-use super::protection::{NewSpillCipher, Protection};
+use super::protection::Protection;
 
 /// Spills leave this part of a file system free, so that they don't stop a log on it.
 const RESERVED_PART: u64 = 32;
@@ -19,8 +19,8 @@ const UNKNOWN_SIZE_BYTES: u64 = 64 << 30;
 pub struct SpillDirectory {
     /// The files lie on the file system of this directory, and don't appear in it.
     pub path: PathBuf,
-    /// Gives each file its cipher. With `None`, the blocks have checksums.
-    pub new_cipher: Option<NewSpillCipher>,
+    /// True if each file gets a random key. Otherwise the blocks have checksums.
+    pub is_encrypted: bool,
 }
 
 impl SpillDirectory {
@@ -34,9 +34,11 @@ impl SpillDirectory {
 
     pub(super) fn create(&self) -> Result<UnnamedFile<'_>> {
         let failed = |error| self.error("create", &error);
-        let protection = match self.new_cipher {
-            Some(new_cipher) => Protection::Cipher(new_cipher().map_err(failed)?),
-            None => Protection::Checksum,
+        let protection = match self.is_encrypted {
+            true => {
+                Protection::with_random_key().map_err(|cause| failed(io::Error::other(cause)))?
+            }
+            false => Protection::Checksum,
         };
         // Without `O_TMPFILE`, this creates a hidden file, and removes it while it is empty.
         let file = tempfile::tempfile_in(&self.path).map_err(failed)?;
@@ -102,7 +104,7 @@ mod tests {
     #[test]
     fn reserve_of_the_disk_is_refused_as_a_full_disk() {
         let temporary = tempfile::tempdir().unwrap();
-        let directory = SpillDirectory { path: temporary.path().to_owned(), new_cipher: None };
+        let directory = SpillDirectory { path: temporary.path().to_owned(), is_encrypted: false };
         let file = directory.create().unwrap();
         file.check_room(1).unwrap();
         let cause = file.check_room(directory.file_system_bytes()).unwrap_err();

@@ -1,11 +1,13 @@
 //! The choice of the place and the limit of a process's spills.
 
-use std::{env, sync::Arc};
+use std::{
+    env,
+    sync::{Arc, LazyLock},
+};
 
 use super::{
     directory::SpillDirectory,
     file::SpillFile,
-    protection::NewSpillCipher,
     usage::{Share, SpillUsage},
 };
 
@@ -43,16 +45,19 @@ impl SpillDisk {
         Self { directory: Some(Arc::new(directory)), limit_bytes, usage }
     }
 
-    /// Returns a disk in the system's directory for temporary files, for a process that is no node.
-    /// It always encrypts, because a client does not know whether its database does.
-    pub fn temporary(new_cipher: NewSpillCipher) -> Self {
-        let directory = SpillDirectory { path: env::temp_dir(), new_cipher: Some(new_cipher) };
-        let limit_bytes = directory.file_system_bytes() / TEMPORARY_PART;
-        Self::in_directory(directory, limit_bytes, SpillUsage::default())
+    /// Returns the disk in the system's directory for temporary files, for a process that is no
+    /// node. It always encrypts, because a client does not know whether its database does.
+    pub fn temporary() -> Self {
+        static OF_PROCESS: LazyLock<SpillDisk> = LazyLock::new(|| {
+            let directory = SpillDirectory { path: env::temp_dir(), is_encrypted: true };
+            let limit_bytes = directory.file_system_bytes() / TEMPORARY_PART;
+            SpillDisk::in_directory(directory, limit_bytes, SpillUsage::default())
+        });
+        OF_PROCESS.clone()
     }
 
     /// Returns an empty file, which takes no resource before its first block.
-    pub fn create(&self) -> SpillFile {
+    pub(crate) fn create(&self) -> SpillFile {
         SpillFile::new(self.directory.clone(), Share::new(self.usage.clone(), self.limit_bytes))
     }
 

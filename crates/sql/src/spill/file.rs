@@ -10,22 +10,15 @@ use super::{
 
 /// The place of a block in its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BlockId {
+pub(crate) struct BlockId {
     offset: u64,
     length: usize,
-}
-
-impl BlockId {
-    /// Returns the length of the block, as it was appended.
-    pub fn bytes(self) -> usize {
-        self.length
-    }
 }
 
 /// Blocks that can be read in any order. Dropping it frees their space and their share of the
 /// limit.
 #[derive(Debug)]
-pub struct SpillFile {
+pub(crate) struct SpillFile {
     medium: Medium,
     share: Share,
     /// The offset of the next block. An append that fails or is dropped leaves a gap, so no offset
@@ -55,7 +48,7 @@ impl SpillFile {
     /// `53400` at the limit of the disk, `53100` if its file system is full, `53000` without a
     /// thread, and `58030` for other errors of the file system. All are retryable once their cause
     /// has ended.
-    pub async fn append(&mut self, block: Vec<u8>) -> Result<BlockId> {
+    pub(crate) async fn append(&mut self, block: Vec<u8>) -> Result<BlockId> {
         let id = BlockId { offset: self.end, length: block.len() };
         let sealed_bytes = (block.len() + TRAILER_BYTES) as u64;
         self.share.grow(sealed_bytes).map_err(interrupted)?;
@@ -80,7 +73,7 @@ impl SpillFile {
     /// # Panics
     ///
     /// May panic if the id is that of another file.
-    pub async fn read(&self, id: BlockId) -> Result<Vec<u8>> {
+    pub(crate) async fn read(&self, id: BlockId) -> Result<Vec<u8>> {
         match &self.medium {
             Medium::Memory(blocks) => Ok(blocks[&id.offset].clone()),
             Medium::Open(thread) => {

@@ -25,6 +25,5 @@ mod usage;
 
 pub use directory::SpillDirectory;
 pub use disk::SpillDisk;
-pub use file::{BlockId, SpillFile};
-pub use protection::{NewSpillCipher, SpillCipher};
+pub(crate) use file::{BlockId, SpillFile};
 pub use usage::SpillUsage;

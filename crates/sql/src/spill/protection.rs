@@ -2,31 +2,28 @@
 //!
 //! Both cover the offset of the block, so a read from a wrong place fails too.
 
-use std::io;
-
-/// The room after each block. It suffices for the trailer of `palisade-encryption`.
-pub(super) const TRAILER_BYTES: usize = 40;
+pub(super) use palisade_encryption::TRAILER_BYTES;
+use palisade_encryption::{Cipher, EncryptionKey, Encryptor, NoEntropy};
 
 const CHECKSUM_BYTES: usize = size_of::<u32>();
 
-/// Encrypts the blocks of one file. A message ends with 40 bytes for the cipher's own use.
-pub trait SpillCipher {
-    /// Encrypts a message in place. The context is authenticated, and not stored.
-    fn encrypt(&mut self, context: &[u8], message: &mut [u8]);
-
-    /// Decrypts a message in place. Returns false if it was changed, or has another context.
-    fn decrypt(&self, context: &[u8], message: &mut [u8]) -> bool;
-}
-
-/// Returns a cipher with a new random key, which is stored nowhere.
-pub type NewSpillCipher = fn() -> io::Result<Box<dyn SpillCipher>>;
-
 pub(super) enum Protection {
     Checksum,
-    Cipher(Box<dyn SpillCipher>),
+    Cipher(Box<FileKey>),
+}
+
+/// The key of one file, which is stored nowhere.
+pub(super) struct FileKey {
+    cipher: Cipher,
+    encryptor: Encryptor,
 }
 
 impl Protection {
+    pub(super) fn with_random_key() -> Result<Self, NoEntropy> {
+        let cipher = Cipher::new(&EncryptionKey::random()?);
+        Ok(Self::Cipher(Box::new(FileKey { encryptor: cipher.encryptor()?, cipher })))
+    }
+
     /// Turns a block into the bytes that the file gets.
     pub(super) fn seal(&mut self, offset: u64, block: &mut Vec<u8>) {
         let length = block.len();
@@ -37,7 +34,7 @@ impl Protection {
                 let (covered, stored) = block.split_at_mut(length + TRAILER_BYTES - CHECKSUM_BYTES);
                 stored.copy_from_slice(&checksum(offset, covered));
             }
-            Self::Cipher(cipher) => cipher.encrypt(&offset.to_le_bytes(), block),
+            Self::Cipher(key) => key.encryptor.encrypt(&offset.to_le_bytes(), block),
         }
     }
 
@@ -48,7 +45,7 @@ impl Protection {
                 let (covered, stored) = sealed.split_at(sealed.len() - CHECKSUM_BYTES);
                 stored == checksum(offset, covered)
             }
-            Self::Cipher(cipher) => cipher.decrypt(&offset.to_le_bytes(), sealed),
+            Self::Cipher(key) => key.cipher.decrypt(&offset.to_le_bytes(), sealed).is_some(),
         };
         sealed.truncate(sealed.len() - TRAILER_BYTES);
         is_intact

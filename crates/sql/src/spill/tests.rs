@@ -2,7 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "inspects real files")]
 
 use std::{
-    fs, io,
+    fs,
     os::unix::fs::FileExt,
     path::Path,
     thread,
@@ -11,48 +11,22 @@ use std::{
 
 use futures_util::FutureExt;
 use palisade_client::block_on;
-use palisade_encryption::{Cipher, EncryptionKey, Encryptor};
 
-use super::{
-    NewSpillCipher, SpillCipher, SpillDirectory, SpillDisk, SpillUsage, protection::TRAILER_BYTES,
-    usage::MAX_FILES,
-};
+use super::{SpillDirectory, SpillDisk, SpillUsage, protection::TRAILER_BYTES, usage::MAX_FILES};
 
 const LIMIT_BYTES: u64 = 4 << 20;
 const SECRET: &[u8] = b"a row that must remain secret";
 
-struct RandomCipher {
-    cipher: Cipher,
-    encryptor: Encryptor,
-}
-
-impl SpillCipher for RandomCipher {
-    fn encrypt(&mut self, context: &[u8], message: &mut [u8]) {
-        self.encryptor.encrypt(context, message);
-    }
-
-    fn decrypt(&self, context: &[u8], message: &mut [u8]) -> bool {
-        self.cipher.decrypt(context, message).is_some()
-    }
-}
-
-fn new_cipher() -> io::Result<Box<dyn SpillCipher>> {
-    let cipher = Cipher::new(&EncryptionKey::random().map_err(io::Error::other)?);
-    Ok(Box::new(RandomCipher { encryptor: cipher.encryptor().map_err(io::Error::other)?, cipher }))
-}
-
-const CIPHERS: [Option<NewSpillCipher>; 2] = [None, Some(new_cipher)];
-
-fn disk_in(path: &Path, new_cipher: Option<NewSpillCipher>) -> SpillDisk {
-    let directory = SpillDirectory { path: path.to_owned(), new_cipher };
+fn disk_in(path: &Path, is_encrypted: bool) -> SpillDisk {
+    let directory = SpillDirectory { path: path.to_owned(), is_encrypted };
     SpillDisk::in_directory(directory, LIMIT_BYTES, SpillUsage::default())
 }
 
 fn each_disk(check: impl Fn(&SpillDisk)) {
     check(&SpillDisk::in_memory(LIMIT_BYTES));
-    for cipher in CIPHERS {
+    for is_encrypted in [false, true] {
         let directory = tempfile::tempdir().unwrap();
-        check(&disk_in(directory.path(), cipher));
+        check(&disk_in(directory.path(), is_encrypted));
     }
 }
 
@@ -73,7 +47,6 @@ fn blocks_are_read_in_any_order_and_repeatedly() {
         });
         let ids = blocks.clone().map(|block| block_on(file.append(block)).unwrap());
         for index in [5, 0, 4, 2, 1, 3, 4] {
-            assert_eq!(ids[index].bytes(), blocks[index].len());
             assert!(block_on(file.read(ids[index])).unwrap() == blocks[index], "block {index}");
         }
     });
@@ -139,7 +112,7 @@ fn disk_in_memory_never_waits() {
 #[test]
 fn file_has_no_name_and_is_closed_after_its_drop() {
     let directory = tempfile::tempdir().unwrap();
-    let mut file = disk_in(directory.path(), None).create();
+    let mut file = disk_in(directory.path(), false).create();
     assert_eq!(descriptors_in(directory.path()), 0);
     block_on(file.append(SECRET.to_vec())).unwrap();
     assert_eq!(descriptors_in(directory.path()), 1);
@@ -156,7 +129,7 @@ fn file_has_no_name_and_is_closed_after_its_drop() {
 #[test]
 fn missing_directory_is_named_in_the_error() {
     let parent = tempfile::tempdir().unwrap();
-    let mut file = disk_in(&parent.path().join("absent"), None).create();
+    let mut file = disk_in(&parent.path().join("absent"), false).create();
     let error = block_on(file.append(SECRET.to_vec())).unwrap_err();
     assert_eq!(error.code.as_str(), "58030");
     assert!(error.message.contains("absent\": No such file"), "{error}");
@@ -165,25 +138,25 @@ fn missing_directory_is_named_in_the_error() {
 #[test]
 fn cipher_hides_the_rows_with_another_key_in_each_file() {
     let temporary = tempfile::tempdir().unwrap();
-    let stored_bytes = |new_cipher| {
-        let directory = SpillDirectory { path: temporary.path().to_owned(), new_cipher };
+    let stored_bytes = |is_encrypted| {
+        let directory = SpillDirectory { path: temporary.path().to_owned(), is_encrypted };
         let mut file = directory.create().unwrap();
         file.write(0, SECRET.to_vec()).unwrap();
         let mut bytes = vec![0; SECRET.len()];
         file.file.read_exact_at(&mut bytes, 0).unwrap();
         bytes
     };
-    let [plain, encrypted] = CIPHERS.map(stored_bytes);
+    let [plain, encrypted] = [false, true].map(stored_bytes);
     assert_eq!(plain, SECRET);
     assert_ne!(encrypted, SECRET);
-    assert_ne!(encrypted, stored_bytes(Some(new_cipher)));
+    assert_ne!(encrypted, stored_bytes(true));
 }
 
 #[test]
 fn changed_moved_or_missing_bytes_are_refused() {
     let temporary = tempfile::tempdir().unwrap();
-    for new_cipher in CIPHERS {
-        let directory = SpillDirectory { path: temporary.path().to_owned(), new_cipher };
+    for is_encrypted in [false, true] {
+        let directory = SpillDirectory { path: temporary.path().to_owned(), is_encrypted };
         let mut file = directory.create().unwrap();
         file.write(0, SECRET.to_vec()).unwrap();
         let mut sealed = vec![0; SECRET.len() + TRAILER_BYTES];

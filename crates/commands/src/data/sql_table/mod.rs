@@ -68,9 +68,7 @@ impl SqlTable {
         database: &SqlDatabase,
         name: &str,
     ) -> Result<Self, Error> {
-        let disk = crate::spills::temporary_disk();
-        let mut connection =
-            Connection::open_with_disk(client, &database.sql_database, disk).await?;
+        let mut connection = Connection::open(client, &database.sql_database).await?;
         let name: String = connection.query("SELECT $1::regclass", &[&name]).await?[0].get_at(0)?;
         let mut columns = Vec::new();
         for row in connection.query(COLUMNS, &[&name]).await? {
