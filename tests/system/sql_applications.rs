@@ -185,6 +185,9 @@ fn bench_runs_tpch_refuses_the_options_of_tpcc_and_leaves_no_schema() {
         let lines = shell.run(&format!("{bench} {options} 2>&1 || echo failed")).join("\n");
         assert!(lines.contains(refusal) && lines.ends_with("failed"), "{options}: {lines}");
     }
+    let unwritable = "--workload tpch --scale 0.01 --repeats 1 --quiet --json absent/times.json";
+    let lines = shell.run(&format!("{bench} {unwritable} 2>&1 || echo failed"));
+    assert!(lines.len() == 2 && lines[0].contains("absent/times.json"), "{lines:?}");
     let options = "--workload tpch --scale 0.01 --repeats 1 --quiet --json times.json";
     let table = shell.run(&format!("{bench} {options}"));
     assert_eq!(table.len(), 24, "{table:?}");

@@ -1,6 +1,11 @@
 //! `palisade bench sql --workload tpch`.
 
-use std::{cell::Cell, fs};
+use std::{
+    cell::Cell,
+    fs::{self, File},
+    io,
+    path::Path,
+};
 
 use palisade_bench::Trial;
 use palisade_tpch::{Dataset, MIN_SCALE, Measured, QUERIES};
@@ -31,6 +36,10 @@ pub(super) async fn run(
     Repetition { repeats, is_quiet, json_file }: Repetition<'_>,
     trial: Trial,
 ) -> Result<(), Failure> {
+    if let Some(path) = json_file {
+        check_writable(path)
+            .map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))?;
+    }
     let trial = Trial { progress: trial.progress.filter(|_| !is_quiet), ..trial };
     let dataset = Dataset::create(server).await;
     let dataset = dataset.map_err(|cause| failed(format!("cannot create the tables: {cause}")))?;
@@ -49,6 +58,19 @@ pub(super) async fn run(
             .map_err(|error| failed(format!("{}: {error}", path.display())))?;
     }
     removed
+}
+
+/// Leaves the file as it is, so that a failed run keeps earlier results.
+fn check_writable(path: &Path) -> io::Result<()> {
+    match File::create_new(path) {
+        Ok(_) => fs::remove_file(path),
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        Err(_) if path.is_file() || path.is_dir() => {
+            File::options().append(true).open(path).map(drop)
+        }
+        // The reader of a pipe would take a first close for the end of the results.
+        Err(_) => Ok(()),
+    }
 }
 
 async fn measure(
