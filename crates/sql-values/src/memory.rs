@@ -11,7 +11,7 @@
 
 use std::cell::Cell;
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 const SMALL_BYTES: usize = 64 << 10;
 const STEP_BYTES: usize = 256 << 10;
@@ -70,13 +70,7 @@ pub fn has_spare_room(own_bytes: usize, more_bytes: usize) -> bool {
 }
 
 fn check_large_growth(more_bytes: usize) -> Result<()> {
-    let Some(limit_bytes) = exceeded_limit(more_bytes, |limit| limit) else { return Ok(()) };
-    fail!(
-        OutOfMemory,
-        "the sessions of this node may use {} MiB together: repeat the statement later, or raise \
-         sql.memory_limit_bytes",
-        limit_bytes >> 20
-    )
+    exceeded_limit(more_bytes, |limit| limit).map_or(Ok(()), |limit| Err(exceeded(limit)))
 }
 
 /// Returns the limit of the budget if some growth exceeds the allowed part of that.
@@ -92,4 +86,50 @@ fn exceeded_limit(more_bytes: usize, allowed_part: fn(usize) -> usize) -> Option
     }
     UNMEASURED_BYTES.set(0);
     None
+}
+
+fn exceeded(limit_bytes: usize) -> Error {
+    error!(
+        OutOfMemory,
+        "the sessions of this node may use {} MiB together: repeat the statement later, or raise \
+         sql.memory_limit_bytes",
+        limit_bytes >> 20
+    )
+}
+
+/// The memory that a function holds between its slices. A function reports no estimates, so this
+/// is the growth of all threads during those slices.
+#[derive(Debug, Default)]
+pub struct HeldMemory {
+    own_bytes: usize,
+    /// The last measurement.
+    used_bytes: usize,
+}
+
+impl HeldMemory {
+    /// Runs one slice of the function.
+    pub fn measure<T>(&mut self, slice: impl FnOnce() -> T) -> T {
+        let Some(MemoryBudget { meter, .. }) = BUDGET.get() else { return slice() };
+        let before_bytes = (meter.used_bytes)();
+        let result = slice();
+        self.used_bytes = (meter.used_bytes)();
+        self.own_bytes = (self.own_bytes + self.used_bytes).saturating_sub(before_bytes);
+        result
+    }
+
+    /// Checks that the function may keep its memory while other sessions run.
+    ///
+    /// # Errors
+    ///
+    /// As for [`check_growth`].
+    pub fn check(&self) -> Result<()> {
+        match BUDGET.get() {
+            Some(MemoryBudget { limit_bytes, .. })
+                if self.own_bytes > SMALL_BYTES && self.used_bytes > limit_bytes =>
+            {
+                Err(exceeded(limit_bytes))
+            }
+            _ => Ok(()),
+        }
+    }
 }

@@ -10,6 +10,7 @@
 //! Invariants:
 //! - Dropping the future makes `spend` fail, so the function returns and frees what it holds. That
 //!   needs no unwinding, which a program may have turned off.
+//! - A suspended function holds its values only within the budget of memory.
 //! - A coroutine stays on its thread, and only one runs at a time.
 
 use std::{cell::Cell, ptr::NonNull};
@@ -18,6 +19,7 @@ use corosensei::{Coroutine, CoroutineResult, Yielder, stack::DefaultStack};
 use palisade_sql_values::{
     error::{Error, Result},
     limits::STACK_BYTES,
+    memory::HeldMemory,
     work,
 };
 
@@ -65,9 +67,13 @@ pub(crate) async fn run<T: 'static, E: From<Error> + 'static>(
         YIELDER.set(None);
         result
     }));
+    let mut memory = HeldMemory::default();
     loop {
-        match sliced.resume(Resumption::NextSlice) {
-            CoroutineResult::Yield(()) => spend(0).await,
+        match memory.measure(|| sliced.resume(Resumption::NextSlice)) {
+            CoroutineResult::Yield(()) => {
+                memory.check()?;
+                spend(0).await;
+            }
             CoroutineResult::Return(result) => return result,
         }
     }
