@@ -1,6 +1,6 @@
 //! The loop of one connection.
 
-use std::{cell::Cell, pin::pin, rc::Rc, time::Duration};
+use std::{pin::pin, rc::Rc, time::Duration};
 
 use bytes::Bytes;
 use palisade_sql::{
@@ -11,12 +11,12 @@ use tokio::time::{Instant, timeout};
 use crate::{
     connections::Registration,
     ending::{Ending, Urgency},
-    extended::{Objects, Rest, with_count},
+    extended::{Objects, Rest},
     interruption::Interruption,
     login::{Login, log_in},
     replies::Signal,
     requests::{MAX_MESSAGE_BYTES, Request, to_utf8, violation},
-    results::{Progress, Results},
+    results::Results,
     socket::SharedSocket,
     stream::Stream,
     supervisor::Supervisor,
@@ -33,7 +33,7 @@ pub(crate) struct Connection<'a> {
     pub(crate) stream: &'a mut Stream,
     worker: &'a Worker,
     registration: &'a Registration,
-    interruption: Interruption,
+    pub(crate) interruption: Interruption,
     pub(crate) session: &'a mut Session,
     pub(crate) objects: Objects,
     /// The settings that the client knows.
@@ -172,6 +172,13 @@ impl Connection<'_> {
         self.session.settings().timeout("statement_timeout")
     }
 
+    /// Returns the time at which a statement begins, and that of its timeout.
+    pub(crate) fn begin_statement(&mut self) -> (Instant, Option<Instant>) {
+        self.interruption.follow_transaction(self.session, true);
+        let now = Instant::now();
+        (now, self.statement_timeout().map(|timeout| now + timeout))
+    }
+
     async fn sync(&mut self) -> Result<(), Error> {
         self.session.sync(self.interruption.wait_from_now(self.statement_timeout())).await
     }
@@ -283,8 +290,8 @@ impl Connection<'_> {
         }
         let open = self.objects.portal(name)?;
         self.session.admit(&open.portal.statement)?;
-        if let Some(rest) = &mut open.rest {
-            return rest.fetch(max_rows, &mut self.stream.replies);
+        if open.rest.is_some() {
+            return Box::pin(self.execute_in_parts(name, max_rows)).await;
         }
         let portal = open.portal.clone();
         // A `Sync` before the data of an atomic `COPY` does not count.
@@ -302,40 +309,39 @@ impl Connection<'_> {
         max_rows: u64,
         is_last: bool,
     ) -> Result<(), Error> {
-        match portal.statement.cursor_use() {
+        let cursor_use = portal.statement.cursor_use();
+        let has_limit = max_rows < u64::MAX && portal.statement.columns().is_some();
+        // The `Sync` after a lone statement closes its portal, so no further part can follow.
+        let is_lone = is_last && self.session.is_between_transactions() && cursor_use.is_none();
+        match cursor_use {
             Some((cursor, usage)) if self.objects.has_portal(cursor) => {
                 self.session.admit(&portal.statement)?;
                 Box::pin(self.use_as_cursor(cursor, usage, name.is_none())).await?;
                 if name.is_none() && is_last { self.sync().await } else { Ok(()) }
             }
-            _ => self.run(portal, name, max_rows, is_last).await,
+            _ => match name.filter(|_| has_limit && !is_lone) {
+                Some(name) => Box::pin(self.execute_in_parts(name, max_rows)).await,
+                None => {
+                    self.run(portal, name, if has_limit { max_rows } else { u64::MAX }, is_last)
+                        .await
+                }
+            },
         }
     }
 
-    /// With a `max_rows` of 0, all rows are kept with the portal.
-    pub(crate) async fn run(
+    /// Runs a statement to its end, or a lone one until it has `max_rows`.
+    async fn run(
         &mut self,
         portal: &Portal,
         name: Option<&str>,
         max_rows: u64,
         is_last: bool,
     ) -> Result<(), Error> {
-        self.interruption.follow_transaction(self.session, true);
-        let (since, status) = (Cell::new(Some(Instant::now())), self.session.status());
-        let stop = self.interruption.wait(self.statement_timeout(), &since);
-        let mut results = Results {
-            activity: &self.interruption.activity,
-            idle_limit: self.idle_limit(),
-            stream: self.stream,
-            portal: name,
-            status,
-            max_rows,
-            since: &since,
-            free_bytes: self.objects.free_bytes(),
-            progress: Progress { rest: (max_rows == 0).then(Vec::new), ..Progress::default() },
-        };
+        let (since, deadline) = self.begin_statement();
+        let stop = self.interruption.wait(deadline);
+        let mut results = Results::new(self.stream, name.is_none(), max_rows);
         let mut ended = self.session.execute(portal, &mut results, is_last, stop).await;
-        let Progress { rows, was_suspended, is_copy, rest, is_cut } = results.progress;
+        let is_copy = results.is_copy;
         if let Ok(Completion { release: Some(release), .. }) = &ended {
             ended = self.objects.release(release).and(ended);
         }
@@ -345,21 +351,13 @@ impl Connection<'_> {
         self.observe(
             &portal.statement,
             ended.as_ref().map(|it| it.tag.as_deref().unwrap_or("SELECT")),
-            since.get(),
+            since,
         );
-        let cut_short = || {
-            Error::new(
-                Code::OutOfMemory,
-                "the portal has too many rows left to keep them beside another statement",
-            )
-        };
-        if let Some(messages) = rest.filter(|_| self.stream.failure.is_none()) {
-            let end = ended.and_then(|it| it.tag.filter(|_| !is_cut).ok_or_else(cut_short));
-            self.objects.keep(name.unwrap_or_default(), Rest { messages: messages.into(), end });
-            return Ok(());
-        }
         let completion = ended?;
-        let tag = completion.tag.ok_or_else(cut_short)?;
+        let Some(tag) = completion.tag else {
+            self.stream.replies.signal(Signal::PortalSuspended);
+            return Ok(());
+        };
         for (notice, is_warning) in
             completion.notices.iter().filter(|it| self.session.settings().shows(it.1))
         {
@@ -368,17 +366,15 @@ impl Connection<'_> {
         if is_copy {
             self.stream.replies.signal(Signal::CopyDone);
         }
-        let tag = if was_suspended { with_count(&tag, rows) } else { tag };
         self.stream.replies.complete(&tag);
         if let Some(name) = name {
-            self.objects.keep(name, Rest { messages: Bytes::new(), end: Ok(tag) });
+            self.objects.keep(name, Rest::Tag(tag));
         }
         Ok(())
     }
 
-    fn observe(&self, statement: &Statement, tag: Result<&str, &Error>, since: Option<Instant>) {
-        let (options, duration) =
-            (&self.worker.options, since.map_or(Duration::ZERO, |it| it.elapsed()));
+    pub(crate) fn observe(&self, statement: &Statement, tag: Result<&str, &Error>, since: Instant) {
+        let (options, duration) = (&self.worker.options, since.elapsed());
         tag.iter().for_each(|tag| options.metrics.record(tag, duration));
         // The tag of a statement with rows ends with their number.
         let rows = tag.ok().and_then(|tag| tag.rsplit_once(' ')?.1.parse().ok());

@@ -2,54 +2,23 @@
 
 use std::{collections::BTreeMap, rc::Rc};
 
-use bytes::{Buf, Bytes};
-use palisade_sql::{Code, Error, Listed, Portal, Release, Session, Statement, check_growth};
-
-use crate::{
-    replies::{Replies, Signal},
-    requests::violation,
+use bytes::Bytes;
+use palisade_sql::{
+    Code, Error, Listed, Portal, PortalRows, Release, Session, Statement, check_growth,
 };
 
-/// The statements and portals of a connection, and the bytes of their texts, values and rows.
+use crate::requests::violation;
+
+/// The statements and portals of a connection, and the bytes of their texts and values.
 const MAX_OBJECTS: usize = 16_384;
 const MAX_BYTES: usize = 128 << 20;
 
-/// The rest of an answer that the client has not fetched.
+/// What a portal that has run can still answer.
 #[derive(Debug)]
-pub(crate) struct Rest {
-    pub(crate) messages: Bytes,
-    pub(crate) end: Result<String, Error>,
-}
-
-impl Rest {
-    /// Removes the next rows. Returns their messages and their number.
-    fn split_rows(&mut self, max_rows: u64) -> (Bytes, u64) {
-        let (mut end, mut rows) = (0, 0);
-        while let Some(mut length) = self.messages.get(end + 1..end + 5).filter(|_| rows < max_rows)
-        {
-            (end, rows) = (end + 1 + length.get_u32() as usize, rows + 1);
-        }
-        (self.messages.split_to(end), rows)
-    }
-
-    /// Answers an `Execute`.
-    pub(crate) fn fetch(&mut self, max_rows: u64, replies: &mut Replies) -> Result<(), Error> {
-        let (messages, rows) = self.split_rows(max_rows);
-        replies.bytes.extend(&messages);
-        if rows < max_rows {
-            return self.end.clone().map(|tag| replies.complete(&with_count(&tag, rows)));
-        }
-        replies.signal(Signal::PortalSuspended);
-        Ok(())
-    }
-
-    /// Like [`Rest::split_rows`], but fails if the statement has failed before the last of them.
-    pub(crate) fn take(&mut self, max_rows: u64) -> Result<(Bytes, u64), Error> {
-        match (self.split_rows(max_rows), &self.end) {
-            ((_, rows), Err(error)) if rows < max_rows => Err(error.clone()),
-            (taken, _) => Ok(taken),
-        }
-    }
+pub(crate) enum Rest {
+    /// Only its command tag.
+    Tag(String),
+    Rows(PortalRows),
 }
 
 pub(crate) fn duplicate_cursor(name: &str) -> Error {
@@ -91,12 +60,10 @@ fn expand(formats: Vec<bool>, count: usize) -> Result<Vec<bool>, Error> {
 }
 
 impl Objects {
-    pub(crate) fn free_bytes(&self) -> usize {
-        MAX_BYTES.saturating_sub(self.bytes)
-    }
-
     fn admit(&mut self, bytes: usize) -> Result<usize, Error> {
-        if self.statements.len() + self.portals.len() >= MAX_OBJECTS || bytes > self.free_bytes() {
+        if self.statements.len() + self.portals.len() >= MAX_OBJECTS
+            || self.bytes + bytes > MAX_BYTES
+        {
             return Err(Error::new(
                 Code::LimitExceeded,
                 format!(
@@ -191,9 +158,9 @@ impl Objects {
     }
 
     pub(crate) fn keep(&mut self, name: &str, rest: Rest) {
-        let Some((open, bytes)) = self.portals.get_mut(name) else { return };
-        (*bytes, self.bytes) = (*bytes + rest.messages.len(), self.bytes + rest.messages.len());
-        open.rest = Some(rest);
+        if let Some((open, _)) = self.portals.get_mut(name) {
+            open.rest = Some(rest);
+        }
     }
 
     pub(crate) fn close(&mut self, is_portal: bool, name: &str) {

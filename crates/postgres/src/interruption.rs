@@ -1,6 +1,6 @@
 //! What stops a statement early: a cancel request, its timeout, or the end of its connection.
 
-use std::{cell::Cell, future::pending, rc::Rc, sync::Arc, time::Duration};
+use std::{future::pending, rc::Rc, sync::Arc, time::Duration};
 
 use palisade_sql::{Activity, Code, Error, Session};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::ending::{Ending, Urgency};
 
 pub(crate) struct Interruption {
-    pub(crate) activity: Arc<Activity>,
+    activity: Arc<Activity>,
     pub(crate) ending: Rc<Ending>,
     /// The time at which `transaction_timeout` ends the session.
     transaction_deadline: Option<Instant>,
@@ -47,33 +47,20 @@ impl Interruption {
         cause
     }
 
-    /// Like [`Interruption::wait`], with a timeout that begins at the first poll.
+    /// Returns the error with which a statement ends. Its timeout begins at the first poll.
     pub(crate) async fn wait_from_now(&self, timeout: Option<Duration>) -> Error {
-        self.wait(timeout, &Cell::new(Some(Instant::now()))).await
+        self.wait(timeout.map(|timeout| Instant::now() + timeout)).await
     }
 
-    /// Returns the error with which the statement ends. `since` is `None` while its portal pauses.
-    pub(crate) async fn wait(
-        &self,
-        timeout: Option<Duration>,
-        since: &Cell<Option<Instant>>,
-    ) -> Error {
+    /// Returns the error with which a statement ends.
+    pub(crate) async fn wait(&self, deadline: Option<Instant>) -> Error {
         let canceled =
             |cause| Error::new(Code::Canceled, format!("canceling statement due to {cause}"));
-        let deadline = || Some(since.get().unwrap_or_else(Instant::now) + timeout?);
-        loop {
-            tokio::select! {
-                biased;
-                cause = self.ended(Urgency::Now) => return cause,
-                () = self.activity.cancelled() => if since.get().is_some() {
-                    return canceled("user request");
-                },
-                () = sleep_until_any(deadline()) => {
-                    if since.get().is_some() && deadline() <= Some(Instant::now()) {
-                        return canceled("statement timeout");
-                    }
-                }
-            }
+        tokio::select! {
+            biased;
+            cause = self.ended(Urgency::Now) => cause,
+            () = self.activity.cancelled() => canceled("user request"),
+            () = sleep_until_any(deadline) => canceled("statement timeout"),
         }
     }
 }

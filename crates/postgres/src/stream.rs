@@ -182,11 +182,6 @@ impl Stream {
         self.fill(0).await.map(|end| self.input.split_to(end).freeze().slice(4..))
     }
 
-    /// Returns the tag and the body of the next message, which stays the next one.
-    pub(crate) async fn peek(&mut self) -> Result<(u8, &[u8]), Error> {
-        self.fill(1).await.map(|end| (self.input[0], &self.input[5..end]))
-    }
-
     pub(crate) async fn take(&mut self) -> Result<(u8, Bytes), Error> {
         self.fill(1).await.map(|end| (self.input[0], self.input.split_to(end).freeze().slice(5..)))
     }

@@ -43,8 +43,8 @@ pub use palisade_sql_values::{
     time::calendar::UNIX_EPOCH_US,
 };
 pub use session::{
-    Completion, CopyHeader, CursorUse, Description, Header, Listed, Output, Portal, Release,
-    Session, Statement, Status,
+    Completion, CopyHeader, CursorUse, Description, Fetched, Header, Listed, Output, Portal,
+    PortalRows, Release, Session, Statement, Status,
 };
 pub use spill::{SpillDirectory, SpillDisk, SpillUsage};
 pub use store::{

@@ -30,7 +30,7 @@ const TABLES: &str = "
     ANALYZE";
 
 /// Returns a connection to a new server whose spills have a limit, with their counters.
-fn spilling_server(limit_bytes: u64) -> (Wire, SpillUsage) {
+pub(crate) fn spilling_server(limit_bytes: u64) -> (Wire, SpillUsage) {
     let client = palisade::DatabaseBuilder::new().open_memory().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (port, disk) = (listener.local_addr().unwrap().port(), SpillDisk::in_memory(limit_bytes));
@@ -85,7 +85,6 @@ fn spill_changes_neither_the_rows_nor_their_order() {
         "SELECT t.id, u.id FROM t FULL JOIN u ON t.id / 2000 = u.id / 50 + 1 AND t.many = u.id + u.few * t.few",
         "SELECT id FROM t WHERE EXISTS (SELECT FROM u WHERE u.many = t.many AND u.id < t.id)",
         "SELECT id FROM u WHERE EXISTS (SELECT FROM t WHERE u.many = t.many AND u.id < t.id)",
-        "SELECT id FROM u WHERE EXISTS (SELECT FROM t WHERE u.few = t.few AND t.id * 2 < u.id)",
         "SELECT id FROM t WHERE NOT EXISTS (SELECT FROM u WHERE u.many = t.many AND u.id < t.id)",
         "SELECT id FROM u WHERE NOT EXISTS (SELECT FROM t WHERE u.many = t.many AND u.id < t.id)",
         "WITH w AS MATERIALIZED (SELECT id, note FROM t) SELECT * FROM w UNION ALL SELECT * FROM w",

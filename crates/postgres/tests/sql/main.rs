@@ -15,6 +15,7 @@ mod formats;
 mod generator;
 mod large_tables;
 mod plans;
+mod portals;
 mod protocol;
 mod query_generator;
 mod restores;

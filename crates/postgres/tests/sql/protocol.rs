@@ -103,15 +103,9 @@ fn error_that_waits_in_a_portal_costs_its_transaction_nothing() {
 }
 
 #[test]
-fn paused_portal_has_limited_memory_and_time() {
+fn paused_portal_has_limited_time() {
     let mut wire = Wire::connect(server(), "postgres");
-    wire.ask("BEGIN");
-    wire.portal("p", "SELECT repeat('x', 50000000 * sign(i)::int) FROM generate_series(0, 3) i");
-    wire.execute("p", 1);
-    assert_eq!((wire.sync(), wire.ask("SELECT 1")), ("1 2  s".into(), "1".into()));
-    wire.execute("p", 0);
-    assert!(wire.sync().ends_with("x 53200"));
-    wire.begin("ROLLBACK; BEGIN; SET idle_in_transaction_session_timeout = 200");
+    wire.begin("BEGIN; SET idle_in_transaction_session_timeout = 200");
     wire.portal("q", "SELECT generate_series(1, 9)");
     wire.execute("q", 1);
     assert_eq!(std::iter::from_fn(|| wire.receive()).last().unwrap().1, "25P03");

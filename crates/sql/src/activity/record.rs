@@ -3,10 +3,7 @@
 use std::{mem, sync::Arc};
 
 use palisade_access::{KeySet, Rights, SessionViewer, SqlDatabases};
-use palisade_sql_plan::{
-    catalog::Catalog,
-    settings::{Settings, WallClock},
-};
+use palisade_sql_plan::{catalog::Catalog, settings::Settings};
 use palisade_sql_values::types::truncate_name;
 use palisade_wire::{SessionDetails, SessionState, SqlSession};
 use parking_lot::Mutex;
@@ -39,7 +36,6 @@ impl Admission {
 #[derive(Debug, Default)]
 pub struct Activity {
     pub(crate) admission: Admission,
-    clock: Option<Arc<dyn WallClock>>,
     /// It has its details.
     shown: Mutex<SqlSession>,
     /// True from a cancel request for a running statement until that has seen it, or has ended. It
@@ -74,7 +70,7 @@ impl Activity {
             details: Some(details),
             ..SqlSession::default()
         };
-        Self { admission, clock: settings.clock.clone(), shown: shown.into(), ..Self::default() }
+        Self { admission, shown: shown.into(), ..Self::default() }
     }
 
     /// `is_first` states that the statement begins a transaction.
@@ -99,15 +95,6 @@ impl Activity {
         (details.state, details.state_since_us) = (state, now_us);
         details.transaction_since_us.take_if(|_| !is_in_transaction);
         *self.is_cancelled.lock() = false;
-    }
-
-    /// Shows that a statement waits for its client to fetch further rows, or that it goes on.
-    pub fn show_paused(&self, is_paused: bool) {
-        let mut shown = self.shown.lock();
-        let details = shown.details.get_or_insert_default();
-        details.state =
-            if is_paused { SessionState::IdleInTransaction } else { SessionState::Active };
-        details.state_since_us = self.clock.as_ref().map_or(0, |clock| clock.timestamp_us());
     }
 
     /// Cancels what the session is doing. A running statement need not wait at this moment.

@@ -191,22 +191,23 @@ impl Collector {
         Self { messages: Vec::new(), starts: Vec::new(), max_bytes }
     }
 
-    pub(crate) fn bytes(&self) -> usize {
+    fn bytes(&self) -> usize {
         self.messages.len() + size_of_val(&self.starts[..])
-    }
-
-    pub(crate) fn message(&self, row: usize) -> &[u8] {
-        &self.messages[self.starts[row]..*self.starts.get(row + 1).unwrap_or(&self.messages.len())]
     }
 
     /// Returns the fields of a row in the text format.
     pub(crate) fn fields(&self, row: usize) -> impl Iterator<Item = Option<&str>> {
-        let mut rest = &self.message(row)[5..];
-        (0..rest.get_u16()).map(move |_| {
-            let length = usize::try_from(rest.get_i32()).ok()?;
-            str::from_utf8(rest.split_off(..length)?).ok()
-        })
+        text_fields(&self.messages[self.starts[row]..])
     }
+}
+
+/// Returns the fields of the first of some messages `DataRow`, which has the text format.
+pub(super) fn text_fields(messages: &[u8]) -> impl Iterator<Item = Option<&str>> {
+    let mut rest = &messages[5..];
+    (0..rest.get_u16()).map(move |_| {
+        let length = usize::try_from(rest.get_i32()).ok()?;
+        str::from_utf8(rest.split_off(..length)?).ok()
+    })
 }
 
 impl Output for Collector {

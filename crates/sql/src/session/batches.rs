@@ -13,7 +13,8 @@ use palisade_sql_values::error::{Code, Field, Result};
 use super::{
     answer::{CopyHeader, Output},
     block::until,
-    state::{Completion, Session, Stop},
+    paused::Stop,
+    state::{Completion, Session},
     statement::{Portal, Statement},
 };
 

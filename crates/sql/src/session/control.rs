@@ -1,17 +1,11 @@
 //! The statements about a session and its transaction.
 
-use palisade_sql_plan::{
-    catalog::Namespace,
-    syntax::ast::{Control, CursorOptions, Discarded},
-    system::EntryKind,
-};
-use palisade_sql_values::error::{Error, Result};
+use palisade_sql_plan::syntax::ast::{Control, Discarded};
+use palisade_sql_values::error::Result;
 
 use super::{
-    cursors::Cursor,
-    state::{Completion, Release, Session, Status, Stop},
-    statement::Portal,
-    step::Outcome,
+    paused::Stop,
+    state::{Completion, Release, Session, Status},
 };
 
 const MAX_SAVEPOINTS: usize = 100_000;
@@ -22,7 +16,7 @@ impl Session {
         tag: &str,
         control: &Control,
         is_last: bool,
-        stop: impl Future<Output = Error>,
+        mut stop: Stop<'_>,
     ) -> Result<Completion> {
         let (mut done, is_in_block) = (Completion::of(tag), self.status != Status::Idle);
         match control {
@@ -54,6 +48,10 @@ impl Session {
                     self.commit(stop).await?;
                 } else {
                     done.tag = Some("ROLLBACK".to_owned());
+                    // The session keeps the values of `currval` that a paused statement has.
+                    if self.paused.is_some() {
+                        _ = Box::pin(self.end_paused(&mut stop)).await;
+                    }
                     self.end(false);
                 }
                 if *is_chained {
@@ -79,6 +77,10 @@ impl Session {
                 };
                 let rolls_back = matches!(control, Control::RollbackTo(_));
                 self.cursors.unwind(depth, rolls_back);
+                // An error waits for the next fetch, and a try that can't continue is replayed.
+                if self.paused.is_some() {
+                    _ = Box::pin(self.finish_paused(&mut stop)).await;
+                }
                 if rolls_back {
                     let isolation = self.settings.present.isolation();
                     self.block().roll_back_to(depth, isolation);
@@ -117,33 +119,6 @@ impl Session {
             Control::Nothing => {}
         }
         Ok(done)
-    }
-
-    pub(super) async fn declare(
-        &mut self,
-        portal: &Portal,
-        name: &str,
-        options: CursorOptions,
-        is_last: bool,
-        stop: Stop<'_>,
-    ) -> Result<Outcome> {
-        if is_last && self.is_between_transactions() && !options.is_held {
-            fail!(NoTransaction, "DECLARE CURSOR can only be used in transaction blocks");
-        }
-        let mut rows = self.cursors.collector(name)?;
-        let outcome = self.run(portal.clone(), None, &mut rows, false, stop).await?;
-        let catalog = self.block().transaction.catalog.clone();
-        let cursor = Cursor {
-            plan: outcome.plan.clone(),
-            namespace: Namespace::new(catalog, self.settings.present.clone(), 0),
-            bytes: rows.bytes() + portal.statement.bytes(),
-            rows,
-            options,
-            position: 0,
-            _listed: self.list(name, &portal.statement, EntryKind::Cursor(options)),
-            depth: Some(self.savepoints.len()),
-        };
-        self.cursors.add(name, cursor).map(|()| outcome)
     }
 
     fn discard(&mut self, discarded: Discarded) -> Result<Option<Release>> {

@@ -5,6 +5,10 @@ mod batches;
 mod block;
 mod control;
 mod cursors;
+mod fetch;
+mod kept_rows;
+mod paused;
+mod portals;
 mod prepared;
 mod state;
 mod statement;
@@ -12,5 +16,6 @@ mod step;
 
 pub(crate) use answer::Collector;
 pub use answer::{CopyHeader, Header, Output};
+pub use portals::{Fetched, PortalRows};
 pub use state::{Completion, Release, Session, Status};
 pub use statement::{CursorUse, Description, Listed, Portal, Statement};

@@ -1,11 +1,7 @@
 //! The session of one connection.
 
 use std::{
-    collections::BTreeMap,
-    mem,
-    pin::{Pin, pin},
-    rc::Rc,
-    sync::Arc,
+    cell::Cell, collections::BTreeMap, future::pending, mem, pin::pin, rc::Rc, sync::Arc,
     time::Duration,
 };
 
@@ -29,6 +25,7 @@ use super::{
     answer::{Output, Seen},
     block::{Block, until},
     cursors::Cursors,
+    paused::{Paused, Stop},
     statement::{Description, Listed, Portal, Statement, describe},
     step::{Outcome, Step, of_time},
 };
@@ -79,9 +76,6 @@ impl Completion {
     }
 }
 
-/// Ends a statement early, with its error.
-pub(super) type Stop<'a> = Pin<&'a mut (dyn Future<Output = Error> + 'a)>;
-
 /// Runs the statements of one client, one at a time.
 ///
 /// A statement outside of `BEGIN` opens an implicit transaction, which [`Session::sync`] commits.
@@ -92,6 +86,10 @@ pub struct Session {
     pub(super) catalog: Rc<Catalog>,
     pub(super) status: Status,
     pub(super) block: Option<Block>,
+    /// A statement that waits for the next fetch of its rows. It has the block meanwhile.
+    pub(super) paused: Option<Box<Paused>>,
+    /// The memory of the rows that its cursors and portals keep.
+    pub(super) kept_bytes: Rc<Cell<usize>>,
     pub(super) savepoints: Vec<(String, ScopedSettings)>,
     pub(super) settings: ScopedSettings,
     /// The settings before the transaction, and those of the login.
@@ -139,6 +137,8 @@ impl Session {
             catalog,
             status: Status::Idle,
             block: None,
+            paused: None,
+            kept_bytes: Rc::default(),
             savepoints: Vec::new(),
             settings,
             committed: defaults.clone(),
@@ -198,6 +198,7 @@ impl Session {
     }
 
     pub(super) fn block(&mut self) -> &mut Block {
+        assert!(self.paused.is_none(), "a paused statement has the block");
         self.block
             .get_or_insert_with(|| Block::new(&self.store, &self.catalog, self.values.clone()))
     }
@@ -225,6 +226,11 @@ impl Session {
     /// A name or a type is wrong, or the store has failed.
     pub async fn prepare(&mut self, statement: &mut Statement, type_oids: &[u32]) -> Result<()> {
         self.admit(statement)?;
+        if self.paused.as_ref().is_some_and(|paused| paused.has_own_catalog)
+            && !statement.needs_no_transaction()
+        {
+            Box::pin(self.finish_paused(&mut (pin!(pending()) as Stop<'_>))).await?;
+        }
         if !statement.is_exit()
             && let Some(block) = &mut self.block
         {
@@ -244,9 +250,10 @@ impl Session {
             own = Some(past.catalog);
         }
         let mut is_current = own.is_some() && self.settings.present.read_time_us.is_some();
-        let now_us = match &self.block {
-            Some(block) => block.now_us,
-            None => self.store.environment.timestamp_us(),
+        let now_us = match (&self.block, &self.paused) {
+            (Some(block), _) => block.now_us,
+            (None, Some(paused)) => paused.now_us,
+            (None, None) => self.store.environment.timestamp_us(),
         };
         let mut namespace = Namespace::new(
             own.unwrap_or_else(|| self.store.cached(&self.catalog)),
@@ -298,23 +305,16 @@ impl Session {
         is_last: bool,
         stop: impl Future<Output = Error>,
     ) -> Result<Completion> {
-        let (is_first, now_us) =
-            (self.is_between_transactions(), self.store.environment.timestamp_us());
-        self.values.activity.show_statement(portal.statement.text(), is_first, now_us);
-        self.admit(&portal.statement)?;
-        if !portal.statement.is_exit() {
-            self.values.locks.check(&self.store)?;
-        }
-        self.release_locks().await;
-        let (mut stop, is_lone) = (pin!(stop), is_last && is_first);
+        let mut stop: Stop<'_> = pin!(stop);
+        self.begin_statement(&portal.statement, &mut stop).await?;
+        let is_lone = is_last && self.is_between_transactions();
         let outcome = match &*portal.statement.syntax {
             ast::Statement::Control(tag, control) => {
                 return self.control(tag, control, is_last, stop).await;
             }
             ast::Statement::Fetch(name, movement, returns_rows) => {
-                let (style, output) =
-                    (&self.settings.present.style, returns_rows.then_some(output));
-                let fetched = self.cursors.fetch(portal, name, *movement, style, output);
+                let output = returns_rows.then_some(output);
+                let fetched = self.fetch(portal, name, *movement, output, &mut stop);
                 return Ok(Completion { tag: Box::pin(fetched).await?, ..Completion::default() });
             }
             ast::Statement::Prepare { name, types, statement } => {
@@ -323,7 +323,7 @@ impl Session {
                 return until(stop, Box::pin(self.add_prepared(name, types, statement))).await;
             }
             ast::Statement::Declare { name, options, .. } => {
-                Box::pin(self.declare(portal, name, *options, is_last, stop.as_mut())).await?
+                return Box::pin(self.declare(portal, name, *options, is_lone, stop)).await;
             }
             ast::Statement::CopyFrom { .. }
                 if is_lone && let Some(rows) = self.settings.present.copy_batch_rows() =>
@@ -339,9 +339,35 @@ impl Session {
         Ok(Completion { tag: outcome.tag, release: None, notices })
     }
 
+    pub(super) fn show_statement(&self, statement: &Statement) {
+        let (is_first, now_us) =
+            (self.is_between_transactions(), self.store.environment.timestamp_us());
+        self.values.activity.show_statement(statement.text(), is_first, now_us);
+    }
+
+    /// Checks that a statement may run, and makes way for it.
+    pub(super) async fn begin_statement(
+        &mut self,
+        statement: &Statement,
+        stop: &mut Stop<'_>,
+    ) -> Result<()> {
+        self.show_statement(statement);
+        self.admit(statement)?;
+        if !statement.is_exit() {
+            self.values.locks.check(&self.store)?;
+        }
+        self.release_locks().await;
+        if self.paused.is_some() && !statement.needs_no_transaction() {
+            Box::pin(self.finish_paused(stop)).await?;
+        }
+        Ok(())
+    }
+
     /// Returns true if the next statement begins a transaction.
     pub fn is_between_transactions(&self) -> bool {
-        self.status == Status::Idle && self.block.as_ref().is_none_or(|block| block.is_empty)
+        self.status == Status::Idle
+            && self.paused.is_none()
+            && self.block.as_ref().is_none_or(|block| block.is_empty)
     }
 
     /// Runs a statement in the transaction, and commits it if it is lone.
@@ -353,8 +379,21 @@ impl Session {
         is_last: bool,
         stop: Stop<'_>,
     ) -> Result<Outcome> {
-        let is_first = self.is_between_transactions();
-        let step = Step {
+        let (is_first, step) = (self.is_between_transactions(), self.step(portal, copy_data));
+        let block = self
+            .block
+            .get_or_insert_with(|| Block::new(&self.store, &self.catalog, self.values.clone()));
+
+        if !is_first && step.must_be_alone() {
+            fail!(ActiveTransaction, "this statement cannot run inside a transaction block");
+        }
+        let outcome = block.run(step, &mut self.values, output, is_first && is_last, stop).await;
+        self.conclude(outcome, is_first && is_last)
+    }
+
+    #[inline]
+    pub(super) fn step(&self, portal: Portal, copy_data: Option<CopyData>) -> Step {
+        Step {
             portal,
             settings: self.settings.present.clone(),
             lasting_settings: self.settings.lasting.clone(),
@@ -364,20 +403,17 @@ impl Session {
             seen: Seen::default(),
             plan: None,
             physical: None,
-        };
-        let block = self
-            .block
-            .get_or_insert_with(|| Block::new(&self.store, &self.catalog, self.values.clone()));
-
-        if !is_first && step.must_be_alone() {
-            fail!(ActiveTransaction, "this statement cannot run inside a transaction block");
         }
-        let outcome = block.run(step, &mut self.values, output, is_first && is_last, stop).await;
+    }
+
+    /// Takes on what a statement has left for the session.
+    #[inline]
+    pub(super) fn conclude(&mut self, outcome: Result<Outcome>, is_lone: bool) -> Result<Outcome> {
         let mut outcome = outcome.map_err(|error| self.with_advice(error))?;
         if let Some(settings) = outcome.settings.take() {
             self.settings = settings;
         }
-        if is_first && is_last {
+        if is_lone {
             self.end(true);
         }
         Ok(outcome)
@@ -434,10 +470,14 @@ impl Session {
     ///
     /// As for [`Session::execute`].
     pub async fn sync(&mut self, stop: impl Future<Output = Error>) -> Result<()> {
-        if self.status == Status::Idle { self.commit(stop).await } else { Ok(()) }
+        if self.status == Status::Idle { self.commit(pin!(stop)).await } else { Ok(()) }
     }
 
-    pub(super) async fn commit(&mut self, stop: impl Future<Output = Error>) -> Result<()> {
+    pub(super) async fn commit(&mut self, mut stop: Stop<'_>) -> Result<()> {
+        if self.paused.is_some() {
+            let prepared = Box::pin(self.prepare_paused_for_commit(&mut stop)).await;
+            prepared.inspect_err(|_| self.end(false))?;
+        }
         let committed = match &mut self.block {
             Some(block) => block.commit(&mut self.values, &self.settings.present, stop).await,
             None => Ok(()),
@@ -461,6 +501,7 @@ impl Session {
     }
 
     pub(super) fn end(&mut self, has_committed: bool) {
+        self.paused = None;
         self.replays += self.block.take().map_or(0, |it| it.replays);
         if has_committed {
             self.committed = self.settings.lasting.clone();
@@ -479,14 +520,15 @@ impl Session {
         self.status = Status::Failed;
         match (self.savepoints.len().checked_sub(1), self.settings.present.isolation()) {
             (None, _) => {
+                self.paused = None;
                 self.block().abandon(Retry::AfterRollback);
                 self.values.locks.end_transaction();
             }
             // Others need not wait until the client has rolled back.
-            (Some(depth), isolation @ Isolation::ReadCommitted) => {
+            (Some(depth), isolation @ Isolation::ReadCommitted) if self.paused.is_none() => {
                 self.block().roll_back_to(depth, isolation);
             }
-            (Some(_), Isolation::Serializable) => {}
+            (Some(_), _) => {}
         }
     }
 }

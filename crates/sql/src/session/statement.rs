@@ -161,6 +161,21 @@ impl Statement {
         matches!(*self.syntax, ast::Statement::Control(..))
     }
 
+    /// Returns true if it can run while another statement [pauses](super::paused), or ends that.
+    pub(super) fn needs_no_transaction(&self) -> bool {
+        self.is_exit()
+            || matches!(
+                *self.syntax,
+                ast::Statement::Fetch(..) | ast::Statement::Control(_, Control::Close(_))
+            )
+    }
+
+    /// Returns the plan with which it has last run, and the namespace of that.
+    pub(super) fn last_plan(&self) -> Option<(Rc<LogicalPlan>, Namespace)> {
+        let cached = self.cached.borrow();
+        cached.as_ref().map(|(namespace, plans)| (plans.logical.clone(), namespace.clone()))
+    }
+
     /// Returns false for the statements before which PostgreSQL takes no snapshot.
     pub(super) fn is_query(&self) -> bool {
         match &*self.syntax {

@@ -162,7 +162,7 @@ impl<O: Output> Sink<'_, O> {
                 Err(Error::other_answer())
             };
         };
-        let has_all = self.held.rows == output.wanted_rows();
+        let has_all = self.held.rows >= output.wanted_rows();
         if has_all && self.is_lone {
             return Ok(false);
         }

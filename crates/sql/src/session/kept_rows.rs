@@ -1,0 +1,163 @@
+//! The rows of a cursor or a portal, as messages `DataRow`: some in memory, and the others in a
+//! file.
+
+use std::{cell::Cell, mem, rc::Rc};
+
+use bytes::Buf;
+use palisade_sql_values::{
+    error::Result,
+    memory::{check_growth, has_spare_room},
+};
+
+use super::answer::{Header, Output};
+use crate::spill::{BlockId, SpillFile};
+
+/// The size at which a block ends.
+const BLOCK_BYTES: usize = 64 << 10;
+
+/// Rows that are numbered from 0 on.
+#[derive(Debug)]
+pub(super) struct KeptRows {
+    blocks: Vec<Block>,
+    /// The rows after those of the blocks.
+    open: Messages,
+    /// The block of the file that was read last.
+    loaded: Messages,
+    /// The blocks before this one are forgotten.
+    first_block: usize,
+    file: SpillFile,
+    /// The memory of the blocks of all cursors and portals of the session, and its limit.
+    session_bytes: Rc<Cell<usize>>,
+    limit_bytes: usize,
+}
+
+#[derive(Debug)]
+enum Block {
+    Memory(Messages),
+    File { first_row: u64, id: BlockId },
+}
+
+/// Some adjacent rows.
+#[derive(Debug, Default)]
+struct Messages {
+    first_row: u64,
+    bytes: Vec<u8>,
+    /// The offset behind each message.
+    ends: Vec<usize>,
+}
+
+impl Messages {
+    fn starting_at(first_row: u64) -> Self {
+        Self { first_row, ..Self::default() }
+    }
+
+    fn end_row(&self) -> u64 {
+        self.first_row + self.ends.len() as u64
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.bytes.len() + size_of_val(&self.ends[..])
+    }
+
+    fn extend(&mut self, messages: &[u8]) {
+        let mut end = self.bytes.len();
+        self.bytes.extend_from_slice(messages);
+        while let Some(mut length) = self.bytes.get(end + 1..end + 5) {
+            end += 1 + length.get_u32() as usize;
+            self.ends.push(end);
+        }
+    }
+
+    fn get(&self, row: u64) -> Option<&[u8]> {
+        let position = row.checked_sub(self.first_row)? as usize;
+        let end = *self.ends.get(position)?;
+        Some(&self.bytes[position.checked_sub(1).map_or(0, |before| self.ends[before])..end])
+    }
+}
+
+impl Block {
+    fn first_row(&self) -> u64 {
+        match self {
+            Self::Memory(Messages { first_row, .. }) | Self::File { first_row, .. } => *first_row,
+        }
+    }
+}
+
+impl KeptRows {
+    pub(super) fn new(file: SpillFile, session_bytes: Rc<Cell<usize>>, limit_bytes: usize) -> Self {
+        let (blocks, open, loaded) = Default::default();
+        Self { blocks, open, loaded, first_block: 0, file, session_bytes, limit_bytes }
+    }
+
+    /// Returns the number of its rows, with the forgotten ones.
+    pub(super) fn len(&self) -> u64 {
+        self.open.end_row()
+    }
+
+    /// Adds whole messages. After an error, it has them too, and should take no more.
+    pub(super) async fn push(&mut self, messages: &[u8]) -> Result<()> {
+        self.open.extend(messages);
+        let bytes = self.open.memory_bytes();
+        if bytes < BLOCK_BYTES.min(self.limit_bytes) {
+            return Ok(());
+        }
+        let (total_bytes, next) =
+            (self.session_bytes.get() + bytes, Messages::starting_at(self.len()));
+        if total_bytes <= self.limit_bytes && has_spare_room(total_bytes, bytes) {
+            self.session_bytes.set(total_bytes);
+            self.blocks.push(Block::Memory(mem::replace(&mut self.open, next)));
+        } else {
+            let id = self.file.append(self.open.bytes.clone()).await?;
+            self.blocks.push(Block::File { first_row: self.open.first_row, id });
+            self.open = next;
+        }
+        Ok(())
+    }
+
+    /// Returns the message of a row that it has not forgotten.
+    pub(super) async fn message(&mut self, row: u64) -> Result<&[u8]> {
+        let position = self.blocks.partition_point(|block| block.first_row() <= row);
+        let messages = match self.blocks[..position].last() {
+            _ if row >= self.open.first_row => &self.open,
+            Some(Block::Memory(messages)) => messages,
+            Some(&Block::File { first_row, id }) => {
+                if self.loaded.get(row).is_none() {
+                    let bytes = self.file.read(id).await?;
+                    check_growth(bytes.len(), bytes.len())?;
+                    self.loaded = Messages::starting_at(first_row);
+                    self.loaded.extend(&bytes);
+                }
+                &self.loaded
+            }
+            None => unreachable!("the first block begins with the first row"),
+        };
+        Ok(messages.get(row).expect("it has the row"))
+    }
+
+    /// Frees the memory of the blocks that end before a row.
+    pub(super) fn forget_before(&mut self, row: u64) {
+        while let Some(Block::Memory(messages)) = self.blocks.get_mut(self.first_block)
+            && messages.end_row() <= row
+        {
+            self.session_bytes.update(|bytes| bytes - messages.memory_bytes());
+            *messages = Messages::starting_at(messages.first_row);
+            self.first_block += 1;
+        }
+    }
+}
+
+impl Drop for KeptRows {
+    fn drop(&mut self) {
+        for block in &self.blocks {
+            if let Block::Memory(messages) = block {
+                self.session_bytes.update(|bytes| bytes - messages.memory_bytes());
+            }
+        }
+    }
+}
+
+impl Output for KeptRows {
+    async fn send(&mut self, _: Option<Header<'_>>, messages: &[u8], _: u64) -> Result<bool> {
+        self.push(messages).await.map(|()| true)
+    }
+}
