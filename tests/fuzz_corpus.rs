@@ -20,6 +20,8 @@ pub mod log_payloads;
 pub mod peer_messages;
 #[path = "fuzz/src/round_trip.rs"]
 mod round_trip;
+#[path = "fuzz/src/scan_programs.rs"]
+pub mod scan_programs;
 #[path = "fuzz/src/sql_messages.rs"]
 pub mod sql_messages;
 #[path = "fuzz/src/tls_records.rs"]
@@ -143,4 +145,9 @@ fn recorded_tls_completes_no_handshake() {
 #[test]
 fn sql_messages_are_decoded_or_refused() {
     replay("sql_messages", MUTATIONS, sql_messages::check);
+}
+
+#[test]
+fn scan_programs_are_refused_or_run_over_any_rows() {
+    replay("scan_programs", MUTATIONS, scan_programs::check);
 }

@@ -18,7 +18,9 @@ use palisade_replication::{Entry, EntryKind, Heartbeat, Revocation, Revoked, Sna
 use palisade_shard::{Growth, Hello, Intake, PeerBody, PeerMessage, SnapshotMessage};
 use palisade_wire::{
     ClientHello, Encode, FrameKind, MAX_PIECE_BYTES, Offer, Operation, PeerHello, ReadKind,
-    Request, ShardId, write_frame,
+    Request, ScanRequest, ShardId,
+    program::{Definition, Program, ProgramScan, Step, Truth},
+    write_frame,
 };
 
 use crate::support::{BOTH_MODES, eventually, keys, options, pause, run};
@@ -157,6 +159,45 @@ fn connection_with_invalid_bytes_is_closed_without_data_loss() {
         assert_eq!(client.get("key").await.unwrap().unwrap().value, "value");
         client.put("key", "other").await.unwrap();
         assert_eq!(client.get("key").await.unwrap().unwrap().value, "other");
+    });
+}
+
+#[test]
+fn malformed_program_closes_only_its_connection() {
+    run(async {
+        let alone = ClusterOptions { nodes: 1, shards: 1, ..options() };
+        let mut cluster = Cluster::start(alone).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let at_ts = client.put("key", "value").await.unwrap().commit_ts;
+        let range = client.topology().await.unwrap().ranges.find(b"key").range;
+        let (begin, end) = ("key".into(), Some("kez".into()));
+        let scan = ScanRequest { range, begin, end, backward: false, max_rows: 9, after_ts: None };
+        let filter = vec![Step::Push(Truth::False), Step::Not];
+        let program = Program::new(Definition { filter, ..Definition::default() }).unwrap();
+        let scan = Box::new(ProgramScan { scan, program });
+        let mut request = BytesMut::new();
+        Request::new(1, Operation::RunProgram { scan, kind: ReadKind::AsOf(at_ts) })
+            .encode(&mut request);
+        let frames_of = |request: &[u8]| {
+            let mut frames = BytesMut::new();
+            let hello = ClientHello { cluster_id: None, key: None, nonce: [0; 32] };
+            frame(&mut frames, FrameKind::ClientHello, &hello);
+            write_frame(&mut frames, FrameKind::Request, |out| out.extend_from_slice(request));
+            frames
+        };
+        let mut stream = TcpStream::connect(cluster.addresses()[0]).unwrap();
+        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        stream.write_all(&frames_of(&request)).unwrap();
+        let mut received = Vec::new();
+        while !received.ends_with(b"key\x05\0\0\0value") {
+            received.push(0);
+            stream.read_exact(received.last_chunk_mut::<1>().unwrap()).unwrap();
+        }
+        // `Not` becomes `And`, which lacks an operand.
+        let steps = request.windows(4).rposition(|bytes| bytes == [2, 0, 0, 5]).unwrap();
+        request[steps + 3] = 6;
+        assert!(is_closed_after(cluster.addresses()[0], &frames_of(&request)));
+        assert_eq!(client.get("key").await.unwrap().unwrap().value, "value");
     });
 }
 

@@ -9,6 +9,7 @@ use palisade_wire::{
     LockChange, LockClaim, Locking, MapQuery, NodeId, Operation, Outcome, Participant, PeerAddress,
     Prefix, Protection, RangeId, ReadItem, ReadKind, ReadTarget, Request, RestoreMark, ScanRequest,
     SessionId, SessionRequest, ShardId, Span, StageRequest, Strength, TxnId,
+    program::{Program, ProgramScan},
 };
 
 use crate::support::{
@@ -72,6 +73,11 @@ fn rows() -> Vec<(&'static str, Operation)> {
             "..r.bR..CK" read_many(["a/1", "a/2"], Prefix("a/"), locking, Strength::Shared),
             "....b...CK" read_many(["a/1", "a/2"], Prefix("a/"), locking, Strength::Exclusive),
             "....b...CK" read_many(["a/1", "a/2"], Prefix("a/"), locking, Strength::Update),
+        }
+        Op::RunProgram { .. } => {
+            "..r.bR..CK" run_program(Prefix("a/")),
+            ".....R..CK" run_program("a/"..="a0"),
+            ".....R..CK" run_program("a/"..),
         }
         Op::Get { kind: NextChange { .. }, .. } => { "..r.bR..CK" get("a/1", next), }
         Op::Get { kind: ReadKind::RecallableLease { .. }, .. } => {
@@ -255,6 +261,11 @@ fn page(span: impl KeySpan, after_ts: Option<Timestamp>) -> ScanRequest {
 
 fn scan(span: impl KeySpan, kind: ReadKind) -> Operation {
     Operation::Scan { scan: page(span, None), kind }
+}
+
+fn run_program(span: impl KeySpan) -> Operation {
+    let scan = Box::new(ProgramScan { scan: page(span, None), program: Program::default() });
+    Operation::RunProgram { scan, kind: ReadKind::AsOf(TS) }
 }
 
 /// Reads two keys and a span. Only the last item has the strength.

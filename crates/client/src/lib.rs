@@ -106,6 +106,8 @@ pub use frozen::{
     ShardStatus, StorageStatus, Topology, WatchEvent, Write,
 };
 pub use in_process::{Command, InProcess};
+#[doc(hidden)]
+pub use kv::program_reader::ProgramReader;
 pub use kv::{rows::Rows, scan::Scan, snapshot::Snapshot};
 pub use palisade_clock::Timestamp;
 #[doc(hidden)]

@@ -51,6 +51,7 @@ impl<'a> FirstKey<'a> {
             Call::Scan { span, .. }
             | Call::WideScan { span, .. }
             | Call::AwaitChanges { span, .. } => Some(Self::of_scan(span)),
+            Call::RunProgram { span, .. } => Some(Self::of_scan(&span.span)),
             _ => None,
         }
     }

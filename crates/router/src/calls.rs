@@ -8,7 +8,8 @@ use palisade_clock::Timestamp;
 use palisade_wire::{
     ChangeFeedRequest, Commit, CommitProtocol, KeySpan, LeaseStep, LockChange, LockClaim,
     LockToken, Locking, MAX_PAGE_ROWS, Mode, PeerAddress, RangeId, ReadItem, ReadKind, ReadTarget,
-    Rejection, RestoreMark, SessionRequest, Span, StageRequest, TxnId, check_bounds,
+    Rejection, RestoreMark, ScanRequest, SessionRequest, Span, StageRequest, TxnId, check_bounds,
+    program::Program,
 };
 
 /// Bytes of a request beside its keys and values, about.
@@ -72,6 +73,18 @@ pub enum Call {
         /// A timestamp, or locks.
         mode: ReadMode,
     },
+    /// Runs a program over one page of a span. The result is
+    /// [`Outcome::Packed`](palisade_wire::Outcome::Packed), or else a plain page. It is always that
+    /// unless the cluster is known to have version 22.
+    RunProgram {
+        /// The span that is still to be read, and the program.
+        span: Box<ProgramSpan>,
+        /// A read as of a known timestamp.
+        mode: ReadMode,
+    },
+    /// Returns a page whose rows have the keys at which a scan enters its next ranges, in the order
+    /// of the scan, and at most `max_rows` of them. Sends nothing, so they may be outdated.
+    RangeBounds(ScanSpan),
     /// Waits until a span has changes after its `after_ts`, or until some time has passed. For a
     /// span in one range, the result is their page. Otherwise the page is empty and covers no time,
     /// and its basis is a timestamp up to which the caller should read. `Outcome::Kept` means that
@@ -192,7 +205,8 @@ impl Call {
             | Self::Get { .. }
             | Self::Scan { .. }
             | Self::WideScan { .. }
-            | Self::ReadMany { .. } => Self::Bound(bound_ts, Box::new(self)),
+            | Self::ReadMany { .. }
+            | Self::RunProgram { .. } => Self::Bound(bound_ts, Box::new(self)),
             other => other,
         }
     }
@@ -214,9 +228,8 @@ impl Call {
             }
             Self::Scan { span, .. }
             | Self::WideScan { span, .. }
-            | Self::AwaitChanges { span, .. } => {
-                span.begin.len() + span.end.as_ref().map_or(0, Bytes::len)
-            }
+            | Self::AwaitChanges { span, .. } => span.bytes(),
+            Self::RunProgram { span, .. } => span.span.bytes() + span.program.bytes(),
             Self::Control(request) | Self::Policy(request) => request.len(),
             Self::Bound(_, call) => return call.bytes(),
             Self::Rollback(_)
@@ -227,6 +240,7 @@ impl Call {
             | Self::Release { .. }
             | Self::KeepLocks { .. }
             | Self::Topology
+            | Self::RangeBounds(_)
             | Self::FetchTopology
             | Self::ConfirmTopology
             | Self::Transfer { .. }
@@ -246,7 +260,7 @@ impl Call {
     pub(crate) fn is_urgent(&self) -> bool {
         match self {
             Self::Commit { locks, .. } => locks.is_some(),
-            Self::Stage { .. } | Self::AwaitChanges { .. } => false,
+            Self::Stage { .. } | Self::AwaitChanges { .. } | Self::RunProgram { .. } => false,
             Self::Bound(_, call) => call.is_urgent(),
             Self::Get { mode, .. }
             | Self::Scan { mode, .. }
@@ -262,6 +276,7 @@ impl Call {
             | Self::Release { .. }
             | Self::KeepLocks { .. }
             | Self::Topology
+            | Self::RangeBounds(_)
             | Self::FetchTopology
             | Self::ConfirmTopology
             | Self::Transfer { .. }
@@ -362,16 +377,17 @@ impl Call {
     /// Returns true if the next try may go to any replica of a range in this mode.
     pub(crate) fn may_read_anywhere(&self, replication: Mode) -> bool {
         match self {
-            Self::Get { mode, .. } | Self::Scan { mode, .. } | Self::ReadMany { mode, .. } => {
-                match mode {
-                    ReadMode::AtTimestamp { anywhere, .. } => *anywhere,
-                    ReadMode::LatestOfKey { anywhere } => *anywhere && replication == Mode::Chain,
-                    ReadMode::Latest
-                    | ReadMode::Leased
-                    | ReadMode::RecallableLease { .. }
-                    | ReadMode::Locked(_) => false,
-                }
-            }
+            Self::Get { mode, .. }
+            | Self::Scan { mode, .. }
+            | Self::ReadMany { mode, .. }
+            | Self::RunProgram { mode, .. } => match mode {
+                ReadMode::AtTimestamp { anywhere, .. } => *anywhere,
+                ReadMode::LatestOfKey { anywhere } => *anywhere && replication == Mode::Chain,
+                ReadMode::Latest
+                | ReadMode::Leased
+                | ReadMode::RecallableLease { .. }
+                | ReadMode::Locked(_) => false,
+            },
             _ => false,
         }
     }
@@ -380,17 +396,18 @@ impl Call {
     /// they do already.
     pub(crate) fn read_at_sequencer(&mut self) -> bool {
         match self {
-            Self::Get { mode, .. } | Self::Scan { mode, .. } | Self::ReadMany { mode, .. } => {
-                match mode {
-                    ReadMode::AtTimestamp { anywhere, .. } | ReadMode::LatestOfKey { anywhere } => {
-                        std::mem::take(anywhere)
-                    }
-                    ReadMode::Latest
-                    | ReadMode::Leased
-                    | ReadMode::RecallableLease { .. }
-                    | ReadMode::Locked(_) => false,
+            Self::Get { mode, .. }
+            | Self::Scan { mode, .. }
+            | Self::ReadMany { mode, .. }
+            | Self::RunProgram { mode, .. } => match mode {
+                ReadMode::AtTimestamp { anywhere, .. } | ReadMode::LatestOfKey { anywhere } => {
+                    std::mem::take(anywhere)
                 }
-            }
+                ReadMode::Latest
+                | ReadMode::Leased
+                | ReadMode::RecallableLease { .. }
+                | ReadMode::Locked(_) => false,
+            },
             _ => false,
         }
     }
@@ -502,6 +519,15 @@ impl Locks {
     }
 }
 
+/// A span, and the program that reads it.
+#[derive(Clone, Debug)]
+pub struct ProgramSpan {
+    /// It has no `after_ts`.
+    pub span: ScanSpan,
+    /// The program.
+    pub program: Program,
+}
+
 /// The part of a scan that is still to be read.
 #[derive(Clone, Debug)]
 pub struct ScanSpan {
@@ -540,6 +566,17 @@ impl ScanSpan {
     pub fn first_page(&self) -> ReadTarget {
         let span = Span { begin: self.begin.clone(), end: self.end.clone() };
         ReadTarget::Page { span, backward: self.backward, max_rows: self.max_rows }
+    }
+
+    /// Returns the request of its next page, which lies in a range.
+    #[inline]
+    pub(crate) fn to_request(&self, range: RangeId) -> ScanRequest {
+        let Self { begin, end, backward, max_rows, after_ts } = self.clone();
+        ScanRequest { range, begin, end, backward, max_rows, after_ts }
+    }
+
+    fn bytes(&self) -> usize {
+        self.begin.len() + self.end.as_ref().map_or(0, Bytes::len)
     }
 
     /// Returns true if the span can hold no key.

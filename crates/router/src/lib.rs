@@ -20,7 +20,8 @@ mod watch_event;
 mod watch_loop;
 
 pub use calls::{
-    Call, CallId, DEFAULT_TIMEOUT_US, Locks, MAX_PENDING, MAX_PENDING_BYTES, ReadMode, ScanSpan,
+    Call, CallId, DEFAULT_TIMEOUT_US, Locks, MAX_PENDING, MAX_PENDING_BYTES, ProgramSpan, ReadMode,
+    ScanSpan,
 };
 pub use deadlines::{StoredRows, add_deadlines, has_expiries};
 pub use error::RouterError;

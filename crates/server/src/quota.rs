@@ -70,7 +70,8 @@ impl Usage {
         match operation {
             Operation::Get { kind, .. }
             | Operation::Scan { kind, .. }
-            | Operation::ReadMany { kind, .. } => match kind {
+            | Operation::ReadMany { kind, .. }
+            | Operation::RunProgram { kind, .. } => match kind {
                 ReadKind::Locking(Locking { claim, .. }) if claim.start_ts.is_some() => Self::Step,
                 _ if kind.is_held() => Self::Watch,
                 _ => Self::Request,

@@ -93,6 +93,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "sessions of SQL see and end those of other nodes",
             "DDL does not wait for the end of a read lease",
             "reads of many keys and spans share a request",
+            "shards filter and aggregate the rows of SQL",
         ],
     },
 ];
@@ -168,6 +169,9 @@ impl ClusterVersion {
 
     /// A request may read several keys and spans.
     pub const READ_MANY: Self = Self(22);
+
+    /// A scan may have a [program](crate::program).
+    pub const SCAN_PROGRAMS: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

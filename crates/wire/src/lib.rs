@@ -38,6 +38,7 @@ mod outcome;
 mod participant;
 mod patience;
 mod postcard_error;
+pub mod program;
 mod protection;
 mod read;
 mod read_many;

@@ -6,7 +6,7 @@ use palisade_clock::Timestamp;
 use crate::{
     Basis, ChangeFeedRefusal, ChangeFeedReply, ClusterVersion, CompactionProgress, Decode, Encode,
     LockWait, MAX_PIECE_BYTES, MAX_READ_ITEMS, NodeVersions, Page, RangeId, Reader, Rejection,
-    SessionReply, ShardStatus, WireError, codec::put_bytes,
+    SessionReply, ShardStatus, WireError, codec::put_bytes, program::PackedPage,
 };
 
 /// The response to a [`Request`](crate::Request).
@@ -74,6 +74,8 @@ pub enum Outcome {
     /// Only answers [`Operation::ReadMany`](crate::Operation::ReadMany). For each item, it has a
     /// `Value`, a `Page`, [`Rejection::LockHeld`], or `None` if the item must be read alone.
     Many(Vec<Option<Self>>),
+    /// Only answers [`Operation::RunProgram`](crate::Operation::RunProgram).
+    Packed(Box<PackedPage>),
     /// This replica holds no locks for the claim of the request.
     RolledBack,
     /// The versions at the requested timestamp are protected from garbage collection, or the locks
@@ -115,11 +117,12 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Returns the length of its longest value, if that exceeds [`MAX_PIECE_BYTES`].
+    /// Returns the length of its longest value or buffer, if that exceeds [`MAX_PIECE_BYTES`].
     pub fn large_value_bytes(&self) -> Option<usize> {
         let longest = match self {
             Self::Value { value, .. } => value.as_ref().map(Bytes::len),
             Self::Page { page, .. } => page.rows.iter().map(|row| row.value.len()).max(),
+            Self::Packed(page) => Some(page.rows.bytes()),
             _ => None,
         };
         longest.filter(|bytes| *bytes > MAX_PIECE_BYTES)
@@ -130,6 +133,7 @@ impl Outcome {
         match self {
             Self::Value { basis, .. } | Self::Page { basis, .. } => Some(*basis),
             Self::Many(answers) => answers.iter().flatten().find_map(Self::basis),
+            Self::Packed(page) => Some(Basis::AsOf(page.at_ts)),
             _ => None,
         }
     }
@@ -167,6 +171,7 @@ impl Outcome {
                 Some(*ts)
             }
             Self::Page { page, .. } => Some(page.as_of_ts),
+            Self::Packed(page) => Some(page.at_ts),
             Self::Many(answers) => answers.iter().flatten().filter_map(Self::visible_ts).max(),
             Self::ChangeFeed(reply) => match **reply {
                 ChangeFeedReply::Position(position_ts) => Some(position_ts),
@@ -211,6 +216,10 @@ impl Encode for Response {
                 out.put_u8(45);
                 out.put_u16_le(answers.len().try_into().expect("a request has fewer items"));
                 answers.iter().for_each(|answer| encode_answer(answer.as_ref(), out));
+            }
+            Outcome::Packed(page) => {
+                out.put_u8(46);
+                page.encode(out);
             }
             Outcome::Computed { commit_ts, waited_us, results } => {
                 out.put_u8(32);
@@ -359,6 +368,7 @@ impl Decode for Response {
             2 => decode_value(reader)?,
             9 => decode_page(reader)?,
             45 => Outcome::Many(decode_answers(reader)?),
+            46 => Outcome::Packed(Box::new(PackedPage::decode(reader)?)),
             32 => Outcome::Computed {
                 commit_ts: Timestamp::from_bits(reader.u64()?),
                 waited_us: reader.u32()?,

@@ -81,14 +81,14 @@ pub(crate) fn check_scan_bounds(begin: &Bytes, end: Option<&Bytes>) -> Result<()
     too_long.map_or(Ok(()), |bound| check_key(bound))
 }
 
-fn put_optional(out: &mut BytesMut, bytes: Option<&Bytes>) {
+pub(crate) fn put_optional(out: &mut BytesMut, bytes: Option<&Bytes>) {
     out.put_u8(u8::from(bytes.is_some()));
     if let Some(bytes) = bytes {
         put_bytes(out, bytes);
     }
 }
 
-fn optional(reader: &mut Reader) -> Result<Option<Bytes>, WireError> {
+pub(crate) fn optional(reader: &mut Reader) -> Result<Option<Bytes>, WireError> {
     match reader.u8()? {
         0 => Ok(None),
         1 => reader.bytes().map(Some),

@@ -10,6 +10,7 @@ mod identity;
 pub mod log_payloads;
 pub mod peer_messages;
 mod round_trip;
+pub mod scan_programs;
 pub mod sql_messages;
 pub mod tls_records;
 pub mod wal_recovery;

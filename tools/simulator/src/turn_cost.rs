@@ -32,6 +32,9 @@ fn reply(outcome: &Outcome) -> u64 {
             let bytes: usize = page.rows.iter().map(|row| row.key.len() + row.value.len()).sum();
             page.rows.len() as u64 * ROW + bytes as u64 / COPIED_BYTES
         }
+        Outcome::Packed(page) => {
+            u64::from(page.scanned_rows) * ROW + page.rows.bytes() as u64 / COPIED_BYTES
+        }
         _ => 0,
     }
 }

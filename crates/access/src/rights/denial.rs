@@ -64,7 +64,7 @@ pub fn request_kind(operation: &Operation) -> &'static str {
         _ if matches!(operation.read_kind(), Some(ReadKind::Locking(_))) => "lock",
         Operation::Get { .. } | Operation::ReadMany { .. } => "get",
         Operation::Scan { scan, .. } if scan.after_ts.is_some() => "watch",
-        Operation::Scan { .. } => "scan",
+        Operation::Scan { .. } | Operation::RunProgram { .. } => "scan",
         Operation::Commit { .. } | Operation::CommitDistributed { .. } => "commit",
         Operation::Prepare { .. } => "prepare",
         Operation::Stage { .. } => "stage",

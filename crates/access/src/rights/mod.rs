@@ -73,6 +73,9 @@ impl Rights {
             Operation::Scan { scan, kind } => {
                 self.check_scan(&scan.begin, scan.end.as_ref(), locks_exclusively(kind))
             }
+            Operation::RunProgram { scan, .. } => {
+                self.check_scan(&scan.scan.begin, scan.scan.end.as_ref(), false)
+            }
             Operation::ReadMany { items, kind, .. } => {
                 items.iter().try_for_each(|item| self.check_item(item, kind))
             }

@@ -2,6 +2,7 @@
 
 mod arithmetic;
 mod many_reads;
+pub(crate) mod program_reader;
 mod read_leases;
 mod reads;
 pub(crate) mod rows;

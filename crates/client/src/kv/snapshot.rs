@@ -218,6 +218,17 @@ impl Snapshot {
         self.client.transport.is_in_process()
     }
 
+    pub(super) fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// A fresh snapshot reads at the leader first: for a while, other replicas do not know
+    /// everything up to its timestamp.
+    #[inline]
+    pub(super) fn mode_of(&self, kind: ReadKind) -> ReadMode {
+        ReadMode::AtTimestamp { kind, anywhere: !matches!(self.first, First::Fresh) }
+    }
+
     /// Tries `immediate` first, then sends a call.
     pub(super) async fn read(
         &self,
@@ -226,10 +237,7 @@ impl Snapshot {
     ) -> Result<Outcome, ClientError> {
         loop {
             let kind = self.at_ts().map_or_else(|| self.first_kind(), ReadKind::AsOf);
-            // A fresh snapshot reads at the leader first: for a while, other replicas do not know
-            // everything up to its timestamp.
-            let anywhere = !matches!(self.first, First::Fresh);
-            let mode = ReadMode::AtTimestamp { kind, anywhere };
+            let mode = self.mode_of(kind);
             let found = match self.first {
                 // A timestamp of the caller may be so old that its versions are about to be
                 // collected. A call protects them.

@@ -51,6 +51,13 @@ impl Transaction {
         Ok(pages)
     }
 
+    /// Returns true if it has written or deleted keys of a span.
+    #[doc(hidden)]
+    pub fn has_written_in(&self, span: &ScanSpan) -> bool {
+        self.writes.rows_in(span).next().is_some()
+            || self.writes.first_stretch(span) != (false, None)
+    }
+
     /// Returns the stored page of each span, or none if they can't share a round trip.
     async fn read_ahead(
         &mut self,

@@ -81,6 +81,7 @@ impl UserView {
             // Their keys lie within those of the request.
             Outcome::Page { .. }
             | Outcome::Many(_)
+            | Outcome::Packed(_)
             | Outcome::Computed { .. }
             | Outcome::ChangeFeed(_) => {
                 return None;

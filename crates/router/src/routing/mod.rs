@@ -36,6 +36,7 @@ mod links;
 mod many_reads;
 mod pending;
 mod popularity;
+mod program_scans;
 mod redirects;
 mod refreshes;
 mod retirements;
@@ -427,6 +428,8 @@ impl Router {
             Call::Withdraw(locks, numbers) => return self.withdraw(&locks, &numbers, new),
             Call::WideScan { span, mode } => return self.scan_wide(span, mode, new),
             Call::ReadMany { items, mode } => return self.read_many(items, &mode, new),
+            Call::RunProgram { span, mode } => return self.run_program(span, mode, new),
+            Call::RangeBounds(span) => return self.find_range_bounds(span, id),
             Call::AwaitChanges { span, max_hold_us } => {
                 return self.await_changes(span, max_hold_us, new);
             }

@@ -18,7 +18,7 @@ use palisade_clock::Timestamp;
 use palisade_map::Change;
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, Mode, Operation, Participant, PeerAddress, RangeId,
-    ReadKind, Request, ScanRequest, TxnId,
+    ReadKind, Request, TxnId, program::ProgramScan,
 };
 use smallvec::SmallVec;
 
@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     RouterError,
-    calls::{Call, CallId, DEFAULT_TIMEOUT_US, MAX_PENDING, MAX_PENDING_BYTES, ScanSpan},
+    calls::{Call, CallId, DEFAULT_TIMEOUT_US, MAX_PENDING, MAX_PENDING_BYTES},
 };
 
 /// A change that every map refuses. The leader of range 0 does so when it applies the entry, so its
@@ -232,9 +232,12 @@ impl Pending {
                 Operation::Get { range, key: key.clone(), kind: mode.kind(range) }
             }
             Call::Scan { span, mode } => {
-                let ScanSpan { begin, end, backward, max_rows, after_ts } = span.clone();
-                let scan = ScanRequest { range, begin, end, backward, max_rows, after_ts };
-                Operation::Scan { scan, kind: mode.kind(range) }
+                Operation::Scan { scan: span.to_request(range), kind: mode.kind(range) }
+            }
+            Call::RunProgram { span, mode } => {
+                let (scan, program) = (span.span.to_request(range), span.program.clone());
+                let scan = Box::new(ProgramScan { scan, program });
+                Operation::RunProgram { scan, kind: mode.kind(range) }
             }
             Call::ReadMany { items, mode } => {
                 Operation::ReadMany { range, items: items.clone(), kind: mode.kind(range) }
@@ -254,6 +257,7 @@ impl Pending {
             | Call::AwaitChanges { .. } => {
                 unreachable!("it is sent as several calls")
             }
+            Call::RangeBounds(_) => unreachable!("the router answers it"),
             Call::Topology | Call::FetchTopology => Operation::RangeMap,
             Call::Transfer { range, to } => Operation::Transfer { range: *range, to: *to },
             Call::ChangeFeed { range, request } => {

@@ -140,12 +140,13 @@ impl Pending {
         }
         let range = routes.range_for(&self.call);
         match &self.call {
-            Call::Get { mode, .. } | Call::Scan { mode, .. } | Call::ReadMany { mode, .. } => {
-                match mode {
-                    ReadMode::Locked(locks) if !routes.are_live(&locks.tokens) => Next::Abort,
-                    _ => Next::Send(range),
-                }
-            }
+            Call::Get { mode, .. }
+            | Call::Scan { mode, .. }
+            | Call::ReadMany { mode, .. }
+            | Call::RunProgram { mode, .. } => match mode {
+                ReadMode::Locked(locks) if !routes.are_live(&locks.tokens) => Next::Abort,
+                _ => Next::Send(range),
+            },
             _ if range.is_none_or(|range| routes.is_live(range)) => Next::Send(range),
             &Call::Release { range, .. }
             | &Call::KeepLocks { range, .. }

@@ -92,7 +92,7 @@ pub(super) fn reason_of_wait(call: &Call) -> Option<&'static str> {
         Call::Get { mode: ReadMode::Locked(_), .. }
         | Call::Scan { mode: ReadMode::Locked(_), .. } => "another transaction holds the lock",
         Call::Commit { .. } => "the commit waits for a lock, for replicas, or for a checkpoint",
-        Call::Get { .. } | Call::Scan { .. } | Call::ReadMany { .. } => {
+        Call::Get { .. } | Call::Scan { .. } | Call::ReadMany { .. } | Call::RunProgram { .. } => {
             "the read waits for an earlier commit"
         }
         _ => return None,

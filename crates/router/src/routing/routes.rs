@@ -130,6 +130,7 @@ impl Routes {
             Call::Scan { span, .. }
             | Call::WideScan { span, .. }
             | Call::AwaitChanges { span, .. } => Some(self.range_of_page(span)),
+            Call::RunProgram { span, .. } => Some(self.range_of_page(&span.span)),
             Call::Release { range, .. }
             | Call::KeepLocks { range, .. }
             | Call::ChangeLocks { range, .. }
@@ -141,7 +142,7 @@ impl Routes {
             Call::Control(_) | Call::Policy(_) | Call::ConfirmTopology => Some(RangeId::CONTROL),
             // The router names a commit with its range, and makes several calls of a rollback.
             Call::Commit { .. } | Call::Rollback(_) | Call::Withdraw(..) => None,
-            Call::Topology | Call::FetchTopology | Call::Versions => None,
+            Call::Topology | Call::FetchTopology | Call::RangeBounds(_) | Call::Versions => None,
             Call::Identity(_)
             | Call::Status(_)
             | Call::Compact { .. }

@@ -257,6 +257,7 @@ fn read_bytes(outcome: &Outcome) -> usize {
             let keys = page.deletes.iter().map(|(key, _)| key).chain(bounds);
             rows.chain(keys.map(|key| key.len())).map(|bytes| bytes + ROW_BYTES).sum()
         }
+        Outcome::Packed(page) => page.rows.bytes(),
         Outcome::Many(answers) => {
             answers.iter().flatten().map(|it| ROW_BYTES + read_bytes(it)).sum()
         }

@@ -1,7 +1,7 @@
 //! Samples the keys of a replica's requests during one interval.
 
 use palisade_control::RequestSample;
-use palisade_wire::{Commit, Operation, ReadKind};
+use palisade_wire::{Commit, Operation, ReadKind, ScanRequest};
 
 /// Takes requests at random distances, because a fixed one could match a client's cycle.
 #[derive(Debug)]
@@ -51,13 +51,8 @@ impl Sampler {
                 self.take_commit(&request.commit);
             }
             Operation::Prepare { part, .. } => self.take_commit(&part.commit),
-            // A page counts where it begins, since its span may reach far beyond its rows. It
-            // counts as two keys, so that its bound is never named as a hot key.
-            Operation::Scan { scan, kind } if scan.after_ts.is_none() => {
-                let bound = if scan.backward { scan.end.as_ref() } else { Some(&scan.begin) };
-                let bound = bound.map_or(&[u8::MAX][..], |bound| bound);
-                self.take_read(bound, &[bound, &[0]].concat(), kind);
-            }
+            Operation::Scan { scan, kind } if scan.after_ts.is_none() => self.take_page(scan, kind),
+            Operation::RunProgram { scan, kind } => self.take_page(&scan.scan, kind),
             // A split cuts the request at little cost, so it counts like a page at its middle.
             Operation::ReadMany { items, kind, .. } => {
                 let Some(item) = items.get(items.len() / 2) else { return };
@@ -66,6 +61,14 @@ impl Sampler {
             }
             _ => {}
         }
+    }
+
+    /// A page counts where it begins, since its span may reach far beyond its rows. It counts as
+    /// two keys, so that its bound is never named as a hot key.
+    fn take_page(&mut self, scan: &ScanRequest, kind: &ReadKind) {
+        let bound = if scan.backward { scan.end.as_ref() } else { Some(&scan.begin) };
+        let bound = bound.map_or(&[u8::MAX][..], |bound| bound);
+        self.take_read(bound, &[bound, &[0]].concat(), kind);
     }
 
     fn take_read(&mut self, lowest: &[u8], highest: &[u8], kind: &ReadKind) {

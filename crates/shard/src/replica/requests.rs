@@ -8,7 +8,7 @@ use palisade_txn::{Ballot, Command, DistributedCommit, PrepareRequest, TxnMessag
 use palisade_wire::{
     CommitRequest, LockChange, LockClaim, Locking, MAX_LIFETIME_US, MAX_PAGE_ROWS, Outcome,
     Participant, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, Role, ScanRequest,
-    StageRequest, TxnId,
+    StageRequest, TxnId, program::ProgramScan,
 };
 
 use super::{
@@ -259,6 +259,23 @@ impl Replica {
                 reads.read_at_timestamp(origin, Read::Span(Box::new(scan)), kind, &mut cx, turn)
             }
         }
+    }
+
+    /// Starts a scan with a program.
+    #[inline(never)]
+    pub(crate) fn run_program(
+        &mut self,
+        origin: RequestOrigin,
+        ProgramScan { scan, program }: ProgramScan,
+        kind: ReadKind,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        let scan = self.check_scan(scan)?;
+        // An estimate, as for a plain page.
+        turn.work.keys(scan.max_rows.min(MAX_PAGE_ROWS) as usize / 4, program.bytes());
+        let read = Read::Program(Box::new(ProgramScan { scan, program }));
+        let (reads, mut cx) = self.reading();
+        reads.read_at_timestamp(origin, read, kind, &mut cx, turn)
     }
 
     /// Starts a scan for a transaction, and locks the span of the page.

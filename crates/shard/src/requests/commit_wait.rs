@@ -196,6 +196,7 @@ fn read_bytes(outcome: &Outcome) -> usize {
         Outcome::Page { page, .. } => {
             page.rows.iter().map(|row| ROW_BYTES + row.key.len() + row.value.len()).sum()
         }
+        Outcome::Packed(page) => page.rows.bytes(),
         Outcome::Many(answers) => {
             answers.iter().flatten().map(|it| ROW_BYTES + read_bytes(it)).sum()
         }

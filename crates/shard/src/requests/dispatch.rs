@@ -99,6 +99,9 @@ pub(crate) fn dispatch(
         Operation::ReadMany { range, items, kind } => {
             serving(replicas, range)?.read_many(origin, &items, kind, turn)
         }
+        Operation::RunProgram { scan, kind } => {
+            serving(replicas, scan.scan.range)?.run_program(origin, *scan, kind, turn)
+        }
         Operation::Rollback { range, claim } => serving(replicas, range)?.rollback(claim, turn),
         Operation::KeepLocks { range, claim } => serving(replicas, range)?.keep_locks(claim, turn),
         Operation::ChangeLocks { range, owner, change } => {

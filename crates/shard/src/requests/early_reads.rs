@@ -49,7 +49,8 @@ impl EarlyReads {
     ) -> Result<bool, Rejection> {
         let (Operation::Get { kind, .. }
         | Operation::Scan { kind, .. }
-        | Operation::ReadMany { kind, .. }) = operation
+        | Operation::ReadMany { kind, .. }
+        | Operation::RunProgram { kind, .. }) = operation
         else {
             return Ok(true);
         };
@@ -127,6 +128,11 @@ fn detached(operation: Operation) -> Operation {
             items: items.iter().map(ReadItem::detached).collect(),
             kind,
         },
+        Operation::RunProgram { mut scan, kind } => {
+            scan.scan.begin = copy(&scan.scan.begin);
+            scan.scan.end = scan.scan.end.as_ref().map(copy);
+            Operation::RunProgram { scan, kind }
+        }
         other => other,
     }
 }

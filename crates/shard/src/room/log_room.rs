@@ -355,6 +355,7 @@ impl LogRoom {
             Operation::Get { .. }
             | Operation::Scan { .. }
             | Operation::ReadMany { .. }
+            | Operation::RunProgram { .. }
             | Operation::Rollback { .. }
             | Operation::ChangeLocks { .. }
             | Operation::KeepLocks { .. } => true,

@@ -13,6 +13,7 @@ mod installs;
 mod local_transactions;
 mod log_room;
 mod memory;
+mod programs;
 mod small_logs;
 mod support;
 mod table_faults;

@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, mem};
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
-use palisade_wire::{Page, ScanRequest, Span};
+use palisade_wire::{
+    Page, ScanRequest, Span,
+    program::{PackedPage, ProgramScan},
+};
 
 use super::{
     Discarded, Engine,
@@ -268,6 +271,22 @@ impl Engine {
         work: &mut Work,
     ) -> Result<Box<Page>, Miss> {
         self.store.scan(scan, as_of, fetched, work)
+    }
+
+    /// Runs a program over the rows that [`Engine::scan`] would find at `at_ts`. It sees them
+    /// without their headers, and sees none whose deadline has passed.
+    ///
+    /// # Errors
+    ///
+    /// [`Miss`], which has no short page.
+    pub fn run_program(
+        &self,
+        scan: &ProgramScan,
+        at_ts: Timestamp,
+        fetched: &FetchedRows,
+        work: &mut Work,
+    ) -> Result<Box<PackedPage>, Miss> {
+        self.store.run_program(scan, at_ts, fetched, work)
     }
 
     /// Returns a page of the writes above `after_ts` and up to `at_ts` in the span of a scan. See

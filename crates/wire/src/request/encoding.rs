@@ -8,7 +8,7 @@ use crate::{
     ChangeFeedRequest, CommitProtocol, CommitRequest, Decode, Encode, LockChange, LockClaim,
     MapQuery, Participant, ParticipantCount, PeerAddress, Protection, RangeId, ReadItem, ReadKind,
     Reader, RestoreMark, ScanRequest, SessionRequest, StageRequest, TxnId, WireError,
-    codec::put_bytes,
+    codec::put_bytes, program::ProgramScan,
 };
 
 /// Encodes a commit, followed by its deadline if it has one.
@@ -36,6 +36,15 @@ fn decode_kind_of_many(reader: &mut Reader) -> Result<ReadKind, WireError> {
     match ReadKind::decode(reader)? {
         kind @ (Locking(_) | Snapshot | AsOf(_) | Stale { .. }) => Ok(kind),
         _ => Err(WireError::Invalid("a read of several items has neither locks nor a timestamp")),
+    }
+}
+
+#[inline(never)]
+fn decode_run_of_program(reader: &mut Reader) -> Result<Operation, WireError> {
+    let scan = Box::new(ProgramScan::decode(reader)?);
+    match ReadKind::decode(reader)? {
+        kind @ ReadKind::AsOf(_) => Ok(Operation::RunProgram { scan, kind }),
+        _ => Err(WireError::Invalid("a scan with a program has no timestamp")),
     }
 }
 
@@ -103,6 +112,11 @@ impl Encode for Request {
                 out.put_u8(45);
                 out.put_u32_le(range.0);
                 ReadItem::encode_all(items, out);
+                kind.encode(out);
+            }
+            Operation::RunProgram { scan, kind } => {
+                out.put_u8(46);
+                scan.encode(out);
                 kind.encode(out);
             }
             Operation::Rollback { range, claim } => {
@@ -240,6 +254,7 @@ impl Decode for Request {
                 items: ReadItem::decode_all(reader)?,
                 kind: decode_kind_of_many(reader)?,
             },
+            46 => decode_run_of_program(reader)?,
             8 => Operation::Rollback {
                 range: RangeId(reader.u32()?),
                 claim: LockClaim::decode(reader)?,

@@ -9,7 +9,7 @@ use crate::{
     ChangeFeedRequest, ClusterVersion, Commit, CommitProtocol, CommitRequest, ExpiryRecord,
     LockChange, LockClaim, MapQuery, Participant, PeerAddress, Protection, RangeId, RangeIds,
     ReadItem, ReadKind, Rejection, RestoreMark, ScanRequest, SessionRequest, StageRequest, TxnId,
-    check_key, check_parts, scan::check_scan_bounds,
+    check_key, check_parts, program::ProgramScan, scan::check_scan_bounds,
 };
 
 /// A client's request.
@@ -146,6 +146,15 @@ pub enum Operation {
         /// has its own strength and number, and none waits or speculates.
         kind: ReadKind,
     },
+    /// Runs a program over a page of keys. The answer is
+    /// [`Outcome::Packed`](crate::Outcome::Packed), or a plain page if the versions are only in the
+    /// history. From version 22 on.
+    RunProgram {
+        /// The span and the program.
+        scan: Box<ProgramScan>,
+        /// Always [`ReadKind::AsOf`].
+        kind: ReadKind,
+    },
     /// Ends a transaction without a commit, and releases its locks.
     Rollback {
         /// The range in which it holds locks.
@@ -263,6 +272,7 @@ impl Operation {
             | Self::FindOutcome { range, .. }
             | Self::Transfer { range, .. } => Some(*range),
             Self::Scan { scan, .. } => Some(scan.range),
+            Self::RunProgram { scan, .. } => Some(scan.scan.range),
             Self::Prepare { part, .. } => Some(part.range),
             Self::Control(_) | Self::Finalize | Self::Policy(_) => Some(RangeId::CONTROL),
             Self::MapPart(_) | Self::Identity | Self::LockWaits | Self::SqlSessions(_) => None,
@@ -275,9 +285,10 @@ impl Operation {
     #[inline]
     pub fn read_kind(&self) -> Option<&ReadKind> {
         match self {
-            Self::Get { kind, .. } | Self::Scan { kind, .. } | Self::ReadMany { kind, .. } => {
-                Some(kind)
-            }
+            Self::Get { kind, .. }
+            | Self::Scan { kind, .. }
+            | Self::ReadMany { kind, .. }
+            | Self::RunProgram { kind, .. } => Some(kind),
             _ => None,
         }
     }
@@ -295,6 +306,7 @@ impl Operation {
             Self::Get { key, .. } => key.len(),
             Self::Scan { scan, .. } => scan.begin.len() + scan.end.as_ref().map_or(0, Bytes::len),
             Self::ReadMany { items, .. } => items.iter().map(|item| item.target.bytes()).sum(),
+            Self::RunProgram { scan, .. } => scan.bytes(),
             Self::Control(bytes) | Self::Recover(bytes) | Self::Policy(bytes) => bytes.len(),
             _ => 0,
         }
@@ -324,6 +336,9 @@ impl Operation {
             Self::Get { key, .. } => check_key(key),
             Self::Scan { scan, .. } => check_scan_bounds(&scan.begin, scan.end.as_ref()),
             Self::ReadMany { items, .. } => items.iter().try_for_each(ReadItem::check),
+            Self::RunProgram { scan, .. } => {
+                check_scan_bounds(&scan.scan.begin, scan.scan.end.as_ref())
+            }
             _ => Ok(()),
         }
     }
@@ -424,7 +439,7 @@ impl Operation {
         let is_known = match self {
             _ if version >= ClusterVersion::PATIENT_LOCKS => return Ok(()),
             _ if self.is_patient() => false,
-            Self::ReadMany { .. } => false,
+            Self::ReadMany { .. } | Self::RunProgram { .. } => false,
             Self::Get { kind: ReadKind::RecallableLease { .. }, .. }
             | Self::Scan { kind: ReadKind::RecallableLease { .. }, .. } => false,
             // `check` has the limits of this version.

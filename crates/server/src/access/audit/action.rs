@@ -52,6 +52,7 @@ impl Action {
             | Operation::Get { .. }
             | Operation::Scan { .. }
             | Operation::ReadMany { .. }
+            | Operation::RunProgram { .. }
             | Operation::Rollback { .. }
             | Operation::KeepLocks { .. }
             | Operation::ChangeLocks { .. }

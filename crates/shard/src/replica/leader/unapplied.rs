@@ -74,7 +74,7 @@ impl Unapplied {
     pub(super) fn before(&self, read: &Read) -> u64 {
         match read {
             Read::Key(key) => self.before_key(key),
-            Read::Span(_) => self.before_span(),
+            Read::Span(_) | Read::Program(_) => self.before_span(),
             Read::Many(items) => {
                 let reads = items.iter().filter_map(Item::read);
                 reads.map(|read| self.before(read)).fold(self.barrier_index, u64::max)

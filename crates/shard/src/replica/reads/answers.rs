@@ -6,6 +6,7 @@ use palisade_storage::{Answer, Damaged, FetchedRows, FoundValue, Miss, Wanted, s
 use palisade_txn::{Attempt, LockTable, TxnMessage, Until, Verdict};
 use palisade_wire::{
     Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, Stage, TxnId,
+    program::ProgramScan,
 };
 
 use super::pending::{HistoryRequest, Item, Level, Locked, Promise, Read, UnappliedVersion};
@@ -54,12 +55,29 @@ impl ReadContext<'_> {
                 read_page(self.member.applied, self.member.config, scan, as_of, fetched, work)
             }
             Read::Many(_) => unreachable!("its items are read one by one"),
+            Read::Program(scan) => return self.run_program(scan, as_of, fetched, work),
         };
         match answer {
             Ok(mut answer) => {
                 rows.convert(&mut answer, read.is_of_writes());
                 Ok(outcome_of(answer, as_of))
             }
+            Err(Miss::Collected) => Ok(Outcome::Rejected(Rejection::Collected)),
+            Err(Miss::Rows { wanted, .. }) => Err(wanted),
+        }
+    }
+
+    #[inline(never)]
+    fn run_program(
+        &self,
+        scan: &ProgramScan,
+        as_of: Option<Timestamp>,
+        fetched: &FetchedRows,
+        work: &mut Work,
+    ) -> Result<Outcome, Wanted> {
+        let at_ts = as_of.expect("a program runs at a timestamp");
+        match self.member.applied.engine.run_program(scan, at_ts, fetched, work) {
+            Ok(page) => Ok(Outcome::Packed(page)),
             Err(Miss::Collected) => Ok(Outcome::Rejected(Rejection::Collected)),
             Err(Miss::Rows { wanted, .. }) => Err(wanted),
         }
@@ -90,7 +108,7 @@ impl ReadContext<'_> {
                 Operation::Get { range: self.member.descriptor.range, key: key.clone(), kind }
             }
             Read::Span(scan) => Operation::Scan { scan: (**scan).clone(), kind },
-            Read::Many(_) => unreachable!("it has a timestamp or locks"),
+            Read::Many(_) | Read::Program(_) => unreachable!("it has a timestamp or locks"),
         };
         turn.effects.restarted_reads.push((origin, operation));
     }
@@ -191,6 +209,9 @@ impl ReadContext<'_> {
         match read {
             Read::Key(key) => prepared.writer_of(key, until),
             Read::Span(scan) => prepared.writer_within(&scan.begin, scan.end.as_deref(), until),
+            Read::Program(scan) => {
+                prepared.writer_within(&scan.scan.begin, scan.scan.end.as_deref(), until)
+            }
             Read::Many(items) => {
                 let checked = if planted.is(TestFault::UndecidedItems) { 1 } else { items.len() };
                 let mut reads = items.iter().take(checked).filter_map(Item::read);
@@ -216,18 +237,21 @@ impl ReadContext<'_> {
         let scan = match read {
             Read::Key(key) => return poisoned.affect(&Span::key(key), at_ts),
             Read::Span(scan) => scan,
+            Read::Program(scan) => &scan.scan,
             Read::Many(_) => unreachable!("its items are read one by one"),
         };
         let mut span = span_of(scan);
-        match answer {
-            Some(Outcome::Page { page, .. }) if scan.after_ts.is_none() => match &page.resume {
-                Some(resume) if scan.backward => span.begin = resume.clone(),
-                Some(resume) => span.end = Some(resume.clone()),
-                None => {}
-            },
+        let resume = match answer {
+            Some(Outcome::Page { page, .. }) if scan.after_ts.is_none() => page.resume.clone(),
+            Some(Outcome::Packed(page)) => page.resume.clone(),
             // Rows must be fetched first.
             None => return false,
-            Some(_) => {}
+            Some(_) => None,
+        };
+        match resume {
+            Some(resume) if scan.backward => span.begin = resume,
+            Some(resume) => span.end = Some(resume),
+            None => {}
         }
         poisoned.affect(&span, scan.after_ts.or(at_ts))
     }

@@ -401,6 +401,8 @@ impl Reads {
         let query = match read {
             Read::Key(key) => Query::Key(key.clone(), at_ts),
             Read::Span(scan) => Query::Span((**scan).clone(), at_ts),
+            // The client runs the program over the plain page.
+            Read::Program(scan) => Query::Span(scan.scan.clone(), at_ts),
             Read::Many(_) => return false,
         };
         match cx.member.applied.engine.read_history(query, turn.disk, turn.work) {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_storage::FetchedRows;
 use palisade_txn::{Attempt, Until};
-use palisade_wire::{LockGrant, PeerAddress, RangeId, ScanRequest, TxnId};
+use palisade_wire::{LockGrant, PeerAddress, RangeId, ScanRequest, TxnId, program::ProgramScan};
 
 use crate::turn::RequestOrigin;
 
@@ -21,6 +21,8 @@ pub(crate) enum Read {
     Span(Box<ScanRequest>),
     /// Only at a timestamp, or under locks. No item is of this kind.
     Many(Box<[Item]>),
+    /// Only at a timestamp.
+    Program(Box<ProgramScan>),
 }
 
 impl Read {

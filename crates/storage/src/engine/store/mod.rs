@@ -1,5 +1,6 @@
 //! The present rows of an engine: in the memtable, in SSTables and in staged chunks.
 
+mod program_scan;
 mod reads;
 mod scan;
 mod watches;

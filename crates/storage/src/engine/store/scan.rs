@@ -55,6 +55,61 @@ impl Rest<'_> {
     }
 }
 
+/// Takes the rows of a page.
+pub(super) trait Sink {
+    /// Returns false if the page must end before its next row.
+    fn has_room(&self) -> bool;
+
+    /// Returns how many more rows it takes, at most.
+    fn missing_rows(&self) -> usize;
+
+    /// Returns the bytes that count as its work. They are below [`MAX_PAGE_BYTES`] while it has
+    /// room.
+    fn bytes(&self) -> usize;
+
+    fn push(&mut self, key: &[u8], version_ts: Timestamp, value: &Bytes);
+}
+
+/// The rows of a plain page.
+struct PageRows {
+    rows: PackedRows,
+    max_rows: usize,
+    bytes: usize,
+}
+
+impl Sink for PageRows {
+    #[inline(always)]
+    fn has_room(&self) -> bool {
+        self.rows.len() < self.max_rows && self.bytes < MAX_PAGE_BYTES
+    }
+
+    #[inline(always)]
+    fn missing_rows(&self) -> usize {
+        self.max_rows - self.rows.len()
+    }
+
+    #[inline(always)]
+    fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    #[inline(always)]
+    fn push(&mut self, key: &[u8], version_ts: Timestamp, value: &Bytes) {
+        self.bytes += key.len() + value.len();
+        self.rows.push(key, version_ts, value);
+    }
+}
+
+/// The end of a walk over the keys of a page.
+pub(super) struct Walked {
+    /// The keys that it has read, including those without a value.
+    pub(super) keys: usize,
+    /// See [`Page::resume`].
+    pub(super) resume: Option<Bytes>,
+    /// The rows that a longer page needs. `None` if the page must end here.
+    pub(super) wanted: Option<Wanted>,
+}
+
 impl Store {
     pub(in crate::engine) fn scan(
         &self,
@@ -63,13 +118,37 @@ impl Store {
         fetched: &FetchedRows,
         work: &mut Work,
     ) -> Result<Box<Page>, Miss> {
+        let max_rows = max_rows_of(scan);
+        let mut sink = PageRows { rows: PackedRows::new(max_rows), max_rows, bytes: 0 };
+        let at_ts = as_of.unwrap_or(Timestamp::MAX);
+        let Walked { resume, wanted, .. } = self.walk(scan, at_ts, fetched, &mut sink, work)?;
+        let page = Box::new(Page {
+            as_of_ts: as_of.unwrap_or(self.memtable.last_ts()),
+            rows: sink.rows.into_rows(),
+            deletes: Vec::new(),
+            deleted_spans: Vec::new(),
+            resume,
+        });
+        match wanted {
+            Some(wanted) => Err(Miss::Rows { wanted, short_page: Some(page) }),
+            None => Ok(page),
+        }
+    }
+
+    /// Passes the rows of a page to a sink. Fails if it can't read the first key.
+    #[inline(always)]
+    pub(super) fn walk(
+        &self,
+        scan: &ScanRequest,
+        at_ts: Timestamp,
+        fetched: &FetchedRows,
+        sink: &mut impl Sink,
+        work: &mut Work,
+    ) -> Result<Walked, Miss> {
         let (memtable, fetched) = (&self.memtable, fetched.of(self.readable.current()));
         let begin = (&scan.begin[..]).max(&self.bounds.begin[..]);
         let ends = [scan.end.as_deref(), self.bounds.end.as_deref()];
         let end = ends.into_iter().flatten().min();
-        let max_rows = max_rows_of(scan);
-        let (mut rows, mut bytes) = (PackedRows::new(max_rows), 0);
-        let at_ts = as_of.unwrap_or(Timestamp::MAX);
         if at_ts < memtable.watermark_ts() {
             return Err(Miss::Collected);
         }
@@ -77,12 +156,12 @@ impl Store {
         let mut rest = Rest { begin, end, backward, next: None, has_ended: false };
         let (mut keys, mut wanted) = (0, None);
         // A page of the memtable ends before rows that are not in memory.
-        while rows.len() < max_rows && bytes < MAX_PAGE_BYTES && keys < MAX_PAGE_KEYS {
+        while sink.has_room() && keys < MAX_PAGE_KEYS {
             let has_skipped = self.skip_empty(&mut rest, at_ts);
             let Some(span) = rest.span() else { break };
             // Most keys have a row, so no more keys are needed than rows. If many were deleted,
             // each step is twice as long as the last one.
-            let wanted_keys = (max_rows - rows.len()).max(MIN_READ_KEYS).max(keys);
+            let wanted_keys = sink.missing_rows().max(MIN_READ_KEYS).max(keys);
             let max_keys = wanted_keys.min(MAX_PAGE_KEYS - keys);
             let mut tombstones = TombstoneRun::after(keys, has_skipped && !fetched.is_empty());
             let take = |key: &[u8], seen: Seen<'_>| {
@@ -90,10 +169,9 @@ impl Store {
                     return false;
                 }
                 let Seen::Row(version_ts, value) = seen else { return true };
-                let has_room = rows.len() < max_rows && bytes < MAX_PAGE_BYTES;
+                let has_room = sink.has_room();
                 if has_room {
-                    bytes += key.len() + value.len();
-                    rows.push(key, version_ts, value);
+                    sink.push(key, version_ts, value);
                 }
                 has_room
             };
@@ -104,37 +182,29 @@ impl Store {
                 }
                 Err(ReadError::Collected(_)) => return Err(Miss::Collected),
                 Err(ReadError::NotInMemory) => {
-                    let missing_bytes = self.fetch_bytes(max_rows - rows.len(), fetched.len());
+                    let missing_bytes = self.fetch_bytes(sink.missing_rows(), fetched.len());
                     wanted = Some(Wanted::Span {
                         begin: Bytes::copy_from_slice(span.0),
                         end: span.1.map(Bytes::copy_from_slice),
                         backward,
-                        bytes: missing_bytes.min((MAX_PAGE_BYTES - bytes) as u64),
+                        bytes: missing_bytes.min((MAX_PAGE_BYTES - sink.bytes()) as u64),
                     });
                     break;
                 }
             }
         }
-        work.keys(keys, bytes);
+        work.keys(keys, sink.bytes());
         if keys == 0
             && let Some(wanted) = wanted
         {
             return Err(Miss::Rows { wanted, short_page: None });
         }
-        let page = Box::new(Page {
-            as_of_ts: as_of.unwrap_or(memtable.last_ts()),
-            rows: rows.into_rows(),
-            deletes: Vec::new(),
-            deleted_spans: Vec::new(),
-            resume: resume_of(scan, &self.bounds, rest.next),
-        });
-        match wanted.filter(|_| fetched.len() < MAX_PAGE_FETCHES) {
-            Some(wanted) => Err(Miss::Rows { wanted, short_page: Some(page) }),
-            None => Ok(page),
-        }
+        let resume = resume_of(scan, &self.bounds, rest.next);
+        Ok(Walked { keys, resume, wanted: wanted.filter(|_| fetched.len() < MAX_PAGE_FETCHES) })
     }
 
     /// Skips the next keys if earlier scans have found only tombstones there. Returns true if so.
+    #[inline(always)]
     fn skip_empty(&self, rest: &mut Rest<'_>, at_ts: Timestamp) -> bool {
         let spans = self.memtable.empty_spans();
         let next = rest.span().and_then(|(begin, end)| match rest.backward {
@@ -147,6 +217,7 @@ impl Store {
     }
 
     /// Moves on after a step that has read up to `next`. Remembers its span if that has no row.
+    #[inline(always)]
     fn end_step(
         &self,
         rest: &mut Rest<'_>,
