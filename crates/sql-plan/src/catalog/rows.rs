@@ -121,6 +121,15 @@ impl Table {
         self.columns_in_index(index).map(|(position, _)| position).chain(self.columns_in_key())
     }
 
+    /// Returns the columns with which the keys of an index begin, as long as they ascend and lose
+    /// nothing. `None` stands for the rows.
+    pub(crate) fn ascending_key_columns(&self, index: Option<&Index>) -> Vec<usize> {
+        let Some(index) = index else { return self.columns_in_key().collect() };
+        let columns = self.columns_in_index(index);
+        let ascending = columns.take_while(|(_, direction)| !direction.is_descending);
+        ascending.map(|(position, _)| position).collect()
+    }
+
     /// Sets the columns of `row` that an entry of an index has. Fails with `XX001` for damaged
     /// bytes.
     pub fn decode_entry(

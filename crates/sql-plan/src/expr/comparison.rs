@@ -21,7 +21,7 @@ pub(crate) enum Comparator {
 }
 
 impl Comparator {
-    pub(super) fn of(callee: &Callee) -> Option<Self> {
+    pub(crate) fn of(callee: &Callee) -> Option<Self> {
         Some(match callee.symbol()? {
             "=" => Self::Equal,
             "<>" => Self::NotEqual,

@@ -7,6 +7,7 @@
 mod explain;
 mod operator;
 mod plan;
+mod pushdown;
 mod scan;
 
 pub use explain::{Measurement, Profile, explain};
@@ -14,4 +15,5 @@ pub use operator::{
     Algorithm, CatalogLookup, Estimate, HashJoin, HashLookup, KeyPair, NestedLoop, Operator,
 };
 pub use plan::Plan;
+pub use pushdown::{merge_subtotal, scan_program};
 pub use scan::{Access, Bound, KeyValues, Restriction, Scan, Span};

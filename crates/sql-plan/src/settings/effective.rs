@@ -92,6 +92,7 @@ pub(super) const SETTINGS: &[Definition] = &[
     works("palisade.disabled_rules", "", Text),
     works("palisade.max_batch_rows", "1024", Integer(1, 1024, Unit::None)),
     works("palisade.read_time", "", Text),
+    works("palisade.scan_programs", "on", Boolean),
     works("palisade.strict_checks", "off", Boolean),
     works("palisade.work_mem", "64MB", Integer(1, 128 << 10, Unit::Kilobytes)),
     only("quote_all_identifiers", "off", Boolean),

@@ -446,6 +446,11 @@ impl Settings {
         self.values.get(STRICT_CHECKS).is_some_and(|value| value == "on")
     }
 
+    /// Returns true if shards filter, project and aggregate the rows of long scans.
+    pub fn runs_scan_programs(&self) -> bool {
+        self.values.get("palisade.scan_programs").is_none_or(|value| value == "on")
+    }
+
     /// Returns true if plans read a whole table only where no index can serve.
     pub(crate) fn avoids_table_scans(&self) -> bool {
         self.values.get("enable_seqscan").is_some_and(|value| value == "off")

@@ -10,6 +10,7 @@ use crate::{
     encoding::utf8,
     error::Result,
     limits::check_size,
+    rows::ScaledDigits,
     types::{Row, Type, Value, checked_float},
     vectors::{Column, Datum},
 };
@@ -130,6 +131,19 @@ impl Accumulator {
             _ => self.value = unchecked_plus(&self.value, number.to_value().numeric()),
         }
         self.count += 1;
+    }
+
+    /// Returns the state of a count, a sum, an average or an extreme over `count` values that were
+    /// folded elsewhere. `folded` is their sum or their extreme, and `ty` is their type.
+    pub fn of_folded(aggregate: Aggregate, ty: Type, count: u32, folded: ScaledDigits) -> Self {
+        let state = Self { count: count.into(), ..Self::default() };
+        match aggregate {
+            _ if count == 0 => state,
+            Aggregate::Count => state,
+            _ if ty == Type::Numeric => Self { value: folded.to_numeric(), ..state },
+            Aggregate::Extreme(_) => Self { value: Value::Int(folded.digits as i64), ..state },
+            _ => Self { total: folded.digits, ..state },
+        }
     }
 
     /// Returns true if [`Accumulator::merge`] gives exactly the result of adding row by row. That

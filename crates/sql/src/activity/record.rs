@@ -1,6 +1,6 @@
 //! What one session shows to others, and the signals that they send to it.
 
-use std::{mem, sync::Arc};
+use std::mem;
 
 use palisade_access::{KeySet, Rights, SessionViewer, SqlDatabases};
 use palisade_sql_plan::{catalog::Catalog, settings::Settings};

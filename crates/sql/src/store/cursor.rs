@@ -70,12 +70,18 @@ impl Cursor {
 
     /// Moves behind a key, or to the end. Returns the span that it has passed.
     pub(crate) fn advance(&mut self, last: Option<&Bytes>) -> [Bytes; 2] {
-        let (mut passed, own) = (self.bounds.clone(), usize::from(self.is_backward));
-        self.bounds[own] = match last {
-            None => passed[1 - own].clone(),
-            Some(key) if self.is_backward => key.clone(),
-            Some(key) => [key, &b"\0"[..]].concat().into(),
+        let behind = |key: &Bytes| match self.is_backward {
+            true => key.clone(),
+            false => [key, &b"\0"[..]].concat().into(),
         };
+        self.advance_to(last.map(behind))
+    }
+
+    /// Moves to a bound, or to the end. Returns the span that it has passed.
+    #[inline]
+    pub(super) fn advance_to(&mut self, bound: Option<Bytes>) -> [Bytes; 2] {
+        let (mut passed, own) = (self.bounds.clone(), usize::from(self.is_backward));
+        self.bounds[own] = bound.unwrap_or_else(|| passed[1 - own].clone());
         passed[1 - own] = self.bounds[own].clone();
         passed
     }

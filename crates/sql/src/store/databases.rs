@@ -57,6 +57,8 @@ pub enum Fault {
     UnfencedCommit,
     /// The first write of a transaction does not lock what its snapshot has read.
     WriteWithoutReplay,
+    /// The first write of a transaction does not check what its programs have read.
+    UncheckedProgram,
     /// A new child of a foreign key does not read its parent.
     UncheckedParent,
     /// An online build indexes rows without locking them.

@@ -39,11 +39,10 @@ fn digest_of_rows(rows: &[Pair]) -> u64 {
 
 impl Transaction {
     /// Returns true if so many reads of its snapshot are to be noted. Otherwise it drops all.
-    fn has_room_in_read_set(&mut self, reads: usize) -> bool {
-        let ReadSet { keys, spans, is_incomplete } = &self.read_set;
+    pub(super) fn has_room_in_read_set(&mut self, reads: usize) -> bool {
         if self.expects_no_write
-            || *is_incomplete
-            || keys.len() + spans.len() + reads > MAX_READ_SET
+            || self.read_set.is_incomplete
+            || self.read_set.len() + reads > MAX_READ_SET
         {
             self.read_set = ReadSet { is_incomplete: true, ..ReadSet::default() };
         }
@@ -319,7 +318,7 @@ impl Transaction {
     /// Locks what the snapshot has read, and checks that it has not changed.
     pub(super) async fn lock_read_set(
         &mut self,
-        ReadSet { keys, spans, is_incomplete }: ReadSet,
+        ReadSet { keys, spans, programs, is_incomplete }: ReadSet,
     ) -> Result<()> {
         let (keys, digests): (Vec<_>, Vec<_>) = keys.into_iter().unzip();
         let mut is_same =
@@ -331,6 +330,9 @@ impl Transaction {
                     .wrapping_sub(digest_of_rows(&self.page(&mut cursor, u32::MAX, None).await?));
             }
             is_same &= left == 0;
+        }
+        for read in programs {
+            is_same = is_same && self.lock_program_read(read).await?;
         }
         if is_same { Ok(()) } else { Err(Retry::Conflict.into()) }
     }

@@ -44,7 +44,7 @@ impl Transaction {
     }
 
     /// Returns true if its next read would take guards along.
-    fn has_guards_to_send(&self) -> bool {
+    pub(super) fn has_guards_to_send(&self) -> bool {
         self.store.shares_requests() && self.guards.unsent().next().is_some()
     }
 

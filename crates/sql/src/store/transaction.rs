@@ -20,7 +20,7 @@ use palisade_sql_values::{
     time::calendar::UNIX_EPOCH_US,
 };
 
-use palisade_wire::{KeySpan, Patience, Span, Strength};
+use palisade_wire::{KeySpan, Patience, Span, Strength, program::Program};
 
 use super::{
     catalog_changes::CatalogChanges,
@@ -57,7 +57,21 @@ pub(super) enum Access {
 pub(super) struct ReadSet {
     pub(super) keys: Vec<(Bytes, u64)>,
     pub(super) spans: Vec<([Bytes; 2], u64)>,
+    pub(super) programs: Vec<ProgramRead>,
     pub(super) is_incomplete: bool,
+}
+
+impl ReadSet {
+    pub(super) fn len(&self) -> usize {
+        self.keys.len() + self.spans.len() + self.programs.len()
+    }
+}
+
+/// A span, with the digest of what a program has made of its rows.
+pub(super) struct ProgramRead {
+    pub(super) bounds: [Bytes; 2],
+    pub(super) program: Program,
+    pub(super) digest: u64,
 }
 
 /// The snapshot of one statement. The try's own writes lie above it.
@@ -245,9 +259,7 @@ impl Transaction {
             self.leave_snapshot(Access::Locking(tx));
             let read_set = mem::take(&mut self.read_set);
             if !self.store.planted.is(Fault::WriteWithoutReplay)
-                && (read_set.is_incomplete
-                    || !read_set.keys.is_empty()
-                    || !read_set.spans.is_empty())
+                && (read_set.is_incomplete || read_set.len() > 0)
             {
                 self.is_locking_read_set = true;
                 Box::pin(self.lock_read_set(read_set)).await?;
