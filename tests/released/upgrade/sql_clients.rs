@@ -38,7 +38,11 @@ const SCHEMA: &str = "
         payee int REFERENCES accounts, amount numeric CHECK (amount > 0),
         channel channel DEFAULT 'web');
     CREATE INDEX ON transfers (payer DESC, channel);
-    INSERT INTO accounts SELECT generate_series(0, 9)";
+    INSERT INTO accounts SELECT generate_series(0, 9);
+    CREATE TABLE readings AS SELECT i AS id, i % 10 AS kind FROM generate_series(1, 3000) i";
+
+/// From cluster version 22 on, the shards run its filter and its sum.
+const LONG_SCAN: &str = "SELECT sum(id) FROM readings WHERE kind = 0";
 
 /// Returns the number of accounts with a wrong balance, and the tags of all transfers.
 const AUDIT: &str = "
@@ -118,6 +122,8 @@ impl SqlClients {
         .await;
         for address in self.addresses {
             assert_answers(&open(address, "shop").await, "reads").await;
+            let sum = open(address, "postgres").await.query_one(LONG_SCAN, &[]).await.unwrap();
+            assert_eq!(sum.get::<_, i64>(0), 451_500);
         }
     }
 

@@ -21,6 +21,7 @@ mod query_generator;
 mod restores;
 mod rewrites;
 mod rust_api;
+mod scan_programs;
 mod sequences;
 mod slices;
 mod statistics;
