@@ -1,6 +1,6 @@
 //! The budget for the memory of SQL, on a real node with its allocator.
 
-use std::fs;
+use std::{fs, path::PathBuf};
 
 use futures_util::{SinkExt, future::join_all};
 use tokio_postgres::Client;
@@ -21,14 +21,16 @@ struct Node {
 }
 
 impl Node {
-    fn start() -> Self {
+    /// `setup` is a script that may change `node-0.toml`.
+    fn start(setup: &str) -> Self {
         let shell = Shell::new();
         let (port, sql_port) = (shell.port, shell.port + 900);
         shell.run(&format!(
             "palisade init --hosts 127.0.0.1 --shards 1 --port {port}
             sed -i /^secret_file/d node-0.toml
             printf '[sql]\naddress = \"127.0.0.1:{sql_port}\"\n' >>node-0.toml
-            echo 'memory_limit_bytes = \"{LIMIT_MIB}MiB\"' >>node-0.toml"
+            echo 'memory_limit_bytes = \"{LIMIT_MIB}MiB\"' >>node-0.toml
+            {setup}"
         ));
         let job = Job::start(&mut shell.command("exec palisade start --config node-0.toml 2>log"));
         let put = format!("palisade put a 1 --connect 127.0.0.1:{port}");
@@ -38,6 +40,16 @@ impl Node {
 
     async fn connect(&self) -> Client {
         connect(self.shell.port + 900, ANY_USER, None).await.unwrap()
+    }
+
+    /// Returns the contents of the files that the process has open, and that have no names.
+    fn temporary_files(&self) -> Vec<Vec<u8>> {
+        let open = fs::read_dir(format!("/proc/{}/fd", self.job.id())).unwrap();
+        let is_temporary = |path: &PathBuf| {
+            fs::read_link(path).is_ok_and(|target| target.to_string_lossy().contains("/#"))
+        };
+        let paths = open.map(|entry| entry.unwrap().path()).filter(is_temporary);
+        paths.map(|path| fs::read(path).unwrap()).collect()
     }
 
     /// Returns the most memory that the process has had.
@@ -58,7 +70,7 @@ fn large_statements() -> Vec<String> {
         format!("SELECT count(*) FROM (SELECT lag({wide}) OVER () FROM {rows}) s"),
         "SELECT length(repeat(v, 20000000) || repeat(v, 20000000)) FROM unnest('{a}'::text[]) v"
             .into(),
-        format!("DECLARE c CURSOR FOR SELECT {wide} FROM {rows}"),
+        format!("DECLARE c CURSOR FOR SELECT {wide} FROM {rows}; MOVE ALL c"),
         format!("INSERT INTO t SELECT {wide} FROM {rows}"),
         format!("PREPARE p AS SELECT 1 WHERE 0 IN (1{})", ",1".repeat(400_000)),
     ]
@@ -66,7 +78,7 @@ fn large_statements() -> Vec<String> {
 
 #[test]
 fn sessions_together_stay_within_the_budget_and_small_statements_go_on() {
-    let node = Node::start();
+    let node = Node::start("");
     run(async {
         let small = node.connect().await;
         small.batch_execute("CREATE TABLE t (v text)").await.unwrap();
@@ -109,4 +121,24 @@ fn sessions_together_stay_within_the_budget_and_small_statements_go_on() {
             (SELECT repeat(i::text, 100) FROM generate_series(1, 60000) i ORDER BY 1) s";
         assert_eq!(ask(&small, sort).await, "60000");
     });
+}
+
+/// A file without a name can't outlast a crash.
+#[test]
+fn spills_have_no_names_and_are_encrypted_if_the_data_is() {
+    let encrypt = "palisade key create --encryption data.key
+        sed -i '1i encryption_key_file = \"data.key\"' node-0.toml";
+    for (setup, is_readable) in [("", true), (encrypt, false)] {
+        let node = Node::start(setup);
+        run(async {
+            let session = node.connect().await;
+            let paused_sort = "SET palisade.work_mem = '64kB'; BEGIN; DECLARE c CURSOR FOR
+                SELECT 'a secret ' || i FROM generate_series(1, 20000) i ORDER BY -i; FETCH c";
+            assert_eq!(ask(&session, paused_sort).await, "a secret 20000");
+            let [file] = &node.temporary_files()[..] else { panic!("the sort has one file") };
+            assert!(file.len() > 200_000);
+            assert_eq!(file.windows(8).any(|bytes| bytes == b"a secret"), is_readable);
+            assert_eq!(ask(&session, "FETCH LAST c").await, "a secret 1");
+        });
+    }
 }

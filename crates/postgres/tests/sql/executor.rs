@@ -10,8 +10,8 @@ use crate::{
     support::{Wire, server},
 };
 
-/// With these settings, each expression is evaluated for one row at a time, in memory.
-const ROW_BY_ROW: &str = "SET palisade.max_batch_rows = 1";
+/// With these settings, each expression is evaluated for one row at a time, in memory, and by SQL.
+const ROW_BY_ROW: &str = "SET palisade.max_batch_rows = 1; SET palisade.scan_programs = off";
 
 const VARIANTS: [&str; 4] = [
     "SET palisade.max_batch_rows = 3",
@@ -43,7 +43,10 @@ pub(crate) fn spilling_server(limit_bytes: u64) -> (Wire, SpillUsage) {
 }
 
 fn configure(wire: &mut Wire, settings: &str) {
-    assert_eq!(wire.ask(&format!("RESET palisade.work_mem; {settings}")), "SET");
+    assert_eq!(
+        wire.ask(&format!("RESET palisade.work_mem; RESET palisade.scan_programs; {settings}")),
+        "SET"
+    );
 }
 
 #[test]

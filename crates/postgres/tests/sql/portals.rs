@@ -14,9 +14,11 @@ fn endless_cursor_yields_its_first_rows() {
     let answers = ["FETCH 2 c", "MOVE 9000 c", "FETCH c", "FETCH ABSOLUTE 2 c", "FETCH PRIOR c"];
     assert_eq!(answers.map(|query| wire.ask(query)), ["1 2", "MOVE 9000", "9003", "2", "1"]);
     assert_eq!(wire.ask("CLOSE c; SELECT 7"), "7");
-    for ending in ["COMMIT", "ROLLBACK", "ROLLBACK TO s; SELECT 7; COMMIT"] {
+    for (ending, tag) in
+        [("COMMIT", "COMMIT"), ("ROLLBACK", "ROLLBACK"), ("ROLLBACK TO s; END", "COMMIT")]
+    {
         wire.ask(&format!("BEGIN; SAVEPOINT s; DECLARE c CURSOR FOR {ENDLESS}; FETCH c"));
-        assert!(["COMMIT", "ROLLBACK"].contains(&&*wire.ask(ending)), "{ending}");
+        assert_eq!(wire.ask(ending), tag);
         assert_eq!(wire.ask("FETCH c"), "34000");
     }
 }

@@ -8,16 +8,16 @@ use palisade_postgres::Request;
 use crate::support::{Wire, server, strings};
 
 impl Wire {
-    fn portal(&mut self, name: &str, query: &str) {
+    pub(crate) fn portal(&mut self, name: &str, query: &str) {
         self.send(b"P", &[strings(&["", query]), vec![0; 2]].concat());
         self.send(b"B", &[strings(&[name, ""]), vec![0; 6]].concat());
     }
 
-    fn execute(&mut self, name: &str, rows: u32) {
+    pub(crate) fn execute(&mut self, name: &str, rows: u32) {
         self.send(b"E", &[&strings(&[name])[..], &rows.to_be_bytes()].concat());
     }
 
-    fn sync(&mut self) -> String {
+    pub(crate) fn sync(&mut self) -> String {
         self.send(b"S", b"");
         self.until_ready().join(" ")
     }

@@ -26,6 +26,7 @@ use super::{
     computed::{Computations, Computed},
     execution::{Demand, Execution},
     groups::{Grouping, Groups},
+    pushdown::{Pushdown, Totals},
     streams::Batches,
 };
 
@@ -169,9 +170,11 @@ impl<'plan> Execution<'plan> {
         let (mut computations, outputs) = (Computations::new(self), &operator.outputs[..]);
         let grouping = self.grouping((&input.outputs, outputs), keys, calls, &mut computations);
         let demand = if is_sorted && !grouping.is_global { demand.as_hint() } else { Demand::ALL };
-        let input = Computed::new(self, self.open(input, demand), computations);
+        let totals = Totals::new(calls);
+        let pushdown = Pushdown { filter: None, totals: grouping.is_global.then_some(&totals) };
+        let input = Computed::new(self, self.open_below(input, demand, pushdown), computations);
         if grouping.is_global {
-            self.aggregate_all(input, &grouping, outputs).await
+            self.aggregate_all(input, &totals, &grouping, outputs).await
         } else if is_sorted {
             Box::pin(self.aggregate_sorted(input, &grouping, outputs)).await
         } else {
@@ -182,6 +185,7 @@ impl<'plan> Execution<'plan> {
     async fn aggregate_all(
         &self,
         mut input: Computed<'_, 'plan>,
+        totals: &Totals<'_>,
         grouping: &Grouping<'_>,
         outputs: &[Slot],
     ) -> Result<()> {
@@ -193,6 +197,7 @@ impl<'plan> Execution<'plan> {
             groups.check()?;
             memory.grow_to(groups.memory_bytes())?;
         }
+        groups.merge(&totals.take())?;
         self.emit_groups(groups, outputs).await
     }
 

@@ -151,6 +151,18 @@ impl<'x, 'plan> Groups<'x, 'plan> {
         Ok(())
     }
 
+    /// Adds the rows that were counted elsewhere to the only group. There is a state for each call, or
+    /// none.
+    pub(super) fn merge(&mut self, counted: &[Accumulator]) -> Result<()> {
+        for (((call, _), states), counted) in
+            self.grouping.calls.iter().zip(&mut self.states).zip(counted)
+        {
+            let States::Accumulators(all) = states else { unreachable!("a total needs no order") };
+            all[0].merge(counted, call.aggregate, &self.execution.call(&call.callee, &[]))?;
+        }
+        Ok(())
+    }
+
     fn accumulate(
         &mut self,
         position: usize,

@@ -40,6 +40,7 @@ mod prefetch;
 mod probe;
 mod profile;
 mod profiler;
+mod pushdown;
 mod recorded;
 mod row_locks;
 mod scans;

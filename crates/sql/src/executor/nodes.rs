@@ -16,13 +16,24 @@ use palisade_sql_values::{
 use super::{
     computed::{Computations, Computed},
     execution::{Demand, Execution, Generator},
+    pushdown::Pushdown,
     streams::{Batches, Pieces, Rows},
 };
 
 impl Execution<'_> {
     /// Returns the batches of an operator. Each has exactly its outputs.
     pub(super) fn open<'x>(&'x self, operator: &'x Operator, demand: Demand) -> Batches<'x> {
-        self.batches(operator, self.run(operator, demand))
+        self.open_below(operator, demand, Pushdown::default())
+    }
+
+    /// Like [`Execution::open`], with the work of its reader that a scan may pass to the shards.
+    pub(super) fn open_below<'x>(
+        &'x self,
+        operator: &'x Operator,
+        demand: Demand,
+        pushdown: Pushdown<'x>,
+    ) -> Batches<'x> {
+        self.batches(operator, self.run(operator, demand, pushdown))
     }
 
     /// Like [`Execution::open`], for a reader that takes one row at a time.
@@ -36,14 +47,19 @@ impl Execution<'_> {
     }
 
     /// Emits the rows of an operator to the present reader.
-    fn run<'x>(&'x self, operator: &'x Operator, demand: Demand) -> Generator<'x> {
+    fn run<'x>(
+        &'x self,
+        operator: &'x Operator,
+        demand: Demand,
+        pushdown: Pushdown<'x>,
+    ) -> Generator<'x> {
         let outputs = &operator.outputs[..];
         match &operator.algorithm {
             Algorithm::Values { rows, slots } => {
                 Box::pin(self.values(operator, rows, slots, demand))
             }
             Algorithm::Scan(scan) if scan.is_by_key() => Box::pin(self.scan_keys((operator, scan))),
-            Algorithm::Scan(scan) => Box::pin(self.scan_spans((operator, scan), demand)),
+            Algorithm::Scan(scan) => Box::pin(self.scan_spans((operator, scan), demand, pushdown)),
             Algorithm::System { table, slots, lookup } => {
                 Box::pin(self.system_table(operator, (table, slots), lookup.as_deref(), demand))
             }
@@ -55,7 +71,11 @@ impl Execution<'_> {
                 Box::pin(self.functions(operator, calls, *ordinality, demand))
             }
             Algorithm::Filter { input, conditions } => {
-                Box::pin(self.filter(self.open(input, demand.as_hint()), conditions, outputs))
+                // A program has the totals of one filter, and not those of two.
+                let totals = pushdown.totals.filter(|_| pushdown.filter.is_none());
+                let pushdown = Pushdown { filter: Some((operator, conditions)), totals };
+                let input = self.open_below(input, demand.as_hint(), pushdown);
+                Box::pin(self.filter(input, conditions, outputs))
             }
             Algorithm::Project { input, assignments } => {
                 Box::pin(self.project(self.open(input, demand), assignments, outputs))

@@ -17,6 +17,7 @@ use super::{
     caches::SpanStart,
     execution::{Demand, Execution},
     prefetch::{PlannedScan, rows_of_span},
+    pushdown::Pushdown,
 };
 use crate::store::{Cursor, Pair};
 
@@ -47,6 +48,7 @@ impl Execution<'_> {
         &self,
         planned @ (operator, scan): PlannedScan<'_>,
         demand: Demand,
+        pushdown: Pushdown<'_>,
     ) -> Result<()> {
         let mut page_rows = demand.rows.clamp(1, MAX_PAGE_ROWS as usize);
         let mut spans = &self.cursors(scan).await?[..];
@@ -67,20 +69,29 @@ impl Execution<'_> {
             spans = &spans[starts.len()..];
             for SpanStart { rows, rest } in starts {
                 self.emit_rows(planned, rows.iter()).await?;
-                self.scan_span(planned, rest, &mut page_rows).await?;
+                self.scan_span(planned, rest, &mut page_rows, pushdown).await?;
             }
         }
         Ok(())
     }
 
-    /// Each page has more rows than the one before it.
+    /// Each page has more rows than the one before it. Once it would have the most, the rest is read
+    /// ahead. The span of an index is often short, so it begins with a plain page.
     async fn scan_span(
         &self,
         planned @ (_, scan): PlannedScan<'_>,
         mut span: Cursor,
         page_rows: &mut usize,
+        pushdown: Pushdown<'_>,
     ) -> Result<()> {
+        let mut is_long = scan.index().is_none();
         while !span.has_ended() {
+            if mem::replace(&mut is_long, true)
+                && *page_rows == MAX_PAGE_ROWS as usize
+                && self.namespace.settings.runs_scan_programs()
+            {
+                return Box::pin(self.scan_ahead(planned, span, pushdown)).await;
+            }
             let page = self
                 .transaction
                 .borrow_mut()
@@ -93,7 +104,7 @@ impl Execution<'_> {
         Ok(())
     }
 
-    async fn emit_rows<'r>(
+    pub(super) async fn emit_rows<'r>(
         &self,
         planned @ (operator, scan): PlannedScan<'_>,
         rows: impl Iterator<Item = &'r Pair> + Clone,

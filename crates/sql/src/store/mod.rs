@@ -37,7 +37,7 @@ pub use errors::of_client;
 pub use inventory::{StoredTable, stored_tables};
 pub use other_sessions::{cancel_in_cluster, cluster_sessions};
 pub use shared::Shared;
-pub(crate) use span_reader::SpanReader;
+pub(crate) use span_reader::{ScanPage, SpanReader};
 pub(crate) use statistics::RowChanges;
 pub(crate) use transaction::{Shortcut, Traffic, Transaction};
 pub(crate) use waits::Waiter;

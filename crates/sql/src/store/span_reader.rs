@@ -25,8 +25,7 @@ const OPENING_ROWS: u32 = 64;
 pub(crate) struct SpanReader {
     /// The part that no delivered page has covered.
     cursor: Cursor,
-    /// `None` if it reads only plain pages.
-    program: Option<Program>,
+    program: Program,
     lock: Option<Lock>,
     /// It continues at `cursor`.
     ahead: Option<ProgramReader>,
@@ -68,12 +67,7 @@ impl ScanPage {
 impl SpanReader {
     /// Without a program, it returns all rows as they are.
     pub(crate) fn new(cursor: Cursor, program: Option<Program>, lock: Option<Lock>) -> Self {
-        Self { program: Some(program.unwrap_or_default()), ..Self::plain(cursor, lock) }
-    }
-
-    /// Returns a reader that requests plain pages one by one.
-    pub(crate) fn plain(cursor: Cursor, lock: Option<Lock>) -> Self {
-        Self { cursor, program: None, lock, ahead: None }
+        Self { cursor, program: program.unwrap_or_default(), lock, ahead: None }
     }
 
     /// Returns the next page, or `None` at the end of the span.
@@ -81,13 +75,13 @@ impl SpanReader {
         if self.cursor.has_ended() {
             return Ok(None);
         }
-        let (Some(program), Some(snapshot)) = (&self.program, self.snapshot_of(transaction)) else {
+        let Some(snapshot) = self.snapshot_of(transaction) else {
             return self.plain_page(transaction, MAX_PAGE_ROWS).await.map(Some);
         };
         self.ahead.take_if(|ahead| Some(ahead.at_ts()) != snapshot.at_ts());
         if self.ahead.is_none() && (transaction.has_locks() || !transaction.has_guards_to_send()) {
             self.ahead =
-                snapshot.program_reader(self.cursor.to_span(MAX_RUN_ROWS), program.clone());
+                snapshot.program_reader(self.cursor.to_span(MAX_RUN_ROWS), self.program.clone());
         }
         let Some(ahead) = &mut self.ahead else {
             return self.plain_page(transaction, OPENING_ROWS).await.map(Some);
@@ -102,7 +96,7 @@ impl SpanReader {
         transaction.note_round_trip(1);
         // A copy, because the read set must not keep a receive buffer alive.
         let bound = page.resume.take().map(|resume| resume.to_vec().into());
-        transaction.note_program_read(self.cursor.advance_to(bound), program, &page);
+        transaction.note_program_read(self.cursor.advance_to(bound), &self.program, &page);
         Ok(Some(ScanPage {
             plain: Vec::new(),
             packed: page.rows,
