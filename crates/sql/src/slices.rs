@@ -13,7 +13,7 @@
 //! - A suspended function holds its values only within the budget of memory.
 //! - A coroutine stays on its thread, and only one runs at a time.
 
-use std::{cell::Cell, ptr::NonNull};
+use std::{cell::Cell, future::poll_fn, pin::Pin, ptr::NonNull};
 
 use corosensei::{Coroutine, CoroutineResult, Yielder, stack::DefaultStack};
 use palisade_sql_values::{
@@ -50,6 +50,20 @@ pub(crate) async fn spend(units: usize) {
         tokio::task::yield_now().await;
         work::begin_slice();
     }
+}
+
+/// Lets each wait of a statement begin a new slice, because other tasks run meanwhile. So the work
+/// of many short statements does not add up to a needless yield.
+pub(crate) fn renewed_by_waits<F: Future>(
+    mut statement: Pin<&mut F>,
+) -> impl Future<Output = F::Output> + Unpin {
+    poll_fn(move |cx| {
+        let poll = statement.as_mut().poll(cx);
+        if poll.is_pending() {
+            work::begin_slice();
+        }
+        poll
+    })
 }
 
 /// Runs a function in slices. It costs about 20 µs, so try `work::interruptible` first.

@@ -186,3 +186,36 @@ fn batch_of_large_values_stays_small() {
     let sorted = format!("SELECT id, v FROM ({large}) s ORDER BY -id OFFSET 0");
     assert_eq!(wire.ask(&format!("SELECT sum(octet_length(v)) FROM ({sorted}) s")), "320000000");
 }
+
+#[test]
+fn join_that_repeats_a_large_value_has_small_batches() {
+    let (mut wire, _) = spilling_server(1 << 30);
+    wire.ask("CREATE TABLE big AS SELECT 1 AS few, repeat('x', 400000) AS text; ANALYZE big");
+    for query in [
+        "SELECT length(max(text)) FROM big JOIN t USING (few) GROUP BY id % 1",
+        "WITH w AS MATERIALIZED (SELECT text, id FROM big JOIN t USING (few)) SELECT max(length(text)) FROM w",
+        "SELECT max(octet_length(s)) * 160 FROM (SELECT string_agg('x', '') OVER () s FROM t) w",
+    ] {
+        assert_eq!(wire.ask(query), "400000", "{query}");
+    }
+}
+
+#[test]
+fn spilled_join_fails_at_the_same_row() {
+    let (mut wire, usage) = spilling_server(1 << 30);
+    for kind in ["", "LEFT", "FULL"] {
+        let query = format!(
+            "SELECT t.id, u.id FROM t {kind} JOIN u ON t.many = u.many AND 9 / ((t.id + u.id) / 50 - 60) < 1"
+        );
+        let answers = [ROW_BY_ROW, VARIANTS[2]].map(|settings| {
+            configure(&mut wire, settings);
+            wire.ask(&format!("BEGIN; DECLARE c CURSOR FOR {query}; SAVEPOINT s"));
+            let rows = std::iter::repeat_with(|| wire.ask("FETCH c"));
+            let rows = Vec::from_iter(rows.take_while(|row| row.contains('|')));
+            assert_eq!([wire.ask("ROLLBACK"), wire.ask(&query)], ["ROLLBACK", "22012"]);
+            rows
+        });
+        assert!(answers[0].len() > 100 && answers[0] == answers[1], "{query}");
+    }
+    assert!(usage.written_bytes() > 0);
+}

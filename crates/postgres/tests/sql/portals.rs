@@ -112,3 +112,55 @@ fn replay_repeats_only_the_rows_that_a_closed_cursor_has_yielded() {
         wire.ask("ROLLBACK");
     }
 }
+
+#[test]
+fn next_statement_is_prepared_with_the_settings_of_a_portal() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("CREATE SCHEMA tenant; CREATE TABLE tenant.t AS SELECT 7; BEGIN");
+    wire.portal("", "SELECT set_config('search_path', 'tenant', true)");
+    wire.execute("", 1);
+    wire.portal("", "TABLE t");
+    wire.execute("", 0);
+    assert_eq!(wire.sync(), "1 2 tenant s 1 2 7 SELECT 1");
+}
+
+#[test]
+fn cancel_between_two_fetches_has_no_effect() {
+    let port = server();
+    let [mut wire, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    let process = wire.ask("CREATE TABLE t (id int); SELECT pg_backend_pid()");
+    wire.portal("", "INSERT INTO t VALUES (1), (2), (3) RETURNING id");
+    wire.execute("", 1);
+    wire.send(b"H", b"");
+    while wire.receive().unwrap().0 != b's' {}
+    assert_eq!(other.ask(&format!("SELECT pg_cancel_backend({process})")), "t");
+    wire.execute("", 1);
+    assert_eq!([wire.sync(), wire.ask("TABLE t")], ["2 s", "1 2 3"]);
+}
+
+#[test]
+fn error_in_the_rest_of_a_cursor_follows_its_rows() {
+    let mut wire = Wire::connect(server(), "postgres");
+    let query = "SELECT 12 / (5 - i) FROM generate_series(1, 9) i";
+    wire.ask("CREATE TABLE t (id int)");
+    wire.ask(&format!("BEGIN; DECLARE c CURSOR FOR {query}"));
+    wire.ask("INSERT INTO t VALUES (1); SAVEPOINT s");
+    assert_eq!([wire.ask("FETCH 2 c"), wire.ask("FETCH 3 c")], ["3 4", "22012"]);
+    assert_eq!(wire.ask("ROLLBACK TO s; FETCH FIRST c"), "55000");
+    wire.ask(&format!("ROLLBACK; BEGIN; DECLARE c CURSOR WITH HOLD FOR {query}"));
+    assert_eq!(wire.ask("INSERT INTO t VALUES (1)"), "INSERT 0 1");
+    assert_eq!([wire.ask("COMMIT"), wire.ask("TABLE t")], ["22012", ""]);
+}
+
+#[test]
+fn rollback_and_error_end_a_paused_statement_where_it_is() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("CREATE SEQUENCE s");
+    wire.ask("BEGIN; SAVEPOINT a");
+    let query = "SELECT nextval('s') FROM generate_series(1, 1000)";
+    wire.portal("p", query);
+    wire.execute("p", 2);
+    assert_eq!([wire.sync(), wire.ask("ROLLBACK TO a; SELECT lastval()")], ["1 2 1 2 s", "2"]);
+    wire.ask(&format!("ROLLBACK; BEGIN; DECLARE c CURSOR FOR {query}; FETCH c"));
+    assert_eq!([wire.ask("FETCH absent"), wire.ask("ROLLBACK; SELECT lastval()")], ["34000", "3"]);
+}

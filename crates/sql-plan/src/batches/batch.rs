@@ -1,6 +1,6 @@
 //! Some rows, as their columns.
 
-use std::ops::Range;
+use std::{iter, ops::Range};
 
 use palisade_sql_values::{
     types::Value,
@@ -58,9 +58,33 @@ impl Batch {
         self.rows == 0
     }
 
-    /// Returns about how much memory it takes.
+    /// Returns about how much memory it takes, or would take if its rows shared no values.
     pub fn memory_bytes(&self) -> usize {
-        self.columns().map(|column| size_of::<SlotColumn>() + column.memory_bytes()).sum()
+        let bytes_of = |column: &Column| match column {
+            Column::Constant(value) => self.rows * value.memory_bytes(),
+            Column::Vector(vector) => vector.memory_bytes(),
+        };
+        self.columns().map(|column| size_of::<SlotColumn>() + bytes_of(column)).sum()
+    }
+
+    /// Returns true if it has several rows, and far more than [`MAX_BATCH_BYTES`].
+    #[inline]
+    pub fn is_oversized(&self) -> bool {
+        self.rows > 1 && self.memory_bytes() > 2 * MAX_BATCH_BYTES
+    }
+
+    /// Returns its rows in batches of at most `max_rows`, none of which is oversized.
+    pub fn pieces(&self, max_rows: usize) -> impl Iterator<Item = Self> {
+        let usual_rows = self.rows * MAX_BATCH_BYTES / self.memory_bytes().max(1);
+        let (max_rows, mut first) = (usual_rows.clamp(1, max_rows), 0);
+        iter::from_fn(move || {
+            let mut piece = self.slice(first..self.rows.min(first + max_rows));
+            while piece.is_oversized() {
+                piece = piece.slice(0..piece.rows / 2);
+            }
+            first += piece.rows;
+            (!piece.is_empty()).then_some(piece)
+        })
     }
 
     fn position(&self, slot: Slot) -> Result<usize, usize> {

@@ -296,6 +296,7 @@ impl Binder {
     fn note_effect(&mut self, effect: Effect) {
         self.volatile_calls += 1;
         self.plan.is_volatile = true;
+        self.plan.changes_settings |= matches!(effect, Effect::SetSetting);
         self.plan.has_session_effects |= matches!(
             effect,
             Effect::CurrentValue

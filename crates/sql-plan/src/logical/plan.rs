@@ -40,6 +40,8 @@ pub struct LogicalPlan {
     pub locks_in_order: bool,
     /// True if it uses or changes the numbers, the settings or the advisory locks of its session.
     pub has_session_effects: bool,
+    /// True if it calls `set_config`.
+    pub changes_settings: bool,
     /// True if it calls a volatile function.
     pub is_volatile: bool,
     /// The number of its scans of stored tables.

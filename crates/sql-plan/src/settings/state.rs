@@ -75,6 +75,8 @@ pub struct Addresses {
 pub struct Settings {
     /// Those that were set, by the usual spellings of their names. Custom ones are in lower case.
     values: BTreeMap<String, String>,
+    /// It follows from those, and each statement needs it.
+    is_read_only: bool,
     /// The name of the session's user.
     pub user: String,
     /// Those that change the text of values.
@@ -163,6 +165,7 @@ impl Settings {
     pub fn new(user: &str) -> Self {
         Self {
             values: BTreeMap::new(),
+            is_read_only: false,
             user: user.to_owned(),
             style: Style::DEFAULT,
             encoding: Encoding::default(),
@@ -223,6 +226,9 @@ impl Settings {
             None => (name.to_lowercase(), value.to_owned()),
         };
         self.values.insert(name, value);
+        let own = self.values.get("transaction_read_only");
+        let read_only = own.or_else(|| self.values.get("default_transaction_read_only"));
+        self.is_read_only = read_only.is_some_and(|value| value == "on");
         Ok(())
     }
 
@@ -475,9 +481,7 @@ impl Settings {
 
     /// Returns the setting `transaction_read_only`.
     pub fn is_read_only(&self) -> bool {
-        let value = self.values.get("transaction_read_only");
-        let value = value.or(self.values.get("default_transaction_read_only"));
-        value.is_some_and(|value| value == "on")
+        self.is_read_only
     }
 }
 

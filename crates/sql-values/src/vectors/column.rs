@@ -82,14 +82,6 @@ impl Column {
         found
     }
 
-    /// Returns about how much memory it takes.
-    pub fn memory_bytes(&self) -> usize {
-        match self {
-            Self::Constant(value) => value.memory_bytes(),
-            Self::Vector(vector) => vector.memory_bytes(),
-        }
-    }
-
     /// Returns the values of some rows, in the order of the list. A row may be [`NO_ROW`].
     pub fn take(&self, rows: &[u32]) -> Self {
         match (self, rows) {

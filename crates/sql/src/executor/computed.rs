@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use palisade_sql_plan::{
-    batches::{Batch, BatchEvaluation},
+    batches::{Batch, BatchEvaluation, MAX_BATCH_BYTES},
     expr::{Assignment, Expr, Slot},
 };
 use palisade_sql_values::{
@@ -19,6 +19,9 @@ use super::{
     execution::Execution,
     streams::{Batches, Pieces},
 };
+
+/// The computed columns of several rows have at most this size.
+const MAX_ADDED_BYTES: usize = 4 * MAX_BATCH_BYTES;
 
 /// The columns that an operator needs. A later expression may read the slot of an earlier one.
 pub(super) struct Computations<'x> {
@@ -138,7 +141,9 @@ impl<'x, 'plan> Computed<'x, 'plan> {
                 }
                 return Ok(Some(piece));
             }
-            match self.compute_batch(piece.clone()) {
+            // A large constant is computed once, but a reader may copy it for each row.
+            let max_bytes = piece.memory_bytes() + MAX_ADDED_BYTES;
+            match self.compute_batch(piece.clone()).filter(|own| own.memory_bytes() <= max_bytes) {
                 Some(batch) => return Ok(Some(batch)),
                 None => self.pieces.split(piece),
             }

@@ -30,6 +30,9 @@ impl Execution<'_> {
 
     /// A row takes the place of the slots.
     pub(super) async fn eval_over(&self, expr: &Expr, row: Option<&[Value]>) -> Result<Value> {
+        if let Some(value) = self.leaf(expr, row) {
+            return Ok(value);
+        }
         let mut awaited = Vec::new();
         loop {
             let result = match self.attempt(expr, row, &awaited) {
@@ -46,6 +49,18 @@ impl Execution<'_> {
                     awaited.push((part, self.await_part(part, arguments).await?));
                 }
             }
+        }
+    }
+
+    /// Returns the value of an expression that needs no evaluation, like most in a short statement.
+    #[inline]
+    fn leaf(&self, expr: &Expr, row: Option<&[Value]>) -> Option<Value> {
+        match (&expr.kind, row) {
+            (Kind::Constant(_, value), _) => Some(value.clone()),
+            (Kind::Parameter(position), _) => Some(self.inputs.parameters[*position].clone()),
+            (Kind::Slot(slot), Some(row)) => Some(row[*slot].clone()),
+            (Kind::Slot(slot), None) => Some(self.slots.borrow()[*slot].clone()),
+            _ => None,
         }
     }
 
@@ -109,7 +124,10 @@ impl Execution<'_> {
     pub(crate) async fn eval_all(&self, exprs: &[Expr]) -> Result<Row> {
         let (mut row, mut memory) = (Vec::with_capacity(exprs.len()), self.memory());
         for expr in exprs {
-            let value = self.eval(expr).await?;
+            let value = match self.leaf(expr, None) {
+                Some(value) => value,
+                None => self.eval(expr).await?,
+            };
             memory.grow(value.memory_bytes())?;
             row.push(value);
         }

@@ -92,9 +92,9 @@ impl<'a> Execution<'a> {
     /// Passes a batch to the reader of the present operator, unless it is empty.
     pub(super) async fn emit(&self, batch: Batch) {
         let max_rows = self.namespace.settings.max_batch_rows;
-        if batch.len() > max_rows {
-            for first in (0..batch.len()).step_by(max_rows) {
-                self.hand_over(batch.slice(first..batch.len().min(first + max_rows))).await;
+        if batch.len() > max_rows || batch.is_oversized() {
+            for piece in batch.pieces(max_rows) {
+                self.hand_over(piece).await;
             }
         } else if !batch.is_empty() {
             self.hand_over(batch).await;

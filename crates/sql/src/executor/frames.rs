@@ -49,6 +49,8 @@ pub(super) struct FrameAggregate<'x, 'plan> {
     front: Vec<Suffix>,
     back: Accumulator,
     back_memory: Memory,
+    /// That for `frame`, once it is known.
+    result: Option<Value>,
 }
 
 /// The rows of the front from one on.
@@ -77,11 +79,22 @@ impl<'x, 'plan> FrameAggregate<'x, 'plan> {
             front: Vec::new(),
             back: Accumulator::default(),
             back_memory: execution.memory(),
+            result: None,
         }
     }
 
     /// Returns the result for the rows of a frame. It is fastest if neither bound moves backwards.
     pub(super) async fn over(&mut self, frame: Range<usize>) -> Result<Value> {
+        if let Some(result) = self.result.take().filter(|_| frame == self.frame) {
+            return Ok(self.result.insert(result).clone());
+        }
+        self.move_to(frame).await?;
+        let result = self.finish()?;
+        spend(result.memory_bytes()).await;
+        Ok(self.result.insert(result).clone())
+    }
+
+    async fn move_to(&mut self, frame: Range<usize>) -> Result<()> {
         if !(self.frame.start..=self.front_end).contains(&frame.start) || frame.end < self.frame.end
         {
             self.begin_again(&frame);
@@ -94,6 +107,10 @@ impl<'x, 'plan> FrameAggregate<'x, 'plan> {
         self.back = back;
         self.shorten_front(frame.start).await?;
         self.frame = frame;
+        Ok(())
+    }
+
+    fn finish(&self) -> Result<Value> {
         let call = self.execution.call(self.callee, &[]);
         let Some(front) = self.front.last() else { return self.back.finish(self.aggregate, &call) };
         let mut whole = front.state.clone();

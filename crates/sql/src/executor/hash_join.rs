@@ -8,11 +8,15 @@
 use std::ops::Range;
 
 use palisade_sql_plan::{
-    batches::Batch,
+    batches::{Batch, MAX_BATCH_ROWS},
     expr::{Expr, Slot, SortKey},
     physical::{HashJoin, KeyPair, Operator},
 };
-use palisade_sql_values::{error::Result, rows::Direction, vectors::Vector};
+use palisade_sql_values::{
+    error::{Error, Result},
+    rows::Direction,
+    vectors::Vector,
+};
 
 use super::{
     buffers::{JoinTable, JoinTableBuilder, Memory, Sorter, Spool, hashes_of},
@@ -46,6 +50,44 @@ struct Partitions {
     /// The scratch slot for the number of each row.
     number_slot: Slot,
     rows: i64,
+}
+
+/// The results of all partitions.
+struct Results {
+    sorter: Sorter,
+    /// The scratch slot for the number of each probing row.
+    number_slot: Slot,
+    /// The first probing row that is known to fail in a condition, and its error. No result of that
+    /// row is added afterwards.
+    failure: Option<(i64, Error)>,
+}
+
+impl Results {
+    /// Returns how many rows of a batch have at most a number. Those ascend, and end with NULLs.
+    fn rows_up_to(batch: &Batch, number_slot: Slot, last: i64) -> usize {
+        let numbers = batch.column(number_slot);
+        let is_early = |row: &usize| !numbers.is_null(*row) && numbers.value(*row).int() <= last;
+        (0..batch.len()).take_while(is_early).count()
+    }
+
+    /// Returns the rows of a probing batch that lie before the failure.
+    fn still_wanted(&self, batch: &Batch) -> Batch {
+        let Some((failed, _)) = self.failure else { return batch.clone() };
+        batch.slice(0..Self::rows_up_to(batch, self.number_slot, failed - 1))
+    }
+
+    /// Emits the results that precede the failure, and then returns that.
+    async fn emit(self, execution: &Execution<'_>, outputs: &[Slot]) -> Result<()> {
+        let mut sorted = self.sorter.finish().await?;
+        while let Some(batch) = sorted.next(MAX_BATCH_ROWS).await? {
+            let rows = match self.failure {
+                Some((failed, _)) => Self::rows_up_to(&batch, self.number_slot, failed),
+                None => batch.len(),
+            };
+            execution.emit(batch.keep(outputs).slice(0..rows)).await;
+        }
+        self.failure.map_or(Ok(()), |(_, error)| Err(error))
+    }
 }
 
 impl Partitions {
@@ -109,7 +151,7 @@ impl<'plan> Execution<'plan> {
         let (table_bytes, mut memory) = (table_bytes(&rows), self.memory());
         if rows.has_spilled() || !memory.try_resize(table_bytes) {
             drop(memory);
-            return Box::pin(joining.join_partitions(rows, probes, demand)).await;
+            return Box::pin(joining.join_partitions(rows, probes)).await;
         }
         let table = joining.table(&rows, &mut (0..rows.block_count()), None).await?;
         drop(rows);
@@ -182,12 +224,7 @@ impl<'plan> Joining<'_, 'plan> {
         Ok(())
     }
 
-    async fn join_partitions(
-        &self,
-        rows: Spool,
-        mut probes: Computed<'_, 'plan>,
-        demand: Demand,
-    ) -> Result<()> {
+    async fn join_partitions(&self, rows: Spool, mut probes: Computed<'_, 'plan>) -> Result<()> {
         let (execution, file) = (self.execution, self.execution.block_file());
         let limit_bytes = execution.memory().limit_bytes();
         let room_bytes = rows.memory_bytes().max(MIN_PARTITION_BYTES).min(limit_bytes);
@@ -217,12 +254,13 @@ impl<'plan> Joining<'_, 'plan> {
         // NULLs come last, as the rows without a partner on the probing side must.
         let by_number = |slot| SortKey { slot, direction: Direction::default() };
         let keys = self.number_slots().map(by_number).into();
-        let mut results = execution.sorter(keys, self.outputs.to_vec());
+        let sorter = execution.sorter(keys, [self.outputs, &[of_probe]].concat());
+        let mut results = Results { sorter, number_slot: of_probe, failure: None };
         for (build, probe) in builds.into_iter().zip(probed.close().await?) {
             self.join_partition((&build, &probe), emitted, &mut results).await?;
         }
         drop(file);
-        execution.emit_sorted(results, demand).await?;
+        results.emit(execution, self.outputs).await?;
         end
     }
 
@@ -230,7 +268,7 @@ impl<'plan> Joining<'_, 'plan> {
         &self,
         (build, probes): (&Spool, &Spool),
         emitted: Emitted,
-        results: &mut Sorter,
+        results: &mut Results,
     ) -> Result<()> {
         let outputs = [self.outputs, &self.number_slots()].concat();
         let (mut blocks, mut is_matched) = (0..build.block_count(), vec![false; probes.len()]);
@@ -244,16 +282,34 @@ impl<'plan> Joining<'_, 'plan> {
             for block in 0..probes.block_count() {
                 let batch = probes.read(block).await?;
                 let own = later_rows.split_off_mut(..batch.len()).expect("each row has a flag");
-                let mut probe = prober.begin(&batch, self.keys.clone(), own);
-                while let Some(batch) = prober.next(&mut probe).await? {
-                    results.push(&batch).await?;
-                }
+                self.probe_block(&mut prober, &results.still_wanted(&batch), own, results).await?;
             }
             while let Some(batch) = prober.next_unmatched() {
-                results.push(&batch).await?;
+                results.sorter.push(&batch).await?;
             }
             if blocks.is_empty() {
                 return Ok(());
+            }
+        }
+    }
+
+    async fn probe_block(
+        &self,
+        prober: &mut Prober<'_, '_>,
+        batch: &Batch,
+        is_matched: &mut [bool],
+        results: &mut Results,
+    ) -> Result<()> {
+        let mut probe = prober.begin(batch, self.keys.clone(), is_matched);
+        loop {
+            match prober.next(&mut probe).await {
+                Ok(Some(joined)) => results.sorter.push(&joined).await?,
+                Err(error) if error.is_repeatable() => {
+                    let number = batch.column(results.number_slot).value(probe.next_row()).int();
+                    results.failure = Some((number, error));
+                    return Ok(());
+                }
+                end => return end.map(drop),
             }
         }
     }

@@ -93,6 +93,13 @@ pub(super) struct Probe<'a> {
     position: Position,
 }
 
+impl Probe<'_> {
+    /// Returns the row that is matched next. After an error, that is the one that has failed.
+    pub(super) fn next_row(&self) -> usize {
+        self.position.row
+    }
+}
+
 impl<'x, 'plan> Prober<'x, 'plan> {
     pub(super) fn new(
         execution: &'x Execution<'plan>,

@@ -14,14 +14,15 @@ use palisade_sql_values::{
     rows::{NULL_FIRST, NULL_LAST, write_key},
     types::Value,
 };
+use smallvec::SmallVec;
 
 use super::{buffers::Memory, execution::Execution};
 use crate::store::Cursor;
 
 impl Execution<'_> {
     /// Returns the keys of a lookup, in the order of the scan.
-    pub(super) async fn keys(&self, scan: &Scan) -> Result<Vec<Bytes>> {
-        let (mut keys, mut memory) = (Vec::new(), self.memory());
+    pub(super) async fn keys(&self, scan: &Scan) -> Result<SmallVec<Bytes, 1>> {
+        let (mut keys, mut memory) = (SmallVec::<_, 1>::new(), self.memory());
         for span in &scan.access.spans {
             keys.extend(self.prefixes(scan, span, &mut memory).await?.into_iter().map(Bytes::from));
         }
@@ -55,9 +56,9 @@ impl Execution<'_> {
         scan: &Scan,
         span: &Span,
         memory: &mut Memory,
-    ) -> Result<Vec<Vec<u8>>> {
+    ) -> Result<SmallVec<Vec<u8>, 1>> {
         let index = scan.index().expect("a span is of an index");
-        let mut prefixes = vec![scan.table().prefix(index.number)];
+        let mut prefixes = SmallVec::from([scan.table().prefix(index.number)]);
         for (KeyValues { value: expr, is_list }, key) in span.equal.iter().zip(&index.keys) {
             let value = self.eval(expr).await?;
             let values = if *is_list { value.array() } else { slice::from_ref(&value) };

@@ -11,6 +11,9 @@ use palisade_sql_values::{error::Result, types::Row};
 use super::execution::{Execution, Generator};
 use crate::slices::{ROW_WORK, VALUE_WORK, spend};
 
+/// A reader hashes, compares or copies so many bytes in a unit of work.
+const BYTES_PER_UNIT: usize = 4;
+
 /// The batches of a generator. None is empty.
 pub(super) struct Batches<'x> {
     generator: Option<Generator<'x>>,
@@ -31,7 +34,8 @@ impl<'x> Batches<'x> {
         .await;
         match &next {
             Ok(Some(batch)) => {
-                spend(ROW_WORK + batch.len() * (1 + batch.columns().len()) * VALUE_WORK).await;
+                let values = batch.len() * (1 + batch.columns().len());
+                spend(ROW_WORK + values * VALUE_WORK + batch.memory_bytes() / BYTES_PER_UNIT).await;
             }
             _ => self.generator = None,
         }

@@ -45,6 +45,11 @@ pub trait Output {
         u64::MAX
     }
 
+    /// Returns true if it takes the rows that were held back when their statement has failed.
+    fn wants_rows_before_error(&self) -> bool {
+        false
+    }
+
     /// Takes so many messages `DataRow` or `CopyData`. The first call has the header. Returns false
     /// if the client wants no further row, and an error if its connection ends.
     async fn send(

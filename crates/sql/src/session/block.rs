@@ -31,6 +31,7 @@ use super::{
 };
 use crate::{
     executor::{SessionValues, check_deferred},
+    slices,
     store::{Store, Transaction},
 };
 
@@ -266,7 +267,7 @@ impl Block {
                 })
                 .await
             };
-            let result = until(&mut stop, pin!(attempt)).await;
+            let result = until(&mut stop, slices::renewed_by_waits(pin!(attempt))).await;
             let result = match result {
                 Ok(outcome) if is_lone => self.commit_try(&mut stop).await.map(|()| outcome),
                 Err(error) => self.confirm(error, &mut stop).await,

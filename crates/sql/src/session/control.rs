@@ -77,9 +77,9 @@ impl Session {
                 };
                 let rolls_back = matches!(control, Control::RollbackTo(_));
                 self.cursors.unwind(depth, rolls_back);
-                // An error waits for the next fetch, and a try that can't continue is replayed.
+                // It has begun after the last savepoint. A try that can't continue is replayed.
                 if self.paused.is_some() {
-                    _ = Box::pin(self.finish_paused(&mut stop)).await;
+                    _ = Box::pin(self.end_paused(&mut stop)).await;
                 }
                 if rolls_back {
                     let isolation = self.settings.present.isolation();

@@ -37,6 +37,8 @@ pub(super) struct Cursor {
     pub(super) options: CursorOptions,
     /// The number of the present row. It is 0 before the first one.
     pub(super) position: Cell<i64>,
+    /// True after a fetch that has moved it, and whose rows may not have left.
+    pub(super) has_failed: Cell<bool>,
     /// The savepoints before its declaration, or `None` once that has committed.
     pub(super) depth: Cell<Option<usize>>,
     pub(super) _listed: Listed,
@@ -64,6 +66,12 @@ impl Cursors {
 
     pub(super) fn end_transaction(&mut self, has_committed: bool) {
         self.0.retain(|_, it| it.depth.take().is_none() || has_committed && it.options.is_held);
+    }
+
+    /// Checks that no cursor would outlast a commit without all its rows.
+    pub(super) fn check_held(&self) -> Result<()> {
+        let mut new = self.0.values().filter(|it| it.options.is_held && it.depth.get().is_some());
+        new.try_for_each(|it| it.answer.borrow().check_end())
     }
 
     /// Checks that it can take another cursor, whose statement has this size.

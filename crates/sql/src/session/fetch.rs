@@ -14,7 +14,7 @@ use super::{
     block::until,
     cursors::Cursor,
     paused::Stop,
-    portals::FETCHED_ROWS,
+    portals::{FETCHED_ROWS, must_end_at_once},
     state::{Completion, Session},
     statement::Portal,
     step::HELD_BYTES,
@@ -39,6 +39,9 @@ impl Session {
         self.compute_rows(&answer, 1, &mut stop).await?;
         answer.borrow().check_end()?;
         let (plan, namespace) = portal.statement.last_plan().expect("it has run");
+        if must_end_at_once(&plan) {
+            self.compute_rows(&answer, u64::MAX, &mut stop).await?;
+        }
         let cursor = Cursor {
             plan,
             namespace,
@@ -46,6 +49,7 @@ impl Session {
             bytes: portal.statement.bytes(),
             options,
             position: Cell::new(0),
+            has_failed: Cell::new(false),
             depth: Cell::new(Some(self.savepoints.len())),
             _listed: self.list(name, &portal.statement, EntryKind::Cursor(options)),
         };
@@ -59,10 +63,13 @@ impl Session {
         portal: &Portal,
         name: &str,
         movement: Movement,
-        mut output: Option<&mut impl Output>,
+        output: Option<&mut impl Output>,
         stop: &mut Stop<'_>,
     ) -> Result<Option<String>> {
         let cursor = self.cursors.get(name)?;
+        if cursor.has_failed.get() {
+            fail!(WrongState, "portal \"{name}\" cannot be run");
+        }
         if output.is_some() {
             portal.statement.check_columns(&cursor.plan)?;
         }
@@ -70,9 +77,23 @@ impl Session {
             self.compute_rows(&cursor.answer, u64::MAX, stop).await?;
             cursor.answer.borrow().check_end()?;
         }
-        let (mut number, last) = cursor.rows_of(movement)?;
+        let numbers = cursor.rows_of(movement)?;
+        let tag = self.pass_rows(portal, &cursor, numbers, output, stop).await;
+        cursor.has_failed.set(tag.is_err());
+        tag
+    }
+
+    /// Moves a cursor over the rows from one number to another.
+    async fn pass_rows(
+        &mut self,
+        portal: &Portal,
+        cursor: &Cursor,
+        (mut number, last): (i64, i64),
+        mut output: Option<&mut impl Output>,
+        stop: &mut Stop<'_>,
+    ) -> Result<Option<String>> {
         let (mut held, mut seen, mut count) = (Held::default(), Seen::default(), 0);
-        while self.move_cursor(&cursor, number, last, stop).await? {
+        while self.move_cursor(cursor, number, last, stop).await? {
             count += 1;
             if let Some(output) = &mut output {
                 cursor.push(number, portal, &self.settings.present.style, &mut held).await?;

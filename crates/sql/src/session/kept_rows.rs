@@ -6,6 +6,7 @@ use std::{cell::Cell, mem, rc::Rc};
 use bytes::Buf;
 use palisade_sql_values::{
     error::Result,
+    limits::MAX_SESSION_BYTES,
     memory::{check_growth, has_spare_room},
 };
 
@@ -26,7 +27,8 @@ pub(super) struct KeptRows {
     /// The blocks before this one are forgotten.
     first_block: usize,
     file: SpillFile,
-    /// The memory of the blocks of all cursors and portals of the session, and its limit.
+    /// The memory of the rows of all cursors and portals of the session, and the size of that beyond
+    /// which blocks go to the file.
     session_bytes: Rc<Cell<usize>>,
     limit_bytes: usize,
 }
@@ -96,19 +98,28 @@ impl KeptRows {
 
     /// Adds whole messages. After an error, it has them too, and should take no more.
     pub(super) async fn push(&mut self, messages: &[u8]) -> Result<()> {
+        let earlier_bytes = self.open.memory_bytes();
         self.open.extend(messages);
         let bytes = self.open.memory_bytes();
+        let total_bytes = self.session_bytes.get() + bytes - earlier_bytes;
+        self.session_bytes.set(total_bytes);
         if bytes < BLOCK_BYTES.min(self.limit_bytes) {
-            return Ok(());
+            if total_bytes > MAX_SESSION_BYTES {
+                fail!(
+                    OutOfMemory,
+                    "the cursors of a session may hold {} MiB",
+                    MAX_SESSION_BYTES >> 20
+                );
+            }
+            return check_growth(total_bytes, bytes - earlier_bytes);
         }
-        let (total_bytes, next) =
-            (self.session_bytes.get() + bytes, Messages::starting_at(self.len()));
+        let next = Messages::starting_at(self.len());
         if total_bytes <= self.limit_bytes && has_spare_room(total_bytes, bytes) {
-            self.session_bytes.set(total_bytes);
             self.blocks.push(Block::Memory(mem::replace(&mut self.open, next)));
         } else {
             let id = self.file.append(self.open.bytes.clone()).await?;
             self.blocks.push(Block::File { first_row: self.open.first_row, id });
+            self.session_bytes.update(|total| total - bytes);
             self.open = next;
         }
         Ok(())
@@ -136,11 +147,14 @@ impl KeptRows {
 
     /// Frees the memory of the blocks that end before a row.
     pub(super) fn forget_before(&mut self, row: u64) {
-        while let Some(Block::Memory(messages)) = self.blocks.get_mut(self.first_block)
-            && messages.end_row() <= row
+        while self.first_block < self.blocks.len()
+            && self.blocks.get(self.first_block + 1).map_or(self.open.first_row, Block::first_row)
+                <= row
         {
-            self.session_bytes.update(|bytes| bytes - messages.memory_bytes());
-            *messages = Messages::starting_at(messages.first_row);
+            if let Block::Memory(messages) = &mut self.blocks[self.first_block] {
+                self.session_bytes.update(|bytes| bytes - messages.memory_bytes());
+                *messages = Messages::starting_at(messages.first_row);
+            }
             self.first_block += 1;
         }
     }
@@ -148,6 +162,7 @@ impl KeptRows {
 
 impl Drop for KeptRows {
     fn drop(&mut self) {
+        self.session_bytes.update(|bytes| bytes - self.open.memory_bytes());
         for block in &self.blocks {
             if let Block::Memory(messages) = block {
                 self.session_bytes.update(|bytes| bytes - messages.memory_bytes());

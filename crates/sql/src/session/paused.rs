@@ -27,7 +27,7 @@ use super::{
     answer::{Header, Output},
     block::Block,
     kept_rows::KeptRows,
-    step::{Outcome, Step},
+    step::{HELD_BYTES, Outcome, Step},
 };
 use crate::executor::SessionValues;
 
@@ -83,7 +83,15 @@ impl Output for Rc<Link> {
         self.wanted_rows.get()
     }
 
+    fn wants_rows_before_error(&self) -> bool {
+        true
+    }
+
     async fn send(&mut self, _: Option<Header<'_>>, messages: &[u8], _: u64) -> Result<bool> {
+        // A pause begins a new slice, although the session may resume the statement at once.
+        if messages.len() >= HELD_BYTES {
+            tokio::task::yield_now().await;
+        }
         self.messages.set(Some(messages.to_vec()));
         let mut is_first = true;
         poll_fn(|_| if mem::take(&mut is_first) { Poll::Pending } else { Poll::Ready(()) }).await;

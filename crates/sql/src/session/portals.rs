@@ -4,8 +4,12 @@
 use std::{cell::RefCell, pin::pin, ptr, rc::Rc};
 
 use futures_util::FutureExt;
-use palisade_sql_plan::syntax::ast;
+use palisade_sql_plan::{
+    logical::{Action, LogicalPlan},
+    syntax::ast,
+};
 use palisade_sql_values::error::{Error, Result};
+use palisade_wire::SessionState;
 
 use super::{
     answer::Output,
@@ -57,7 +61,11 @@ impl Session {
             let tag = self.fetch(portal, name, *movement, Some(&mut rows), &mut stop).await?;
             Rc::new(RefCell::new(Answer { rows, end: tag.map(Ok) }))
         } else {
-            self.pause(self.resolved(portal)?)
+            let answer = self.pause(self.resolved(portal)?);
+            if portal.statement.prepared.as_deref().is_some_and(must_end_at_once) {
+                self.compute_rows(&answer, u64::MAX, &mut stop).await?;
+            }
+            answer
         };
         Ok(PortalRows { statement: portal.statement.clone(), answer, next_row: 0 })
     }
@@ -96,7 +104,12 @@ impl Session {
             until(stop.as_mut(), pin!(spend(messages.len()).map(Ok))).await?;
             let fetched = |tag| Fetched { rows: portal.next_row - first, tag };
             match last_word {
-                _ if portal.next_row == end => return Ok(fetched(None)),
+                _ if portal.next_row == end => {
+                    // No cancel request reaches a session that waits for its client.
+                    let now_us = self.store.environment.timestamp_us();
+                    self.values.activity.show_idle(SessionState::IdleInTransaction, true, now_us);
+                    return Ok(fetched(None));
+                }
                 Some(last) if portal.next_row == rows.len() => {
                     return last.clone().map(Some).map(fetched);
                 }
@@ -166,14 +179,13 @@ impl Session {
         }
     }
 
-    /// Ends the paused statement before a commit. Fails if a cursor would lack rows afterwards.
-    pub(super) async fn prepare_paused_for_commit(&mut self, stop: &mut Stop<'_>) -> Result<()> {
-        let held = self.paused.as_ref().filter(|paused| paused.is_held);
-        let Some(answer) = held.and_then(|paused| paused.answer.upgrade()) else {
-            return self.end_paused(stop).await;
-        };
-        self.compute_rows(&answer, u64::MAX, stop).await?;
-        answer.borrow().check_end()
+    /// Ends the paused statement before a commit. It yields the rows that outlast that.
+    pub(super) async fn end_paused_for_commit(&mut self, stop: &mut Stop<'_>) -> Result<()> {
+        if self.paused.as_ref().is_some_and(|paused| paused.is_held) {
+            self.finish_paused(stop).await
+        } else {
+            self.end_paused(stop).await
+        }
     }
 
     /// Ends the paused statement without a further row. Fails only if its try can't continue.
@@ -185,6 +197,11 @@ impl Session {
         }
         Ok(())
     }
+}
+
+/// Returns true if later statements may be prepared with what a plan changes.
+pub(super) fn must_end_at_once(plan: &LogicalPlan) -> bool {
+    plan.changes_settings || matches!(plan.trees.action, Action::Ddl(_) | Action::CreateTable(_))
 }
 
 fn unless_repeatable(end: &Result<String>) -> Result<()> {

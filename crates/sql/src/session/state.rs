@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::FutureExt;
 use palisade_sql_plan::{
     binder::Prepared,
     catalog::{Catalog, Namespace},
@@ -475,9 +476,10 @@ impl Session {
 
     pub(super) async fn commit(&mut self, mut stop: Stop<'_>) -> Result<()> {
         if self.paused.is_some() {
-            let prepared = Box::pin(self.prepare_paused_for_commit(&mut stop)).await;
-            prepared.inspect_err(|_| self.end(false))?;
+            let ended = Box::pin(self.end_paused_for_commit(&mut stop)).await;
+            ended.inspect_err(|_| self.end(false))?;
         }
+        self.cursors.check_held().inspect_err(|_| self.end(false))?;
         let committed = match &mut self.block {
             Some(block) => block.commit(&mut self.values, &self.settings.present, stop).await,
             None => Ok(()),
@@ -514,6 +516,10 @@ impl Session {
 
     /// Rolls back an implicit transaction, or marks a block as failed.
     pub fn fail(&mut self) {
+        // Between two fetches, a statement ends without a wait.
+        if self.paused.is_some() {
+            _ = Box::pin(self.end_paused(&mut (pin!(pending()) as Stop<'_>))).now_or_never();
+        }
         if self.status == Status::Idle {
             return self.end(false);
         }

@@ -173,6 +173,19 @@ impl<O: Output> Sink<'_, O> {
         self.held.send(&execution.plan.logical, self.seen, *output).await
     }
 
+    /// Returns the error with which the try ends.
+    #[expect(clippy::await_holding_refcell_ref, reason = "no node runs meanwhile")]
+    async fn fail(&mut self, execution: &Execution<'_>, error: Error) -> Error {
+        let has_rows = error.is_repeatable() && self.held.rows > 0;
+        let output = self.output.as_mut().filter(|it| has_rows && it.wants_rows_before_error());
+        let Some(output) = output else { return error };
+        let sent = async {
+            execution.transaction.borrow_mut().check_guards().await?;
+            self.held.send(&execution.plan.logical, self.seen, *output).await
+        };
+        sent.await.err().unwrap_or(error)
+    }
+
     /// Like [`Sink::run`], for `EXPLAIN`.
     async fn explain(
         &mut self,
@@ -458,7 +471,10 @@ impl Step {
             Some((options, planning)) => {
                 Box::pin(sink.explain(&mut execution, options, planning)).await?
             }
-            None => sink.run(&execution).await?,
+            None => match sink.run(&execution).await {
+                Ok(count) => count,
+                Err(error) => return Err(Box::pin(sink.fail(&execution, error)).await),
+            },
         };
         let tag = match inserted_rows {
             Some(rows) => Some(format!("SELECT {rows}")),

@@ -47,6 +47,7 @@ pub(crate) struct Sorter {
     /// The records that are not sorted yet.
     buffer: Vec<u8>,
     entries: Vec<Entry>,
+    buffer_memory: Memory,
     /// All rows of these have arrived before those of `in_memory`.
     in_file: Vec<Run>,
     in_memory: Vec<Run>,
@@ -93,6 +94,7 @@ impl Sorter {
             codec,
             buffer,
             entries,
+            buffer_memory: memory.new_share(),
             in_file,
             in_memory,
             memory,
@@ -111,6 +113,8 @@ impl Sorter {
         let mut row = 0;
         while row < batch.len() {
             row = self.fill_buffer(batch, row, max_bytes);
+            self.buffer_memory
+                .grow_to(self.buffer.len().min(max_bytes) + size_of_val(&self.entries[..]))?;
             if self.entries.len() == BUFFER_ROWS || self.buffer.len() >= max_bytes {
                 Box::pin(self.end_run()).await?;
             }
