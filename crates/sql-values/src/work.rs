@@ -18,11 +18,12 @@ use std::cell::Cell;
 
 use crate::error::{Error, Result};
 
-/// The work after which a statement lets the other sessions of its thread run.
-pub const SLICE_UNITS: usize = 1_000_000;
+/// The work after which a statement lets the other sessions of its thread run. A lookup of one of
+/// those may wait for several slices, so they are short. A yield takes about a microsecond.
+pub const SLICE_UNITS: usize = 100_000;
 
 /// The work of one [`interruptible`] closure. It is lost at an interruption.
-const INTERRUPTIBLE_UNITS: usize = 2 * SLICE_UNITS;
+const INTERRUPTIBLE_UNITS: usize = 2_000_000;
 
 /// Waits for the next slice. Fails if the statement was dropped meanwhile.
 pub type Pause = fn() -> Result<()>;
@@ -97,7 +98,7 @@ pub fn can_stop() -> bool {
     !matches!(METER.with(|meter| meter.mode.get()), Mode::Counting)
 }
 
-/// Runs a closure that must have no effect but its result, and stops it after two slices of work.
+/// Runs a closure that must have no effect but its result, and stops it after about 2 ms of work.
 ///
 /// # Errors
 ///

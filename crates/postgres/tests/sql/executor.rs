@@ -219,3 +219,27 @@ fn spilled_join_fails_at_the_same_row() {
     }
     assert!(usage.written_bytes() > 0);
 }
+
+#[test]
+fn date_has_the_same_order_to_a_midnight_without_its_cast() {
+    let mut wire = Wire::connect(server(), "postgres");
+    wire.ask("CREATE TABLE days AS SELECT unnest('{-infinity, 0001-01-01 BC, 1999-12-31, 2000-01-01, NULL, infinity}'::date[]) AS day");
+    for time in [
+        "'1999-12-31'",
+        "'1999-12-31 00:00:01'",
+        "'0001-01-01 BC'",
+        "'infinity'",
+        "'-infinity'",
+        "NULL",
+    ] {
+        for symbol in ["=", "<>", "<", "<=", ">", ">="] {
+            let query =
+                format!("SELECT day FROM days WHERE NOT {time}::timestamp {symbol} day ORDER BY 1");
+            let [with, without] = ["", "narrow_dates"].map(|rule| {
+                wire.ask(&format!("SET palisade.disabled_rules = '{rule}'"));
+                wire.ask(&query)
+            });
+            assert_eq!(with, without, "{query}");
+        }
+    }
+}

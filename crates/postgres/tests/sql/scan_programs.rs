@@ -184,6 +184,13 @@ fn answers_are_the_same_with_and_without_programs() {
 }
 
 #[test]
+fn program_hides_no_error() {
+    let [mut wire, _] = two_sessions(Planted::default(), "serializable");
+    assert_eq!(wire.ask("SELECT count(*) FROM t WHERE 1 / (id - 5000) > 0 AND kind = 3"), "22012");
+    assert_eq!(wire.ask("SELECT count(*) FROM t WHERE kind = 3 AND 1 / (id - 5000) > 0"), "0");
+}
+
+#[test]
 fn shards_return_only_the_rows_that_pass_or_are_not_certain() {
     let mut session = Observed::new();
     session.wire.ask("BEGIN; SELECT 1 FROM t WHERE id = 1");
@@ -191,6 +198,7 @@ fn shards_return_only_the_rows_that_pass_or_are_not_certain() {
         ("SELECT count(*) FROM t", 0),
         ("SELECT sum(kind), max(day) FROM t WHERE flag AND code IN ('b', 'c') OR big > id", 0),
         ("SELECT count(*) FROM t WHERE mood = 'fine' AND name <> 'n1' AND big > 0.5", 0),
+        ("SELECT count(*) FROM t WHERE flag OR day < timestamp '2020-06-01'", 0),
         ("SELECT sum(price) FROM t WHERE big IS NOT NULL", 1),
         ("SELECT name FROM t WHERE price BETWEEN 0 AND 37 AND id % 2 = 0", 102),
         ("SELECT count(*) FROM keyed WHERE n > 100", 0),

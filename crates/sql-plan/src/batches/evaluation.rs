@@ -74,6 +74,8 @@ fn arithmetic_of(callee: &Callee) -> Option<Arithmetic> {
         "+" => Some(Arithmetic::Add),
         "-" => Some(Arithmetic::Subtract),
         "*" => Some(Arithmetic::Multiply),
+        "/" => Some(Arithmetic::Divide),
+        "%" => Some(Arithmetic::Remainder),
         _ => None,
     }
 }

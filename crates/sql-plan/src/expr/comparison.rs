@@ -33,6 +33,17 @@ impl Comparator {
         })
     }
 
+    fn symbol(self) -> &'static str {
+        match self {
+            Self::Equal => "=",
+            Self::NotEqual => "<>",
+            Self::Less => "<",
+            Self::LessOrEqual => "<=",
+            Self::Greater => ">",
+            Self::GreaterOrEqual => ">=",
+        }
+    }
+
     /// Returns true if it holds for two values with this order.
     pub(crate) fn holds(self, order: Ordering) -> bool {
         match self {
@@ -75,10 +86,20 @@ impl Comparison<'_> {
 impl Expr {
     /// Returns `left = right`, if an operator takes both without a cast.
     pub(crate) fn equality(left: Self, right: Self) -> Option<Self> {
+        Self::comparison(left, Comparator::Equal, right)
+    }
+
+    /// Like [`Expr::equality`], with any comparator.
+    pub(crate) fn comparison(left: Self, comparator: Comparator, right: Self) -> Option<Self> {
         let types = [left.ty, right.ty];
-        let callee = resolve(with_symbol("=").iter().copied(), &types, &[], Notation::Operator)
-            .into_iter()
-            .find(|callee| callee.types == types)?;
+        let callee = resolve(
+            with_symbol(comparator.symbol()).iter().copied(),
+            &types,
+            &[],
+            Notation::Operator,
+        )
+        .into_iter()
+        .find(|callee| callee.types == types)?;
         Some(Self::new(Kind::Call(callee), vec![left, right], Type::Bool))
     }
 

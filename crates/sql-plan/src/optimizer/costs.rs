@@ -16,6 +16,9 @@ pub(super) const SEEK: f64 = 2.0;
 pub(super) const READ_ROW: f64 = 0.4;
 pub(super) const READ_BYTE: f64 = 0.002;
 
+/// The part of those costs that remains if shards filter the rows, and read ahead.
+pub(super) const READ_AHEAD_SHARE: f64 = 0.25;
+
 /// Computing one row of a table of the catalog.
 pub(super) const CATALOG_ROW: f64 = 1.5;
 

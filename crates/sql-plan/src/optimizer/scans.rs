@@ -6,7 +6,8 @@ use super::{
     Situation,
     access::{IndexMatcher, MatchedSpan},
     costs::{
-        self, LAST_RESORT, LOCK_ROW, LOCK_TABLE, PAGE_ROWS, READ_BYTE, READ_ROW, ROUND_TRIP, SEEK,
+        self, LAST_RESORT, LOCK_ROW, LOCK_TABLE, PAGE_ROWS, READ_AHEAD_SHARE, READ_BYTE, READ_ROW,
+        ROUND_TRIP, SEEK,
     },
     model::TableModel,
     paths::{Goal, OrderKey, Path, Paths, path},
@@ -221,9 +222,12 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
         };
         cost_of_entry += round_trips * ROUND_TRIP / PAGE_ROWS;
         let Situation { namespace, locks_reads, .. } = self.planner.estimator.situation;
-        let mut of_locks = 0.0;
+        let (mut of_locks, mut of_entries) = (0.0, entries * cost_of_entry);
         if *locks_reads || self.scan.lock.is_some() {
             of_locks = entries * LOCK_ROW + if is_narrowed { 0.0 } else { LOCK_TABLE };
+        } else if !is_secondary || is_index_only {
+            let read_ahead = (entries - seeks.max(1.0) * PAGE_ROWS).max(0.0);
+            of_entries -= read_ahead * cost_of_entry * (1.0 - READ_AHEAD_SHARE);
         }
         // A write or a locking clause would keep all rows from others, also from their readers.
         if self.scan.lock.is_some() && !is_narrowed {
@@ -234,7 +238,7 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
         let startup = self.planner.cost_of(access.values(), self.goal.runs.unwrap_or(1.0))
             + if is_shared { 0.0 } else { round_trips * ROUND_TRIP }
             + if is_avoided { LAST_RESORT } else { 0.0 };
-        let total = startup + seeks * SEEK + entries * cost_of_entry + of_locks;
+        let total = startup + seeks * SEEK + of_entries + of_locks;
         let scan = Scan {
             source: self.scan.clone(),
             access,

@@ -25,7 +25,7 @@ use crate::{
 /// Folding ends once its results have this size, because a plan keeps them.
 const MAX_FOLDED_BYTES: usize = 1 << 20;
 
-/// Folding also ends after so many slow constants. Each has wasted two slices of the planning, and
+/// Folding also ends after so many slow constants. Each has wasted about 2 ms of the planning, and
 /// its value stays in memory until the end of the statement.
 const MAX_SLOW_CONSTANTS: usize = 16;
 

@@ -14,6 +14,7 @@ mod inline_with;
 mod join_exists;
 mod join_values;
 mod lift_projections;
+mod narrow_dates;
 mod prune_columns;
 mod push_filters;
 mod push_limits;
@@ -46,6 +47,7 @@ macro_rules! rules {
 /// then through the joins that have changed.
 const RULES: &[Rule] = rules![
     fold_constants,
+    narrow_dates,
     factor_or,
     inline_with,
     simplify_outer_joins,
@@ -62,7 +64,7 @@ const RULES: &[Rule] = rules![
 ];
 
 /// The first rules, which alone can change a statement over one relation.
-const RULES_OF_EXPRESSIONS: usize = 2;
+const RULES_OF_EXPRESSIONS: usize = 3;
 
 /// The nodes of expressions that the rules may copy in one statement. Without a limit, views that
 /// use a column twice would make a condition grow exponentially.

@@ -3,8 +3,9 @@
 use palisade_sql_values::error::{Field, Result};
 
 /// The names of all [rewrites](crate::rules), in the order of their first runs.
-pub const RULE_NAMES: [&str; 12] = [
+pub const RULE_NAMES: [&str; 13] = [
     "fold_constants",
+    "narrow_dates",
     "factor_or",
     "inline_with",
     "simplify_outer_joins",

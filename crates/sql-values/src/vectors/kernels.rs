@@ -1,6 +1,6 @@
 //! Comparisons and arithmetic over whole columns, in machine integers.
 //!
-//! A kernel returns `None` if an operand has another form, or if a result overflows. The caller
+//! A kernel returns `None` if an operand has another form, or if a result overflows or fails. The caller
 //! then calls the function for each row, which yields the big number or the error.
 
 use std::cmp::Ordering;
@@ -24,6 +24,10 @@ pub enum Arithmetic {
     Subtract,
     /// `*`.
     Multiply,
+    /// `/`, only of integers.
+    Divide,
+    /// `%`, only of integers.
+    Remainder,
 }
 
 /// A column of integers, or of decimals that have one scale.
@@ -153,6 +157,9 @@ pub fn calculate(
             left.checked_mul(of_left)?.checked_sub(right.checked_mul(of_right)?)
         }),
         Arithmetic::Multiply => left.combine_checked(right, rows, i64::checked_mul),
+        Arithmetic::Divide | Arithmetic::Remainder if result == Type::Numeric => None,
+        Arithmetic::Divide => left.combine_checked(right, rows, i64::checked_div),
+        Arithmetic::Remainder => left.combine_checked(right, rows, i64::checked_rem),
     }?;
     let data = match result {
         Type::Int2 if digits.iter().all(|own| i16::try_from(*own).is_ok()) => Data::Ints(digits),
@@ -160,8 +167,8 @@ pub fn calculate(
         Type::Int8 => Data::Ints(digits),
         Type::Numeric => {
             let scale = match arithmetic {
-                Arithmetic::Add | Arithmetic::Subtract => left.scale.max(right.scale),
                 Arithmetic::Multiply => left.scale + right.scale,
+                _ => left.scale.max(right.scale),
             };
             Data::Decimals { digits, scale: Small::new(0, scale.into())?.scale }
         }

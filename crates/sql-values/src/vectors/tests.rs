@@ -125,5 +125,11 @@ fn kernel_gives_up_if_any_row_overflows() {
     assert_eq!(doubled(i64::MAX.into(), Type::Int8), None);
     assert_eq!(doubled(numeric("9223372036854775.807"), Type::Numeric), None);
     let fine = column(&[numeric("0.0000000001")]);
+    let divided = |arithmetic, divisor: i64| {
+        let operands = [-32768, divisor].map(|number| Column::from(Vector::from(vec![number])));
+        calculate(arithmetic, operands.each_ref(), 1, Type::Int2).map(|own| own.value(0).int())
+    };
+    assert_eq!([7, -1, 0].map(|by| divided(Arithmetic::Divide, by)), [Some(-4681), None, None]);
+    assert_eq!([7, -1, 0].map(|by| divided(Arithmetic::Remainder, by)), [Some(-1), Some(0), None]);
     assert!(calculate(Arithmetic::Multiply, [&fine, &fine], 1, Type::Numeric).is_none());
 }

@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! - The filter of a program passes each row that the conditions pass.
+//! - It drops no row for which the conditions fail, so a plain page has the same errors.
 //! - A program has totals only if its filter passes exactly those rows, and it has all calls.
 //! - A projection keeps each wanted column, so the executor can check the conditions again.
 
@@ -38,7 +39,11 @@ pub fn scan_program(
     let mut is_exact = !conditions.iter().any(must_see_each_row);
     if is_exact {
         for condition in conditions.iter().flat_map(|condition| condition.flattened(Form::And)) {
-            is_exact &= filter.add(condition);
+            let is_added = filter.add(condition);
+            is_exact &= is_added;
+            if !is_added && condition.can_fail() {
+                break;
+            }
         }
     }
     let Filter { fields, steps, .. } = filter;
