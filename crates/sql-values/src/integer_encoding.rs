@@ -16,7 +16,8 @@ pub fn write_integer(number: i64, out: &mut Vec<u8>) {
         _ => {
             let length = 8 - number.max(!number).leading_zeros() as u8 / 8;
             out.push(if number < 0 { ZERO - 1 - length } else { ZERO + SMALL + length });
-            out.extend(&number.to_be_bytes()[usize::from(8 - length)..]);
+            // A call of `memcpy` would cost more than these few bytes.
+            (0..length).rev().for_each(|byte| out.push((number >> (8 * byte)) as u8));
         }
     }
 }

@@ -91,13 +91,16 @@ impl<'a> Execution<'a> {
 
     /// Passes a batch to the reader of the present operator, unless it is empty.
     pub(super) async fn emit(&self, batch: Batch) {
-        let max_rows = self.namespace.settings.max_batch_rows;
-        if batch.len() > max_rows || batch.is_oversized() {
-            for piece in batch.pieces(max_rows) {
-                self.hand_over(piece).await;
-            }
+        if batch.len() > self.namespace.settings.max_batch_rows || batch.is_oversized() {
+            Box::pin(self.emit_in_pieces(batch)).await;
         } else if !batch.is_empty() {
             self.hand_over(batch).await;
+        }
+    }
+
+    async fn emit_in_pieces(&self, batch: Batch) {
+        for piece in batch.pieces(self.namespace.settings.max_batch_rows) {
+            self.hand_over(piece).await;
         }
     }
 

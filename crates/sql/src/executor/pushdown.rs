@@ -14,7 +14,7 @@ use palisade_sql_plan::{
 };
 use palisade_sql_values::{error::Result, functions::Accumulator};
 
-use super::{execution::Execution, prefetch::PlannedScan};
+use super::{execution::Execution, prefetch::PlannedScan, scans::as_slices};
 use crate::{
     slices::{VALUE_WORK, spend},
     store::{Cursor, ScanPage, SpanReader},
@@ -100,7 +100,7 @@ impl Execution<'_> {
         while entries.peek().is_some() {
             let some = entries.by_ref().take(MAX_PAGE_ROWS as usize).collect();
             let rows = self.rows_of_entries(planned, some).await?;
-            self.emit_rows(planned, rows.iter().flatten()).await?;
+            self.emit_rows(planned, rows.iter().flatten().map(as_slices)).await?;
         }
         Ok(())
     }

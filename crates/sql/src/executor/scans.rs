@@ -27,6 +27,10 @@ const MAX_SPANS_TOGETHER: usize = 256;
 /// Fewer rows are decoded one by one, which needs no vectors.
 const MIN_VECTOR_ROWS: usize = 4;
 
+pub(super) fn as_slices((key, value): &Pair) -> (&[u8], &[u8]) {
+    (key, value)
+}
+
 impl Execution<'_> {
     pub(super) async fn scan_keys(
         &self,
@@ -37,9 +41,16 @@ impl Execution<'_> {
                 rows
             } else {
                 let values = self.transaction.borrow_mut().get_many(keys, scan.lock()).await?;
+                if !scan.follows_entries() {
+                    let rows = keys.iter().zip(&values);
+                    let rows = rows.filter_map(|(key, value)| Some((&key[..], value.as_deref()?)));
+                    self.measure(operator, |own| own.keys_read += rows.clone().count() as u64);
+                    self.emit_rows(planned, rows).await?;
+                    continue;
+                }
                 self.rows_of_keys(planned, keys, &mut values.into_iter()).await?
             };
-            self.emit_rows(planned, rows.iter().flatten()).await?;
+            self.emit_rows(planned, rows.iter().flatten().map(as_slices)).await?;
         }
         Ok(())
     }
@@ -68,7 +79,7 @@ impl Execution<'_> {
             };
             spans = &spans[starts.len()..];
             for SpanStart { rows, rest } in starts {
-                self.emit_rows(planned, rows.iter()).await?;
+                self.emit_rows(planned, rows.iter().map(as_slices)).await?;
                 self.scan_span(planned, rest, &mut page_rows, pushdown).await?;
             }
         }
@@ -98,7 +109,7 @@ impl Execution<'_> {
                 .page(&mut span, *page_rows as u32, scan.lock())
                 .await?;
             let rows = self.rows_of_entries(planned, page.into_iter().map(Some).collect()).await?;
-            self.emit_rows(planned, rows.iter().flatten()).await?;
+            self.emit_rows(planned, rows.iter().flatten().map(as_slices)).await?;
             *page_rows = (4 * *page_rows).min(MAX_PAGE_ROWS as usize);
         }
         Ok(())
@@ -107,7 +118,7 @@ impl Execution<'_> {
     pub(super) async fn emit_rows<'r>(
         &self,
         planned @ (operator, scan): PlannedScan<'_>,
-        rows: impl Iterator<Item = &'r Pair> + Clone,
+        mut rows: impl Iterator<Item = (&'r [u8], &'r [u8])> + Clone,
     ) -> Result<()> {
         if rows.clone().nth(MIN_VECTOR_ROWS - 1).is_none() {
             for (key, value) in rows {
@@ -115,7 +126,6 @@ impl Execution<'_> {
             }
             return Ok(());
         }
-        let mut rows = rows.map(|(key, value)| (&key[..], &value[..]));
         Box::pin(self.emit_decoded(&RowDecoder::new(scan, &operator.outputs), &mut rows)).await
     }
 

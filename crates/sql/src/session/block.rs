@@ -105,12 +105,17 @@ pub(super) struct Block {
 }
 
 impl Block {
-    pub(super) fn new(store: &Rc<Store>, known: &Rc<Catalog>, first_values: SessionValues) -> Self {
+    pub(super) fn new(
+        store: &Rc<Store>,
+        known: &Rc<Catalog>,
+        first_values: SessionValues,
+        now_us: i64,
+    ) -> Self {
         let transaction =
             Transaction::new(store.clone(), store.cached(known), first_values.waiter());
         Self {
             transaction,
-            now_us: store.environment.timestamp_us(),
+            now_us,
             record: Some(Vec::new()),
             record_bytes: 0,
             is_empty: true,
@@ -342,7 +347,7 @@ impl Block {
     async fn commit_try(&mut self, mut stop: impl Future<Output = Error> + Unpin) -> Result<()> {
         loop {
             let prepared = until(&mut stop, pin!(self.transaction.prepare_commit())).await?;
-            if self.transaction.commit(prepared).await? {
+            if slices::renewed_by_waits(pin!(self.transaction.commit(prepared))).await? {
                 return Ok(());
             }
         }

@@ -6,8 +6,8 @@
 //! What becomes of it depends on the next statement:
 //! - One that fetches from it lets it continue until it has those rows.
 //! - One that fetches from another cursor, closes one, or is only prepared, leaves it paused.
-//! - The end of the transaction ends it, and so does any statement once its cursor is closed. Its
-//!   other rows have no effect.
+//! - An error, `ROLLBACK TO` or the end of the transaction ends it, and so does any statement once
+//!   its cursor is closed. Its other rows have no effect.
 //! - Any other statement lets it run to its end first, and its rows are kept. So does a commit if
 //!   its cursor has `WITH HOLD`.
 

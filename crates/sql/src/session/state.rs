@@ -101,6 +101,8 @@ pub struct Session {
     /// Those from `PREPARE`. The connection has those of the protocol.
     pub(super) prepared: BTreeMap<String, (Rc<Prepared>, Listed)>,
     replays: u64,
+    /// The time at which the present statement has begun.
+    statement_us: i64,
     /// The settings whose `application_name` other sessions see.
     shown_settings: Option<Rc<Settings>>,
     _membership: Membership,
@@ -148,6 +150,7 @@ impl Session {
             cursors: Cursors::default(),
             prepared: BTreeMap::new(),
             replays: 0,
+            statement_us: now_us,
             shown_settings: None,
             _membership: membership,
         })
@@ -200,8 +203,9 @@ impl Session {
 
     pub(super) fn block(&mut self) -> &mut Block {
         assert!(self.paused.is_none(), "a paused statement has the block");
-        self.block
-            .get_or_insert_with(|| Block::new(&self.store, &self.catalog, self.values.clone()))
+        self.block.get_or_insert_with(|| {
+            Block::new(&self.store, &self.catalog, self.values.clone(), self.statement_us)
+        })
     }
 
     /// Checks that the transaction accepts a statement.
@@ -340,10 +344,10 @@ impl Session {
         Ok(Completion { tag: outcome.tag, release: None, notices })
     }
 
-    pub(super) fn show_statement(&self, statement: &Statement) {
-        let (is_first, now_us) =
-            (self.is_between_transactions(), self.store.environment.timestamp_us());
-        self.values.activity.show_statement(statement.text(), is_first, now_us);
+    pub(super) fn show_statement(&mut self, statement: &Statement) {
+        self.statement_us = self.store.environment.timestamp_us();
+        let is_first = self.is_between_transactions();
+        self.values.activity.show_statement(statement.text(), is_first, self.statement_us);
     }
 
     /// Checks that a statement may run, and makes way for it.
@@ -381,9 +385,9 @@ impl Session {
         stop: Stop<'_>,
     ) -> Result<Outcome> {
         let (is_first, step) = (self.is_between_transactions(), self.step(portal, copy_data));
-        let block = self
-            .block
-            .get_or_insert_with(|| Block::new(&self.store, &self.catalog, self.values.clone()));
+        let block = self.block.get_or_insert_with(|| {
+            Block::new(&self.store, &self.catalog, self.values.clone(), self.statement_us)
+        });
 
         if !is_first && step.must_be_alone() {
             fail!(ActiveTransaction, "this statement cannot run inside a transaction block");
@@ -398,7 +402,7 @@ impl Session {
             portal,
             settings: self.settings.present.clone(),
             lasting_settings: self.settings.lasting.clone(),
-            started_us: self.store.environment.timestamp_us(),
+            started_us: self.statement_us,
             copy_data,
             recorded: Recorded::default(),
             seen: Seen::default(),
