@@ -80,7 +80,7 @@ impl Replica {
 
     /// Returns true once the term may end by plan. The first call freezes the locks, and sends
     /// them.
-    pub(super) fn has_handed_over(&mut self, turn: &mut Turn<'_>) -> bool {
+    pub(super) fn try_hand_over(&mut self, turn: &mut Turn<'_>) -> bool {
         let term = self.group.term();
         if self.pending_hand_over.as_ref().is_none_or(|pending| pending.term() != term) {
             let owners = self.freeze_locks(turn);
@@ -117,7 +117,7 @@ impl Replica {
     /// Lets a chain enter the epoch of the descriptor. A head that this replaces hands over first,
     /// and the other members wait for it as for any removed member.
     pub(super) fn enter_epoch(&mut self, turn: &mut Turn<'_>) {
-        if !self.is_replaced_head() || self.has_handed_over(turn) {
+        if !self.is_replaced_head() || self.try_hand_over(turn) {
             self.group.install(&self.descriptor, turn.context());
         }
     }
@@ -153,7 +153,7 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) {
         let is_stepping_down = self.is_stepping_down();
-        let must_wait = is_stepping_down && !self.has_handed_over(turn);
+        let must_wait = is_stepping_down && !self.try_hand_over(turn);
         let pending = self.pending_hand_over.as_mut().expect("a hand-over has begun");
         if must_wait {
             return pending.hold(self.descriptor.range, sends);

@@ -457,7 +457,7 @@ impl Replica {
         let drains = self.plan_role.is_parent();
         let is_ready = self.is_due_to_seal()
             && self.lead(turn).is_ok_and(|mut leading| !drains || leading.drain(turn))
-            && self.has_handed_over(turn);
+            && self.try_hand_over(turn);
         if is_ready && self.leading().expect("it leads").seal(turn) {
             self.stop_leading(turn);
         }
