@@ -17,6 +17,7 @@ mod costs;
 mod counters;
 mod embedded;
 mod failure;
+mod growth;
 mod node;
 mod program;
 mod report;
@@ -51,6 +52,9 @@ struct Arguments {
     /// Measure only the size of the program's code
     #[arg(long, conflicts_with = "workloads")]
     code: bool,
+    /// Only check that large queries of SQL take about ten times as much for ten times the rows
+    #[arg(long, exclusive = true)]
+    growth: bool,
     /// Write the counts as the new budgets
     #[arg(long, conflicts_with = "baseline")]
     record: bool,
@@ -68,13 +72,27 @@ struct Arguments {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let passed = match &arguments.case {
-        Some(name) => valgrind::count_here(name).map(|()| true),
+        Some(name) => count_here(name).map(|()| true),
+        None if arguments.growth => growth::check(),
         None => count_and_compare(&arguments),
     };
     match passed.inspect_err(|error| eprintln!("error: {error}")) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) | Err(_) => ExitCode::FAILURE,
     }
+}
+
+/// Counts a case as the child of [`valgrind::count_in_child`].
+fn count_here(name: &str) -> Result<(), Failure> {
+    let counted = match name.strip_prefix(growth::CASE_PREFIX) {
+        Some(rows) => toml::to_string(&growth::count(rows.parse()?)?),
+        None => {
+            let case = Case::all().find(|case| case.to_string() == name).ok_or("no such case")?;
+            toml::to_string(&case.count()?)
+        }
+    };
+    print!("{}", counted?);
+    Ok(())
 }
 
 /// Returns false if a budget is exceeded, and was not recorded again.

@@ -3,7 +3,9 @@
 use std::{cell::RefCell, future::pending, rc::Rc};
 
 use palisade::Client;
-use palisade_sql::{Admission, Header, Output, Portal, Session, Settings, Statement, Store};
+use palisade_sql::{
+    Admission, Header, Output, Portal, Session, Settings, Shared, Statement, Store,
+};
 
 use crate::failure::Failure;
 
@@ -52,14 +54,14 @@ pub(crate) fn pgbench_tables(accounts: usize, tellers: usize, branches: usize) -
 }
 
 /// Returns the statements that create the tables of the queries. Ten rows of `t` name one of `u`.
-pub(crate) fn query_tables() -> String {
+pub(crate) fn query_tables(rows: usize) -> String {
     format!(
         "CREATE TABLE t (id int PRIMARY KEY, kind int, amount numeric(12,2), at timestamptz,
             note text);
         CREATE TABLE u (id int PRIMARY KEY, name text);
-        INSERT INTO t SELECT i, i * 7 % ({QUERY_ROWS} / 10), i * 0.37, to_timestamp(i), 'note ' || i
-            FROM generate_series(1, {QUERY_ROWS}) i;
-        INSERT INTO u SELECT i, 'name ' || i FROM generate_series(0, {QUERY_ROWS} / 10 - 1) i;
+        INSERT INTO t SELECT i, i * 7 % ({rows} / 10), i * 0.37, to_timestamp(i), 'note ' || i
+            FROM generate_series(1, {rows}) i;
+        INSERT INTO u SELECT i, 'name ' || i FROM generate_series(0, {rows} / 10 - 1) i;
         ANALYZE"
     )
 }
@@ -107,12 +109,13 @@ impl Sessions {
     /// Runs the statements `tables`, and prepares a session for each caller.
     pub(crate) async fn prepare(
         db: &Client,
+        shared: Shared,
         texts: Script,
         tables: &str,
         callers: usize,
     ) -> Result<Self, Failure> {
         let (store, mut sessions, mut script) = (
-            Rc::new(Store::connect(db, Default::default(), Default::default()).await?),
+            Rc::new(Store::connect(db, shared, Default::default()).await?),
             Vec::new(),
             Vec::new(),
         );
@@ -136,6 +139,12 @@ impl Sessions {
             script.push((Rc::new(statement), positions));
         }
         Ok(Self { sessions: sessions.into_iter().map(RefCell::new).collect(), script })
+    }
+
+    /// Runs a statement without parameters in the first session.
+    pub(crate) async fn run(&mut self, text: &str) -> Result<(), Failure> {
+        let statement = Rc::new(Statement::parse(text)?.remove(0));
+        run(self.sessions[0].get_mut(), statement, [].into_iter()).await
     }
 
     #[expect(clippy::await_holding_refcell_ref, reason = "each caller has its own session")]

@@ -5,6 +5,7 @@
 use std::{env, fs, path::Path, process::Command, thread};
 
 use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
 
 use crate::{case::Case, costs::Costs, counters::PROFILES, failure::Failure};
 
@@ -37,7 +38,11 @@ pub(crate) fn count_all(
     results.into_iter().flatten().collect()
 }
 
-fn count_in_child(name: &str, profiles: Option<&Path>) -> Result<Costs, Failure> {
+/// Returns what the child prints for a case.
+pub(crate) fn count_in_child<T: DeserializeOwned>(
+    name: &str,
+    profiles: Option<&Path>,
+) -> Result<T, Failure> {
     let dir = tempfile::tempdir()?;
     let output = Command::new("valgrind")
         .args(["--quiet", "--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=%p"])
@@ -60,11 +65,4 @@ fn count_in_child(name: &str, profiles: Option<&Path>) -> Result<Costs, Failure>
         }
     }
     Ok(toml::from_slice(&output.stdout)?)
-}
-
-/// Counts a case as the child.
-pub(crate) fn count_here(name: &str) -> Result<(), Failure> {
-    let case = Case::all().find(|case| case.to_string() == name).ok_or("no such case")?;
-    print!("{}", toml::to_string(&case.count()?)?);
-    Ok(())
 }

@@ -8,6 +8,7 @@ use std::cell::{Cell, RefCell};
 use bytes::Bytes;
 use clap::ValueEnum;
 use palisade::{Client, ClientError, Commit, Index, Table, Transaction};
+use palisade_sql::Shared;
 
 use crate::{
     failure::Failure,
@@ -162,11 +163,15 @@ impl Load {
                 let tables = sql::pgbench_tables(workload.rows(), TELLERS, BRANCHES);
                 let is_pgbench = workload == Workload::Pgbench;
                 let script = if is_pgbench { sql::DEFAULT_SCRIPT } else { sql::BY_KEY };
-                load.sessions = Some(Sessions::prepare(&load.db, script, &tables, batch).await?);
+                load.sessions = Some(
+                    Sessions::prepare(&load.db, Shared::default(), script, &tables, batch).await?,
+                );
             }
             _ if let Some(query) = workload.query() => {
-                let tables = sql::query_tables();
-                load.sessions = Some(Sessions::prepare(&load.db, query, &tables, batch).await?);
+                let tables = sql::query_tables(sql::QUERY_ROWS);
+                load.sessions = Some(
+                    Sessions::prepare(&load.db, Shared::default(), query, &tables, batch).await?,
+                );
             }
             Workload::Tpcb => {
                 load.users = load.fill("account", workload.rows(), &TPCB_ROW).await?;
