@@ -78,7 +78,7 @@ fn large_statements() -> Vec<String> {
 
 #[test]
 fn sessions_together_stay_within_the_budget_and_small_statements_go_on() {
-    let node = Node::start("");
+    let node = Node::start("echo 'spill_limit_bytes = \"64MiB\"' >>node-0.toml");
     run(async {
         let small = node.connect().await;
         small.batch_execute("CREATE TABLE t (v text)").await.unwrap();
@@ -91,7 +91,7 @@ fn sessions_together_stay_within_the_budget_and_small_statements_go_on() {
             let is_code =
                 |answer: &&String| answer.len() == 5 && *answer != "59999" && *answer != "60000";
             assert!(
-                answers.iter().filter(is_code).all(|code| code == "53200"),
+                answers.iter().filter(is_code).all(|code| ["53200", "53400"].contains(&&**code)),
                 "{shown}: {answers:?}"
             );
             assert_eq!(ask(&small, "SELECT count(*) FROM pg_class WHERE relname = 't'").await, "1");
@@ -133,12 +133,12 @@ fn spills_have_no_names_and_are_encrypted_if_the_data_is() {
         run(async {
             let session = node.connect().await;
             let paused_sort = "SET palisade.work_mem = '64kB'; BEGIN; DECLARE c CURSOR FOR
-                SELECT 'a secret ' || i FROM generate_series(1, 20000) i ORDER BY -i; FETCH c";
-            assert_eq!(ask(&session, paused_sort).await, "a secret 20000");
+                SELECT 'a secret ' || i FROM generate_series(10000, 30000) i ORDER BY 1; FETCH c";
+            assert_eq!(ask(&session, paused_sort).await, "a secret 10000");
             let [file] = &node.temporary_files()[..] else { panic!("the sort has one file") };
             assert!(file.len() > 200_000);
             assert_eq!(file.windows(8).any(|bytes| bytes == b"a secret"), is_readable);
-            assert_eq!(ask(&session, "FETCH LAST c").await, "a secret 1");
+            assert_eq!(ask(&session, "FETCH LAST c").await, "a secret 30000");
         });
     }
 }

@@ -28,7 +28,8 @@ impl Connection<'_> {
         Ok(())
     }
 
-    /// Sends or skips the next rows of a portal. The first part counts as the call of its statement.
+    /// Sends or skips the next rows of a portal. The first part counts as the call of its
+    /// statement.
     async fn fetch_portal(
         &mut self,
         name: &str,

@@ -1,7 +1,7 @@
 //! Comparisons and arithmetic over whole columns, in machine integers.
 //!
-//! A kernel returns `None` if an operand has another form, or if a result overflows or fails. The caller
-//! then calls the function for each row, which yields the big number or the error.
+//! A kernel returns `None` if an operand has another form, or if a result overflows or fails. The
+//! caller then calls the function for each row, which yields the big number or the error.
 
 use std::cmp::Ordering;
 

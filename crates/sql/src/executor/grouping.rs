@@ -3,8 +3,8 @@
 //!
 //! Once a hash table is full, its groups go on taking their rows. The rows of all other groups
 //! *overflow*: they are sorted by their keys and aggregated, and those results are sorted by the
-//! numbers of their first rows. So the groups leave in the order of their first rows, and each takes
-//! its rows in their order, whenever the table has become full.
+//! numbers of their first rows. So the groups leave in the order of their first rows, and each
+//! takes its rows in their order, whenever the table has become full.
 
 use std::mem;
 

@@ -151,8 +151,8 @@ impl<'x, 'plan> Groups<'x, 'plan> {
         Ok(())
     }
 
-    /// Adds the rows that were counted elsewhere to the only group. There is a state for each call, or
-    /// none.
+    /// Adds the rows that were counted elsewhere to the only group. There is a state for each call,
+    /// or none.
     pub(super) fn merge(&mut self, counted: &[Accumulator]) -> Result<()> {
         for (((call, _), states), counted) in
             self.grouping.calls.iter().zip(&mut self.states).zip(counted)

@@ -2,8 +2,8 @@
 //!
 //! If the table does not fit the memory, both sides are divided into *partitions* by the hashes of
 //! their keys, and those are joined one by one. A partition that is still too large, because its
-//! rows have few keys, is joined in several passes. The results carry the numbers of their rows, and
-//! are sorted by those, so they have the order that a single table would have given them.
+//! rows have few keys, is joined in several passes. The results carry the numbers of their rows,
+//! and are sorted by those, so they have the order that a single table would have given them.
 
 use std::ops::Range;
 

@@ -14,10 +14,10 @@ use palisade_sql_plan::{
 };
 use palisade_sql_values::{error::Result, functions::Accumulator};
 
-use super::{execution::Execution, prefetch::PlannedScan, scans::as_slices};
+use super::{execution::Execution, prefetch::PlannedScan};
 use crate::{
     slices::{VALUE_WORK, spend},
-    store::{Cursor, ScanPage, SpanReader},
+    store::{Cursor, ScanPage, SpanReader, as_slices},
 };
 
 /// The work of the operators right above a scan.

@@ -19,17 +19,13 @@ use super::{
     prefetch::{PlannedScan, rows_of_span},
     pushdown::Pushdown,
 };
-use crate::store::{Cursor, Pair};
+use crate::store::{Cursor, Pair, as_slices};
 
 /// The spans of one scan that share a round trip, at most.
 const MAX_SPANS_TOGETHER: usize = 256;
 
 /// Fewer rows are decoded one by one, which needs no vectors.
 const MIN_VECTOR_ROWS: usize = 4;
-
-pub(super) fn as_slices((key, value): &Pair) -> (&[u8], &[u8]) {
-    (key, value)
-}
 
 impl Execution<'_> {
     pub(super) async fn scan_keys(
@@ -86,8 +82,8 @@ impl Execution<'_> {
         Ok(())
     }
 
-    /// Each page has more rows than the one before it. Once it would have the most, the rest is read
-    /// ahead. The span of an index is often short, so it begins with a plain page.
+    /// Each page has more rows than the one before it. Once it would have the most, the rest is
+    /// read ahead. The span of an index is often short, so it begins with a plain page.
     async fn scan_span(
         &self,
         planned @ (_, scan): PlannedScan<'_>,

@@ -27,8 +27,8 @@ pub(super) struct KeptRows {
     /// The blocks before this one are forgotten.
     first_block: usize,
     file: SpillFile,
-    /// The memory of the rows of all cursors and portals of the session, and the size of that beyond
-    /// which blocks go to the file.
+    /// The memory of the rows of all cursors and portals of the session, and the size of that
+    /// beyond which blocks go to the file.
     session_bytes: Rc<Cell<usize>>,
     limit_bytes: usize,
 }

@@ -132,7 +132,8 @@ impl Paused {
         Self { statement, link, answer, is_held: false, now_us, has_own_catalog }
     }
 
-    /// Returns true once a `stop` has reached it. It then ends with an error that is not repeatable.
+    /// Returns true once a `stop` has reached it. It then ends with an error that is not
+    /// repeatable.
     pub(super) fn is_interrupted(&self) -> bool {
         self.link.interruption.get().is_some()
     }

@@ -7,6 +7,10 @@ use palisade_wire::KeySpan;
 /// A key and its value.
 pub(crate) type Pair = (Bytes, Bytes);
 
+pub(crate) fn as_slices((key, value): &Pair) -> (&[u8], &[u8]) {
+    (key, value)
+}
+
 /// The part of a span that is still to be read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Cursor {

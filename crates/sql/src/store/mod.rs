@@ -30,7 +30,7 @@ mod wait_graphs;
 mod waits;
 
 pub(crate) use advisory::AdvisoryLocks;
-pub(crate) use cursor::{Cursor, Pair};
+pub(crate) use cursor::{Cursor, Pair, as_slices};
 pub use databases::{Fault, Store};
 pub(crate) use deferred::KeyCheck;
 pub use errors::of_client;

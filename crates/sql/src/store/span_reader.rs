@@ -13,7 +13,7 @@ use palisade_sql_values::error::Result;
 use palisade_wire::program::{MAX_RUN_ROWS, PackedRows, Program, Subtotal};
 
 use super::{
-    cursor::{Cursor, Pair},
+    cursor::{Cursor, Pair, as_slices},
     errors::of_client,
     transaction::{Access, Transaction},
 };
@@ -45,7 +45,7 @@ pub(crate) struct ScanPage {
 impl ScanPage {
     /// Returns each key with its value, in the order of the scan.
     pub(crate) fn rows(&self) -> impl Iterator<Item = (&[u8], &[u8])> + Clone {
-        self.packed.iter().chain(self.plain.iter().map(|(key, value)| (&key[..], &value[..])))
+        self.packed.iter().chain(self.plain.iter().map(as_slices))
     }
 
     /// Returns one state for each total of the program, or none. They include none of the rows.

@@ -6,7 +6,7 @@
 //! | 1. values and defaults | for each row | `Pipeline::new_row` |
 //! | 2. generated columns, `NOT NULL`, `CHECK` | for each row | `Pipeline::new_row` |
 //! | 3. `ON CONFLICT` | for 1,024 rows | `upsert.rs` |
-//! | 4. `RETURNING`, the row's key, index entries, events of keys | for each row | `Pipeline::change` |
+//! | 4. `RETURNING`, keys, index entries, events of keys | for each row | `Pipeline::change` |
 //! | 5. unique keys; the writes reach the transaction | after all reads | `WriteSet::apply` |
 //! | 6. actions of foreign keys, which begin again at 1; checks | last | `Nested::enforce` |
 //!
