@@ -21,7 +21,7 @@ impl Connection<'_> {
     ) -> Result<(), Error> {
         match self.fetch_portal(name, max_rows, true).await? {
             Fetched { rows, tag: Some(tag) } => {
-                self.stream.replies.complete(&with_count(&tag, rows))
+                self.stream.replies.complete(&with_count(&tag, rows));
             }
             Fetched { tag: None, .. } => self.stream.replies.signal(Signal::PortalSuspended),
         }

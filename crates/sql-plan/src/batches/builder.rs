@@ -1,6 +1,6 @@
 //! Collects rows in a batch.
 
-use std::mem;
+use std::{iter, mem};
 
 use palisade_sql_values::{
     types::Value,
@@ -71,10 +71,11 @@ impl BatchBuilder {
         batch: &Batch,
         rows: impl ExactSizeIterator<Item = usize> + Clone,
     ) {
-        for (vector, slot) in self.vectors(slots).iter_mut().zip(slots) {
-            batch.column(*slot).append_to(vector, rows.clone());
-        }
         self.rows += rows.len();
+        let rows = iter::repeat_n(rows, slots.len());
+        for ((vector, slot), rows) in self.vectors(slots).iter_mut().zip(slots).zip(rows) {
+            batch.column(*slot).append_to(vector, rows);
+        }
     }
 
     fn vectors(&mut self, slots: &[Slot]) -> &mut [Vector] {

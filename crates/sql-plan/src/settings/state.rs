@@ -313,7 +313,7 @@ impl Settings {
             }
             "palisade.disabled_rules" => self.disabled_rules = parse_rules(&value)?,
             "palisade.max_batch_rows" => {
-                self.max_batch_rows = value.parse().map_err(|_| invalid())?
+                self.max_batch_rows = value.parse().map_err(|_| invalid())?;
             }
             "palisade.read_time" if value.is_empty() => self.read_time_us = None,
             "palisade.read_time" => {

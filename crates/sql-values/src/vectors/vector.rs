@@ -102,7 +102,7 @@ impl Data {
                 digits.push(number.digits);
             }
             (Self::Texts(texts), Datum::Text(text)) if texts.admits(text, false) => {
-                texts.push(text)
+                texts.push(text);
             }
             (Self::Texts(texts), Datum::Padded(text)) if texts.admits(text, true) => {
                 texts.push(text);

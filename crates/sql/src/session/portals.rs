@@ -157,7 +157,7 @@ impl Session {
             match paused.resume(wanted_rows, stop).await {
                 Pause::Rows(_) if is_ending => {}
                 Pause::Rows(messages) => {
-                    answer.end = answer.rows.push(&messages).await.err().map(Err)
+                    answer.end = answer.rows.push(&messages).await.err().map(Err);
                 }
                 Pause::Ended(ended) => _ = answer.end.get_or_insert(self.take_back(*ended)),
             }
