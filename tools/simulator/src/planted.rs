@@ -547,13 +547,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-ignored-digest", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 3, |p| sql(p, SqlFault::WriteWithoutReplay)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 100, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-unlocked-build", "", 34, |p| sql(p, SqlFault::UnlockedBuild)),
     fault("sql-repeated-commit", SQL_ORDER, 9, |p| sql(p, SqlFault::RepeatedCommit)),
     fault("sql-ignored-change", SQL_ORDER, 3, |p| sql(p, SqlFault::IgnoredChange)),
-    fault("sql-reused-snapshot", SQL_ORDER, 26, |p| sql(p, SqlFault::ReusedSnapshot)),
-    fault("sql-unlocked-check", "constraints", 33, |p| sql(p, SqlFault::UnlockedCheck)),
+    fault("sql-reused-snapshot", SQL_ORDER, 19, |p| sql(p, SqlFault::ReusedSnapshot)),
+    fault("sql-unlocked-check", "constraints", 53, |p| sql(p, SqlFault::UnlockedCheck)),
     fault("sql-unchecked-merge", "each name has one", 4, |p| sql(p, SqlFault::UncheckedMerge)),
-    fault("sql-ended-lease", "", 48, |p| {
+    fault("sql-ended-lease", "", 62, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::EndLeaseAtRecall);
     }),
@@ -561,12 +561,12 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::UnlockedItems);
     }),
-    fault("sql-undecided-items", "", 64, |p| {
+    fault("sql-undecided-items", "", 99, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::UndecidedItems);
     }),
     fault("sql-wounded-sessions", KEPT_LOCKS, 0, |p| planned_sql(p, SqlFault::WoundedSessions)),
-    fault("sql-unseen-cycles", "every wait ends", 2, |p| planned_sql(p, SqlFault::UnseenCycles)),
+    fault("sql-unseen-cycles", "every wait ends", 3, |p| planned_sql(p, SqlFault::UnseenCycles)),
     fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 1, |p| {
         planned_sql(p, SqlFault::DeadlockByTimeout);
     }),
