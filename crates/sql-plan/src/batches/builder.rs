@@ -1,6 +1,6 @@
 //! Collects rows in a batch.
 
-use std::{iter, mem};
+use std::mem;
 
 use palisade_sql_values::{
     types::Value,
@@ -60,21 +60,20 @@ impl BatchBuilder {
             self.rows = batch.len();
             self.first = Some(batch.keep(slots));
         } else {
-            self.push_rows(slots, &batch, 0..batch.len());
+            self.push_rows(slots, &batch, &(0..batch.len()));
         }
     }
 
-    /// Adds some rows of a batch that has these slots.
+    /// Adds some rows of a batch that has these slots. Each column takes a copy of the iterator.
     pub fn push_rows(
         &mut self,
         slots: &[Slot],
         batch: &Batch,
-        rows: impl ExactSizeIterator<Item = usize> + Clone,
+        rows: &(impl ExactSizeIterator<Item = usize> + Clone),
     ) {
         self.rows += rows.len();
-        let rows = iter::repeat_n(rows, slots.len());
-        for ((vector, slot), rows) in self.vectors(slots).iter_mut().zip(slots).zip(rows) {
-            batch.column(*slot).append_to(vector, rows);
+        for (vector, slot) in self.vectors(slots).iter_mut().zip(slots) {
+            batch.column(*slot).append_to(vector, rows.clone());
         }
     }
 

@@ -133,7 +133,7 @@ impl<'x, 'plan> Groups<'x, 'plan> {
             }
         }
         self.count += first_rows.len();
-        self.first_rows.push_rows(&self.grouping.kept, batch, first_rows.into_iter());
+        self.first_rows.push_rows(&self.grouping.kept, batch, &first_rows.iter().copied());
         for position in 0..self.states.len() {
             let (_, operands) = &self.grouping.calls[position];
             let counts = operands.counts_in(batch);

@@ -15,6 +15,9 @@ pub(crate) struct BlockId {
     length: usize,
 }
 
+/// The size at which the writers of a file end a block.
+pub(crate) const BLOCK_BYTES: usize = 64 << 10;
+
 /// Blocks that can be read in any order. Dropping it frees their space and their share of the
 /// limit.
 #[derive(Debug)]

@@ -25,5 +25,5 @@ mod usage;
 
 pub use directory::SpillDirectory;
 pub use disk::SpillDisk;
-pub(crate) use file::{BlockId, SpillFile};
+pub(crate) use file::{BLOCK_BYTES, BlockId, SpillFile};
 pub use usage::SpillUsage;

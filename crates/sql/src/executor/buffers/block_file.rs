@@ -6,9 +6,6 @@ use palisade_sql_values::error::Result;
 
 use crate::spill::{BlockId, SpillDisk, SpillFile};
 
-/// The size at which a block is written.
-pub(super) const BLOCK_BYTES: usize = 64 << 10;
-
 /// Clones share the file, which ends with the last of them.
 #[derive(Clone, Debug)]
 pub(crate) struct BlockFile(Rc<RefCell<SpillFile>>);

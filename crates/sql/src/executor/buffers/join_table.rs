@@ -54,7 +54,7 @@ impl JoinTableBuilder {
                 }
             }
         }
-        self.rows.push_rows(slots, batch, 0..batch.len());
+        self.rows.push_rows(slots, batch, &(0..batch.len()));
     }
 
     pub(crate) fn finish(mut self, slots: &[Slot]) -> JoinTable {

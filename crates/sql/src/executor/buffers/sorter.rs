@@ -21,11 +21,14 @@ use palisade_sql_values::{
 };
 
 use super::{
-    block_file::{BLOCK_BYTES, BlockFile},
+    block_file::BlockFile,
     memory::Memory,
     runs::{HEADER_BYTES, Merge, Record, Run},
 };
-use crate::slices::{VALUE_WORK, spend};
+use crate::{
+    slices::{VALUE_WORK, spend},
+    spill::BLOCK_BYTES,
+};
 
 /// The rows that are sorted in one step, at most.
 const BUFFER_ROWS: usize = 4096;

@@ -15,12 +15,10 @@ use palisade_sql_values::{
     vectors::{RowCodec, Vector},
 };
 
-use super::{
-    block_file::{BLOCK_BYTES, BlockFile},
-    memory::Memory,
-};
+use super::{block_file::BlockFile, memory::Memory};
 use crate::{
     slices::{VALUE_WORK, spend},
+    spill::BLOCK_BYTES,
     spill::BlockId,
 };
 
@@ -101,7 +99,7 @@ impl Spool {
 
     /// Adds some rows of such a batch.
     pub(crate) async fn push_rows(&mut self, batch: &Batch, rows: &[u32]) -> Result<()> {
-        self.open.push_rows(&self.slots, batch, rows.iter().map(|row| *row as usize));
+        self.open.push_rows(&self.slots, batch, &rows.iter().map(|row| *row as usize));
         self.close_if_full().await
     }
 
