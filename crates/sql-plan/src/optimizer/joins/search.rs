@@ -71,8 +71,9 @@ pub(super) struct Search<'s, 'p, 'n> {
     share: f64,
     /// For each semi join that may come first, its plan without duplicates.
     distinct: Vec<Option<Path>>,
-    /// The plans of an item as an inner side, by the other items that its conditions read.
-    inner_sides: BTreeMap<(usize, Items), Option<InnerSide>>,
+    /// The plans of an item as an inner side, by the other items that its conditions read, and by
+    /// the number of its runs.
+    inner_sides: BTreeMap<(usize, Items, u64), Option<InnerSide>>,
     /// The plans of the lateral items that are made only once, without the conditions of joins.
     plain_sides: BTreeMap<usize, Path>,
 }
@@ -205,7 +206,7 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
             true => self.distinct[position].clone(),
             false => item.paths.as_ref().map(|paths| paths.cheapest.clone()),
         };
-        let inner = if is_distinct { None } else { self.inner_side(position, &meeting) };
+        let inner = if is_distinct { None } else { self.inner_side(left, position, &meeting) };
         let matches = match (&right, &inner) {
             (Some(right), _) => right.estimate.rows * selectivity(meeting.matching.iter().copied()),
             (None, Some(inner)) => inner.path.estimate.rows,
@@ -302,12 +303,22 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
     }
 
     /// Returns the plan of an item that runs for each left row, if it has one.
-    fn inner_side(&mut self, position: usize, meeting: &Meeting<'_, '_>) -> Option<InnerSide> {
-        let item = &self.graph.items[position];
-        let outer = meeting.matching.iter().fold(item.lateral, |items, edge| items | edge.items);
-        let key = (position, outer & !(1 << position));
+    fn inner_side(
+        &mut self,
+        left: &Partial,
+        position: usize,
+        meeting: &Meeting<'_, '_>,
+    ) -> Option<InnerSide> {
+        let items = &self.graph.items;
+        let read = meeting.matching.iter().map(|edge| edge.items);
+        let outer = read.fold(items[position].lateral, |all, own| all | own) & !(1 << position);
+        let others = items.iter().enumerate().filter(|(other, _)| outer & 1 << other != 0);
+        let outer_rows = others.map(|(_, other)| rows_of(other)).reduce(f64::max)?;
+        // Earlier joins may leave far fewer rows. Left sides of a like size share one plan.
+        let runs = outer_rows.min(10_f64.powf(left.estimate.rows.log10().ceil()));
+        let key = (position, outer, runs as u64);
         if !self.inner_sides.contains_key(&key) {
-            let path = self.plan_inner_side(position, key.1, meeting);
+            let path = self.plan_inner_side(position, runs, meeting);
             self.inner_sides.insert(key, path.map(InnerSide::new));
         }
         self.inner_sides[&key].clone()
@@ -316,13 +327,10 @@ impl<'s, 'p, 'n> Search<'s, 'p, 'n> {
     fn plan_inner_side(
         &mut self,
         position: usize,
-        outer: Items,
+        runs: f64,
         meeting: &Meeting<'_, '_>,
     ) -> Option<Path> {
         let item = &self.graph.items[position];
-        let others =
-            self.graph.items.iter().enumerate().filter(|(other, _)| outer & 1 << other != 0);
-        let runs = others.map(|(_, other)| rows_of(other)).reduce(f64::max)?;
         let goal = Goal {
             order: &[],
             rows: if matches!(item.kind, JoinKind::Semi | JoinKind::Anti) {
