@@ -18,9 +18,9 @@ use std::cell::Cell;
 
 use crate::error::{Error, Result};
 
-/// The work after which a statement lets the other sessions of its thread run. A lookup of one of
-/// those may wait for several slices, so they are short. A yield takes about a microsecond.
-pub const SLICE_UNITS: usize = 100_000;
+/// The work after which a statement lets the other sessions of its thread run. Each round trip of
+/// those waits for a slice, so they are short. A yield takes about a microsecond.
+pub const SLICE_UNITS: usize = 50_000;
 
 /// The work of one [`interruptible`] closure. It is lost at an interruption.
 const INTERRUPTIBLE_UNITS: usize = 2_000_000;

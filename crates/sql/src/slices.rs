@@ -45,11 +45,19 @@ pub(crate) const ROW_WORK: usize = 500;
 pub(crate) async fn spend(units: usize) {
     work::add(units);
     if work::slice_has_ended() {
-        // The other tasks get whole slices too.
-        work::begin_slice();
-        tokio::task::yield_now().await;
-        work::begin_slice();
+        let_others_run().await;
     }
+}
+
+/// Ends a slice, and begins the next one after the other tasks of the thread have had their turn.
+pub(crate) async fn let_others_run() {
+    // The other tasks get whole slices too.
+    work::begin_slice();
+    // The first yield ends behind the tasks that their sockets wake, but before the tasks that those
+    // wake in turn. Without the second, each step of a short statement would wait for a slice.
+    tokio::task::yield_now().await;
+    tokio::task::yield_now().await;
+    work::begin_slice();
 }
 
 /// Lets each wait of a statement begin a new slice, because other tasks run meanwhile. So the work
