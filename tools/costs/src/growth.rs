@@ -49,7 +49,8 @@ const QUERIES: [Query; 6] = [
     },
     Query {
         name: "window, many partitions",
-        text: "SELECT max(r) FROM (SELECT rank() OVER (PARTITION BY kind ORDER BY note) r FROM t) w",
+        text: "SELECT max(r) \
+               FROM (SELECT rank() OVER (PARTITION BY kind ORDER BY note) r FROM t) w",
         can_spill: true,
     },
     Query {

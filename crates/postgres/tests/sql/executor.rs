@@ -85,7 +85,8 @@ fn spill_changes_neither_the_rows_nor_their_order() {
         "SELECT t.id, u.id FROM t LEFT JOIN u ON t.many = u.many AND t.few < u.few",
         "SELECT t.id, u.id FROM u LEFT JOIN t ON t.many = u.many AND t.few < u.few",
         "SELECT t.id, u.id FROM t FULL JOIN u ON t.many = u.many AND t.id + u.id > 900",
-        "SELECT t.id, u.id FROM t FULL JOIN u ON t.id / 2000 = u.id / 50 + 1 AND t.many = u.id + u.few * t.few",
+        "SELECT t.id, u.id FROM t FULL JOIN u ON t.id / 2000 = u.id / 50 + 1 \
+         AND t.many = u.id + u.few * t.few",
         "SELECT id FROM t WHERE EXISTS (SELECT FROM u WHERE u.many = t.many AND u.id < t.id)",
         "SELECT id FROM u WHERE EXISTS (SELECT FROM t WHERE u.many = t.many AND u.id < t.id)",
         "SELECT id FROM t WHERE NOT EXISTS (SELECT FROM u WHERE u.many = t.many AND u.id < t.id)",
@@ -193,7 +194,8 @@ fn join_that_repeats_a_large_value_has_small_batches() {
     wire.ask("CREATE TABLE big AS SELECT 1 AS few, repeat('x', 400000) AS text; ANALYZE big");
     for query in [
         "SELECT length(max(text)) FROM big JOIN t USING (few) GROUP BY id % 1",
-        "WITH w AS MATERIALIZED (SELECT text, id FROM big JOIN t USING (few)) SELECT max(length(text)) FROM w",
+        "WITH w AS MATERIALIZED (SELECT text, id FROM big JOIN t USING (few)) \
+         SELECT max(length(text)) FROM w",
         "SELECT max(octet_length(s)) * 160 FROM (SELECT string_agg('x', '') OVER () s FROM t) w",
     ] {
         assert_eq!(wire.ask(query), "400000", "{query}");
@@ -205,7 +207,8 @@ fn spilled_join_fails_at_the_same_row() {
     let (mut wire, usage) = spilling_server(1 << 30);
     for kind in ["", "LEFT", "FULL"] {
         let query = format!(
-            "SELECT t.id, u.id FROM t {kind} JOIN u ON t.many = u.many AND 9 / ((t.id + u.id) / 50 - 60) < 1"
+            "SELECT t.id, u.id FROM t {kind} JOIN u ON t.many = u.many \
+             AND 9 / ((t.id + u.id) / 50 - 60) < 1"
         );
         let answers = [ROW_BY_ROW, VARIANTS[2]].map(|settings| {
             configure(&mut wire, settings);
@@ -223,7 +226,8 @@ fn spilled_join_fails_at_the_same_row() {
 #[test]
 fn date_has_the_same_order_to_a_midnight_without_its_cast() {
     let mut wire = Wire::connect(server(), "postgres");
-    wire.ask("CREATE TABLE days AS SELECT unnest('{-infinity, 0001-01-01 BC, 1999-12-31, 2000-01-01, NULL, infinity}'::date[]) AS day");
+    let days = "{-infinity, 0001-01-01 BC, 1999-12-31, 2000-01-01, NULL, infinity}";
+    wire.ask(&format!("CREATE TABLE days AS SELECT unnest('{days}'::date[]) AS day"));
     for time in [
         "'1999-12-31'",
         "'1999-12-31 00:00:01'",

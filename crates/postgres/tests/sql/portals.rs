@@ -79,7 +79,8 @@ fn commit_computes_the_rest_of_a_held_cursor_or_fails() {
     wire.ask("CREATE TABLE t (id int PRIMARY KEY)");
     let declare = |name: &str, last: u32| {
         format!(
-            "DECLARE {name} CURSOR WITH HOLD FOR SELECT 6 / (3 - i) FROM generate_series(1, {last}) i"
+            "DECLARE {name} CURSOR WITH HOLD FOR \
+             SELECT 6 / (3 - i) FROM generate_series(1, {last}) i"
         )
     };
     assert_eq!(wire.ask(&declare("whole", 2)), "DECLARE CURSOR");

@@ -112,7 +112,8 @@ const QUERIES: &[&str] = &[
     "SELECT count(*), sum(n), max(v) FROM keyed WHERE name > 'n2' AND n <> 7",
     "SELECT v, tag FROM keyed WHERE tag <> '\\x0102' AND n > v",
     "SELECT count(*), sum(price) FROM heap WHERE kind < 9",
-    "SELECT k, (SELECT sum(price) FROM heap WHERE kind + 0 = k OR kind > k) FROM generate_series(46, 50) k",
+    "SELECT k, (SELECT sum(price) FROM heap WHERE kind + 0 = k OR kind > k) \
+     FROM generate_series(46, 50) k",
     "SELECT count(heap.price) FROM heap JOIN t ON t.id = heap.kind WHERE t.flag",
 ];
 

@@ -221,13 +221,10 @@ impl Worker {
         };
         let columns: Arc<[_]> =
             plan.columns.iter().flatten().map(|it| (it.name.clone(), it.ty)).collect();
-        let row = |at| Row {
-            columns: columns.clone(),
-            texts: output.fields(at).map(|it| it.map(Box::from)).collect(),
-        };
+        let texts = output.rows().map(|fields| fields.map(|it| it.map(Box::from)).collect());
         Ok(Answer {
             count: tag.rsplit_once(' ').and_then(|it| it.1.parse().ok()).unwrap_or(0),
-            rows: (0..output.starts.len()).map(row).collect(),
+            rows: texts.map(|texts| Row { columns: columns.clone(), texts }).collect(),
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hasher};
 
-use bytes::{Buf, BufMut};
+use bytes::BufMut;
 use palisade_sql_plan::{catalog::Column, copy::CopyFormat, logical::LogicalPlan};
 use palisade_sql_values::{
     error::{Error, Result, Retry, unsupported},
@@ -10,7 +10,10 @@ use palisade_sql_values::{
     types::{Style, Value, write_with_length},
 };
 
-use super::statement::{Description, Portal, describe};
+use super::{
+    messages::{Messages, text_fields},
+    statement::{Description, Portal, describe},
+};
 use crate::executor::SettingChange;
 
 /// What precedes the rows of an answer.
@@ -185,44 +188,26 @@ impl Held {
 
 /// Keeps the messages `DataRow` of an answer, up to a size.
 pub(crate) struct Collector {
-    messages: Vec<u8>,
-    /// The place of each row.
-    pub(crate) starts: Vec<usize>,
+    messages: Messages,
     max_bytes: usize,
 }
 
 impl Collector {
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self { messages: Vec::new(), starts: Vec::new(), max_bytes }
+        Self { messages: Messages::default(), max_bytes }
     }
 
-    fn bytes(&self) -> usize {
-        self.messages.len() + size_of_val(&self.starts[..])
+    /// Returns the fields of each row, in the text format.
+    pub(crate) fn rows(&self) -> impl Iterator<Item = impl Iterator<Item = Option<&str>>> {
+        let message = |row| self.messages.get(row).expect("it has the row");
+        (0..self.messages.end_row()).map(message).map(text_fields)
     }
-
-    /// Returns the fields of a row in the text format.
-    pub(crate) fn fields(&self, row: usize) -> impl Iterator<Item = Option<&str>> {
-        text_fields(&self.messages[self.starts[row]..])
-    }
-}
-
-/// Returns the fields of the first of some messages `DataRow`, which has the text format.
-pub(super) fn text_fields(messages: &[u8]) -> impl Iterator<Item = Option<&str>> {
-    let mut rest = &messages[5..];
-    (0..rest.get_u16()).map(move |_| {
-        let length = usize::try_from(rest.get_i32()).ok()?;
-        str::from_utf8(rest.split_off(..length)?).ok()
-    })
 }
 
 impl Output for Collector {
-    async fn send(&mut self, _: Option<Header<'_>>, mut messages: &[u8], _: u64) -> Result<bool> {
-        check_growth(self.bytes() + messages.len(), messages.len())?;
-        while let Some(mut length) = messages.get(1..5) {
-            self.starts.push(self.messages.len());
-            self.messages
-                .extend(messages.split_off(..=length.get_u32() as usize).expect("it is whole"));
-        }
-        Ok(self.bytes() <= self.max_bytes)
+    async fn send(&mut self, _: Option<Header<'_>>, messages: &[u8], _: u64) -> Result<bool> {
+        check_growth(self.messages.memory_bytes() + messages.len(), messages.len())?;
+        self.messages.extend(messages);
+        Ok(self.messages.memory_bytes() <= self.max_bytes)
     }
 }

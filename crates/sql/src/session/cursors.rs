@@ -14,12 +14,13 @@ use palisade_sql_plan::{
 };
 use palisade_sql_values::{
     error::Result,
-    limits::MAX_SESSION_BYTES,
     types::{Row, Style, Type},
 };
 
 use super::{
-    answer::{Held, text_fields},
+    answer::Held,
+    kept_rows::check_cursor_bytes,
+    messages::text_fields,
     paused::Answer,
     statement::{Listed, Portal},
 };
@@ -79,10 +80,7 @@ impl Cursors {
         if self.0.contains_key(name) {
             fail!(DuplicatePortal, "cursor \"{name}\" already exists");
         }
-        if bytes + self.0.values().map(|it| it.bytes).sum::<usize>() > MAX_SESSION_BYTES {
-            fail!(OutOfMemory, "the cursors of a session may hold {} MiB", MAX_SESSION_BYTES >> 20);
-        }
-        Ok(())
+        check_cursor_bytes(bytes + self.0.values().map(|it| it.bytes).sum::<usize>())
     }
 
     pub(super) fn add(&mut self, name: &str, cursor: Cursor) {

@@ -1,8 +1,7 @@
 //! `DECLARE`, which computes the first row and then [pauses](super::paused), and `FETCH`.
 
-use std::{cell::Cell, pin::pin};
+use std::cell::Cell;
 
-use futures_util::FutureExt;
 use palisade_sql_plan::{
     syntax::ast::{CursorOptions, Movement},
     system::EntryKind,
@@ -11,15 +10,14 @@ use palisade_sql_values::error::Result;
 
 use super::{
     answer::{Held, Output, Seen},
-    block::until,
     cursors::Cursor,
     paused::Stop,
-    portals::{FETCHED_ROWS, must_end_at_once},
+    portals::{FETCHED_ROWS, must_end_at_once, spend_until},
     state::{Completion, Session},
     statement::Portal,
     step::HELD_BYTES,
 };
-use crate::slices::{ROW_WORK, spend};
+use crate::slices::ROW_WORK;
 
 impl Session {
     pub(super) async fn declare(
@@ -34,8 +32,7 @@ impl Session {
             fail!(NoTransaction, "DECLARE CURSOR can only be used in transaction blocks");
         }
         self.cursors.admit(name, portal.statement.bytes())?;
-        let answer = self.pause(portal.clone());
-        self.paused.iter_mut().for_each(|paused| paused.is_held = options.is_held);
+        let answer = self.pause(portal.clone(), options.is_held);
         self.compute_rows(&answer, 1, &mut stop).await?;
         answer.borrow().check_end()?;
         let (plan, namespace) = portal.statement.last_plan().expect("it has run");
@@ -107,7 +104,7 @@ impl Session {
                 break;
             }
             number += (last - number).signum();
-            until(stop.as_mut(), pin!(spend(ROW_WORK).map(Ok))).await?;
+            spend_until(stop, ROW_WORK).await?;
         }
         let Some(output) = output else { return Ok(Some(format!("MOVE {count}"))) };
         held.send(&cursor.plan, &mut seen, output).await?;

@@ -3,18 +3,17 @@
 
 use std::{cell::Cell, mem, rc::Rc};
 
-use bytes::Buf;
 use palisade_sql_values::{
     error::Result,
     limits::MAX_SESSION_BYTES,
     memory::{check_growth, has_spare_room},
 };
 
-use super::answer::{Header, Output};
-use crate::spill::{BlockId, SpillFile};
-
-/// The size at which a block ends.
-const BLOCK_BYTES: usize = 64 << 10;
+use super::{
+    answer::{Header, Output},
+    messages::Messages,
+};
+use crate::spill::{BLOCK_BYTES, BlockId, SpillFile};
 
 /// Rows that are numbered from 0 on.
 #[derive(Debug)]
@@ -39,48 +38,11 @@ enum Block {
     File { first_row: u64, id: BlockId },
 }
 
-/// Some adjacent rows.
-#[derive(Debug, Default)]
-struct Messages {
-    first_row: u64,
-    bytes: Vec<u8>,
-    /// The offset behind each message.
-    ends: Vec<usize>,
-}
-
-impl Messages {
-    fn starting_at(first_row: u64) -> Self {
-        Self { first_row, ..Self::default() }
-    }
-
-    fn end_row(&self) -> u64 {
-        self.first_row + self.ends.len() as u64
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.bytes.len() + size_of_val(&self.ends[..])
-    }
-
-    fn extend(&mut self, messages: &[u8]) {
-        let mut end = self.bytes.len();
-        self.bytes.extend_from_slice(messages);
-        while let Some(mut length) = self.bytes.get(end + 1..end + 5) {
-            end += 1 + length.get_u32() as usize;
-            self.ends.push(end);
-        }
-    }
-
-    fn get(&self, row: u64) -> Option<&[u8]> {
-        let position = row.checked_sub(self.first_row)? as usize;
-        let end = *self.ends.get(position)?;
-        Some(&self.bytes[position.checked_sub(1).map_or(0, |before| self.ends[before])..end])
-    }
-}
-
 impl Block {
     fn first_row(&self) -> u64 {
         match self {
-            Self::Memory(Messages { first_row, .. }) | Self::File { first_row, .. } => *first_row,
+            Self::Memory(messages) => messages.first_row(),
+            Self::File { first_row, .. } => *first_row,
         }
     }
 }
@@ -104,21 +66,15 @@ impl KeptRows {
         let total_bytes = self.session_bytes.get() + bytes - earlier_bytes;
         self.session_bytes.set(total_bytes);
         if bytes < BLOCK_BYTES.min(self.limit_bytes) {
-            if total_bytes > MAX_SESSION_BYTES {
-                fail!(
-                    OutOfMemory,
-                    "the cursors of a session may hold {} MiB",
-                    MAX_SESSION_BYTES >> 20
-                );
-            }
+            check_cursor_bytes(total_bytes)?;
             return check_growth(total_bytes, bytes - earlier_bytes);
         }
         let next = Messages::starting_at(self.len());
         if total_bytes <= self.limit_bytes && has_spare_room(total_bytes, bytes) {
             self.blocks.push(Block::Memory(mem::replace(&mut self.open, next)));
         } else {
-            let id = self.file.append(self.open.bytes.clone()).await?;
-            self.blocks.push(Block::File { first_row: self.open.first_row, id });
+            let id = self.file.append(self.open.as_bytes().to_vec()).await?;
+            self.blocks.push(Block::File { first_row: self.open.first_row(), id });
             self.session_bytes.update(|total| total - bytes);
             self.open = next;
         }
@@ -129,7 +85,7 @@ impl KeptRows {
     pub(super) async fn message(&mut self, row: u64) -> Result<&[u8]> {
         let position = self.blocks.partition_point(|block| block.first_row() <= row);
         let messages = match self.blocks[..position].last() {
-            _ if row >= self.open.first_row => &self.open,
+            _ if row >= self.open.first_row() => &self.open,
             Some(Block::Memory(messages)) => messages,
             Some(&Block::File { first_row, id }) => {
                 if self.loaded.get(row).is_none() {
@@ -148,16 +104,24 @@ impl KeptRows {
     /// Frees the memory of the blocks that end before a row.
     pub(super) fn forget_before(&mut self, row: u64) {
         while self.first_block < self.blocks.len()
-            && self.blocks.get(self.first_block + 1).map_or(self.open.first_row, Block::first_row)
+            && self.blocks.get(self.first_block + 1).map_or(self.open.first_row(), Block::first_row)
                 <= row
         {
             if let Block::Memory(messages) = &mut self.blocks[self.first_block] {
                 self.session_bytes.update(|bytes| bytes - messages.memory_bytes());
-                *messages = Messages::starting_at(messages.first_row);
+                *messages = Messages::starting_at(messages.first_row());
             }
             self.first_block += 1;
         }
     }
+}
+
+/// Checks the memory of all cursors of a session: that of their statements, or that of their rows.
+pub(super) fn check_cursor_bytes(bytes: usize) -> Result<()> {
+    if bytes > MAX_SESSION_BYTES {
+        fail!(OutOfMemory, "the cursors of a session may hold {} MiB", MAX_SESSION_BYTES >> 20);
+    }
+    Ok(())
 }
 
 impl Drop for KeptRows {

@@ -7,6 +7,7 @@ mod control;
 mod cursors;
 mod fetch;
 mod kept_rows;
+mod messages;
 mod paused;
 mod portals;
 mod prepared;

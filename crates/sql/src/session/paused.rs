@@ -29,7 +29,7 @@ use super::{
     kept_rows::KeptRows,
     step::{HELD_BYTES, Outcome, Step},
 };
-use crate::executor::SessionValues;
+use crate::{executor::SessionValues, slices::let_others_run};
 
 /// Ends a statement early, with its error.
 pub(super) type Stop<'a> = Pin<&'a mut (dyn Future<Output = Error> + 'a)>;
@@ -90,7 +90,7 @@ impl Output for Rc<Link> {
     async fn send(&mut self, _: Option<Header<'_>>, messages: &[u8], _: u64) -> Result<bool> {
         // A pause begins a new slice, although the session may resume the statement at once.
         if messages.len() >= HELD_BYTES {
-            tokio::task::yield_now().await;
+            let_others_run().await;
         }
         self.messages.set(Some(messages.to_vec()));
         let mut is_first = true;
@@ -112,6 +112,7 @@ impl Paused {
         mut values: SessionValues,
         step: Step,
         answer: &Rc<RefCell<Answer>>,
+        is_held: bool,
     ) -> Self {
         let (link, now_us) = (Rc::<Link>::default(), block.now_us);
         let has_own_catalog =
@@ -129,7 +130,7 @@ impl Paused {
             Ended { block, values, outcome }
         });
         let answer = Rc::downgrade(answer);
-        Self { statement, link, answer, is_held: false, now_us, has_own_catalog }
+        Self { statement, link, answer, is_held, now_us, has_own_catalog }
     }
 
     /// Returns true once a `stop` has reached it. It then ends with an error that is not

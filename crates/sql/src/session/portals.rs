@@ -61,7 +61,7 @@ impl Session {
             let tag = self.fetch(portal, name, *movement, Some(&mut rows), &mut stop).await?;
             Rc::new(RefCell::new(Answer { rows, end: tag.map(Ok) }))
         } else {
-            let answer = self.pause(self.resolved(portal)?);
+            let answer = self.pause(self.resolved(portal)?, false);
             if portal.statement.prepared.as_deref().is_some_and(must_end_at_once) {
                 self.compute_rows(&answer, u64::MAX, &mut stop).await?;
             }
@@ -101,7 +101,7 @@ impl Session {
             if let Some(output) = &mut output {
                 output.send(None, &messages, count).await?;
             }
-            until(stop.as_mut(), pin!(spend(messages.len()).map(Ok))).await?;
+            spend_until(&mut stop, messages.len()).await?;
             let fetched = |tag| Fetched { rows: portal.next_row - first, tag };
             match last_word {
                 _ if portal.next_row == end => {
@@ -123,13 +123,14 @@ impl Session {
         KeptRows::new(file, self.kept_bytes.clone(), self.settings.present.work_mem_bytes)
     }
 
-    /// Makes a statement the paused one, before it has begun.
-    pub(super) fn pause(&mut self, portal: Portal) -> Rc<RefCell<Answer>> {
+    /// Makes a statement the paused one, before it has begun. Held rows outlast a commit.
+    pub(super) fn pause(&mut self, portal: Portal, is_held: bool) -> Rc<RefCell<Answer>> {
         assert!(self.paused.is_none(), "the last statement has ended");
         let answer = Rc::new(RefCell::new(Answer { rows: self.kept_rows(), end: None }));
         self.block();
         let (block, step) = (self.block.take().expect("it has begun"), self.step(portal, None));
-        self.paused = Some(Box::new(Paused::new(block, self.values.clone(), step, &answer)));
+        self.paused =
+            Some(Box::new(Paused::new(block, self.values.clone(), step, &answer, is_held)));
         answer
     }
 
@@ -202,6 +203,11 @@ impl Session {
 /// Returns true if later statements may be prepared with what a plan changes.
 pub(super) fn must_end_at_once(plan: &LogicalPlan) -> bool {
     plan.changes_settings || matches!(plan.trees.action, Action::Ddl(_) | Action::CreateTable(_))
+}
+
+/// Counts the work of a fetch, which `stop` can end between two slices.
+pub(super) async fn spend_until(stop: &mut Stop<'_>, units: usize) -> Result<()> {
+    until(stop.as_mut(), pin!(spend(units).map(Ok))).await
 }
 
 fn unless_repeatable(end: &Result<String>) -> Result<()> {

@@ -268,6 +268,7 @@ impl Statement {
     }
 
     /// Returns true for `COMMIT` and `ROLLBACK`.
+    #[deprecated = "the session ends its portals itself"]
     pub fn ends_transaction(&self) -> bool {
         matches!(*self.syntax, ast::Statement::Control(_, Control::End { .. }))
     }
