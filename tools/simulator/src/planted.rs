@@ -546,6 +546,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 3, |p| sql(p, SqlFault::WriteWithoutReplay)),
+    fault("sql-unchecked-program", SQL_ORDER, 0, |p| sql(p, SqlFault::UncheckedProgram)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
     fault("sql-unlocked-build", "", 34, |p| sql(p, SqlFault::UnlockedBuild)),
     fault("sql-repeated-commit", SQL_ORDER, 9, |p| sql(p, SqlFault::RepeatedCommit)),
