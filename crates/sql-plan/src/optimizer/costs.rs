@@ -45,8 +45,9 @@ const COMPARISON: f64 = 0.02;
 /// One node of an expression.
 const EXPRESSION_NODE: f64 = 0.02;
 
-/// A hash table of this size may exceed the memory of its statement, so it counts many times.
-const LARGE_TABLE_BYTES: f64 = (128 << 20) as f64;
+/// A hash table beyond this size spills with the default settings, and costs so many times as much.
+const SPILLED_TABLE_BYTES: f64 = (64 << 20) as f64;
+const SPILL_FACTOR: f64 = 4.0;
 
 /// No estimate is higher, so that products stay finite.
 const MAX_ESTIMATE: f64 = 1e18;
@@ -67,8 +68,8 @@ pub(super) fn of_sort(rows: f64, wanted_rows: f64) -> f64 {
 
 /// Returns the cost of filling a hash table with rows of so many columns.
 pub(super) fn of_hash_table(rows: f64, columns: usize) -> f64 {
-    let bytes = rows * (160.0 + 40.0 * columns as f64);
-    rows * HASH_INSERT * if bytes > LARGE_TABLE_BYTES { 50.0 } else { 1.0 }
+    let bytes = rows * (64.0 + 16.0 * columns as f64);
+    rows * HASH_INSERT * if bytes > SPILLED_TABLE_BYTES { SPILL_FACTOR } else { 1.0 }
 }
 
 /// An estimate has at least one row. Otherwise all that follows would seem to be free.
