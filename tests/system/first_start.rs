@@ -66,8 +66,15 @@ fn dev_continues_the_cluster_in_its_directory_and_takes_no_other() {
     assert_refused(dir.path(), &flags("kept --mode chain"), "--mode raft");
     assert_refused(dir.path(), &flags("."), "other files");
     assert_refused(dir.path(), "dev --port 65000", "leaves no ports");
+    // A new cluster gets a share of the machine's memory, and an older one keeps its limit.
+    let config = || fs::read_to_string(dir.path().join("kept/dev-0.toml")).unwrap();
+    let limit = |bytes: u64| format!("memory_limit_bytes = {bytes}\n");
+    let new_limit = limit(palisade_server::default_row_memory_bytes().max(512 << 20));
+    let older = config().replace(&new_limit, "memory_limit_bytes = '300MiB'\n");
+    fs::write(dir.path().join("kept/dev-0.toml"), older).unwrap();
     let mut dev = Job::start(&mut palisade(dir.path(), &flags("kept")));
     assert_eq!(open(&dev.first_line()).get("user/42").unwrap().unwrap().value, "Ada");
+    assert!(config().contains(&limit(300 << 20)));
     dev.stop(Signal::TERM);
 }
 

@@ -54,7 +54,7 @@ pub use config::{
     new_cluster_id,
 };
 pub use invitation::{Invitation, Sealed, Ticket, Welcome};
-pub use memory::JEMALLOC_SETTINGS;
+pub use memory::{JEMALLOC_SETTINGS, default_row_memory_bytes};
 pub use net::network::{ListenError, own_address};
 pub use node::{BeforeDrain, StartError, StartedNode, raise_file_limit, run};
 pub use palisade_shard::Compression;

@@ -14,6 +14,12 @@ const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 /// Names the control groups of this process.
 const OWN_CGROUPS: &str = "/proc/self/cgroup";
 
+/// Returns the default of `memory_limit_bytes`: half of the memory of the machine, the container or
+/// the service.
+pub fn default_row_memory_bytes() -> u64 {
+    available_bytes() / 2
+}
+
 /// Returns how much memory the machine has, or the container or service that this process runs in,
 /// in bytes.
 pub(crate) fn available_bytes() -> u64 {

@@ -22,7 +22,7 @@ pub(crate) struct NodeFile {
     pub(crate) split_keys: Option<Vec<String>>,
     pub(crate) mode: Option<ModeConfig>,
     pub(crate) replicas: Option<u8>,
-    pub(crate) memory_limit_bytes: Option<&'static str>,
+    pub(crate) memory_limit_bytes: Option<u64>,
     pub(crate) secret_file: Option<&'static str>,
     pub(crate) allow_unauthenticated: Option<bool>,
     pub(crate) metrics_address: Endpoint,

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     config::access::{AuditConfig, LimitsConfig},
-    memory::available_bytes,
+    memory::default_row_memory_bytes,
     reactor::ExecutorConfig,
 };
 
@@ -502,7 +502,7 @@ impl Config {
 
     /// Returns the memory for the rows of one shard, in bytes.
     pub(crate) fn shard_memory_bytes(&self) -> u64 {
-        let limit_bytes = self.memory_limit_bytes.unwrap_or_else(|| available_bytes() / 2);
+        let limit_bytes = self.memory_limit_bytes.unwrap_or_else(default_row_memory_bytes);
         limit_bytes / u64::from(self.shards)
     }
 

@@ -9,7 +9,8 @@ use clap::{Args, value_parser};
 use palisade_client::ClientBuilder;
 use palisade_map::{Health, Host, RangeMap, ReplicaCount};
 use palisade_server::{
-    Config, DEFAULT_CLIENT_PORT, MAX_SHARDS, ModeConfig, new_cluster_id, stop_signals,
+    Config, DEFAULT_CLIENT_PORT, MAX_SHARDS, ModeConfig, default_row_memory_bytes, new_cluster_id,
+    stop_signals,
 };
 use serde_json::json;
 use signal_hook::iterator::Signals;
@@ -30,8 +31,8 @@ use crate::{
 
 const DEFAULT_NODES: u16 = 3;
 
-/// The memory for the rows of a node. By default, each would take half of the machine.
-const NODE_MEMORY: &str = "512MiB";
+/// The memory for the rows of a node on a small machine.
+const MIN_NODE_MEMORY_BYTES: u64 = 512 << 20;
 
 /// The shards of a node share its memory.
 const MAX_DEFAULT_SHARDS: u16 = 4;
@@ -137,12 +138,18 @@ async fn wait_until_healthy(files: &[NodeFile]) -> Result<RangeMap, Failure> {
     waited.map_err(|_| failed(format!("the cluster does not start: {problems}")))
 }
 
+/// The nodes of a new cluster share the memory that each of them would take by default.
+fn node_memory_bytes(nodes: usize) -> u64 {
+    (default_row_memory_bytes() / nodes as u64).max(MIN_NODE_MEMORY_BYTES)
+}
+
 impl Arguments {
     /// Returns the configurations: of the cluster in the directory, or of a new one.
     fn files(&self, dir: &DevDirectory) -> Result<Vec<NodeFile>, Failure> {
         let wanted_mode = self.mode.map(ModeConfig::from);
         let existing = dir.cluster()?;
         let replicas = self.first_replicas(existing.as_ref())?;
+        let memory_bytes = existing.as_ref().and_then(|config| config.memory_limit_bytes);
         let (cluster_id, nodes, shards, mode) = match existing {
             Some(config) => (config.cluster_id, config.nodes.len(), config.shards, config.mode),
             None => {
@@ -166,8 +173,9 @@ impl Arguments {
         let host = if self.listen.is_unspecified() { Host::LOOPBACK } else { self.listen.clone() };
         let listen = (Some(&self.listen), self.port);
         let mut files = NodeFile::of_cluster(cluster_id, &vec![host; nodes], shards, listen)?;
+        let memory_bytes = memory_bytes.unwrap_or_else(|| node_memory_bytes(nodes));
         for file in &mut files {
-            (file.mode, file.memory_limit_bytes) = (Some(mode), Some(NODE_MEMORY));
+            (file.mode, file.memory_limit_bytes) = (Some(mode), Some(memory_bytes));
             file.replicas = replicas;
             file.allow_unauthenticated = (!self.listen.is_loopback()).then_some(true);
             file.add_sql();
