@@ -16,6 +16,8 @@ use crate::{
 
 const SAMPLE_SEEDS: Range<u64> = 0..12;
 const NOT_SUPPORTED: &str = "0A000";
+const MAX_COMPARED_BYTES: usize = 1 << 20;
+
 const CANCELED: &str = "57014";
 
 pub(crate) fn data(name: &str) -> PathBuf {
@@ -209,6 +211,11 @@ fn compare(lists: impl Iterator<Item = Vec<String>>, with_errors: bool) {
             let theirs = wires[1].answer(&statement);
             if theirs == CANCELED {
                 println!("{statement}\n  is left out, because PostgreSQL has no answer in time");
+                continue;
+            }
+            // A build without optimization takes minutes for millions of rows.
+            if theirs.len() > MAX_COMPARED_BYTES {
+                println!("{statement}\n  is left out, because its answer is too large");
                 continue;
             }
             if !with_errors && theirs.len() == 5 && theirs.starts_with(char::is_numeric) {
