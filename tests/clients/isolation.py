@@ -19,7 +19,7 @@ TESTER = "/usr/lib/postgresql/15/lib/pgxs/src/test/isolation/isolationtester"
 UNSUPPORTED = re.compile(r"ERROR: +(.*not supported.*|syntax error.*)")
 
 # A step that waits in Palisade alone may wait until this limit.
-SPEC_LIMIT_S = 180
+SPEC_LIMIT_S = 90
 
 
 def run(port, name, spec):

@@ -39,7 +39,8 @@ const SCHEMA: &str = "
         channel channel DEFAULT 'web');
     CREATE INDEX ON transfers (payer DESC, channel);
     INSERT INTO accounts SELECT generate_series(0, 9);
-    CREATE TABLE readings AS SELECT i AS id, i % 10 AS kind FROM generate_series(1, 3000) i";
+    CREATE TABLE readings (id int, kind int);
+    INSERT INTO readings SELECT i, i % 10 FROM generate_series(1, 3000) i";
 
 /// From cluster version 22 on, the shards run its filter and its sum.
 const LONG_SCAN: &str = "SELECT sum(id) FROM readings WHERE kind = 0";
