@@ -243,7 +243,7 @@ impl Connection<'_> {
 
     async fn query(&mut self, text: &str) -> Result<(), Error> {
         [true, false].into_iter().for_each(|is_portal| self.objects.close(is_portal, ""));
-        let mut statements = Statement::parse(text)?.into_iter();
+        let mut statements = self.session.parse(text)?.into_iter();
         while let Some(statement) = statements.next() {
             let portal = Portal::from(statement).for_client(self.follow_encoding());
             self.dispatch(&portal, None, u64::MAX, statements.len() == 0).await?;

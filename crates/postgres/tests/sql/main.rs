@@ -27,6 +27,7 @@ mod slices;
 mod statistics;
 mod storage;
 mod support;
+mod templates;
 mod tpch;
 mod transactions;
 mod type_generator;

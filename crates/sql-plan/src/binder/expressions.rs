@@ -17,7 +17,10 @@ use super::{
 use crate::{
     catalog::{Body, Column, DataType},
     expr::{Derivation, Expr, Kind, OPEN_BOUND},
-    syntax::ast::{self, Form, Name, SubqueryKind, TypeName},
+    syntax::{
+        ast::{self, Form, Name, SubqueryKind, TypeName},
+        type_of_number,
+    },
 };
 
 impl Binder {
@@ -38,16 +41,10 @@ impl Binder {
                 Ok(Expr::constant(Type::Bit.parse_text(digits, &self.namespace)?, Type::Bit))
             }
             ast::Expr::OpenBound => Ok(Expr::constant(OPEN_BOUND, Type::Int4)),
-            ast::Expr::Number(digits) => Ok(match digits.parse::<i64>() {
-                Ok(number) => Expr::constant(
-                    number,
-                    if i32::try_from(number).is_ok() { Type::Int4 } else { Type::Int8 },
-                ),
-                Err(_) => Expr::constant(
-                    Type::Numeric.parse_text(digits, &self.namespace)?,
-                    Type::Numeric,
-                ),
-            }),
+            ast::Expr::Number(digits) => {
+                let ty = type_of_number(digits);
+                Ok(Expr::constant(ty.parse_text(digits, &self.namespace)?, ty))
+            }
             ast::Expr::Parameter(at) if let Some(argument) = self.arguments.get(*at) => {
                 Ok(argument.clone())
             }

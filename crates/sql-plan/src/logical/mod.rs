@@ -16,6 +16,7 @@
 //! - A node passes on the slots of its inputs, together with its own.
 //! - A slot that no node of a tree sets is *free* in it: it belongs to an outer row.
 
+mod conversions;
 mod display;
 mod names;
 mod node;

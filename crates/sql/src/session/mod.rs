@@ -14,6 +14,7 @@ mod prepared;
 mod state;
 mod statement;
 mod step;
+mod templates;
 
 pub(crate) use answer::Collector;
 pub use answer::{CopyHeader, Header, Output};

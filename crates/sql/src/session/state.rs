@@ -29,6 +29,7 @@ use super::{
     paused::{Paused, Stop},
     statement::{Description, Listed, Portal, Statement, describe},
     step::{Outcome, Step, of_time},
+    templates::Templates,
 };
 use crate::{
     activity::{Activity, Admission, Membership},
@@ -100,6 +101,7 @@ pub struct Session {
     pub(super) cursors: Cursors,
     /// Those from `PREPARE`. The connection has those of the protocol.
     pub(super) prepared: BTreeMap<String, (Rc<Prepared>, Listed)>,
+    templates: Templates,
     replays: u64,
     /// The time at which the present statement has begun.
     statement_us: i64,
@@ -149,6 +151,7 @@ impl Session {
             values,
             cursors: Cursors::default(),
             prepared: BTreeMap::new(),
+            templates: Templates::default(),
             replays: 0,
             statement_us: now_us,
             shown_settings: None,
@@ -206,6 +209,19 @@ impl Session {
         self.block.get_or_insert_with(|| {
             Block::new(&self.store, &self.catalog, self.values.clone(), self.statement_us)
         })
+    }
+
+    /// Like [`Statement::parse`], for statements that are run without being prepared. One that
+    /// differs from an earlier one only in its constants may share the plans of that.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Statement::parse`].
+    pub fn parse(&mut self, text: &str) -> Result<Vec<Statement>> {
+        match self.templates.statement(text) {
+            Some(statement) => Ok(vec![statement]),
+            None => Statement::parse(text),
+        }
     }
 
     /// Checks that the transaction accepts a statement.

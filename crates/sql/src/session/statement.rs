@@ -3,6 +3,7 @@
 use std::{
     borrow::Cow,
     cell::{OnceCell, RefCell},
+    ops::Range,
     rc::Rc,
 };
 
@@ -23,12 +24,15 @@ use palisade_sql_values::{
     types::{Row, Style, Type, Value},
 };
 
+use super::templates::Instance;
 use crate::{planning::Plans, store::Store};
 
 /// One statement of a text.
 #[derive(Debug)]
 pub struct Statement {
+    /// That of its template, if it has one.
     pub(super) syntax: Rc<ast::Statement>,
+    instance: Option<Instance>,
     /// The statement that an `EXECUTE` names.
     pub(super) executed: Option<Rc<Prepared>>,
     text: String,
@@ -37,7 +41,15 @@ pub struct Statement {
     normalized: OnceCell<String>,
     /// What the client knows of it, once it is prepared.
     pub(crate) prepared: Option<Rc<LogicalPlan>>,
-    cached: RefCell<Option<(Namespace, Rc<Plans>)>>,
+    cached: RefCell<Option<CachedPlans>>,
+}
+
+#[derive(Debug)]
+struct CachedPlans {
+    namespace: Namespace,
+    plans: Rc<Plans>,
+    /// The values of the parameters, if these are the plans of a template.
+    constants: Row,
 }
 
 /// The size of the text before a statement, if a message has several.
@@ -123,6 +135,13 @@ impl Statement {
         Ok(statements.collect())
     }
 
+    /// Returns one that lies at some bytes of a message, and has not been parsed by itself.
+    pub(super) fn of_instance(instance: Instance, message: &str, bytes: Range<usize>) -> Self {
+        let start = Start { bytes: 0, characters: message[..bytes.start].chars().count() };
+        let own = Self::new(instance.template.syntax.clone(), message[bytes].to_owned());
+        Self { instance: Some(instance), start: Some(start), ..own }
+    }
+
     /// Returns a `FETCH` of the next rows of a cursor.
     pub fn fetch(cursor: &str, max_rows: u64) -> Self {
         let movement = Movement::Rows(max_rows.min(i32::MAX as u64) as i64);
@@ -148,6 +167,7 @@ impl Statement {
     pub(super) fn new(syntax: Rc<ast::Statement>, text: String) -> Self {
         Self {
             syntax,
+            instance: None,
             text,
             start: None,
             normalized: OnceCell::new(),
@@ -173,7 +193,7 @@ impl Statement {
     /// Returns the plan with which it has last run, and the namespace of that.
     pub(super) fn last_plan(&self) -> Option<(Rc<LogicalPlan>, Namespace)> {
         let cached = self.cached.borrow();
-        cached.as_ref().map(|(namespace, plans)| (plans.logical.clone(), namespace.clone()))
+        cached.as_ref().map(|own| (own.plans.logical.clone(), own.namespace.clone()))
     }
 
     /// Returns false for the statements before which PostgreSQL takes no snapshot.
@@ -192,7 +212,10 @@ impl Statement {
         parameters: Option<&[Type]>,
         namespace: &Namespace,
     ) -> Result<LogicalPlan> {
-        bind(&self.syntax, self.executed.as_deref(), parameters, namespace)
+        let parse_own = |_| parse(&self.text, |parser| parser.statements());
+        let own = self.instance.as_ref().map(parse_own).transpose()?;
+        let syntax = own.as_ref().map_or(&*self.syntax, |own| &own[0].0);
+        bind(syntax, self.executed.as_deref(), parameters, namespace)
             .map_err(|error| self.with_position(error))
     }
 
@@ -231,12 +254,17 @@ impl Statement {
 
     /// Returns the beginning of its text, without constants and comments.
     pub fn normalized_text(&self) -> &str {
-        self.normalized.get_or_init(|| normalized(&self.text))
+        let shared = self.instance.as_ref().map(|instance| &instance.template.normalized);
+        shared.unwrap_or(&self.normalized).get_or_init(|| normalized(&self.text))
     }
 
     /// Returns about how much memory it takes, with its tree and its plan.
     pub fn bytes(&self) -> usize {
-        1024 + 32 * self.text.len() + self.executed.as_ref().map_or(0, |it| it.bytes)
+        Self::bytes_of_text(&self.text) + self.executed.as_ref().map_or(0, |it| it.bytes)
+    }
+
+    pub(super) fn bytes_of_text(text: &str) -> usize {
+        1024 + 32 * text.len()
     }
 
     /// Returns true for `COPY FROM`.
@@ -276,7 +304,7 @@ impl Statement {
     pub(super) fn set_prepared(&mut self, namespace: Namespace, plan: LogicalPlan, store: &Store) {
         let plans = Rc::new(Plans::new(plan, &namespace, store));
         self.prepared = Some(plans.logical.clone());
-        *self.cached.get_mut() = Some((namespace, plans));
+        *self.cached.get_mut() = Some(CachedPlans { namespace, plans, constants: Row::new() });
     }
 
     /// Fails if the client expects other columns.
@@ -290,16 +318,25 @@ impl Statement {
 
     /// Returns the cached plans, unless the text may have another meaning by now.
     pub(super) fn plans(&self, namespace: &Namespace, store: &Store) -> Result<Rc<Plans>> {
-        if let Some((known, plans)) = &*self.cached.borrow()
-            && known.means_the_same(namespace)
+        if let Some(known) = &*self.cached.borrow()
+            && known.namespace.means_the_same(namespace)
         {
-            return Ok(plans.clone());
+            return Ok(known.plans.clone());
         }
+        let shared = self.instance.as_ref().and_then(|own| own.plans(namespace, store));
+        let (plans, constants) = match shared {
+            Some(shared) => shared,
+            None => (self.own_plans(namespace, store)?, Row::new()),
+        };
+        let cached = CachedPlans { namespace: namespace.clone(), plans: plans.clone(), constants };
+        *self.cached.borrow_mut() = Some(cached);
+        Ok(plans)
+    }
+
+    fn own_plans(&self, namespace: &Namespace, store: &Store) -> Result<Rc<Plans>> {
         let plan = self.bind(self.prepared.as_ref().map(|plan| &plan.parameters[..]), namespace)?;
         self.check_columns(&plan)?;
-        let plans = Rc::new(Plans::new(plan, namespace, store));
-        *self.cached.borrow_mut() = Some((namespace.clone(), plans.clone()));
-        Ok(plans)
+        Ok(Rc::new(Plans::new(plan, namespace, store)))
     }
 }
 
@@ -351,7 +388,13 @@ impl Portal {
         }
     }
 
+    /// Returns the values for the plans that its statement has returned last.
     pub(super) fn values(&self, types: &[Type], namespace: &Namespace) -> Result<Row> {
+        if let (Some(_), Some(cached)) =
+            (&self.statement.instance, &*self.statement.cached.borrow())
+        {
+            return Ok(cached.constants.clone());
+        }
         self.parameters
             .iter()
             .zip(types)

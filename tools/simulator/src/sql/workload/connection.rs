@@ -233,7 +233,7 @@ impl Connection {
     async fn bind(&mut self, text: &str, arguments: Arguments<'_>) -> Result<Portal> {
         let stop = self.interruption();
         let Some(prepared) = &mut self.prepared else {
-            return Ok(parse(&inline(text, arguments))?.into());
+            return Ok(self.session.parse(&inline(text, arguments))?.remove(0).into());
         };
         if !prepared.contains_key(text) {
             let mut statement = parse(text)?;

@@ -1,0 +1,114 @@
+//! The plans that a session keeps for texts with constants, by their [shapes](Shape).
+//!
+//! Invariant: a template only saves work. If anything fails with it before the statement runs, that
+//! statement is parsed and bound as it was written, and reports its own error.
+
+use std::{
+    cell::{OnceCell, RefCell},
+    rc::Rc,
+};
+
+use hashbrown::HashMap;
+use palisade_sql_plan::{
+    binder::bind,
+    catalog::Namespace,
+    expr::{Evaluation, Expr},
+    syntax::{Shape, ast, parse},
+};
+use palisade_sql_values::{
+    memory::has_spare_room,
+    types::{Row, Type},
+};
+
+use super::statement::Statement;
+use crate::{planning::Plans, store::Store};
+
+/// About the memory of the templates of a session, at most. A further one displaces all.
+const MAX_BYTES: usize = 512 << 10;
+
+/// The templates of a session, by the texts of their shapes.
+#[derive(Debug, Default)]
+pub(super) struct Templates {
+    by_text: HashMap<String, Rc<Template>>,
+    bytes: usize,
+}
+
+/// A statement with parameters, which stands for all texts of one shape.
+#[derive(Debug)]
+pub(super) struct Template {
+    pub(super) syntax: Rc<ast::Statement>,
+    /// That of the first statement that has needed it.
+    pub(super) normalized: OnceCell<String>,
+    types: Vec<Type>,
+    /// The result of its last binding. `None` within it if the constants make a difference.
+    bound: RefCell<Option<(Namespace, Option<Bound>)>>,
+}
+
+#[derive(Debug)]
+struct Bound {
+    plans: Rc<Plans>,
+    /// The casts that would fail in the planning of a text with constants.
+    conversions: Vec<Expr>,
+}
+
+/// The template of one statement, with the constants of that.
+#[derive(Debug)]
+pub(super) struct Instance {
+    pub(super) template: Rc<Template>,
+    constants: Vec<String>,
+}
+
+impl Templates {
+    /// Returns the statement of a text, unless that has no shape, or its shape no valid syntax.
+    pub(super) fn statement(&mut self, text: &str) -> Option<Statement> {
+        let Shape { text: key, types, constants, bytes } = Shape::of(text)?;
+        let template = match self.by_text.get(&key).filter(|known| known.types == types) {
+            Some(known) => known.clone(),
+            None => self.add(key, types)?,
+        };
+        Some(Statement::of_instance(Instance { template, constants }, text, bytes))
+    }
+
+    fn add(&mut self, text: String, types: Vec<Type>) -> Option<Rc<Template>> {
+        let (syntax, _) = parse(&text, |parser| parser.statements()).ok()?.pop()?;
+        if matches!(syntax, ast::Statement::CreateTableAs(_)) {
+            return None;
+        }
+        let bytes = Statement::bytes_of_text(&text);
+        if self.bytes + bytes > MAX_BYTES || !has_spare_room(self.bytes + bytes, bytes) {
+            *self = Self::default();
+        }
+        self.bytes += bytes;
+        let (syntax, (normalized, bound)) = (Rc::new(syntax), Default::default());
+        let template = Rc::new(Template { syntax, normalized, types, bound });
+        self.by_text.insert(text, template.clone());
+        Some(template)
+    }
+}
+
+impl Template {
+    fn bind(&self, namespace: &Namespace, store: &Store) -> Option<Bound> {
+        let plan = bind(&self.syntax, None, Some(&self.types), namespace).ok()?;
+        let conversions = plan.conversions()?;
+        let plans = Rc::new(Plans::new(plan, namespace, store));
+        plans.logical.failure.is_none().then_some(Bound { plans, conversions })
+    }
+}
+
+impl Instance {
+    /// Returns the plans of its template and the values of their parameters, if those mean the same
+    /// as its own text.
+    pub(super) fn plans(&self, namespace: &Namespace, store: &Store) -> Option<(Rc<Plans>, Row)> {
+        let mut known = self.template.bound.borrow_mut();
+        known.take_if(|(bound_in, _)| !bound_in.means_the_same(namespace));
+        let bind = || (namespace.clone(), self.template.bind(namespace, store));
+        let Bound { plans, conversions } = known.get_or_insert_with(bind).1.as_ref()?;
+        let typed = self.constants.iter().zip(&plans.logical.parameters);
+        let values = typed.map(|(text, ty)| ty.parse_text(text, namespace).ok());
+        let values: Row = values.collect::<Option<_>>()?;
+        let evaluation =
+            Evaluation { parameters: &values, ..Evaluation::without_inputs(namespace) };
+        let converts = conversions.iter().all(|cast| evaluation.value(cast).is_ok());
+        converts.then(|| (plans.clone(), values))
+    }
+}
