@@ -9,7 +9,7 @@ use std::{
 use palisade_client::{Client, ClientError, UsersError};
 use palisade_sql::{Code, Error, Store};
 use tokio::{
-    task::spawn_local,
+    task::{AbortHandle, spawn_local},
     time::{sleep, timeout},
 };
 
@@ -29,11 +29,23 @@ pub(crate) struct Account {
     pub(crate) store: Rc<Store>,
     /// Set once the cluster has refused the token for good, or a restore has begun.
     refusal: OnceCell<Error>,
+    /// The task that keeps the busy advisory locks of the store.
+    lock_keeper: AbortHandle,
+}
+
+impl Drop for Account {
+    fn drop(&mut self) {
+        self.lock_keeper.abort();
+    }
 }
 
 impl Account {
     pub(crate) fn new(client: Client, store: Store, has_token: bool) -> Rc<Self> {
-        let account = Rc::new(Self { client, store: Rc::new(store), refusal: OnceCell::new() });
+        let (store, refusal) = (Rc::new(store), OnceCell::new());
+        let kept = store.clone();
+        let lock_keeper =
+            spawn_local(async move { kept.keep_advisory_locks().await }).abort_handle();
+        let account = Rc::new(Self { client, store, refusal, lock_keeper });
         spawn_local(check_data(Rc::downgrade(&account)));
         spawn_local(maintain_statistics(Rc::downgrade(&account)));
         if has_token {

@@ -538,7 +538,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
     fault("sql-ignored-settings", SQL_ORDER, 3, |p| sql(p, SqlFault::IgnoredSettings)),
-    fault("sql-unfenced-commit", "advisory lock", 29, |p| {
+    fault("sql-unfenced-commit", "advisory lock", 16, |p| {
         sql(p, SqlFault::UnfencedCommit);
         // The holder must be cut off for longer than its lease, without a crash.
         (p.fault_us, p.think_us, p.faults) = (28_000_000, 200_000, Vec::new());
@@ -546,7 +546,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 3, |p| sql(p, SqlFault::WriteWithoutReplay)),
-    fault("sql-unchecked-program", SQL_ORDER, 0, |p| sql(p, SqlFault::UncheckedProgram)),
+    fault("sql-unchecked-program", SQL_ORDER, 25, |p| sql(p, SqlFault::UncheckedProgram)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
     fault("sql-unlocked-build", "", 34, |p| sql(p, SqlFault::UnlockedBuild)),
     fault("sql-repeated-commit", SQL_ORDER, 9, |p| sql(p, SqlFault::RepeatedCommit)),
@@ -567,6 +567,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::UndecidedItems);
     }),
     fault("sql-wounded-sessions", KEPT_LOCKS, 0, |p| planned_sql(p, SqlFault::WoundedSessions)),
+    fault("sql-unasked-claim", "no other one uses", 0, |p| planned_sql(p, SqlFault::UnaskedClaim)),
     fault("sql-unseen-cycles", "every wait ends", 3, |p| planned_sql(p, SqlFault::UnseenCycles)),
     fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 1, |p| {
         planned_sql(p, SqlFault::DeadlockByTimeout);

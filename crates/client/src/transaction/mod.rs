@@ -752,9 +752,10 @@ impl Transaction {
         // While the outcome is the cluster's, `drop` must not release these locks. Its rollback of
         // an unanswered read may still abort the commit, as a whole.
         let tokens = mem::take(&mut self.locks.tokens);
-        let mut writes = commit.writes.iter();
-        let exclusive = commit.deleted_spans().is_empty()
-            && writes.all(|write| self.read_for_update.contains(&write.key));
+        let written = commit.writes.iter().map(|write| &write.key);
+        let mut keys = written.chain(commit.conditions.iter().map(|condition| &condition.key));
+        let exclusive =
+            commit.deleted_spans().is_empty() && keys.all(|key| self.read_for_update.contains(key));
         let locks = Locks { tokens, exclusive, ..self.locks.clone() };
         let protocol = self.client.commit_protocol;
         let locks_of_call = Some(locks.clone()).filter(|it| it.is_any() || it.owner.is_patient());

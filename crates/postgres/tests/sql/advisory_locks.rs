@@ -11,7 +11,7 @@ use palisade_client::{InProcess, routing::Call};
 use palisade_sql::Fault;
 use parking_lot::Mutex;
 
-use crate::support::{Wire, intercepted, server, server_of, server_with};
+use crate::support::{Wire, intercepted, listener_of, server, server_of, server_with};
 
 /// Returns the leases in the queue of each lock of the first database.
 fn queues(client: &Client) -> Vec<Vec<LeaseId>> {
@@ -62,6 +62,50 @@ fn waiter_whose_lease_ends_gets_the_advisory_lock_and_leaves_no_key() {
     assert!(queues(&client).is_empty());
 }
 
+/// Takes and frees a lock until its claim outlasts that.
+fn make_busy(wire: &mut Wire, client: &Client) {
+    for _ in 0..1000 {
+        wire.ask("SELECT pg_advisory_xact_lock(1)");
+        if !queues(client).is_empty() {
+            return;
+        }
+    }
+    panic!("no claim is kept");
+}
+
+#[test]
+fn kept_claim_of_a_busy_lock_leaves_for_a_try_only_while_it_is_idle() {
+    const TRY: &str = "SELECT pg_try_advisory_xact_lock(1)";
+    let (port, client) = server_with(Planted::default());
+    // Each has a thread of its own, and so a store.
+    let [mut busy, mut other] = [(); 2].map(|()| Wire::connect(port, "postgres"));
+    make_busy(&mut busy, &client);
+    assert_eq!(other.ask(TRY), "t");
+    make_busy(&mut busy, &client);
+    assert_eq!(other.ask("SELECT 1 FROM pg_advisory_xact_lock(1)"), "1");
+    make_busy(&mut busy, &client);
+    busy.ask("SELECT pg_advisory_lock(1)");
+    assert_eq!([other.ask(TRY), other.ask(TRY)], ["f", "f"]);
+    assert_eq!(queues(&client)[0].len(), 1);
+    busy.ask("SELECT pg_advisory_unlock(1)");
+    assert_eq!(other.ask(TRY), "t");
+}
+
+#[test]
+fn kept_claim_leaves_no_key_after_a_pause_or_a_shutdown() {
+    let client = palisade::DatabaseBuilder::new().open_memory().unwrap();
+    let (port, listener) = listener_of(&client, Planted::default());
+    let mut busy = Wire::connect(port, "postgres");
+    make_busy(&mut busy, &client);
+    while !queues(&client).is_empty() {
+        busy.ask("SELECT pg_sleep(0.05)");
+    }
+    make_busy(&mut busy, &client);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    assert!(runtime.block_on(listener.shut_down()));
+    assert!(queues(&client).is_empty());
+}
+
 /// Ends the lease of a lock that a session has taken by `before`, and gives the lock to another
 /// session. Returns the first session's answer to `after`, and the rows that are then committed.
 fn commit_without_lock(planted: Planted<Fault>, before: &str, after: &str) -> [String; 2] {
@@ -83,6 +127,8 @@ fn commit_fails_once_another_session_may_have_its_advisory_lock() {
         ("SELECT pg_advisory_lock(1)", "INSERT INTO t VALUES (1)"),
         ("SELECT pg_advisory_lock(1)", "UPDATE t SET id = 1"),
         ("SELECT pg_advisory_lock(1)", "DROP TABLE t"),
+        ("SELECT pg_advisory_lock(1)", "SELECT * FROM t FOR UPDATE"),
+        ("SELECT pg_advisory_lock(1)", "INSERT INTO t SELECT generate_series(1, 30000)"),
         ("BEGIN; SELECT pg_advisory_xact_lock(1); DELETE FROM t", "COMMIT"),
     ] {
         assert_eq!(commit_without_lock(Planted::default(), before, after), ["55P03", "0"]);

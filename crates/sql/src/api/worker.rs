@@ -103,19 +103,25 @@ async fn serve(
             };
             _ = reply.send(answer);
         }
-    };
-    let maintain = async {
-        loop {
-            sleep(MAINTENANCE_INTERVAL).await;
-            if let Ok(store) = &store {
-                store.maintain_statistics().await;
-            }
+        if let Ok(worker) = &mut worker {
+            worker.session.close().await;
         }
     };
-    select(pin!(answer_all), pin!(maintain)).await;
-    if let Ok(worker) = &mut worker {
-        worker.session.close().await;
+    match &store {
+        Ok(store) => _ = select(pin!(answer_all), pin!(maintain(store))).await,
+        Err(_) => answer_all.await,
     }
+}
+
+/// Does the background work of a store, and never ends.
+async fn maintain(store: &Store) {
+    let gather_statistics = async {
+        loop {
+            sleep(MAINTENANCE_INTERVAL).await;
+            store.maintain_statistics().await;
+        }
+    };
+    select(pin!(gather_statistics), pin!(store.keep_advisory_locks())).await;
 }
 
 struct Worker {

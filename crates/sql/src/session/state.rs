@@ -450,6 +450,9 @@ impl Session {
         self.end(false);
         self.values.locks.unlock(None);
         self.release_locks().await;
+        if self.values.locks.has_left_claims() {
+            Box::pin(self.store.free_idle_claims()).await;
+        }
     }
 
     /// Lists a prepared statement of the protocol.

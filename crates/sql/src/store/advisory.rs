@@ -1,7 +1,8 @@
 //! The advisory locks of a session.
 //!
 //! The sessions of one store take turns, and only the first one has a [`Claim`]. They pass it on
-//! for a short time, which saves two commits each.
+//! for a short time, which saves two commits each. The claim of a busy lock is also
+//! [kept](super::kept_claims) while no session has it.
 
 use std::{
     cell::{Cell, RefCell},
@@ -15,11 +16,10 @@ use futures_util::future::LocalBoxFuture;
 use palisade_client::{Client, Lease};
 use palisade_sql_plan::catalog::keys::Keys;
 use palisade_sql_values::error::{Error, Result};
-use palisade_wire::LEASE_LIVE;
 use tokio::sync::OwnedMutexGuard;
 
 use super::{
-    claim::{Claim, StoredQueue, TTL, is_fresh},
+    claim::{Claim, Place, Request, StoredQueue, TTL, is_fresh},
     databases::Store,
     errors::of_client,
 };
@@ -40,6 +40,8 @@ pub(crate) struct AdvisoryLocks {
     spare: RefCell<Option<Lease>>,
     /// True if one was lost during the present transaction.
     has_lost: Cell<bool>,
+    /// True once it has left a claim to be kept.
+    has_left_claims: Cell<bool>,
     /// The key under which the session has stored a record of a wait.
     record_key: RefCell<Option<Bytes>>,
 }
@@ -63,13 +65,13 @@ impl Held {
         self.turn.as_mut().expect("it has a claim until its release")
     }
 
-    /// Passes the claim to the next session of the store, or withdraws it. Returns its lease if
+    /// Leaves the claim to the next session of the store, or withdraws it. Returns its lease if
     /// another claim may use that.
-    async fn release(mut self, stored: StoredQueue<'_>) -> Result<Option<Lease>> {
+    async fn release(mut self, stored: StoredQueue<'_>, is_kept: bool) -> Result<Option<Lease>> {
         let is_awaited = Arc::strong_count(OwnedMutexGuard::mutex(&self.turn)) > 1;
-        let now = stored.environment.now();
+        let now = stored.store.environment.now();
         let is_recent = self.claim().granted_at.is_some_and(|at| now - at < HANDOVER_TIME);
-        let is_passed_on = is_awaited && is_recent && self.open_commits == 0;
+        let is_passed_on = (is_kept || is_awaited && is_recent) && self.open_commits == 0;
         let Some(Claim { lease, granted_at }) = self.turn.take_if(|_| !is_passed_on) else {
             return Ok(None);
         };
@@ -104,17 +106,24 @@ impl AdvisoryLocks {
         waits: bool,
         is_of_session: bool,
     ) -> Result<bool> {
-        let stored = stored_queue(store, key);
+        let stored = StoredQueue::of(store, key);
         loop {
             let state = |it: &mut Held| (it.claim().lease.id(), it.claim().granted_at.is_some());
             let claim = self.held.borrow_mut().get_mut(key).map(state);
-            if let Some((lease, is_granted)) = claim
-                && (is_granted || waits && Box::pin(stored.wait(lease)).await?)
-            {
-                break;
-            }
-            if !self.enqueue(store, stored, waits).await? {
-                return Ok(false);
+            let place = match claim {
+                Some((_, true)) => Place::First,
+                Some((lease, false)) => Box::pin(stored.wait(lease, waits)).await?,
+                None => Place::Lost,
+            };
+            match place {
+                Place::First => break,
+                Place::Lost if self.enqueue(stored, waits).await? => {}
+                Place::Lost => return Ok(false),
+                Place::Behind => {
+                    // The claim would else get the lock, and keep it for the rest of the statement.
+                    self.release(store).await;
+                    return Ok(false);
+                }
             }
         }
         let mut all = self.held.borrow_mut();
@@ -128,8 +137,7 @@ impl AdvisoryLocks {
     /// Takes the claim of the session before, or appends a new one.
     fn enqueue<'a>(
         &'a self,
-        store: &'a Store,
-        stored: StoredQueue<'a>,
+        stored @ StoredQueue { store, key }: StoredQueue<'a>,
         waits: bool,
     ) -> LocalBoxFuture<'a, Result<bool>> {
         Box::pin(async move {
@@ -138,22 +146,49 @@ impl AdvisoryLocks {
             if self.held.borrow().len() >= MAX_LOCKS {
                 fail!(OutOfMemory, "a session may hold {MAX_LOCKS} advisory locks");
             }
-            let queue = store.lock_queues.of(stored.key);
+            let queue = store.lock_queues.enter(key, store.environment.now());
             let turn = if waits { Ok(queue.lock_owned().await) } else { queue.try_lock_owned() };
             let Ok(mut turn) = turn else { return Ok(false) };
             turn.take_if(|it| !is_fresh(&it.lease, store.environment.now()));
             if turn.is_none() {
-                let mut spare = self.spare.take();
-                *turn = stored.append(waits, &mut spare).await?;
-                self.spare.replace(spare);
+                self.append(stored, waits, &mut turn).await?;
             }
             if turn.is_none() {
                 return Ok(false);
             }
             let held = Held { turn, count: 0, is_of_transaction: false, open_commits: 0 };
-            self.held.borrow_mut().insert(stored.key.clone(), held);
+            self.held.borrow_mut().insert(key.clone(), held);
             Ok(true)
         })
+    }
+
+    /// Gives a turn a new claim, unless a try finds the lock in use.
+    async fn append(
+        &self,
+        stored @ StoredQueue { store, key }: StoredQueue<'_>,
+        waits: bool,
+        turn: &mut OwnedMutexGuard<Option<Claim>>,
+    ) -> Result<()> {
+        // A try at a node of release 4 would not ask for a kept claim.
+        let is_kept = store.lock_queues.is_busy(key, store.environment.now())
+            && store.kept_claims.has_room()
+            && store.has_patient_locks();
+        let mut spare = self.spare.take();
+        **turn = stored.append(Request { waits, is_kept }, &mut spare).await?;
+        self.spare.replace(spare);
+        match turn.as_ref().filter(|claim| claim.granted_at.is_some()) {
+            Some(Claim { lease, .. }) if is_kept => {
+                store.kept_claims.add(key, OwnedMutexGuard::mutex(turn).clone(), lease.id());
+            }
+            Some(_) => {}
+            None => store.lock_queues.note_contention(key),
+        }
+        Ok(())
+    }
+
+    /// Returns true if the store may keep a claim that this session has used.
+    pub(crate) fn has_left_claims(&self) -> bool {
+        self.has_left_claims.get()
     }
 
     /// Undoes one call for the session, or all calls. Returns false if the lock had none.
@@ -182,9 +217,11 @@ impl AdvisoryLocks {
         let unused =
             Vec::from_iter(self.held.borrow_mut().extract_if(.., |_, held| !held.is_needed()));
         let deadline = store.environment.now() + TTL;
-        for (key, held) in unused {
-            let stored = stored_queue(store, &key);
-            let released = store.environment.timeout_at(deadline, held.release(stored)).await;
+        for (key, mut held) in unused {
+            let is_kept = store.kept_claims.contains(&key, held.claim().lease.id());
+            self.has_left_claims.update(|earlier| earlier || is_kept);
+            let release = held.release(StoredQueue::of(store, &key), is_kept);
+            let released = store.environment.timeout_at(deadline, release).await;
             if let Some(Ok(Some(lease))) = released {
                 self.spare.replace(Some(lease));
             }
@@ -232,12 +269,9 @@ impl AdvisoryLocks {
         granted.map(|claim| claim.lease_key()).collect()
     }
 
-    /// Like [`AdvisoryLocks::check`], given the values that a commit has read for those keys.
-    pub(super) fn check_leases(&self, keys: &[Bytes], values: &[Option<Bytes>]) -> Result<()> {
-        let ended =
-            keys.iter().zip(values).filter(|(_, value)| value.as_deref() != Some(LEASE_LIVE));
-        let ended = Vec::from_iter(ended.map(|(key, _)| key));
-        self.remove_lost(|claim| ended.contains(&&claim.lease_key()))
+    /// Returns the error of a commit which has found that the lease with this key has ended.
+    pub(super) fn lose(&self, lease_key: &Bytes) -> Error {
+        self.remove_lost(|claim| claim.lease_key() == lease_key).err().unwrap_or_else(lost_lock)
     }
 
     /// Notes that a commit under the present locks may take effect at any time from now on.
@@ -266,10 +300,6 @@ impl AdvisoryLocks {
 /// Returns a client for the records of waits, which also works in a full database.
 pub(super) fn recording_client(client: &Client) -> Client {
     client.with_timeout(RECORD_TIMEOUT).internal().making_room()
-}
-
-fn stored_queue<'a>(store: &'a Store, key: &'a Bytes) -> StoredQueue<'a> {
-    StoredQueue { client: &store.client, environment: &store.environment, key }
 }
 
 fn lost_lock() -> Error {

@@ -3,22 +3,32 @@
 //! The lock's key lists the ids of leases, and the first live one has the lock. Each change is a
 //! compare-and-set that drops the ended leases, and appends or removes the writer's own. So a claim
 //! that is first stays first until it is withdrawn, or its lease ends.
+//!
+//! A byte behind the list *marks* its first claim as [kept](super::kept_claims). Release 4 ignores
+//! that byte.
 
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use palisade_client::{Client, ClientError, Commit, Expected, Lease};
+use palisade_client::{ClientError, Commit, Expected, Lease};
 use palisade_sql_values::error::{Result, Retry};
 use palisade_wire::{LEASE_LIVE, LeaseId, RecordKey};
 
-use super::errors::of_client;
-use crate::environment::Environment;
+use super::{
+    databases::{Fault, Store},
+    errors::of_client,
+};
 
 /// The time after which the locks of a dead node are free, unless an outage extends it.
 pub(super) const TTL: Duration = Duration::from_secs(15);
 
 /// The shortest and the longest pause of a claim that waits.
 const PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(200)];
+
+/// The time for which a try waits for a store with a kept claim. That store may be dead.
+const ANSWER_TIME: Duration = Duration::from_secs(2);
+
+const MARK: u8 = b'k';
 
 /// Dropping it revokes its lease.
 #[derive(Debug)]
@@ -38,33 +48,90 @@ pub(super) fn is_fresh(lease: &Lease, now: Instant) -> bool {
     lease.valid_until() > now + TTL / 2
 }
 
+/// The claims of one lock.
+#[derive(Debug, Default)]
+struct Claims {
+    leases: Vec<LeaseId>,
+    is_first_kept: bool,
+}
+
+impl Claims {
+    fn decode(value: &[u8]) -> Self {
+        let (ids, rest) = value.as_chunks::<{ size_of::<LeaseId>() }>();
+        let leases = ids.iter().filter_map(|id| LeaseId::from_bytes(id)).collect();
+        Self { leases, is_first_kept: rest == [MARK] }
+    }
+
+    fn encode(&self) -> Option<Bytes> {
+        let ids = self.leases.iter().flat_map(|lease| lease.to_bytes());
+        (!self.leases.is_empty()).then(|| ids.chain(self.is_first_kept.then_some(MARK)).collect())
+    }
+
+    fn remove(&mut self, lease: LeaseId) {
+        self.is_first_kept &= self.leases.first() != Some(&lease);
+        self.leases.retain(|other| *other != lease);
+    }
+
+    /// Returns true if the store of the only claim may have no use for it.
+    fn may_be_idle(&self) -> bool {
+        self.is_first_kept && self.leases.len() == 1
+    }
+}
+
+/// Returns true if the value of a lock's key has only one claim, and that with its mark.
+pub(super) fn is_only_kept_claim(value: &[u8], lease: LeaseId) -> bool {
+    let claims = Claims::decode(value);
+    claims.may_be_idle() && claims.leases == [lease]
+}
+
+/// How a session asks for a lock.
+#[derive(Clone, Copy)]
+pub(super) struct Request {
+    /// False for a try, which waits only to learn whether a kept claim is idle.
+    pub(super) waits: bool,
+    /// True if the claim gets the mark, provided that it is the first.
+    pub(super) is_kept: bool,
+}
+
+/// The end of a wait.
+pub(super) enum Place {
+    First,
+    /// A try has found that the lock is in use.
+    Behind,
+    /// The key does not name the lease any more.
+    Lost,
+}
+
 /// The key of one lock.
 #[derive(Clone, Copy)]
 pub(super) struct StoredQueue<'a> {
-    pub(super) client: &'a Client,
-    pub(super) environment: &'a Environment,
+    pub(super) store: &'a Store,
     pub(super) key: &'a Bytes,
 }
 
-fn encode(leases: &[LeaseId]) -> Option<Bytes> {
-    (!leases.is_empty()).then(|| leases.iter().flat_map(|it| it.to_bytes()).collect())
-}
+impl<'a> StoredQueue<'a> {
+    pub(super) fn of(store: &'a Store, key: &'a Bytes) -> Self {
+        Self { store, key }
+    }
 
-impl StoredQueue<'_> {
-    /// Appends the spare lease or a new one. Unless it `waits`, returns `None` for a held lock.
+    /// Appends the spare lease or a new one. A try returns `None` for a lock that is in use.
     pub(super) async fn append(
         self,
-        waits: bool,
+        Request { waits, is_kept }: Request,
         spare: &mut Option<Lease>,
     ) -> Result<Option<Claim>> {
+        let Store { client, environment, planted, .. } = self.store;
+        let asks = !planted.is(Fault::UnaskedClaim);
         // Most locks are free, which the commit checks without a read.
         let (mut stored, mut live) = if waits { Default::default() } else { self.read().await? };
-        while waits || live.is_empty() {
-            let lease = match spare.take().filter(|lease| is_fresh(lease, self.environment.now())) {
+        while waits || live.leases.is_empty() || live.may_be_idle() && asks {
+            let lease = match spare.take().filter(|lease| is_fresh(lease, environment.now())) {
                 Some(lease) => lease,
-                None => self.client.internal().prompt_lease(TTL).await.map_err(of_client)?,
+                None => client.internal().prompt_lease(TTL).await.map_err(of_client)?,
             };
-            live.push(lease.id());
+            let is_first = live.leases.is_empty();
+            live.is_first_kept |= is_first && is_kept;
+            live.leases.push(lease.id());
             let replaced = self.replace(stored, &live).await;
             if let Err(error) = &replaced
                 && error.retry == Some(Retry::Conflict)
@@ -74,8 +141,7 @@ impl StoredQueue<'_> {
                 return Err(Retry::Conflict.into());
             }
             if replaced? {
-                let granted_at = (live.len() == 1).then(|| self.environment.now());
-                return Ok(Some(Claim { lease, granted_at }));
+                return Ok(Some(Claim { lease, granted_at: is_first.then(|| environment.now()) }));
             }
             *spare = Some(lease);
             (stored, live) = self.read().await?;
@@ -83,50 +149,75 @@ impl StoredQueue<'_> {
         Ok(None)
     }
 
-    /// Waits until a lease is first. Returns false if it has lost its place.
-    pub(super) async fn wait(self, own: LeaseId) -> Result<bool> {
-        let (began, [shortest, longest]) = (self.environment.now(), PAUSES);
+    /// Waits until a lease is first. Unless it `waits`, it stays only behind a kept claim.
+    pub(super) async fn wait(self, own: LeaseId, waits: bool) -> Result<Place> {
+        let (environment, [shortest, longest]) = (&self.store.environment, PAUSES);
+        let began = environment.now();
         loop {
             // The pauses add at most an eighth to a long wait.
-            let waited = self.environment.now() - began;
-            self.environment.sleep((waited / 8).clamp(shortest, longest)).await;
-            if let place @ (None | Some(0)) = self.read().await?.1.iter().position(|it| *it == own)
-            {
-                return Ok(place.is_some());
+            let waited = environment.now() - began;
+            environment.sleep((waited / 8).clamp(shortest, longest)).await;
+            let (_, live) = self.read().await?;
+            match live.leases.iter().position(|lease| *lease == own) {
+                None => return Ok(Place::Lost),
+                Some(0) => return Ok(Place::First),
+                Some(_) if waits || live.is_first_kept && waited < ANSWER_TIME => {}
+                // Later tries need not wait for that store again.
+                Some(_) if live.is_first_kept => {
+                    return self.unmark(live.leases[0]).await.map(|()| Place::Behind);
+                }
+                Some(_) => return Ok(Place::Behind),
             }
         }
     }
 
     pub(super) async fn withdraw(self, own: LeaseId) -> Result<()> {
-        let (mut stored, mut others) = (encode(&[own]), Vec::new());
+        let alone = Claims { leases: vec![own], is_first_kept: false };
+        let (mut stored, mut others) = (alone.encode(), Claims::default());
         while !self.replace(stored, &others).await? {
             (stored, others) = self.read().await?;
-            others.retain(|it| *it != own);
+            others.remove(own);
         }
         Ok(())
     }
 
-    /// Returns the value of the key, and the live leases in it.
-    async fn read(self) -> Result<(Option<Bytes>, Vec<LeaseId>)> {
-        let Some(stored) = self.client.get(self.key).await.map_err(of_client)? else {
+    /// Removes the mark of a claim, if that has one.
+    pub(super) async fn unmark(self, lease: LeaseId) -> Result<()> {
+        loop {
+            let (stored, live) = self.read().await?;
+            let is_marked = live.is_first_kept && live.leases.first() == Some(&lease);
+            if !is_marked || self.replace(stored, &Claims { is_first_kept: false, ..live }).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns the value of the key, and the claims in it whose leases are live.
+    async fn read(self) -> Result<(Option<Bytes>, Claims)> {
+        let client = &self.store.client;
+        let Some(stored) = client.get(self.key).await.map_err(of_client)? else {
             return Ok(Default::default());
         };
-        let ids = stored.value.chunks(size_of::<LeaseId>()).filter_map(LeaseId::from_bytes);
-        let keys = ids.clone().map(|id| RecordKey::Lease(id).to_bytes());
-        let records = ids.zip(self.client.get_many(keys).await.map_err(of_client)?);
-        let live = records.filter_map(|(id, it)| (it?.value == LEASE_LIVE).then_some(id)).collect();
-        Ok((Some(stored.value), live))
+        let mut claims = Claims::decode(&stored.value);
+        let keys = claims.leases.iter().map(|lease| RecordKey::Lease(*lease).to_bytes());
+        let records = client.get_many(keys).await.map_err(of_client)?;
+        for (lease, record) in claims.leases.clone().into_iter().zip(records) {
+            if record.is_none_or(|record| record.value != LEASE_LIVE) {
+                claims.remove(lease);
+            }
+        }
+        Ok((Some(stored.value), claims))
     }
 
     /// Returns false if the key has another value than `stored`.
-    async fn replace(self, stored: Option<Bytes>, leases: &[LeaseId]) -> Result<bool> {
+    async fn replace(self, stored: Option<Bytes>, claims: &Claims) -> Result<bool> {
         let commit =
             Commit::new().expect(self.key, stored.map_or(Expected::Absent, Expected::Value));
-        let commit = match encode(leases) {
+        let commit = match claims.encode() {
             Some(value) => commit.put(self.key, value),
             None => commit.delete(self.key),
         };
-        match self.client.commit(commit).await {
+        match self.store.client.commit(commit).await {
             Ok(_) => Ok(true),
             Err(ClientError::ConditionFailed { .. }) => Ok(false),
             Err(error) => Err(of_client(error)),

@@ -7,8 +7,8 @@
 //!   key. So the commit precedes all that the next holder does.
 
 use bytes::Bytes;
-use palisade_client::{ClientOptions, Expected, ReadyCommit};
-use palisade_sql_values::error::{Code, Result, Retry};
+use palisade_client::{ClientError, ClientOptions, Expected, ReadyCommit};
+use palisade_sql_values::error::{Code, Error, Result, Retry};
 use palisade_wire::LEASE_LIVE;
 
 use super::{
@@ -21,8 +21,8 @@ use super::{
 pub(crate) enum Prepared {
     /// It has only read a snapshot.
     Nothing,
-    Locked(ReadyCommit),
-    /// With the keys of the leases that must be live.
+    /// This one and the next have the keys of the leases that must be live.
+    Locked(ReadyCommit, Vec<Bytes>),
     Blind(Vec<Bytes>),
 }
 
@@ -40,14 +40,20 @@ impl Transaction {
             return Ok(Prepared::Blind(lease_keys));
         }
         self.check_guards().await?;
-        if !lease_keys.is_empty() {
-            let leases = Box::pin(self.get_many(&lease_keys, None)).await?;
-            self.waiter.advisory.check_leases(&lease_keys, &leases)?;
-        }
         if self.catalog_changes.is_some() {
             Box::pin(self.secure_catalog_changes()).await?;
         }
-        self.wait_for(async |tx| tx.prepare_commit().await).await.map(Prepared::Locked)
+        let prepare = async |tx: &mut palisade_client::Transaction| match tx
+            .prepare_commit_expecting(&lease_keys, LEASE_LIVE)
+            .await
+        {
+            Err(ClientError::ConditionFailed { condition }) => Ok(Err(condition)),
+            prepared => prepared.map(Ok),
+        };
+        match self.wait_for(prepare).await? {
+            Ok(commit) => Ok(Prepared::Locked(commit, lease_keys)),
+            Err(ended) => Err(self.waiter.advisory.lose(&lease_keys[ended])),
+        }
     }
 
     /// Commits the try, under the advisory locks of its session. Returns false if that has had no
@@ -55,9 +61,10 @@ impl Transaction {
     pub(crate) async fn commit(&mut self, prepared: Prepared) -> Result<bool> {
         let committed = match prepared {
             Prepared::Nothing => return Ok(true),
-            Prepared::Locked(commit) => {
+            Prepared::Locked(commit, lease_keys) => {
                 self.waiter.advisory.begin_commit();
-                self.commit_locked(commit).await
+                let committed = self.commit_locked(commit).await;
+                committed.map_err(|error| self.error_of_commit(error, &lease_keys))
             }
             Prepared::Blind(lease_keys) => {
                 self.waiter.advisory.begin_commit();
@@ -81,7 +88,7 @@ impl Transaction {
         committed
     }
 
-    async fn commit_locked(&mut self, commit: ReadyCommit) -> Result<bool> {
+    async fn commit_locked(&mut self, commit: ReadyCommit) -> Result<bool, ClientError> {
         assert!(self.guards.unchecked().next().is_none(), "each guard is locked or leased");
         let Access::Locking(tx) = &mut self.access else { unreachable!("it was prepared so") };
         // With the default limit, a large commit continues while it makes progress.
@@ -89,9 +96,22 @@ impl Transaction {
         if self.has_dropped && !self.has_new_rows {
             tx.set_makes_room();
         }
-        let committed = tx.try_commit(commit).await.map_err(of_commit);
+        let committed = tx.try_commit(commit).await;
         tx.set_call_timeout(READ_TIMEOUT);
         committed
+    }
+
+    /// The leases are the only conditions of a commit with locks.
+    #[cold]
+    fn error_of_commit(&self, error: ClientError, lease_keys: &[Bytes]) -> Error {
+        match error {
+            ClientError::ConditionFailed { condition }
+                if let Some(key) = lease_keys.get(condition) =>
+            {
+                self.waiter.advisory.lose(key)
+            }
+            _ => of_commit(error),
+        }
     }
 
     /// The guards and the leases are conditions. If one fails, the next try locks, and finds out

@@ -33,6 +33,7 @@ use super::{
     counters::{last_reserved, reserve},
     errors::of_client,
     guards::WHOLE_CATALOG,
+    kept_claims::KeptClaims,
     lock_queues::LockQueues,
     shared::Shared,
 };
@@ -90,6 +91,8 @@ pub enum Fault {
     FalseStatistics,
     /// No statistics are gathered in the background, so that a test can count requests.
     IdleStatistics,
+    /// A try for an advisory lock takes a kept claim for one that is in use.
+    UnaskedClaim,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.
@@ -105,6 +108,7 @@ pub struct Store {
     bound_ts: Timestamp,
     pub(crate) shared: Shared,
     pub(super) lock_queues: LockQueues,
+    pub(super) kept_claims: KeptClaims,
     catalogs: RefCell<BTreeMap<Oid, Rc<Catalog>>>,
     pub(crate) planted: Planted<Fault>,
 }
@@ -162,6 +166,7 @@ impl Store {
                         bound_ts,
                         shared,
                         lock_queues: LockQueues::default(),
+                        kept_claims: KeptClaims::default(),
                         catalogs: RefCell::default(),
                         planted,
                     };

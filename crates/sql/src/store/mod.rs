@@ -15,6 +15,7 @@ mod descriptors;
 mod errors;
 mod guards;
 mod inventory;
+mod kept_claims;
 mod lock_queues;
 mod other_sessions;
 mod program_reads;

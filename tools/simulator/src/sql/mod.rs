@@ -136,6 +136,9 @@ impl SqlLoad {
         let mut process = Process::new(router, stage.now_us, self.random.fork());
         let shared = Shared::default();
         let threads = [(); 2].map(|()| Thread::new(&process, shared.clone(), &self.workload));
+        for thread in &threads {
+            process.spawn_background(Box::pin(thread.clone().keep_advisory_locks()));
+        }
         for role in &listener.roles {
             let thread = threads[self.random.usize(..threads.len())].clone();
             process.spawn(Box::pin(run_sessions(thread, *role, self.random.fork())));

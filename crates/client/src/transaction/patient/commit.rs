@@ -4,8 +4,9 @@
 //! must not be dropped. If it is aborted, the transaction keeps its locks and its writes. The next
 //! first step then locks all keys that it writes.
 
+use bytes::Bytes;
 use palisade_router::{Chunking, StoredRows};
-use palisade_wire::{Commit, NewValue, Strength, Write};
+use palisade_wire::{Commit, Condition, Expected, NewValue, Strength, Write};
 
 use super::{Transaction, Validity, read_log::Target};
 use crate::{ClientError, Committed};
@@ -22,8 +23,20 @@ impl Transaction {
     /// Takes the locks that the commit must wait for.
     #[doc(hidden)]
     pub async fn prepare_commit(&mut self) -> Result<ReadyCommit, ClientError> {
+        self.prepare_commit_expecting(&[], &[]).await
+    }
+
+    /// Like [`Transaction::prepare_commit`], for a commit that takes effect only while some keys have
+    /// a value. Otherwise this call or the commit fails with [`ClientError::ConditionFailed`], which
+    /// has the position of such a key.
+    #[doc(hidden)]
+    pub async fn prepare_commit_expecting(
+        &mut self,
+        keys: &[Bytes],
+        value: &'static [u8],
+    ) -> Result<ReadyCommit, ClientError> {
         if !self.is_patient() {
-            return Ok(ReadyCommit(None));
+            return Box::pin(self.lock_expected(keys, value)).await.map(|()| ReadyCommit(None));
         }
         self.withdraw_pending();
         self.admit()?;
@@ -35,12 +48,43 @@ impl Transaction {
         if self.patient().validity != Validity::Current {
             Box::pin(self.revalidate(&mut 0)).await?;
         }
+        if !keys.is_empty() {
+            Box::pin(self.secure_expected(&mut commit, keys, value)).await?;
+        }
         if self.patient().aborted_commits > 0 {
             Box::pin(self.lock_writes(&commit)).await?;
         } else if !self.leased.is_empty() {
             self.secure_leased(&mut commit).await?;
         }
         Ok(ReadyCommit(Some(commit)))
+    }
+
+    /// Adds a condition for each key, which saves a round trip. It locks them instead if the commit
+    /// is large, needs no entry otherwise, or may have been aborted for the lock of such a key.
+    async fn secure_expected(
+        &mut self,
+        commit: &mut Commit,
+        keys: &[Bytes],
+        value: &'static [u8],
+    ) -> Result<(), ClientError> {
+        if !commit.is_empty() && self.patient().aborted_commits == 0 {
+            let expected = Expected::Value(Bytes::from_static(value));
+            let condition =
+                |key: &Bytes| Condition { key: key.clone(), expected: expected.clone() };
+            commit.conditions.extend(keys.iter().map(condition));
+            if !Chunking::default().is_large(commit) {
+                return Ok(());
+            }
+            commit.conditions.clear();
+        }
+        self.lock_expected(keys, value).await
+    }
+
+    async fn lock_expected(&mut self, keys: &[Bytes], value: &[u8]) -> Result<(), ClientError> {
+        let reads = Vec::from_iter(keys.iter().map(|key| (key, Strength::Shared)));
+        let found = self.get_locked(&[], &reads).await?;
+        let differs = found.iter().position(|stored| stored.as_deref() != Some(value));
+        differs.map_or(Ok(()), |condition| Err(ClientError::ConditionFailed { condition }))
     }
 
     /// Locks the keys of a commit, and those that were read under leases.

@@ -41,7 +41,7 @@ pub(crate) struct Process {
 struct Task {
     future: LocalBoxFuture<'static, ()>,
     readiness: Arc<Readiness>,
-    /// True for a task of the client, which never ends.
+    /// True for a task that never ends, such as one of the client.
     is_background: bool,
 }
 
@@ -71,6 +71,11 @@ impl Process {
 
     pub(crate) fn spawn(&mut self, future: LocalBoxFuture<'static, ()>) {
         self.tasks.push(Task { future, readiness: Readiness::ready(), is_background: false });
+    }
+
+    /// Adds a task that never ends.
+    pub(crate) fn spawn_background(&mut self, future: LocalBoxFuture<'static, ()>) {
+        self.tasks.push(Task { future, readiness: Readiness::ready(), is_background: true });
     }
 
     /// Returns true once all tasks from [`Process::spawn`] have ended.

@@ -62,6 +62,8 @@ pub(crate) struct Workload {
     pub(super) cut_commits_left: Cell<u8>,
     /// The tags of the children that no statement changes, as far as their inserts have begun.
     pub(super) lasting_tags: RefCell<Vec<u64>>,
+    /// Advisory locks that were used often and freed, so that their stores may keep them.
+    pub(super) freed_locks: RefCell<Vec<u64>>,
     pub(super) history: RefCell<History>,
     last_number: Cell<u64>,
     counts: RefCell<SqlCounts>,
@@ -85,6 +87,7 @@ impl Workload {
             cut_commits_left: Cell::new(if cuts_commits { 2 } else { 0 }),
             honours_isolation: random.bool(),
             lasting_tags: RefCell::default(),
+            freed_locks: RefCell::default(),
             history: RefCell::default(),
             last_number: Cell::new(0),
             counts: RefCell::default(),

@@ -1,9 +1,11 @@
 //! A thread of SQL, whose sessions share one [`Store`] as those of a listener do.
 
-use std::{cell::RefCell, rc::Rc, sync::Arc};
+use std::{cell::RefCell, pin::pin, rc::Rc, sync::Arc};
 
+use futures_util::future::select;
 use palisade_client::Client;
 use palisade_sql::{Admission, Code, Error, Session, Settings, Shared, Store};
+use tokio::sync::Notify;
 
 use super::state::Workload;
 use crate::sql::host::{Machine, Process};
@@ -16,6 +18,7 @@ pub(crate) struct Thread {
     pub(super) workload: Rc<Workload>,
     shared: Shared,
     store: Rc<RefCell<Option<Rc<Store>>>>,
+    store_replaced: Rc<Notify>,
 }
 
 impl Thread {
@@ -26,6 +29,18 @@ impl Thread {
             workload: workload.clone(),
             shared,
             store: Rc::default(),
+            store_replaced: Rc::default(),
+        }
+    }
+
+    /// Keeps the busy advisory locks of each store that it has, and never ends.
+    pub(crate) async fn keep_advisory_locks(self) {
+        loop {
+            let (store, replaced) = (self.store.borrow().clone(), self.store_replaced.notified());
+            match store {
+                Some(store) => _ = select(pin!(replaced), pin!(store.keep_advisory_locks())).await,
+                None => replaced.await,
+            }
         }
     }
 
@@ -52,6 +67,7 @@ impl Thread {
         }
         let store =
             Store::connect(&self.client, self.shared.clone(), self.workload.planted).await?;
+        self.store_replaced.notify_one();
         Ok(self.store.borrow_mut().insert(Rc::new(store)).clone())
     }
 }

@@ -18,7 +18,7 @@ pub(super) const TICKETS_KEY: u32 = u32::MAX;
 
 const LOCK: u32 = 1;
 
-/// Each lock from this one on is used once.
+/// No two sessions use one of the locks from this one on at the same time.
 const FIRST_PRIVATE_LOCK: u64 = 1_000;
 
 /// A cut that outlasts the lease of a lock, and the takeover by another session.
@@ -27,13 +27,27 @@ const LONG_CUT_US: u64 = 18_000_000;
 /// One insert in this many is cut off, as far as the run has the time for that.
 const CUT_INSERTS: u8 = 12;
 
-/// Issues one ticket. After an error, the session may still have the lock, and must end.
+/// After so many uses of a lock in a row, a store keeps its claim.
+const BUSY_USES: u32 = 12;
+
+/// Issues some tickets. After an error, the session may still have the lock, and must end.
 pub(super) async fn issue(connection: &mut Connection) -> Result<()> {
+    let count = if connection.random.u8(0..8) == 0 { BUSY_USES } else { 1 };
+    for _ in 0..count {
+        issue_one(connection).await?;
+    }
+    match connection.random.u8(0..8) {
+        0 => free_busy_lock(connection).await,
+        1..=3 => try_free_lock(connection).await,
+        _ => Ok(()),
+    }
+}
+
+async fn issue_one(connection: &mut Connection) -> Result<()> {
     connection.run("SELECT pg_advisory_lock($1)", &[&LOCK]).await?;
     let last = connection.run("SELECT coalesce(max(number), 0) FROM tickets", &[]).await?;
     insert(connection, last.numbers(0)[0] + 1).await?;
-    connection.run("SELECT pg_advisory_unlock($1)", &[&LOCK]).await?;
-    if connection.random.u8(0..4) == 0 { try_free_lock(connection).await } else { Ok(()) }
+    connection.run("SELECT pg_advisory_unlock($1)", &[&LOCK]).await.map(drop)
 }
 
 /// A lone insert checks the lock in its commit, and a block before it.
@@ -58,8 +72,22 @@ async fn insert(connection: &mut Connection, number: u64) -> Result<()> {
     block.end(result).await
 }
 
-async fn try_free_lock(connection: &mut Connection) -> Result<()> {
+/// Uses a new lock often, and leaves it to another session.
+async fn free_busy_lock(connection: &mut Connection) -> Result<()> {
     let lock = FIRST_PRIVATE_LOCK + connection.workload.unique_number();
+    for _ in 0..BUSY_USES {
+        connection.run("SELECT pg_advisory_xact_lock($1)", &[&lock]).await?;
+    }
+    // After a fault, a store may keep a claim without noticing that it is wanted.
+    if connection.workload.has_only_planned_changes {
+        connection.workload.freed_locks.borrow_mut().push(lock);
+    }
+    Ok(())
+}
+
+async fn try_free_lock(connection: &mut Connection) -> Result<()> {
+    let freed = connection.workload.freed_locks.borrow_mut().pop();
+    let lock = freed.unwrap_or_else(|| FIRST_PRIVATE_LOCK + connection.workload.unique_number());
     if connection.run("SELECT pg_try_advisory_xact_lock($1)", &[&lock]).await?.rows != [["t"]] {
         connection.workload.report(FREE_LOCK, format!("session {} does not", connection.id));
     }
