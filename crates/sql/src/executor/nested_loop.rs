@@ -1,5 +1,7 @@
 //! Nested loops, whose lookups for many outer rows share their round trips.
 
+use std::ptr;
+
 use palisade_sql_plan::{
     batches::Batch,
     logical::JoinKind,
@@ -54,7 +56,7 @@ impl Execution<'_> {
         output: &mut Output<'_, '_>,
     ) -> Result<()> {
         later.retain(|(_, scan)| !scan.depends_on(|slot| join.inner.outputs.contains(&slot)));
-        let scans = self.batched_scans(join);
+        let scans = self.batched_scans(join, demand);
         let mut rows = self.open_outer(join, demand, &later);
         if scans.is_empty() {
             while rows.next().await? {
@@ -90,13 +92,18 @@ impl Execution<'_> {
         }
     }
 
-    fn batched_scans<'x>(&self, join: &'x NestedLoop) -> Vec<PlannedScan<'x>> {
+    fn batched_scans<'x>(&self, join: &'x NestedLoop, demand: Demand) -> Vec<PlannedScan<'x>> {
         let mut scans = Vec::new();
         if join.is_batched {
             join.inner.first_scans(&mut scans);
         }
         // A span is not locked for a write before the join is certain to get to its row.
-        let is_read = |scan: &Scan| scan.lock().is_none() && self.reads_spans_together(scan);
+        let is_certain = demand.rows == Demand::ALL.rows
+            && matches!(join.kind, JoinKind::Inner | JoinKind::Left);
+        let is_own = |scan: &Scan| join.inner.as_scan().is_some_and(|(_, own)| ptr::eq(own, scan));
+        let is_read = |scan: &Scan| {
+            (scan.lock().is_none() || is_certain && is_own(scan)) && self.reads_spans_together(scan)
+        };
         scans.retain(|(_, scan)| scan.is_by_key() || is_read(scan));
         scans
     }

@@ -416,7 +416,7 @@ impl Step {
         cx.transaction.expects_no_write =
             cx.is_first_try && (cx.is_lone || self.settings.is_read_only());
         if plan.needs_locks && cx.transaction.shortcut.is_none() {
-            cx.transaction.locking().await?;
+            cx.transaction.begin_to_lock();
             // The snapshot must show the writes of a transaction that has locked a table.
             if namespace.isolation == Isolation::ReadCommitted {
                 cx.transaction.check_guards().await?;

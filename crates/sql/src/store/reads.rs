@@ -1,11 +1,6 @@
 //! The reads of a transaction.
 
-use std::{
-    cell::Cell,
-    hash::{DefaultHasher, Hash, Hasher},
-    rc::Rc,
-    slice,
-};
+use std::{cell::Cell, rc::Rc, slice};
 
 use bytes::Bytes;
 use futures_util::future::try_join;
@@ -19,44 +14,10 @@ use super::{
     cursor::{Cursor, Pair},
     errors::of_client,
     guards::WHOLE_CATALOG,
-    snapshot_reads::CoveredPage,
-    transaction::{Access, ReadSet, Shortcut, Traffic, Transaction},
+    transaction::{Access, ReadSetCheck, Shortcut, Traffic, Transaction},
 };
 
-/// The reads of a snapshot that are noted, at most. After more, its first write needs a replay.
-const MAX_READ_SET: usize = 4096;
-
-fn digest(content: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    content.hash(&mut hasher);
-    hasher.finish()
-}
-
-/// Does not depend on the order of the rows, or on their pages.
-fn digest_of_rows(rows: &[Pair]) -> u64 {
-    rows.iter().map(digest).fold(0, u64::wrapping_add)
-}
-
 impl Transaction {
-    /// Returns true if so many reads of its snapshot are to be noted. Otherwise it drops all.
-    pub(super) fn has_room_in_read_set(&mut self, reads: usize) -> bool {
-        if self.expects_no_write
-            || self.read_set.is_incomplete
-            || self.read_set.len() + reads > MAX_READ_SET
-        {
-            self.read_set = ReadSet { is_incomplete: true, ..ReadSet::default() };
-        }
-        !self.read_set.is_incomplete
-    }
-
-    /// Notes the rows of a span in its snapshot, and returns them.
-    fn add_to_read_set(&mut self, (rows, span): CoveredPage) -> Vec<Pair> {
-        if self.has_room_in_read_set(1) {
-            self.read_set.spans.push((span, digest_of_rows(&rows)));
-        }
-        rows
-    }
-
     /// Returns the counts of its reads from now on.
     pub(crate) fn count_traffic(&mut self) -> Rc<Cell<Traffic>> {
         self.traffic.get_or_insert_default().clone()
@@ -110,9 +71,7 @@ impl Transaction {
             (Access::Snapshot(_), ..) => {
                 // Boxed, so that the futures of lone lookups stay small.
                 let values = Box::pin(self.snapshot_values(keys)).await?;
-                if self.has_room_in_read_set(keys.len()) {
-                    self.read_set.keys.extend(keys.iter().cloned().zip(values.iter().map(digest)));
-                }
+                self.add_keys_to_read_set(keys, &values);
                 Ok(values)
             }
             (Access::Locking(tx), ..)
@@ -133,6 +92,9 @@ impl Transaction {
         &mut self,
         reads: &[(&Bytes, Strength)],
     ) -> Result<Vec<Option<Bytes>>> {
+        if self.read_set_check == ReadSetCheck::Due {
+            return Box::pin(self.lock_read_set(reads)).await;
+        }
         let guards = self.keys_of_unchecked_guards();
         self.note_reads(reads.len());
         self.wait_for(async |tx| tx.get_locked(&guards, reads).await).await
@@ -313,28 +275,6 @@ impl Transaction {
             rows
         };
         Ok(cursors.iter_mut().zip(pages).map(advance).collect())
-    }
-
-    /// Locks what the snapshot has read, and checks that it has not changed.
-    pub(super) async fn lock_read_set(
-        &mut self,
-        ReadSet { keys, spans, programs, is_incomplete }: ReadSet,
-    ) -> Result<()> {
-        let (keys, digests): (Vec<_>, Vec<_>) = keys.into_iter().unzip();
-        let mut is_same =
-            !is_incomplete && self.get_many(&keys, None).await?.iter().map(digest).eq(digests);
-        for (bounds, mut left) in spans {
-            let mut cursor = Cursor { bounds, is_backward: false };
-            while is_same && !cursor.has_ended() {
-                left = left
-                    .wrapping_sub(digest_of_rows(&self.page(&mut cursor, u32::MAX, None).await?));
-            }
-            is_same &= left == 0;
-        }
-        for read in programs {
-            is_same = is_same && self.lock_program_read(read).await?;
-        }
-        if is_same { Ok(()) } else { Err(Retry::Conflict.into()) }
     }
 
     /// Returns the error for an index entry that has no row. Usually, the locks are lost.

@@ -15,7 +15,7 @@ use super::{
     databases::{Fault, Store, version_bytes},
     errors::{of_client, with_holder},
     guards::Guards,
-    transaction::{Access, ReadSet, StatementSnapshot, Transaction},
+    transaction::{Access, ReadSet, ReadSetCheck, StatementSnapshot, Transaction},
 };
 use crate::activity::Activity;
 
@@ -81,7 +81,7 @@ impl Transaction {
     /// Takes back a statement whose future was dropped, or that has stopped waiting. Adds to its
     /// error whom it has waited for. Also returns false if the try can't continue.
     pub(crate) fn interrupt_statement(&mut self, error: Error) -> (Error, bool) {
-        let is_whole = self.statement_mark.is_some() && !self.is_locking_read_set;
+        let is_whole = self.statement_mark.is_some() && self.read_set_check == ReadSetCheck::None;
         self.end_statement(true);
         let may_continue = match &mut self.access {
             Access::Locking(tx) => tx.withdraw_pending(),

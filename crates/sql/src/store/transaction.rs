@@ -67,6 +67,15 @@ impl ReadSet {
     }
 }
 
+/// The [comparison](super::read_set) of a read set that a try still owes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReadSetCheck {
+    None,
+    Due,
+    /// It stays so if it fails or is dropped.
+    Begun,
+}
+
 /// A span, with the digest of what a program has made of its rows.
 pub(super) struct ProgramRead {
     pub(super) bounds: [Bytes; 2],
@@ -113,8 +122,7 @@ pub(crate) struct Transaction {
     pub(super) guards: Guards,
     /// At `READ COMMITTED`, what the present statement reads once the try has locks.
     pub(super) statement_snapshot: Option<Box<StatementSnapshot>>,
-    /// True while it locks what its snapshot has read.
-    pub(super) is_locking_read_set: bool,
+    pub(super) read_set_check: ReadSetCheck,
     /// `Some` while a statement runs that can be taken back alone.
     pub(super) statement_mark: Option<usize>,
     /// True once it has gone on after an answer that no guard covers: see
@@ -154,7 +162,7 @@ impl Transaction {
             read_set: ReadSet::default(),
             guards: Guards::default(),
             statement_snapshot: None,
-            is_locking_read_set: false,
+            read_set_check: ReadSetCheck::None,
             statement_mark: None,
             has_unbound_statement: false,
             has_ended: false,
@@ -242,32 +250,38 @@ impl Transaction {
     /// Begins to lock, unless it does. Fails if what its snapshot has read is not known to be
     /// current.
     pub(crate) async fn locking(&mut self) -> Result<&mut palisade_client::Transaction> {
-        if !matches!(self.access, Access::Locking(_)) {
-            let client = self.store.client.with_timeout(Duration::MAX);
-            let mut tx = Box::new(
-                self.priority.map_or_else(|| client.begin(), |it| client.begin_with_priority(it)),
-            );
-            tx.set_call_timeout(READ_TIMEOUT);
-            if self.store.has_patient_locks() {
-                let Waiter { process_id: label, is_lone: is_repeatable, .. } = self.waiter;
-                tx.set_patience(Patience { label, is_repeatable });
-            }
-            for saved in &mut self.savepoints {
-                saved.writes = Some((tx.savepoint(), tx.lock_mark()));
-            }
-            (self.priority, self.shortcut) = (Some(tx.priority()), None);
-            self.leave_snapshot(Access::Locking(tx));
-            let read_set = mem::take(&mut self.read_set);
-            if !self.store.planted.is(Fault::WriteWithoutReplay)
-                && (read_set.is_incomplete || read_set.len() > 0)
-            {
-                self.is_locking_read_set = true;
-                Box::pin(self.lock_read_set(read_set)).await?;
-                self.is_locking_read_set = false;
-            }
+        self.begin_to_lock();
+        if self.read_set_check == ReadSetCheck::Due {
+            Box::pin(self.lock_read_set(&[])).await?;
         }
         let Access::Locking(tx) = &mut self.access else { unreachable!("it has begun to") };
         Ok(tx)
+    }
+
+    /// Like [`Transaction::locking`], but leaves the check of the snapshot's reads to its next use.
+    /// They can then share the round trip of a read.
+    pub(crate) fn begin_to_lock(&mut self) {
+        if self.has_locks() {
+            return;
+        }
+        let client = self.store.client.with_timeout(Duration::MAX);
+        let mut tx = Box::new(
+            self.priority.map_or_else(|| client.begin(), |it| client.begin_with_priority(it)),
+        );
+        tx.set_call_timeout(READ_TIMEOUT);
+        if self.store.has_patient_locks() {
+            let Waiter { process_id: label, is_lone: is_repeatable, .. } = self.waiter;
+            tx.set_patience(Patience { label, is_repeatable });
+        }
+        for saved in &mut self.savepoints {
+            saved.writes = Some((tx.savepoint(), tx.lock_mark()));
+        }
+        (self.priority, self.shortcut) = (Some(tx.priority()), None);
+        self.leave_snapshot(Access::Locking(tx));
+        let has_read = self.read_set.is_incomplete || self.read_set.len() > 0;
+        if has_read && !self.store.planted.is(Fault::WriteWithoutReplay) {
+            self.read_set_check = ReadSetCheck::Due;
+        }
     }
 
     /// Changes to an access that can write.
@@ -326,6 +340,9 @@ impl Transaction {
     /// Checks that the descriptors which the try has used are current, so that an answer may leave.
     /// A blind insert can't know that before its commit, so it is tried again with locks.
     pub(crate) async fn check_guards(&mut self) -> Result<()> {
+        if self.read_set_check == ReadSetCheck::Due {
+            Box::pin(self.lock_read_set(&[])).await?;
+        }
         if self.catalog_changes.as_ref().is_some_and(|changes| !changes.is_checked()) {
             Box::pin(self.check_catalog_changes()).await?;
         }
