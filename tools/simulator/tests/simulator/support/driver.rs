@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use palisade_client::{
     ClientBuilder, ClientError, ClientOptions, Command, FirstRenewal, SimulatedCall, Simulation,
 };
@@ -37,17 +37,34 @@ pub(crate) struct Driver {
     pub(crate) client: palisade_client::Client,
     machine: Arc<Machine>,
     router: Client,
-    /// The calls in flight, each with the round trips before it.
-    calls: BTreeMap<CallId, (Reply, u32)>,
+    /// The calls in flight, each with the round trips before it. Those of tasks have none.
+    calls: BTreeMap<CallId, (Reply, Option<u32>)>,
     round_trips: u32,
+    tasks: Vec<LocalBoxFuture<'static, ()>>,
 }
 
 impl Driver {
+    /// The time before a count, in which earlier calls end.
+    pub(crate) const PAUSE_US: u64 = SECOND_US / 50;
+
     pub(crate) fn new(mut world: World) -> Self {
         let router = Client::connect(&mut world, Chunking::default());
         let machine = Arc::new(Machine::new(world.now_us()));
         let client = ClientBuilder::from(ClientOptions::default()).simulated(machine.clone());
-        Self { world, client, machine, router, calls: BTreeMap::new(), round_trips: 0 }
+        Self {
+            world,
+            client,
+            machine,
+            router,
+            calls: BTreeMap::new(),
+            round_trips: 0,
+            tasks: Vec::new(),
+        }
+    }
+
+    /// Runs a task beside all later futures. Its calls are not counted.
+    pub(crate) fn spawn(&mut self, task: impl Future<Output = ()> + 'static) {
+        self.tasks.push(Box::pin(task));
     }
 
     /// Runs a future to its end.
@@ -57,7 +74,7 @@ impl Driver {
 
     /// Like [`Driver::run`], with what the future has sent.
     pub(crate) fn count<T>(&mut self, future: impl Future<Output = T>) -> (T, Counts) {
-        self.run_for(pin!(std::future::pending::<()>()), SECOND_US / 50);
+        self.run_for(pin!(std::future::pending::<()>()), Self::PAUSE_US);
         (self.round_trips, self.router.requests) = Default::default();
         let result = self.run(future);
         let requests = self.router.requests.values().sum();
@@ -73,15 +90,16 @@ impl Driver {
         let end_us = self.world.now_us() + most_us;
         while self.world.now_us() < end_us {
             self.machine.state.lock().now_us = self.world.now_us();
+            self.poll_tasks();
             // A future may yield, and a group of futures may poll only some of them at a time.
             for _ in 0..64 {
                 let polled = future.as_mut().poll(&mut Context::from_waker(Waker::noop()));
                 if let Poll::Ready(result) = polled {
-                    self.start_calls();
+                    self.start_calls(Some(self.round_trips));
                     return Some(result);
                 }
             }
-            self.start_calls();
+            self.start_calls(Some(self.round_trips));
             self.router.step(&mut self.world);
             self.end_calls();
         }
@@ -93,25 +111,35 @@ impl Driver {
         mem::take(&mut self.machine.state.lock().renewals)
     }
 
-    fn start_calls(&mut self) {
+    fn poll_tasks(&mut self) {
+        let spawned = mem::take(&mut self.machine.state.lock().spawned);
+        self.tasks.extend(spawned.into_iter().map(|task| task as LocalBoxFuture<'_, ()>));
+        let mut context = Context::from_waker(Waker::noop());
+        self.tasks.retain_mut(|task| task.as_mut().poll(&mut context).is_pending());
+        let counted = self.router.requests.clone();
+        self.start_calls(None);
+        self.router.requests = counted;
+    }
+
+    fn start_calls(&mut self, earlier_round_trips: Option<u32>) {
         let calls = mem::take(&mut self.machine.state.lock().calls);
         for (command, reply) in calls {
             let id = self.router.start_call(&mut self.world, command.call);
-            self.calls.insert(id, (reply, self.round_trips));
+            self.calls.insert(id, (reply, earlier_round_trips));
         }
     }
 
     fn end_calls(&mut self) {
         for (id, (result, own)) in mem::take(&mut self.router.ended) {
             let (reply, earlier) = self.calls.remove(&id).expect("it has started the call");
-            self.round_trips = self.round_trips.max(earlier + own);
+            self.round_trips = self.round_trips.max(earlier.map_or(0, |earlier| earlier + own));
             // The caller may have dropped the call.
             _ = reply.send(result.map_err(ClientError::of_router));
         }
     }
 }
 
-/// It keeps no timers and runs no tasks: the driver polls its one future at each step.
+/// It keeps no timers, because the driver polls all futures at each step.
 struct Machine {
     epoch: Instant,
     state: Mutex<State>,
@@ -122,13 +150,15 @@ struct State {
     random: fastrand::Rng,
     calls: Vec<(Command, Reply)>,
     renewals: Vec<FirstRenewal>,
+    spawned: Vec<BoxFuture<'static, ()>>,
 }
 
 impl Machine {
     #[expect(clippy::disallowed_methods, reason = "an `Instant` has no other constructor")]
     fn new(now_us: u64) -> Self {
         let random = fastrand::Rng::with_seed(7);
-        let state = State { now_us, random, calls: Vec::new(), renewals: Vec::new() };
+        let (calls, renewals, spawned) = Default::default();
+        let state = State { now_us, random, calls, renewals, spawned };
         Self { epoch: Instant::now(), state: Mutex::new(state) }
     }
 }
@@ -148,7 +178,8 @@ impl Simulation for Machine {
 
     fn wake_at(&self, _: Instant, _: Waker) {}
 
-    fn spawn(&self, _: BoxFuture<'static, ()>) -> Waker {
+    fn spawn(&self, task: BoxFuture<'static, ()>) -> Waker {
+        self.state.lock().spawned.push(task);
         Waker::noop().clone()
     }
 
