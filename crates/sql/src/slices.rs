@@ -53,8 +53,9 @@ pub(crate) async fn spend(units: usize) {
 pub(crate) async fn let_others_run() {
     // The other tasks get whole slices too.
     work::begin_slice();
-    // The first yield ends behind the tasks that their sockets wake, but before the tasks that those
-    // wake in turn. Without the second, each step of a short statement would wait for a slice.
+    // The first yield ends behind the tasks that their sockets wake, but before the tasks that
+    // those wake in turn. Without the second, each step of a short statement would wait for a
+    // slice.
     tokio::task::yield_now().await;
     tokio::task::yield_now().await;
     work::begin_slice();

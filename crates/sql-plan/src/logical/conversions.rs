@@ -15,23 +15,23 @@ impl LogicalPlan {
         if self.parameters.is_empty() {
             return Some(Vec::new());
         }
-        let (mut exprs, mut depends_on_values) = (Vec::new(), false);
-        for tree in self.trees.nodes() {
-            tree.walk(&mut |node| {
-                node.for_each_expr(|expr| exprs.push(expr));
-                if let Node::Scan(scan) = node {
-                    depends_on_values |= scan.indexes.iter().any(has_constant);
-                }
-            });
-        }
-        depends_on_values |= self.parameters.iter().copied().any(is_read_by_binder);
+        let has_index_with_constant =
+            |node: &Node| matches!(node, Node::Scan(scan) if scan.indexes.iter().any(has_constant));
+        let mut depends_on_values = self.parameters.iter().copied().any(is_read_by_binder)
+            || self.trees.nodes().any(|tree| tree.any(&has_index_with_constant));
         let mut conversions = Vec::new();
-        let mut collect =
-            |expr: &Expr| depends_on_values |= !add_conversions(expr, &mut conversions);
-        exprs.into_iter().for_each(&mut collect);
-        self.trees.for_each_reader(|reader| reader.exprs.into_iter().for_each(&mut collect));
+        self.for_each_expr(|expr| {
+            depends_on_values |=
+                expr.any(&mut compares_widened_date) || !add_conversions(expr, &mut conversions);
+        });
         (!depends_on_values).then_some(conversions)
     }
+}
+
+/// The rule `narrow_dates` gives such a comparison its index only if it has a constant.
+fn compares_widened_date(expr: &Expr) -> bool {
+    let is_widened = |operand: &Expr| matches!(operand.kind, Kind::Cast { from: Type::Date, .. });
+    expr.operands.iter().any(is_widened) && expr.operands.iter().any(is_parameter_or_its_cast)
 }
 
 /// Returns true if a constant of a type may name an object, or depends on a modifier.

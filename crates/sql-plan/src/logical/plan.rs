@@ -2,7 +2,7 @@
 
 use palisade_sql_values::{
     error::Error,
-    types::{Modifier, Type},
+    types::{Modifier, Type, Value},
 };
 
 use super::{
@@ -12,6 +12,7 @@ use super::{
 use crate::{
     catalog::{Column, Oid, PartId},
     copy::{CopyFormat, CopyTarget},
+    expr::Expr,
     syntax::ast::ExplainOptions,
 };
 
@@ -68,6 +69,26 @@ impl LogicalPlan {
     /// Returns true if its answer rests on the catalog alone.
     pub fn is_query_of_catalog(&self) -> bool {
         self.reads_catalog && self.scans == 0 && !self.needs_locks && !self.has_session_effects
+    }
+
+    /// Returns about the memory of its expressions, with their constants.
+    pub fn memory_bytes(&self) -> usize {
+        let mut bytes = 0;
+        self.for_each_expr(|expr| {
+            expr.any(&mut |part| {
+                bytes += size_of::<Expr>() + part.as_constant().map_or(0, Value::memory_bytes);
+                false
+            });
+        });
+        bytes
+    }
+
+    /// Visits the expressions of all trees and of their readers, but not their operands.
+    pub(super) fn for_each_expr(&self, mut visit: impl FnMut(&Expr)) {
+        for tree in self.trees.nodes() {
+            tree.walk(&mut |node| node.for_each_expr(&mut visit));
+        }
+        self.trees.for_each_reader(|reader| reader.exprs.into_iter().for_each(&mut visit));
     }
 
     pub fn is_write(&self) -> bool {

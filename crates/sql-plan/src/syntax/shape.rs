@@ -1,11 +1,12 @@
 //! The shape of a statement: its text, with parameters in place of the constants that usually vary.
 //!
 //! ```text
-//! UPDATE t SET n = n + -5 WHERE id = 7 LIMIT 1   →   UPDATE t SET n = n + $1 WHERE id = $2 LIMIT 1
+//! SELECT n + -5 FROM t WHERE id = 7 LIMIT 1   →   SELECT n + $1 FROM t WHERE id = $2 LIMIT 1
 //! ```
 //!
-//! It looks only at tokens. So the result may be no valid statement, or may compute with nothing but
-//! constants, which [`LogicalPlan::conversions`](crate::logical::LogicalPlan::conversions) finds out.
+//! It looks only at tokens. So the result may be no valid statement, or may compute with nothing
+//! but constants, which [`LogicalPlan::conversions`](crate::logical::LogicalPlan::conversions)
+//! finds out.
 
 use std::{fmt::Write, mem, ops::Range};
 

@@ -4,7 +4,7 @@
 //! statement is parsed and bound as it was written, and reports its own error.
 
 use std::{
-    cell::{OnceCell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     rc::Rc,
 };
 
@@ -23,14 +23,14 @@ use palisade_sql_values::{
 use super::statement::Statement;
 use crate::{planning::Plans, store::Store};
 
-/// About the memory of the templates of a session, at most. A further one displaces all.
+/// About the memory of the templates of a session, beyond which the next text displaces all.
 const MAX_BYTES: usize = 512 << 10;
 
 /// The templates of a session, by the texts of their shapes.
 #[derive(Debug, Default)]
 pub(super) struct Templates {
     by_text: HashMap<String, Rc<Template>>,
-    bytes: usize,
+    bytes: Rc<Cell<usize>>,
 }
 
 /// A statement with parameters, which stands for all texts of one shape.
@@ -42,6 +42,8 @@ pub(super) struct Template {
     types: Vec<Type>,
     /// The result of its last binding. `None` within it if the constants make a difference.
     bound: RefCell<Option<(Namespace, Option<Bound>)>>,
+    /// That of all templates of its session.
+    bytes: Rc<Cell<usize>>,
 }
 
 #[derive(Debug)]
@@ -62,6 +64,9 @@ impl Templates {
     /// Returns the statement of a text, unless that has no shape, or its shape no valid syntax.
     pub(super) fn statement(&mut self, text: &str) -> Option<Statement> {
         let Shape { text: key, types, constants, bytes } = Shape::of(text)?;
+        if self.bytes.get() > MAX_BYTES || !has_spare_room(self.bytes.get(), 0) {
+            *self = Self::default();
+        }
         let template = match self.by_text.get(&key).filter(|known| known.types == types) {
             Some(known) => known.clone(),
             None => self.add(key, types)?,
@@ -74,13 +79,10 @@ impl Templates {
         if matches!(syntax, ast::Statement::CreateTableAs(_)) {
             return None;
         }
-        let bytes = Statement::bytes_of_text(&text);
-        if self.bytes + bytes > MAX_BYTES || !has_spare_room(self.bytes + bytes, bytes) {
-            *self = Self::default();
-        }
-        self.bytes += bytes;
+        self.bytes.update(|bytes| bytes + Statement::bytes_of_text(&text));
         let (syntax, (normalized, bound)) = (Rc::new(syntax), Default::default());
-        let template = Rc::new(Template { syntax, normalized, types, bound });
+        let bytes = self.bytes.clone();
+        let template = Rc::new(Template { syntax, normalized, types, bound, bytes });
         self.by_text.insert(text, template.clone());
         Some(template)
     }
@@ -91,6 +93,7 @@ impl Template {
         let plan = bind(&self.syntax, None, Some(&self.types), namespace).ok()?;
         let conversions = plan.conversions()?;
         let plans = Rc::new(Plans::new(plan, namespace, store));
+        self.bytes.update(|bytes| bytes + plans.logical.memory_bytes());
         plans.logical.failure.is_none().then_some(Bound { plans, conversions })
     }
 }
@@ -110,5 +113,50 @@ impl Instance {
             Evaluation { parameters: &values, ..Evaluation::without_inputs(namespace) };
         let converts = conversions.iter().all(|cast| evaluation.value(cast).is_ok());
         converts.then(|| (plans.clone(), values))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_client::block_on;
+
+    use super::*;
+    use crate::{Admission, Session, Settings, Shared};
+
+    fn open_session() -> Session {
+        block_on(async {
+            let client = palisade::open("mem:").await.unwrap();
+            let store = Store::connect(&client, Shared::default(), Default::default()).await;
+            let (store, settings) = (Rc::new(store.unwrap()), Settings::new("ada"));
+            Session::open(store, "postgres", settings, Admission::unconnected(1)).await.unwrap()
+        })
+    }
+
+    fn plans_of(session: &mut Session, text: &str) -> Rc<Plans> {
+        let namespace = Namespace::new(session.catalog.clone(), session.settings().clone(), 0);
+        session.parse(text).unwrap()[0].plans(&namespace, &session.store).unwrap()
+    }
+
+    #[test]
+    fn texts_of_one_shape_share_their_plans_unless_a_constant_matters() {
+        let mut session = open_session();
+        let mut shares = |condition: &str| {
+            let [first, second] = ["1", "2"].map(|digit| {
+                let from = "SELECT 1 FROM (VALUES (1::int8, date '2020-1-1')) t (n, d) WHERE";
+                plans_of(&mut session, &format!("{from} {}", condition.replace('?', digit)))
+            });
+            Rc::ptr_eq(&first, &second)
+        };
+        assert!(shares("n = ?") && shares("d BETWEEN '2020-1-?' AND '2021-1-1'"));
+        assert!(!shares("n = ? + 1") && !shares("d = '2020-1-? 00:00'::timestamp"));
+    }
+
+    #[test]
+    fn large_plan_is_displaced_by_the_next_text() {
+        let mut session = open_session();
+        let large = Rc::downgrade(&plans_of(&mut session, "SELECT repeat('x', 900000)"));
+        assert!(large.upgrade().is_some());
+        plans_of(&mut session, "SELECT 1");
+        assert!(large.upgrade().is_none());
     }
 }

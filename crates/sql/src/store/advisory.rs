@@ -79,9 +79,9 @@ impl Held {
         if self.open_commits > 0 {
             // That commit must not follow those of the next holder.
             lease.revoke().await.map_err(of_client)?;
-            return stored.withdraw(id).await.map(|()| None);
+            return stored.withdraw(id, is_kept).await.map(|()| None);
         }
-        stored.withdraw(id).await?;
+        stored.withdraw(id, is_kept).await?;
         // A claim that was never granted may have lost its lease.
         Ok(granted_at.map(|_| lease))
     }
@@ -120,8 +120,9 @@ impl AdvisoryLocks {
                 Place::Lost if self.enqueue(stored, waits).await? => {}
                 Place::Lost => return Ok(false),
                 Place::Behind => {
-                    // The claim would else get the lock, and keep it for the rest of the statement.
-                    self.release(store).await;
+                    let withdrawn = self.held.borrow_mut().remove(key);
+                    self.spare
+                        .replace(withdrawn.and_then(|mut held| Some(held.turn.take()?.lease)));
                     return Ok(false);
                 }
             }

@@ -96,7 +96,7 @@ pub(super) struct Request {
 /// The end of a wait.
 pub(super) enum Place {
     First,
-    /// A try has found that the lock is in use.
+    /// A try has found that the lock is in use, and has withdrawn.
     Behind,
     /// The key does not name the lease any more.
     Lost,
@@ -157,22 +157,27 @@ impl<'a> StoredQueue<'a> {
             // The pauses add at most an eighth to a long wait.
             let waited = environment.now() - began;
             environment.sleep((waited / 8).clamp(shortest, longest)).await;
-            let (_, live) = self.read().await?;
+            let (stored, mut live) = self.read().await?;
             match live.leases.iter().position(|lease| *lease == own) {
                 None => return Ok(Place::Lost),
                 Some(0) => return Ok(Place::First),
                 Some(_) if waits || live.is_first_kept && waited < ANSWER_TIME => {}
-                // Later tries need not wait for that store again.
-                Some(_) if live.is_first_kept => {
-                    return self.unmark(live.leases[0]).await.map(|()| Place::Behind);
+                Some(_) => {
+                    // Later tries need not wait for a dead store again.
+                    live.is_first_kept = false;
+                    live.remove(own);
+                    // If it is first by now, other tries may have taken the lock for held.
+                    if self.replace(stored, &live).await? {
+                        return Ok(Place::Behind);
+                    }
                 }
-                Some(_) => return Ok(Place::Behind),
             }
         }
     }
 
-    pub(super) async fn withdraw(self, own: LeaseId) -> Result<()> {
-        let alone = Claims { leases: vec![own], is_first_kept: false };
+    /// It takes one commit if the claim is the only one, and has a mark as stated.
+    pub(super) async fn withdraw(self, own: LeaseId, is_marked: bool) -> Result<()> {
+        let alone = Claims { leases: vec![own], is_first_kept: is_marked };
         let (mut stored, mut others) = (alone.encode(), Claims::default());
         while !self.replace(stored, &others).await? {
             (stored, others) = self.read().await?;

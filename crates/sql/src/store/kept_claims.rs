@@ -20,7 +20,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::future::join_all;
 use palisade_wire::LeaseId;
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify};
 
 use super::{
     claim::{StoredQueue, TTL, is_only_kept_claim},
@@ -39,6 +39,8 @@ pub(super) struct KeptClaims {
     claims: RefCell<BTreeMap<Bytes, Kept>>,
     is_watched: Cell<bool>,
     added: Notify,
+    /// Is locked while claims are withdrawn, so that the end of a session can wait for that.
+    withdrawing: Mutex<()>,
 }
 
 #[derive(Debug)]
@@ -76,9 +78,9 @@ impl KeptClaims {
 }
 
 impl Store {
-    /// Lets its sessions take their busy advisory locks without a commit, for as long as this future
-    /// is polled. It gives such a lock up once another store wants it, or after a second without a
-    /// use.
+    /// Lets its sessions take their busy advisory locks without a commit, for as long as this
+    /// future is polled. It gives such a lock up once another store wants it, or after a second
+    /// without a use.
     ///
     /// # Panics
     ///
@@ -101,6 +103,7 @@ impl Store {
             claims.borrow().iter().map(|(key, kept)| (key.clone(), kept.lease)).unzip();
         // After an error, each claim counts as wanted.
         let mut rows = self.client.get_many(&keys).await.unwrap_or_default().into_iter();
+        let _withdrawing = self.kept_claims.withdrawing.lock().await;
         let (now, mut ended) = (self.environment.now(), Vec::new());
         for (key, lease) in keys.into_iter().zip(leases) {
             if !rows.next().flatten().is_some_and(|row| is_only_kept_claim(&row.value, lease)) {
@@ -115,6 +118,7 @@ impl Store {
 
     /// Withdraws the kept claims that no session uses.
     pub(crate) async fn free_idle_claims(&self) {
+        let _withdrawing = self.kept_claims.withdrawing.lock().await;
         let is_idle = |_: &Bytes, kept: &mut Kept| kept.queue.try_lock().is_ok();
         let idle = Vec::from_iter(self.kept_claims.claims.borrow_mut().extract_if(.., is_idle));
         self.stop_keeping(idle).await;
@@ -128,7 +132,11 @@ impl Store {
             // A holder would take this reference for a session that waits.
             drop(queue);
             let stored = StoredQueue::of(self, &key);
-            if idle.is_some() { stored.withdraw(lease).await } else { stored.unmark(lease).await }
+            if idle.is_some() {
+                stored.withdraw(lease, true).await
+            } else {
+                stored.unmark(lease).await
+            }
         };
         let deadline = self.environment.now() + TTL;
         self.environment.timeout_at(deadline, join_all(claims.into_iter().map(end))).await;

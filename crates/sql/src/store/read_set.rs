@@ -1,12 +1,11 @@
 //! The read set of a snapshot, which the first write locks and compares with the newest rows.
 //!
-//! Invariant: a try writes nothing, and lets no answer of a statement leave, between its beginning to
-//! lock and the end of that comparison.
+//! Invariant: a try writes nothing, and lets no answer of a statement leave, between its beginning
+//! to lock and the end of that comparison.
 
 use std::{
     collections::BTreeMap,
     hash::{DefaultHasher, Hash, Hasher},
-    mem,
 };
 
 use bytes::Bytes;
@@ -63,15 +62,22 @@ impl Transaction {
         }
     }
 
-    /// Locks what the snapshot has read, and checks that it has not changed. Some further reads
-    /// share the round trip of its keys, and it returns their values.
+    /// Locks what the snapshot has read, and checks that it has not changed. Then it makes some
+    /// further reads, which may share the round trip of its keys, and returns their values.
     pub(super) async fn lock_read_set(
         &mut self,
         further: &[(&Bytes, Strength)],
     ) -> Result<Vec<Option<Bytes>>> {
         self.read_set_check = ReadSetCheck::Begun;
-        let ReadSet { keys, spans, programs, is_incomplete } = mem::take(&mut self.read_set);
-        let mut is_same = !is_incomplete;
+        let ReadSet { keys, spans, programs, is_incomplete } = self.read_set.clone();
+        if is_incomplete {
+            return Err(Retry::Conflict.into());
+        }
+        // Keys precede spans, as a parent does its children, and the further reads come last.
+        let has_spans = !spans.is_empty() || !programs.is_empty();
+        let (with_keys, last) = further.split_at(if has_spans { 0 } else { further.len() });
+        let values = self.lock_read_keys(&keys, with_keys).await?.ok_or(Retry::Conflict)?;
+        let mut is_same = true;
         for together in spans.chunks(SPANS_TOGETHER) {
             is_same = is_same && self.lock_read_spans(together).await?;
         }
@@ -81,9 +87,8 @@ impl Transaction {
         if !is_same {
             return Err(Retry::Conflict.into());
         }
-        let values = self.lock_read_keys(&keys, further).await?.ok_or(Retry::Conflict)?;
-        self.read_set_check = ReadSetCheck::None;
-        Ok(values)
+        (self.read_set, self.read_set_check) = (ReadSet::default(), ReadSetCheck::None);
+        if last.is_empty() { Ok(values) } else { self.get_locked(last).await }
     }
 
     /// Returns true if each span has the rows of its digest.

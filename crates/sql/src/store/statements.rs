@@ -81,7 +81,10 @@ impl Transaction {
     /// Takes back a statement whose future was dropped, or that has stopped waiting. Adds to its
     /// error whom it has waited for. Also returns false if the try can't continue.
     pub(crate) fn interrupt_statement(&mut self, error: Error) -> (Error, bool) {
-        let is_whole = self.statement_mark.is_some() && self.read_set_check == ReadSetCheck::None;
+        let is_whole = self.statement_mark.is_some();
+        if self.read_set_check == ReadSetCheck::Begun {
+            self.read_set_check = ReadSetCheck::Due;
+        }
         self.end_statement(true);
         let may_continue = match &mut self.access {
             Access::Locking(tx) => tx.withdraw_pending(),

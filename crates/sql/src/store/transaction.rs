@@ -53,7 +53,7 @@ pub(super) enum Access {
 }
 
 /// Keys that a snapshot has read, each with the digest of what it has found.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct ReadSet {
     pub(super) keys: Vec<(Bytes, u64)>,
     pub(super) spans: Vec<([Bytes; 2], u64)>,
@@ -72,11 +72,12 @@ impl ReadSet {
 pub(super) enum ReadSetCheck {
     None,
     Due,
-    /// It stays so if it fails or is dropped.
+    /// A failure ends the try, and an interruption makes it due again.
     Begun,
 }
 
 /// A span, with the digest of what a program has made of its rows.
+#[derive(Clone)]
 pub(super) struct ProgramRead {
     pub(super) bounds: [Bytes; 2],
     pub(super) program: Program,

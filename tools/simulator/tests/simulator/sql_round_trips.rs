@@ -1,7 +1,7 @@
 //! The round trips of the transactions of benchmarks, on links that delay each message by 5 ms.
 //!
-//! `--nocapture` shows the report. A commit counts as one round trip, although the leader also waits
-//! for one to its followers.
+//! `--nocapture` shows the report. A commit counts as one round trip, although the leader also
+//! waits for one to its followers.
 
 use std::{future::pending, rc::Rc};
 
@@ -20,11 +20,12 @@ use crate::support::{
 
 const DELAY_US: u64 = 5_000;
 
-/// The runs of a transaction before it is counted. They make its advisory lock busy, and are too few
-/// for a read lease.
+/// The runs of a transaction before it is counted. They make its advisory lock busy, and are too
+/// few for a read lease.
 const WARM_UP_RUNS: u32 = 8;
 
-/// The fastest of these runs counts. Once a second, one also looks at the counter of a table's keys.
+/// The fastest of these runs counts. Once a second, one also looks at the counter of a table's
+/// keys.
 const COUNTED_RUNS: u32 = 2;
 
 macro_rules! tpcc_text {
@@ -209,7 +210,7 @@ fn transaction_of_sysbench_keeps_its_round_trips() {
         ]));
         all
     };
-    assert_eq!(Terminal::after(SYSBENCH_ROWS).round_trips("oltp_read_write", transaction), 19);
+    assert_eq!(Terminal::after(SYSBENCH_ROWS).round_trips("oltp_read_write", transaction), 20);
 }
 
 #[test]

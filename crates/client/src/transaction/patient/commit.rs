@@ -26,9 +26,9 @@ impl Transaction {
         self.prepare_commit_expecting(&[], &[]).await
     }
 
-    /// Like [`Transaction::prepare_commit`], for a commit that takes effect only while some keys have
-    /// a value. Otherwise this call or the commit fails with [`ClientError::ConditionFailed`], which
-    /// has the position of such a key.
+    /// Like [`Transaction::prepare_commit`], for a commit that takes effect only while some keys
+    /// have a value. Otherwise this call or the commit fails with [`ClientError::ConditionFailed`],
+    /// which has the position of such a key.
     #[doc(hidden)]
     pub async fn prepare_commit_expecting(
         &mut self,
