@@ -218,8 +218,8 @@ impl Session {
     ///
     /// As for [`Statement::parse`].
     pub fn parse(&mut self, text: &str) -> Result<Vec<Statement>> {
-        match self.templates.statement(text) {
-            Some(statement) => Ok(vec![statement]),
+        match self.templates.instance(text) {
+            Some((instance, bytes)) => Ok(vec![Statement::of_instance(instance, text, bytes)]),
             None => Statement::parse(text),
         }
     }

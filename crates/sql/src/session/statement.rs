@@ -24,7 +24,7 @@ use palisade_sql_values::{
     types::{Row, Style, Type, Value},
 };
 
-use super::templates::Instance;
+use super::templates::{Instance, statement_bytes};
 use crate::{planning::Plans, store::Store};
 
 /// One statement of a text.
@@ -260,11 +260,7 @@ impl Statement {
 
     /// Returns about how much memory it takes, with its tree and its plan.
     pub fn bytes(&self) -> usize {
-        Self::bytes_of_text(&self.text) + self.executed.as_ref().map_or(0, |it| it.bytes)
-    }
-
-    pub(super) fn bytes_of_text(text: &str) -> usize {
-        1024 + 32 * text.len()
+        statement_bytes(&self.text) + self.executed.as_ref().map_or(0, |it| it.bytes)
     }
 
     /// Returns true for `COPY FROM`.

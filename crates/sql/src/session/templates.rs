@@ -5,6 +5,7 @@
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
+    ops::Range,
     rc::Rc,
 };
 
@@ -20,7 +21,6 @@ use palisade_sql_values::{
     types::{Row, Type},
 };
 
-use super::statement::Statement;
 use crate::{planning::Plans, store::Store};
 
 /// About the memory of the templates of a session, beyond which the next text displaces all.
@@ -60,9 +60,14 @@ pub(super) struct Instance {
     constants: Vec<String>,
 }
 
+/// Returns about the memory of a statement with this text, with its tree and its plan.
+pub(super) fn statement_bytes(text: &str) -> usize {
+    1024 + 32 * text.len()
+}
+
 impl Templates {
-    /// Returns the statement of a text, unless that has no shape, or its shape no valid syntax.
-    pub(super) fn statement(&mut self, text: &str) -> Option<Statement> {
+    /// Returns the instance of a text and its place there, if the text has a shape of valid syntax.
+    pub(super) fn instance(&mut self, text: &str) -> Option<(Instance, Range<usize>)> {
         let Shape { text: key, types, constants, bytes } = Shape::of(text)?;
         if self.bytes.get() > MAX_BYTES || !has_spare_room(self.bytes.get(), 0) {
             *self = Self::default();
@@ -71,7 +76,7 @@ impl Templates {
             Some(known) => known.clone(),
             None => self.add(key, types)?,
         };
-        Some(Statement::of_instance(Instance { template, constants }, text, bytes))
+        Some((Instance { template, constants }, bytes))
     }
 
     fn add(&mut self, text: String, types: Vec<Type>) -> Option<Rc<Template>> {
@@ -79,7 +84,7 @@ impl Templates {
         if matches!(syntax, ast::Statement::CreateTableAs(_)) {
             return None;
         }
-        self.bytes.update(|bytes| bytes + Statement::bytes_of_text(&text));
+        self.bytes.update(|bytes| bytes + statement_bytes(&text));
         let (syntax, (normalized, bound)) = (Rc::new(syntax), Default::default());
         let bytes = self.bytes.clone();
         let template = Rc::new(Template { syntax, normalized, types, bound, bytes });

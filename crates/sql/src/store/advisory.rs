@@ -19,9 +19,10 @@ use palisade_sql_values::error::{Error, Result};
 use tokio::sync::OwnedMutexGuard;
 
 use super::{
-    claim::{Claim, Place, Request, StoredQueue, TTL, is_fresh},
+    claim::{Place, Request, StoredQueue, TTL, is_fresh},
     databases::Store,
     errors::of_client,
+    lock_queues::Claim,
 };
 
 /// An older claim is not passed on, so that the sessions of other stores get the lock too.

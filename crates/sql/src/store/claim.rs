@@ -17,6 +17,7 @@ use palisade_wire::{LEASE_LIVE, LeaseId, RecordKey};
 use super::{
     databases::{Fault, Store},
     errors::of_client,
+    lock_queues::Claim,
 };
 
 /// The time after which the locks of a dead node are free, unless an outage extends it.
@@ -29,19 +30,6 @@ const PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(2
 const ANSWER_TIME: Duration = Duration::from_secs(2);
 
 const MARK: u8 = b'k';
-
-/// Dropping it revokes its lease.
-#[derive(Debug)]
-pub(super) struct Claim {
-    pub(super) lease: Lease,
-    pub(super) granted_at: Option<Instant>,
-}
-
-impl Claim {
-    pub(super) fn lease_key(&self) -> Bytes {
-        RecordKey::Lease(self.lease.id()).to_bytes()
-    }
-}
 
 /// Returns true if the renewals of a lease are on time.
 pub(super) fn is_fresh(lease: &Lease, now: Instant) -> bool {

@@ -8,13 +8,26 @@ use std::{
 
 use bytes::Bytes;
 use hashbrown::HashMap;
+use palisade_client::Lease;
+use palisade_wire::RecordKey;
 use tokio::sync::Mutex;
-
-use super::claim::Claim;
 
 /// A lock is *busy* after so many uses without such a pause, and without a claim of another store.
 const BUSY_USES: u32 = 8;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// A place in the stored queue of a lock. Dropping it revokes its lease.
+#[derive(Debug)]
+pub(super) struct Claim {
+    pub(super) lease: Lease,
+    pub(super) granted_at: Option<Instant>,
+}
+
+impl Claim {
+    pub(super) fn lease_key(&self) -> Bytes {
+        RecordKey::Lease(self.lease.id()).to_bytes()
+    }
+}
 
 /// The sessions that hold or await a lock. Its claim ends with the last reference.
 pub(super) type Queue = Mutex<Option<Claim>>;

@@ -5,6 +5,7 @@ mod advisory_cycles;
 mod analysis;
 mod catalog_changes;
 mod claim;
+mod claim_keeper;
 mod commit;
 mod counters;
 mod cursor;
