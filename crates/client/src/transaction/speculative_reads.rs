@@ -12,6 +12,24 @@ use palisade_wire::{Commit, Condition, Expected};
 use super::{Speculation, Transaction};
 use crate::ClientError;
 
+/// Gives a commit its first conditions. Returns false, and adds none, if it would be large or needs no
+/// entry otherwise.
+pub(super) fn add_conditions(
+    commit: &mut Commit,
+    conditions: impl Iterator<Item = Condition>,
+) -> bool {
+    debug_assert!(commit.conditions.is_empty());
+    if commit.is_empty() {
+        return false;
+    }
+    commit.conditions.extend(conditions);
+    let fits = !Chunking::default().is_large(commit);
+    if !fits {
+        commit.conditions.clear();
+    }
+    fits
+}
+
 impl Transaction {
     /// Lets the later reads for update return the value of a commit that is ordered, but not
     /// replicated yet. Updates of a popular row then share their rounds of replication. This covers
@@ -63,16 +81,12 @@ impl Transaction {
         &mut self,
         commit: &mut Commit,
     ) -> Result<(), ClientError> {
-        debug_assert!(commit.conditions.is_empty());
-        if !commit.is_empty() {
-            commit.conditions.extend(self.speculated.iter().map(|(key, value)| Condition {
-                key: key.clone(),
-                expected: value.clone().map_or(Expected::Absent, Expected::Value),
-            }));
-            if !Chunking::default().is_large(commit) {
-                return Ok(());
-            }
-            commit.conditions.clear();
+        let conditions = self.speculated.iter().map(|(key, value)| Condition {
+            key: key.clone(),
+            expected: value.clone().map_or(Expected::Absent, Expected::Value),
+        });
+        if add_conditions(commit, conditions) {
+            return Ok(());
         }
         self.speculation = Speculation::Off;
         let speculated = mem::take(&mut self.speculated);

@@ -57,6 +57,12 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
     fail!(LimitExceeded, "a query may have at most {MAX_TOKENS} words, constants and signs")
 }
 
+/// Returns the word with which a text begins behind its comments, or nothing.
+pub(super) fn first_word(text: &str) -> &[u8] {
+    let mut lexer = Lexer { rest: text.as_bytes() };
+    if lexer.skip_space().is_ok() { lexer.word() } else { &[] }
+}
+
 /// Returns the beginning of a statement without its comments, and with `?` for each constant.
 pub fn normalized(text: &str) -> String {
     const MAX_BYTES: usize = 1000;

@@ -12,7 +12,7 @@ use std::{fmt::Write, mem, ops::Range};
 
 use palisade_sql_values::types::Type;
 
-use super::lexer::{Kind, Token, tokens};
+use super::lexer::{Kind, Token, first_word, tokens};
 
 /// A longer text has no shape. It seldom repeats, and its plan would be large.
 const MAX_TEXT_BYTES: usize = 4096;
@@ -44,13 +44,15 @@ impl Shape {
     /// Returns `None` unless the text is one short query, write, or begin or end of a transaction.
     /// That must have no parameters, and its meaning must not depend on the time.
     pub fn of(text: &str) -> Option<Self> {
-        let mut tokens = tokens(Some(text).filter(|text| text.len() <= MAX_TEXT_BYTES)?).ok()?;
-        while tokens.pop_if(|last| matches!(&text[last.span.clone()], "" | ";")).is_some() {}
-        let bytes = tokens.first()?.span.start..tokens.last()?.span.end;
-        let verb = &text[tokens[0].span.clone()];
-        if !VERBS.iter().any(|known| known.eq_ignore_ascii_case(verb)) {
+        let verb = first_word(text);
+        if text.len() > MAX_TEXT_BYTES
+            || !VERBS.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(verb))
+        {
             return None;
         }
+        let mut tokens = tokens(text).ok()?;
+        while tokens.pop_if(|last| matches!(&text[last.span.clone()], "" | ";")).is_some() {}
+        let bytes = tokens.first()?.span.start..tokens.last()?.span.end;
         let (types, constants) = Default::default();
         let mut shape = Self { text: String::with_capacity(text.len()), types, constants, bytes };
         let (mut context, mut copied, mut rest) =

@@ -44,7 +44,7 @@ impl Transaction {
             Box::pin(self.secure_catalog_changes()).await?;
         }
         let prepare = async |tx: &mut palisade_client::Transaction| match tx
-            .prepare_commit_expecting(&lease_keys, LEASE_LIVE)
+            .prepare_commit(&lease_keys, LEASE_LIVE)
             .await
         {
             Err(ClientError::ConditionFailed { condition }) => Ok(Err(condition)),

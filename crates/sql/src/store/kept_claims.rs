@@ -17,7 +17,7 @@ use std::{
 
 use bytes::Bytes;
 use palisade_wire::LeaseId;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::{Mutex, MutexGuard, Notify};
 
 use super::lock_queues::Queue;
 
@@ -26,17 +26,27 @@ const MAX_KEPT_CLAIMS: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct KeptClaims {
     /// By the keys of their locks.
-    pub(super) claims: RefCell<BTreeMap<Bytes, Kept>>,
-    pub(super) is_watched: Cell<bool>,
-    pub(super) added: Notify,
+    claims: RefCell<BTreeMap<Bytes, Kept>>,
+    is_watched: Cell<bool>,
+    added: Notify,
     /// Is locked while claims are withdrawn, so that the end of a session can wait for that.
-    pub(super) withdrawing: Mutex<()>,
+    withdrawing: Mutex<()>,
 }
 
 #[derive(Debug)]
 pub(super) struct Kept {
     pub(super) queue: Arc<Queue>,
     pub(super) lease: LeaseId,
+}
+
+/// Ends the keeping when it is dropped, which revokes the leases of the idle claims.
+pub(super) struct Watching<'a>(&'a KeptClaims);
+
+impl Drop for Watching<'_> {
+    fn drop(&mut self) {
+        self.0.is_watched.set(false);
+        self.0.claims.take();
+    }
 }
 
 impl KeptClaims {
@@ -54,5 +64,33 @@ impl KeptClaims {
 
     pub(super) fn contains(&self, key: &Bytes, lease: LeaseId) -> bool {
         self.claims.borrow().get(key).is_some_and(|kept| kept.lease == lease)
+    }
+
+    /// Allows claims to be kept, until the result is dropped.
+    pub(super) fn watch(&self) -> Watching<'_> {
+        assert!(!self.is_watched.replace(true), "one task watches the claims");
+        Watching(self)
+    }
+
+    pub(super) async fn wait_for_any(&self) {
+        while self.claims.borrow().is_empty() {
+            self.added.notified().await;
+        }
+    }
+
+    /// Returns the key and the lease of each claim.
+    pub(super) fn list(&self) -> (Vec<Bytes>, Vec<LeaseId>) {
+        self.claims.borrow().iter().map(|(key, kept)| (key.clone(), kept.lease)).unzip()
+    }
+
+    /// Waits for earlier withdrawals, and then takes some claims out. The caller holds the guard until
+    /// it has withdrawn those.
+    pub(super) async fn take(
+        &self,
+        mut is_taken: impl FnMut(&Bytes, &Kept) -> bool,
+    ) -> (Vec<(Bytes, Kept)>, MutexGuard<'_, ()>) {
+        let guard = self.withdrawing.lock().await;
+        let mut claims = self.claims.borrow_mut();
+        (claims.extract_if(.., |key, kept| is_taken(key, kept)).collect(), guard)
     }
 }

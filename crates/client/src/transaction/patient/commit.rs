@@ -9,7 +9,7 @@ use palisade_router::{Chunking, StoredRows};
 use palisade_wire::{Commit, Condition, Expected, NewValue, Strength, Write};
 
 use super::{Transaction, Validity, read_log::Target};
-use crate::{ClientError, Committed};
+use crate::{ClientError, Committed, transaction::speculative_reads::add_conditions};
 
 /// The commits of a transaction that may be aborted, before it gives up its locks.
 const MAX_ABORTED_COMMITS: u32 = 64;
@@ -21,16 +21,11 @@ pub struct ReadyCommit(Option<Commit>);
 
 impl Transaction {
     /// Takes the locks that the commit must wait for.
+    ///
+    /// The commit takes effect only while the `keys` have this `value`. Otherwise this call or the
+    /// commit fails with [`ClientError::ConditionFailed`], which has the position of such a key.
     #[doc(hidden)]
-    pub async fn prepare_commit(&mut self) -> Result<ReadyCommit, ClientError> {
-        self.prepare_commit_expecting(&[], &[]).await
-    }
-
-    /// Like [`Transaction::prepare_commit`], for a commit that takes effect only while some keys
-    /// have a value. Otherwise this call or the commit fails with [`ClientError::ConditionFailed`],
-    /// which has the position of such a key.
-    #[doc(hidden)]
-    pub async fn prepare_commit_expecting(
+    pub async fn prepare_commit(
         &mut self,
         keys: &[Bytes],
         value: &'static [u8],
@@ -67,15 +62,11 @@ impl Transaction {
         keys: &[Bytes],
         value: &'static [u8],
     ) -> Result<(), ClientError> {
-        if !commit.is_empty() && self.patient().aborted_commits == 0 {
-            let expected = Expected::Value(Bytes::from_static(value));
-            let condition =
-                |key: &Bytes| Condition { key: key.clone(), expected: expected.clone() };
-            commit.conditions.extend(keys.iter().map(condition));
-            if !Chunking::default().is_large(commit) {
-                return Ok(());
-            }
-            commit.conditions.clear();
+        let expected = Expected::Value(Bytes::from_static(value));
+        let condition = |key: &Bytes| Condition { key: key.clone(), expected: expected.clone() };
+        if self.patient().aborted_commits == 0 && add_conditions(commit, keys.iter().map(condition))
+        {
+            return Ok(());
         }
         self.lock_expected(keys, value).await
     }
@@ -137,7 +128,7 @@ impl Transaction {
     /// Commits in as many tries as it takes.
     pub(in crate::transaction) async fn commit_patiently(&mut self) -> Result<(), ClientError> {
         loop {
-            let commit = self.prepare_commit().await?;
+            let commit = self.prepare_commit(&[], &[]).await?;
             if self.try_commit(commit).await? {
                 return Ok(());
             }

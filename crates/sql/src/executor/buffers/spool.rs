@@ -18,8 +18,7 @@ use palisade_sql_values::{
 use super::{block_file::BlockFile, memory::Memory};
 use crate::{
     slices::{VALUE_WORK, spend},
-    spill::BLOCK_BYTES,
-    spill::BlockId,
+    spill::{BLOCK_BYTES, BlockId},
 };
 
 /// A list of blocks, each of which is a batch. It can be read once it is [closed](Spool::close).
