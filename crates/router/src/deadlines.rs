@@ -38,8 +38,9 @@ pub fn add_deadlines(commit: &mut Commit, stored_rows: StoredRows) {
                 *written = NewValue::Expiring(Box::new((value, deadline)));
             }
             None if is_deleted => {}
-            Some(NewValue::Computed(_)) if deadline == Deadline::NEVER => {}
-            None | Some(NewValue::Computed(_)) => match stored_rows {
+            Some(NewValue::Computed(_) | NewValue::Incremented(_))
+                if deadline == Deadline::NEVER => {}
+            None | Some(NewValue::Computed(_) | NewValue::Incremented(_)) => match stored_rows {
                 StoredRows::ChangedByCommit => {
                     *commit = mem::take(commit).change_deadline(key, DeadlineChange::to(deadline));
                 }

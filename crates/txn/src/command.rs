@@ -150,6 +150,7 @@ impl CommitCommand {
                     hash(16, &as_of_ts.to_bits().to_le_bytes());
                     hash(15, deadline.to_numbers().map(u64::to_le_bytes).as_flattened());
                 }
+                NewValue::Incremented(increment) => hash(17, increment.as_bytes()),
             }
         }
         if commit.is_staged() {

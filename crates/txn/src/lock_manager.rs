@@ -15,7 +15,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, LockClaim, LockToken, NewValue, Rejection, Span, TxnId, Write};
+use palisade_wire::{
+    Commit, LockClaim, LockToken, MAX_PATIENT_COMMIT_WAIT_US, NewValue, Rejection, Span, TxnId,
+    Write,
+};
 use smallvec::SmallVec;
 
 use crate::{
@@ -25,10 +28,6 @@ use crate::{
 
 /// How long a request may wait for locks, in microseconds.
 const MAX_LOCK_WAIT_US: u64 = 4_000_000;
-
-/// How long the commit of a patient transaction may wait, in microseconds. Its client then waits in
-/// a read, which it can cancel.
-const MAX_PATIENT_COMMIT_WAIT_US: u64 = 50_000;
 
 /// Bytes of commits that may wait for locks at one replica.
 const MAX_WAITING_BYTES: usize = 64 * 1024 * 1024;
@@ -450,7 +449,7 @@ impl<C: Copy, R> LockManager<C, R> {
 
 /// Returns true for a write that leaves its key in place for good.
 fn keeps_key(write: &Write) -> bool {
-    matches!(write.value, NewValue::Bytes(_))
+    matches!(write.value, NewValue::Bytes(_) | NewValue::Incremented(_))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use thiserror::Error;
 use crate::{Footprint, Strength, lock_spans::conflict};
 
 /// The [number](LockRequest::number) of a request that is no read.
-pub(crate) const OF_COMMIT: u32 = u32::MAX;
+pub(crate) const OF_COMMIT: u32 = palisade_wire::COMMIT_LOCK_NUMBER;
 
 /// The age of a transaction. The smaller value is older, and takes precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

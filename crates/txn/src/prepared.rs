@@ -123,7 +123,8 @@ impl Prepared {
     #[inline]
     fn bytes(&self) -> u64 {
         // A computed write has an operand and a result.
-        (self.prepare.bytes() + 16 * self.prepare.writes.keys_read().count()) as u64
+        let computed_bytes = 16 * self.prepare.writes.keys_read().count();
+        (self.prepare.bytes() + computed_bytes + self.evaluation.value_bytes()) as u64
     }
 }
 

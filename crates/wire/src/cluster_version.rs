@@ -94,6 +94,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "DDL does not wait for the end of a read lease",
             "reads of many keys and spans share a request",
             "shards filter and aggregate the rows of SQL",
+            "commits add to the columns of SQL without locked reads",
         ],
     },
 ];
@@ -172,6 +173,9 @@ impl ClusterVersion {
 
     /// A scan may have a [program](crate::program).
     pub const SCAN_PROGRAMS: Self = Self(22);
+
+    /// A write may be an [increment](crate::Increment).
+    pub const INCREMENTS: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

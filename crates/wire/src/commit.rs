@@ -10,9 +10,9 @@ use palisade_clock::Timestamp;
 use smallvec::SmallVec;
 
 use crate::{
-    Arithmetic, BytesLike, Deadline, DeadlineChange, KeySpan, MAX_CHUNKS, MAX_COMMIT_BYTES,
-    MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Rejection, Span, TxnId,
-    check_bounds, check_key, check_transaction_size, without_system_keys,
+    Arithmetic, BytesLike, Deadline, DeadlineChange, Increment, KeySpan, MAX_CHUNKS,
+    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Rejection,
+    Span, TxnId, check_bounds, check_key, check_transaction_size, without_system_keys,
 };
 
 /// A commit and the fields that make its retries idempotent.
@@ -135,12 +135,22 @@ impl Write {
 
     /// Returns the size of its key and its value, in bytes.
     pub fn bytes(&self) -> usize {
-        self.key.len() + self.value.bytes().map_or(0, Bytes::len)
+        self.key.len()
+            + match &self.value {
+                NewValue::Bytes(value) => value.len(),
+                NewValue::Incremented(increment) => increment.as_bytes().len(),
+                other => other.bytes().map_or(0, Bytes::len),
+            }
     }
 
     /// Returns true if the value depends on the one before.
     pub fn is_computed(&self) -> bool {
-        matches!(self.value, NewValue::Computed(_))
+        matches!(self.value, NewValue::Computed(_) | NewValue::Incremented(_))
+    }
+
+    /// Returns true if it adds to the columns of a row.
+    pub fn is_increment(&self) -> bool {
+        matches!(self.value, NewValue::Incremented(_))
     }
 
     /// Returns true if it changes only the deadline of its row.
@@ -168,6 +178,9 @@ pub enum NewValue {
     Expiring(Box<(Bytes, Deadline)>),
     /// The value and the version that it has, with another deadline.
     Unchanged(DeadlineChange),
+    /// The row of SQL that it has, with sums in some columns. Without such a row, the commit fails
+    /// like one whose condition does not hold. From version 22 on.
+    Incremented(Increment),
 }
 
 impl NewValue {
@@ -180,7 +193,7 @@ impl NewValue {
                 cold_path();
                 Some(&expiring.0)
             }
-            Self::Deleted | Self::Computed(_) | Self::Unchanged(_) => None,
+            Self::Deleted | Self::Computed(_) | Self::Unchanged(_) | Self::Incremented(_) => None,
         }
     }
 
@@ -190,7 +203,7 @@ impl NewValue {
         match self {
             Self::Bytes(value) => Some(value),
             Self::Expiring(expiring) => Some(&mut expiring.0),
-            Self::Deleted | Self::Computed(_) | Self::Unchanged(_) => None,
+            Self::Deleted | Self::Computed(_) | Self::Unchanged(_) | Self::Incremented(_) => None,
         }
     }
 
@@ -204,7 +217,20 @@ impl NewValue {
             Self::Bytes(value) => Some(value),
             Self::Expiring(expiring) => Some(expiring.0),
             Self::Deleted => None,
-            Self::Computed(_) | Self::Unchanged(_) => panic!("{self:?} depends on the stored row"),
+            Self::Computed(_) | Self::Unchanged(_) | Self::Incremented(_) => {
+                panic!("{self:?} depends on the stored row")
+            }
+        }
+    }
+
+    /// Returns what readers see of a key that has had this value before. Returns `None` if that
+    /// can't be computed.
+    pub fn applied_to(&self, before: Option<Bytes>) -> Option<Option<Bytes>> {
+        match self {
+            Self::Computed(change) => change.new_value(before.as_deref()).map(Some),
+            Self::Incremented(increment) => increment.applied_to(&before?).map(Some),
+            Self::Unchanged(_) => Some(before),
+            known => Some(known.clone().stored()),
         }
     }
 }
@@ -359,6 +385,13 @@ impl Commit {
         self
     }
 
+    /// Adds an increment of a row of SQL, computed when the commit takes effect.
+    #[must_use]
+    pub fn increment(mut self, key: Bytes, increment: Increment) -> Self {
+        self.writes.push(Write { key, value: NewValue::Incremented(increment) });
+        self
+    }
+
     /// Adds a change of the deadline of a key.
     #[must_use]
     pub fn change_deadline(mut self, key: impl BytesLike, change: DeadlineChange) -> Self {
@@ -425,6 +458,11 @@ impl Commit {
     fn has_few_values(&self) -> bool {
         let values = self.writes.iter().filter(|write| write.has_value());
         values.map(Write::bytes).sum::<usize>() <= MAX_EXEMPT_BYTES
+    }
+
+    /// Returns true if a write adds to the columns of a row.
+    pub fn has_increments(&self) -> bool {
+        self.writes.iter().any(Write::is_increment)
     }
 
     /// Returns true if it has a [deadline](Commit::deadline_ts).

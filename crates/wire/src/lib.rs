@@ -28,6 +28,7 @@ mod frame;
 mod generation;
 mod handshake;
 mod ids;
+mod increment;
 mod key_span;
 mod lapse;
 mod limits;
@@ -49,6 +50,7 @@ mod scan;
 mod shared_copy;
 mod shared_frame;
 mod span;
+mod sql_row;
 mod sql_session;
 mod stage;
 mod status;
@@ -90,6 +92,7 @@ pub use handshake::{
     PeerHello, Proof, Refusal, Token, TokenHash, TokenHello, Welcome,
 };
 pub use ids::{Mode, NodeId, PeerAddress, RangeId, RangeIds, SessionId, ShardId, TxnId};
+pub use increment::{ColumnChange, Increment, MAX_INCREMENT_COLUMNS, MAX_INCREMENTED_BYTES};
 pub use key_span::{KeySpan, Prefix};
 pub use lapse::{Duty, Lapse};
 pub use limits::{
@@ -129,4 +132,7 @@ pub use strength::Strength;
 pub use system_keys::{
     INVITATION_PREFIX, SQL_PREFIX, SYSTEM_PREFIX, is_system_key, system_span, without_system_keys,
 };
-pub use wait_graph::{Cycle, LockWait, MAX_LOCK_WAITS, Party, Pseudonym, Remedy, WaitGraph};
+pub use wait_graph::{
+    COMMIT_LOCK_NUMBER, Cycle, LockWait, MAX_LOCK_WAITS, MAX_PATIENT_COMMIT_WAIT_US, Party,
+    Pseudonym, Remedy, WaitGraph,
+};

@@ -23,6 +23,13 @@ use crate::{Decode, Encode, Patience, RangeId, Reader, TxnId, WireError};
 /// The number of waits that a shard reports, at most.
 pub const MAX_LOCK_WAITS: usize = 32 * 1024;
 
+/// The [number](LockWait::number) of the request that a commit makes.
+pub const COMMIT_LOCK_NUMBER: u32 = u32::MAX;
+
+/// How long the commit of a patient transaction may wait for locks, in microseconds, unless it is
+/// staged. Its client then waits in a read, which it can cancel.
+pub const MAX_PATIENT_COMMIT_WAIT_US: u64 = 50_000;
+
 /// A transaction that can run again unseen counts as younger by this, in microseconds.
 const REPEATABLE_HANDICAP_US: u64 = 2_000_000;
 
@@ -78,6 +85,16 @@ pub struct LockWait<Id = Pseudonym> {
     pub blocker: Party<Id>,
     /// True if the blocker waits before it, and false if the blocker holds a conflicting lock.
     pub is_queued: bool,
+}
+
+impl LockWait {
+    /// Returns true for the wait of a patient commit that has probably not reached its limit yet.
+    /// A cycle through it ends by itself, so it needs no victim.
+    pub fn ends_soon(&self) -> bool {
+        self.number == COMMIT_LOCK_NUMBER
+            && self.waiter.patience.is_some()
+            && self.waited_us < 4 * MAX_PATIENT_COMMIT_WAIT_US
+    }
 }
 
 impl LockWait<TxnId> {

@@ -6,16 +6,42 @@ use std::{
 };
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
 use palisade_router::{Call, ReadMode};
-use palisade_wire::{BytesLike, ClusterVersion, LeaseStep, READ_LEASE_US};
+use palisade_wire::{self as wire, BytesLike, ClusterVersion, LeaseStep, READ_LEASE_US};
 
 use crate::{
-    Client, ClientError, Commit, Committed, Expected, Rejection,
+    Client, ClientError, Commit, Committed, Expected, InternalClient, Rejection,
     state::{read_lease_cache::ReadLease, recallable_lease::RecallableLease},
 };
 
 /// How long a caller waits for a lease, before it continues without a new one.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl InternalClient<'_> {
+    /// Like [`Client::commit_leased`], for a commit that has writes, but none of the `guard`. That
+    /// is a key with the value which it must have.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::commit`].
+    pub async fn commit_guarded(
+        self,
+        guard: Option<(Bytes, Bytes)>,
+        commit: wire::Commit,
+    ) -> Result<Committed, ClientError> {
+        let Some((key, value)) = guard else { return self.0.commit_internal(commit).await };
+        let send = |until_ts| {
+            let mut limited = commit.clone();
+            limited.deadline_ts = until_ts;
+            self.0.commit_internal(limited)
+        };
+        match self.0.commit_under_lease(&key, &value, send).await {
+            Some(result) => result,
+            None => self.0.commit_internal(commit.expect(key, wire::Expected::Value(value))).await,
+        }
+    }
+}
 
 impl Client {
     /// Commits if a rarely written key has this value, like [`Client::commit`] with that as its
@@ -45,24 +71,31 @@ impl Client {
     ) -> Result<Committed, ClientError> {
         let (key, value) = (key.into_bytes_like(), value.into_bytes_like());
         // A write of the key waits until the lease has ended.
-        let lease = match commit.written(&key) {
-            None => self.read_lease(&key, None).await,
-            Some(_) => None,
-        };
-        if let Some((until_ts, open)) = lease
-            .filter(|lease| lease.value.as_ref() == Some(&value) && !commit.is_empty())
-            .map(|lease| (lease.until_ts, lease.begin_commit()))
-        {
-            let result = self.commit(commit.clone().with_deadline(until_ts)).await;
-            if let Some(open) = open {
-                open.end(&result);
-            }
-            match result {
-                Err(ClientError::Aborted | ClientError::ReadFirst) => {}
-                result => return result,
+        if commit.written(&key).is_none() && !commit.is_empty() {
+            let send = |until_ts| self.commit(commit.clone().with_deadline(until_ts));
+            if let Some(result) = self.commit_under_lease(&key, &value, send).await {
+                return result;
             }
         }
         self.commit(commit.expect(key, Expected::Value(value))).await
+    }
+
+    /// Sends a commit with the end of a lease as its deadline, if the key has that value under a
+    /// lease. Returns `None` if the commit has had no effect, and needs a condition instead.
+    async fn commit_under_lease<F: Future<Output = Result<Committed, ClientError>>>(
+        &self,
+        key: &Bytes,
+        value: &Bytes,
+        send: impl FnOnce(Timestamp) -> F,
+    ) -> Option<Result<Committed, ClientError>> {
+        let (until_ts, open) = (self.read_lease(key, None).await)
+            .filter(|lease| lease.value.as_ref() == Some(value))
+            .map(|lease| (lease.until_ts, lease.begin_commit()))?;
+        let result = send(until_ts).await;
+        if let Some(open) = open {
+            open.end(&result);
+        }
+        (!matches!(result, Err(ClientError::Aborted | ClientError::ReadFirst))).then_some(result)
     }
 
     /// Counts a use of a key, and returns its lease. Requests one first if that is due, and waits

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use palisade_router::has_expiries;
-use palisade_wire::{Basis, Commit, Evaluation, NewValue, Outcome, Write};
+use palisade_wire::{Basis, Commit, Evaluation, Outcome, Write};
 
 use super::{
     Transaction,
@@ -42,14 +42,12 @@ impl Transaction {
         for span in commit.deleted_spans() {
             self.buffer_deleted_span(span.clone())?;
         }
-        for (write, Write { key, value }) in commit.writes.iter().enumerate() {
-            let value = match value {
-                NewValue::Computed(change) => {
-                    let before = self.writes.resolve(key, found.get(key).cloned().flatten())?;
-                    let value = change.new_value(before.as_deref());
-                    Some(value.ok_or(ClientError::NotInteger { write })?)
-                }
-                known => known.clone().stored(),
+        for (at, write @ Write { key, value }) in commit.writes.iter().enumerate() {
+            let value = if write.is_computed() {
+                let before = self.writes.resolve(key, found.get(key).cloned().flatten())?;
+                value.applied_to(before).ok_or(ClientError::NotInteger { write: at })?
+            } else {
+                value.clone().stored()
             };
             self.write(key.clone(), value)?;
         }
@@ -116,9 +114,9 @@ fn wave_end(judged: usize, conditions: usize) -> usize {
 /// comes with true if its lock is exclusive.
 fn reads_of(commit: &Commit) -> Vec<(&Bytes, bool)> {
     let (mut computed, mut written) = (Vec::new(), BTreeSet::new());
-    for Write { key, value } in &commit.writes {
+    for write @ Write { key, .. } in &commit.writes {
         let is_first = written.insert(key);
-        if is_first && matches!(value, NewValue::Computed(_)) && !commit.deletes(key) {
+        if is_first && write.is_computed() && !commit.deletes(key) {
             computed.push((key, true));
         }
     }

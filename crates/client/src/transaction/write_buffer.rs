@@ -16,7 +16,8 @@ use std::{
 use bytes::Bytes;
 use palisade_router::ScanSpan;
 use palisade_wire::{
-    Arithmetic, Commit, MAX_COMMIT_PARTS, NewValue, Rejection, Span, Write, check_transaction_size,
+    Arithmetic, Commit, Increment, MAX_COMMIT_PARTS, NewValue, Rejection, Span, Write,
+    check_transaction_size,
 };
 
 use crate::ClientError;
@@ -31,6 +32,8 @@ pub(crate) enum Buffered {
     Known(Option<Bytes>),
     /// Changes of the stored integer, in their order. There is at least one.
     Computed(Vec<Arithmetic>),
+    /// A change of the stored row of SQL.
+    Incremented(Increment),
     /// A change of a known value has failed. The commit fails unless this write is replaced.
     NotInteger,
 }
@@ -43,6 +46,9 @@ impl Buffered {
             Self::Computed(changes) => changes.iter().try_fold(stored, |value, change| {
                 change.new_value(value.as_deref()).map(Some).ok_or(NOT_INTEGER)
             }),
+            Self::Incremented(increment) => {
+                stored.and_then(|row| increment.applied_to(&row)).map(Some).ok_or(NOT_INTEGER)
+            }
             Self::NotInteger => Err(NOT_INTEGER),
         }
     }
@@ -67,6 +73,7 @@ impl Size {
             Some(Buffered::Known(Some(value))) => Self::of_writes(1, key.len() + value.len()),
             Some(Buffered::Known(None) | Buffered::NotInteger) => Self::of_writes(1, key.len()),
             Some(Buffered::Computed(changes)) => Self::of_writes(changes.len(), key.len()),
+            Some(Buffered::Incremented(it)) => Self::of_writes(1, key.len() + it.as_bytes().len()),
         }
     }
 
@@ -138,11 +145,16 @@ impl WriteBuffer {
 
     /// Returns true if a read of the key needs its stored value.
     pub(super) fn needs_stored(&self, key: &[u8]) -> bool {
-        matches!(self.get(key), None | Some(Buffered::Computed(_)))
+        matches!(self.get(key), None | Some(Buffered::Computed(_) | Buffered::Incremented(_)))
+    }
+
+    /// Returns true if the write of a key is an increment.
+    pub(super) fn has_increment(&self, key: &[u8]) -> bool {
+        matches!(self.rows.get(key), Some(Buffered::Incremented(_)))
     }
 
     /// Returns the value that the transaction sees. If `stored` is needed, it must be locked: the
-    /// result then replaces a computed write.
+    /// result then replaces a computed integer. An increment stays.
     pub(super) fn resolve(
         &mut self,
         key: &Bytes,
@@ -202,6 +214,12 @@ impl WriteBuffer {
         self.replace(key, Buffered::Known(value))
     }
 
+    /// Adds to the columns of a row that has no write yet.
+    pub(super) fn increment(&mut self, key: Bytes, increment: Increment) -> Result<(), Rejection> {
+        assert!(self.get(&key).is_none(), "the increment would replace a write");
+        self.replace(key, Buffered::Incremented(increment))
+    }
+
     fn replace(&mut self, key: Bytes, row: Buffered) -> Result<(), Rejection> {
         // The first clone of a key allocates.
         let logged_key = (!self.marks.is_empty()).then(|| key.clone());
@@ -231,6 +249,7 @@ impl WriteBuffer {
                 return self.replace(key, value.map_or(Buffered::NotInteger, Buffered::Known));
             }
             Some(Buffered::NotInteger) => return Ok(()),
+            Some(Buffered::Incremented(_)) => return self.replace(key, Buffered::NotInteger),
             Some(Buffered::Computed(changes)) => {
                 changes.last().and_then(|it| combined(*it, change))
             }
@@ -364,6 +383,9 @@ fn commit_of(
             Buffered::Computed(changes) => {
                 let values = changes.into_iter().map(NewValue::Computed);
                 commit.writes.extend(values.map(|value| Write { key: key.clone(), value }));
+            }
+            Buffered::Incremented(increment) => {
+                commit.writes.push(Write { key, value: NewValue::Incremented(increment) });
             }
             Buffered::NotInteger => return Err(NOT_INTEGER),
         }

@@ -24,6 +24,14 @@ pub(super) struct Cut {
 }
 
 impl Cut {
+    /// Returns true if several parts have increments. Two such commits could each prepare one hot
+    /// row, and wait for the other.
+    #[inline]
+    pub(super) fn divides_increments(&self, own: &Commit) -> bool {
+        let parts = self.participants.iter().map(|(_, part)| part).chain([own]);
+        !self.participants.is_empty() && parts.filter(|part| part.has_increments()).count() > 1
+    }
+
     /// Cuts a commit by the present map, and leaves only the coordinator's part in it.
     ///
     /// # Errors

@@ -31,7 +31,8 @@ impl Router {
     ///
     /// # Errors
     ///
-    /// [`RouterError::ReadFirst`] if the cluster may lack its form.
+    /// [`RouterError::ReadFirst`] if the cluster may lack its form, or if several ranges have
+    /// its increments.
     /// [`Rejection::CommitSize`] if it covers too many ranges. [`RouterError::Aborted`] if it has
     /// locks in a retired range.
     pub(super) fn name_commit(
@@ -43,6 +44,9 @@ impl Router {
         let cut = Cut::new(commit, locks, &mut self.routes)?;
         let is_oldest_form = is_plain || fits_oldest && cut.participants.is_empty();
         if !is_oldest_form && !self.has_version_20() {
+            return Err(RouterError::ReadFirst);
+        }
+        if cut.divides_increments(commit) {
             return Err(RouterError::ReadFirst);
         }
         cut.check(commit, self.request_version())?;

@@ -99,6 +99,7 @@ impl RangeMessage {
             Self::Txn(TxnMessage::Vote(Vote {
                 evaluation: Evaluation::Holds(integers), ..
             })) => integers.len() <= MAX_SMALL_PARTS,
+            Self::Txn(TxnMessage::Vote(vote)) => vote.evaluation.value_bytes() <= MAX_SMALL_BYTES,
             other => matches!(other, Self::Txn(_)),
         }
     }

@@ -193,6 +193,7 @@ fn add_prepared(sum: &mut Fingerprint, prepared: &Prepared) {
         Evaluation::Holds(all) => {
             all.iter().for_each(|it| sum.add_numbers(FIELD, [it.cast_unsigned()]));
         }
+        Evaluation::HoldsWithValues(all) => all.iter().for_each(|value| sum.add(FIELD, value)),
         Evaluation::Fails(condition) => sum.add_numbers(EVALUATION, [(*condition).into()]),
         Evaluation::Unknown => sum.add_numbers(EVALUATION, []),
     }

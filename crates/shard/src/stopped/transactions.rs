@@ -103,7 +103,9 @@ fn decision(ranges: &Ranges<'_>, part: &Prepared) -> Decision {
         let Some(prepared) = prepared_in(range) else { return without(range) };
         deadline_ts = deadline_ts.min(prepared.prepare.deadline_ts);
         match prepared.evaluation {
-            Evaluation::Holds(_) => commit_ts = commit_ts.max(prepared.prepare_ts),
+            Evaluation::Holds(_) | Evaluation::HoldsWithValues(_) => {
+                commit_ts = commit_ts.max(prepared.prepare_ts);
+            }
             Evaluation::Fails(_) => return Decision::Abort,
             Evaluation::Unknown => return Decision::Unknown,
         }

@@ -257,7 +257,7 @@ impl<C> Voting<C> {
 
     /// Returns true if the conditions of all participants that have voted hold.
     pub(super) fn do_others_hold(&self) -> bool {
-        self.voters.iter().all(|voter| matches!(voter.evaluation, Evaluation::Holds(_)))
+        self.voters.iter().all(|voter| voter.evaluation.is_success())
     }
 
     /// Returns why a transaction whose parts are all evaluated can't commit at `commit_ts`, if so.
@@ -270,7 +270,7 @@ impl<C> Voting<C> {
         let (mut conditions, mut is_unknown) = (Vec::new(), false);
         for (range, evaluation) in iter::once(own).chain(others) {
             match *evaluation {
-                Evaluation::Holds(_) => {}
+                Evaluation::Holds(_) | Evaluation::HoldsWithValues(_) => {}
                 Evaluation::Fails(condition) => conditions.push((range, condition)),
                 Evaluation::Unknown => is_unknown = true,
             }

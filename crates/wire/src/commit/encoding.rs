@@ -5,8 +5,8 @@ use palisade_clock::Timestamp;
 
 use super::{Commit, CommitRequest, Condition, DeletedSpans, Expected, NewValue, Write};
 use crate::{
-    Arithmetic, Deadline, DeadlineChange, Decode, Encode, MAX_COMMIT_PARTS, Reader, SessionId,
-    Span, TxnId, WireError,
+    Arithmetic, Deadline, DeadlineChange, Decode, Encode, Increment, MAX_COMMIT_PARTS, Reader,
+    SessionId, Span, TxnId, WireError,
     codec::{bit, put_bytes},
 };
 
@@ -31,6 +31,7 @@ const MAX: u8 = 5;
 const AT_LEAST: u8 = 6;
 const EXPIRING: u8 = 7;
 const UNCHANGED: u8 = 8;
+const INCREMENT: u8 = 9;
 
 impl Encode for CommitRequest {
     fn encode(&self, out: &mut BytesMut) {
@@ -113,6 +114,10 @@ impl Encode for Commit {
                     out.put_u8(UNCHANGED);
                     out.put_u64_le(as_of_ts.to_bits());
                     deadline.encode(out);
+                }
+                NewValue::Incremented(increment) => {
+                    out.put_u8(INCREMENT);
+                    put_bytes(out, increment.as_bytes());
                 }
             }
         }
@@ -197,6 +202,7 @@ impl Commit {
                     as_of_ts: Timestamp::from_bits(reader.u64()?),
                     deadline: Deadline::decode(reader)?,
                 }),
+                INCREMENT => NewValue::Incremented(Increment::from_bytes(&reader.bytes()?)?),
                 tag => return Err(WireError::UnknownTag { what: "write", tag }),
             };
             self.writes.push(Write { key, value });

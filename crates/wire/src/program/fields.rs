@@ -11,10 +11,7 @@ use super::{
     number::{MAX_SCALE, Number},
     valid::MAX_COMPARED_BYTES,
 };
-
-/// The first byte of the integer 0, and the number of integers that take one byte.
-const ZERO: u8 = 0x20;
-const SMALL: u8 = 0xc0;
+use crate::sql_row::{Parts, ZERO, append_digits, take_integer, take_string};
 
 /// The keys of NULL.
 const NULL_FIRST: u8 = 0x01;
@@ -45,30 +42,6 @@ impl Cell {
         (string.len() <= MAX_COMPARED_BYTES)
             .then_some(Self::String { start, len: string.len() as u32 })
     }
-}
-
-#[inline(always)]
-fn take_integer(bytes: &mut &[u8]) -> Option<i64> {
-    let first = *bytes.split_off_first()?;
-    let (sign_bits, length) = match first.checked_sub(ZERO) {
-        None => (-1, ZERO - 1 - first),
-        Some(small @ ..SMALL) => return Some(small.into()),
-        Some(large) => (0, large - SMALL),
-    };
-    append_digits(sign_bits, bytes.split_off(..usize::from(length))?)
-}
-
-/// Reads big-endian digits that fit an `i64`.
-#[inline(always)]
-fn append_digits(sign_bits: i64, digits: &[u8]) -> Option<i64> {
-    let append = |number: i64, byte: &u8| number << 8 | i64::from(*byte);
-    (digits.len() <= size_of::<i64>()).then(|| digits.iter().fold(sign_bits, append))
-}
-
-#[inline(always)]
-fn take_string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let length = usize::try_from(take_integer(bytes)?).ok()?;
-    bytes.split_off(..length)
 }
 
 /// A numeric that is not finite has a negative scale.
@@ -107,28 +80,6 @@ pub(super) fn read_key(
         };
     }
     Some(())
-}
-
-/// A value, divided behind its bits.
-struct Parts<'a> {
-    /// The columns that its table had when it was written.
-    count: usize,
-    bits: &'a [u8],
-    columns: &'a [u8],
-}
-
-impl<'a> Parts<'a> {
-    #[inline(always)]
-    fn of(mut value: &'a [u8]) -> Option<Self> {
-        let count = usize::try_from(take_integer(&mut value)?).ok()?;
-        let bits = value.split_off(..count.div_ceil(8))?;
-        Some(Self { count, bits, columns: value })
-    }
-
-    #[inline(always)]
-    fn has(&self, position: usize) -> bool {
-        self.bits.get(position / 8).is_some_and(|bits| bits >> (position % 8) & 1 == 1)
-    }
 }
 
 /// Sets a cell for each of the first columns of a value. Only the catalog knows the value of a

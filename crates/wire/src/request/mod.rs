@@ -440,6 +440,7 @@ impl Operation {
             _ if version >= ClusterVersion::PATIENT_LOCKS => return Ok(()),
             _ if self.is_patient() => false,
             Self::ReadMany { .. } | Self::RunProgram { .. } => false,
+            _ if self.commits().any(Commit::has_increments) => false,
             Self::Get { kind: ReadKind::RecallableLease { .. }, .. }
             | Self::Scan { kind: ReadKind::RecallableLease { .. }, .. } => false,
             // `check` has the limits of this version.

@@ -9,7 +9,10 @@ use palisade_router::{Chunking, StoredRows};
 use palisade_wire::{Commit, Condition, Expected, NewValue, Strength, Write};
 
 use super::{Transaction, Validity, read_log::Target};
-use crate::{ClientError, Committed, transaction::speculative_reads::add_conditions};
+use crate::{
+    ClientError, Committed,
+    transaction::{speculative_reads::add_conditions, write_buffer::NOT_INTEGER},
+};
 
 /// The commits of a transaction that may be aborted, before it gives up its locks.
 const MAX_ABORTED_COMMITS: u32 = 64;
@@ -38,6 +41,9 @@ impl Transaction {
         if let Some(error) = self.failed.take() {
             return Err(error);
         }
+        if let Some(left) = self.increments_after_failure() {
+            Box::pin(self.lock_increments_but(left)).await?;
+        }
         let mut commit = self.writes.to_commit()?;
         self.complete_commit(&mut commit, StoredRows::LeftToReaper)?;
         if self.patient().validity != Validity::Current {
@@ -52,6 +58,16 @@ impl Transaction {
             self.secure_leased(&mut commit).await?;
         }
         Ok(ReadyCommit(Some(commit)))
+    }
+
+    /// Returns how many increments the next commit may have, unless that is all. The router refuses
+    /// increments in several ranges, and any in a large commit.
+    fn increments_after_failure(&mut self) -> Option<usize> {
+        match (self.patient().aborted_commits, self.patient().refused_commits) {
+            (0, 0) => None,
+            (0, 1) => Some(1),
+            _ => Some(0),
+        }
     }
 
     /// Adds a condition for each key, which saves a round trip. It locks them instead if the commit
@@ -107,17 +123,26 @@ impl Transaction {
         if commit.is_empty() && !self.locks.is_any() {
             return Ok(true);
         }
+        let (conditions, has_increments) = (commit.conditions.len(), commit.has_increments());
         let (call, tokens) = self.commit_call(commit);
         let result = self.start_call(call, self.call_deadline()).await;
         self.end_leased_commit(&result);
         let error = match result.and_then(|outcome| Committed::of(&self.client.seen(outcome))) {
             Ok(_) => return Ok(true),
+            // What can't be computed counts as a condition after those of the commit.
+            Err(ClientError::ConditionFailed { condition }) if condition >= conditions => {
+                NOT_INTEGER
+            }
             Err(error) => error,
         };
         if error.is_outcome_unknown() {
             return Err(error);
         }
         self.locks.tokens = tokens;
+        if has_increments && error == ClientError::ReadFirst {
+            self.patient().refused_commits += 1;
+            return Ok(false);
+        }
         self.patient().aborted_commits += 1;
         if self.patient().aborted_commits > MAX_ABORTED_COMMITS {
             return Err(error);

@@ -10,6 +10,7 @@
 //! - A transaction waits for one lock at a time, and has none that comes later in the same call.
 
 mod commit;
+mod increments;
 mod read_log;
 mod reads;
 mod revalidation;
@@ -51,6 +52,8 @@ impl Transaction {
             validity: Validity::Current,
             former_tokens: Vec::new(),
             aborted_commits: 0,
+            incremented: Vec::new(),
+            refused_commits: 0,
         }));
     }
 

@@ -3,6 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
 use palisade_router::{Call, Locks, ReadMode, ScanSpan};
 use palisade_wire::{Basis, LockGrant, LockToken, Outcome, ReadTarget, Row, Strength};
 
@@ -76,6 +77,13 @@ impl LockedRead {
             _ => return Err(unexpected(answer)),
         };
         Ok((Self { target, strength, number, token, digest }, rest))
+    }
+
+    /// Returns the version of the key that it has found, if it knows that.
+    pub(super) fn version_ts(&self) -> Option<Timestamp> {
+        let is_version =
+            matches!(self.target, Target::Key(_)) && self.strength != Strength::KeyShared;
+        (is_version && self.digest != 0).then(|| Timestamp::from_bits(self.digest))
     }
 
     /// Returns false if others may change what it has found: `KeyShared` admits an insert.

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
 use palisade_wire::{LockToken, RangeId};
 
 use super::read_log::LockedRead;
@@ -26,6 +27,10 @@ pub(in crate::transaction) struct Patient {
     pub(super) former_tokens: Vec<LockToken>,
     /// The commits that were aborted.
     pub(super) aborted_commits: u32,
+    /// The keys of its increments, in their order. A later write may have replaced some.
+    pub(super) incremented: Vec<Bytes>,
+    /// The commits that were not sent because of their increments.
+    pub(super) refused_commits: u8,
 }
 
 impl Patient {
