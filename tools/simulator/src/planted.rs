@@ -568,6 +568,15 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("sql-wounded-sessions", KEPT_LOCKS, 0, |p| planned_sql(p, SqlFault::WoundedSessions)),
     fault("sql-unasked-claim", "no other one uses", 0, |p| planned_sql(p, SqlFault::UnaskedClaim)),
+    fault("sql-unlocked-at-read-committed", "is locked at READ COMMITTED", 8, |p| {
+        planned_sql(p, SqlFault::UnlockedAtReadCommitted);
+    }),
+    fault("sql-increment-in-savepoint", "was updated exists", 0, |p| {
+        planned_sql(p, SqlFault::IncrementInSavepoint);
+    }),
+    fault("sql-increment-locked-late", "order of their locks", 0, |p| {
+        planned_sql(p, SqlFault::IncrementLockedLate);
+    }),
     fault("sql-unseen-cycles", "every wait ends", 3, |p| planned_sql(p, SqlFault::UnseenCycles)),
     fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 1, |p| {
         planned_sql(p, SqlFault::DeadlockByTimeout);

@@ -100,6 +100,7 @@ const TRANSCRIPTS: &[&str] = &[
     "storage",
     "refusals",
     "percentiles",
+    "increments",
 ];
 
 #[test]

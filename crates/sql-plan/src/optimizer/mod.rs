@@ -37,7 +37,10 @@ use assumptions::Assumptions;
 pub use assumptions::tables_to_estimate;
 pub use situation::Situation;
 
-use crate::{logical::LogicalPlan, physical::Plan};
+use crate::{
+    logical::LogicalPlan,
+    physical::{IncrementPlan, Plan},
+};
 
 /// A plan, with the estimates that have decided it.
 #[derive(Debug)]
@@ -58,6 +61,7 @@ impl Optimized {
 pub fn optimize(logical: &Rc<LogicalPlan>, situation: &Situation<'_>) -> Optimized {
     let model = model::Model::new(logical, situation);
     let (trees, operator_count) = finish::finish(planner::Planner::new(logical, &model, situation));
-    let plan = Rc::new(Plan { logical: logical.clone(), trees, operator_count });
+    let increments = IncrementPlan::all_of(&trees);
+    let plan = Rc::new(Plan { logical: logical.clone(), trees, operator_count, increments });
     Optimized { plan, assumptions: Assumptions::new(logical, model, situation) }
 }

@@ -5,12 +5,14 @@
 //! the present outer row.
 
 mod explain;
+mod increment;
 mod operator;
 mod plan;
 mod pushdown;
 mod scan;
 
 pub use explain::{Measurement, Profile, explain};
+pub use increment::IncrementPlan;
 pub use operator::{
     Algorithm, CatalogLookup, Estimate, HashJoin, HashLookup, KeyPair, NestedLoop, Operator,
 };

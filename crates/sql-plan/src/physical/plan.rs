@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::operator::Operator;
+use super::{increment::IncrementPlan, operator::Operator};
 use crate::logical::{LogicalPlan, Trees};
 
 #[derive(Debug)]
@@ -11,4 +11,6 @@ pub struct Plan {
     pub logical: Rc<LogicalPlan>,
     pub trees: Trees<Rc<Operator>>,
     pub operator_count: usize,
+    /// The writes that need no read, in the order in which they run.
+    pub increments: Vec<IncrementPlan>,
 }

@@ -21,7 +21,10 @@ use super::{
     profiler::Profiler,
     session_values::Effects,
 };
-use crate::{environment::Environment, store::Transaction};
+use crate::{
+    environment::Environment,
+    store::{RowIncrement, Transaction},
+};
 
 #[derive(Clone, Default)]
 pub(crate) struct Inputs {
@@ -61,6 +64,8 @@ pub(crate) struct Execution<'a> {
     pub(super) profile: Option<Box<Profiler>>,
     /// The batch with which an operator has just suspended itself.
     pub(super) emitted: RefCell<Option<Batch>>,
+    /// The writes that are left to the commit, in place of their sources.
+    pub(crate) increments: Vec<RowIncrement>,
     /// That of the values which stay until the statement ends.
     pub(super) kept_memory: RefCell<Memory>,
 }
@@ -85,6 +90,7 @@ impl<'a> Execution<'a> {
             caches: RefCell::default(),
             profile: None,
             emitted: RefCell::default(),
+            increments: Vec::new(),
             kept_memory: Memory::new(total_bytes, namespace.settings.work_mem_bytes).into(),
         }
     }

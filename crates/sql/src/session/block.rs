@@ -185,6 +185,7 @@ impl Block {
             }
             return Err(error);
         }
+        self.transaction.distrust_increments();
         self.abandon(reason);
         let now = self.transaction.store.environment.now();
         let is_late = *deadline.get_or_insert(now + RETRY_TIME) < now;

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use palisade_sql_plan::{
     catalog::{Index, Namespace},
     copy::CopyData,
+    expr::Evaluation,
     logical::{Action, LogicalPlan},
     physical::{Plan, explain},
     settings::{Isolation, Settings},
@@ -33,7 +34,7 @@ use crate::{
     },
     planning::Plans,
     scoped_settings::ScopedSettings,
-    store::{Fault, Shortcut, Transaction},
+    store::{Fault, Increments, Shortcut, Transaction},
 };
 
 /// The output that is held back, so that another try can replace it.
@@ -67,6 +68,30 @@ pub(super) struct Context<'a, O> {
     pub(super) is_first_try: bool,
     /// True if a replay would have to repeat earlier statements.
     pub(super) has_earlier: bool,
+}
+
+impl<O> Context<'_, O> {
+    /// Chooses the reads and the locks that a try leaves out. Only the first one leaves out any.
+    fn choose_access(&mut self, plan: &Plan, namespace: &Namespace, inputs: &Inputs) -> Increments {
+        let (transaction, settings) = (&mut *self.transaction, &namespace.settings);
+        let is_first = self.is_first_try && settings.read_time_us.is_none();
+        let mut increments = Increments::default();
+        if is_first && !plan.increments.is_empty() {
+            let parameters = &inputs.parameters;
+            let evaluation = Evaluation { parameters, ..Evaluation::without_inputs(namespace) };
+            increments = transaction.choose_increments(plan, &evaluation, self.is_lone);
+        }
+        transaction.shortcut = if !is_first || !self.is_lone {
+            None
+        } else if !increments.unlocked.is_empty() && plan.trees.cte_writes.is_empty() {
+            Some(Shortcut::BlindIncrement)
+        } else {
+            shortcut(plan, settings)
+        };
+        transaction.expects_no_write =
+            self.is_first_try && (self.is_lone || settings.is_read_only());
+        increments
+    }
 }
 
 /// The result of a try, of which the client has not seen the end yet.
@@ -411,10 +436,10 @@ impl Step {
         };
         self.physical = Some(physical.clone());
         let planning = began.map(|began| cx.transaction.store.environment.now() - began);
-        cx.transaction.shortcut = shortcut(&physical, &self.settings)
-            .filter(|_| cx.is_lone && cx.is_first_try && self.settings.read_time_us.is_none());
-        cx.transaction.expects_no_write =
-            cx.is_first_try && (cx.is_lone || self.settings.is_read_only());
+        let increments = cx.choose_access(&physical, &namespace, &inputs);
+        if increments.unlocked.is_empty() && cx.transaction.must_lock_increments(&plan) {
+            Box::pin(cx.transaction.lock_increments()).await?;
+        }
         if plan.needs_locks && cx.transaction.shortcut.is_none() {
             cx.transaction.begin_to_lock();
             // The snapshot must show the writes of a transaction that has locked a table.
@@ -457,6 +482,7 @@ impl Step {
             notices.retain(|_| self.settings.shows(false));
         }
         let mut execution = Execution::new(&physical, &namespace, cx.transaction, effects, inputs);
+        execution.increments = increments.unlocked;
         let mut sink = Sink {
             portal: &self.portal,
             unrepeated,
@@ -481,6 +507,9 @@ impl Step {
             None => count.map(|count| tag(&self.portal.statement.syntax, &plan, count)),
         };
         drop(execution);
+        if let Some(key) = increments.watched {
+            cx.transaction.note_contention(key);
+        }
         if cx.is_lone {
             check_deferred(cx.transaction, cx.session).await?;
         }

@@ -7,9 +7,9 @@
 //!   key. So the commit precedes all that the next holder does.
 
 use bytes::Bytes;
-use palisade_client::{ClientError, ClientOptions, Expected, ReadyCommit};
+use palisade_client::{ClientError, ClientOptions, ReadyCommit};
 use palisade_sql_values::error::{Code, Error, Result, Retry};
-use palisade_wire::LEASE_LIVE;
+use palisade_wire::{Expected, LEASE_LIVE};
 
 use super::{
     databases::{Fault, READ_TIMEOUT},
@@ -127,13 +127,8 @@ impl Transaction {
         for key in lease_keys {
             commit = commit.expect(key, Expected::Value(Bytes::from_static(LEASE_LIVE)));
         }
-        let committed = match first_guard {
-            Some((key, version)) => client.commit_leased(key, version, commit).await,
-            None => {
-                assert!(self.store.planted.get().is_some(), "an insert relies on its table");
-                client.commit(commit).await
-            }
-        };
-        committed.map(drop).map_err(of_commit)
+        let is_planted = self.store.planted.get().is_some();
+        assert!(first_guard.is_some() || is_planted, "a write relies on its table");
+        client.internal().commit_guarded(first_guard, commit).await.map(drop).map_err(of_commit)
     }
 }

@@ -33,6 +33,7 @@ use super::{
     counters::{last_reserved, reserve},
     errors::of_client,
     guards::WHOLE_CATALOG,
+    hot_rows::HotRows,
     kept_claims::KeptClaims,
     lock_queues::LockQueues,
     shared::Shared,
@@ -93,6 +94,12 @@ pub enum Fault {
     IdleStatistics,
     /// A try for an advisory lock takes a kept claim for one that is in use.
     UnaskedClaim,
+    /// At `READ COMMITTED`, an update of a contended row answers without a lock.
+    UnlockedAtReadCommitted,
+    /// An update of a contended row answers without a lock, although a savepoint may take it back.
+    IncrementInSavepoint,
+    /// A transaction takes further locks before those of the rows that it has incremented.
+    IncrementLockedLate,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.
@@ -109,6 +116,7 @@ pub struct Store {
     pub(crate) shared: Shared,
     pub(super) lock_queues: LockQueues,
     pub(super) kept_claims: KeptClaims,
+    pub(super) hot_rows: HotRows,
     catalogs: RefCell<BTreeMap<Oid, Rc<Catalog>>>,
     pub(crate) planted: Planted<Fault>,
 }
@@ -167,6 +175,7 @@ impl Store {
                         shared,
                         lock_queues: LockQueues::default(),
                         kept_claims: KeptClaims::default(),
+                        hot_rows: HotRows::default(),
                         catalogs: RefCell::default(),
                         planted,
                     };

@@ -12,7 +12,9 @@ pub fn of_client(error: ClientError) -> Error {
             let message = "terminating connection because a restore replaces the data";
             return Error::new(Code::AdminShutdown, message).retried(Retry::AfterRollback);
         }
-        (ClientError::SnapshotTooOld { .. }, _) | (_, ErrorKind::Aborted) => {
+        // After an increment that can't be computed, the next try locks its row and finds the cause.
+        (ClientError::SnapshotTooOld { .. } | ClientError::NotInteger { .. }, _)
+        | (_, ErrorKind::Aborted) => {
             return Retry::Conflict.into();
         }
         // The commit of a transaction does not come here. This one has reserved numbers or has

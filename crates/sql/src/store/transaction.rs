@@ -6,8 +6,7 @@ use std::{cell::Cell, mem, rc::Rc, time::Duration};
 use bytes::Bytes;
 use futures_util::TryFutureExt;
 use palisade_client::{
-    ClientError, Commit, Expected, LockMark, Prefix, Savepoint, Snapshot, Timestamp,
-    TransactionPriority,
+    ClientError, LockMark, Prefix, Savepoint, Snapshot, Timestamp, TransactionPriority,
 };
 use palisade_sql_plan::{
     catalog::{Catalog, Oid},
@@ -20,7 +19,7 @@ use palisade_sql_values::{
     time::calendar::UNIX_EPOCH_US,
 };
 
-use palisade_wire::{KeySpan, Patience, Span, Strength, program::Program};
+use palisade_wire::{Commit, Expected, KeySpan, Patience, Span, Strength, program::Program};
 
 use super::{
     catalog_changes::CatalogChanges,
@@ -43,12 +42,13 @@ const KEY_OVERHEAD_BYTES: usize = 128;
 pub(crate) enum Shortcut {
     OneRead,
     BlindInsert,
+    BlindIncrement,
 }
 
 pub(super) enum Access {
     Snapshot(Snapshot),
     Locking(Box<palisade_client::Transaction>),
-    /// The writes of a lone insert, whose checks are all conditions of its commit.
+    /// The writes of a lone insert or increment, whose checks are all conditions of its commit.
     Blind(Box<Commit>),
 }
 
@@ -146,6 +146,8 @@ pub(crate) struct Transaction {
     pub(super) savepoints: Vec<SavedState>,
     /// By the ids of the tables. They include what has been rolled back.
     pub(super) row_changes: Vec<(Oid, RowChanges)>,
+    /// The rows that it has [left to its commit](super::increments), with their tables.
+    pub(super) incremented: Vec<(Oid, Bytes)>,
     /// `Some` once a statement is measured.
     pub(super) traffic: Option<Rc<Cell<Traffic>>>,
 }
@@ -176,6 +178,7 @@ impl Transaction {
             past_us: None,
             savepoints: Vec::new(),
             row_changes: Vec::new(),
+            incremented: Vec::new(),
             traffic: None,
         }
     }
@@ -286,7 +289,7 @@ impl Transaction {
     }
 
     /// Changes to an access that can write.
-    fn leave_snapshot(&mut self, access: Access) {
+    pub(super) fn leave_snapshot(&mut self, access: Access) {
         assert!(self.past_us.is_none(), "the past is read-only");
         assert!(matches!(self.access, Access::Snapshot(_)), "the try would lose its writes");
         self.access = access;
@@ -339,7 +342,7 @@ impl Transaction {
     }
 
     /// Checks that the descriptors which the try has used are current, so that an answer may leave.
-    /// A blind insert can't know that before its commit, so it is tried again with locks.
+    /// A blind write can't know that before its commit, so it is tried again with locks.
     pub(crate) async fn check_guards(&mut self) -> Result<()> {
         if self.read_set_check == ReadSetCheck::Due {
             Box::pin(self.lock_read_set(&[])).await?;
@@ -435,7 +438,7 @@ impl Transaction {
     }
 
     /// Counts a key that the client keeps until the end of the try, with its value.
-    fn count_key(&mut self, bytes: usize) -> Result<()> {
+    pub(super) fn count_key(&mut self, bytes: usize) -> Result<()> {
         self.kept_bytes += KEY_OVERHEAD_BYTES + bytes;
         check_growth(self.kept_bytes, KEY_OVERHEAD_BYTES + bytes)
     }

@@ -143,6 +143,9 @@ impl<'a> Watch<'a> {
             return wait.map(|wait| deadlock(wait.blocker.label()));
         }
         let (remedy, cycle) = graph.remedy_of(own).filter(|_| !is_planted(Fault::UnseenCycles))?;
+        if remedy == Remedy::GiveUp && cycle.iter().any(LockWait::ends_soon) {
+            return None;
+        }
         let later = self.store.wait_graph(self.store.environment.now()).await;
         let wait = cycle.iter().all(|wait| later.contains(wait)).then_some(cycle[0])?;
         let change = match remedy {

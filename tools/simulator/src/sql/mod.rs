@@ -84,6 +84,9 @@ impl SqlLoad {
         }
         let queues = if workload.has_only_planned_changes { 5 } else { random.usize(0..=3) };
         roles.extend(vec![Role::Queues; queues]);
+        if workload.has_counters {
+            roles.extend([Role::Counters; 5]);
+        }
         // The model of waits knows no DDL.
         if !workload.has_only_planned_changes {
             match stream(parameters.seed, "ddl").u8(..3) {

@@ -44,6 +44,7 @@ mod speculative_reads;
 mod splits;
 mod sql;
 mod sql_counts;
+mod sql_increments;
 mod sql_round_trips;
 mod stalls;
 mod storage;

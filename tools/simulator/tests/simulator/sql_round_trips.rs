@@ -188,7 +188,7 @@ fn transactions_of_pgbench_keep_their_round_trips() {
         count("SELECT, UPDATE, commit", &read_and_write),
         count("TPC-B", TPCB),
     ];
-    assert_eq!(counts, [1, 2, 3, 5]);
+    assert_eq!(counts, [1, 1, 3, 5]);
 }
 
 #[test]
@@ -250,5 +250,5 @@ fn transactions_of_tpcc_keep_their_round_trips() {
         terminal.round_trips("Delivery", delivery),
         terminal.round_trips("Stock-Level", |_| query(tpcc_text!("stock_level"), "1 2 10")),
     ];
-    assert_eq!(counts, [5, 5, 7, 7, 6, 4]);
+    assert_eq!(counts, [5, 4, 6, 7, 6, 4]);
 }

@@ -19,7 +19,10 @@ impl Execution<'_> {
             let mut sets = Vec::new();
             let answer = self.collect(&mut sets).await?;
             let transaction = &mut **self.transaction.borrow_mut();
-            WriteSet::apply(&mut sets, transaction).await?;
+            if !sets.is_empty() {
+                WriteSet::apply(&mut sets, transaction).await?;
+            }
+            self.increments.iter().try_for_each(|row| transaction.increment(row))?;
             let events = Vec::from_iter(sets.into_iter().flat_map(|it| it.events));
             if !events.is_empty() {
                 let mut effects = self.effects.borrow_mut();
@@ -70,10 +73,9 @@ impl Execution<'_> {
             }
         }?;
         if self.plan.trees.cte_writes.len() > 1 {
-            Box::pin(
-                self.read_ahead(self.plan.trees.cte_writes(false).map(|cte| &*cte.write.source)),
-            )
-            .await?;
+            let late = self.plan.trees.cte_writes(false).map(|cte| &cte.write);
+            let reading = late.filter(|write| !self.is_left_to_commit(write));
+            Box::pin(self.read_ahead(reading.map(|write| &*write.source))).await?;
         }
         // This is the order of PostgreSQL.
         for CteWrite { write, .. } in self.plan.trees.cte_writes(false).rev() {
@@ -82,11 +84,18 @@ impl Execution<'_> {
         Ok(answer)
     }
 
+    fn is_left_to_commit(&self, write: &Write) -> bool {
+        self.increments.iter().any(|row| row.source_id == write.source.id)
+    }
+
     async fn write<'x>(
         &'x self,
         write: &'x Write,
         sets: &mut Vec<WriteSet<'x>>,
     ) -> Result<Written> {
+        if self.is_left_to_commit(write) {
+            return Ok(Written { count: 1, rows: Vec::new() });
+        }
         let known =
             sets.iter().position(|it| it.target.table.object.id == write.target.table.object.id);
         let at = known.unwrap_or(sets.len());

@@ -287,6 +287,7 @@ fn check_error(workload: &Workload, request: &str, error: &Error, uses_advisory_
             request.contains("INDEX IF NOT EXISTS") || request.contains("CONCURRENTLY")
         }
         Code::UndefinedTable => request.contains("VIEW draft_view"),
+        Code::CheckViolation => request.contains("UPDATE stock"),
         Code::CompletionUnknown => {
             workload.count(|counts| counts.unknown_outcomes += 1);
             true

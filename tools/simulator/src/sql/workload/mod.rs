@@ -6,6 +6,7 @@
 //! | `parents`, `children` | inserts, updates and deletes that race | constraints and sequences |
 //! | `tickets` | holders of an advisory lock | mutual exclusion |
 //! | `ordered`, `crossed`, `notes` | transactions that never run again | queues and deadlocks |
+//! | `counters`, `receipts`, `stock` | additions to contended rows | increments without locks |
 //! | `draft_0` and so on | transactions that create and drop them | concurrent DDL |
 //!
 //! Other sessions change the indexes, the columns and the constraints of the first tables
@@ -13,6 +14,7 @@
 
 mod audit;
 mod connection;
+mod counters;
 mod families;
 mod history;
 mod lists;

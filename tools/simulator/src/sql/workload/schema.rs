@@ -4,7 +4,7 @@
 
 use super::{
     connection::{Connection, Result},
-    queues,
+    counters, queues,
 };
 
 /// Rows that never change have their keys or their tags from here on, above those of all others.
@@ -93,6 +93,9 @@ const STORE_NAN: [&str; 3] = [
 
 pub(super) async fn create_tables(connection: &mut Connection) -> Result<()> {
     run_as_transaction(connection, &[&TABLES[..], &queues::TABLES].concat()).await?;
+    if connection.workload.has_counters {
+        run_as_transaction(connection, &counters::TABLES).await?;
+    }
     if connection.workload.has_only_planned_changes {
         // A later change of the format would lock all tables, unknown to the model of waits.
         run_as_transaction(connection, &STORE_NAN).await?;

@@ -5,7 +5,7 @@ use palisade_sql::Code;
 use super::{
     audit,
     connection::{Connection, READ_COMMITTED, Result, SERIALIZABLE},
-    families, lists, migrations, queues, read_committed, schema,
+    counters, families, lists, migrations, queues, read_committed, schema,
     thread::Thread,
     tickets,
 };
@@ -34,6 +34,7 @@ pub(crate) enum Role {
     Families,
     Tickets,
     Queues,
+    Counters,
     Migrations,
     /// Uses `lists` so often that it gets a read lease, which changes of the schema recall.
     Busy,
@@ -103,6 +104,10 @@ impl Role {
             Self::Queues => {
                 connection.think(connection.workload.think_us).await;
                 queues::run_transaction(connection).await
+            }
+            Self::Counters => {
+                connection.think(connection.workload.think_us).await;
+                counters::run_transaction(connection, level).await
             }
             Self::Busy => {
                 for _ in 0..BUSY_READS {

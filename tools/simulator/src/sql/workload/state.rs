@@ -54,6 +54,8 @@ pub(crate) struct Workload {
     pub(super) honours_isolation: bool,
     /// True if nothing may end a lock: the run has no fault, no cut and no restore.
     pub(crate) has_only_planned_changes: bool,
+    /// True if some sessions add to contended rows.
+    pub(crate) has_counters: bool,
     pub(super) lock_model: RefCell<LockModel>,
     pub(super) planted: Planted<Fault>,
     /// True if the run has the fault of a full disk.
@@ -78,6 +80,7 @@ impl Workload {
         let cuts_commits = !has_only_planned_changes && random.u8(0..3) == 0;
         Self {
             has_only_planned_changes,
+            has_counters: stream(parameters.seed, "counters").u8(..3) == 0,
             lock_model: RefCell::default(),
             end_us: parameters.fault_us,
             think_us: parameters.think_us,
