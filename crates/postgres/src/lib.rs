@@ -29,7 +29,7 @@ mod stream;
 mod supervisor;
 mod worker;
 
-pub use listener::{Listener, serve};
+pub use listener::{Listener, serve, serve_on_this_thread};
 pub use metrics::Metrics;
 pub use requests::Request;
 pub use worker::{Node, Options, Source, TlsSource};

@@ -5,6 +5,7 @@ use std::{io, net, panic, rc::Rc, sync::Arc, thread, time::Duration};
 use palisade_sql::{MemoryBudget, STACK_BYTES};
 use palisade_wire::process_ids;
 use tokio::{
+    net::TcpListener,
     runtime,
     sync::{mpsc, watch},
     task::{LocalSet, spawn_local},
@@ -96,17 +97,38 @@ pub fn serve(listener: net::TcpListener, options: Options) -> io::Result<Listene
     Ok(Listener { is_stopping })
 }
 
+/// Serves SQL in the present [`LocalSet`], for a program that must control all threads. It has no
+/// shutdown and no limit on sockets, and a deep statement needs a stack of [`STACK_BYTES`].
+///
+/// # Errors
+///
+/// It can't accept a connection.
+pub async fn serve_on_this_thread(listener: TcpListener, options: Options) -> io::Result<()> {
+    let connections = Connections::new(process_ids(None), options.connections_per_user);
+    let worker = Rc::new(Worker::new(Arc::new(options), connections, watch::Sender::new(false)));
+    loop {
+        let socket = listener.accept().await?.0.into_std()?;
+        worker.options.metrics.connections.inc();
+        start_connection(&worker, socket);
+    }
+}
+
 async fn work(worker: Rc<Worker>, mut sockets: mpsc::UnboundedReceiver<net::TcpStream>) {
     while let Some(socket) = sockets.recv().await {
-        let (own, open) = (worker.clone(), worker.options.metrics.connections.clone());
-        let connection = spawn_local(async move {
-            if let Ok(socket) = SharedSocket::new(socket) {
-                connection::run(&socket, &own).await;
-            }
-        });
-        spawn_local(async move {
-            _ = connection.await;
-            open.dec()
-        });
+        start_connection(&worker, socket);
     }
+}
+
+/// The caller has counted the socket as open.
+fn start_connection(worker: &Rc<Worker>, socket: net::TcpStream) {
+    let (own, open) = (worker.clone(), worker.options.metrics.connections.clone());
+    let connection = spawn_local(async move {
+        if let Ok(socket) = SharedSocket::new(socket) {
+            connection::run(&socket, &own).await;
+        }
+    });
+    spawn_local(async move {
+        _ = connection.await;
+        open.dec()
+    });
 }

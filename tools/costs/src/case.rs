@@ -13,6 +13,7 @@ use crate::{
     counters::{Counters, PROFILES},
     embedded,
     failure::Failure,
+    listener::Terminal,
     sql::QUERY_ROWS,
     workload::{Load, MAX_BATCH, Workload},
 };
@@ -29,6 +30,9 @@ const SETTLING: Duration = Duration::from_secs(30);
 /// Virtual time in which the memtables collect the garbage of the loading. It would otherwise fall
 /// into some runs of reads, and not into others.
 const COLLECTING: Duration = Duration::from_secs(3);
+
+/// The transactions of a terminal that make its plans, its read leases and its kept locks.
+const WARM_UP_TRANSACTIONS: usize = 20 * 23;
 
 /// A workload with a batch size, written as `put/64`.
 #[derive(Clone, Copy, Debug)]
@@ -48,7 +52,9 @@ impl Case {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let of = |&workload| [1, MAX_BATCH].map(|batch| Self { workload, batch });
         let all = Workload::value_variants().iter().flat_map(of);
-        all.filter(|case| case.batch == 1 || case.workload.query().is_none())
+        let has_batches =
+            |workload: Workload| workload.query().is_none() && !workload.uses_listener();
+        all.filter(move |case| case.batch == 1 || has_batches(case.workload))
     }
 
     /// Returns the costs of one operation. The working directory takes the data.
@@ -58,7 +64,7 @@ impl Case {
                 let db = palisade::open("file:data").await?;
                 let load = Load::prepare(self.workload, self.batch, db.clone()).await?;
                 embedded::enter_virtual_time(db.clone());
-                self.count_on(&db, &load).await
+                self.count_on(&db, async |first| self.run(&db, &load, first).await).await
             });
         }
         if self.workload.query().is_some() {
@@ -69,26 +75,53 @@ impl Case {
                 embedded::enter_virtual_time(db.clone());
                 // The first run plans the query.
                 load.operate(0).await?;
-                self.count_on(&db, &load).await
+                self.count_on(&db, async |first| self.run(&db, &load, first).await).await
             });
         }
         let mut cluster = Cluster::start(self.workload.ranges())?;
         let addresses = cluster.addresses.clone();
+        if self.workload.uses_listener() {
+            cluster.wait_for_listener();
+        }
         cluster.run(async {
             let db = Client::connect_local(&addresses, Default::default()).await?;
             tokio::time::sleep(SETTLING).await;
+            if self.workload.uses_listener() {
+                return Box::pin(self.count_terminal(&db)).await;
+            }
             let load = Load::prepare(self.workload, self.batch, db.clone()).await?;
             if !self.workload.writes() {
                 tokio::time::sleep(COLLECTING).await;
             }
-            self.count_on(&db, &load).await
+            self.count_on(&db, async |first| self.run(&db, &load, first).await).await
         })
     }
 
-    async fn count_on(self, db: &Client, load: &Load) -> Result<Costs, Failure> {
+    async fn count_terminal(self, db: &Client) -> Result<Costs, Failure> {
+        let mut terminal = Terminal::prepare(self.workload, db).await?;
+        for _ in 0..WARM_UP_TRANSACTIONS {
+            terminal.transact().await?;
+        }
+        let operations = self.workload.fixed_operations().expect("a terminal has a number");
+        let run = async |_: &[ShardStatus]| {
+            for _ in 0..operations {
+                terminal.transact().await?;
+            }
+            db.compact().await?;
+            Ok(operations)
+        };
+        self.count_on(db, run).await
+    }
+
+    /// Counts a run, which takes the first status of the shards and returns its operations.
+    async fn count_on(
+        self,
+        db: &Client,
+        run: impl AsyncFnOnce(&[ShardStatus]) -> Result<usize, Failure>,
+    ) -> Result<Costs, Failure> {
         let first = shards(db).await?;
         let before = Counters::read(PROFILES[0])?;
-        let operations = self.run(db, load, &first).await?;
+        let operations = run(&first).await?;
         let after = Counters::read(PROFILES[1])?;
         let last = shards(db).await?;
         if self.workload.writes() && !have_flushed(&first, &last) {

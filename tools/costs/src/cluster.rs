@@ -36,6 +36,9 @@ const NODES: usize = 3;
 const STEP_US: u64 = 100;
 const REQUEST_US: u64 = 20;
 
+/// More exchanges than a driver and a listener have between two requests to a node.
+const LISTENER_EXCHANGES: usize = 12;
+
 /// No run takes this long, unless it is stuck.
 const LIMIT_US: u64 = 300_000_000;
 
@@ -45,6 +48,8 @@ pub(crate) struct Cluster {
     executor: Runtime,
     nodes: Vec<Node>,
     pub(crate) addresses: Vec<SocketAddr>,
+    /// How often the callers may exchange messages among themselves before time passes.
+    own_exchanges: usize,
 }
 
 impl Cluster {
@@ -65,7 +70,13 @@ impl Cluster {
             executor: Builder::new_current_thread().enable_all().build()?,
             nodes: nodes.collect::<Result<_, _>>()?,
             addresses,
+            own_exchanges: 0,
         })
+    }
+
+    /// Lets no time pass while a driver and a listener exchange statements that need no node.
+    pub(crate) fn wait_for_listener(&mut self) {
+        self.own_exchanges = LISTENER_EXCHANGES;
     }
 
     /// Runs the client and the nodes until the callers have ended. Polls those after each exchange,
@@ -77,13 +88,19 @@ impl Cluster {
         let mut callers = pin!(unconstrained(callers));
         let end_us = clock::now_us() + LIMIT_US;
         self.tasks.block_on(&self.executor, async {
+            let mut quiet_exchanges = 0;
             while clock::now_us() < end_us {
                 let mut context = Context::from_waker(Waker::noop());
                 if let Poll::Ready(result) = callers.as_mut().poll(&mut context) {
                     return result;
                 }
                 yield_now().await;
-                serve(&mut self.nodes)?;
+                if receive(&mut self.nodes)? || quiet_exchanges == self.own_exchanges {
+                    serve(&mut self.nodes)?;
+                    quiet_exchanges = 0;
+                } else {
+                    quiet_exchanges += 1;
+                }
                 // The first one polls the sockets, and the second one lets their tasks run.
                 yield_now().await;
                 yield_now().await;
@@ -93,12 +110,20 @@ impl Cluster {
     }
 }
 
+/// Returns true if a request has arrived.
+fn receive(nodes: &mut [Node]) -> Result<bool, Failure> {
+    let mut requests = 0;
+    for node in nodes {
+        node.accept_clients()?;
+        let own = node.receive_requests()?;
+        clock::advance(own * REQUEST_US);
+        requests += own;
+    }
+    Ok(requests > 0)
+}
+
 /// Steps the nodes until one has a reply, or for a tick: the client may wait for a timer.
 fn serve(nodes: &mut [Node]) -> Result<(), Failure> {
-    for node in &mut *nodes {
-        node.accept_clients()?;
-        clock::advance(node.receive_requests()? * REQUEST_US);
-    }
     for _ in 0..TICK_US / STEP_US {
         if nodes.iter().any(Node::has_replies) {
             break;

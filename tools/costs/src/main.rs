@@ -18,6 +18,7 @@ mod counters;
 mod embedded;
 mod failure;
 mod growth;
+mod listener;
 mod node;
 mod program;
 mod report;

@@ -52,6 +52,12 @@ pub(crate) enum Workload {
     Tpcb,
     /// The same through SQL, in one range, as pgbench does it
     Pgbench,
+    /// The same with prepared statements, from a driver through the listener
+    PgbenchPrepared,
+    /// The same with the simple protocol
+    PgbenchSimple,
+    /// A transaction of TPC-C with its advisory locks, through the listener
+    Tpcc,
     /// Selects, deletes, inserts and updates a row through SQL, in a transaction each
     SqlByKey,
     /// One row of a `count(*)` in memory
@@ -69,6 +75,11 @@ pub(crate) enum Workload {
 impl Workload {
     pub(crate) fn writes(self) -> bool {
         !matches!(self, Self::Get | Self::Scan) && self.query().is_none()
+    }
+
+    /// Returns true if a [terminal](crate::listener::Terminal) runs it, and no [`Load`].
+    pub(crate) fn uses_listener(self) -> bool {
+        matches!(self, Self::PgbenchPrepared | Self::PgbenchSimple | Self::Tpcc)
     }
 
     /// Returns its query, if its operation is one row of that.
@@ -97,6 +108,8 @@ impl Workload {
             Self::Get | Self::Scan | Self::TransferOverTwo | Self::Pgbench | Self::SqlByKey => {
                 Some(4_096)
             }
+            // TPC-C runs whole decks of 23 transactions.
+            Self::PgbenchPrepared | Self::PgbenchSimple | Self::Tpcc => Some(40 * 23),
             Self::PutOverTwelve | Self::Tpcb => Some(24_576),
             Self::SqlCount | Self::SqlFilteredSum | Self::SqlJoin => Some(10 * sql::QUERY_ROWS),
             Self::Put | Self::Transfer | Self::TypedPut | Self::EmbeddedPut => None,
@@ -248,6 +261,9 @@ impl Load {
                 // Boxed, so that the futures of the other workloads keep their size.
                 Box::pin(self.sessions.as_ref().expect("it was prepared").transact(caller, values))
                     .await?;
+            }
+            Workload::PgbenchPrepared | Workload::PgbenchSimple | Workload::Tpcc => {
+                unreachable!("a terminal runs it")
             }
             Workload::TypedPut => {
                 let player = (self.random.borrow_mut().u64(..), VALUE);
