@@ -1,9 +1,9 @@
 //! The module `palisade::sql`.
 
-use std::fmt::Debug;
+use std::{fmt::Debug, fs, thread};
 
-use futures_util::FutureExt;
-use palisade::sql::{Connection, Error, FromSql, ToSql};
+use futures_util::{FutureExt, future::try_join_all};
+use palisade::sql::{BlockingConnection, Connection, Error, FromSql, ToSql};
 use palisade_client::block_on;
 
 async fn connect(address: &str) -> Connection {
@@ -77,4 +77,80 @@ fn connections_that_share_only_the_store_exclude_each_other() {
         first.close().await;
         assert_eq!(second.execute(lock, &[]).await.unwrap(), 1);
     });
+}
+
+#[test]
+fn connections_share_their_threads_and_wait_for_each_other_there() {
+    let is_of_pool = |task: &fs::DirEntry| {
+        fs::read_to_string(task.path().join("comm")).is_ok_and(|name| name == "palisade-sql\n")
+    };
+    let cores = thread::available_parallelism().unwrap().get();
+    block_on(async {
+        let db = palisade::open("mem:").await.unwrap();
+        let mut first = Connection::open(&db, "postgres").await.unwrap();
+        first.execute("CREATE TABLE t (id int PRIMARY KEY, n int)", &[]).await.unwrap();
+        first.execute("INSERT INTO t VALUES (1, 0)", &[]).await.unwrap();
+        let mut others = Vec::new();
+        for _ in 0..8 * cores + 24 {
+            others.push(Connection::open(&db, "postgres").await.unwrap());
+        }
+        // The threads of other tests may be about to end.
+        let threads = fs::read_dir("/proc/self/task").unwrap().flatten().filter(is_of_pool).count();
+        assert!(threads < others.len() / 2, "{threads} threads");
+        let text = "BEGIN; SELECT n FROM t FOR UPDATE; UPDATE t SET n = n + 1; COMMIT";
+        let all = others.iter_mut().map(|sql| sql.execute(text, &[]));
+        let count = try_join_all(all).await.unwrap().len();
+        let rows = first.query("SELECT n FROM t", &[]).await.unwrap();
+        assert_eq!(rows[0].get_at::<i64>(0).unwrap(), count as i64);
+    });
+}
+
+#[test]
+fn blocking_connection_runs_deep_and_slow_statements_on_a_small_stack() {
+    let test = || {
+        let db = palisade::open_blocking("mem:").unwrap();
+        assert_eq!(code(BlockingConnection::open(&db, "absent")), "3D000");
+        let mut sql = BlockingConnection::open(&db, "postgres").unwrap();
+        let deep = sql.prepare(&format!("SELECT $1::int{}", " + 1".repeat(900))).unwrap();
+        assert_eq!(sql.query(&deep, &[&1]).unwrap()[0].get_at::<i32>(0).unwrap(), 901);
+        sql.execute("SET statement_timeout = 20", &[]).unwrap();
+        for endless in [
+            "SELECT pg_sleep(600)",
+            "SELECT count(*) FROM generate_series(1, 1e12::int8)",
+            "SELECT repeat('a', 9000000) LIKE '%' || repeat('a', 9000) || 'b%'",
+        ] {
+            assert_eq!(code(sql.execute(endless, &[])), "57014", "{endless}");
+        }
+    };
+    thread::Builder::new().stack_size(512 << 10).spawn(test).unwrap().join().unwrap();
+}
+
+#[test]
+fn dropped_blocking_connection_has_released_its_locks_and_its_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || palisade::open_blocking(&format!("file:{}", dir.path().display())).unwrap();
+    let db = open();
+    let [mut first, mut second] =
+        [(); 2].map(|()| BlockingConnection::open(&db, "postgres").unwrap());
+    first.execute("CREATE TABLE t (id int); INSERT INTO t VALUES (1)", &[]).unwrap();
+    let lock = "SELECT WHERE pg_try_advisory_lock(7)";
+    assert_eq!(first.execute(&format!("BEGIN; DELETE FROM t; {lock}"), &[]).unwrap(), 1);
+    assert_eq!(second.execute(lock, &[]).unwrap(), 0);
+    drop(first);
+    assert_eq!(second.execute(lock, &[]).unwrap(), 1);
+    drop((second, db));
+    let mut reopened = BlockingConnection::open(&open(), "postgres").unwrap();
+    assert_eq!(reopened.execute("TABLE t", &[]).unwrap(), 1);
+}
+
+#[test]
+fn idle_blocking_connection_gets_the_statistics_of_its_tables() {
+    let db = palisade::open_blocking("mem:").unwrap();
+    let mut sql = BlockingConnection::open(&db, "postgres").unwrap();
+    sql.execute("CREATE TABLE t (id int); INSERT INTO t SELECT generate_series(1, 999)", &[])
+        .unwrap();
+    let known = "SELECT FROM pg_stats WHERE tablename = 't'";
+    while sql.execute(known, &[]).unwrap() == 0 {
+        sql.execute("SELECT pg_sleep(0.1)", &[]).unwrap();
+    }
 }

@@ -1,18 +1,21 @@
 //! The handle of a session that runs on another thread.
 
-use std::sync::Arc;
-
 use palisade_client::Client;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
     error::Error,
+    pool::PoolThread,
     row::Row,
+    statement::Statement,
     values::ToSql,
     worker::{self, Answer, Reply, Request},
 };
 
-/// A session, with a thread of its own. The [module](super) has an example.
+/// A session. The [module](super) has an example.
+///
+/// The connections of a process share a pool with one thread for each core. A long statement lets
+/// the others of its thread run about once a millisecond.
 ///
 /// Each call is one transaction, unless it lies between `BEGIN` and `COMMIT`. Dropping the future
 /// of a call cancels the statement, which may have ended already. Dropping the connection rolls
@@ -22,24 +25,8 @@ use super::{
 #[derive(Debug)]
 pub struct Connection {
     requests: mpsc::UnboundedSender<(Request, Reply)>,
-    /// Fails once the thread has dropped its client.
+    /// Fails once its task has dropped its client.
     ended: oneshot::Receiver<()>,
-}
-
-/// The text of a statement. Each connection that runs it keeps its plan while a clone exists.
-#[derive(Clone, Debug)]
-pub struct Statement(Arc<str>);
-
-impl<T: AsRef<str> + ?Sized> From<&T> for Statement {
-    fn from(text: &T) -> Self {
-        Self(text.as_ref().into())
-    }
-}
-
-impl From<&Self> for Statement {
-    fn from(statement: &Self) -> Self {
-        statement.clone()
-    }
 }
 
 impl Connection {
@@ -50,10 +37,10 @@ impl Connection {
     ///
     /// `3D000` if the database does not exist, and `42501` without the right to read it.
     pub async fn open(client: &Client, database: &str) -> Result<Self, Error> {
-        let ((requests, received), (end, ended)) = (mpsc::unbounded_channel(), oneshot::channel());
-        worker::start(client.clone(), database.to_owned(), received, end).map_err(|error| {
-            Error(error!(InsufficientResources, "cannot start a thread: {error}"))
-        })?;
+        let (client, database) = (client.clone(), database.to_owned());
+        let (requests, received) = mpsc::unbounded_channel();
+        let thread = PoolThread::least_used().map_err(Error::of_system)?;
+        let ended = thread.spawn(|| worker::serve(client, database, received));
         let mut connection = Self { requests, ended };
         connection.prepare("").await.map(|_| connection)
     }
@@ -64,8 +51,8 @@ impl Connection {
     ///
     /// Its syntax, a name or a type is wrong.
     pub async fn prepare(&mut self, text: &str) -> Result<Statement, Error> {
-        let text = Arc::<str>::from(text);
-        self.call(Request { text: text.clone(), parameters: None }).await.map(|_| Statement(text))
+        let statement = Statement::from(text);
+        self.call(Request::to_prepare(&statement)).await.map(|_| statement)
     }
 
     /// Runs a text or a [`Statement`], with values for `$1`, `$2` and so on. Returns the number of
@@ -82,7 +69,7 @@ impl Connection {
         statement: impl Into<Statement>,
         parameters: &[&dyn ToSql],
     ) -> Result<u64, Error> {
-        Ok(self.run(statement.into(), parameters).await?.count)
+        Ok(self.call(Request::to_run(statement.into(), parameters)).await?.count)
     }
 
     /// Like [`Connection::execute`], but returns the rows.
@@ -95,7 +82,7 @@ impl Connection {
         statement: impl Into<Statement>,
         parameters: &[&dyn ToSql],
     ) -> Result<Vec<Row>, Error> {
-        Ok(self.run(statement.into(), parameters).await?.rows)
+        Ok(self.call(Request::to_run(statement.into(), parameters)).await?.rows)
     }
 
     /// Drops the connection, and waits until it has no advisory lock and no clone of its client.
@@ -104,21 +91,9 @@ impl Connection {
         _ = self.ended.await;
     }
 
-    async fn run(
-        &self,
-        Statement(text): Statement,
-        parameters: &[&dyn ToSql],
-    ) -> Result<Answer, Error> {
-        let parameters = Some(parameters.iter().map(|it| it.encode()).collect());
-        self.call(Request { text, parameters }).await
-    }
-
     async fn call(&self, request: Request) -> Result<Answer, Error> {
         let (reply, answer) = oneshot::channel();
         _ = self.requests.send((request, reply));
-        let answer = answer.await;
-        answer
-            .unwrap_or_else(|_| fail!(CompletionUnknown, "the connection has ended in a panic"))
-            .map_err(Error)
+        answer.await.map_err(|_| Error::after_panic())?.map_err(Error)
     }
 }

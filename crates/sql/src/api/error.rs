@@ -1,6 +1,6 @@
 //! The public form of an error.
 
-use std::fmt;
+use std::{fmt, io};
 
 use palisade_sql_values::error::Field;
 
@@ -14,6 +14,15 @@ impl Error {
     /// After `40001`, run the transaction again. Only after `40003` may it have committed.
     pub fn sqlstate(&self) -> &str {
         self.0.code.as_str()
+    }
+
+    #[expect(clippy::needless_pass_by_value, reason = "it is the argument of `map_err`")]
+    pub(super) fn of_system(cause: io::Error) -> Self {
+        Self(error!(InsufficientResources, "cannot get a thread or a stack: {cause}"))
+    }
+
+    pub(super) fn after_panic() -> Self {
+        Self(error!(CompletionUnknown, "the connection has ended in a panic"))
     }
 }
 

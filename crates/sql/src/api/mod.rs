@@ -1,7 +1,7 @@
 //! SQL within a Rust program, over any client: `mem:`, `file:` or a cluster.
 //!
 //! The dialect is that of PostgreSQL 15, and the tables are those that the listeners serve. The
-//! futures run on any executor.
+//! futures run on any executor. A program without one has [`BlockingConnection`].
 //!
 //! ```
 //! # palisade_client::block_on(async {
@@ -21,13 +21,18 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 //! ```
 
+mod blocking;
 mod connection;
 mod error;
+mod pool;
 mod row;
+mod statement;
 mod values;
 mod worker;
 
-pub use connection::{Connection, Statement};
+pub use blocking::BlockingConnection;
+pub use connection::Connection;
 pub use error::Error;
 pub use row::Row;
+pub use statement::Statement;
 pub use values::{FromSql, ToSql};

@@ -1,12 +1,11 @@
-//! The thread of a connection. A session needs a large stack and timers, and can't change threads.
+//! The session of a connection, which answers its calls.
 
 use std::{
     collections::BTreeMap,
-    io,
+    future::pending,
     pin::pin,
     rc::Rc,
     sync::{Arc, Weak},
-    thread,
     time::Duration,
 };
 
@@ -17,17 +16,20 @@ use palisade_sql_plan::settings::Settings;
 use palisade_sql_values::{
     encoding::utf8,
     error::{Error, Result, unsupported},
-    limits::{MAX_SESSION_BYTES, STACK_BYTES},
+    limits::MAX_SESSION_BYTES,
     types::Type,
 };
 use palisade_wire::process_ids;
 use tokio::{
-    runtime,
     sync::{mpsc, oneshot},
     time::{sleep, timeout},
 };
 
-use super::{row::Row, values::Kind};
+use super::{
+    row::Row,
+    statement,
+    values::{Kind, ToSql},
+};
 use crate::{
     activity::Admission,
     session::{Collector, Portal, Release, Session, Statement},
@@ -43,9 +45,36 @@ type Parameters = Vec<Option<(Kind, String)>>;
 pub(super) type Reply = oneshot::Sender<Result<Answer>>;
 
 pub(super) struct Request {
-    pub(super) text: Arc<str>,
+    text: Arc<str>,
     /// `None` only prepares the statement.
-    pub(super) parameters: Option<Parameters>,
+    parameters: Option<Parameters>,
+}
+
+impl Request {
+    pub(super) fn to_prepare(statement: &statement::Statement) -> Self {
+        Self { text: statement.0.clone(), parameters: None }
+    }
+
+    pub(super) fn to_run(statement: statement::Statement, parameters: &[&dyn ToSql]) -> Self {
+        let parameters = parameters.iter().map(|value| value.encode()).collect();
+        Self { text: statement.0, parameters: Some(parameters) }
+    }
+}
+
+/// The program that waits for an answer.
+pub(super) enum Caller<'a> {
+    /// It cancels the statement by dropping its future.
+    Awaiting(&'a mut Reply),
+    Blocked,
+}
+
+impl Caller<'_> {
+    async fn wait_for_cancel(&mut self) {
+        match self {
+            Self::Awaiting(reply) => reply.closed().await,
+            Self::Blocked => pending().await,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -54,86 +83,91 @@ pub(super) struct Answer {
     pub(super) rows: Vec<Row>,
 }
 
-/// Answers requests until their sender is dropped, and then drops `end`.
-pub(super) fn start(
+/// Answers requests until their sender is dropped.
+pub(super) async fn serve(
     client: Client,
     database: String,
-    requests: mpsc::UnboundedReceiver<(Request, Reply)>,
-    end: oneshot::Sender<()>,
-) -> io::Result<()> {
-    let work = move || {
-        let runtime = runtime::Builder::new_current_thread().enable_time().build();
-        runtime.expect("timers need no resource").block_on(serve(client, &database, requests));
-        drop(end);
-    };
-    thread::Builder::new()
-        .name("palisade-sql".to_owned())
-        .stack_size(STACK_BYTES)
-        .spawn(work)
-        .map(drop)
-}
-
-async fn serve(
-    client: Client,
-    database: &str,
     mut requests: mpsc::UnboundedReceiver<(Request, Reply)>,
 ) {
-    let store = Store::connect(
-        &client,
-        Shared::with_spill_disk(SpillDisk::temporary()),
-        Planted::default(),
-    )
-    .await
-    .map(Rc::new);
-    let session = match store.clone() {
-        Ok(store) => {
-            let ids = process_ids(None);
-            let id = ids.start + (store.environment.random_u64() % ids.len() as u64) as u32;
-            let (settings, admission) = (Settings::new("postgres"), Admission::unconnected(id));
-            Session::open(store, database, settings, admission).await
+    let mut worker = match Worker::open(&client, &database).await {
+        Ok(worker) => worker,
+        Err(error) => {
+            while let Some((_, reply)) = requests.recv().await {
+                _ = reply.send(Err(error.clone()));
+            }
+            return;
         }
-        Err(error) => Err(error),
     };
-    let mut worker = session.map(|session| Worker { session, prepared: BTreeMap::new() });
+    let store = worker.store.clone();
     let answer_all = async {
         while let Some((request, mut reply)) = requests.recv().await {
-            let answer = match &mut worker {
-                Ok(worker) => worker.answer(request, &mut reply).await,
-                Err(error) => Err(error.clone()),
-            };
+            let answer = worker.answer(request, &mut Caller::Awaiting(&mut reply)).await;
             _ = reply.send(answer);
         }
-        if let Ok(worker) = &mut worker {
-            worker.session.close().await;
-        }
+        worker.close().await;
     };
-    match &store {
-        Ok(store) => _ = select(pin!(answer_all), pin!(maintain(store))).await,
-        Err(_) => answer_all.await,
+    let (statistics, locks) =
+        (pin!(maintain_statistics(&store)), pin!(store.keep_advisory_locks()));
+    select(pin!(answer_all), select(statistics, locks)).await;
+}
+
+/// Gathers the statistics for a session whose own thread runs only during its calls. Never ends.
+pub(super) async fn maintain_statistics_of(client: &Client, shared: Shared, database: &str) {
+    loop {
+        sleep(MAINTENANCE_INTERVAL).await;
+        if let Ok(store) = Store::connect(client, shared.clone(), Planted::default()).await
+            && store.open(database).await.is_ok()
+        {
+            return maintain_statistics(&store).await;
+        }
     }
 }
 
-/// Does the background work of a store, and never ends.
-async fn maintain(store: &Store) {
-    let gather_statistics = async {
-        loop {
-            sleep(MAINTENANCE_INTERVAL).await;
-            store.maintain_statistics().await;
-        }
-    };
-    select(pin!(gather_statistics), pin!(store.keep_advisory_locks())).await;
+/// Never ends.
+async fn maintain_statistics(store: &Store) {
+    loop {
+        sleep(MAINTENANCE_INTERVAL).await;
+        store.maintain_statistics().await;
+    }
 }
 
-struct Worker {
+pub(super) struct Worker {
+    pub(super) store: Rc<Store>,
     session: Session,
     /// By the address of the text, which the weak pointer keeps from being used again.
-    prepared: BTreeMap<*const u8, (Weak<str>, Rc<Statement>)>,
+    prepared: BTreeMap<*const u8, (Weak<str>, Prepared)>,
+}
+
+/// A statement, with the columns that the rows of its results share.
+#[derive(Clone)]
+struct Prepared {
+    statement: Rc<Statement>,
+    columns: Arc<[(String, Type)]>,
 }
 
 impl Worker {
-    async fn answer(&mut self, request: Request, reply: &mut Reply) -> Result<Answer> {
-        let answer = match self.run_all(request, reply).await {
-            Ok(answer) => self.session.sync(self.stop(reply)).await.map(|()| answer),
+    pub(super) async fn open(client: &Client, database: &str) -> Result<Self> {
+        let shared = Shared::with_spill_disk(SpillDisk::temporary());
+        let store = Rc::new(Store::connect(client, shared, Planted::default()).await?);
+        let ids = process_ids(None);
+        let id = ids.start + (store.environment.random_u64() % ids.len() as u64) as u32;
+        let (settings, admission) = (Settings::new("postgres"), Admission::unconnected(id));
+        let session = Session::open(store.clone(), database, settings, admission).await?;
+        Ok(Self { store, session, prepared: BTreeMap::new() })
+    }
+
+    /// Rolls back its transaction, and frees its advisory locks.
+    pub(super) async fn close(&mut self) {
+        self.session.close().await;
+    }
+
+    pub(super) async fn answer(
+        &mut self,
+        request: Request,
+        caller: &mut Caller<'_>,
+    ) -> Result<Answer> {
+        let answer = match self.run_all(request, caller).await {
+            Ok(answer) => self.session.sync(self.stop(caller)).await.map(|()| answer),
             failed => failed,
         };
         if answer.is_err() {
@@ -144,10 +178,13 @@ impl Worker {
         answer
     }
 
-    fn stop<'a>(&self, reply: &'a mut Reply) -> impl Future<Output = Error> + use<'a> {
+    fn stop<'a, 'b>(
+        &self,
+        caller: &'a mut Caller<'b>,
+    ) -> impl Future<Output = Error> + use<'a, 'b> {
         let limit = self.session.settings().timeout("statement_timeout");
         async move {
-            _ = timeout(limit.unwrap_or(Duration::MAX), reply.closed()).await;
+            _ = timeout(limit.unwrap_or(Duration::MAX), caller.wait_for_cancel()).await;
             error!(Canceled, "canceling statement due to statement timeout")
         }
     }
@@ -155,7 +192,7 @@ impl Worker {
     async fn run_all(
         &mut self,
         Request { text, parameters }: Request,
-        reply: &mut Reply,
+        caller: &mut Caller<'_>,
     ) -> Result<Answer> {
         let last = if let Some((_, known)) = self.prepared.get(&text.as_ptr()) {
             known.clone()
@@ -166,10 +203,10 @@ impl Worker {
                 fail!(Syntax, "cannot insert multiple commands into a prepared statement");
             }
             for statement in earlier {
-                let statement = self.prepare(statement, reply).await?;
-                self.run(statement, Vec::new(), false, reply).await?;
+                let statement = self.prepare(statement, caller).await?;
+                self.run(statement, Vec::new(), false, caller).await?;
             }
-            let last = self.prepare(last, reply).await?;
+            let last = self.prepare(last, caller).await?;
             if is_single && Arc::strong_count(&text) > 1 {
                 self.prepared.retain(|_, it| it.0.strong_count() > 0);
                 self.prepared.insert(text.as_ptr(), (Arc::downgrade(&text), last.clone()));
@@ -177,7 +214,7 @@ impl Worker {
             last
         };
         match parameters {
-            Some(parameters) => self.run(last, parameters, true, reply).await,
+            Some(parameters) => self.run(last, parameters, true, caller).await,
             None => Ok(Answer::default()),
         }
     }
@@ -185,23 +222,25 @@ impl Worker {
     async fn prepare(
         &mut self,
         mut statement: Statement,
-        reply: &mut Reply,
-    ) -> Result<Rc<Statement>> {
-        let stop = self.stop(reply);
+        caller: &mut Caller<'_>,
+    ) -> Result<Prepared> {
+        let stop = self.stop(caller);
         tokio::select! {
             biased;
             prepared = self.session.prepare(&mut statement, &[]) => prepared?,
             error = stop => return Err(error),
         }
-        Ok(Rc::new(statement))
+        let columns = statement.prepared.iter().flat_map(|plan| plan.columns.iter().flatten());
+        let columns = columns.map(|column| (column.name.clone(), column.ty)).collect();
+        Ok(Prepared { statement: Rc::new(statement), columns })
     }
 
     async fn run(
         &mut self,
-        statement: Rc<Statement>,
+        Prepared { statement, columns }: Prepared,
         parameters: Parameters,
         is_last: bool,
-        reply: &mut Reply,
+        caller: &mut Caller<'_>,
     ) -> Result<Answer> {
         let plan = statement.prepared.clone().expect("it is prepared");
         if plan.copy.is_some() {
@@ -211,7 +250,7 @@ impl Worker {
         let parameters =
             parameters.into_iter().map(|it| (it.map(|it| it.1.into()), false)).collect();
         let portal = Portal::new(statement, parameters);
-        let (mut output, stop) = (Collector::new(MAX_SESSION_BYTES), self.stop(reply));
+        let (mut output, stop) = (Collector::new(MAX_SESSION_BYTES), self.stop(caller));
         // A write must not commit before its rows are known to fit.
         let is_last = is_last && !(plan.needs_locks && plan.columns.is_some());
         let completion = self.session.execute(&portal, &mut output, is_last, stop).await?;
@@ -225,8 +264,6 @@ impl Worker {
             }
             (Some(tag), _) => tag,
         };
-        let columns: Arc<[_]> =
-            plan.columns.iter().flatten().map(|it| (it.name.clone(), it.ty)).collect();
         let texts = output.rows().map(|fields| fields.map(|it| it.map(Box::from)).collect());
         Ok(Answer {
             count: tag.rsplit_once(' ').and_then(|it| it.1.parse().ok()).unwrap_or(0),
