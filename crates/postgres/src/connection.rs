@@ -1,6 +1,6 @@
 //! The loop of one connection.
 
-use std::{pin::pin, rc::Rc, time::Duration};
+use std::{collections::VecDeque, pin::pin, rc::Rc, time::Duration};
 
 use bytes::Bytes;
 use palisade_sql::{
@@ -20,6 +20,7 @@ use crate::{
     socket::SharedSocket,
     stream::Stream,
     supervisor::Supervisor,
+    upcoming::{Messages, Upcoming},
     worker::Worker,
 };
 
@@ -28,6 +29,21 @@ const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The characters of a slow statement in the log, at most.
 const LOGGED_BYTES: usize = 1000;
+
+/// The message that runs a statement.
+#[derive(Clone, Copy)]
+enum Origin<'a> {
+    /// A simple query, with its later statements.
+    Query(&'a [Portal]),
+    /// `Execute`, with the name of the portal.
+    Execute(&'a str),
+}
+
+impl<'a> Origin<'a> {
+    fn portal_name(self) -> Option<&'a str> {
+        if let Self::Execute(name) = self { Some(name) } else { None }
+    }
+}
 
 pub(crate) struct Connection<'a> {
     pub(crate) stream: &'a mut Stream,
@@ -243,10 +259,12 @@ impl Connection<'_> {
 
     async fn query(&mut self, text: &str) -> Result<(), Error> {
         [true, false].into_iter().for_each(|is_portal| self.objects.close(is_portal, ""));
-        let mut statements = self.session.parse(text)?.into_iter();
-        while let Some(statement) = statements.next() {
-            let portal = Portal::from(statement).for_client(self.follow_encoding());
-            self.dispatch(&portal, None, u64::MAX, statements.len() == 0).await?;
+        let mut portals =
+            VecDeque::from_iter(self.session.parse(text)?.into_iter().map(Portal::from));
+        while let Some(portal) = portals.pop_front() {
+            let (portal, is_last) = (portal.for_client(self.follow_encoding()), portals.is_empty());
+            let origin = Origin::Query(portals.make_contiguous());
+            self.dispatch(&portal, origin, u64::MAX, is_last).await?;
         }
         Ok(())
     }
@@ -298,17 +316,18 @@ impl Connection<'_> {
         let is_atomic_copy =
             portal.statement.receives_data() && self.session.settings().copy_batch_rows().is_none();
         let is_last = self.stream.next_tag() == Some(b'S') && !is_atomic_copy;
-        self.dispatch(&portal, Some(name), max_rows, is_last).await
+        self.dispatch(&portal, Origin::Execute(name), max_rows, is_last).await
     }
 
     /// Runs a statement, unless it names a portal of the protocol as its cursor.
     async fn dispatch(
         &mut self,
         portal: &Portal,
-        name: Option<&str>,
+        origin: Origin<'_>,
         max_rows: u64,
         is_last: bool,
     ) -> Result<(), Error> {
+        let name = origin.portal_name();
         let cursor_use = portal.statement.cursor_use();
         let has_limit = max_rows < u64::MAX && portal.statement.columns().is_some();
         // The `Sync` after a lone statement closes its portal, so no further part can follow.
@@ -322,7 +341,7 @@ impl Connection<'_> {
             _ => match name.filter(|_| has_limit && !is_lone) {
                 Some(name) => Box::pin(self.execute_in_parts(name, max_rows)).await,
                 None => {
-                    self.run(portal, name, if has_limit { max_rows } else { u64::MAX }, is_last)
+                    self.run(portal, origin, if has_limit { max_rows } else { u64::MAX }, is_last)
                         .await
                 }
             },
@@ -333,13 +352,23 @@ impl Connection<'_> {
     async fn run(
         &mut self,
         portal: &Portal,
-        name: Option<&str>,
+        origin: Origin<'_>,
         max_rows: u64,
         is_last: bool,
     ) -> Result<(), Error> {
+        let name = origin.portal_name();
         let (since, deadline) = self.begin_statement();
         let stop = self.interruption.wait(deadline);
         let mut results = Results::new(self.stream, name.is_none(), max_rows);
+        results.upcoming = match origin {
+            Origin::Query(rest) => Upcoming::Query(rest.iter()),
+            Origin::Execute(_) => Upcoming::Messages(Messages {
+                objects: &self.objects,
+                encoding: portal.encoding,
+                passes_sync: self.session.status() == Status::InBlock,
+                seen_bytes: 0,
+            }),
+        };
         let mut ended = self.session.execute(portal, &mut results, is_last, stop).await;
         let is_copy = results.is_copy;
         if let Ok(Completion { release: Some(release), .. }) = &ended {

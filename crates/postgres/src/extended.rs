@@ -114,6 +114,25 @@ impl Objects {
         Ok(())
     }
 
+    /// Returns a statement with the values of its parameters.
+    pub(crate) fn new_portal(
+        &self,
+        statement: &str,
+        formats: Vec<bool>,
+        values: &[Option<&[u8]>],
+    ) -> Result<Portal, Error> {
+        let statement = self.statement(statement)?.clone();
+        let count = statement.parameter_types().len();
+        if values.len() != count {
+            return Err(violation(format!(
+                "bind message supplies {} parameters, but the statement requires {count}",
+                values.len()
+            )));
+        }
+        let values = values.iter().map(|value| value.map(Bytes::copy_from_slice));
+        Ok(Portal::new(statement, values.zip(expand(formats, count)?).collect()))
+    }
+
     pub(crate) fn bind(
         &mut self,
         session: &Session,
@@ -128,30 +147,18 @@ impl Objects {
         if self.portals.contains_key(name) || session.has_cursor(name) {
             return Err(duplicate_cursor(name));
         }
-        let statement = self.statement(statement)?.clone();
-        let count = statement.parameter_types().len();
-        if values.len() != count {
-            return Err(violation(format!(
-                "bind message supplies {} parameters, but the statement requires {count}",
-                values.len()
-            )));
-        }
-        let parameters = values
-            .iter()
-            .map(|it| it.map(Bytes::copy_from_slice))
-            .zip(expand(formats, count)?)
-            .collect();
+        let portal = self.new_portal(statement, formats, &values)?;
+        let statement = &portal.statement;
         let binary_columns = if result_formats.contains(&true) {
             expand(result_formats, statement.columns().map_or(0, |it| it.len()))?
         } else {
             Vec::new()
         };
-        let listed = (!name.is_empty()).then(|| session.list_portal(name, &statement));
+        let listed = (!name.is_empty()).then(|| session.list_portal(name, statement));
         let listed_bytes = listed.as_ref().map_or(0, |_| name.len() + statement.text().len());
         let value_bytes: usize = values.iter().map(|it| 48 + it.map_or(0, <[u8]>::len)).sum();
         let bytes = self.admit(listed_bytes + value_bytes)?;
-        let portal = Portal { binary_columns, ..Portal::new(statement, parameters) }
-            .for_client(session.settings().encoding);
+        let portal = Portal { binary_columns, ..portal }.for_client(session.settings().encoding);
         self.portals
             .insert(name.to_owned(), (OpenPortal { portal, rest: None, _listed: listed }, bytes));
         Ok(())

@@ -27,6 +27,7 @@ mod results;
 mod socket;
 mod stream;
 mod supervisor;
+mod upcoming;
 mod worker;
 
 pub use listener::{Listener, serve, serve_on_this_thread};

@@ -1,10 +1,11 @@
 //! Sends the rows of a statement, and receives the data of `COPY`.
 
-use palisade_sql::{Code, CopyHeader, Error, Header, MAX_COPY_BYTES, Output, check_growth};
+use palisade_sql::{Code, CopyHeader, Error, Header, MAX_COPY_BYTES, Output, Portal, check_growth};
 
 use crate::{
     requests::{Request, violation},
     stream::Stream,
+    upcoming::Upcoming,
 };
 
 pub(crate) struct Results<'a> {
@@ -15,11 +16,12 @@ pub(crate) struct Results<'a> {
     /// The rows that it has sent.
     pub(crate) rows: u64,
     pub(crate) is_copy: bool,
+    pub(crate) upcoming: Upcoming<'a>,
 }
 
 impl<'a> Results<'a> {
     pub(crate) fn new(stream: &'a mut Stream, is_simple: bool, max_rows: u64) -> Self {
-        Self { stream, is_simple, max_rows, rows: 0, is_copy: false }
+        Self { stream, is_simple, max_rows, rows: 0, is_copy: false, upcoming: Upcoming::none() }
     }
 }
 
@@ -47,6 +49,14 @@ impl Output for Results<'_> {
         self.stream.replies.bytes.extend(messages);
         self.rows += rows;
         self.stream.flush_if_full().await.map(|()| self.rows < self.max_rows)
+    }
+
+    fn may_have_next_statement(&self) -> bool {
+        self.upcoming.may_have_next(self.stream.input())
+    }
+
+    fn next_statement(&mut self) -> Option<Portal> {
+        self.upcoming.next(self.stream.input())
     }
 
     fn request_data(&mut self, header: CopyHeader) {

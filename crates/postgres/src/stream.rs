@@ -81,6 +81,11 @@ impl Stream {
         self.input.first().copied()
     }
 
+    /// Returns the messages that have arrived and are not taken. The last one may be incomplete.
+    pub(crate) fn input(&self) -> &[u8] {
+        &self.input
+    }
+
     /// Waits until a message is complete whose length stands at an offset. Returns its end.
     async fn fill(&mut self, offset: usize) -> Result<usize, Error> {
         loop {

@@ -85,6 +85,13 @@ impl<'a> Evaluation<'a> {
         })
     }
 
+    /// Evaluates an expression before its statement needs it. Returns `None` if it has an effect or
+    /// a subquery, if it fails, or if it is slow, because nothing here can yield.
+    pub(crate) fn in_advance(&self, expr: &Expr) -> Option<Value> {
+        let is_pure = !expr.is_volatile() && !expr.has_subquery();
+        is_pure.then(|| work::interruptible(|| self.value(expr)).ok()).flatten()
+    }
+
     pub fn value<'e>(&self, expr: &'e Expr) -> Result<Value, Stop<'e>> {
         let operand = |at: usize| self.value(&expr.operands[at]);
         let known = || self.awaited.iter().find(|it| ptr::eq(it.0, expr)).map(|it| it.1.clone());

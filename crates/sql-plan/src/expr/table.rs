@@ -6,6 +6,7 @@ use palisade_sql_values::{
     functions::Body,
     types::{Row, Value},
 };
+use palisade_wire::MAX_KEY_BYTES;
 
 use super::{
     evaluation::Evaluation,
@@ -34,7 +35,33 @@ pub struct BoundIndex {
     pub(crate) is_of_other_style: bool,
 }
 
+impl Table {
+    /// Returns the key of a row, from expressions for the values of its primary key. Returns `None`
+    /// if no row can have that key, or if a value is not [known](Evaluation::in_advance).
+    pub(crate) fn key_in_advance<'a>(
+        &self,
+        values: impl IntoIterator<Item = &'a Expr>,
+        evaluation: &Evaluation<'_>,
+    ) -> Option<Bytes> {
+        let value_of = |expr: &Expr| {
+            let value = expr.is_invariant().then(|| evaluation.in_advance(expr));
+            value.flatten().filter(|value| !value.is_null())
+        };
+        let values = values.into_iter().map(value_of).collect::<Option<Row>>()?;
+        let (key, _) = self.entry(self.object.clustered_index()?, &values, &[]);
+        (key.len() < MAX_KEY_BYTES).then_some(key)
+    }
+}
+
 impl Target {
+    /// Returns true if an index, a generated column or a foreign key uses a column. The keys that
+    /// other tables refer to have indexes.
+    pub(crate) fn relies_on(&self, position: usize) -> bool {
+        self.indexes.iter().any(|index| index.uses(position))
+            || self.generated.iter().any(|(_, value)| value.uses(|slot| slot == position))
+            || self.table.object.foreign_keys.iter().any(|key| key.columns.contains(&position))
+    }
+
     /// Computes the generated columns of a row, which must not depend on the session's style.
     pub fn generate(&self, row: &mut [Value], namespace: &Namespace) -> Result<()> {
         for (position, value) in &self.generated {
@@ -77,6 +104,10 @@ impl Target {
 }
 
 impl BoundIndex {
+    pub(crate) fn uses(&self, position: usize) -> bool {
+        self.keys.iter().chain(&self.predicate).any(|expr| expr.uses(|slot| slot == position))
+    }
+
     pub(crate) fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
         self.keys.iter_mut().chain(&mut self.predicate)
     }

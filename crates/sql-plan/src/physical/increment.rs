@@ -10,9 +10,8 @@ use bytes::Bytes;
 use palisade_sql_values::{
     rows::is_stored_as_integer,
     types::{Type, Value},
-    work,
 };
-use palisade_wire::{ColumnChange, Increment, MAX_KEY_BYTES};
+use palisade_wire::{ColumnChange, Increment};
 
 use super::operator::{Algorithm, Operator};
 use crate::{
@@ -74,7 +73,7 @@ impl IncrementPlan {
             if value.as_slot() == Some(slot) || column.is_generated {
                 continue;
             }
-            if column.domain.is_some() || is_relied_on(target, position) {
+            if column.domain.is_some() || target.relies_on(position) {
                 return None;
             }
             additions.push(Addition::of(value, (position, slot), column.ty)?);
@@ -86,11 +85,7 @@ impl IncrementPlan {
 
     /// Returns the key of its row. Returns `None` if no row can have it, or in case of an error.
     pub fn key(&self, evaluation: &Evaluation<'_>) -> Option<Bytes> {
-        let table = &self.target.table;
-        let values = self.key.iter().map(|expr| value_of(expr, evaluation));
-        let values = values.collect::<Option<Vec<_>>>()?;
-        let (key, _) = table.entry(table.object.clustered_index()?, &values, &[]);
-        (key.len() < MAX_KEY_BYTES).then_some(key)
+        self.target.table.key_in_advance(&self.key, evaluation)
     }
 
     /// Returns the change of its row. Returns `None` if an amount is NULL, or in case of an error.
@@ -102,19 +97,13 @@ impl IncrementPlan {
         };
         let mut changes = Vec::from_iter(columns.iter().map(|column| keep(column.ty)));
         for Addition { position, amount, is_subtracted, bounds } in &self.additions {
-            let amount = value_of(amount, evaluation)?.int();
+            let amount = evaluation.in_advance(amount)?.non_null()?.int();
             let amount = if *is_subtracted { amount.checked_neg()? } else { amount };
             let (min, max) = bounds.clone().into_inner();
             changes[*position] = ColumnChange::Add { amount, min, max };
         }
         Increment::new(changes)
     }
-}
-
-/// A slow function gives up, because nothing here can yield.
-fn value_of(expr: &Expr, evaluation: &Evaluation<'_>) -> Option<Value> {
-    let value = work::interruptible(|| evaluation.value(expr));
-    value.ok().filter(|value| !value.is_null())
 }
 
 impl Addition {
@@ -184,15 +173,6 @@ fn is_column(expr: &Expr, slot: Slot) -> bool {
 
 fn is_known_in_advance(expr: &Expr) -> bool {
     expr.is_invariant() && !expr.has_subquery()
-}
-
-/// Returns true if an index, a generated column or a foreign key uses a column. The keys that
-/// other tables refer to have indexes.
-fn is_relied_on(target: &Target, position: usize) -> bool {
-    let indexed = target.indexes.iter().flat_map(|index| index.keys.iter().chain(&index.predicate));
-    let mut derived = indexed.chain(target.generated.iter().map(|(_, value)| value));
-    derived.any(|expr| expr.uses(|slot| slot == position))
-        || target.table.object.foreign_keys.iter().any(|key| key.columns.contains(&position))
 }
 
 /// Turns the checks of the changed columns into bounds, and returns true if there are any. Returns

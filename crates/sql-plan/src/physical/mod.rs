@@ -6,6 +6,7 @@
 
 mod explain;
 mod increment;
+mod known_reads;
 mod operator;
 mod plan;
 mod pushdown;
@@ -13,6 +14,7 @@ mod scan;
 
 pub use explain::{Measurement, Profile, explain};
 pub use increment::IncrementPlan;
+pub use known_reads::KnownReads;
 pub use operator::{
     Algorithm, CatalogLookup, Estimate, HashJoin, HashLookup, KeyPair, NestedLoop, Operator,
 };

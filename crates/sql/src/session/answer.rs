@@ -62,6 +62,18 @@ pub trait Output {
         rows: u64,
     ) -> Result<bool>;
 
+    /// Returns false if the client has certainly sent no further statement of this transaction.
+    fn may_have_next_statement(&self) -> bool {
+        false
+    }
+
+    /// Returns the next statement that the client has sent behind the present one, or behind the
+    /// last result of this call. It must run next in the same transaction, unless one before it
+    /// fails.
+    fn next_statement(&mut self) -> Option<Portal> {
+        None
+    }
+
     /// Requests the data of `COPY FROM`.
     fn request_data(&mut self, _header: CopyHeader) {}
 

@@ -9,6 +9,7 @@ mod fetch;
 mod kept_rows;
 mod messages;
 mod paused;
+mod pipeline;
 mod portals;
 mod prepared;
 mod state;

@@ -181,6 +181,11 @@ impl Statement {
         matches!(*self.syntax, ast::Statement::Control(..))
     }
 
+    /// Returns true for a query, an `INSERT`, an `UPDATE` and a `DELETE`.
+    pub(super) fn reads_or_writes_rows(&self) -> bool {
+        matches!(*self.syntax, ast::Statement::Query(_) | ast::Statement::Write(_))
+    }
+
     /// Returns true if it can run while another statement [pauses](super::paused), or ends that.
     pub(super) fn needs_no_transaction(&self) -> bool {
         self.is_exit()

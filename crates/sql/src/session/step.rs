@@ -24,6 +24,7 @@ use palisade_sql_values::{
 
 use super::{
     answer::{CopyHeader, Held, Output, Replayed, Seen, SideEffects},
+    pipeline,
     statement::Portal,
 };
 use crate::{
@@ -446,6 +447,13 @@ impl Step {
             if namespace.isolation == Isolation::ReadCommitted {
                 cx.transaction.check_guards().await?;
             }
+        }
+        if let Some(output) = cx.output.as_deref_mut().filter(|it| it.may_have_next_statement())
+            && !cx.is_lone
+            && cx.transaction.may_read_ahead()
+        {
+            let own = (&*physical, &inputs.parameters[..]);
+            Box::pin(pipeline::read_ahead(own, &namespace, cx.transaction, output)).await?;
         }
         let mut settings = StatementSettings::new(ScopedSettings {
             present: self.settings.clone(),

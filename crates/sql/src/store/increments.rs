@@ -90,7 +90,8 @@ impl Transaction {
             && !self.has_own_catalog()
     }
 
-    fn is_hot(&self, key: &[u8]) -> bool {
+    /// Returns true if the row with a key was lately contended.
+    pub(crate) fn is_hot(&self, key: &[u8]) -> bool {
         self.store.hot_rows.is_hot(key, self.store.environment.now())
     }
 

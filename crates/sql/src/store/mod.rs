@@ -22,6 +22,7 @@ mod kept_claims;
 mod lock_queues;
 mod other_sessions;
 mod program_reads;
+mod read_ahead;
 mod read_set;
 mod reads;
 mod rebasing;

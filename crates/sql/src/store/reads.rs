@@ -70,7 +70,10 @@ impl Transaction {
             }
             (Access::Snapshot(_), ..) => {
                 // Boxed, so that the futures of lone lookups stay small.
-                let values = Box::pin(self.snapshot_values(keys)).await?;
+                let values = match self.values_read_ahead(keys) {
+                    Some(values) => values,
+                    None => Box::pin(self.snapshot_values(keys)).await?,
+                };
                 self.add_keys_to_read_set(keys, &values);
                 Ok(values)
             }

@@ -1,7 +1,7 @@
 //! One try of a transaction. It reads a snapshot until it needs a lock, and from then on locks all
 //! that it reads. At `READ COMMITTED`, each [statement](super::statements) has a snapshot instead.
 
-use std::{cell::Cell, mem, rc::Rc, time::Duration};
+use std::{cell::Cell, collections::BTreeMap, mem, rc::Rc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::TryFutureExt;
@@ -120,6 +120,8 @@ pub(crate) struct Transaction {
     pub(crate) priority: Option<TransactionPriority>,
     pub(super) access: Access,
     pub(super) read_set: ReadSet,
+    /// What its snapshot has for the keys of the next statements. Only at the serializable level.
+    pub(super) values_ahead: BTreeMap<Bytes, Option<Bytes>>,
     pub(super) guards: Guards,
     /// At `READ COMMITTED`, what the present statement reads once the try has locks.
     pub(super) statement_snapshot: Option<Box<StatementSnapshot>>,
@@ -163,6 +165,7 @@ impl Transaction {
             expects_no_write: false,
             priority: None,
             read_set: ReadSet::default(),
+            values_ahead: BTreeMap::new(),
             guards: Guards::default(),
             statement_snapshot: None,
             read_set_check: ReadSetCheck::None,
@@ -293,6 +296,7 @@ impl Transaction {
         assert!(self.past_us.is_none(), "the past is read-only");
         assert!(matches!(self.access, Access::Snapshot(_)), "the try would lose its writes");
         self.access = access;
+        self.values_ahead.clear();
         if !self.store.planted.is(Fault::GuardCheckedEarly) {
             self.guards.uncheck_all();
         }

@@ -13,6 +13,9 @@ use palisade_wire::{Increment, Strength, check_key};
 use super::{Transaction, read_log::Target};
 use crate::ClientError;
 
+/// Enough for a short transaction that has locked all its keys ahead.
+const SEARCHED_READS: usize = 16;
+
 impl Transaction {
     /// Buffers an increment of a row that it has not written, and locks nothing. If the row can't
     /// be computed, its reads and the commit fail with [`ClientError::NotInteger`].
@@ -50,15 +53,16 @@ impl Transaction {
         Ok(())
     }
 
-    /// Returns true if its last locked read was of this key, and has found a version that another
-    /// transaction has committed since the start of this one.
+    /// Returns true if one of its last locked reads was of this key, and has found a version that
+    /// another transaction has committed since the start of this one.
     #[doc(hidden)]
     pub fn has_met_writer(&self, key: &[u8]) -> bool {
         let (Some(patient), Some(start_ts)) = (&self.patient, self.locks.start_ts) else {
             return false;
         };
         let is_of_key = |target: &Target| matches!(target, Target::Key(own) if own == key);
-        let read = patient.log.last().filter(|read| is_of_key(&read.target));
+        let read =
+            patient.log.iter().rev().take(SEARCHED_READS).find(|read| is_of_key(&read.target));
         read.and_then(|read| read.version_ts()).is_some_and(|version_ts| version_ts > start_ts)
     }
 }

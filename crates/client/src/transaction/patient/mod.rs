@@ -11,12 +11,13 @@
 
 mod commit;
 mod increments;
+mod read_ahead;
 mod read_log;
 mod reads;
 mod revalidation;
 mod state;
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
 use palisade_router::Call;
 use palisade_wire::{Patience, TxnId};
@@ -54,6 +55,7 @@ impl Transaction {
             aborted_commits: 0,
             incremented: Vec::new(),
             refused_commits: 0,
+            locked_ahead: BTreeMap::new(),
         }));
     }
 
@@ -75,6 +77,7 @@ impl Transaction {
     pub fn release_locks_since(&mut self, LockMark(first): LockMark) {
         let patient = self.patient.as_mut().filter(|patient| !patient.is_log_incomplete);
         let Some(patient) = patient.filter(|patient| first < patient.next_number) else { return };
+        patient.locked_ahead.clear();
         for read in patient.log.extract_if(.., |read| read.number >= first) {
             if let Target::Key(key) = &read.target {
                 self.read_for_update.remove(key);

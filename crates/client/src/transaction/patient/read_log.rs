@@ -106,6 +106,11 @@ pub(super) fn grant_of(answer: &Outcome) -> Result<LockGrant, ClientError> {
     }
 }
 
+pub(super) fn value_of(answer: Outcome) -> Option<Bytes> {
+    let Outcome::Value { value, .. } = answer else { unreachable!("it was logged as a value") };
+    value
+}
+
 fn digest_of(row: &Row) -> u64 {
     let mut hasher = DefaultHasher::new();
     (&row.key, row.version_ts.to_bits()).hash(&mut hasher);

@@ -22,7 +22,7 @@ use palisade_wire::{LockChange, Outcome, RangeIds, ReadItem, Span, Strength, che
 
 use super::{
     Transaction, Validity,
-    read_log::{LockedRead, Target, grant_of},
+    read_log::{LockedRead, Target, grant_of, value_of},
 };
 use crate::{ClientError, Rejection, error::unexpected, transaction::many_reads::MAX_WAVE_READS};
 
@@ -50,6 +50,12 @@ impl Transaction {
         }
         let mut wanted = self.uncached(guards, reads.len())?;
         let uncached = wanted.len();
+        if uncached == 0
+            && !self.patient().locked_ahead.is_empty()
+            && let Some(values) = self.values_locked_ahead(reads)
+        {
+            return values;
+        }
         for read @ &(key, strength) in reads {
             check_key(key).map_err(ClientError::rejected)?;
             wanted.extend(self.needs_request(*read).then(|| (Target::Key(key.clone()), strength)));
@@ -104,7 +110,7 @@ impl Transaction {
     }
 
     /// The lock under which it has written a key may not allow the delete of that.
-    fn needs_request(&self, (key, strength): (&Bytes, Strength)) -> bool {
+    pub(super) fn needs_request(&self, (key, strength): (&Bytes, Strength)) -> bool {
         strength == Strength::Exclusive || self.writes.needs_stored(key)
     }
 
@@ -209,7 +215,11 @@ impl Transaction {
     }
 
     /// Sends a wave, also after a change of leader. Returns the answers before the first refusal.
-    async fn request(&mut self, wave: &[Wanted], waits: bool) -> Result<Vec<Outcome>, ClientError> {
+    pub(super) async fn request(
+        &mut self,
+        wave: &[Wanted],
+        waits: bool,
+    ) -> Result<Vec<Outcome>, ClientError> {
         let mut tries = 0;
         loop {
             if self.patient().validity != Validity::Current {
@@ -373,9 +383,4 @@ impl Transaction {
         self.patient().pending = None;
         Ok(granted)
     }
-}
-
-fn value_of(answer: Outcome) -> Option<Bytes> {
-    let Outcome::Value { value, .. } = answer else { unreachable!("it was logged as a value") };
-    value
 }

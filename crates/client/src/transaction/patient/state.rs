@@ -1,9 +1,9 @@
 //! What a patient transaction keeps beside the state of all transactions.
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
 use bytes::Bytes;
-use palisade_wire::{LockToken, RangeId};
+use palisade_wire::{LockToken, RangeId, Strength};
 
 use super::read_log::LockedRead;
 
@@ -31,6 +31,8 @@ pub(in crate::transaction) struct Patient {
     pub(super) incremented: Vec<Bytes>,
     /// The commits that were not sent because of their increments.
     pub(super) refused_commits: u8,
+    /// The keys that it has locked for its next reads, with their stored values.
+    pub(super) locked_ahead: BTreeMap<Bytes, (Strength, Option<Bytes>)>,
 }
 
 impl Patient {
