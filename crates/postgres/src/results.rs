@@ -1,5 +1,7 @@
 //! Sends the rows of a statement, and receives the data of `COPY`.
 
+use std::iter;
+
 use palisade_sql::{Code, CopyHeader, Error, Header, MAX_COPY_BYTES, Output, Portal, check_growth};
 
 use crate::{
@@ -55,8 +57,9 @@ impl Output for Results<'_> {
         self.upcoming.may_have_next(self.stream.input())
     }
 
-    fn next_statement(&mut self) -> Option<Portal> {
-        self.upcoming.next(self.stream.input())
+    fn next_statements(&self) -> impl Iterator<Item = Portal> {
+        let mut upcoming = self.upcoming.clone();
+        iter::from_fn(move || upcoming.next(self.stream.input()))
     }
 
     fn request_data(&mut self, header: CopyHeader) {

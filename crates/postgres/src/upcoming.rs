@@ -12,6 +12,7 @@ use crate::{
     requests::{Request, to_utf8},
 };
 
+#[derive(Clone)]
 pub(crate) enum Upcoming<'a> {
     /// The rest of a simple query.
     Query(slice::Iter<'a, Portal>),
@@ -19,6 +20,7 @@ pub(crate) enum Upcoming<'a> {
 }
 
 /// The messages of the extended protocol that have arrived.
+#[derive(Clone)]
 pub(crate) struct Messages<'a> {
     pub(crate) objects: &'a Objects,
     pub(crate) encoding: Encoding,

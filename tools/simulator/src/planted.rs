@@ -577,6 +577,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-increment-locked-late", "order of their locks", 0, |p| {
         planned_sql(p, SqlFault::IncrementLockedLate);
     }),
+    fault("sql-increment-before-read-set", "that it has read", 0, |p| {
+        planned_sql(p, SqlFault::IncrementBeforeReadSet);
+    }),
     fault("sql-unseen-cycles", "every wait ends", 3, |p| planned_sql(p, SqlFault::UnseenCycles)),
     fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 1, |p| {
         planned_sql(p, SqlFault::DeadlockByTimeout);

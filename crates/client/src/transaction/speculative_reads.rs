@@ -12,8 +12,8 @@ use palisade_wire::{Commit, Condition, Expected};
 use super::{Speculation, Transaction};
 use crate::ClientError;
 
-/// Gives a commit its first conditions. Returns false, and adds none, if it would be large or needs no
-/// entry otherwise.
+/// Gives a commit its first conditions. Returns false, and adds none, if it would be large or
+/// needs no entry otherwise.
 pub(super) fn add_conditions(
     commit: &mut Commit,
     conditions: impl Iterator<Item = Condition>,

@@ -14,6 +14,7 @@ mod executor;
 mod formats;
 mod generator;
 mod large_tables;
+mod pipelines;
 mod plans;
 mod portals;
 mod protocol;

@@ -45,8 +45,8 @@ struct Addition {
 }
 
 impl IncrementPlan {
-    /// Returns those of a statement: its only write, or the writes in `WITH` that have a table to
-    /// themselves.
+    /// Returns those of a statement: its only write, or the last writes of its `WITH`, as far as
+    /// each has a table to itself. So no other write locks a row after one of them.
     pub(crate) fn all_of(trees: &Trees<Rc<Operator>>) -> Vec<Self> {
         let own = if let Action::Write(write) = &trees.action { Some(&**write) } else { None };
         if trees.cte_writes.is_empty() {
@@ -57,8 +57,11 @@ impl IncrementPlan {
         let all = || trees.cte_writes.iter().map(|cte| &cte.write).chain(own);
         let has_own_table =
             |write: &&Write<_>| all().filter(|it| table_of(it) == table_of(write)).count() == 1;
-        let late = trees.cte_writes(false).rev().map(|cte| &cte.write);
-        late.filter(has_own_table).filter_map(Self::of).collect()
+        // The first one in the text runs last.
+        let late = trees.cte_writes(false).map(|cte| &cte.write);
+        let mut last = Vec::from_iter(late.take_while(has_own_table).map_while(Self::of));
+        last.reverse();
+        last
     }
 
     fn of(write: &Write<Rc<Operator>>) -> Option<Self> {

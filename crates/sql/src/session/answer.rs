@@ -1,6 +1,9 @@
 //! The rows of an answer: those that are held back, and the digest of those that have left.
 
-use std::hash::{DefaultHasher, Hasher};
+use std::{
+    hash::{DefaultHasher, Hasher},
+    iter,
+};
 
 use bytes::BufMut;
 use palisade_sql_plan::{catalog::Column, copy::CopyFormat, logical::LogicalPlan};
@@ -67,11 +70,10 @@ pub trait Output {
         false
     }
 
-    /// Returns the next statement that the client has sent behind the present one, or behind the
-    /// last result of this call. It must run next in the same transaction, unless one before it
-    /// fails.
-    fn next_statement(&mut self) -> Option<Portal> {
-        None
+    /// Returns statements that the client has sent behind the present one. They must run next and
+    /// in the same transaction, unless one fails.
+    fn next_statements(&self) -> impl Iterator<Item = Portal> {
+        iter::empty()
     }
 
     /// Requests the data of `COPY FROM`.

@@ -24,7 +24,7 @@ use palisade_sql_plan::{
 use palisade_sql_values::{error::Result, types::Value};
 use palisade_wire::Strength;
 
-use super::{answer::Output, statement::Portal};
+use super::statement::Portal;
 use crate::{
     slices::{ROW_WORK, spend},
     store::Transaction,
@@ -64,7 +64,7 @@ pub(super) async fn read_ahead(
     (plan, parameters): (&Plan, &[Value]),
     namespace: &Namespace,
     transaction: &mut Transaction,
-    client: &mut impl Output,
+    mut next_statements: impl Iterator<Item = Portal>,
 ) -> Result<()> {
     let Some(first) = reads_of(plan, parameters, namespace, transaction) else { return Ok(()) };
     if !first.is_complete || transaction.has_read_ahead(&first) {
@@ -74,7 +74,7 @@ pub(super) async fn read_ahead(
     group.add(first);
     while statements < MAX_STATEMENTS
         && group.reads.len() < MAX_KEYS
-        && let Some(portal) = client.next_statement()
+        && let Some(portal) = next_statements.next()
         && let Some(next) = reads_of_portal(&portal, namespace, transaction).await
     {
         let is_last = !next.is_complete;

@@ -448,12 +448,12 @@ impl Step {
                 cx.transaction.check_guards().await?;
             }
         }
-        if let Some(output) = cx.output.as_deref_mut().filter(|it| it.may_have_next_statement())
+        if let Some(output) = cx.output.as_deref().filter(|it| it.may_have_next_statement())
             && !cx.is_lone
             && cx.transaction.may_read_ahead()
         {
-            let own = (&*physical, &inputs.parameters[..]);
-            Box::pin(pipeline::read_ahead(own, &namespace, cx.transaction, output)).await?;
+            let (own, next) = ((&*physical, &inputs.parameters[..]), output.next_statements());
+            Box::pin(pipeline::read_ahead(own, &namespace, cx.transaction, next)).await?;
         }
         let mut settings = StatementSettings::new(ScopedSettings {
             present: self.settings.clone(),

@@ -100,6 +100,8 @@ pub enum Fault {
     IncrementInSavepoint,
     /// A transaction takes further locks before those of the rows that it has incremented.
     IncrementLockedLate,
+    /// A transaction increments a row before it has checked what its snapshot has read.
+    IncrementBeforeReadSet,
 }
 
 /// A client, with the catalogs that the sessions of one thread share.

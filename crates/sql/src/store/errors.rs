@@ -12,7 +12,7 @@ pub fn of_client(error: ClientError) -> Error {
             let message = "terminating connection because a restore replaces the data";
             return Error::new(Code::AdminShutdown, message).retried(Retry::AfterRollback);
         }
-        // After an increment that can't be computed, the next try locks its row and finds the cause.
+        // If an increment can't be computed, the next try locks its row and finds the cause.
         (ClientError::SnapshotTooOld { .. } | ClientError::NotInteger { .. }, _)
         | (_, ErrorKind::Aborted) => {
             return Retry::Conflict.into();

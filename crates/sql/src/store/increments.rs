@@ -6,6 +6,7 @@
 //!   commit, or by a locked read. So no savepoint precedes it, and no DDL follows it unconfirmed.
 //! - A transaction of several statements locks such rows before any later row. So its locks keep
 //!   the order of its statements, on which a program relies to avoid deadlocks.
+//! - No increment precedes the check of a [read set](super::read_set).
 //! - The try after a failed one locks all rows.
 
 use bytes::Bytes;
@@ -58,8 +59,11 @@ impl Transaction {
         let is_serializable = evaluation.namespace.isolation == Isolation::Serializable;
         // At `READ COMMITTED`, the commit could find a row that the statement's snapshot lacks.
         if is_lone && (is_serializable || plan.trees.cte_writes.is_empty()) {
-            let chosen = plan.increments.iter().filter_map(|own| self.lone(own, evaluation));
-            return Increments { unlocked: chosen.collect(), watched: None };
+            let last_first = plan.increments.iter().rev();
+            let mut unlocked =
+                Vec::from_iter(last_first.map_while(|own| self.lone(own, evaluation)));
+            unlocked.reverse();
+            return Increments { unlocked, watched: None };
         }
         let ([own], []) = (&plan.increments[..], &plan.trees.cte_writes[..]) else {
             return Increments::default();
@@ -69,7 +73,7 @@ impl Transaction {
             return Increments::default();
         };
         let is_written = matches!(&self.access, Access::Locking(tx) if tx.has_written(&key));
-        if is_written || !self.is_hot(&key) {
+        if is_written || self.has_unlocked_reads() || !self.is_hot(&key) {
             return Increments { unlocked: Vec::new(), watched: Some(key) };
         }
         Increments { unlocked: Vec::from_iter(bind(own, key, evaluation)), watched: None }
@@ -88,6 +92,12 @@ impl Transaction {
         (is_serializable || is_planted(Fault::UnlockedAtReadCommitted))
             && (self.savepoints.len() == 1 || is_planted(Fault::IncrementInSavepoint))
             && !self.has_own_catalog()
+    }
+
+    /// Their comparison with the newest rows would see the increment.
+    fn has_unlocked_reads(&self) -> bool {
+        (self.read_set.is_incomplete || self.read_set.len() > 0)
+            && !self.store.planted.is(Fault::IncrementBeforeReadSet)
     }
 
     /// Returns true if the row with a key was lately contended.
@@ -118,9 +128,14 @@ impl Transaction {
         tx.increment(key, increment).map_err(of_client)
     }
 
+    /// Returns true if it has left any row to its commit, even if it has locked that since.
+    pub(crate) fn has_increments(&self) -> bool {
+        !self.incremented.is_empty()
+    }
+
     /// Returns true if it has increments that must be locked before a statement.
     pub(crate) fn must_lock_increments(&self, plan: &LogicalPlan) -> bool {
-        !self.incremented.is_empty()
+        self.has_increments()
             && !is_insert_without_locks(plan)
             && !self.store.planted.is(Fault::IncrementLockedLate)
     }

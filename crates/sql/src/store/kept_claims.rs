@@ -83,8 +83,8 @@ impl KeptClaims {
         self.claims.borrow().iter().map(|(key, kept)| (key.clone(), kept.lease)).unzip()
     }
 
-    /// Waits for earlier withdrawals, and then takes some claims out. The caller holds the guard until
-    /// it has withdrawn those.
+    /// Waits for earlier withdrawals, and then takes some claims out. The caller holds the guard
+    /// until it has withdrawn those.
     pub(super) async fn take(
         &self,
         mut is_taken: impl FnMut(&Bytes, &Kept) -> bool,

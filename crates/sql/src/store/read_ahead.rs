@@ -12,7 +12,7 @@ impl Transaction {
     pub(crate) fn may_read_ahead(&self) -> bool {
         self.store.has_patient_locks()
             && self.read_set_check == ReadSetCheck::None
-            && self.incremented.is_empty()
+            && !self.has_increments()
     }
 
     /// Returns true if some reads need no request.

@@ -500,6 +500,10 @@ impl Transaction {
     /// the try, unless it has a savepoint: its commit then confirms the error like any answer.
     /// A report of damage is always confirmed first, because an operator would act on it.
     pub(crate) async fn confirm(&mut self, error: Error) -> Error {
+        // With a lock, one of its increments may fail first.
+        if error.is_repeatable() && self.waiter.is_lone && self.has_increments() {
+            return Retry::Conflict.into();
+        }
         if error.is_repeatable()
             && (self.savepoints.is_empty() || error.code == Code::DataCorrupted)
             && let Err(failure) = self.confirm_reads().await

@@ -1,8 +1,9 @@
 //! Updates that leave their rows to the commit. Virtual time decides how long a row is contended.
 
-use std::{future::pending, rc::Rc};
+use std::{future::pending, pin::pin, rc::Rc};
 
 use bytes::Buf;
+use futures_util::future::join;
 use palisade_replication::Planted;
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_sql::{Admission, Error, Header, Output, Session, Settings, Shared, Store};
@@ -252,4 +253,43 @@ fn increments_commit_with_a_large_transaction() {
     pair.check(A, &format!("BEGIN; {ADD}; UPDATE other SET n = n + 7 WHERE id = 1"), "UPDATE 1");
     pair.check(A, "INSERT INTO log SELECT generate_series(1, 3000); COMMIT", "COMMIT");
     pair.check(A, "SELECT t.n + other.n FROM t JOIN other USING (id)", "8");
+}
+
+#[test]
+fn increment_does_not_hide_the_change_of_a_row_that_its_transaction_has_read() {
+    for read in [READ, "SELECT sum(n) FROM t"] {
+        let mut pair = Pair::new(Mode::Raft);
+        pair.contend("t", 1);
+        pair.check(A, &format!("BEGIN; {read}"), "0");
+        pair.check(B, "UPDATE t SET n = n - 1 WHERE id = 1 RETURNING n", "-1");
+        pair.check(A, ADD, "40001");
+    }
+}
+
+#[test]
+fn deferred_check_locks_after_the_increments() {
+    let mut pair = Pair::new(Mode::Raft);
+    let child = "CREATE TABLE child (parent int REFERENCES other DEFERRABLE INITIALLY DEFERRED)";
+    pair.check(A, child, "CREATE TABLE");
+    pair.contend("t", 1);
+    pair.check(A, &format!("BEGIN; INSERT INTO child VALUES (1); {ADD}"), "UPDATE 1");
+    pair.check(B, &format!("BEGIN; {ADD} RETURNING n"), "1");
+    let [first, second] = &mut pair.sessions;
+    let mut commit = pin!(answer(first, "SET LOCAL lock_timeout = 0; COMMIT"));
+    assert_eq!(pair.driver.run_for(commit.as_mut(), SECOND_US), None);
+    let lock_parent = answer(second, "SELECT 1 FROM other FOR UPDATE NOWAIT; COMMIT");
+    assert_eq!(pair.driver.run(join(lock_parent, commit)), ("COMMIT".into(), "COMMIT".into()));
+}
+
+#[test]
+fn write_in_with_is_locked_if_another_one_locks_after_it() {
+    let mut pair = Pair::new(Mode::Raft);
+    pair.check(B, "BEGIN; UPDATE other SET n = 1 WHERE id = 1", "UPDATE 1");
+    let text =
+        format!("WITH last AS (UPDATE other SET n = 2 WHERE id = 1), first AS ({ADD}) SELECT 1");
+    pair.check(A, "SET lock_timeout = 0", "SET");
+    let [first, second] = &mut pair.sessions;
+    let mut waiting = pin!(answer(first, &text));
+    assert_eq!(pair.driver.run_for(waiting.as_mut(), SECOND_US), None);
+    assert_eq!(pair.driver.run(answer(second, &format!("{READ} FOR UPDATE NOWAIT"))), "55P03");
 }

@@ -88,17 +88,27 @@ fn without_parameters(texts: &[&'static str]) -> Script {
     texts.iter().map(|text| (*text, String::new())).collect()
 }
 
-struct Discard;
+/// A client that drops its rows, with the statements that it has sent behind the present one.
+struct Discard<'a>(&'a [Portal]);
 
-impl Output for Discard {
+impl Output for Discard<'_> {
+    fn may_have_next_statement(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    fn next_statements(&self) -> impl Iterator<Item = Portal> {
+        self.0.iter().cloned()
+    }
+
     async fn send(&mut self, _: Option<Header<'_>>, _: &[u8], _: u64) -> Result<bool, Error> {
         Ok(true)
     }
 }
 
 /// Runs a statement as the listener does. It must find a row.
-async fn execute(session: &mut Session, portal: &Portal) {
-    let tag = session.execute(portal, &mut Discard, true, pending()).await.unwrap().tag.unwrap();
+async fn execute(session: &mut Session, portal: &Portal, behind: &[Portal]) {
+    let tag =
+        session.execute(portal, &mut Discard(behind), true, pending()).await.unwrap().tag.unwrap();
     assert!(!tag.ends_with(" 0"), "{}", portal.statement.text());
     session.sync(pending()).await.unwrap();
     session.release_locks().await;
@@ -108,6 +118,8 @@ async fn execute(session: &mut Session, portal: &Portal) {
 struct Terminal {
     driver: Driver,
     session: Session,
+    /// True if it sends all statements of a transaction at once.
+    is_pipelining: bool,
 }
 
 impl Terminal {
@@ -124,9 +136,9 @@ impl Terminal {
         let mut session = driver.run(open).unwrap();
         driver.spawn(async move { match store.keep_advisory_locks().await {} });
         for statement in Statement::parse(preparation).unwrap() {
-            driver.run(execute(&mut session, &statement.into()));
+            driver.run(execute(&mut session, &statement.into(), &[]));
         }
-        Self { driver, session }
+        Self { driver, session, is_pipelining: false }
     }
 
     fn prepare(&mut self, script: Script) -> Vec<Portal> {
@@ -144,8 +156,9 @@ impl Terminal {
         let portals = self.prepare(script);
         let began_us = self.driver.world.now_us() + Driver::PAUSE_US;
         let ((), counts) = self.driver.count(async {
-            for portal in &portals {
-                execute(&mut self.session, portal).await;
+            for (at, portal) in portals.iter().enumerate() {
+                let behind = if self.is_pipelining { &portals[at + 1..] } else { &[] };
+                execute(&mut self.session, portal, behind).await;
             }
         });
         (self.driver.world.now_us() - began_us, counts)
@@ -189,6 +202,29 @@ fn transactions_of_pgbench_keep_their_round_trips() {
         count("TPC-B", TPCB),
     ];
     assert_eq!(counts, [1, 1, 3, 5]);
+}
+
+#[test]
+fn pipelined_statements_share_their_round_trips() {
+    let mut terminal = Terminal::after(&format!(
+        "{PGBENCH_ROWS}; CREATE TABLE users (id int PRIMARY KEY, name text UNIQUE, at timestamp)"
+    ));
+    terminal.is_pipelining = true;
+    let mut count = |name, text: &'static str, values: fn(u32, u32) -> String| {
+        terminal.round_trips(name, |run| {
+            let batch = (1..=100).map(|number| (text, values(run, number)));
+            [script([("BEGIN", "")]), batch.collect(), script([("COMMIT", "")])].concat()
+        })
+    };
+    let (id, new_id) =
+        (|_: u32, id: u32| id.to_string(), |run: u32, id: u32| (100 * run + id).to_string());
+    let counts = [
+        count("100 selects", "SELECT balance FROM accounts WHERE id = $1", id),
+        count("100 updates", "UPDATE accounts SET balance = 0 WHERE id = $1", id),
+        count("100 inserts", "INSERT INTO users VALUES ($1::int, $1::text, now())", new_id),
+        count("100 deletes", "DELETE FROM users WHERE id = $1", new_id),
+    ];
+    assert_eq!(counts, [1, 2, 2, 2]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! - A read applies an increment to the value that it has found, and leaves it in the buffer. So
-//!   the commit computes the row, whatever lock that read has had.
+//!   the commit computes the row even if that read has had a weak lock, or none.
 //! - Only [`Transaction::lock_increments`] replaces increments by their results. It locks their
 //!   rows in the order in which they were made.
 

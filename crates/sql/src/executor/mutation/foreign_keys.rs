@@ -178,6 +178,9 @@ pub(crate) async fn check_deferred(
     if transaction.deferred.pending().next().is_none() {
         return Ok(());
     }
+    if transaction.has_increments() {
+        Box::pin(transaction.lock_increments()).await?;
+    }
     // The checks name their schemas, and call no function.
     let namespace = Namespace::new(transaction.catalog.clone(), Rc::new(Settings::new("")), 0);
     let effects = Effects {

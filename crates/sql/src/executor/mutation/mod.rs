@@ -10,8 +10,8 @@
 //! | 5. unique keys; the writes reach the transaction | after all reads | `WriteSet::apply` |
 //! | 6. actions of foreign keys, which begin again at 1; checks | last | `Nested::enforce` |
 //!
-//! An [increment](crate::store::Increments) that is left to the commit passes none of them. Its plan
-//! has shown that only the bounds of its sums can fail.
+//! An [increment](crate::store::Increments) that is left to the commit passes none of them. Its
+//! plan has shown that only the bounds of its sums can fail.
 //!
 //! Left out: triggers. Those before a row belong between stages 1 and 2, and those after it are
 //! events like the ones that stage 6 takes from its queue.

@@ -73,7 +73,7 @@ impl Execution<'_> {
             }
         }?;
         if self.plan.trees.cte_writes.len() > 1 {
-            let late = self.plan.trees.cte_writes(false).map(|cte| &cte.write);
+            let late = self.plan.trees.cte_writes(false).rev().map(|cte| &cte.write);
             let reading = late.filter(|write| !self.is_left_to_commit(write));
             Box::pin(self.read_ahead(reading.map(|write| &*write.source))).await?;
         }

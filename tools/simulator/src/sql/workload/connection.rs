@@ -74,6 +74,8 @@ pub(super) struct Connection {
     prepared: Option<BTreeMap<String, Rc<Statement>>>,
     /// True while it delays the `Sync`, so that its statements form one implicit transaction.
     is_pipelining: bool,
+    /// The statements that follow its next one without a pause, with their literals.
+    pub(super) announced: Vec<String>,
     /// True once it has asked for an advisory lock, through which a cycle of waits may pass.
     uses_advisory_locks: bool,
 }
@@ -102,6 +104,7 @@ impl Connection {
                     session,
                     prepared,
                     is_pipelining,
+                    announced: Vec::new(),
                     uses_advisory_locks: false,
                 })
             }
@@ -206,6 +209,7 @@ impl Connection {
         arguments: Arguments<'_>,
         copy_data: Option<String>,
     ) -> Result<Answer> {
+        let announced = mem::take(&mut self.announced);
         let portal = self.bind(text, arguments).await?;
         // The `Sync` after a lone statement would close its portal.
         let may_suspend = self.is_pipelining || self.session.status() == Status::InBlock;
@@ -216,6 +220,7 @@ impl Connection {
             copy_delay_us: self.random.u64(0..MAX_COPY_DELAY_US),
             rows_per_fetch: if suspends { self.random.u64(1..=3) } else { u64::MAX },
             rows: Vec::new(),
+            announced,
         };
         let (stop, is_last) = (self.interruption(), !self.is_pipelining);
         let completion = self.session.execute(&portal, &mut client, is_last, stop).await?;
@@ -319,6 +324,7 @@ struct Receiver {
     copy_delay_us: u64,
     rows_per_fetch: u64,
     rows: Vec<Vec<String>>,
+    announced: Vec<String>,
 }
 
 impl Output for Receiver {
@@ -344,6 +350,14 @@ impl Output for Receiver {
             self.machine.sleep_us(FETCH_PAUSE_US).await;
         }
         Ok(true)
+    }
+
+    fn may_have_next_statement(&self) -> bool {
+        !self.announced.is_empty()
+    }
+
+    fn next_statements(&self) -> impl Iterator<Item = Portal> {
+        self.announced.iter().map(|text| parse(text).expect("it is valid").into())
     }
 
     async fn receive(&mut self, data: &mut Vec<u8>) -> Result<bool> {

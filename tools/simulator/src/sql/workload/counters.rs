@@ -4,13 +4,14 @@
 //! The last counter is deleted now and then. Transactions change the counters in the order of their
 //! ids, so they are never in a cycle.
 
-use palisade_sql::Code;
+use palisade_sql::{Code, Error};
 
 use super::connection::{Connection, READ_COMMITTED, Result};
 
 const SUMS: &str = "each counter equals the sum of its receipts";
 const BOUNDS: &str = "an increment keeps the checks of its table";
 const TRUE_TAGS: &str = "a row that was updated exists";
+const SAME_READS: &str = "a transaction increments the value that it has read";
 const KEPT_ORDER: &str = "increments keep the order of their locks";
 const LOCKED_ROWS: &str = "an updated row is locked at READ COMMITTED";
 
@@ -38,7 +39,8 @@ const CHANGES: [&str; 5] = [
 pub(super) async fn run_transaction(connection: &mut Connection, level: &str) -> Result<()> {
     let is_weak = level == READ_COMMITTED && connection.workload.honours_isolation;
     match connection.random.u8(0..32) {
-        0..16 => book_in_block(connection, is_weak).await,
+        0..3 => repeat_reading(connection, is_weak).await,
+        3..16 => book_in_block(connection, is_weak).await,
         16..19 => probe_in_savepoint(connection, is_weak).await,
         19..22 => book_alone(connection).await,
         22..26 => take_stock(connection).await,
@@ -71,13 +73,37 @@ async fn book(connection: &mut Connection) -> Result<()> {
         if connection.random.u8(0..3) == 0 {
             continue;
         }
-        let amount = connection.random.i32(-200..=200);
+        let amount = connection.random.choice([-200, -1, -1, 1, 1, 200]).expect("there are some");
         // An update that returns something must lock its row.
         let end = if connection.random.u8(0..4) == 0 { " RETURNING id" } else { "" };
         if connection.run(&format!("{ADD}{end}"), &[&amount, &counter]).await?.tag == "UPDATE 1" {
             connection.run("INSERT INTO receipts VALUES ($1, $2)", &[&counter, &amount]).await?;
         }
         connection.think(connection.workload.think_us / 4).await;
+    }
+    Ok(())
+}
+
+/// Reads a counter in a snapshot, and increments it. If another transaction has meanwhile taken as
+/// much from it, the sum looks like the value that was read.
+async fn repeat_reading(connection: &mut Connection, is_weak: bool) -> Result<()> {
+    let amount = if connection.random.bool() { 1 } else { -1 };
+    let difference = async |connection: &mut Connection| {
+        let read = async |connection: &mut Connection| {
+            let rows =
+                connection.run("SELECT n::bigint FROM counters WHERE id = 0", &[]).await?.rows;
+            Ok::<i64, Error>(rows[0][0].parse().expect("it is a number"))
+        };
+        let before = read(connection).await?;
+        connection.think(connection.workload.think_us).await;
+        connection.run(ADD, &[&amount, &0]).await?;
+        connection.run("INSERT INTO receipts VALUES (0, $1)", &[&amount]).await?;
+        Ok(read(connection).await? - before)
+    };
+    connection.run("BEGIN", &[]).await?;
+    let result = difference(connection).await;
+    if connection.end_block(result).await? != amount && !is_weak {
+        connection.workload.report(SAME_READS, format!("session {} does not", connection.id));
     }
     Ok(())
 }

@@ -62,7 +62,7 @@ pub(super) async fn run_transaction(connection: &mut Connection) -> Result<()> {
         }
         2 => {
             let mut block = Block::begin_implicitly(connection);
-            let result = block.run_two_operations().await;
+            let result = block.run_pipeline().await;
             block.end(result).await
         }
         _ => {
@@ -175,6 +175,19 @@ impl Operation {
         }
     }
 
+    /// Returns a statement that reads and locks as this one does, if that is one key.
+    fn with_same_key(&self) -> Option<String> {
+        Some(match self {
+            Self::Get(key) => format!("SELECT v FROM lists WHERE k = {key}"),
+            Self::GetForUpdate(key) => format!("SELECT v FROM lists WHERE k = {key} FOR UPDATE"),
+            Self::Update(Append { key, .. }) => format!("UPDATE lists SET v = '' WHERE k = {key}"),
+            Self::Insert(Append { key, element }) => {
+                format!("INSERT INTO lists (k, v, last, bucket) VALUES ({key}, '', {element}, 0)")
+            }
+            Self::Scan(_) | Self::ScanBucket(_) | Self::Copy(_) | Self::Upsert(_) => return None,
+        })
+    }
+
     /// Returns the steps that its answer shows.
     pub(super) async fn run(&self, connection: &mut Connection) -> Result<Vec<Step>> {
         Ok(match self {
@@ -244,6 +257,7 @@ impl Block<'_> {
                 1 => self.append_through_setting().await?,
                 2 => self.read_through_cursor().await?,
                 3 => self.run_under_savepoint().await?,
+                4 | 5 => self.run_pipeline().await?,
                 _ => self.run_random_operation().await?,
             }
         }
@@ -257,9 +271,16 @@ impl Block<'_> {
         Ok(())
     }
 
-    async fn run_two_operations(&mut self) -> Result<()> {
-        self.run_random_operation().await?;
-        self.run_random_operation().await
+    /// Runs some operations, each of which sees those behind it.
+    async fn run_pipeline(&mut self) -> Result<()> {
+        let count = self.connection.random.usize(2..=4);
+        let operations = Vec::from_iter((0..count).map(|_| Operation::draw(self.connection)));
+        for (at, operation) in operations.iter().enumerate() {
+            let later = operations[at + 1..].iter().map_while(Operation::with_same_key);
+            self.connection.announced = later.collect();
+            self.steps.extend(operation.run(self.connection).await?);
+        }
+        Ok(())
     }
 
     /// Reads a list without a lock, and writes it back with one more element.
@@ -305,11 +326,11 @@ impl Block<'_> {
         Ok(())
     }
 
-    /// Runs two statements, and keeps or undoes them. The transaction goes on after their errors.
+    /// Runs some statements, and keeps or undoes them. The transaction goes on after their errors.
     async fn run_under_savepoint(&mut self) -> Result<()> {
         let first_step = self.steps.len();
         self.connection.run("SAVEPOINT s", &[]).await?;
-        let has_succeeded = self.run_two_operations().await.is_ok();
+        let has_succeeded = self.run_pipeline().await.is_ok();
         if has_succeeded && self.connection.random.bool() {
             return self.connection.run("RELEASE s", &[]).await.map(drop);
         }

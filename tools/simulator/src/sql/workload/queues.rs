@@ -91,10 +91,13 @@ async fn lock_in_order(connection: &mut Connection) -> Result<()> {
     if let Some(filter) = filter {
         run(connection, &format!("SELECT n FROM ordered WHERE {filter} {lock}")).await?;
     }
-    for row in rows {
-        run(connection, &format!("UPDATE ordered SET n = n + 1 WHERE id = {row} RETURNING n"))
-            .await?;
+    let [first, second] =
+        rows.map(|row| format!("UPDATE ordered SET n = n + 1 WHERE id = {row} RETURNING n"));
+    if connection.random.bool() {
+        connection.announced = vec![second.clone()];
     }
+    run(connection, &first).await?;
+    run(connection, &second).await?;
     Ok(())
 }
 

@@ -76,6 +76,8 @@ impl Driver {
     pub(crate) fn count<T>(&mut self, future: impl Future<Output = T>) -> (T, Counts) {
         self.run_for(pin!(std::future::pending::<()>()), Self::PAUSE_US);
         (self.round_trips, self.router.requests) = Default::default();
+        // An earlier future may have left a call that it does not wait for.
+        self.calls.values_mut().for_each(|(_, earlier)| *earlier = None);
         let result = self.run(future);
         let requests = self.router.requests.values().sum();
         (result, Counts { round_trips: self.round_trips, requests })
