@@ -9,7 +9,7 @@ use std::{
     process::{self, Stdio},
 };
 
-use palisade::{BlockingClient, ClientError, recipes::saga::Saga};
+use palisade::{BlockingClient, ClientError, recipes::saga::Saga, sql::BlockingConnection};
 use palisade_cluster::{Cluster, ClusterOptions};
 
 use crate::support::{options, run, this_test};
@@ -63,6 +63,24 @@ fn calls_of_a_forked_child_fail_and_change_nothing() {
         db.put("after", "1").unwrap();
         assert_eq!(db.scan(..).count(), 2);
     }
+}
+
+#[test]
+fn forked_child_opens_connections_of_its_own() {
+    if env::var_os(INSIDE).is_none() {
+        return assert!(this_test().env(INSIDE, "").status().unwrap().success());
+    }
+    let connect = || {
+        let db = palisade::open_blocking("mem:").unwrap();
+        BlockingConnection::open(&db, "postgres").unwrap()
+    };
+    let cores = std::thread::available_parallelism().unwrap().get();
+    let mut inherited = Vec::from_iter((0..cores).map(|_| connect()));
+    assert!(succeeds(fork(|| {
+        // This needs the timers of a thread in the pool.
+        assert_eq!(connect().execute("SELECT pg_sleep(0.01)", &[]).unwrap(), 1);
+        inherited.clear();
+    })));
 }
 
 #[test]

@@ -137,7 +137,7 @@ pub use transaction::{
     Transaction, priority::TransactionPriority, savepoints::Savepoint, scan::TransactionScan,
 };
 #[doc(hidden)]
-pub use transport::block_on;
+pub use transport::{block_on, block_on_interruptible};
 pub use watch::{
     Watch,
     change_feed::{

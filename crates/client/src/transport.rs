@@ -5,9 +5,9 @@ use std::{
     cell::Cell,
     fmt,
     future::{Ready, ready},
-    pin::Pin,
+    pin::{Pin, pin},
     sync::{Arc, Weak},
-    task::{Context, Poll},
+    task::{Context, Poll, Waker},
     time::{Duration, Instant},
 };
 
@@ -176,7 +176,7 @@ impl Transport {
             Target::Remote(remote) => {
                 StartedCall::Remote(remote.start(Box::write(Box::new_uninit(), command)))
             }
-            Target::InProcess(database) if MAY_BLOCK.get() => {
+            Target::InProcess(database) if MAY_BLOCK.get() && may_block_for(&command.call) => {
                 let _restored = Blocking::forbid();
                 StartedCall::Done(ready(database.call(command)))
             }
@@ -253,6 +253,14 @@ impl Transport {
 thread_local! {
     /// Whether the calls that this thread polls may block it.
     static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
+
+    /// Whether that holds only for commits, which nothing interrupts.
+    static ONLY_COMMITS_BLOCK: Cell<bool> = const { Cell::new(false) };
+}
+
+#[inline]
+fn may_block_for(call: &Call) -> bool {
+    matches!(call, Call::Commit { .. }) || !ONLY_COMMITS_BLOCK.get()
 }
 
 /// Runs a future of this crate on this thread. Calls of an embedded database then run on the thread
@@ -260,6 +268,35 @@ thread_local! {
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let _restored = Blocking::allow();
     futures_lite::future::block_on(future)
+}
+
+/// Like [`block_on`], for a future that races its reads against timers. A read that waits for a
+/// lock leaves it pending. It also works while the thread destroys its thread-local values.
+#[doc(hidden)]
+pub fn block_on_interruptible<T>(future: impl Future<Output = T>) -> T {
+    struct Restored(bool);
+
+    impl Drop for Restored {
+        fn drop(&mut self) {
+            ONLY_COMMITS_BLOCK.set(self.0);
+        }
+    }
+
+    let _restored = (Blocking::allow(), Restored(ONLY_COMMITS_BLOCK.replace(true)));
+    let mut future = pin!(future);
+    let mut poll = |waker: &Waker| future.as_mut().poll(&mut Context::from_waker(waker));
+    // Most futures end at once, and need no parker.
+    if let Poll::Ready(result) = poll(Waker::noop()) {
+        return result;
+    }
+    let (parker, unparker) = parking::pair();
+    let waker = Waker::from(unparker);
+    loop {
+        match poll(&waker) {
+            Poll::Ready(result) => return result,
+            Poll::Pending => parker.park(),
+        }
+    }
 }
 
 /// Restores the earlier value of `MAY_BLOCK` when it is dropped.

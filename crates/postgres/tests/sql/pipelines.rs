@@ -120,3 +120,28 @@ fn rollback_at_read_committed_frees_the_keys_of_a_group_and_forgets_their_values
     wire.ask("ROLLBACK TO s");
     assert_eq!(run_batch(&mut wire, update, &["2"], b""), "3, UPDATE 1");
 }
+
+#[test]
+fn group_locks_the_primary_key_of_an_insert_first() {
+    let [mut wire, mut other] = connect();
+    wire.ask("CREATE TABLE late (id int, name text UNIQUE); ALTER TABLE late ADD PRIMARY KEY (id)");
+    other.ask("BEGIN; SET LOCAL lock_timeout = '10s'; SELECT FROM late WHERE id = 1 FOR UPDATE");
+    wire.ask("BEGIN; SET LOCAL lock_timeout = 10; SAVEPOINT s");
+    assert_eq!(
+        run_batch(&mut wire, "INSERT INTO late VALUES ($1::int, $1)", &["1", "2"], b""),
+        "55P03"
+    );
+    assert_eq!(other.ask("INSERT INTO late VALUES (1, '1')"), "INSERT 0 1");
+}
+
+#[test]
+fn large_rows_end_the_groups_of_their_transaction() {
+    let [mut wire, mut other] = connect();
+    wire.ask("ALTER TABLE t ADD note text; UPDATE t SET note = repeat('x', 600000) WHERE id < 3");
+    wire.ask("INSERT INTO t VALUES (4, 40, 0)");
+    wire.ask("BEGIN; SAVEPOINT s");
+    let update = "UPDATE t SET n = 1 / (3 - id) WHERE id = $1";
+    assert_eq!(run_batch(&mut wire, update, &["1", "2"], b""), "UPDATE 1, UPDATE 1");
+    assert_eq!(run_batch(&mut wire, update, &["3", "4"], b""), "22012");
+    assert_eq!(free_rows(&mut other), "4");
+}

@@ -1,6 +1,6 @@
 //! The module `palisade::sql`.
 
-use std::{fmt::Debug, fs, thread};
+use std::{cell::RefCell, fmt::Debug, fs, thread};
 
 use futures_util::{FutureExt, future::try_join_all};
 use palisade::sql::{BlockingConnection, Connection, Error, FromSql, ToSql};
@@ -153,4 +153,39 @@ fn idle_blocking_connection_gets_the_statistics_of_its_tables() {
     while sql.execute(known, &[]).unwrap() == 0 {
         sql.execute("SELECT pg_sleep(0.1)", &[]).unwrap();
     }
+}
+
+#[test]
+fn timeouts_end_the_wait_of_a_blocking_connection_for_a_lock() {
+    let db = palisade::open_blocking("mem:").unwrap();
+    let [mut holder, mut sql] =
+        [(); 2].map(|()| BlockingConnection::open(&db, "postgres").unwrap());
+    holder
+        .execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)", &[])
+        .unwrap();
+    holder.execute("BEGIN; UPDATE t SET n = 1; SELECT pg_advisory_lock(7)", &[]).unwrap();
+    for (setting, expected) in [("lock_timeout", "55P03"), ("statement_timeout", "57014")] {
+        sql.execute(&format!("RESET ALL; SET {setting} = 20"), &[]).unwrap();
+        for text in
+            ["UPDATE t SET n = n + 1 WHERE id = 1", "DELETE FROM t", "SELECT pg_advisory_lock(7)"]
+        {
+            assert_eq!(code(sql.execute(text, &[])), expected, "{text}");
+        }
+    }
+}
+
+#[test]
+fn blocking_connection_may_end_with_its_thread() {
+    thread_local!(static KEPT: RefCell<Option<BlockingConnection>> = const { RefCell::new(None) });
+    let db = palisade::open_blocking("mem:").unwrap();
+    let mut sql = BlockingConnection::open(&db, "postgres").unwrap();
+    sql.execute("CREATE TABLE t (id int PRIMARY KEY)", &[]).unwrap();
+    let keep_open = move || {
+        KEPT.with_borrow_mut(|kept| {
+            let own = kept.insert(BlockingConnection::open(&db, "postgres").unwrap());
+            own.execute("BEGIN; INSERT INTO t VALUES (1)", &[]).unwrap();
+        });
+    };
+    thread::spawn(keep_open).join().unwrap();
+    assert_eq!(sql.execute("INSERT INTO t VALUES (1)", &[]).unwrap(), 1);
 }

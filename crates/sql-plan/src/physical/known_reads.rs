@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use palisade_sql_values::types::Value;
+use palisade_sql_values::{error::Error, types::Value, work};
 use palisade_wire::{MAX_KEY_BYTES, Strength};
 
 use super::{
@@ -47,7 +47,10 @@ impl Plan {
                 let is_complete = locks_only_its_row(write, evaluation);
                 Some(KnownReads { is_complete, ..self.lookup(&write.source, evaluation)? })
             }
-            Action::Write(write) if write.on_conflict.is_none() => new_keys(write, evaluation),
+            Action::Write(write) if write.on_conflict.is_none() => {
+                // All rows together get the time of one slice, because nothing here can yield.
+                work::interruptible(|| Ok::<_, Error>(new_keys(write, evaluation))).ok()?
+            }
             _ => None,
         }
     }
@@ -88,19 +91,24 @@ fn new_keys(write: &Write<Rc<Operator>>, evaluation: &Evaluation<'_>) -> Option<
     let (target, new_row) = (&write.target, write.new_row.as_ref()?);
     let Algorithm::Values { rows, slots } = &write.source.algorithm else { return None };
     let indexes = &target.table.object.indexes;
-    let unique = || (0..indexes.len()).filter(|at| indexes[*at].has_unique_entries());
+    let mut unique =
+        Vec::from_iter((0..indexes.len()).filter(|at| indexes[*at].has_unique_entries()));
+    // An insert locks the key of its row first.
+    unique.sort_by_key(|at| !indexes[*at].holds_rows());
     if rows.len() > MAX_INSERTED_ROWS || !target.generated.is_empty() {
         return None;
     }
     let mut keys = Vec::new();
     for values in rows.iter() {
         let mut row = vec![Value::Null; new_row.len()];
-        let is_needed = |position: &usize| unique().any(|at| target.indexes[at].uses(*position));
+        let is_needed =
+            |position: &usize| unique.iter().any(|at| target.indexes[*at].uses(*position));
         for position in (0..new_row.len()).filter(is_needed) {
             let value_of = |slot: usize| values.get(slot.checked_sub(slots.start)?);
             row[position] = value_with(&new_row[position], value_of, evaluation)?;
+            work::spend(0).ok()?;
         }
-        for at in unique() {
+        for &at in &unique {
             let entry = target.entry(at, (&[], &row), evaluation.namespace).ok()?;
             keys.extend(entry.filter(|(_, is_unique)| *is_unique).map(|(key, _)| key));
         }

@@ -4,9 +4,9 @@ use std::{fmt, pin::pin, sync::Arc, thread};
 
 use corosensei::{on_stack, stack::DefaultStack};
 use futures_util::future::select;
-use palisade_client::{BlockingClient, block_on};
+use palisade_client::{BlockingClient, block_on_interruptible};
 use palisade_sql_values::limits::STACK_BYTES;
-use tokio::sync::oneshot;
+use tokio::{runtime::Handle, sync::oneshot};
 
 use super::{
     error::Error,
@@ -59,9 +59,15 @@ struct Runner {
 }
 
 impl Runner {
+    /// Returns false during a panic, and without timers: at the end of a thread, or after a `fork`.
+    fn may_wait(&self) -> bool {
+        let is_ending = Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed());
+        !thread::panicking() && !is_ending && self.thread.is_in_this_process()
+    }
+
     fn run<T>(&mut self, work: impl AsyncFnOnce() -> T) -> T {
         let _timers = self.thread.runtime.enter();
-        on_stack(&mut self.stack, || block_on(work()))
+        on_stack(&mut self.stack, || block_on_interruptible(work()))
     }
 }
 
@@ -136,13 +142,15 @@ impl BlockingConnection {
 impl Drop for BlockingConnection {
     fn drop(&mut self) {
         let (worker, maintenance) = (self.worker.take(), self.maintenance.take());
-        // A panic must not wait for the store. The locks then end with their leases.
-        let waits = !thread::panicking();
+        // Without the wait, its advisory locks end with their leases.
+        if !self.runner.may_wait() {
+            return on_stack(&mut self.runner.stack, || drop(worker));
+        }
         self.runner.run(async move || {
-            if let Some(mut worker) = worker.filter(|_| waits) {
+            if let Some(mut worker) = worker {
                 worker.close().await;
             }
-            if let Some((end, ended)) = maintenance.filter(|_| waits) {
+            if let Some((end, ended)) = maintenance {
                 drop(end);
                 _ = ended.await;
             }

@@ -8,6 +8,7 @@
 use std::{
     io,
     num::NonZero,
+    process,
     sync::{Arc, Weak},
     thread,
 };
@@ -30,6 +31,7 @@ pub(super) struct PoolThread {
     jobs: mpsc::UnboundedSender<Job>,
     /// Another thread enters it to use the timers of this one.
     pub(super) runtime: Handle,
+    process_id: u32,
 }
 
 impl PoolThread {
@@ -38,7 +40,7 @@ impl PoolThread {
     pub(super) fn least_used() -> io::Result<Arc<Self>> {
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
         let mut threads = THREADS.lock();
-        threads.retain(|thread| thread.strong_count() > 0);
+        threads.retain(|thread| thread.upgrade().is_some_and(|thread| thread.is_in_this_process()));
         let known = threads.iter().filter_map(Weak::upgrade).min_by_key(Arc::strong_count);
         if let Some(known) = known.as_ref().filter(|_| threads.len() >= cores) {
             return Ok(known.clone());
@@ -47,10 +49,15 @@ impl PoolThread {
         started.or_else(|error| known.ok_or(error))
     }
 
+    /// Returns false in the child of a `fork`, which has none of its parent's threads.
+    pub(super) fn is_in_this_process(&self) -> bool {
+        self.process_id == process::id()
+    }
+
     fn start() -> io::Result<Arc<Self>> {
         let (jobs, mut received) = mpsc::unbounded_channel::<Job>();
         let runtime = runtime::Builder::new_current_thread().enable_time().build()?;
-        let own = Self { jobs, runtime: runtime.handle().clone() };
+        let own = Self { jobs, runtime: runtime.handle().clone(), process_id: process::id() };
         let work = move || {
             LocalSet::new().block_on(&runtime, async {
                 while let Some(job) = received.recv().await {

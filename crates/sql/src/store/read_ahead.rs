@@ -7,12 +7,16 @@ use palisade_wire::Strength;
 
 use super::transaction::{Access, ReadSetCheck, Transaction};
 
+/// The values that are read ahead, at most. After larger ones, the try reads ahead no more.
+const MAX_VALUE_BYTES: usize = 1 << 20;
+
 impl Transaction {
     /// Returns false while an earlier read or write still needs its lock, which must come first.
     pub(crate) fn may_read_ahead(&self) -> bool {
         self.store.has_patient_locks()
             && self.read_set_check == ReadSetCheck::None
             && !self.has_increments()
+            && !self.has_large_rows
     }
 
     /// Returns true if some reads need no request.
@@ -27,11 +31,16 @@ impl Transaction {
     /// those of the last call.
     pub(crate) async fn read_ahead(&mut self, reads: &[(Bytes, Strength)]) -> Result<()> {
         if self.has_locks() {
-            return self.wait_for(async |tx| tx.lock_ahead(reads).await).await;
+            let fits =
+                self.wait_for(async |tx| tx.lock_ahead(reads, MAX_VALUE_BYTES).await).await?;
+            self.has_large_rows = !fits;
+            return Ok(());
         }
         let keys = Vec::from_iter(reads.iter().map(|(key, _)| key.clone()));
         let values = self.snapshot_values(&keys).await?;
-        self.values_ahead = keys.into_iter().zip(values).collect();
+        self.has_large_rows =
+            values.iter().flatten().map(Bytes::len).sum::<usize>() > MAX_VALUE_BYTES;
+        self.values_ahead = keys.into_iter().zip(values).filter(|_| !self.has_large_rows).collect();
         Ok(())
     }
 

@@ -122,6 +122,8 @@ pub(crate) struct Transaction {
     pub(super) read_set: ReadSet,
     /// What its snapshot has for the keys of the next statements. Only at the serializable level.
     pub(super) values_ahead: BTreeMap<Bytes, Option<Bytes>>,
+    /// True once the rows that it has read ahead were too large to keep.
+    pub(super) has_large_rows: bool,
     pub(super) guards: Guards,
     /// At `READ COMMITTED`, what the present statement reads once the try has locks.
     pub(super) statement_snapshot: Option<Box<StatementSnapshot>>,
@@ -166,6 +168,7 @@ impl Transaction {
             priority: None,
             read_set: ReadSet::default(),
             values_ahead: BTreeMap::new(),
+            has_large_rows: false,
             guards: Guards::default(),
             statement_snapshot: None,
             read_set_check: ReadSetCheck::None,

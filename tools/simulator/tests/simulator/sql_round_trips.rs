@@ -221,10 +221,13 @@ fn pipelined_statements_share_their_round_trips() {
     let counts = [
         count("100 selects", "SELECT balance FROM accounts WHERE id = $1", id),
         count("100 updates", "UPDATE accounts SET balance = 0 WHERE id = $1", id),
+        count("one row 100 times", "SELECT FROM accounts WHERE id = $1 FOR UPDATE", |_, _| {
+            "7".into()
+        }),
         count("100 inserts", "INSERT INTO users VALUES ($1::int, $1::text, now())", new_id),
         count("100 deletes", "DELETE FROM users WHERE id = $1", new_id),
     ];
-    assert_eq!(counts, [1, 2, 2, 2]);
+    assert_eq!(counts, [1, 2, 2, 2, 2]);
 }
 
 #[test]

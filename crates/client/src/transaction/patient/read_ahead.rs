@@ -17,12 +17,17 @@ use crate::ClientError;
 impl Transaction {
     /// Locks keys in their order, until one is held by another transaction. A later
     /// [`Transaction::get_locked`] of such a key needs no request, until the next call of this.
+    /// Returns false, and keeps no value, if the values exceed `max_bytes`.
     ///
     /// # Panics
     ///
     /// If the transaction is not patient, or if a strength is `KeyShared`, which protects no value.
     #[doc(hidden)]
-    pub async fn lock_ahead(&mut self, reads: &[(Bytes, Strength)]) -> Result<(), ClientError> {
+    pub async fn lock_ahead(
+        &mut self,
+        reads: &[(Bytes, Strength)],
+        max_bytes: usize,
+    ) -> Result<bool, ClientError> {
         let mut wanted = Vec::new();
         for (key, strength) in reads {
             assert!(*strength > Strength::KeyShared, "the value could change");
@@ -31,8 +36,8 @@ impl Transaction {
                 wanted.push((Target::Key(key.clone()), *strength));
             }
         }
-        if wanted.len() < 2 {
-            return Ok(());
+        if wanted.is_empty() {
+            return Ok(true);
         }
         let answers = self.request(&wanted, false).await?;
         let ahead = &mut self.patient().locked_ahead;
@@ -41,7 +46,12 @@ impl Transaction {
             let Target::Key(key) = target else { unreachable!("all of them are keys") };
             ahead.insert(key, (strength, value_of(answer)));
         }
-        Ok(())
+        let values = ahead.values().filter_map(|(_, value)| value.as_ref());
+        let fits = values.map(Bytes::len).sum::<usize>() <= max_bytes;
+        if !fits {
+            ahead.clear();
+        }
+        Ok(fits)
     }
 
     /// Returns true if [`Transaction::get_locked`] would send no request for a key.
