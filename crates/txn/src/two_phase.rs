@@ -7,7 +7,7 @@
 //! Each calls only those to its right. The participant also prepares the coordinator's own part.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Outcome, RangeId, Rejection, TxnId};
+use palisade_wire::{CommitRequest, Outcome, RangeId, Rejection, TxnId};
 
 use crate::{
     Admission, Admitted, Command, CommitRole, DistributedCommit, Host, PendingCommit, Settling,
@@ -93,15 +93,21 @@ impl<C: Copy> TwoPhaseCommit<C> {
         }
     }
 
-    /// Votes against the part of a patient transaction that has waited for its locks in vain. The
-    /// coordinator asks again for other parts.
-    pub fn not_locked(commit: &PendingCommit<C>, host: &mut impl Host<Client = C>) {
-        if let CommitRole::Participant(coordinator) = commit.role
-            && commit.priority.txn.is_patient()
-        {
-            let vote =
-                Vote::new(commit.request.txn, commit.request.expires_ts, Err(Rejection::Aborted));
-            host.send(coordinator, TxnMessage::Vote(vote));
+    /// Aborts a patient transaction whose part has waited for its locks in vain. The coordinator
+    /// asks again for the parts of other transactions.
+    pub fn not_locked(&mut self, commit: &PendingCommit<C>, host: &mut impl Host<Client = C>) {
+        let (CommitRequest { txn, expires_ts, .. }, owner) = (&commit.request, commit.priority.txn);
+        match commit.role {
+            _ if !owner.is_patient() => {}
+            CommitRole::Participant(coordinator) => {
+                let vote = Vote::new(*txn, *expires_ts, Err(Rejection::Aborted));
+                host.send(coordinator, TxnMessage::Vote(vote));
+            }
+            CommitRole::LastPart => {
+                self.coordinator.last_part_refused(*txn, owner, &mut self.participant, host);
+            }
+            // The host answers their clients.
+            CommitRole::Alone { .. } | CommitRole::Coordinator(_) => {}
         }
     }
 

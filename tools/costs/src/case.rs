@@ -124,7 +124,9 @@ impl Case {
         let operations = run(&first).await?;
         let after = Counters::read(PROFILES[1])?;
         let last = shards(db).await?;
-        if self.workload.writes() && !have_flushed(&first, &last) {
+        // The changes of a terminal's short run fit the record of a checkpoint.
+        let must_flush = self.workload.writes() && !self.workload.uses_listener();
+        if must_flush && !have_flushed(&first, &last) {
             return Err("the run has ended before a flush".into());
         }
         let rise = |of: fn(&ShardStatus) -> u64| {

@@ -31,8 +31,10 @@ impl Transaction {
     /// those of the last call.
     pub(crate) async fn read_ahead(&mut self, reads: &[(Bytes, Strength)]) -> Result<()> {
         if self.has_locks() {
-            let fits =
-                self.wait_for(async |tx| tx.lock_ahead(reads, MAX_VALUE_BYTES).await).await?;
+            let guards = self.keys_of_unchecked_guards();
+            let fits = self
+                .wait_for(async |tx| tx.lock_ahead(&guards, reads, MAX_VALUE_BYTES).await)
+                .await?;
             self.has_large_rows = !fits;
             return Ok(());
         }

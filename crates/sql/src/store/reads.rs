@@ -103,7 +103,7 @@ impl Transaction {
         self.wait_for(async |tx| tx.get_locked(&guards, reads).await).await
     }
 
-    fn keys_of_unchecked_guards(&self) -> SmallVec<Bytes, 1> {
+    pub(super) fn keys_of_unchecked_guards(&self) -> SmallVec<Bytes, 1> {
         let objects = self.guards.unchecked().filter(|id| *id != WHOLE_CATALOG);
         objects.map(|id| self.catalog.keys.guard(id)).collect()
     }

@@ -187,6 +187,23 @@ impl<C: Copy> Coordinator<C> {
         self.decide(txn, participant, host);
     }
 
+    /// Aborts a transaction whose own part comes last, and has not got its locks.
+    pub(crate) fn last_part_refused(
+        &mut self,
+        txn: TxnId,
+        owner: TxnId,
+        participant: &mut Participant,
+        host: &mut impl Host<Client = C>,
+    ) {
+        let Some(voting) = self.records.voting_mut(txn).filter(|it| it.owner() == owner) else {
+            return;
+        };
+        if let OwnPart::Last { has_asked: true, .. } = voting.own {
+            voting.refusal.get_or_insert(Rejection::Aborted);
+            self.decide(txn, participant, host);
+        }
+    }
+
     /// Updates a record after an entry was applied. Returns the answer to the entry's client, if
     /// the record has more than the entry: the cause of an abort, or the results of all parts.
     pub(crate) fn applied(

@@ -6,7 +6,7 @@ use palisade_shard::ConnectionId;
 use palisade_simulator::{Parameters, Trace, Victims, World};
 use palisade_wire::{
     Arithmetic::Add, Commit, CommitProtocol, Expected, LockClaim, Mode, Outcome, Participant,
-    RangeId, ReadKind, Rejection,
+    Patience, RangeId, ReadKind, Rejection, TxnId,
 };
 
 use crate::support::{
@@ -129,7 +129,11 @@ fn first_false_condition_of_either_range_is_reported() {
 /// Sends a commit that adds to a key of [`COORDINATOR`] and to one of `other`. The first ends with
 /// `suffix`. All such commits have the same owner of locks.
 fn add_as_one_owner(world: &mut World, other: RangeId, suffix: &[u8]) -> ConnectionId {
-    let claim = LockClaim { owner: owner(9), start_ts: None, token: None };
+    add_as(world, owner(9), other, suffix)
+}
+
+fn add_as(world: &mut World, owner: TxnId, other: RangeId, suffix: &[u8]) -> ConnectionId {
+    let claim = LockClaim { owner, start_ts: None, token: None };
     let parts = [(COORDINATOR, suffix), (other, b"")].map(|(range, suffix)| {
         let commit = Commit::new().compute([&world.script_key(range), suffix].concat(), Add(1));
         Participant { range, settled_below: 0, claim, commit, is_sent: false }
@@ -151,6 +155,19 @@ fn last_part_is_aborted_if_its_owner_has_prepared_another_commit() {
     world.run_for(300);
     add_as_one_owner(&mut world, SECOND, b"cold");
     assert_eq!(world.answer(last, SECOND_US), Some(Outcome::Rejected(Rejection::Aborted)));
+}
+
+#[test]
+fn patient_commit_gives_way_soon_if_its_last_part_is_locked() {
+    let mut world = quiet_cluster(Mode::Raft);
+    let patient =
+        |sequence| owner(sequence).with_patience(Patience { label: 0, is_repeatable: false });
+    let claim = LockClaim { owner: patient(1), start_ts: None, token: None };
+    let (to, read) = (world.await_sequencer(COORDINATOR), lock(&world, COORDINATOR, claim));
+    granted(world.ask(to, read, SECOND_US));
+    let commit = add_as(&mut world, patient(9), FIRST, b"");
+    assert_eq!(world.answer(commit, SECOND_US / 5), Some(Outcome::Rejected(Rejection::Aborted)));
+    assert!(ends_transactions(&mut world));
 }
 
 /// Crashes nodes after a record of four orders. Returns false if they have fewer records.

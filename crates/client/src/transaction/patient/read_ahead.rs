@@ -17,7 +17,8 @@ use crate::ClientError;
 impl Transaction {
     /// Locks keys in their order, until one is held by another transaction. A later
     /// [`Transaction::get_locked`] of such a key needs no request, until the next call of this.
-    /// Returns false, and keeps no value, if the values exceed `max_bytes`.
+    /// Returns false, and keeps no value, if the values exceed `max_bytes`. Before the keys, it
+    /// caches `guards` as that call does.
     ///
     /// # Panics
     ///
@@ -25,10 +26,15 @@ impl Transaction {
     #[doc(hidden)]
     pub async fn lock_ahead(
         &mut self,
+        guards: &[Bytes],
         reads: &[(Bytes, Strength)],
         max_bytes: usize,
     ) -> Result<bool, ClientError> {
-        let mut wanted = Vec::new();
+        for guard in guards {
+            self.cache_leased(Some(guard)).await;
+        }
+        let mut wanted = self.uncached(guards, reads.len())?;
+        let uncached = wanted.len();
         for (key, strength) in reads {
             assert!(*strength > Strength::KeyShared, "the value could change");
             check_key(key).map_err(ClientError::rejected)?;
@@ -36,13 +42,14 @@ impl Transaction {
                 wanted.push((Target::Key(key.clone()), *strength));
             }
         }
-        if wanted.is_empty() {
+        if wanted.len() == uncached {
             return Ok(true);
         }
-        let answers = self.request(&wanted, false).await?;
+        let mut answers = self.request(&wanted, false).await?.into_iter();
+        self.cache_guards(&wanted[..uncached], &mut answers);
         let ahead = &mut self.patient().locked_ahead;
         ahead.clear();
-        for ((target, strength), answer) in wanted.into_iter().zip(answers) {
+        for ((target, strength), answer) in wanted.into_iter().skip(uncached).zip(answers) {
             let Target::Key(key) = target else { unreachable!("all of them are keys") };
             ahead.insert(key, (strength, value_of(answer)));
         }

@@ -91,7 +91,11 @@ impl Transaction {
     }
 
     /// Returns the reads of the guards that need one, with room for so many more.
-    fn uncached(&self, guards: &[Bytes], more: usize) -> Result<Vec<Wanted>, ClientError> {
+    pub(super) fn uncached(
+        &self,
+        guards: &[Bytes],
+        more: usize,
+    ) -> Result<Vec<Wanted>, ClientError> {
         let mut wanted = Vec::with_capacity(guards.len() + more);
         for key in guards {
             if self.cached_value(key, false).is_none() && self.needs_stored(key)? {
@@ -102,7 +106,11 @@ impl Transaction {
     }
 
     /// Takes the answer for each of those reads.
-    fn cache_guards(&mut self, reads: &[Wanted], answers: &mut impl Iterator<Item = Outcome>) {
+    pub(super) fn cache_guards(
+        &mut self,
+        reads: &[Wanted],
+        answers: &mut impl Iterator<Item = Outcome>,
+    ) {
         for ((target, _), answer) in reads.iter().zip(answers) {
             let Target::Key(key) = target else { unreachable!("a guard is a key") };
             self.cached.insert(key.clone(), value_of(answer));

@@ -4,7 +4,7 @@
 use palisade_clock::Timestamp;
 use palisade_txn::{
     Admitted, Attempt, Claimed, Command, CommitCommand, CommitRole, DistributedCommit,
-    PendingCommit, Priority, TwoPhaseCommit, Verdict, Waiter, Woken,
+    PendingCommit, Priority, Verdict, Waiter, Woken,
 };
 use palisade_wire::{
     ClusterVersion, CommitRequest, LockChange, LockClaim, MAX_LIFETIME_US, Outcome, Rejection,
@@ -230,7 +230,7 @@ impl Leading<'_> {
                 (Waiter::Commit(commit), _) => {
                     let client = commit.client();
                     if result == Err(Rejection::Locked) {
-                        TwoPhaseCommit::not_locked(&commit, &mut self.sequencer.host(turn));
+                        self.two_phase.not_locked(&commit, &mut self.sequencer.host(turn));
                     }
                     let result = result.and_then(|()| self.propose_locked(commit, turn));
                     if let (Some(client), Err(rejection)) = (client, result) {
