@@ -543,22 +543,22 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         // The holder must be cut off for longer than its lease, without a crash.
         (p.fault_us, p.think_us, p.faults) = (28_000_000, 200_000, Vec::new());
     }),
-    fault("sql-unchecked-guard", "each index", 0, |p| sql(p, SqlFault::UncheckedGuard)),
+    fault("sql-unchecked-guard", "each index", 1, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 3, |p| sql(p, SqlFault::WriteWithoutReplay)),
     fault("sql-unchecked-program", SQL_ORDER, 25, |p| sql(p, SqlFault::UncheckedProgram)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 34, |p| sql(p, SqlFault::UnlockedBuild)),
-    fault("sql-repeated-commit", SQL_ORDER, 9, |p| sql(p, SqlFault::RepeatedCommit)),
+    fault("sql-unlocked-build", "", 11, |p| sql(p, SqlFault::UnlockedBuild)),
+    fault("sql-repeated-commit", SQL_ORDER, 80, |p| sql(p, SqlFault::RepeatedCommit)),
     fault("sql-ignored-change", SQL_ORDER, 3, |p| sql(p, SqlFault::IgnoredChange)),
     fault("sql-reused-snapshot", SQL_ORDER, 19, |p| sql(p, SqlFault::ReusedSnapshot)),
-    fault("sql-unlocked-check", "constraints", 53, |p| sql(p, SqlFault::UnlockedCheck)),
+    fault("sql-unlocked-check", "constraints", 33, |p| sql(p, SqlFault::UnlockedCheck)),
     fault("sql-unchecked-merge", "each name has one", 4, |p| sql(p, SqlFault::UncheckedMerge)),
     fault("sql-ended-lease", "", 62, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::EndLeaseAtRecall);
     }),
-    fault("sql-unlocked-items", "", 1, |p| {
+    fault("sql-unlocked-items", "", 0, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::UnlockedItems);
     }),
@@ -568,16 +568,16 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("sql-wounded-sessions", KEPT_LOCKS, 0, |p| planned_sql(p, SqlFault::WoundedSessions)),
     fault("sql-unasked-claim", "no other one uses", 0, |p| planned_sql(p, SqlFault::UnaskedClaim)),
-    fault("sql-unlocked-at-read-committed", "is locked at READ COMMITTED", 8, |p| {
+    fault("sql-unlocked-at-read-committed", "is locked at READ COMMITTED", 9, |p| {
         planned_sql(p, SqlFault::UnlockedAtReadCommitted);
     }),
-    fault("sql-increment-in-savepoint", "was updated exists", 0, |p| {
+    fault("sql-increment-in-savepoint", "was updated exists", 8, |p| {
         planned_sql(p, SqlFault::IncrementInSavepoint);
     }),
-    fault("sql-increment-locked-late", "order of their locks", 0, |p| {
+    fault("sql-increment-locked-late", "order of their locks", 8, |p| {
         planned_sql(p, SqlFault::IncrementLockedLate);
     }),
-    fault("sql-increment-before-read-set", "that it has read", 0, |p| {
+    fault("sql-increment-before-read-set", "that it has read", 9, |p| {
         planned_sql(p, SqlFault::IncrementBeforeReadSet);
     }),
     fault("sql-unseen-cycles", "every wait ends", 3, |p| planned_sql(p, SqlFault::UnseenCycles)),
@@ -589,7 +589,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::ForgetPatientLocks);
     }),
     fault("sql-unbound-session", "after a restore", 13, |p| sql(p, SqlFault::UnboundSession)),
-    fault("sql-lock-never-expires", "SQL works again", 6, |p| {
+    fault("sql-lock-never-expires", "SQL works again", 9, |p| {
         *p = Parameters::draw_sql(p.seed);
         p.reaper_fault = Planted::new(ReaperFault::NoScan);
     }),

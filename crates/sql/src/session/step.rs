@@ -75,7 +75,9 @@ impl<O> Context<'_, O> {
     /// Chooses the reads and the locks that a try leaves out. Only the first one leaves out any.
     fn choose_access(&mut self, plan: &Plan, namespace: &Namespace, inputs: &Inputs) -> Increments {
         let (transaction, settings) = (&mut *self.transaction, &namespace.settings);
-        let is_first = self.is_first_try && settings.read_time_us.is_none();
+        // A lone statement has locks if it begins again within its try, after a changed row.
+        let has_begun_again = self.is_lone && transaction.has_locks();
+        let is_first = self.is_first_try && !has_begun_again && settings.read_time_us.is_none();
         let mut increments = Increments::default();
         if is_first && !plan.increments.is_empty() {
             let parameters = &inputs.parameters;

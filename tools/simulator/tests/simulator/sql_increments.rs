@@ -293,3 +293,18 @@ fn write_in_with_is_locked_if_another_one_locks_after_it() {
     assert_eq!(pair.driver.run_for(waiting.as_mut(), SECOND_US), None);
     assert_eq!(pair.driver.run(answer(second, &format!("{READ} FOR UPDATE NOWAIT"))), "55P03");
 }
+
+/// The statement runs again within its try, and finds that its table's increments lock no more.
+#[test]
+fn lone_increment_that_has_locked_a_changed_row_commits_under_that_lock() {
+    let mut pair = Pair::new(Mode::Raft);
+    pair.check(A, "RESET default_transaction_isolation; SET lock_timeout = 0", "SET");
+    pair.check(A, "UPDATE t SET n = n + 1 WHERE id = 9", "UPDATE 0");
+    (0..15).for_each(|_| pair.check(A, ADD, "UPDATE 1"));
+    pair.check(B, "BEGIN; UPDATE t SET n = 100 WHERE id = 1", "UPDATE 1");
+    let [first, second] = &mut pair.sessions;
+    let mut waiting = pin!(answer(first, ADD));
+    assert_eq!(pair.driver.run_for(waiting.as_mut(), SECOND_US), None);
+    assert_eq!(pair.driver.run(join(answer(second, "COMMIT"), waiting)).1, "UPDATE 1");
+    assert_eq!(pair.driver.run(answer(second, READ)), "101");
+}
