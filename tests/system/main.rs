@@ -88,6 +88,7 @@ mod sql;
 mod sql_activity;
 mod sql_applications;
 mod sql_memory;
+mod sql_own_node;
 mod sql_sessions;
 mod sql_transfer;
 mod stopped_splits;

@@ -6,7 +6,7 @@ use palisade_wire::AccessKey;
 
 use crate::{ClientOptions, CommitProtocol};
 #[cfg(feature = "remote")]
-use crate::{TlsOptions, Token};
+use crate::{OwnNode, TlsOptions, Token};
 
 /// Starts a [`Client`](crate::Client) with options. It has all options of [`ClientOptions`], with
 /// the same defaults, and those of later releases.
@@ -30,6 +30,8 @@ pub struct ClientBuilder {
     pub(crate) tls: Option<TlsOptions>,
     #[cfg(feature = "remote")]
     pub(crate) token: Option<Token>,
+    #[cfg(feature = "remote")]
+    pub(crate) own_node: Option<OwnNode>,
 }
 
 impl ClientBuilder {
@@ -72,6 +74,14 @@ impl ClientBuilder {
         self
     }
 
+    /// Names the node in whose process the client runs. No part of the public API.
+    #[cfg(feature = "remote")]
+    #[doc(hidden)]
+    pub fn own_node(mut self, node: OwnNode) -> Self {
+        self.own_node = Some(node);
+        self
+    }
+
     /// Sets the protocol of commits over several ranges. [`CommitProtocol::Parallel`] by default.
     pub fn commit_protocol(mut self, commit_protocol: CommitProtocol) -> Self {
         self.options.commit_protocol = commit_protocol;
@@ -87,6 +97,8 @@ impl From<ClientOptions> for ClientBuilder {
             tls: None,
             #[cfg(feature = "remote")]
             token: None,
+            #[cfg(feature = "remote")]
+            own_node: None,
         }
     }
 }

@@ -121,7 +121,7 @@ pub use palisade_wire::{
 };
 #[cfg(feature = "remote")]
 #[doc(hidden)]
-pub use remote::resolver;
+pub use remote::{own_node::OwnNode, resolver};
 pub use results::{ClientStats, CommitResults, Committed, Versioned};
 pub use state::ClientState;
 #[doc(hidden)]

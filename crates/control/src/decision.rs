@@ -57,6 +57,8 @@ pub enum Reason {
     SharedCommits,
     /// The range has more replicas than its setting, or than there are nodes for.
     SurplusReplicas,
+    /// This node sends most requests of the range. From cluster version 22 on.
+    Clients(NodeId),
 }
 
 impl Decision {
@@ -95,6 +97,7 @@ impl fmt::Display for Reason {
             Self::ManyLeaders(at) => write!(f, "{at} leads more ranges than others"),
             Self::Cold => write!(f, "it and its neighbour are small, and have little load"),
             Self::SharedCommits => write!(f, "it often commits together with other ranges"),
+            Self::Clients(node) => write!(f, "{node} sends most of its requests"),
             Self::StepDone => write!(f, "the previous step is complete"),
         }
     }

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_client::ClientBuilder;
+use palisade_client::{ClientBuilder, OwnNode};
 use palisade_clock::{Interval, MAX_COMMIT_LEAD_US, Timestamp};
 use palisade_map::{Endpoint, Shape, ShapeChanged};
 use palisade_replication::Planted;
@@ -40,7 +40,7 @@ use crate::{
     config::access::limit_of,
     connections::{
         client_connections::serve_client,
-        listener::accept,
+        listener::Acceptor,
         peer_connections::{dial_peer, serve_peer},
     },
     duties,
@@ -59,7 +59,7 @@ use crate::{
     },
     reactor::{ExecutorChoice, ExecutorThread, IdleThread, TcpListener, sleep, spawn},
     secrets::{SecretError, read_secrets},
-    shard_command::{ShardCommand, send_drain},
+    shard_command::{ShardCommand, open_pipe, send_drain},
     sql_listener::{SqlListener, SqlSessions},
     stop_signals::stop_signals,
     tables::NodeTables,
@@ -136,7 +136,8 @@ pub enum StartError {
 /// What other listeners in the process need of a node.
 #[derive(Debug)]
 pub struct StartedNode {
-    /// Builds clients of the cluster. It has no credential.
+    /// Builds clients of the cluster, which reach this node's shards through pipes. It has no
+    /// credential.
     pub builder: ClientBuilder,
     /// Builds clients with the rights of the node's web page.
     pub own_builder: ClientBuilder,
@@ -294,8 +295,10 @@ pub fn run(
         let shape = shapes.resolved.get().expect("the node serves");
         let sql_memory_bytes =
             config.sql.as_ref().map_or(0, |sql| sql.memory_bytes(shape.first_version));
+        let mailboxes = senders.clone();
+        let own_node = OwnNode::new(node, move |shard| open_pipe(&mailboxes, shard));
         let before_drain = started(StartedNode {
-            builder,
+            builder: builder.own_node(own_node),
             own_builder: access.builder,
             addresses,
             identity,
@@ -609,10 +612,22 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
 
     let gate =
         Rc::new(Gate::new(config.cluster_id, at, shape, &secrets, executor.network.tls.clone()));
-    let server = (executor.clone(), gate.clone());
-    let places = Places::new(port_limit, limit_of(config.limits.connections_per_address));
-    spawn(accept((client_listener, Side::Client), places, server.clone(), serve_client));
-    spawn(accept((peer_listener, Side::Peer), Places::new(port_limit, None), server, serve_peer));
+    let clients = Acceptor {
+        side: Side::Client,
+        places: Places::new(port_limit, limit_of(config.limits.connections_per_address)),
+        executor: executor.clone(),
+        gate: gate.clone(),
+        serve: serve_client,
+    };
+    spawn(clients.clone().run(client_listener));
+    let other_nodes = Acceptor {
+        side: Side::Peer,
+        places: Places::new(port_limit, None),
+        executor: executor.clone(),
+        gate: gate.clone(),
+        serve: serve_peer,
+    };
+    spawn(other_nodes.run(peer_listener));
     for (to, outbound) in peers {
         let address = config.peer_address(to).expect("peers were made from the config");
         spawn(dial_peer(executor.clone(), gate.clone(), to, address, outbound));
@@ -643,6 +658,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
                     ShardCommand::Relay(envelope) => {
                         obeying.inbox.push(Input::Relayed(envelope));
                     }
+                    ShardCommand::Connect(pipe) => clients.accept_pipe(*pipe),
                     ShardCommand::Drain => obeying.inbox.push(Input::Drain),
                     // Fails if the asker has given up.
                     ShardCommand::Report(reply) => drop(reply.send(obeying.report())),

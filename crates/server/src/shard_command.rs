@@ -2,7 +2,7 @@
 
 use palisade_map::MapUpdate;
 use palisade_shard::RangeEnvelope;
-use palisade_sync::Sender;
+use palisade_sync::{Pipe, Sender, pipe};
 use palisade_wire::{LoginRefusal, ShardId, TokenHash};
 
 use crate::{
@@ -11,11 +11,16 @@ use crate::{
     metrics::ShardReport,
 };
 
+/// The writes that a pipe holds in each direction: at most 1 MiB.
+const PIPE_WRITES: usize = 16;
+
 /// A message between the shards of one node, or from its other threads.
 #[derive(Debug)]
 pub(crate) enum ShardCommand {
     /// Send a report.
     Report(tokio::sync::oneshot::Sender<ShardReport>),
+    /// Serve a client in this process.
+    Connect(Box<Pipe>),
     /// Show that the shard works.
     Ping(tokio::sync::oneshot::Sender<()>),
     /// Look up the user and the rights of a token.
@@ -34,6 +39,13 @@ pub(crate) enum ShardCommand {
     SiblingChecked(ShardId),
     /// Answer the pending requests, and stop.
     Drain,
+}
+
+/// Returns a new pipe to a shard, or `None` if that has ended or its mailbox is full.
+pub(crate) fn open_pipe(shards: &[Sender<ShardCommand>], shard: ShardId) -> Option<Pipe> {
+    let (ours, theirs) = pipe(PIPE_WRITES);
+    shards.get(usize::from(shard.0))?.try_send(ShardCommand::Connect(Box::new(theirs))).ok()?;
+    Some(ours)
 }
 
 /// Sends [`ShardCommand::Drain`] to each shard that has not ended. While a mailbox is full, calls

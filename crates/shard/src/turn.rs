@@ -9,7 +9,8 @@ use palisade_map::MapUpdate;
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
 use palisade_storage::Disk;
 use palisade_wire::{
-    ClusterVersion, Operation, Outcome, PeerAddress, RangeId, Rejection, Request, Response, ShardId,
+    ClusterVersion, NodeId, Operation, Outcome, PeerAddress, RangeId, Rejection, Request, Response,
+    ShardId,
 };
 
 use crate::{
@@ -25,13 +26,27 @@ use crate::{
     state::Scratch,
 };
 
-/// A client's connection to this shard. The driver chooses the number, below 2^63.
+/// A client's connection to this shard. The driver chooses the number, below 2^46.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConnectionId(pub u64);
 
 impl ConnectionId {
     /// The bit of the connections that stand for peers, which pass on the requests of clients.
     pub(crate) const PEER: u64 = 1 << 63;
+
+    /// The bits from this one up to [`Self::PEER`] hold the client's node plus 1, or else 0.
+    const NODE_SHIFT: u32 = 46;
+
+    /// Returns the id of a connection whose client may run in the process of a node.
+    pub fn new(number: u64, client_node: Option<NodeId>) -> Self {
+        assert!(number < 1 << Self::NODE_SHIFT, "no shard has that many connections");
+        Self(client_node.map_or(0, |node| u64::from(node.0) + 1) << Self::NODE_SHIFT | number)
+    }
+
+    #[inline]
+    pub(crate) fn client_node(self) -> Option<NodeId> {
+        u16::try_from((self.0 >> Self::NODE_SHIFT).checked_sub(1)?).ok().map(NodeId)
+    }
 
     pub(crate) fn is_peer(self) -> bool {
         self.0 & Self::PEER != 0

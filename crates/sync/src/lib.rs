@@ -5,6 +5,7 @@
 //!
 //! * [`fn@mailbox`]: a bounded queue with many senders and one receiver, for work. The receiver is
 //!   a task of an executor. A batch of messages wakes it at most once.
+//! * [`fn@pipe`]: a stream of bytes in both directions, made of mailboxes, between SQL and a shard.
 //! * [`Watermark`]: a number that only grows, for progress. Publishing takes no lock while no
 //!   thread waits. A thread that may block can wait for a value.
 //! * [`WakeQueue`]: an unbounded queue of woken tasks, whose receiver sleeps in a system call. A
@@ -52,6 +53,7 @@ pub mod durable_limit;
 pub mod file_progress;
 pub mod group_commit;
 pub mod mailbox;
+pub mod pipe;
 pub mod wake_queue;
 pub mod watermark;
 
@@ -61,5 +63,6 @@ pub use self::durable_limit::DurableLimit;
 pub use self::file_progress::{Capacity, FileProgress};
 pub use self::group_commit::{GroupCommit, Submission};
 pub use self::mailbox::{Ready, Receiver, Sender, TrySendError, mailbox};
+pub use self::pipe::{PIPE_WRITE_BYTES, Pipe, PipeReader, PipeWriter, pipe};
 pub use self::wake_queue::WakeQueue;
 pub use self::watermark::Watermark;

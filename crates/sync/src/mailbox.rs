@@ -88,7 +88,7 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use crate::primitives::{Arc, ArrayQueue, AtomicBool, AtomicUsize, AtomicWaker, Ordering};
 
@@ -264,6 +264,19 @@ impl<T> Receiver<T> {
             Poll::Ready(Ready::Closed)
         } else {
             Poll::Pending
+        }
+    }
+
+    /// Takes the next message, or returns `None` if the mailbox is closed. Otherwise it is pending
+    /// like [`Receiver::poll_ready`].
+    pub fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<T>> {
+        loop {
+            if let Some(message) = self.shared.queue.pop() {
+                return Poll::Ready(Some(message));
+            }
+            if ready!(self.poll_ready(cx)) == Ready::Closed {
+                return Poll::Ready(None);
+            }
         }
     }
 

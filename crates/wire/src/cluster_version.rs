@@ -95,6 +95,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "reads of many keys and spans share a request",
             "shards filter and aggregate the rows of SQL",
             "commits add to the columns of SQL without locked reads",
+            "leaders move to the node whose SQL sends most of their requests",
         ],
     },
 ];
@@ -176,6 +177,9 @@ impl ClusterVersion {
 
     /// A write may be an [increment](crate::Increment).
     pub const INCREMENTS: Self = Self(22);
+
+    /// A report of load may name the node that sends most requests of a range.
+    pub const CLIENT_NODES: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

@@ -161,6 +161,7 @@ fn reports_keep_their_bytes() {
         local_commits_per_s: 4,
         shared_commits_per_s: 5,
         partners: vec![RangeId(6)],
+        client_node: None,
     };
     let patterns = [KeyPattern::Divisible, KeyPattern::Ascending, KeyPattern::Hot];
     let patterns = patterns.into_iter().map(|it| it(b"key".into())).chain([KeyPattern::Unknown]);

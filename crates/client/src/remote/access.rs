@@ -4,6 +4,7 @@ use palisade_map::Host;
 use palisade_tls::{ClientTls, server_name};
 use palisade_wire::{AccessKey, Token};
 
+use super::own_node::OwnNode;
 use crate::{ClientBuilder, ClientError, tls_options::TlsOptions};
 
 /// The cluster that a client expects, and how it logs in: by at most one of a key, a token and a
@@ -14,6 +15,8 @@ pub(crate) struct Access {
     pub(crate) cluster_id: Option<u64>,
     pub(crate) key: Option<AccessKey>,
     pub(crate) tls: Option<TlsAccess>,
+    /// Each hello states it, so that leaders can move there.
+    pub(crate) own_node: Option<OwnNode>,
 }
 
 /// The settings that exist only with TLS.
@@ -28,7 +31,7 @@ pub(crate) struct TlsAccess {
 impl Access {
     /// Checks the credentials of a builder, and reads its files.
     pub(crate) fn load(builder: &ClientBuilder) -> Result<Self, ClientError> {
-        let ClientBuilder { options, tls, token } = builder;
+        let ClientBuilder { options, tls, token, own_node } = builder;
         let given = [
             options.key.map(|_| "a key"),
             token.as_ref().map(|_| "a token"),
@@ -41,7 +44,12 @@ impl Access {
             return Err(invalid("a token is sent only over TLS: give the cluster's CA file too"));
         }
         let tls = tls.as_ref().map(|tls| TlsAccess::load(tls, token.clone())).transpose()?;
-        Ok(Self { cluster_id: options.cluster_id, key: options.key, tls })
+        Ok(Self {
+            cluster_id: options.cluster_id,
+            key: options.key,
+            tls,
+            own_node: own_node.clone(),
+        })
     }
 }
 

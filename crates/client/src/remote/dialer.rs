@@ -1,4 +1,5 @@
-//! Chooses the way to a shard: its advertised address, or a tunnel through a gateway.
+//! Chooses the way to a shard: a pipe within the process, its advertised address, or a tunnel
+//! through a gateway.
 //!
 //! A gateway is any shard that answers at a *seed*, an address with which the client was opened.
 //! Behind a forwarded port or a load balancer, the client reaches no other address:
@@ -13,7 +14,7 @@
 //! host, in a session that the gateway can't read.
 
 use std::{
-    net::SocketAddr,
+    net::{Ipv4Addr, SocketAddr},
     pin::pin,
     sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
@@ -32,7 +33,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     access::Access,
     connect_error::{ConnectError, DialError},
-    handshake::{Opened, open},
+    handshake::{Opened, greet, open},
     resolver::Resolver,
 };
 
@@ -71,7 +72,7 @@ struct SeedCounts {
 }
 
 impl Dialer {
-    /// Connects to the shard `at`, at its advertised `endpoint` or through a gateway.
+    /// Connects to the shard `at`: by a pipe, at its advertised `endpoint`, or through a gateway.
     pub(crate) fn open<'a>(
         &'a self,
         at: PeerAddress,
@@ -85,6 +86,10 @@ impl Dialer {
         at: PeerAddress,
         endpoint: &Endpoint,
     ) -> Result<Opened, DialError> {
+        if self.access.own_node.as_ref().is_some_and(|own| own.id() == at.node) {
+            // No gateway is nearer.
+            return self.open_direct(at, endpoint).await;
+        }
         let mut direct = pin!(self.open_direct(at, endpoint));
         let mut tunnel = pin!(self.open_tunnel(at, &endpoint.host));
         let direct = match timeout(HEAD_START, &mut direct).await {
@@ -105,13 +110,24 @@ impl Dialer {
         }
     }
 
-    /// Connects to the shard `at`, at its advertised `endpoint`.
+    /// Connects to the shard `at`, by a pipe or at its advertised `endpoint`.
     pub(crate) async fn open_direct(
         &self,
         at: PeerAddress,
         endpoint: &Endpoint,
     ) -> Result<Opened, DialError> {
-        self.open_at(endpoint, &endpoint.host, |opened| async move { opened.check_shard(at) }).await
+        let host = &endpoint.host;
+        if let Some(pipe) = self.access.own_node.as_ref().and_then(|own| own.connect(at)) {
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+            let greeting =
+                async { greet(pipe, address, host, &self.access).await?.check_shard(at) };
+            return step(address, host, self.step_timeout(), greeting).await;
+        }
+        self.open_at(endpoint, host, |opened| async move { opened.check_shard(at) }).await
+    }
+
+    fn step_timeout(&self) -> Duration {
+        if self.access.tls.is_some() { TLS_STEP_TIMEOUT } else { STEP_TIMEOUT }
     }
 
     /// Dials the present `address` of a shard at growing intervals, until it answers there.
@@ -159,9 +175,8 @@ impl Dialer {
             return Err(DialError::new(endpoint, ConnectError::NoName));
         };
         let then = &then;
-        let limit = if self.access.tls.is_some() { TLS_STEP_TIMEOUT } else { STEP_TIMEOUT };
         let tries = addresses.into_iter().map(|address| {
-            step(address, host, limit, async move {
+            step(address, host, self.step_timeout(), async move {
                 then(open(address, host, &self.access).await?).await
             })
         });

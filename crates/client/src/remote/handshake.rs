@@ -17,13 +17,14 @@ use tokio::{
 use super::{
     access::Access,
     connect_error::ConnectError,
+    own_node::OwnNode,
     stream::{READ_BYTES, Stream, connect, encrypt},
 };
 
 /// A connection after the handshake.
 pub(crate) struct Opened {
     pub(crate) stream: Box<dyn Stream>,
-    /// The other end of the socket. For a tunnel, that is the gateway.
+    /// The other end of the socket. For a tunnel, that is the gateway. A pipe has port 0.
     pub(crate) address: SocketAddr,
     pub(crate) decoder: FrameDecoder,
     pub(crate) round_trip_us: u64,
@@ -97,7 +98,7 @@ pub(crate) async fn open(
 }
 
 /// Begins TLS on a stream if the client uses it, and logs in.
-async fn greet(
+pub(super) async fn greet(
     stream: Box<dyn Stream>,
     address: SocketAddr,
     host: &Host,
@@ -115,10 +116,11 @@ async fn log_in(
     binding: Option<ChannelBinding>,
     access: &Access,
 ) -> Result<Opened, ConnectError> {
-    let Access { cluster_id, key, ref tls } = *access;
+    let Access { cluster_id, key, ref tls, ref own_node } = *access;
     let mut nonce = [0; NONCE_BYTES];
     getrandom::fill(&mut nonce).map_err(ConnectError::NoEntropy)?;
-    let nonce = Offer::NEWEST.in_nonce(nonce);
+    let client_node = own_node.as_ref().map(OwnNode::id);
+    let nonce = Offer { client_node, ..Offer::NEWEST }.in_nonce(nonce);
     let hello = ClientHello { cluster_id, key: key.as_ref().map(AccessKey::id), nonce };
     let sent = Instant::now();
     let written = match tls.as_ref().and_then(|tls| tls.token.clone()) {

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! Client ──▶ handle ──▶ driver ──▶ connection ──▶ dialer ──▶ handshake ──▶ stream ──▶ a shard
-//!            a queue    runs the   one for each   direct, or               TCP, or
-//!            of calls   router     shard          by a tunnel              TLS
+//!            a queue    runs the   one for each   direct, or               TCP or a pipe,
+//!            of calls   router     shard          by a tunnel              with or without TLS
 //! ```
 //!
 //! `connect` starts the driver's thread, and `discovery` finds the cluster by its seeds.
@@ -21,5 +21,6 @@ pub(crate) mod handle;
 mod handshake;
 mod lockout;
 pub(crate) mod opened_snapshots;
+pub(crate) mod own_node;
 pub mod resolver;
 mod stream;

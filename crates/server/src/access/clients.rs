@@ -6,7 +6,7 @@ use palisade_access::Policy;
 use palisade_clock::read_wall_us;
 use palisade_map::{RangeMap, ViewCopies};
 use palisade_shard::ConnectionId;
-use palisade_wire::{ClusterVersion, LoginRefusal, Outcome, Rejection, Response, ShardId};
+use palisade_wire::{ClusterVersion, LoginRefusal, Offer, Outcome, Rejection, Response, ShardId};
 
 use super::{
     accounts::{Accounts, Seat},
@@ -104,7 +104,7 @@ impl Clients {
         &mut self,
         login: Login,
         (address, is_tls): (SocketAddr, bool),
-        version: ClusterVersion,
+        Offer { version, client_node, .. }: Offer,
     ) -> (ConnectionId, Rc<Client>) {
         *self.logins.entry(login.actor.method).or_default() += 1;
         let quota = self.accounts.quota(&login, address.ip().into());
@@ -113,7 +113,7 @@ impl Clients {
         let origin = Origin::at_shard(self.shard, Side::Client.name(), address).with_tls(is_tls);
         let client = Rc::new(Client::new(login, origin, quota, outbound, self.audit.clone()));
         client.record(Event::Login);
-        let connection = ConnectionId(self.next_connection);
+        let connection = ConnectionId::new(self.next_connection, client_node);
         self.next_connection += 1;
         self.table.insert(connection, client.clone());
         (connection, client)

@@ -28,16 +28,18 @@ pub(crate) async fn serve_client(
     mut connection: Connection,
     place: &Place,
 ) -> Result<(), ConnectionError> {
-    prepare(&connection)?;
+    if connection.has_socket() {
+        prepare(&connection)?;
+    }
     let mut decoder = FrameDecoder::for_handshake();
     let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
     let steps = async |handshake: &mut Handshake<'_>, certificate| {
         log_in((executor, gate), handshake, certificate, place).await
     };
-    let (login, _seat, version) = handshake.accept((gate, &gate.clients), steps).await?;
+    let (login, _seat, offer) = handshake.accept((gate, &gate.clients), steps).await?;
     decoder.end_handshake();
     let from = (place.address, connection.is_tls());
-    let (id, client) = executor.clients.borrow_mut().connect(login, from, version);
+    let (id, client) = executor.clients.borrow_mut().connect(login, from, offer);
     let result = match exchange(executor, (id, &client), &mut connection, &mut decoder).await {
         Ok(Some(to)) => {
             let stream = Handshake { connection: &mut connection, decoder: &mut decoder };

@@ -16,13 +16,14 @@ use crate::{
     },
 };
 
-/// Verifies the credential of a client, and counts its connection. Returns the version too.
+/// Verifies the credential of a client, and counts its connection. Returns its offer too, with the
+/// version of the connection.
 pub(super) async fn log_in(
     (executor, gate): (&Executor, &Gate),
     handshake: &mut Handshake<'_>,
     certificate: Option<Verified>,
     place: &Place,
-) -> Result<(Login, Seat, ClusterVersion), ConnectionError> {
+) -> Result<(Login, Seat, Offer), ConnectionError> {
     let (hello, payload, token) = handshake.receive_client_hello().await?;
     let claim = claim_of(gate, &hello, token, certificate);
     place.actor.replace(Some(claim.actor()));
@@ -47,7 +48,7 @@ pub(super) async fn log_in(
     if login.claim.is_of_user() {
         handshake.welcome_user(gate).await?;
     }
-    Ok((login, seat, version))
+    Ok((login, seat, Offer { version, ..Offer::of(&hello.nonce) }))
 }
 
 /// Chooses a key before a token, and a token before a certificate.

@@ -1,8 +1,13 @@
 //! Accepts the connections at a port, and reports those that fail.
 
-use std::{rc::Rc, time::Duration};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    rc::Rc,
+    time::Duration,
+};
 
 use futures_lite::{FutureExt, future::yield_now};
+use palisade_sync::Pipe;
 
 use crate::{
     access::{
@@ -18,28 +23,49 @@ use crate::{
     reactor::{Connection, TcpListener, sleep, spawn},
 };
 
-/// Accepts connections, and serves each in a task of its own. That ends if its handshake is evicted
-/// before `serve` occupies the place.
-pub(crate) async fn accept<S>(
-    (listener, side): (TcpListener, Side),
-    places: Rc<Places>,
-    (executor, gate): (Rc<Executor>, Rc<Gate>),
-    serve: S,
-) where
+/// Takes the connections of one port of a shard.
+#[derive(Clone)]
+pub(crate) struct Acceptor<S> {
+    pub(crate) side: Side,
+    pub(crate) places: Rc<Places>,
+    pub(crate) executor: Rc<Executor>,
+    pub(crate) gate: Rc<Gate>,
+    pub(crate) serve: S,
+}
+
+impl<S> Acceptor<S>
+where
     S: AsyncFn(&Executor, &Gate, Connection, &Place) -> Result<(), ConnectionError>,
     S: Copy + 'static,
 {
-    loop {
-        let connection = match listener.accept().await {
-            Ok(connection) => connection,
-            Err(error) => {
-                tracing::warn!("cannot accept a connection: {error}");
-                sleep(Duration::from_millis(100)).await;
-                continue;
-            }
-        };
-        let Some(address) = remote_address(&connection) else { continue };
-        let (executor, gate, place) = (executor.clone(), gate.clone(), places.begin(address));
+    /// Accepts the sockets of the port.
+    pub(crate) async fn run(self, listener: TcpListener) {
+        loop {
+            let connection = match listener.accept().await {
+                Ok(connection) => connection,
+                Err(error) => {
+                    tracing::warn!("cannot accept a connection: {error}");
+                    sleep(Duration::from_millis(100)).await;
+                    continue;
+                }
+            };
+            let Some(address) = remote_address(&connection) else { continue };
+            self.spawn(connection, address);
+            // An evicted handshake must close its socket before a flood opens more.
+            yield_now().await;
+        }
+    }
+
+    /// Accepts a client in this process. It counts as one from the loopback address, with port 0.
+    pub(crate) fn accept_pipe(&self, pipe: Pipe) {
+        self.spawn(Connection::of_pipe(pipe), (Ipv4Addr::LOCALHOST, 0).into());
+    }
+
+    /// Serves a connection in a task of its own. That ends if its handshake is evicted before
+    /// `serve` occupies the place.
+    fn spawn(&self, connection: Connection, address: SocketAddr) {
+        let Self { side, executor, gate, serve, .. } = self.clone();
+        let place = self.places.begin(address);
         spawn(async move {
             let evicted = async {
                 place.evicted().await;
@@ -49,8 +75,6 @@ pub(crate) async fn accept<S>(
                 report(&executor, side, &place, &error);
             }
         });
-        // An evicted handshake must close its socket before a flood opens more.
-        yield_now().await;
     }
 }
 

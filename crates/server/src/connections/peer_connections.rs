@@ -215,7 +215,8 @@ pub(crate) async fn serve_peer(
         Ok((hello, certificate))
     };
     let (hello, certificate) = handshake.accept(port, log_in).await?;
-    let (from, Offer { version, asks_shape, asks_time }) = (hello.from, Offer::of(&hello.nonce));
+    let (from, Offer { version, asks_shape, asks_time, .. }) =
+        (hello.from, Offer::of(&hello.nonce));
     if asks_shape {
         let mut out = BytesMut::new();
         if executor.is_removed(from.node) {

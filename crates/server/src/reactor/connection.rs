@@ -13,6 +13,7 @@ use std::{
 };
 
 use bytes::BytesMut;
+use palisade_sync::Pipe;
 use palisade_tls::Session;
 use socket2::SockRef;
 
@@ -43,7 +44,8 @@ pub(crate) struct Reader {
 #[derive(Debug)]
 pub(crate) struct Writer {
     socket: SocketWriter,
-    descriptor: RawFd,
+    /// `None` for a pipe.
+    descriptor: Option<RawFd>,
     tls: Option<TlsHalf>,
     /// True from the encryption of records until all of them are written.
     is_within_records: bool,
@@ -58,6 +60,15 @@ struct TlsHalf {
 
 impl Connection {
     pub(super) fn new(reader: SocketReader, writer: SocketWriter, descriptor: RawFd) -> Self {
+        Self::of_halves(reader, writer, Some(descriptor))
+    }
+
+    /// Returns a connection with another thread of this process.
+    pub(crate) fn of_pipe(Pipe { reader, writer }: Pipe) -> Self {
+        Self::of_halves(SocketReader::Pipe(reader, 0), SocketWriter::Pipe(writer), None)
+    }
+
+    fn of_halves(reader: SocketReader, writer: SocketWriter, descriptor: Option<RawFd>) -> Self {
         Self {
             reader: Reader { socket: reader, tls: None },
             writer: Writer { socket: writer, descriptor, tls: None, is_within_records: false },
@@ -97,6 +108,11 @@ impl Connection {
         Ok(())
     }
 
+    /// Returns false for a pipe, which has no descriptor and no options.
+    pub(crate) fn has_socket(&self) -> bool {
+        self.writer.descriptor.is_some()
+    }
+
     pub(crate) fn is_tls(&self) -> bool {
         self.reader.tls.is_some()
     }
@@ -128,7 +144,7 @@ impl Connection {
 
 impl AsRawFd for Connection {
     fn as_raw_fd(&self) -> RawFd {
-        self.writer.descriptor
+        self.writer.descriptor.expect("only a client has a pipe, and that sets no options")
     }
 }
 
@@ -169,12 +185,13 @@ impl Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         if let Some(TlsHalf { session, records }) = &mut self.tls
+            && let Some(descriptor) = &self.descriptor
             && !self.is_within_records
         {
             session.borrow_mut().close(records);
             // If the socket has no room, the other side sees only its end.
             let flags = libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
-            let _ = SockRef::from(&self.descriptor).send_with_flags(records, flags);
+            let _ = SockRef::from(descriptor).send_with_flags(records, flags);
         }
     }
 }

@@ -1,15 +1,16 @@
-//! Reads and writes a TCP socket with each executor.
+//! Reads and writes a TCP socket with each executor, or a pipe in its place.
 
-use std::io;
+use std::{future::poll_fn, io};
 
 use bytes::BytesMut;
 #[cfg(feature = "glommio")]
 use futures_lite::{AsyncReadExt, AsyncWriteExt, io as halves};
 #[cfg(feature = "glommio")]
 use glommio::net::TcpStream;
+use palisade_sync::{PIPE_WRITE_BYTES, PipeReader, PipeWriter};
 use tokio::{io::AsyncWriteExt as _, net::TcpStream as EpollStream};
 
-use super::epoll;
+use super::{epoll, tasks::yield_now};
 
 /// Bytes that the first read of a connection takes at most, and a later one. A connection takes
 /// little memory until it is accepted.
@@ -26,6 +27,8 @@ pub(super) enum SocketReader {
     #[cfg(feature = "glommio")]
     Glommio(halves::ReadHalf<TcpStream>, Vec<u8>),
     Epoll(tokio::io::ReadHalf<EpollStream>),
+    /// With the bytes that were read since the last yield.
+    Pipe(PipeReader, usize),
 }
 
 /// The sending side of a socket.
@@ -35,6 +38,7 @@ pub(super) enum SocketWriter {
     #[cfg(feature = "glommio")]
     Glommio(halves::WriteHalf<TcpStream>),
     Epoll(tokio::io::WriteHalf<EpollStream>),
+    Pipe(PipeWriter),
 }
 
 impl SocketReader {
@@ -52,6 +56,7 @@ impl SocketReader {
                 Ok(read)
             }
             Self::Epoll(half) => epoll::read(half, into).await,
+            Self::Pipe(half, recent_bytes) => Ok(read_pipe(half, recent_bytes, into).await),
         }
     }
 
@@ -61,7 +66,7 @@ impl SocketReader {
             Self::Ring(half) => half.into_unread().await,
             #[cfg(feature = "glommio")]
             Self::Glommio(..) => BytesMut::new(),
-            Self::Epoll(_) => BytesMut::new(),
+            Self::Epoll(_) | Self::Pipe(..) => BytesMut::new(),
         }
     }
 }
@@ -74,6 +79,31 @@ impl SocketWriter {
             #[cfg(feature = "glommio")]
             Self::Glommio(half) => (half.write_all(&bytes).await, bytes),
             Self::Epoll(half) => (half.write_all(&bytes).await, bytes),
+            Self::Pipe(half) => (write_pipe(half, &bytes).await, bytes),
         }
+    }
+}
+
+async fn read_pipe(pipe: &mut PipeReader, recent_bytes: &mut usize, into: &mut BytesMut) -> usize {
+    // A pipe is never pending while its writer keeps up, so long frames would keep the thread.
+    if *recent_bytes >= PIPE_WRITE_BYTES {
+        *recent_bytes = 0;
+        yield_now().await;
+    }
+    let before = into.len();
+    poll_fn(|cx| pipe.poll_unread(cx).map(|unread| into.extend_from_slice(unread))).await;
+    let bytes = into.len() - before;
+    pipe.consume(bytes);
+    *recent_bytes += bytes;
+    bytes
+}
+
+async fn write_pipe(pipe: &mut PipeWriter, mut bytes: &[u8]) -> io::Result<()> {
+    loop {
+        bytes = &bytes[poll_fn(|cx| pipe.poll_write(cx, bytes)).await?..];
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        yield_now().await;
     }
 }

@@ -181,3 +181,21 @@ fn sync_thread_of_a_pinned_shard_is_not_pinned() {
     let cores = || tokio::task::spawn_blocking(|| sched_getaffinity(None));
     assert_eq!(threads.remove(0).run(Some(0), cores).join().unwrap(), sched_getaffinity(None));
 }
+
+#[test]
+fn reader_of_a_full_pipe_yields_also_between_small_writes() {
+    on_each_executor(|| async {
+        let (ours, theirs) = palisade_sync::pipe(16);
+        let [mut sender, mut receiver] = [ours, theirs].map(Connection::of_pipe);
+        for _ in 0..16 {
+            sender.writer.write_all(BytesMut::zeroed(16 * 1024)).await.0.unwrap();
+        }
+        drop(sender);
+        let mut received = BytesMut::new();
+        let reading = async { while receiver.reader.read(&mut received).await.unwrap() > 0 {} };
+        assert_eq!(poll_once(reading).await, None);
+        assert_eq!(received.len(), palisade_sync::PIPE_WRITE_BYTES);
+        while receiver.reader.read(&mut received).await.unwrap() > 0 {}
+        assert_eq!(received.len(), 256 * 1024);
+    });
+}

@@ -5,6 +5,7 @@
 //! compactions are left out, because they come in bursts. A replica without work has no counters.
 
 mod census;
+mod client_nodes;
 mod partners;
 mod sampler;
 
@@ -16,10 +17,11 @@ use palisade_control::{
     KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, RequestSample, Thresholds,
 };
 use palisade_txn::TxnMessage;
-use palisade_wire::{LoadStatus, Operation, RangeId};
+use palisade_wire::{LoadStatus, NodeId, Operation, RangeId};
 
 use crate::{replica::Replica, replicas::Replicas};
 use census::Census;
+use client_nodes::ClientNodes;
 use partners::Partners;
 use sampler::Sampler;
 
@@ -35,11 +37,13 @@ pub(crate) struct LoadMeter {
     since_us: u64,
     counts: HashMap<RangeId, Counts>,
     partners: HashMap<RangeId, Partners>,
+    client_nodes: ClientNodes,
     /// For the replicas that were the busiest in the last interval.
     samplers: BTreeMap<RangeId, Sampler>,
     /// The counts of the last interval, for each second.
     rates: BTreeMap<RangeId, Counts>,
     last_partners: HashMap<RangeId, Partners>,
+    main_client_nodes: HashMap<RangeId, NodeId>,
     samples: BTreeMap<RangeId, RequestSample>,
     patterns: BTreeMap<RangeId, KeyPattern>,
     census: Census,
@@ -75,9 +79,11 @@ impl LoadMeter {
             since_us: now_us,
             counts: HashMap::new(),
             partners: HashMap::new(),
+            client_nodes: ClientNodes::default(),
             samplers: BTreeMap::new(),
             rates: BTreeMap::new(),
             last_partners: HashMap::new(),
+            main_client_nodes: HashMap::new(),
             samples: BTreeMap::new(),
             patterns: BTreeMap::new(),
             census: Census::default(),
@@ -98,7 +104,15 @@ impl LoadMeter {
     }
 
     #[inline]
-    pub(crate) fn count_request(&mut self, request: BegunRequest, work: &Work) {
+    pub(crate) fn count_request(
+        &mut self,
+        request: BegunRequest,
+        client_node: Option<NodeId>,
+        work: &Work,
+    ) {
+        if let Some(node) = client_node {
+            self.client_nodes.count(request.range, node);
+        }
         let counts = self.counts.entry(request.range).or_default();
         counts.requests += 1;
         counts.local_commits += u64::from(request.is_local_commit);
@@ -162,6 +176,8 @@ impl LoadMeter {
         self.patterns = self.samples.iter().map(|(range, it)| (*range, it.pattern())).collect();
         self.last_partners = mem::take(&mut self.partners);
         let counts = BTreeMap::from_iter(mem::take(&mut self.counts));
+        let requests = |range| counts[&range].requests;
+        self.main_client_nodes = mem::take(&mut self.client_nodes).into_main(requests);
         self.rates = counts.iter().map(|(range, it)| (*range, it.per_second(length_us))).collect();
         let served = counts.iter().filter(|(range, it)| it.requests > 0 && !self.is_idle(**range));
         let mut served: Vec<_> = served.collect();
@@ -259,6 +275,7 @@ impl LoadMeter {
             local_commits_per_s: rate.local_commits,
             shared_commits_per_s: rate.shared_commits,
             partners: self.last_partners.get(&range).map(Partners::frequent).unwrap_or_default(),
+            client_node: self.main_client_nodes.get(&range).copied(),
         }
     }
 
@@ -299,6 +316,7 @@ mod tests {
     use palisade_wire::ReadKind;
 
     use super::*;
+    use crate::turn::ConnectionId;
 
     const REPORT_US: u64 = 2_000_000;
 
@@ -314,7 +332,7 @@ mod tests {
             for key in ["other", "hot", "hot", "hot"].repeat(1_280) {
                 let get = Operation::Get { range, key: key.into(), kind: ReadKind::Latest };
                 let request = meter.begin_request(&get, &work);
-                meter.count_request(request, &work);
+                meter.count_request(request, None, &work);
             }
             assert!(!meter.is_idle(range) && meter.end_interval(interval * REPORT_US));
         }
@@ -323,6 +341,30 @@ mod tests {
         meter.count_turn(range, 0, 0);
         meter.end_interval(3 * REPORT_US);
         assert!(meter.is_idle(range) && meter.rates.is_empty() && meter.samplers.is_empty());
+    }
+
+    #[test]
+    fn node_counts_for_a_range_if_it_sends_clearly_most_requests() {
+        let (mut meter, range, work) = (meter(), RangeId(1), Work::new(100));
+        let get = Operation::Get { range, key: "key".into(), kind: ReadKind::Latest };
+        let [one, other] = [0, u16::MAX].map(|node| Some(NodeId(node)));
+        let intervals = [
+            ([(one, 6), (other, 4)], one),
+            ([(other, 6), (None, 4)], other),
+            ([(one, 11), (other, 9)], None),
+            ([(one, 1), (None, 1)], None),
+        ];
+        for ((senders, expected), interval) in intervals.into_iter().zip(1..) {
+            for (node, requests) in senders {
+                for _ in 0..requests {
+                    let request = meter.begin_request(&get, &work);
+                    meter.count_request(request, ConnectionId::new(7, node).client_node(), &work);
+                }
+            }
+            assert!(meter.end_interval(interval * REPORT_US));
+            assert_eq!(meter.main_client_nodes.get(&range).copied(), expected, "{senders:?}");
+        }
+        assert_eq!(ConnectionId(ConnectionId::PEER | 7).client_node(), None);
     }
 
     #[test]

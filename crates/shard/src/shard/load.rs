@@ -32,6 +32,9 @@ impl Shard {
             _ => u64::from(free_slots) * config.tables.table_bytes as u64,
         };
         let mut report = meter.report(replicas, is_fit.then_some(count), free_bytes);
+        if cluster.versions().cluster < ClusterVersion::CLIENT_NODES {
+            report.ranges.iter_mut().for_each(|load| load.client_node = None);
+        }
         let shards = config.nodes.iter().map(|node| usize::from(node.shards())).sum();
         let ranges = cluster.ranges().ranges().len() - 1;
         meter.add_middle_keys(

@@ -218,7 +218,7 @@ impl Shard {
                 let request = self.meter.begin_request(operation, &self.work);
                 let (mut turn, Parts { cluster, replicas, .. }) = self.lend(now);
                 let served = dispatch(origin, operation, cluster.ranges(), replicas, &mut turn)?;
-                self.meter.count_request(request, &self.work);
+                self.meter.count_request(request, origin.connection.client_node(), &self.work);
                 Ok(served)
             }
         }

@@ -21,6 +21,7 @@ mod durable_limit;
 mod file_progress;
 mod group_commit;
 mod mailbox;
+mod pipe;
 mod wake_queue;
 mod watermark;
 

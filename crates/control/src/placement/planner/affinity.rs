@@ -5,7 +5,8 @@
 //! workload and not from the placement, so two partners never swap places.
 //!
 //! Invariants:
-//! - A gathering raises the highest number of the team's ranges that one node leads.
+//! - A gathering raises the highest number of the team's ranges that one node leads, or keeps it
+//!   and moves them to the node that sends most of their requests.
 //! - It leaves the team's shards on that node clearly below busy, by their latest reports.
 //! - Each gathering doubles the team's rest before the next one, up to a limit.
 //!
@@ -85,6 +86,14 @@ impl Step {
 impl Affinity {
     pub(super) fn is_tied(&self, range: RangeId) -> bool {
         self.tied.contains_key(&range)
+    }
+
+    /// Returns true if a range is tied, and so is a partner. One of both may name the other.
+    pub(super) fn has_team(&self, range: RangeId) -> bool {
+        self.tied.get(&range).is_some_and(|own| {
+            own.partners.iter().any(|partner| self.is_tied(*partner))
+                || self.tied.values().any(|other| other.partners.contains(&range))
+        })
     }
 
     /// Returns true if two ranges have been partners for a while, and if each of their shards could
@@ -203,8 +212,8 @@ impl Affinity {
         teams
     }
 
-    /// Returns the steps to the node that can lead most of a team. Fewer steps break a tie, and
-    /// then less load. `None` if the team rests, or if no node is better than the present one.
+    /// Returns the steps to the node that can lead most of a team. Its clients break a tie, then
+    /// fewer steps, and then less load. `None` if the team rests, or if no node is better than the present one.
     fn gathering(
         &self,
         team: &BTreeSet<RangeId>,
@@ -226,16 +235,24 @@ impl Affinity {
             for &to in &known.members {
                 let step = Step { range, from: tied.leader, to, tries: tied.gatherings };
                 if step.from == to || step.is_possible(map, records) {
-                    homes.entry(to.node).or_default().add(step, tied.leader_work_per_s);
+                    let home = homes.entry(to.node).or_default();
+                    home.add(step, tied.leader_work_per_s);
+                    home.near_clients += usize::from(records.client_node(range) == Some(to.node));
                 }
             }
         }
         let most_led = homes.values().map(|home| home.ranges - home.steps.len()).max()?;
-        let better = homes.into_values().filter(|home| home.ranges > most_led.max(team.len() / 2));
+        let has_clients = |home: &Home| home.near_clients > team.len() / 2;
+        let better = homes.into_values().filter(|home| {
+            home.ranges > most_led.max(team.len() / 2)
+                || has_clients(home) && home.ranges == most_led && !home.steps.is_empty()
+        });
         let (mut best, _) = better
             .filter_map(|home| home.peak_work_per_s(records).map(|peak| (home, peak)))
             .filter(|(_, peak)| *peak <= thresholds.gathered_work_per_s())
-            .min_by_key(|(home, peak)| (Reverse(home.ranges), home.steps.len(), *peak))?;
+            .min_by_key(|(home, peak)| {
+                (Reverse(home.ranges), !has_clients(home), home.steps.len(), *peak)
+            })?;
         best.steps.truncate(MAX_STEPS);
         Some(best.steps)
     }
@@ -246,6 +263,8 @@ impl Affinity {
 struct Home {
     /// The number of the team's ranges that it would lead.
     ranges: usize,
+    /// The number of those that receive most of their requests from it.
+    near_clients: usize,
     steps: Vec<Step>,
     /// The work that the steps add, for each shard that would lead a range of the team.
     added_work_per_s: BTreeMap<PeerAddress, u64>,

@@ -6,13 +6,14 @@
 //! - A shard takes part in at most one automatic plan.
 //! - A move is judged by reports that began after the last change of its shards.
 //! - Each proposal for a range doubles the rest before the next one, up to a limit.
-//! - A range that commits with others gives its leader away only to join them, for a merge, or if
-//!   its shard is busy or unfit.
+//! - A range that commits with others gives its leader away only in a gathering, for a merge, or if
+//!   its shard is busy or unfit. So does one that is led on the node of its clients.
 //!
 //! Only the leader of range 0 keeps this state. A new leader starts all timers again. Repairs,
 //! drains and zones are left to [`Balance`](crate::Balance). See `docs/design/placement.md`.
 
 mod affinity;
+mod clients;
 #[cfg(test)]
 mod model;
 mod moves;
@@ -135,17 +136,21 @@ impl Planner {
         let in_turn =
             all.range((Bound::Excluded(last), Bound::Unbounded)).chain(all.range(..=last));
         let due: Vec<_> = in_turn.map(|(at, _)| *at).take(SHARDS_PER_LOOK).collect();
-        let action = due.into_iter().find_map(|at| self.examine(at, map, now_us))?;
-        self.records.count_try(action.range, now_us);
-        Some(action)
+        due.into_iter().find_map(|at| self.examine(at, map, now_us))
     }
 
-    /// Returns the most urgent action for the ranges that a shard leads, if one can begin.
+    /// Returns the most urgent action for the ranges that a shard leads, if one can begin, and
+    /// counts it as a try.
     fn examine(&mut self, at: PeerAddress, map: &RangeMap, now_us: u64) -> Option<Action> {
         self.last_examined = at;
         let Self { records, affinity, thresholds, planted, .. } = &*self;
         let rules = Rules::new(at, map, records, affinity, thresholds, *planted, now_us);
         if let Some(action) = rules.resize() {
+            self.records.count_try(action.range, now_us);
+            return Some(action);
+        }
+        if let Some(action) = rules.follow_clients() {
+            self.records.ranges.get_mut(&action.range)?.clients.count_try(&self.thresholds, now_us);
             return Some(action);
         }
         let actions = rules.even_out();
@@ -158,6 +163,8 @@ impl Planner {
             record.uneven_since_us = None;
         }
         let waited_us = now_us - record.uneven_since_us?;
-        ready.filter(|_| waited_us >= self.thresholds.patience_us())
+        let action = ready.filter(|_| waited_us >= self.thresholds.patience_us())?;
+        self.records.count_try(action.range, now_us);
+        Some(action)
     }
 }

@@ -52,6 +52,8 @@ pub(super) struct Model {
     pub(super) work_per_local_commit: u64,
     /// True if commits cross every key.
     pub(super) is_crossed: bool,
+    /// The node that sends most requests of each range.
+    pub(super) client_node: Option<NodeId>,
     pub(super) cancels_plans: bool,
     pub(super) dead: Option<NodeId>,
     pub(super) unfit: Option<NodeId>,
@@ -92,6 +94,7 @@ impl Model {
             work_per_shared_commit: u64::MAX,
             work_per_local_commit: 100,
             is_crossed: false,
+            client_node: None,
             cancels_plans: false,
             dead: None,
             unfit: None,
@@ -263,6 +266,7 @@ impl Model {
                 local_commits_per_s: self.work_at(known, at) / self.work_per_local_commit,
                 shared_commits_per_s: self.work_at(known, at) / self.work_per_shared_commit,
                 partners: self.partners(known, &mut random),
+                client_node: self.client_node,
             }
         };
         LoadReport {

@@ -127,10 +127,14 @@ impl<'a> Moves<'a> {
         }))
     }
 
-    /// Returns true if a range must stay led on this node, so that no move undoes a gathering.
+    /// Returns true if a range must stay led on this node, so that no move undoes a gathering or
+    /// takes it from its clients.
     fn keeps_leader(&self, known: &RangeDescriptor) -> bool {
         let shard = &self.records.shards[&self.leader];
-        self.affinity.is_tied(known.range) && shard.accepts(0) && !shard.is_busy(self.thresholds)
+        let is_near_clients = self.records.client_node(known.range) == Some(self.leader.node);
+        (self.affinity.is_tied(known.range) || is_near_clients)
+            && shard.accepts(0)
+            && !shard.is_busy(self.thresholds)
     }
 
     fn transfers(&self, known: &RangeDescriptor, load: &RangeLoad) -> impl Iterator<Item = Move> {

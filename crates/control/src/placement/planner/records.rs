@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use palisade_map::{Plan, RangeMap};
 use palisade_wire::{MAX_COUNT, NodeId, PeerAddress, RangeId};
 
-use super::{report::LoadReport, sample::KeyPattern, thresholds::Thresholds};
+use super::{clients::Clients, report::LoadReport, sample::KeyPattern, thresholds::Thresholds};
 
 /// A range is being imported while each report adds more than one part in so many to its size.
 const IMPORT_GROWTH: u64 = 32;
@@ -52,6 +52,7 @@ pub(super) struct RangeRecord {
     unsampled_until_us: Option<u64>,
     /// When it was split off a range that should have stayed whole. It does not merge back soon.
     parted_us: Option<u64>,
+    pub(super) clients: Clients,
     /// The number of recent proposals for it. Each doubles its rest.
     pub(super) tries: u32,
     /// When it was last seen to change.
@@ -102,6 +103,11 @@ impl Records {
         self.since_us.is_none_or(|since_us| now_us < since_us + thresholds.patience_us())
     }
 
+    /// Returns the node that sends most requests of a range with load.
+    pub(super) fn client_node(&self, range: RangeId) -> Option<NodeId> {
+        self.ranges.get(&range)?.clients.node()
+    }
+
     pub(super) fn report(
         &mut self,
         from: PeerAddress,
@@ -127,6 +133,7 @@ impl Records {
             if matches!(load.pattern, KeyPattern::Hot(_)) {
                 record.hot_until_us = now_us + thresholds.hot_pause_us();
             }
+            record.clients.report(from.node, load, thresholds, now_us);
             if load.is_crossed {
                 record.crossed_until_us = now_us + thresholds.crossed_pause_us();
             }

@@ -1,7 +1,7 @@
 //! What a shard reports of its load to the leader of range 0. Reports are not logged.
 
 use bytes::Bytes;
-use palisade_wire::{MAX_COUNT, RangeId, WireError, decode_cold};
+use palisade_wire::{MAX_COUNT, NodeId, RangeId, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
 use super::sample::KeyPattern;
@@ -54,6 +54,9 @@ pub struct RangeLoad {
     pub shared_commits_per_s: u64,
     /// The ranges with most of these commits: at most [`RangeLoad::MAX_PARTNERS`].
     pub partners: Vec<RangeId>,
+    /// The node in whose process most of its requests begin. From version 22 on.
+    #[serde(skip)]
+    pub client_node: Option<NodeId>,
 }
 
 impl RangeLoad {
@@ -81,9 +84,15 @@ impl RangeLoad {
 }
 
 impl LoadReport {
-    /// Encodes the report for a message.
+    /// Encodes the report for a message. If any range has a client node, those of all follow it.
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_vec(self).expect("a report always encodes").into()
+        let nodes = Vec::from_iter(self.ranges.iter().map(|load| load.client_node));
+        let encoded = if nodes.iter().any(Option::is_some) {
+            postcard::to_vec(&(self, nodes))
+        } else {
+            postcard::to_vec(self)
+        };
+        encoded.expect("a report always encodes").into()
     }
 
     /// Decodes the output of [`LoadReport::to_bytes`].
@@ -92,7 +101,14 @@ impl LoadReport {
     ///
     /// [`WireError`] if the bytes are no report that a shard can make. Not retryable.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
-        let report: Self = decode_cold(bytes)?;
+        let (mut report, rest): (Self, _) = postcard::take_from_bytes(bytes)?;
+        if !rest.is_empty() {
+            let nodes: Vec<Option<NodeId>> = decode_cold(rest)?;
+            if nodes.len() != report.ranges.len() || nodes.iter().all(Option::is_none) {
+                return Err(WireError::Invalid("the client nodes of a report fit no ranges"));
+            }
+            report.ranges.iter_mut().zip(nodes).for_each(|(load, node)| load.client_node = node);
+        }
         let is_possible = |load: &RangeLoad| {
             load.range != RangeId::CONTROL
                 && load.data_bytes < MAX_COUNT

@@ -116,6 +116,12 @@ impl<'a> Rules<'a> {
         })
     }
 
+    /// Returns a move of a leader to the node of its clients that can begin now.
+    pub(super) fn follow_clients(&self) -> Option<Action> {
+        let mut moves = self.ranges().filter_map(|(known, load)| self.move_to_clients(known, load));
+        moves.find(|action| self.is_settled(action))
+    }
+
     /// Returns the actions that would make the cluster more even, the best first. A range is split
     /// only if no move helps.
     pub(super) fn even_out(&self) -> Vec<Action> {
@@ -294,10 +300,27 @@ impl<'a> Rules<'a> {
             .then(|| Action::of(joins, merge_or_move(self.map, stays, joins), reason))
     }
 
+    /// Returns the move of a leader to the node that sends most of its requests, if the shard there
+    /// stays clearly below busy. The ranges of a team move only in a gathering.
+    fn move_to_clients(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
+        let (node, tries) = self.records.ranges[&known.range].clients.target(self.now_us)?;
+        let to = *known.members.iter().find(|at| at.node == node && **at != self.leader)?;
+        let shard = self.records.shards.get(&to)?;
+        let added_work_per_s = load.work_per_s - load.applied_work_per_s;
+        let may_move = shard.accepts(0)
+            && shard.report.work_per_s.saturating_add(added_work_per_s)
+                <= self.thresholds.gathered_work_per_s()
+            && !self.affinity.has_team(known.range);
+        let step = Step { range: known.range, from: self.leader, to, tries };
+        may_move.then(|| Action::lead(known, step, Reason::Clients(node)))
+    }
+
     /// Returns another head for an idle chain. Idle Raft ranges spread their leaders themselves, by
     /// the same counts.
     fn head_by_count(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
-        if known.mode != Mode::Chain || load.work_per_s >= self.thresholds.idle_work_per_s() {
+        let is_idle = load.work_per_s < self.thresholds.idle_work_per_s()
+            && self.records.client_node(known.range).is_none();
+        if known.mode != Mode::Chain || !is_idle {
             return None;
         }
         let count = |at| self.records.shards.get(&at)?.report.leaderships;

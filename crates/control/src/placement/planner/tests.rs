@@ -322,6 +322,98 @@ fn team_leaves_an_unfit_node_and_stays_together_when_a_node_joins() {
     assert_eq!(model.run(100), []);
 }
 
+fn leading_nodes(model: &Model) -> Vec<u16> {
+    Vec::from_iter(BTreeSet::from_iter(model.ranges().iter().map(|it| model.leader(it).node.0)))
+}
+
+/// Returns six evenly led ranges, alone or in one team.
+fn six_ranges(mode: Mode, is_team: bool) -> Model {
+    let mut model = teams(mode, 6, 6);
+    if !is_team {
+        model.work_per_shared_commit = u64::MAX;
+    }
+    model
+}
+
+#[test]
+fn leaders_follow_their_clients_and_rest() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        for is_team in [false, true] {
+            let mut model = six_ranges(mode, is_team);
+            for node in [2, 0, 1] {
+                let case = format!("{mode}, team: {is_team}, node {node}");
+                model.client_node = Some(NodeId(node));
+                model.run(90);
+                assert_eq!(leading_nodes(&model), [node], "{case}");
+                assert_eq!(model.run(200), [], "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn load_wins_over_the_node_of_the_clients() {
+    for is_team in [false, true] {
+        let mut model = six_ranges(Mode::Raft, is_team);
+        model.client_node = Some(NodeId(1));
+        for (per_s, is_near) in [(500_000, true), (4_500_000, false), (500_000, true)] {
+            let case = format!("team: {is_team}, at {per_s}");
+            model.work.per_s = per_s;
+            model.run(200);
+            assert_eq!(leading_nodes(&model) == [1], is_near, "{case}");
+            assert!(highest_work(&model) < Thresholds::default().busy_work_per_s, "{case}");
+            assert_eq!(model.run(200), [], "{case}");
+        }
+    }
+}
+
+#[test]
+fn leaders_stay_through_a_burst_from_another_node_and_through_a_pause() {
+    for (mode, is_team) in [(Mode::Raft, false), (Mode::Raft, true), (Mode::Chain, false)] {
+        let mut model = six_ranges(mode, is_team);
+        model.client_node = Some(NodeId(1));
+        model.run(200);
+        for (node, per_s) in [(2, 500_000), (1, 0)].repeat(10) {
+            (model.client_node, model.work.per_s) = (Some(NodeId(node)), per_s);
+            assert_eq!(model.run(3), [], "{mode}, team: {is_team}");
+            (model.client_node, model.work) = (Some(NodeId(1)), TRANSFERS);
+            assert_eq!(model.run(5), [], "{mode}, team: {is_team}");
+        }
+    }
+}
+
+#[test]
+fn leaders_follow_no_clients_that_are_idle_or_at_an_unfit_node() {
+    let mut model = six_ranges(Mode::Raft, false);
+    (model.client_node, model.unfit) = (Some(NodeId(1)), Some(NodeId(1)));
+    assert_eq!(model.run(30), []);
+    model.work.per_s = 6_000;
+    assert_eq!(model.run(4), []);
+    model.unfit = None;
+    assert_eq!(model.run(60), []);
+}
+
+#[test]
+fn tied_range_without_a_team_follows_its_clients() {
+    let mut model = Model::new(Mode::Raft, 1, TRANSFERS, 0);
+    (model.work_per_shared_commit, model.client_node) = (90, Some(NodeId(2)));
+    model.run(20);
+    assert_eq!(leading_nodes(&model), [2]);
+}
+
+#[test]
+fn move_to_the_clients_does_not_delay_the_relief_of_their_node() {
+    let mut model = six_ranges(Mode::Raft, false);
+    model.client_node = Some(NodeId(1));
+    for peak in 0..6 {
+        model.work = TRANSFERS;
+        assert!((0..600).any(|_| model.run(1).is_empty() && leading_nodes(&model) == [1]));
+        model.work.per_s = 4_500_000;
+        model.run(60);
+        assert!(highest_work(&model) < Thresholds::default().busy_work_per_s, "peak {peak}");
+    }
+}
+
 #[test]
 fn crossed_range_splits_only_if_it_is_large_or_busy() {
     for (megabytes, work, splits) in [(400, PUTS, false), (1_500, PUTS, true), (40, GETS, true)] {

@@ -58,7 +58,8 @@ impl Thresholds {
         5 * self.idle_work_per_s()
     }
 
-    /// Returns the work up to which a shard gathers the leaders of ranges that commit together.
+    /// Returns the work up to which a shard gathers the leaders of ranges that commit together,
+    /// or whose clients run on its node.
     pub(super) fn gathered_work_per_s(&self) -> u64 {
         self.busy_work_per_s / 3 * 2
     }
