@@ -9,7 +9,7 @@ set -euo pipefail
 
 palisade=$(realpath "${1:?usage: benches/pgbench.sh PROGRAM [RUNS] [SECONDS] [PROTOCOL]}")
 runs=${2:-3}
-seconds=${3:-10}
+seconds=${3:-15}
 protocol=${4:-simple}
 source "$(dirname "$0")/postgres.sh"
 
@@ -19,12 +19,16 @@ rate() {
     "${load[@]}" --time "$seconds" | sed -nE 's/^tps = ([0-9]+).*/\1/p'
 }
 
+warm_up() { pg pgbench --no-vacuum --jobs 2 --client 16 --time "$1" >/dev/null; }
+
+# The load splits the tables from each other. They merge again once transactions use them together.
+load_and_settle() { pg pgbench --initialize --quiet --scale 10 && warm_up 120; }
+
 builtin_scripts() {
     local rates=() script clients
-    # Fills the caches, and lets the ranges settle.
-    pg pgbench --no-vacuum --jobs 2 --client 16 --time 20 >/dev/null
+    warm_up 20
     for script in tpcb-like select-only; do
-        for clients in 16 64; do rates+=("$(rate --builtin $script --client $clients)"); done
+        for clients in 1 16 64; do rates+=("$(rate --builtin $script --client $clients)"); done
     done
     row "$1" "${rates[@]}"
 }
@@ -49,8 +53,8 @@ lookups() {
     done
 }
 
-on_palisade pg pgbench --initialize --quiet --scale 10
-row '' default '' select-only '' && row clients 16 64 16 64
+on_palisade load_and_settle
+row '' default '' '' select-only && row clients 1 16 64 1 16 64
 for _ in $(seq "$runs"); do
     start 0 && start 1 && start 2
     builtin_scripts PostgreSQL

@@ -2,12 +2,13 @@
 # Measures the SQL of applications on PostgreSQL and on a new `palisade dev`, interleaved. Each has
 # three replicas, of which two sync each commit.
 #
-#     benches/sql.sh PROGRAM tpcc|tpch|scans|queries|restore [RUNS]
+#     benches/sql.sh PROGRAM tpcc|oltp|tpch|scans|queries|restore [RUNS]
 #
-# `SCALE` is that of TPC-H. Needs PostgreSQL's server, and for `queries` SQLAlchemy with psycopg.
+# `SCALE` is that of TPC-H. Needs PostgreSQL's server, for `oltp` sysbench, and for `queries`
+# SQLAlchemy with psycopg.
 set -euo pipefail
 
-palisade=$(realpath "${1:?usage: benches/sql.sh PROGRAM tpcc|tpch|scans|queries|restore [RUNS]}")
+palisade=$(realpath "${1:?usage: benches/sql.sh PROGRAM tpcc|oltp|tpch|scans|queries|restore [RUNS]}")
 here=$(dirname "$(realpath "$0")")
 source "$here/postgres.sh"
 
@@ -15,6 +16,15 @@ source "$here/postgres.sh"
 tpcc() {
     "$palisade" bench sql --server "postgres://$PGUSER@$PGHOST:$PGPORT/measured" --warehouses 2 \
         --warm-up 15s --seconds 15 --quiet "$@" | grep -E 'tpmC|errors,|check:' | xargs
+}
+
+# Prints the transactions of sysbench's `oltp_read_write` with 16 clients, and those that it repeats.
+oltp() {
+    local load=(sysbench oltp_read_write --db-driver=pgsql --pgsql-host="$PGHOST"
+        --pgsql-port="$PGPORT" --pgsql-user="$PGUSER" --pgsql-db=measured --table-size=100000)
+    "${load[@]}" prepare >/dev/null
+    "${load[@]}" --threads=16 --time=15 run >/dev/null
+    "${load[@]}" --threads=16 --time=15 run | grep -E 'transactions:|ignored errors:' | xargs
 }
 
 # Prints the least milliseconds of each query of TPC-H, and their geometric mean.
