@@ -536,8 +536,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-voted-deadlines", "reads expire", 3, |p| {
         deadlines(p, TestFault::Txn(TxnFault::IgnoreVotedDeadlines));
     }),
-    fault("sql-guard-checked-early", "", 1, |p| sql(p, SqlFault::GuardCheckedEarly)),
-    fault("sql-ignored-settings", SQL_ORDER, 3, |p| sql(p, SqlFault::IgnoredSettings)),
+    fault("sql-guard-checked-early", "", 7, |p| sql(p, SqlFault::GuardCheckedEarly)),
+    fault("sql-ignored-settings", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredSettings)),
     fault("sql-unfenced-commit", "advisory lock", 16, |p| {
         sql(p, SqlFault::UnfencedCommit);
         // The holder must be cut off for longer than its lease, without a crash.
@@ -546,7 +546,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-unchecked-guard", "each index", 1, |p| sql(p, SqlFault::UncheckedGuard)),
     fault("sql-ignored-digest", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredDigest)),
     fault("sql-write-without-replay", SQL_ORDER, 3, |p| sql(p, SqlFault::WriteWithoutReplay)),
-    fault("sql-unchecked-program", SQL_ORDER, 25, |p| sql(p, SqlFault::UncheckedProgram)),
+    fault("sql-unchecked-program", SQL_ORDER, 42, |p| sql(p, SqlFault::UncheckedProgram)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
     fault("sql-unlocked-build", "", 11, |p| sql(p, SqlFault::UnlockedBuild)),
     fault("sql-repeated-commit", SQL_ORDER, 80, |p| sql(p, SqlFault::RepeatedCommit)),
@@ -554,17 +554,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-reused-snapshot", SQL_ORDER, 19, |p| sql(p, SqlFault::ReusedSnapshot)),
     fault("sql-unlocked-check", "constraints", 33, |p| sql(p, SqlFault::UnlockedCheck)),
     fault("sql-unchecked-merge", "each name has one", 4, |p| sql(p, SqlFault::UncheckedMerge)),
-    fault("sql-ended-lease", "", 62, |p| {
+    fault("sql-ended-lease", "each index", 48, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::EndLeaseAtRecall);
     }),
     fault("sql-unlocked-items", "", 0, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::UnlockedItems);
-    }),
-    fault("sql-undecided-items", "", 99, |p| {
-        *p = Parameters::draw_sql(p.seed);
-        plant(p, TestFault::UndecidedItems);
     }),
     fault("sql-wounded-sessions", KEPT_LOCKS, 0, |p| planned_sql(p, SqlFault::WoundedSessions)),
     fault("sql-unasked-claim", "no other one uses", 0, |p| planned_sql(p, SqlFault::UnaskedClaim)),

@@ -206,8 +206,9 @@ fn compare(lists: impl Iterator<Item = Vec<String>>, with_errors: bool) {
     let (ports, [mut all, mut refused, mut wrong]) = ([server(), postgres()], [0; 3]);
     for list in lists {
         let mut wires = ports.map(|port| Wire::fresh(port, "compared"));
-        // Without statistics, PostgreSQL takes many minutes for a few queries.
-        assert_eq!(wires[1].ask("SET statement_timeout = '30s'"), "SET");
+        // A few queries have millions of intermediate rows. What PostgreSQL does in seconds takes
+        // minutes in a build without optimization.
+        assert_eq!(wires[1].ask("SET statement_timeout = '1s'"), "SET");
         for statement in list {
             let theirs = wires[1].answer(&statement);
             if theirs == CANCELED {

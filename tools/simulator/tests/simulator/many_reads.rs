@@ -4,14 +4,20 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use palisade_client::{ClientError, FirstRenewal, PageSource, Transaction, Versioned};
+use palisade_replication::Planted;
 use palisade_router::ScanSpan;
-use palisade_simulator::Parameters;
-use palisade_wire::{Commit, MAX_KEY_BYTES, MAX_PIECE_BYTES, Mode, Patience, Strength};
+use palisade_shard::TestFault;
+use palisade_simulator::{Parameters, Trace, World};
+use palisade_wire::{
+    Commit, CommitProtocol, MAX_KEY_BYTES, MAX_PIECE_BYTES, Mode, Operation, Outcome, Patience,
+    ReadItem, ReadKind, ReadTarget, Strength,
+};
 
 use crate::support::{
     SECOND_US,
     driver::{Counts, Driver},
     plans::{self, Kind, MIDDLE, ROWS, key},
+    transactions::{FIRST, commit_everywhere, is_committed, value},
 };
 
 fn driver(mode: Mode) -> Driver {
@@ -106,6 +112,36 @@ fn requests_and_answers_beyond_their_limits_are_cut() {
     let (found, cost) = driver.count(client.get_many((0..3).map(key)));
     assert!(values(found) == vec![Some(large); 3]);
     assert_eq!(cost, counts(3, 3), "each answer has room for one value");
+}
+
+/// Returns what the second item of a read finds just after a commit over three ranges has written 7
+/// there. The range of the read has not logged the decision yet.
+fn read_after_a_parallel_commit(mode: Mode, planted: Planted<TestFault>) -> Option<u8> {
+    let quiet = Parameters::quiet(7, 3, 1, 2, Some(mode));
+    let parameters = Parameters { planted, callers: 0, sync_us: 20_000, ..quiet };
+    let mut world = World::new(parameters, Trace::Off);
+    world.run_for(2 * SECOND_US);
+    let commit = commit_everywhere(&world, 1, 7, CommitProtocol::Parallel);
+    assert!(is_committed(&mut world, &commit, None));
+    let written = world.script_key(FIRST);
+    let item =
+        |key| ReadItem { target: ReadTarget::Key(key), strength: Strength::Shared, number: 0 };
+    let items = [[&written[..], b"-other"].concat().into(), written].map(item).into();
+    let read = Operation::ReadMany { range: FIRST, items, kind: ReadKind::Snapshot };
+    let to = world.await_sequencer(FIRST);
+    match world.ask(to, read, SECOND_US) {
+        Some(Outcome::Many(mut answers)) => value(answers.remove(1)),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn each_item_waits_for_the_decision_of_a_prepared_writer() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        assert_eq!(read_after_a_parallel_commit(mode, Planted::default()), Some(7), "{mode}");
+        let planted = Planted::new(TestFault::UndecidedItems);
+        assert_eq!(read_after_a_parallel_commit(mode, planted), None, "{mode}");
+    }
 }
 
 /// Returns a driver of a cluster that keeps no rows in memory, and has written them to its tables.
