@@ -60,6 +60,8 @@ mod frozen;
 mod in_process;
 mod kv;
 #[cfg(feature = "remote")]
+mod own_node;
+#[cfg(feature = "remote")]
 mod remote;
 mod results;
 #[deprecated = "use `Client`: this router gains no calls"]
@@ -109,6 +111,9 @@ pub use in_process::{Command, InProcess};
 #[doc(hidden)]
 pub use kv::program_reader::ProgramReader;
 pub use kv::{rows::Rows, scan::Scan, snapshot::Snapshot};
+#[cfg(feature = "remote")]
+#[doc(hidden)]
+pub use own_node::OwnNode;
 pub use palisade_clock::Timestamp;
 #[doc(hidden)]
 pub use palisade_router as routing;
@@ -121,7 +126,7 @@ pub use palisade_wire::{
 };
 #[cfg(feature = "remote")]
 #[doc(hidden)]
-pub use remote::{own_node::OwnNode, resolver};
+pub use remote::resolver;
 pub use results::{ClientStats, CommitResults, Committed, Versioned};
 pub use state::ClientState;
 #[doc(hidden)]

@@ -4,8 +4,7 @@ use palisade_map::Host;
 use palisade_tls::{ClientTls, server_name};
 use palisade_wire::{AccessKey, Token};
 
-use super::own_node::OwnNode;
-use crate::{ClientBuilder, ClientError, tls_options::TlsOptions};
+use crate::{ClientBuilder, ClientError, own_node::OwnNode, tls_options::TlsOptions};
 
 /// The cluster that a client expects, and how it logs in: by at most one of a key, a token and a
 /// certificate.

@@ -34,6 +34,7 @@ use super::{
     access::Access,
     connect_error::{ConnectError, DialError},
     handshake::{Opened, greet, open},
+    pipe_stream::PipeStream,
     resolver::Resolver,
 };
 
@@ -118,7 +119,7 @@ impl Dialer {
     ) -> Result<Opened, DialError> {
         let host = &endpoint.host;
         if let Some(pipe) = self.access.own_node.as_ref().and_then(|own| own.connect(at)) {
-            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+            let (pipe, address) = (Box::new(PipeStream(pipe)), (Ipv4Addr::LOCALHOST, 0).into());
             let greeting =
                 async { greet(pipe, address, host, &self.access).await?.check_shard(at) };
             return step(address, host, self.step_timeout(), greeting).await;

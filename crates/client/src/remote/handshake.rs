@@ -17,9 +17,9 @@ use tokio::{
 use super::{
     access::Access,
     connect_error::ConnectError,
-    own_node::OwnNode,
     stream::{READ_BYTES, Stream, connect, encrypt},
 };
+use crate::own_node::OwnNode;
 
 /// A connection after the handshake.
 pub(crate) struct Opened {

@@ -21,6 +21,6 @@ pub(crate) mod handle;
 mod handshake;
 mod lockout;
 pub(crate) mod opened_snapshots;
-pub(crate) mod own_node;
+mod pipe_stream;
 pub mod resolver;
 mod stream;

@@ -213,7 +213,8 @@ impl Affinity {
     }
 
     /// Returns the steps to the node that can lead most of a team. Its clients break a tie, then
-    /// fewer steps, and then less load. `None` if the team rests, or if no node is better than the present one.
+    /// fewer steps, and then less load. `None` if the team rests, or if no node is better than
+    /// the present one.
     fn gathering(
         &self,
         team: &BTreeSet<RangeId>,
