@@ -238,7 +238,11 @@ fn with_thresholds(thresholds: Thresholds) -> (Arc<Database>, BlockingClient) {
 fn ranges_split_by_size_and_merge_once_they_are_empty() {
     let (database, db) = with_thresholds(Thresholds { split_bytes: 4 << 20, ..Default::default() });
     fill(&db);
-    wait_until(|| shards(&db).contains(&1));
+    // After an import, a range of this size waits for small commits.
+    wait_until(|| {
+        db.delete("absent").unwrap();
+        shards(&db).contains(&1)
+    });
     // No child needs a write before it answers immediate reads.
     wait_until(|| {
         [b"a/", b"z/"].iter().all(|it| database.get(*it, ReadKind::Latest, true).is_some())

@@ -130,7 +130,7 @@ impl Affinity {
     ) {
         let slack = if self.is_tied(load.range) { 2 } else { 1 };
         // The leaders of idle ranges spread by counts, which would undo a gathering.
-        let is_confirmed = load.work_per_s >= 2 * thresholds.idle_work_per_s() / slack
+        let is_confirmed = load.work_per_s >= thresholds.active_work_per_s() / slack
             && load.shared_commits_per_s > load.work_per_s / (slack * WORK_PER_SHARED_COMMIT);
         if is_confirmed {
             let rests_until_us = now_us + thresholds.patience_us();
@@ -285,8 +285,7 @@ impl Home {
     /// Returns the work of its busiest shard after the steps. `None` if a shard is unfit or silent.
     fn peak_work_per_s(&self, records: &Records) -> Option<u64> {
         self.added_work_per_s.iter().try_fold(0, |peak, (at, added)| {
-            let shard = records.shards.get(at).filter(|shard| shard.accepts(0))?;
-            Some(shard.report.work_per_s.saturating_add(*added).max(peak))
+            Some(records.shards.get(at)?.work_with(*added)?.max(peak))
         })
     }
 }

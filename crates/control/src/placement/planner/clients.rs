@@ -26,8 +26,7 @@ impl Clients {
         now_us: u64,
     ) {
         // The leaders of idle ranges spread by counts, which would undo the move.
-        let named =
-            load.client_node.filter(|_| load.work_per_s >= 2 * thresholds.idle_work_per_s());
+        let named = load.client_node.filter(|_| load.work_per_s >= thresholds.active_work_per_s());
         let unchanged = self.latest.filter(|(node, _)| Some(*node) == named);
         self.latest = unchanged.or(named.map(|node| (node, now_us)));
         let has_lasted = |us| us + thresholds.patience_us() <= now_us;

@@ -138,8 +138,7 @@ impl<'a> Moves<'a> {
     }
 
     fn transfers(&self, known: &RangeDescriptor, load: &RangeLoad) -> impl Iterator<Item = Move> {
-        // The gap keeps a range from alternating between this choice and that by counts.
-        let has_load = load.work_per_s >= 2 * self.thresholds.idle_work_per_s();
+        let has_load = load.work_per_s >= self.thresholds.active_work_per_s();
         let moved = Weight { load: (load.work_per_s - load.applied_work_per_s) as f64, bytes: 0.0 };
         known.members.iter().filter(move |_| has_load).filter_map(move |&to| {
             Some(Move { target: Target::Leader(to), gain: self.gain(moved, self.leader, to)? })

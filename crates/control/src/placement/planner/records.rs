@@ -47,8 +47,8 @@ pub(super) struct RangeRecord {
     pub(super) hot_until_us: u64,
     /// Until when it splits only if it is large or its shard is busy.
     pub(super) crossed_until_us: u64,
-    /// Until when its samples may not have shown that it is crossed, because it is new or is being
-    /// imported. `None` before its first report.
+    /// Until when its samples may not have shown that it is crossed. Large commits begin that wait
+    /// while it is new or is imported, and only small ones end it. `None` before its first report.
     unsampled_until_us: Option<u64>,
     /// When it was split off a range that should have stayed whole. It does not merge back soon.
     parted_us: Option<u64>,
@@ -68,6 +68,11 @@ impl ShardRecord {
 
     pub(super) fn is_busy(&self, thresholds: &Thresholds) -> bool {
         self.report.work_per_s >= thresholds.busy_work_per_s
+    }
+
+    /// Returns its work with some more leaderships, or `None` if it should receive none.
+    pub(super) fn work_with(&self, added_work_per_s: u64) -> Option<u64> {
+        self.accepts(0).then(|| self.report.work_per_s.saturating_add(added_work_per_s))
     }
 
     /// Returns true if it may receive a copy of `bytes`, and then still has room to compact it.
@@ -122,7 +127,11 @@ impl Records {
             let record = self.ranges.entry(load.range).or_insert(first);
             let is_new = record.unsampled_until_us.is_none();
             let is_imported = record.data_bytes + record.data_bytes / IMPORT_GROWTH < data_bytes;
-            let waits = (is_new || is_imported) && load.may_have_large_commits();
+            let waits = if !is_new && record.awaits_samples() {
+                !load.has_small_commits()
+            } else {
+                (is_new || is_imported) && load.may_have_large_commits()
+            };
             let wait_us = if waits { thresholds.patience_us() } else { 0 };
             record.unsampled_until_us = record.unsampled_until_us.max(Some(now_us + wait_us));
             record.grows = record.data_bytes < data_bytes;

@@ -71,8 +71,16 @@ impl RangeLoad {
 
     /// Returns true if it has commits, and enough work for many keys in each.
     pub(super) fn may_have_large_commits(&self) -> bool {
-        let commits_per_s = self.local_commits_per_s.saturating_add(self.shared_commits_per_s);
-        (1..self.work_per_s / LARGE_COMMIT_WORK).contains(&commits_per_s)
+        self.commits_per_s() > 0 && !self.has_small_commits()
+    }
+
+    /// Returns true if it has commits, and too little work for many keys in each.
+    pub(super) fn has_small_commits(&self) -> bool {
+        self.commits_per_s() >= (self.work_per_s / LARGE_COMMIT_WORK).max(1)
+    }
+
+    fn commits_per_s(&self) -> u64 {
+        self.local_commits_per_s.saturating_add(self.shared_commits_per_s)
     }
 
     /// Returns the newest of ascending keys, once the range has three quarters of a split size. A

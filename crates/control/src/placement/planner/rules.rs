@@ -305,11 +305,9 @@ impl<'a> Rules<'a> {
     fn move_to_clients(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
         let (node, tries) = self.records.ranges[&known.range].clients.target(self.now_us)?;
         let to = *known.members.iter().find(|at| at.node == node && **at != self.leader)?;
-        let shard = self.records.shards.get(&to)?;
         let added_work_per_s = load.work_per_s - load.applied_work_per_s;
-        let may_move = shard.accepts(0)
-            && shard.report.work_per_s.saturating_add(added_work_per_s)
-                <= self.thresholds.gathered_work_per_s()
+        let work_per_s = self.records.shards.get(&to)?.work_with(added_work_per_s)?;
+        let may_move = work_per_s <= self.thresholds.gathered_work_per_s()
             && !self.affinity.has_team(known.range);
         let step = Step { range: known.range, from: self.leader, to, tries };
         may_move.then(|| Action::lead(known, step, Reason::Clients(node)))

@@ -471,8 +471,8 @@ fn new_planner_waits_for_samples_before_it_spreads_a_range() {
     assert_eq!(model.ranges().len(), 1);
 }
 
-#[test]
-fn imported_range_and_its_parts_wait_for_samples_before_they_spread() {
+/// Returns one range that has just been imported.
+fn imported() -> Model {
     let mut model = Model::new(Mode::Raft, 0, TRANSFERS, 0);
     // Without sampled keys, no range splits by load.
     (model.team_size, model.work_per_local_commit) = (usize::MAX, 500);
@@ -480,21 +480,36 @@ fn imported_range_and_its_parts_wait_for_samples_before_they_spread() {
         model.row_bytes += 15;
         assert_eq!(model.run(1), []);
     }
-    assert_eq!(model.run(5), []);
-    assert!((0..20).any(|_| {
-        model.run(1);
-        model.ranges().len() == 2
-    }));
-    model.run(4);
-    model.is_crossed = true;
-    model.run(30);
-    assert_eq!(model.ranges().len(), 2);
+    model
+}
+
+#[test]
+fn imported_range_spreads_only_after_small_commits() {
+    let mut model = imported();
+    // The builds of its indexes, a pause, and reads.
+    for (work, work_per_local_commit) in [(TRANSFERS, 500), (IDLE, 500), (TRANSFERS, u64::MAX)] {
+        (model.work, model.work_per_local_commit) = (work, work_per_local_commit);
+        assert_eq!(model.run(60), [], "{work_per_local_commit}");
+    }
+    model.work_per_local_commit = 100;
+    assert_eq!(model.run(3), []);
+    assert!(model.run(20).contains(&Some(Reason::FewRanges)));
+}
+
+#[test]
+fn imported_range_stays_whole_if_its_first_transactions_cross_it() {
+    let mut model = imported();
+    model.work = IDLE;
+    model.run(60);
+    (model.work, model.work_per_local_commit, model.is_crossed) = (TRANSFERS, 100, true);
+    assert_eq!(model.run(60), []);
 }
 
 #[test]
 fn import_in_key_order_is_not_cut_below_the_full_size() {
     let mut model = Model::new(Mode::Raft, 4_000, TRANSFERS, 0);
     (model.rows, model.keys, model.work_per_local_commit) = (0, Keys::Ascending(400), 500);
-    assert_eq!(model.run(40), []);
-    assert!(model.run(60).contains(&Some(Reason::Appended)));
+    assert!((0..1_000).any(|_| model.run(1).contains(&Some(Reason::Appended))));
+    let bytes: u64 = model.ranges().iter().map(|known| model.bytes(known)).sum();
+    assert!(bytes > Thresholds::default().split_bytes / 4 * 3, "{bytes}");
 }

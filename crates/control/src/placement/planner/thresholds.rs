@@ -53,6 +53,12 @@ impl Thresholds {
         (self.busy_work_per_s / 300).max(1)
     }
 
+    /// Returns the work from which the planner chooses the leader of a range. The gap to idle keeps
+    /// a range from alternating between that choice and the one by counts.
+    pub(super) fn active_work_per_s(&self) -> u64 {
+        2 * self.idle_work_per_s()
+    }
+
     /// Returns the work below which a range may merge.
     pub(super) fn cold_work_per_s(&self) -> u64 {
         5 * self.idle_work_per_s()
