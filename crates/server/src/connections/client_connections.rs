@@ -28,9 +28,7 @@ pub(crate) async fn serve_client(
     mut connection: Connection,
     place: &Place,
 ) -> Result<(), ConnectionError> {
-    if connection.has_socket() {
-        prepare(&connection)?;
-    }
+    prepare(&connection)?;
     let mut decoder = FrameDecoder::for_handshake();
     let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
     let steps = async |handshake: &mut Handshake<'_>, certificate| {

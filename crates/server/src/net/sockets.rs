@@ -1,13 +1,14 @@
-//! Options of the sockets of connections.
+//! Options of the sockets of connections. A pipe has no socket, and needs none of them.
 
 use std::{
     io,
     net::{SocketAddr, TcpStream},
-    os::fd::AsRawFd,
     time::Duration,
 };
 
-use socket2::{SockRef, TcpKeepalive};
+use socket2::TcpKeepalive;
+
+use crate::reactor::Connection;
 
 /// How long a connection may be idle before the kernel probes the other side, the interval of the
 /// probes, and how many of them stay unanswered before the connection ends: 25 s after a machine
@@ -25,34 +26,33 @@ const USER_TIMEOUT: Duration = Duration::from_secs(20);
 const UNSENT_BYTES: u32 = 128 * 1024;
 
 /// Returns the address of the other side, or `None` if it has disconnected.
-pub(crate) fn remote_address(stream: &impl AsRawFd) -> Option<SocketAddr> {
-    SockRef::from(stream).peer_addr().ok()?.as_socket()
+pub(crate) fn remote_address(connection: &Connection) -> Option<SocketAddr> {
+    connection.socket()?.peer_addr().ok()?.as_socket()
 }
 
 /// Sets the options of a connection to a peer.
-pub(crate) fn prepare_for_peer(stream: &impl AsRawFd) -> io::Result<()> {
-    prepare(stream)?;
+pub(crate) fn prepare_for_peer(connection: &Connection) -> io::Result<()> {
+    prepare(connection)?;
+    let Some(socket) = connection.socket() else { return Ok(()) };
     // The sockets of glommio need an older version of the library, which lacks this option.
-    socket2_current::SockRef::from(&duplicate(stream)?).set_tcp_notsent_lowat(UNSENT_BYTES)
+    let duplicate = TcpStream::from(socket.try_clone()?);
+    socket2_current::SockRef::from(&duplicate).set_tcp_notsent_lowat(UNSENT_BYTES)
 }
 
 /// Makes the close of a socket discard the bytes that the other side has not acknowledged. The
 /// kernel would otherwise deliver them once a cut link heals, and an old request would take locks
 /// for a transaction that has ended.
-pub(crate) fn reset_on_close(stream: &impl AsRawFd) {
-    // After a failure, the socket is closed in the usual way.
-    _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
-}
-
-/// Returns another descriptor of the same socket.
-fn duplicate(stream: &impl AsRawFd) -> io::Result<TcpStream> {
-    Ok(SockRef::from(stream).try_clone()?.into())
+pub(crate) fn reset_on_close(connection: &Connection) {
+    if let Some(socket) = connection.socket() {
+        // After a failure, the socket is closed in the usual way.
+        _ = socket.set_linger(Some(Duration::ZERO));
+    }
 }
 
 /// Sets the options of a connection: small frames leave at once, and a connection whose other side
 /// has vanished ends.
-pub(crate) fn prepare(stream: &impl AsRawFd) -> io::Result<()> {
-    let socket = SockRef::from(stream);
+pub(crate) fn prepare(connection: &Connection) -> io::Result<()> {
+    let Some(socket) = connection.socket() else { return Ok(()) };
     socket.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new()
         .with_time(KEEPALIVE_IDLE)

@@ -8,7 +8,7 @@ use std::{
     cell::{Ref, RefCell},
     io, mem,
     net::TcpStream,
-    os::fd::{AsRawFd, RawFd},
+    os::fd::RawFd,
     rc::Rc,
 };
 
@@ -108,9 +108,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns false for a pipe, which has no descriptor and no options.
-    pub(crate) fn has_socket(&self) -> bool {
-        self.writer.descriptor.is_some()
+    /// Returns `None` for a pipe.
+    pub(crate) fn socket(&self) -> Option<SockRef<'_>> {
+        self.writer.descriptor.as_ref().map(SockRef::from)
     }
 
     pub(crate) fn is_tls(&self) -> bool {
@@ -128,7 +128,7 @@ impl Connection {
         self,
         received: &mut BytesMut,
     ) -> io::Result<(TcpStream, Option<Session>)> {
-        let stream = SockRef::from(&self).try_clone()?.into();
+        let stream = self.socket().ok_or(io::ErrorKind::Unsupported)?.try_clone()?.into();
         let Self { reader, mut writer } = self;
         writer.tls = None;
         let unread = reader.socket.into_unread().await;
@@ -139,12 +139,6 @@ impl Connection {
         let mut session = Rc::into_inner(tls.session).expect("the last owner").into_inner();
         session.receive(&unread, received)?;
         Ok((stream, Some(session)))
-    }
-}
-
-impl AsRawFd for Connection {
-    fn as_raw_fd(&self) -> RawFd {
-        self.writer.descriptor.expect("only a client has a pipe, and that sets no options")
     }
 }
 
