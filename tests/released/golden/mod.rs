@@ -11,6 +11,7 @@ mod control;
 mod status;
 mod version_20;
 mod version_21;
+mod version_22;
 
 use std::{fmt::Debug, fs};
 
