@@ -1,9 +1,11 @@
 //! The statements about a session and its transaction.
 
+use futures_util::FutureExt;
 use palisade_sql_plan::syntax::ast::{Control, Discarded};
 use palisade_sql_values::error::Result;
 
 use super::{
+    block::until,
     paused::Stop,
     state::{Completion, Release, Session, Status},
 };
@@ -35,6 +37,10 @@ impl Session {
                 modes
                     .iter()
                     .try_for_each(|(name, value)| self.set(name, value.as_deref(), true))?;
+                if self.contention.needs_turn() && self.is_between_transactions() {
+                    let turn = self.contention.wait_for_turn(&self.store, &self.settings.present);
+                    until(stop, Box::pin(turn.map(Ok))).await?;
+                }
                 self.begin();
             }
             Control::End { commits, is_chained } => {

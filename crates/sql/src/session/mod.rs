@@ -3,6 +3,7 @@
 mod answer;
 mod batches;
 mod block;
+mod contention;
 mod control;
 mod cursors;
 mod fetch;

@@ -25,6 +25,7 @@ use palisade_wire::SessionState;
 use super::{
     answer::{Output, Seen},
     block::{Block, until},
+    contention::Contention,
     cursors::Cursors,
     paused::{Paused, Stop},
     statement::{Description, Listed, Portal, Statement, describe},
@@ -102,6 +103,7 @@ pub struct Session {
     /// Those from `PREPARE`. The connection has those of the protocol.
     pub(super) prepared: BTreeMap<String, (Rc<Prepared>, Listed)>,
     templates: Templates,
+    pub(super) contention: Contention,
     replays: u64,
     /// The time at which the present statement has begun.
     statement_us: i64,
@@ -152,6 +154,7 @@ impl Session {
             cursors: Cursors::default(),
             prepared: BTreeMap::new(),
             templates: Templates::default(),
+            contention: Contention::default(),
             replays: 0,
             statement_us: now_us,
             shown_settings: None,
@@ -430,7 +433,7 @@ impl Session {
     /// Takes on what a statement has left for the session.
     #[inline]
     pub(super) fn conclude(&mut self, outcome: Result<Outcome>, is_lone: bool) -> Result<Outcome> {
-        let mut outcome = outcome.map_err(|error| self.with_advice(error))?;
+        let mut outcome = outcome.map_err(|error| self.failed_with(error))?;
         if let Some(settings) = outcome.settings.take() {
             self.settings = settings;
         }
@@ -508,11 +511,17 @@ impl Session {
             None => Ok(()),
         };
         self.end(committed.is_ok());
-        committed.map_err(|error| self.with_advice(error))
+        committed.map_err(|error| self.failed_with(error))
+    }
+
+    /// Notes the error of a statement or of a commit, and returns it for the client.
+    #[cold]
+    fn failed_with(&mut self, error: Error) -> Error {
+        self.contention.note_error(&error);
+        self.with_advice(error)
     }
 
     /// Programs that were written for PostgreSQL's default level seldom expect `40001`.
-    #[cold]
     fn with_advice(&self, error: Error) -> Error {
         if error.code != Code::SerializationFailure || self.defaults.honours_isolation {
             return error;
@@ -527,6 +536,10 @@ impl Session {
 
     pub(super) fn end(&mut self, has_committed: bool) {
         self.paused = None;
+        self.contention.end_turn();
+        if has_committed && self.block.as_ref().is_some_and(|block| block.has_queried) {
+            self.contention.note_commit();
+        }
         self.replays += self.block.take().map_or(0, |it| it.replays);
         if has_committed {
             self.committed = self.settings.lasting.clone();
@@ -550,6 +563,7 @@ impl Session {
         match (self.savepoints.len().checked_sub(1), self.settings.present.isolation()) {
             (None, _) => {
                 self.paused = None;
+                self.contention.end_turn();
                 self.block().abandon(Retry::AfterRollback);
                 self.values.locks.end_transaction();
             }

@@ -36,6 +36,7 @@ use super::{
     hot_rows::HotRows,
     kept_claims::KeptClaims,
     lock_queues::LockQueues,
+    retry_queue::RetryQueue,
     shared::Shared,
 };
 use crate::environment::Environment;
@@ -119,6 +120,7 @@ pub struct Store {
     pub(super) lock_queues: LockQueues,
     pub(super) kept_claims: KeptClaims,
     pub(super) hot_rows: HotRows,
+    pub(crate) retry_queue: RetryQueue,
     catalogs: RefCell<BTreeMap<Oid, Rc<Catalog>>>,
     pub(crate) planted: Planted<Fault>,
 }
@@ -178,6 +180,7 @@ impl Store {
                         lock_queues: LockQueues::default(),
                         kept_claims: KeptClaims::default(),
                         hot_rows: HotRows::default(),
+                        retry_queue: RetryQueue::default(),
                         catalogs: RefCell::default(),
                         planted,
                     };

@@ -45,6 +45,7 @@ mod splits;
 mod sql;
 mod sql_counts;
 mod sql_increments;
+mod sql_retries;
 mod sql_round_trips;
 mod stalls;
 mod storage;

@@ -1,15 +1,16 @@
 //! Updates that leave their rows to the commit. Virtual time decides how long a row is contended.
 
-use std::{future::pending, pin::pin, rc::Rc};
+use std::pin::pin;
 
-use bytes::Buf;
 use futures_util::future::join;
-use palisade_replication::Planted;
-use palisade_simulator::{Parameters, Trace, World};
-use palisade_sql::{Admission, Error, Header, Output, Session, Settings, Shared, Store};
+use palisade_sql::Session;
 use palisade_wire::Mode;
 
-use crate::support::{SECOND_US, driver::Driver};
+use crate::support::{
+    SECOND_US,
+    driver::Driver,
+    sql::{self, answer},
+};
 
 const TABLES: &str = "
     CREATE TABLE t (id int PRIMARY KEY, name text, n int, stock int2 CHECK (stock BETWEEN 0 AND 9));
@@ -22,37 +23,6 @@ const TABLES: &str = "
 const ADD: &str = "UPDATE t SET n = n + 1 WHERE id = 1";
 const READ: &str = "SELECT n FROM t WHERE id = 1";
 
-/// The first field of each row.
-#[derive(Default)]
-struct FirstFields(Vec<String>);
-
-impl Output for FirstFields {
-    async fn send(&mut self, _: Option<Header<'_>>, mut all: &[u8], _: u64) -> Result<bool, Error> {
-        while all.has_remaining() {
-            let (_tag, length) = (all.get_u8(), all.get_u32() as usize);
-            let mut row = all.split_off(..length - 4).unwrap();
-            let (_fields, length) = (row.get_u16(), row.get_u32() as usize);
-            self.0.push(String::from_utf8(row[..length].to_vec()).unwrap());
-        }
-        Ok(true)
-    }
-}
-
-/// Returns the rows or the tag of the last statement, or the code of an error.
-async fn answer(session: &mut Session, text: &str) -> String {
-    let run = async |session: &mut Session| {
-        let (mut statements, mut answer) = (session.parse(text)?.into_iter(), String::new());
-        while let Some(statement) = statements.next() {
-            let (mut rows, is_last) = (FirstFields::default(), statements.len() == 0);
-            let end = session.execute(&statement.into(), &mut rows, is_last, pending()).await?;
-            answer = if rows.0.is_empty() { end.tag.unwrap() } else { rows.0.join(" ") };
-        }
-        session.sync(pending()).await.map(|()| answer)
-    };
-    let result: Result<String, Error> = run(session).await;
-    result.inspect_err(|_| session.fail()).unwrap_or_else(|error| error.code.as_str().to_owned())
-}
-
 const A: usize = 0;
 const B: usize = 1;
 
@@ -64,17 +34,9 @@ struct Pair {
 
 impl Pair {
     fn new(mode: Mode) -> Self {
-        let quiet = Parameters::quiet(7, 3, 1, 1, Some(mode));
-        let mut world = World::new(Parameters { callers: 0, ..quiet }, Trace::Off);
-        world.run_for(2 * SECOND_US);
-        let mut driver = Driver::new(world);
-        let client = driver.client.clone();
-        let store = driver.run(Store::connect(&client, Shared::default(), Planted::default()));
-        let store = Rc::new(store.unwrap());
+        let (mut driver, store) = sql::start(mode);
         let open = |driver: &mut Driver, id| {
-            let admission = Admission::unconnected(id);
-            let open = Session::open(store.clone(), "postgres", Settings::new("ada"), admission);
-            let mut session = driver.run(open).unwrap();
+            let mut session = sql::open(driver, &store, id);
             driver.run(answer(&mut session, "SET lock_timeout = 100"));
             session
         };

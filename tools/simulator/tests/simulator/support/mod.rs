@@ -5,6 +5,7 @@ pub(crate) mod database;
 pub(crate) mod driver;
 pub(crate) mod faulty_client;
 pub(crate) mod plans;
+pub(crate) mod sql;
 pub(crate) mod transactions;
 
 use palisade_clock::Timestamp;
