@@ -69,18 +69,16 @@ impl RangeLoad {
         self.data_bytes > split_bytes.saturating_add(split_bytes / 35 * u64::from(self.range.0 % 8))
     }
 
-    /// Returns true if it has commits, and enough work for many keys in each.
+    /// Returns true if it has enough work for many keys in each commit. It may have none at all,
+    /// because a large one can outlast many reports.
     pub(super) fn may_have_large_commits(&self) -> bool {
-        self.commits_per_s() > 0 && !self.has_small_commits()
+        self.work_per_s > LARGE_COMMIT_WORK && !self.has_small_commits()
     }
 
     /// Returns true if it has commits, and too little work for many keys in each.
     pub(super) fn has_small_commits(&self) -> bool {
-        self.commits_per_s() >= (self.work_per_s / LARGE_COMMIT_WORK).max(1)
-    }
-
-    fn commits_per_s(&self) -> u64 {
-        self.local_commits_per_s.saturating_add(self.shared_commits_per_s)
+        let commits_per_s = self.local_commits_per_s.saturating_add(self.shared_commits_per_s);
+        commits_per_s >= (self.work_per_s / LARGE_COMMIT_WORK).max(1)
     }
 
     /// Returns the newest of ascending keys, once the range has three quarters of a split size. A

@@ -506,6 +506,14 @@ fn imported_range_stays_whole_if_its_first_transactions_cross_it() {
 }
 
 #[test]
+fn new_planner_keeps_a_range_whole_amid_one_long_commit() {
+    let mut model = imported();
+    model.work_per_local_commit = u64::MAX;
+    model.planner = Planner::new(Thresholds::default(), Default::default());
+    assert_eq!(model.run(60), []);
+}
+
+#[test]
 fn import_in_key_order_is_not_cut_below_the_full_size() {
     let mut model = Model::new(Mode::Raft, 4_000, TRANSFERS, 0);
     (model.rows, model.keys, model.work_per_local_commit) = (0, Keys::Ascending(400), 500);
