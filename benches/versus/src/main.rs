@@ -5,6 +5,8 @@
 mod clusters;
 mod contest;
 mod databases;
+#[cfg(feature = "sqlite")]
+mod embedded_sql;
 mod logs;
 mod storage;
 
@@ -44,6 +46,9 @@ enum What {
     Storage(storage::Arguments),
     /// The embedded database alone, overwritten for an hour: its disk space and its memory
     Endurance(storage::endurance::Arguments),
+    /// Embedded SQL beside SQLite: lookups by key, and synced inserts
+    #[cfg(feature = "sqlite")]
+    Sql,
     /// A cluster beside etcd, Redis and PostgreSQL, whose programs must be installed
     #[cfg(feature = "clusters")]
     Clusters(clusters::Arguments),
@@ -75,6 +80,8 @@ fn main() -> anyhow::Result<()> {
         What::Databases(arguments) => block_on(databases::compare(dir.path(), &arguments)),
         What::Storage(arguments) => storage::compare(dir.path(), &arguments),
         What::Endurance(arguments) => storage::endurance::run(dir.path(), &arguments),
+        #[cfg(feature = "sqlite")]
+        What::Sql => embedded_sql::compare(dir.path()),
         #[cfg(feature = "clusters")]
         What::Clusters(arguments) => block_on(clusters::compare(dir.path(), &arguments)),
         #[cfg(feature = "clusters")]
