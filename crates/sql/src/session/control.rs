@@ -38,8 +38,10 @@ impl Session {
                     .iter()
                     .try_for_each(|(name, value)| self.set(name, value.as_deref(), true))?;
                 if self.contention.needs_turn() && self.is_between_transactions() {
-                    let turn = self.contention.wait_for_turn(&self.store, &self.settings.present);
-                    until(stop, Box::pin(turn.map(Ok))).await?;
+                    // Boxed at once, so that the future of each statement stays small.
+                    let (store, settings) = (&self.store, &self.settings.present);
+                    let turn = Box::pin(self.contention.wait_for_turn(store, settings));
+                    until(stop, turn.map(Ok)).await?;
                 }
                 self.begin();
             }
