@@ -497,6 +497,18 @@ fn imported_range_spreads_only_after_small_commits() {
 }
 
 #[test]
+fn parts_of_an_imported_range_wait_for_samples_too() {
+    let mut model = imported();
+    model.work_per_local_commit = 100;
+    assert!((0..30).any(|_| !model.run(1).is_empty()));
+    model.work_per_local_commit = 500;
+    model.run(60);
+    assert_eq!(model.ranges().len(), 2);
+    model.work_per_local_commit = 100;
+    assert!(model.run(30).contains(&Some(Reason::FewRanges)));
+}
+
+#[test]
 fn imported_range_stays_whole_if_its_first_transactions_cross_it() {
     let mut model = imported();
     model.work = IDLE;
