@@ -537,10 +537,14 @@ impl Session {
     pub(super) fn end(&mut self, has_committed: bool) {
         self.paused = None;
         self.contention.end_turn();
-        if has_committed && self.block.as_ref().is_some_and(|block| block.has_queried) {
-            self.contention.note_commit();
+        if let Some(block) = &self.block {
+            self.replays += block.replays;
+            if has_committed && block.has_queried {
+                self.contention.note_commit();
+            }
         }
-        self.replays += self.block.take().map_or(0, |it| it.replays);
+        // Dropped in place, because a block is large.
+        self.block = None;
         if has_committed {
             self.committed = self.settings.lasting.clone();
         }
