@@ -58,7 +58,7 @@ pub(super) async fn measure(
         let receiver: Receiver = Rc::new(move |it| ledger.deliver(first + it.watch, &it));
         watches.follow(receiver)
     });
-    let follow = async { Ok(try_join_all(followers).await?[0]) };
+    let follow = async { try_join_all(followers).await.map(|ends| ends[0]) };
     let key = |stamp: Stamp| format!("{longest}{}/{}", stamp.writer, stamp.sequence);
     let write = writers.run(key, |stamp| ledger.acknowledge(stamp));
     let rates =

@@ -64,6 +64,6 @@ impl<C: Connection> Writers<C> {
                 stamp.sequence += 1;
             }
         };
-        Ok(try_join_all((0..WRITERS).map(write)).await?[0])
+        try_join_all((0..WRITERS).map(write)).await.map(|ends| ends[0])
     }
 }
