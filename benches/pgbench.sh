@@ -21,9 +21,6 @@ rate() {
 
 warm_up() { pg pgbench --no-vacuum --jobs 2 --client 16 --time "$1" >/dev/null; }
 
-# The load splits the tables from each other. They merge again once transactions use them together.
-load_and_settle() { pg pgbench --initialize --quiet --scale 10 && warm_up 120; }
-
 builtin_scripts() {
     local rates=() script clients
     warm_up 20
@@ -53,7 +50,7 @@ lookups() {
     done
 }
 
-on_palisade load_and_settle
+on_palisade pg pgbench --initialize --quiet --scale 10
 row '' default '' '' select-only && row clients 1 16 64 1 16 64
 for _ in $(seq "$runs"); do
     start 0 && start 1 && start 2
