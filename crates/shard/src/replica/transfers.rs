@@ -47,14 +47,15 @@ const CHECKPOINT_US: u64 = 10_000_000;
 const MAX_TABLE_TRANSFERS: u32 = 3;
 
 /// Interval after which unacknowledged parts are resent, in microseconds. Six network round trips
-/// are added, because TCP restarts slowly on an idle connection.
+/// are added, because TCP restarts slowly on an idle connection, and so is the time for their
+/// bytes.
 const RESEND_US: u64 = 200_000;
 
 /// How long the receiver of a snapshot may take to catch up after it, in microseconds.
 const CATCH_UP_US: u64 = 10_000_000;
 
 /// Resends without an acknowledgement after which a transfer is abandoned.
-const MAX_RESENDS: u32 = 10;
+const MAX_RESENDS: u64 = 10;
 
 /// The snapshots that are being sent or received. Usually none, so the type is kept small.
 #[derive(Debug)]
@@ -268,8 +269,9 @@ impl Transfers {
         let mut again = Vec::new();
         // The sender has abandoned it by then.
         let resend_us = self.resend_us();
-        let receive_us = resend_us * (u64::from(MAX_RESENDS) + 1);
-        let is_late = |incoming: &Receiving| incoming.last_us() + receive_us <= now_us;
+        let receive_us = resend_us * (MAX_RESENDS + 1);
+        let is_late =
+            |incoming: &Receiving| incoming.expects_part_until_us() + receive_us <= now_us;
         if self.incoming.as_deref().is_some_and(is_late) {
             self.incoming = None;
         }

@@ -12,7 +12,7 @@ use super::{
     fragments::Reassembly,
     items::{Item, items_of},
     reader::StateReader,
-    sending::WINDOW_PARTS,
+    sending::{SLOWEST_BYTES_PER_US, WINDOW_PARTS},
 };
 use crate::{TestFault, config::ReplicaConfig};
 
@@ -27,6 +27,7 @@ pub(crate) struct Receiving {
     early: BTreeMap<u32, SnapshotPart>,
     /// When the last part arrived, on the monotonic clock.
     last_us: u64,
+    largest_part_bytes: usize,
     fragments: Reassembly,
     builder: StateBuilder,
     /// The items that do not belong to the engine.
@@ -48,6 +49,7 @@ impl Receiving {
             next_part: 0,
             early: BTreeMap::new(),
             last_us: now_us,
+            largest_part_bytes: 0,
             fragments: Reassembly::default(),
             builder: StateBuilder::new(range),
             items: VecDeque::new(),
@@ -64,9 +66,10 @@ impl Receiving {
         self.next_part
     }
 
-    /// Returns when the last part arrived, on the monotonic clock.
-    pub(crate) fn last_us(&self) -> u64 {
-        self.last_us
+    /// Returns when the last part arrived, plus the time that the sender allows for the bytes of
+    /// three resends.
+    pub(crate) fn expects_part_until_us(&self) -> u64 {
+        self.last_us + 3 * (WINDOW_PARTS * self.largest_part_bytes) as u64 / SLOWEST_BYTES_PER_US
     }
 
     /// Returns true if a part ends at the same entry as this snapshot.
@@ -93,6 +96,7 @@ impl Receiving {
         now_us: u64,
         disk: &mut Disk,
     ) -> Result<bool, ImportError> {
+        self.largest_part_bytes = self.largest_part_bytes.max(part.payload.len());
         if part.part > 0 {
             if !self.import.has_room(self.fragments.beginning(&part.payload), disk)? {
                 self.early.insert(part.part, part);

@@ -13,6 +13,10 @@ use crate::protocol::messages::SnapshotMessage;
 /// Parts for one replica that are being read, or are not acknowledged.
 pub(super) const WINDOW_PARTS: usize = 4;
 
+/// The parts in flight are not late before a link or a receiver with this rate would have taken
+/// them in. Otherwise the copies would queue there, and delay the next parts ever more.
+pub(super) const SLOWEST_BYTES_PER_US: u64 = 4;
+
 /// What follows the first part of a snapshot.
 #[derive(Debug)]
 pub(crate) enum Content {
@@ -36,7 +40,7 @@ pub(crate) struct Sending {
     /// Parts that are sent and not acknowledged.
     in_flight: VecDeque<SnapshotPart>,
     resend_due_us: u64,
-    resends: u32,
+    resends: u64,
     /// True while it waits for rows that are not in memory.
     is_waiting: bool,
 }
@@ -83,8 +87,8 @@ impl Sending {
         self.snapshot.reader.protected_ts()
     }
 
-    /// Returns the number of resends since the last acknowledgement.
-    pub(crate) fn resends(&self) -> u32 {
+    /// Returns the resends since the last acknowledgement. A long wait counts up to three times.
+    pub(crate) fn resends(&self) -> u64 {
         self.resends
     }
 
@@ -105,14 +109,17 @@ impl Sending {
         interval_us: u64,
         mut send: impl FnMut(SnapshotMessage),
     ) {
-        if now_us < self.resend_due_us {
+        let bytes: u64 = self.in_flight.iter().map(|part| part.payload.len() as u64).sum();
+        let transmission_us = bytes / SLOWEST_BYTES_PER_US;
+        if now_us < self.resend_due_us + transmission_us {
             return;
         }
         self.resend_due_us = now_us + interval_us;
         if self.is_waiting || self.in_flight.is_empty() {
             return;
         }
-        self.resends += 1;
+        // A receiver that has restarted must not wait for ten long timeouts.
+        self.resends += 1 + (transmission_us / interval_us).min(2);
         for part in &self.in_flight {
             send(SnapshotMessage::Part { stream: self.stream, part: part.clone() });
         }

@@ -120,3 +120,23 @@ fn large_rows_pass_a_checkpoint_and_transfers_of_rows_and_of_tables() {
     assert!(rows.map(|(_, _, value)| value).eq(values));
     assert_eq!(third.disk.used(), 16 + 3);
 }
+
+#[test]
+fn large_parts_are_not_resent_before_a_slow_receiver_could_have_taken_them() {
+    let resends_ms = |bytes: usize| {
+        let payload = Bytes::from(vec![0; bytes]);
+        let part = SnapshotPart { index: 1, term: 1, part: 0, last: false, payload };
+        let snapshot = SnapshotInProgress::new(&part, StateReader::default());
+        let mut sending = Sending::new(1, part, snapshot, Content::Probe, 200_000);
+        let mut resends_ms = Vec::new();
+        for now_ms in (0..).step_by(10) {
+            sending.resend_if_due(1_000 * now_ms, 200_000, |_| resends_ms.push(now_ms));
+            if sending.resends() >= 10 {
+                break;
+            }
+        }
+        resends_ms
+    };
+    assert_eq!(resends_ms(0), Vec::from_iter((200..=2_000).step_by(200)));
+    assert_eq!(resends_ms(4_000_000), [1_200, 2_400, 3_600, 4_800]);
+}
