@@ -372,10 +372,23 @@ pub(crate) async fn split_and_switch(admin: &palisade::Client, round: u16) {
     let rows = admin.scan(Prefix(SQL_PREFIX)).all().await.unwrap();
     let keys = [2, 4, 6].map(|it| rows[rows.len() * it / 7].key.clone());
     for key in &keys {
-        admin.split_range(key.clone()).await.unwrap();
+        change_ranges(async || admin.split_range(key.clone()).await).await;
     }
     let mode = [Mode::Chain, Mode::Raft][usize::from(round % 2)];
-    admin.set_span_mode(keys[1].clone().., mode).await.unwrap();
+    change_ranges(async || admin.set_span_mode(keys[1].clone().., mode).await).await;
+}
+
+/// Repeats a change whose plans were cancelled, as they are on a machine that is short of time.
+async fn change_ranges<T>(change: impl AsyncFn() -> Result<T, palisade_client::ClientError>) {
+    for tries_left in (0..10).rev() {
+        match change().await {
+            Ok(_) => return,
+            Err(palisade_client::ClientError::CannotChangeRanges {
+                is_retryable: true, ..
+            }) if tries_left > 0 => {}
+            Err(error) => panic!("{error:?}"),
+        }
+    }
 }
 
 #[test]
