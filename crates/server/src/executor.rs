@@ -117,7 +117,7 @@ impl Executor {
             clock,
             versions,
             network,
-            inbox: Inbox::default(),
+            inbox: Inbox::new(),
             clients: RefCell::new(clients),
             sql_sessions,
             peers: RefCell::new(peers),

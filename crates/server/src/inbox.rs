@@ -9,7 +9,7 @@ use palisade_base::Signal;
 use palisade_shard::Input;
 
 /// The inputs of the next turn.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Inbox {
     inputs: RefCell<palisade_shard::Inbox>,
     arrived: Signal,
@@ -18,10 +18,18 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
+    pub(crate) fn new() -> Self {
+        let inputs = RefCell::new(palisade_shard::Inbox::coalescing());
+        Self { inputs, arrived: Signal::default(), room: RefCell::default() }
+    }
+
     #[inline(always)]
     pub(crate) fn push(&self, input: Input) {
-        self.inputs.borrow_mut().push(input);
-        self.arrived.raise();
+        let mut inputs = self.inputs.borrow_mut();
+        inputs.push(input);
+        if inputs.needs_turn() {
+            self.arrived.raise();
+        }
     }
 
     /// Makes a turn due.
@@ -47,7 +55,7 @@ impl Inbox {
     /// Ends a turn: makes another one due if inputs remain, and wakes the readers that wait for
     /// room.
     pub(crate) fn turn_ended(&self) {
-        if !self.inputs.borrow().is_empty() {
+        if self.inputs.borrow().needs_turn() {
             self.arrived.raise();
         }
         for reader in self.room.borrow_mut().drain(..) {

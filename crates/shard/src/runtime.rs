@@ -357,7 +357,8 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
             self.failure = Some(stop);
         }
         self.shard.pass_table_io(&mut self.tables);
-        let due_us = [effects.wake_after_us, self.tables.read_due_us()];
+        let coalesced_us = inbox.end_turn(&effects.replies, now.monotonic_us);
+        let due_us = [effects.wake_after_us, self.tables.read_due_us(), coalesced_us];
         effects.wake_after_us = due_us.into_iter().flatten().min();
         if self.shard.wants_table_sync() {
             self.tables.sync();

@@ -12,8 +12,9 @@
 
 use std::{collections::VecDeque, mem};
 
-use palisade_wire::{Locking, Operation, PeerAddress, ReadKind, Request};
+use palisade_wire::{Locking, Operation, PeerAddress, ReadKind, Request, Response};
 
+use super::coalescing::Coalescing;
 use crate::{
     protocol::{
         messages::{PeerBody, PeerMessage},
@@ -48,6 +49,10 @@ pub struct Inbox {
     /// The first turns that found requests waiting: each with its time in microseconds, and the
     /// number of the last request that it found.
     seen: VecDeque<(u64, u64)>,
+    /// `None` if every commit is served at once.
+    coalescing: Option<Coalescing>,
+    /// True if the waiting requests are left for a later turn, which is scheduled.
+    is_holding: bool,
 }
 
 #[derive(Debug)]
@@ -73,6 +78,14 @@ pub(crate) struct Taken<'a> {
 }
 
 impl Inbox {
+    /// Returns an inbox in which the commits for a busy shard wait for each other. Its driver must
+    /// begin turns by [`Inbox::needs_turn`], and by [`ShardEffects::wake_after_us`].
+    ///
+    /// [`ShardEffects::wake_after_us`]: crate::ShardEffects::wake_after_us
+    pub fn coalescing() -> Self {
+        Self { coalescing: Some(Coalescing::default()), ..Self::default() }
+    }
+
     /// Adds an input. Inlined, so that its caller builds no [`Input`], which is costly to move.
     #[inline(always)]
     pub fn push(&mut self, input: Input) {
@@ -84,6 +97,10 @@ impl Inbox {
             }
             Input::Request { connection, request } => {
                 let bytes = request.operation.bytes() as u64;
+                if let Some(coalescing) = &mut self.coalescing {
+                    coalescing.arrive(&request.operation, self.requests.waiting.len());
+                    self.is_holding &= coalescing.holds_until_us().is_some();
+                }
                 self.requests.push((connection, request), bytes);
             }
             Input::Peer { from, message } if matches!(message.body, PeerBody::Hello(_)) => {
@@ -109,6 +126,12 @@ impl Inbox {
     /// Returns true if no input waits.
     pub fn is_empty(&self) -> bool {
         self.has_only_requests(0)
+    }
+
+    /// Returns true if an input waits, other than commits that are being coalesced.
+    #[inline]
+    pub fn needs_turn(&self) -> bool {
+        !self.has_only_requests(if self.is_holding { self.requests() } else { 0 })
     }
 
     /// Returns true if `count` requests wait, and no inquiry or other input.
@@ -149,6 +172,30 @@ impl Inbox {
             self.seen.push_back((now_us, last));
         }
         while self.seen.pop_front_if(|(_, last)| *last <= self.requests.taken).is_some() {}
+        self.hold(now_us);
+    }
+
+    /// Ends a turn. Returns the microseconds after which another one must take the commits that are
+    /// being coalesced.
+    pub(crate) fn end_turn(
+        &mut self,
+        replies: &[(ConnectionId, Response)],
+        now_us: u64,
+    ) -> Option<u64> {
+        self.coalescing.as_mut()?.end_turn(replies, self.requests.waiting.len(), now_us);
+        self.hold(now_us)
+    }
+
+    /// Decides whether the requests wait. Returns for how many microseconds they do.
+    fn hold(&mut self, now_us: u64) -> Option<u64> {
+        let until_us = self.coalescing.as_ref()?.holds_until_us().filter(|us| now_us < *us);
+        self.is_holding = until_us.is_some();
+        Some(until_us? - now_us)
+    }
+
+    /// Returns true if this turn may take requests, and there are some.
+    pub(crate) fn has_due_requests(&self) -> bool {
+        !self.is_holding && self.requests() > 0
     }
 
     /// Takes the tick, if one is due.
@@ -199,6 +246,9 @@ impl Inbox {
                 >= MAX_WAIT_US.min(request.limit_us.into())
                 && !continues_transaction(&request.operation)
                 && !matches!(request.operation, Operation::Policy(_));
+            if let Some(coalescing) = &mut self.coalescing {
+                coalescing.serve(connection, request, now_us);
+            }
             if !serve(Taken { connection, request, bytes, since_us, is_late }) {
                 break;
             }
@@ -286,7 +336,8 @@ fn is_about_policy(input: &Input) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use palisade_wire::{LockClaim, RangeId, SessionId, TxnId};
+    use palisade_clock::Timestamp;
+    use palisade_wire::{Commit, CommitRequest, LockClaim, Outcome, RangeId, SessionId, TxnId};
 
     use super::*;
 
@@ -349,6 +400,70 @@ mod tests {
         }
         inbox.begin_turn(0);
         assert_eq!(take(&mut inbox, MAX_WAIT_US), (vec![2], vec![1]));
+    }
+
+    fn put(request_id: u64, range: u64) -> Input {
+        let (txn, expires_ts) = (TxnId { session: SessionId(1), sequence: 1 }, Timestamp::MAX);
+        let commit = Commit::new().put("k", "v");
+        let commit = CommitRequest { txn, settled_below: 0, expires_ts, commit };
+        let range = RangeId(range as u32);
+        request(request_id, Operation::Commit { range, request: commit, claim: None })
+    }
+
+    /// Runs a turn that answers some requests. Returns those that it takes, and when one is due.
+    fn turn(inbox: &mut Inbox, answered: &[u64], now_us: u64) -> (Vec<u64>, Option<u64>) {
+        inbox.begin_turn(now_us);
+        let taken = if inbox.has_due_requests() { take(inbox, now_us).0 } else { Vec::new() };
+        let reply =
+            |&request_id| (ConnectionId(1), Response { request_id, outcome: Outcome::Kept });
+        let due_us = inbox.end_turn(&Vec::from_iter(answered.iter().map(reply)), now_us);
+        (taken, due_us.map(|us| now_us + us))
+    }
+
+    /// Returns an inbox that has served twenty puts for so many ranges, and put 100 at 1,000 µs.
+    fn after_a_burst(ranges: u64) -> Inbox {
+        let mut inbox = Inbox::coalescing();
+        (0..20).for_each(|id| inbox.push(put(id, 1 + id % ranges)));
+        assert_eq!(turn(&mut inbox, &[], 0).0.len(), 20);
+        turn(&mut inbox, &[0], 400);
+        inbox.push(put(100, 1));
+        assert_eq!(turn(&mut inbox, &[], 1_000).0, [100]);
+        inbox
+    }
+
+    #[test]
+    fn puts_for_a_busy_shard_wait_until_the_round_ends() {
+        let mut inbox = after_a_burst(4);
+        (101..103).for_each(|id| inbox.push(put(id, 2)));
+        assert!(!inbox.needs_turn() && !inbox.is_empty());
+        assert_eq!(turn(&mut inbox, &[], 1_100), (vec![], Some(4_000)), "no reply may ever come");
+        assert_eq!(turn(&mut inbox, &[100], 1_400), (vec![], Some(1_700)));
+        assert_eq!(turn(&mut inbox, &[], 1_700), (vec![101, 102], None));
+    }
+
+    #[test]
+    fn read_or_a_large_batch_ends_the_wait() {
+        let mut inbox = after_a_burst(4);
+        inbox.push(put(101, 2));
+        inbox.push(request(102, get(ReadKind::Latest)));
+        assert!(inbox.needs_turn());
+        assert_eq!(turn(&mut inbox, &[], 1_100).0, [101, 102]);
+        (200..232).for_each(|id| inbox.push(put(id, 2)));
+        assert!(!inbox.needs_turn());
+        inbox.push(put(232, 2));
+        assert_eq!(turn(&mut inbox, &[], 1_200).0.len(), 33);
+    }
+
+    #[test]
+    fn lone_client_and_puts_for_one_range_do_not_wait() {
+        let mut inbox = after_a_burst(1);
+        inbox.push(put(101, 1));
+        assert_eq!(turn(&mut inbox, &[100, 101], 1_009), (vec![101], None));
+        for id in 102..200 {
+            inbox.push(put(id, 1 + id % 4));
+            assert_eq!(turn(&mut inbox, &[], 10 * id), (vec![id], None));
+            turn(&mut inbox, &[id], 10 * id + 9);
+        }
     }
 
     #[test]

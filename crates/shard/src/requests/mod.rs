@@ -5,6 +5,7 @@
 //!                                                   └── forwarding ── (peer) ──┘
 //! ```
 
+mod coalescing;
 mod commit_wait;
 pub(crate) mod dispatch;
 pub(crate) mod drain;

@@ -35,7 +35,7 @@ impl Shard {
     /// Processes the inputs of a turn. Those that a turn has no time for stay in the inbox.
     pub(crate) fn take_inputs(&mut self, inbox: &mut Inbox, now: Now) {
         inbox.begin_turn(now.monotonic_us);
-        self.inputs.were_found = !inbox.is_empty();
+        self.inputs.were_found = inbox.needs_turn();
         // Before the tick, which suspects peers without a recent heartbeat.
         while let Some((from, heartbeat)) = inbox.next_heartbeat() {
             self.work.input(0);
@@ -52,11 +52,11 @@ impl Shard {
         }
         let taken_bytes = self.take_messages(inbox, now);
         self.take_inquiries(inbox, now);
-        let takes_requests = inbox.requests() > 0 && self.takes_requests(taken_bytes);
+        let takes_requests = inbox.has_due_requests() && self.takes_requests(taken_bytes);
         let commits = if takes_requests { self.take_requests(inbox, taken_bytes, now) } else { 0 };
         self.inputs.are_left = !inbox.is_empty();
         self.inputs.is_busy =
-            self.inputs.are_left && (commits < COMMITS || inbox.requests() > FEW_COMMITS);
+            inbox.needs_turn() && (commits < COMMITS || inbox.requests() > FEW_COMMITS);
     }
 
     /// Returns about how many bytes the messages have added to the log.
