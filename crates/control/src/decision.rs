@@ -41,7 +41,7 @@ pub enum Reason {
     PlanFailed(PlanFailure),
     /// The range has more than the split size. This and the next reasons need cluster version 20.
     Large,
-    /// The range is not small, and the cluster has fewer ranges than shards.
+    /// The range is not small, and the cluster has too few ranges to give each shard a replica.
     FewRanges,
     /// The range is nearly full, and its new keys ascend.
     Appended,
@@ -90,7 +90,7 @@ impl fmt::Display for Reason {
             Self::SurplusReplicas => write!(f, "it has too many replicas"),
             Self::PlanFailed(failure) => failure.fmt(f),
             Self::Large => write!(f, "it is larger than `split_bytes`"),
-            Self::FewRanges => write!(f, "the cluster has fewer ranges than shards"),
+            Self::FewRanges => write!(f, "the cluster has too few ranges for its shards"),
             Self::Appended => write!(f, "it is nearly full, and its new keys ascend"),
             Self::Busy(at) => write!(f, "{at} has more load than others"),
             Self::Full(at) => write!(f, "{at} has more data or replicas than others"),

@@ -21,8 +21,9 @@ pub use clock_verdict::ClockVerdict;
 pub use command::ControlCommand;
 pub use decision::{Decision, Reason};
 pub use placement::{
-    Balance, HeadBalance, KeyPattern, LEADERSHIP_PATIENCE_US, LoadReport, Planner, PlannerFault,
-    Proposal, REPORTED_RANGES, RangeLoad, RequestSample, ResizeFault, Thresholds,
+    Balance, Border, HeadBalance, KeyPattern, LEADERSHIP_PATIENCE_US, LoadReport, Planner,
+    PlannerFault, Proposal, REPORTED_RANGES, RangeLoad, RequestSample, ResizeFault, ResourceUse,
+    Thresholds,
 };
 pub use plan_progress::{CatchUpProgress, PlanProgress};
 pub use recovery::{

@@ -32,6 +32,7 @@ use crate::{
         clients::Clients,
         login::{Claim, Login},
     },
+    cpu_times::CpuReader,
     duty_reports::{Needs, Progress},
     inbox::Inbox,
     metrics::ShardReport,
@@ -71,6 +72,7 @@ pub(crate) struct Executor {
     /// Raised when a record was appended to the log.
     pub(crate) appended: Signal,
     runtime: RefCell<Runtime<Log, NodeTables>>,
+    cpu: CpuReader,
     siblings: Siblings,
     refusals: Refusals,
     /// Of the node's duties. Only the first shard receives it.
@@ -127,6 +129,7 @@ impl Executor {
             partial_of_peers: PartialFrames::default(),
             appended: Signal::default(),
             runtime: RefCell::new(runtime),
+            cpu: CpuReader::new(1 + siblings.len() as u64),
             siblings: Siblings {
                 mailboxes: siblings,
                 unsent: RefCell::default(),
@@ -187,6 +190,10 @@ impl Executor {
         runtime.shard_mut().set_kernel_entries(kernel_entries());
         self.versions.pass_to(runtime.shard_mut());
         let now = self.clock.read_for(runtime.shard_mut());
+        if runtime.shard().awaits_cpu_times(now.monotonic_us) {
+            let times = self.cpu.read(now.monotonic_us);
+            runtime.shard_mut().record_cpu_times(times, now.monotonic_us);
+        }
         let effects = runtime.turn(&mut self.inbox.inputs(), now);
         if effects.has_storage_work {
             let duration_us = self.now_us() - now.monotonic_us;

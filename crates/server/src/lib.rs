@@ -15,6 +15,8 @@ mod access;
 mod backup_record;
 mod config;
 mod connections;
+mod control_groups;
+mod cpu_times;
 mod duties;
 mod duty_reports;
 mod executor;

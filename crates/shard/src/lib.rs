@@ -56,6 +56,7 @@ pub use config::{
 };
 pub use fault::TestFault;
 pub use inspection::{StoredRange, stored_ranges};
+pub use load::CpuTimes;
 pub use metrics::{RejectionStorm, SLOW_US, SlowRequest};
 pub use palisade_control::Thresholds;
 pub use palisade_storage::{

@@ -178,8 +178,9 @@ impl ClusterVersion {
     /// A write may be an [increment](crate::Increment).
     pub const INCREMENTS: Self = Self(22);
 
-    /// A report of load may name the node that sends most requests of a range.
-    pub const CLIENT_NODES: Self = Self(22);
+    /// A report of load may have the use of CPU and disk, the borders of a range, and the node that
+    /// sends most of its requests.
+    pub const EXTENDED_LOAD: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

@@ -162,6 +162,7 @@ fn reports_keep_their_bytes() {
         shared_commits_per_s: 5,
         partners: vec![RangeId(6)],
         client_node: None,
+        borders: Vec::new(),
     };
     let patterns = [KeyPattern::Divisible, KeyPattern::Ascending, KeyPattern::Hot];
     let patterns = patterns.into_iter().map(|it| it(b"key".into())).chain([KeyPattern::Unknown]);
@@ -172,6 +173,7 @@ fn reports_keep_their_bytes() {
         replicas: 10,
         leaderships: Some(11),
         ranges: patterns.map(load).collect(),
+        usage: None,
     };
     assert_frozen("load-20", &[report], LoadReport::to_bytes, LoadReport::from_bytes);
 }

@@ -16,7 +16,7 @@ mod tests;
 pub use balance::Balance;
 pub use heads::{HeadBalance, LEADERSHIP_PATIENCE_US};
 pub use planner::{
-    KeyPattern, LoadReport, Planner, PlannerFault, Proposal, REPORTED_RANGES, RangeLoad,
-    RequestSample, Thresholds,
+    Border, KeyPattern, LoadReport, Planner, PlannerFault, Proposal, REPORTED_RANGES, RangeLoad,
+    RequestSample, ResourceUse, Thresholds,
 };
 pub use shrink::ResizeFault;

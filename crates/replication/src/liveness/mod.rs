@@ -38,7 +38,9 @@ pub use revocations::{Revocation, Revoked};
 
 use detector::Arrivals;
 use revocations::Unconfirmed;
-use slowness::{MIN_SLOW_US, SlownessDetector, much_longer_us, slow_threshold_us};
+use slowness::{
+    MIN_SLOW_US, MIN_THROTTLED_SLOW_US, SlownessDetector, much_longer_us, slow_threshold_us,
+};
 
 /// A shard's view of all other shards with which it shares groups.
 #[derive(Debug)]
@@ -56,6 +58,8 @@ pub struct Peers {
     links: SlownessDetector,
     /// Until when round trips are not compared, because this shard was busy.
     busy_until_us: u64,
+    /// See [`Peers::record_throttling`].
+    throttled_until_us: Option<u64>,
     peers: BTreeMap<PeerAddress, Peer>,
 }
 
@@ -102,6 +106,9 @@ struct Peer {
 
 /// How long round trips are not compared after the shard was busy, in microseconds.
 const BUSY_US: u64 = 1_000_000;
+
+/// For how long a shard counts as throttled after it was, in microseconds.
+const THROTTLED_US: u64 = 2_000_000;
 
 /// How long a peer may take to start, in microseconds, and after each start until it answers: the
 /// connections of both directions are made one after the other.
@@ -150,6 +157,7 @@ impl Peers {
             disk: SlownessDetector::default(),
             links: SlownessDetector::default(),
             busy_until_us: 0,
+            throttled_until_us: None,
             peers,
         }
     }
@@ -213,9 +221,11 @@ impl Peers {
         now_us: u64,
     ) -> Vec<Revocation> {
         let session = self.session;
-        let slow_us = self.slow_round_trip_us();
-        let fastest_us = self.links.fastest_us();
-        let min_slow_us = self.min_slow_round_trip_us();
+        let held_us = heartbeat.echo_held_us;
+        let took_us = now_us.saturating_sub(heartbeat.echo_us).saturating_sub(held_us);
+        let (fastest_us, min_slow_us) = (self.links.fastest_us(), self.min_slow_round_trip_us());
+        // The comparison takes a pass over all peers, which a fast round trip does not need.
+        let slow_us = if took_us < min_slow_us { None } else { self.slow_round_trip_us() };
         let Some(peer) = self.peers.get_mut(&from) else { return Vec::new() };
         if let Some((at_us, _)) = peer.heard {
             peer.arrivals.count(now_us.saturating_sub(at_us));
@@ -240,7 +250,6 @@ impl Peers {
             peer.acked_us = peer.acked_us.max(Some(heartbeat.echo_us));
             // After a pause of this process, many heartbeats with the same echo have waited.
             if is_first_echo && now_us >= self.busy_until_us {
-                let took_us = (now_us - heartbeat.echo_us).saturating_sub(heartbeat.echo_held_us);
                 self.links.record(took_us, slow_us, now_us);
                 // Without a faster link, the own network may be at fault.
                 let slow_us =
@@ -327,9 +336,16 @@ impl Peers {
         self.peers.values_mut().for_each(|peer| peer.link.excuse());
     }
 
+    /// Records that this shard has used up its CPU time, and has waited for more. All of its syncs
+    /// and round trips may then be late, so for two seconds only a very long one counts as slow.
+    pub fn record_throttling(&mut self, now_us: u64) {
+        self.throttled_until_us = Some(now_us + THROTTLED_US);
+    }
+
     /// Compares the disk and the network of this shard with those of its peers. `waits_since_us` is
     /// since when the shard's writes have waited without any becoming durable.
     pub fn watch_speed(&mut self, waits_since_us: Option<u64>, now_us: u64) {
+        self.throttled_until_us.take_if(|until_us| *until_us <= now_us);
         let slow_us = self.slow_sync_us();
         self.disk.watch(waits_since_us, slow_us, now_us);
         self.links.watch(None, None, now_us);
@@ -337,12 +353,16 @@ impl Peers {
     }
 
     fn slow_sync_us(&self) -> Option<u64> {
-        slow_threshold_us(self.heard().map(|peer| peer.fastest_sync_us), MIN_SLOW_US)
+        slow_threshold_us(self.heard().map(|peer| peer.fastest_sync_us), self.min_slow_us())
+    }
+
+    fn min_slow_us(&self) -> u64 {
+        if self.throttled_until_us.is_some() { MIN_THROTTLED_SLOW_US } else { MIN_SLOW_US }
     }
 
     /// Nodes may be as far apart as the configuration says.
     fn min_slow_round_trip_us(&self) -> u64 {
-        MIN_SLOW_US + 2 * self.timing.round_trip_us
+        self.min_slow_us() + 2 * self.timing.round_trip_us
     }
 
     fn slow_round_trip_us(&self) -> Option<u64> {

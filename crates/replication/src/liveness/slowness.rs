@@ -25,6 +25,10 @@ const SLOW_FACTOR: u64 = 10;
 /// busy shard, which notices the end of a sync or a heartbeat only between turns.
 pub(super) const MIN_SLOW_US: u64 = 5_000;
 
+/// The same for a shard under a quota of CPU time, which it has used up. It stands still until the
+/// next period of that quota begins, which is 100 ms long in Kubernetes.
+pub(super) const MIN_THROTTLED_SLOW_US: u64 = 150_000;
+
 /// A longer pause between two ticks counts as this much waiting, in microseconds: the process was
 /// probably suspended, and a sync may have ended during the pause.
 const MAX_TICK_GAP_US: u64 = 60_000;

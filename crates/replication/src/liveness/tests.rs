@@ -113,13 +113,19 @@ fn node_is_silent_if_most_peers_do_not_hear_it() {
 /// Runs three shards for two seconds. From the first on, the syncs of the given ones take 20 ms
 /// instead of 0.3 ms. Returns which disks count as slow.
 fn slow_disks(slowed: [bool; 3]) -> [bool; 3] {
+    slow_disks_with(slowed, 20_000, |_| {})
+}
+
+/// The same with syncs of `slow_us`, and a call before each tick of a shard.
+fn slow_disks_with(slowed: [bool; 3], slow_us: u64, each: impl Fn(&mut Peers)) -> [bool; 3] {
     let others = |own: u16| (0..3).filter(move |node| *node != own).map(at);
     let mut all = [0, 1, 2].map(|own| Peers::new(PeerTiming::default(), 1, others(own), 0));
     let mut was_slow = [false; 3];
     for now_us in (1_000_000..3_000_000).step_by(20_000) {
         for (own, slowed) in slowed.iter().enumerate() {
-            let took_us = if *slowed && now_us > 2_000_000 { 20_000 } else { 300 };
+            let took_us = if *slowed && now_us > 2_000_000 { slow_us } else { 300 };
             all[own].record_sync(took_us, now_us);
+            each(&mut all[own]);
             all[own].watch_speed(None, now_us);
             all[own].tick(now_us);
             was_slow[own] |= all[own].slowness() == Some(NodeProblem::SlowDisk);
@@ -131,6 +137,15 @@ fn slow_disks(slowed: [bool; 3]) -> [bool; 3] {
         }
     }
     was_slow
+}
+
+#[test]
+fn throttled_shard_takes_only_very_long_syncs_for_a_slow_disk() {
+    let slowed = [true, false, false];
+    let throttled_at = |us| move |peers: &mut Peers| peers.record_throttling(us);
+    assert_eq!(slow_disks_with(slowed, 90_000, throttled_at(2_000_000)), [false; 3]);
+    assert_eq!(slow_disks_with(slowed, 200_000, throttled_at(2_000_000)), slowed);
+    assert_eq!(slow_disks_with(slowed, 90_000, throttled_at(0)), slowed, "that has ended");
 }
 
 #[test]

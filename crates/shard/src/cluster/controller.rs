@@ -250,17 +250,14 @@ impl Controller {
             if cluster.versions().cluster >= ClusterVersion::RECORDED_VERSIONS {
                 changes = self.heads.next_changes(ranges, is_live, patience_us, now_us);
             }
-            match self.planner.next_proposal(ranges, is_live, now_us) {
-                Some(Proposal::Change(change, reason)) => changes.push((change, reason)),
-                Some(Proposal::Transfer { range, to, tries }) => {
-                    turn.send_to_range(
-                        RangeId::CONTROL,
-                        range,
-                        tries,
-                        RangeMessage::Transfer { to },
-                    );
+            for proposal in self.planner.next_proposals(ranges, is_live, now_us) {
+                match proposal {
+                    Proposal::Change(change, reason) => changes.push((change, reason)),
+                    Proposal::Transfer { range, to, tries } => {
+                        let message = RangeMessage::Transfer { to };
+                        turn.send_to_range(RangeId::CONTROL, range, tries, message);
+                    }
                 }
-                None => {}
             }
         }
         changes.extend(self.repairs.next_changes(ranges, now_us));

@@ -242,6 +242,11 @@ impl Cluster {
         self.peers.drain();
     }
 
+    /// Records that the shard has waited for CPU time, which delays its syncs and heartbeats.
+    pub(crate) fn record_throttling(&mut self, now_us: u64) {
+        self.peers.record_throttling(now_us);
+    }
+
     /// Records that so much data is queued for a peer that heartbeats may be late.
     pub(crate) fn record_busy_link(&mut self, now_us: u64) {
         self.peers.record_busy(now_us);

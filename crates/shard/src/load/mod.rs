@@ -7,6 +7,7 @@
 mod census;
 mod client_nodes;
 mod partners;
+mod resources;
 mod sampler;
 
 use std::{cmp::Reverse, collections::BTreeMap, mem};
@@ -14,7 +15,7 @@ use std::{cmp::Reverse, collections::BTreeMap, mem};
 use hashbrown::HashMap;
 use palisade_base::Work;
 use palisade_control::{
-    KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, RequestSample, Thresholds,
+    KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, RequestSample, ResourceUse, Thresholds,
 };
 use palisade_txn::TxnMessage;
 use palisade_wire::{LoadStatus, NodeId, Operation, RangeId};
@@ -23,11 +24,18 @@ use crate::{replica::Replica, replicas::Replicas};
 use census::Census;
 use client_nodes::ClientNodes;
 use partners::Partners;
+use resources::ResourceMeter;
 use sampler::Sampler;
+
+pub use resources::CpuTimes;
+pub(crate) use resources::Overhead;
 
 /// The units for the locks and the state of a two-phase commit, at each of two ranges. A turn does
 /// not count them. Without them, such commits would fill a core before its shard is busy.
 const SHARED_COMMIT_WORK: u64 = 20;
+
+/// A report has the borders of so many of its busiest ranges.
+const RANGES_WITH_BORDERS: usize = 2;
 
 /// The load of each replica in the present interval, and in the last one.
 #[derive(Debug)]
@@ -47,6 +55,9 @@ pub(crate) struct LoadMeter {
     samples: BTreeMap<RangeId, RequestSample>,
     patterns: BTreeMap<RangeId, KeyPattern>,
     census: Census,
+    resources: ResourceMeter,
+    /// That of the last interval.
+    usage: Option<ResourceUse>,
     /// The last range that was reported in turn.
     last_reported: RangeId,
     random: fastrand::Rng,
@@ -87,6 +98,8 @@ impl LoadMeter {
             samples: BTreeMap::new(),
             patterns: BTreeMap::new(),
             census: Census::default(),
+            resources: ResourceMeter::default(),
+            usage: None,
             last_reported: RangeId::CONTROL,
             random: fastrand::Rng::with_seed(random_seed),
         }
@@ -164,13 +177,44 @@ impl LoadMeter {
         }
     }
 
+    #[inline]
+    pub(crate) fn awaits_cpu_times(&self, now_us: u64) -> bool {
+        self.resources.awaits_reading(self.interval_ends_us(), now_us)
+    }
+
+    /// Returns true if the shard was throttled since the last reading.
+    pub(crate) fn record_cpu_times(&mut self, times: CpuTimes, now_us: u64) -> bool {
+        self.resources.record_cpu_times(times, now_us)
+    }
+
+    #[inline]
+    pub(crate) fn count_overhead(&mut self, overhead: Overhead) {
+        self.resources.count(overhead);
+    }
+
+    pub(crate) fn record_sync(&mut self, bytes: u64, took_us: u64) {
+        self.resources.record_sync(bytes, took_us);
+    }
+
+    /// Records whether writes wait for the SSTables, if the driver measures the shard.
+    pub(crate) fn record_stall(&mut self, is_stalled: impl FnOnce() -> bool, now_us: u64) {
+        if self.resources.is_measuring() {
+            self.resources.record_stall(is_stalled(), now_us);
+        }
+    }
+
+    fn interval_ends_us(&self) -> u64 {
+        self.since_us.saturating_add(self.thresholds.report_us.max(1))
+    }
+
     /// Begins the next interval if that is due, and then returns true.
     pub(crate) fn end_interval(&mut self, now_us: u64) -> bool {
-        let length_us = now_us.saturating_sub(self.since_us);
-        if length_us < self.thresholds.report_us.max(1) {
+        if now_us < self.interval_ends_us() {
             return false;
         }
-        self.since_us = now_us;
+        let length_us = now_us - mem::replace(&mut self.since_us, now_us);
+        let work = self.counts.values().map(|counts| counts.work).sum();
+        self.usage = self.resources.end_interval(work);
         let samplers = mem::take(&mut self.samplers).into_iter();
         self.samples = samplers.map(|(range, sampler)| (range, sampler.into_sample())).collect();
         self.patterns = self.samples.iter().map(|(range, it)| (*range, it.pattern())).collect();
@@ -224,6 +268,17 @@ impl LoadMeter {
             replicas: self.census.replicas,
             leaderships,
             ranges: chosen.map(|range| self.load_of(range, &replicas[range])).collect(),
+            usage: self.usage,
+        }
+    }
+
+    /// Adds the borders of the busiest ranges whose requests a key divides.
+    pub(crate) fn add_borders(&self, report: &mut LoadReport) {
+        let is_divisible = |load: &&mut RangeLoad| matches!(load.pattern, KeyPattern::Divisible(_));
+        let mut divisible: Vec<_> = report.ranges.iter_mut().filter(is_divisible).collect();
+        divisible.sort_by_key(|load| Reverse(load.work_per_s));
+        for load in divisible.into_iter().take(RANGES_WITH_BORDERS) {
+            load.borders = self.samples[&load.range].borders();
         }
     }
 
@@ -276,6 +331,7 @@ impl LoadMeter {
             shared_commits_per_s: rate.shared_commits,
             partners: self.last_partners.get(&range).map(Partners::frequent).unwrap_or_default(),
             client_node: self.main_client_nodes.get(&range).copied(),
+            borders: Vec::new(),
         }
     }
 

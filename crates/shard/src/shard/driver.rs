@@ -128,6 +128,7 @@ impl Shard {
     /// monotonic clock.
     pub fn record_sync(&mut self, bytes: u64, took_us: u64, now_us: u64) {
         self.metrics.stage(Stage::LogSync).record(took_us);
+        self.meter.record_sync(bytes, took_us);
         self.cluster.record_sync(bytes, took_us, now_us);
     }
 }

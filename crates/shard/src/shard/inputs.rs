@@ -5,6 +5,7 @@ use palisade_wire::{Operation, Outcome, Rejection, Response, Stage};
 
 use super::Shard;
 use crate::{
+    load::Overhead,
     requests::inbox::{Inbox, Taken},
     room::thresholds::TURN_INPUT_BYTES,
     turn::Input,
@@ -39,6 +40,7 @@ impl Shard {
         // Before the tick, which suspects peers without a recent heartbeat.
         while let Some((from, heartbeat)) = inbox.next_heartbeat() {
             self.work.input(0);
+            self.meter.count_overhead(Overhead::Heartbeat);
             self.receive(from, heartbeat, now);
         }
         if inbox.take_tick() {

@@ -4,13 +4,29 @@ use palisade_clock::Now;
 use palisade_wire::{ClusterVersion, Mode, RangeId};
 
 use super::Shard;
-use crate::{cluster::Decider, protocol::range_messages::RangeMessage};
+use crate::{cluster::Decider, load::CpuTimes, protocol::range_messages::RangeMessage};
 
 impl Shard {
+    /// Returns true about seven times a second. A driver that measures CPU times then calls
+    /// [`Shard::record_cpu_times`] before the next turn. Without them, the planner judges the shard
+    /// by its units of work.
+    #[inline]
+    pub fn awaits_cpu_times(&self, now_us: u64) -> bool {
+        self.meter.awaits_cpu_times(now_us)
+    }
+
+    /// Takes in the times at `now_us` on the monotonic clock.
+    pub fn record_cpu_times(&mut self, times: CpuTimes, now_us: u64) {
+        if self.meter.record_cpu_times(times, now_us) {
+            self.cluster.record_throttling(now_us);
+        }
+    }
+
     /// Ends the interval of the load if that is due, and reports it while changes are automatic.
     /// Otherwise only an unfit shard reports, so that it receives no head and keeps no last copy.
     pub(super) fn measure_load(&mut self, now: Now) {
         let Self { meter, cluster, replicas, throttle, outbox, disk, config, .. } = self;
+        meter.record_stall(|| throttle.stalls_writes(replicas, disk), now.monotonic_us);
         if !meter.end_interval(now.monotonic_us) {
             return;
         }
@@ -32,14 +48,20 @@ impl Shard {
             _ => u64::from(free_slots) * config.tables.table_bytes as u64,
         };
         let mut report = meter.report(replicas, is_fit.then_some(count), free_bytes);
-        if cluster.versions().cluster < ClusterVersion::CLIENT_NODES {
-            report.ranges.iter_mut().for_each(|load| load.client_node = None);
+        if report.may_split_by_load(&config.thresholds) {
+            meter.add_borders(&mut report);
+        }
+        if cluster.versions().cluster < ClusterVersion::EXTENDED_LOAD {
+            report.remove_extension();
         }
         let shards = config.nodes.iter().map(|node| usize::from(node.shards())).sum();
-        let ranges = cluster.ranges().ranges().len() - 1;
+        let ranges = &cluster.ranges().ranges()[1..];
+        // The planner multiplies the ranges by the members of one, which may have the fewest.
+        let members = ranges.iter().take(shards).map(|known| known.members.len()).min();
+        let copies = ranges.len() * members.unwrap_or(1);
         meter.add_middle_keys(
             &mut report,
-            config.thresholds.split_bytes_with(ranges, shards),
+            config.thresholds.split_bytes_with(copies, shards),
             replicas,
         );
         // No answer shows where the leader is, so reports take the ways of repeated messages.

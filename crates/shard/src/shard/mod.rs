@@ -30,7 +30,7 @@ use crate::{
     clock_health::ClockHealth,
     cluster::{Cluster, controller::Controller},
     config::{ShardConfig, ShardError},
-    load::LoadMeter,
+    load::{LoadMeter, Overhead},
     maintenance::{
         Maintenance,
         checkpoints::{advance_checkpoints, release_memory},
@@ -325,6 +325,7 @@ impl Shard {
         self.inputs.are_left |= next_read_us == Some(0);
         self.inputs.is_busy |= next_read_us == Some(0);
         self.work.renew();
+        self.meter.count_overhead(Overhead::Turn);
         let is_idle = || {
             !self.inputs.are_left && !is_touched && !throttle.holds_writes() && replicas.is_idle()
         };

@@ -27,7 +27,13 @@ use std::{
 use palisade_map::RangeMap;
 use palisade_wire::{Mode, NodeId, PeerAddress, RangeId};
 
-use super::{records::Records, report::RangeLoad, thresholds::Thresholds};
+use super::{
+    action::Step,
+    records::Records,
+    report::RangeLoad,
+    thresholds::Thresholds,
+    utilization::{Cost, GATHERED, Utilization},
+};
 
 /// A range becomes tied with one shared commit in so many units of work. That is the case if about
 /// a third of its work is transfers between two ranges.
@@ -48,9 +54,9 @@ pub(super) struct Affinity {
 #[derive(Debug, Default)]
 struct TiedRange {
     leader: PeerAddress,
-    work_per_s: u64,
-    /// The part of that work which moves with its leadership.
-    leader_work_per_s: u64,
+    cost: Cost,
+    /// The part of that cost which moves with its leadership.
+    leader_cost: Cost,
     partners: Vec<RangeId>,
     /// The times of its first and its last report with enough shared commits.
     since_us: u64,
@@ -58,16 +64,6 @@ struct TiedRange {
     /// It rests until it is confirmed at this time or later.
     rests_until_us: u64,
     gatherings: u32,
-}
-
-/// The move of one leader or head to another member.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
-    pub(super) range: RangeId,
-    pub(super) from: PeerAddress,
-    pub(super) to: PeerAddress,
-    /// The number of earlier proposals, which may have been lost.
-    pub(super) tries: u32,
 }
 
 impl Step {
@@ -106,13 +102,12 @@ impl Affinity {
     ) -> bool {
         let accepts = |own: RangeId, other: RangeId| {
             let (tied, partner) = (self.tied.get(&own)?, self.tied.get(&other)?);
-            let added = if tied.leader == partner.leader { 0 } else { partner.work_per_s };
-            let work_per_s =
-                records.shards.get(&tied.leader)?.report.work_per_s.saturating_add(added);
+            let added = if tied.leader == partner.leader { Cost::default() } else { partner.cost };
+            let utilization = records.shards.get(&tied.leader)?.utilization.with(added);
             Some(
                 tied.partners.contains(&other)
                     && tied.since_us + thresholds.patience_us() <= tied.confirmed_us
-                    && work_per_s <= thresholds.gathered_work_per_s(),
+                    && utilization <= GATHERED,
             )
         };
         let [lower, upper] = ranges;
@@ -124,6 +119,7 @@ impl Affinity {
     pub(super) fn report(
         &mut self,
         leader: PeerAddress,
+        utilization: &Utilization,
         load: &RangeLoad,
         thresholds: &Thresholds,
         now_us: u64,
@@ -137,8 +133,8 @@ impl Affinity {
             let first = TiedRange { since_us: now_us, rests_until_us, ..TiedRange::default() };
             let tied = self.tied.entry(load.range).or_insert(first);
             (tied.leader, tied.confirmed_us) = (leader, now_us);
-            tied.work_per_s = load.work_per_s;
-            tied.leader_work_per_s = load.work_per_s - load.applied_work_per_s;
+            tied.cost = utilization.cost_of(load.work_per_s);
+            tied.leader_cost = utilization.cost_of(load.leader_work_per_s()).without_disk();
             tied.partners.clone_from(&load.partners);
         } else if let Some(tied) = self.tied.get_mut(&load.range) {
             tied.leader = leader;
@@ -172,9 +168,9 @@ impl Affinity {
         self.steps.clear();
         self.tied.retain(|range, _| map.get(*range).is_some());
         self.next_search_us = now_us + thresholds.report_us;
-        let is_settled = |at| records.shards.get(&at).is_some_and(|it| it.is_settled(thresholds));
+        let is_settled = |at| records.shards.get(&at).is_some_and(|it| it.is_settled());
         for team in self.teams() {
-            let Some(steps) = self.gathering(&team, map, records, thresholds) else { continue };
+            let Some(steps) = self.gathering(&team, map, records) else { continue };
             if !steps.iter().all(|step| is_settled(step.from) && is_settled(step.to)) {
                 // The next look searches again, before other moves outdate the reports.
                 self.next_search_us = now_us;
@@ -220,7 +216,6 @@ impl Affinity {
         team: &BTreeSet<RangeId>,
         map: &RangeMap,
         records: &Records,
-        thresholds: &Thresholds,
     ) -> Option<Vec<Step>> {
         // A majority decides, so that a few ranges with bursts of commits can't hold up the rest.
         let rests = |tied: &&TiedRange| tied.confirmed_us < tied.rests_until_us;
@@ -237,7 +232,7 @@ impl Affinity {
                 let step = Step { range, from: tied.leader, to, tries: tied.gatherings };
                 if step.from == to || step.is_possible(map, records) {
                     let home = homes.entry(to.node).or_default();
-                    home.add(step, tied.leader_work_per_s);
+                    home.add(step, tied.leader_cost);
                     home.near_clients += usize::from(records.client_node(range) == Some(to.node));
                 }
             }
@@ -248,11 +243,12 @@ impl Affinity {
             home.ranges > most_led.max(team.len() / 2)
                 || has_clients(home) && home.ranges == most_led && !home.steps.is_empty()
         });
+        let rank = |home: &Home| (Reverse(home.ranges), !has_clients(home), home.steps.len());
         let (mut best, _) = better
-            .filter_map(|home| home.peak_work_per_s(records).map(|peak| (home, peak)))
-            .filter(|(_, peak)| *peak <= thresholds.gathered_work_per_s())
-            .min_by_key(|(home, peak)| {
-                (Reverse(home.ranges), !has_clients(home), home.steps.len(), *peak)
+            .filter_map(|home| home.peak_utilization(records).map(|peak| (home, peak)))
+            .filter(|(_, peak)| *peak <= GATHERED)
+            .min_by(|one, other| {
+                rank(&one.0).cmp(&rank(&other.0)).then(one.1.total_cmp(&other.1))
             })?;
         best.steps.truncate(MAX_STEPS);
         Some(best.steps)
@@ -267,25 +263,25 @@ struct Home {
     /// The number of those that receive most of their requests from it.
     near_clients: usize,
     steps: Vec<Step>,
-    /// The work that the steps add, for each shard that would lead a range of the team.
-    added_work_per_s: BTreeMap<PeerAddress, u64>,
+    /// The cost that the steps add, for each shard that would lead a range of the team.
+    added: BTreeMap<PeerAddress, Cost>,
 }
 
 impl Home {
     /// Adds a range, which may be led here already.
-    fn add(&mut self, step: Step, work_per_s: u64) {
+    fn add(&mut self, step: Step, cost: Cost) {
         self.ranges += 1;
-        let added = self.added_work_per_s.entry(step.to).or_default();
+        let added = self.added.entry(step.to).or_default();
         if step.from != step.to {
-            *added = added.saturating_add(work_per_s);
+            *added = *added + cost;
             self.steps.push(step);
         }
     }
 
-    /// Returns the work of its busiest shard after the steps. `None` if a shard is unfit or silent.
-    fn peak_work_per_s(&self, records: &Records) -> Option<u64> {
-        self.added_work_per_s.iter().try_fold(0, |peak, (at, added)| {
-            Some(records.shards.get(at)?.work_with(*added)?.max(peak))
+    /// Returns that of its busiest shard after the steps. `None` if a shard is unfit or silent.
+    fn peak_utilization(&self, records: &Records) -> Option<f64> {
+        self.added.iter().try_fold(0.0, |peak, (at, added)| {
+            Some(records.shards.get(at)?.utilization_with(*added)?.max(peak))
         })
     }
 }

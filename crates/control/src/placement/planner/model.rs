@@ -1,9 +1,14 @@
 //! A modelled cluster for the tests of the planner. The map, the samples and `Balance` are real.
 //!
 //! Keys are the numbers below [`KEYS`]. A change takes half a second, and another second for each
-//! 100 MB. A report has the mean load of its interval, with a tenth of noise for each range.
+//! 100 MB that it copies. A report has the mean load of its interval, with a tenth of noise for
+//! each range. A Raft leader that leaves its range is followed by a random member.
 
-use std::{collections::BTreeMap, mem, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    ops::Range,
+};
 
 use palisade_map::{
     Change, NodeLocation, RangeDescriptor, RangeMap,
@@ -11,7 +16,7 @@ use palisade_map::{
 };
 use palisade_wire::{Mode, NodeId, PeerAddress, RangeId, ShardId};
 
-use super::{LoadReport, Planner, Proposal, RangeLoad, RequestSample, Thresholds};
+use super::{LoadReport, Planner, Proposal, RangeLoad, RequestSample, ResourceUse, Thresholds};
 use crate::{Balance, Reason};
 
 pub(super) const KEYS: u64 = 1_000_000;
@@ -36,9 +41,27 @@ pub(super) struct Work {
     pub(super) applied_percent: u64,
 }
 
+/// The CPU of a node that measures its use, for each of its shards.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Cpu {
+    /// The units of work that fill a core.
+    pub(super) work_per_s: u64,
+    /// The part of a core that it may use.
+    pub(super) quota: f64,
+    /// The part of a core that SQL takes of this.
+    pub(super) sql: f64,
+    /// The part of the time in which its disk is busy.
+    pub(super) disk: f64,
+}
+
 pub(super) struct Model {
     pub(super) map: RangeMap,
     pub(super) work: Work,
+    /// That of each node. Without them, the shards only count their work.
+    pub(super) cpus: Vec<Cpu>,
+    /// True if the clients send as much work as the busiest shard can do.
+    pub(super) saturates: bool,
+    pub(super) shards_per_node: u16,
     pub(super) keys: Keys,
     /// The keys below this one exist.
     pub(super) rows: u64,
@@ -58,6 +81,9 @@ pub(super) struct Model {
     pub(super) dead: Option<NodeId>,
     pub(super) unfit: Option<NodeId>,
     pub(super) planner: Planner,
+    /// The number of replicas that have moved back to a node which their range had left.
+    pub(super) returns: usize,
+    departures: BTreeSet<(RangeId, NodeId)>,
     balance: Balance,
     /// The Raft leaders that transfers have chosen.
     leaders: BTreeMap<RangeId, PeerAddress>,
@@ -79,6 +105,23 @@ fn number(bound: &[u8]) -> u64 {
     (5..12).fold(0, |number, at| 10 * number + digit(at))
 }
 
+impl Cpu {
+    /// Returns the use for so much work, with up to 3% of noise.
+    fn usage(self, work_per_s: u64, random: &mut fastrand::Rng) -> ResourceUse {
+        let own = work_per_s as f64 / self.work_per_s as f64 * (0.97 + 0.06 * random.f64());
+        let [shard_cpu_us, process_cpu_us, cpu_limit_us] =
+            [own, own + self.sql, self.quota].map(|part| (1e6 * part.min(self.quota)) as u32);
+        let disk_us = (1e6 * self.disk) as u32;
+        ResourceUse {
+            shard_cpu_us,
+            process_cpu_us,
+            cpu_limit_us,
+            disk_us,
+            ..ResourceUse::default()
+        }
+    }
+}
+
 impl Model {
     /// Returns three nodes of two shards, with one range.
     pub(super) fn new(mode: Mode, megabytes: u64, work: Work, seed: u64) -> Self {
@@ -87,6 +130,9 @@ impl Model {
         Self {
             map,
             work,
+            cpus: Vec::new(),
+            saturates: false,
+            shards_per_node: 2,
             keys: Keys::Uniform,
             rows: KEYS,
             row_bytes: megabytes,
@@ -99,6 +145,8 @@ impl Model {
             dead: None,
             unfit: None,
             planner: Planner::new(Thresholds::default(), Default::default()),
+            returns: 0,
+            departures: BTreeSet::new(),
             balance: Balance::default(),
             leaders: BTreeMap::new(),
             pending: Vec::new(),
@@ -127,7 +175,9 @@ impl Model {
     }
 
     pub(super) fn shards(&self) -> Vec<PeerAddress> {
-        let of = |node| [0, 1].map(|shard| PeerAddress { node, shard: ShardId(shard) });
+        let of = |node| {
+            (0..self.shards_per_node).map(move |it| PeerAddress { node, shard: ShardId(it) })
+        };
         self.map.nodes().iter().flat_map(|known| of(known.node)).collect()
     }
 
@@ -164,6 +214,31 @@ impl Model {
         if self.leader(known) == at { work } else { work * self.work.applied_percent / 100 }
     }
 
+    /// Returns the true work of each shard in a second.
+    pub(super) fn works(&self) -> BTreeMap<PeerAddress, u64> {
+        let mut works = BTreeMap::from_iter(self.shards().into_iter().map(|at| (at, 0)));
+        for known in self.ranges() {
+            for &at in &known.members {
+                works.entry(at).and_modify(|work| *work += self.work_at(known, at));
+            }
+        }
+        works
+    }
+
+    /// Returns for each shard the part that it uses of the CPU time which SQL leaves.
+    pub(super) fn utilizations(&self) -> Vec<f64> {
+        let of = |(at, work): (PeerAddress, u64)| {
+            let cpu = self.cpus[usize::from(at.node.0)];
+            work as f64 / cpu.work_per_s as f64 / (cpu.quota - cpu.sql)
+        };
+        self.works().into_iter().map(of).collect()
+    }
+
+    /// Returns the changes that have begun and not ended.
+    pub(super) fn pending(&self) -> impl Iterator<Item = &Change> {
+        self.pending.iter().map(|(_, change)| change)
+    }
+
     /// Runs for some seconds. Returns the reason of each proposal, or `None` for a transfer.
     pub(super) fn run(&mut self, seconds: u64) -> Vec<Option<Reason>> {
         let mut reasons = Vec::new();
@@ -174,34 +249,62 @@ impl Model {
             self.measure();
             let (map, now_us, is_live) = (&self.map, self.now_us, |node| Some(node) != self.dead);
             let mut changes = self.balance.next_changes(map, is_live, 30 * SECOND_US, now_us);
-            match changes
-                .is_empty()
-                .then(|| self.planner.next_proposal(map, is_live, now_us))
-                .flatten()
-            {
-                Some(Proposal::Change(change, reason)) => changes.push((change, reason)),
-                Some(Proposal::Transfer { range, to, .. }) => {
-                    self.leaders.insert(range, to);
-                    reasons.push(None);
+            let proposals =
+                changes.is_empty().then(|| self.planner.next_proposals(map, is_live, now_us));
+            for proposal in proposals.unwrap_or_default() {
+                match proposal {
+                    Proposal::Change(change, reason) => changes.push((change, reason)),
+                    Proposal::Transfer { range, to, .. } => {
+                        self.leaders.insert(range, to);
+                        reasons.push(None);
+                    }
                 }
-                None => {}
             }
             for (change, reason) in changes {
-                let copy_us = match change {
-                    Change::SetHead { .. } => 0,
-                    _ => SECOND_US / 2 + self.bytes(self.map.get(range_of(&change)).unwrap()) / 100,
-                };
+                let end_us = now_us + self.duration_us(&change);
+                self.count_returns(&change);
                 self.map.apply(&change).unwrap();
-                self.pending.push((now_us + copy_us, change));
+                self.pending.push((end_us, change));
                 reasons.push(Some(reason));
             }
         }
         reasons
     }
 
+    fn count_returns(&mut self, change: &Change) {
+        let Change::Place { range, placement, .. } = change else { return };
+        let returned = placement.nodes().filter(|node| self.departures.remove(&(*range, *node)));
+        self.returns += returned.count();
+        let left =
+            self.map.get(*range).unwrap().members.iter().filter(|at| !placement.contains(**at));
+        self.departures.extend(left.map(|at| (*range, at.node)));
+    }
+
+    fn duration_us(&self, change: &Change) -> u64 {
+        let known = self.map.get(range_of(change)).unwrap();
+        let copies = match change {
+            Change::SetHead { .. } => return 0,
+            Change::Place { placement, .. } => {
+                placement.nodes().filter(|it| !known.is_on(*it)).count()
+            }
+            _ => 1,
+        };
+        let quota =
+            self.cpus.get(usize::from(self.leader(known).node.0)).map_or(1.0, |it| it.quota);
+        copies as u64 * (SECOND_US / 2 + (self.bytes(known) as f64 / 100.0 / quota) as u64)
+    }
+
     fn end_changes(&mut self) {
-        for (_, change) in self.pending.extract_if(.., |(end_us, _)| *end_us <= self.now_us) {
+        let ended = self.pending.extract_if(.., |(end_us, _)| *end_us <= self.now_us);
+        for (_, change) in Vec::from_iter(ended) {
             let range = range_of(&change);
+            if let (Change::Place { placement, .. }, Some(known)) = (&change, self.map.get(range))
+                && known.mode == Mode::Raft
+            {
+                let stays = Some(self.leader(known)).filter(|at| placement.contains(*at));
+                let next = stays.or_else(|| self.random.choice(&placement.replicas).copied());
+                self.leaders.extend(next.map(|at| (range, at)));
+            }
             if let Some(plan) = self.map.layout().plan_of(range).map(|plan| plan.id()) {
                 if self.cancels_plans {
                     self.map.apply(&Change::CancelPlan(plan)).unwrap();
@@ -219,22 +322,27 @@ impl Model {
         if let Keys::Ascending(rows) = self.keys {
             self.rows += rows;
         }
-        for (at, phase) in self.shards().into_iter().zip(self.now_us / STEP_US..) {
-            let mut measured = self.measured.remove(&at).unwrap_or_default();
-            for known in self.held_by(at) {
-                let (work, applied) = measured.entry(known.range).or_default();
-                *work += self.work_at(known, at) / STEPS_PER_REPORT;
-                *applied += self.work_at(known, self.leader(known)) * self.work.applied_percent
-                    / 100
-                    / STEPS_PER_REPORT;
+        if self.saturates {
+            let highest = self.utilizations().into_iter().fold(0.0, f64::max);
+            self.work.per_s = (self.work.per_s as f64 / highest) as u64;
+        }
+        let mut measured = mem::take(&mut self.measured);
+        for known in self.ranges() {
+            let applied = self.work_at(known, self.leader(known)) * self.work.applied_percent / 100;
+            for &at in &known.members {
+                let sums = measured.entry(at).or_default().entry(known.range).or_default();
+                sums.0 += self.work_at(known, at) / STEPS_PER_REPORT;
+                sums.1 += applied / STEPS_PER_REPORT;
             }
+        }
+        for (at, phase) in self.shards().into_iter().zip(self.now_us / STEP_US..) {
             if phase.is_multiple_of(STEPS_PER_REPORT) {
-                let report = self.report(at, mem::take(&mut measured)).to_bytes();
+                let report = self.report(at, measured.remove(&at).unwrap_or_default()).to_bytes();
                 let report = LoadReport::from_bytes(&report).unwrap();
                 self.planner.report(at, report, &self.map, self.now_us);
             }
-            self.measured.insert(at, measured);
         }
+        self.measured = measured;
     }
 
     fn report(
@@ -243,25 +351,33 @@ impl Model {
         mut measured: BTreeMap<RangeId, (u64, u64)>,
     ) -> LoadReport {
         let mut random = self.random.fork();
+        let true_work_per_s = measured.values().map(|(work, _)| work).sum();
+        let usage = self
+            .cpus
+            .get(usize::from(at.node.0))
+            .map(|cpu| cpu.usage(true_work_per_s, &mut random));
         for (work, applied) in measured.values_mut() {
             let percent = random.u64(90..=110);
             (*work, *applied) = (*work * percent / 100, *applied * percent / 100);
         }
+        let is_loaded =
+            self.saturates || true_work_per_s > Thresholds::default().busy_work_per_s / 2;
         let load = |known: &RangeDescriptor| {
             let (numbers, (work_per_s, applied_work_per_s)) =
                 (self.numbers(known), measured[&known.range]);
+            let sample = if work_per_s > 0 && self.team_size == 1 {
+                self.sample(&numbers, &mut random)
+            } else {
+                RequestSample::default()
+            };
             RangeLoad {
                 range: known.range,
                 data_bytes: self.bytes(known),
                 work_per_s,
                 applied_work_per_s,
                 middle_key: Some(key(numbers.start.midpoint(numbers.end))),
-                pattern: if work_per_s > 0 && self.team_size == 1 {
-                    self.sample(&numbers, &mut random)
-                } else {
-                    RequestSample::default()
-                }
-                .pattern(),
+                pattern: sample.pattern(),
+                borders: if is_loaded { sample.borders() } else { Vec::new() },
                 is_crossed: self.is_crossed,
                 local_commits_per_s: self.work_at(known, at) / self.work_per_local_commit,
                 shared_commits_per_s: self.work_at(known, at) / self.work_per_shared_commit,
@@ -276,6 +392,7 @@ impl Model {
             replicas: self.held_by(at).count() as u32,
             leaderships: (self.unfit != Some(at.node)).then(|| self.led_by(at).count() as u32),
             ranges: self.led_by(at).map(load).collect(),
+            usage,
         }
     }
 

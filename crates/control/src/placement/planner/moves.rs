@@ -3,14 +3,16 @@
 
 use std::cmp::Ordering;
 
-use palisade_map::{REPLICAS, RangeDescriptor, RangeMap, ReplicaTargets, Zones};
+use palisade_map::{Placement, REPLICAS, RangeDescriptor, RangeMap, ReplicaTargets, Zones};
 use palisade_wire::{NodeId, PeerAddress, ShardId};
 
 use super::{
     affinity::Affinity,
-    records::{Records, ShardRecord},
+    records::Records,
     report::RangeLoad,
+    shard_record::{ShardRecord, Shift},
     thresholds::Thresholds,
+    utilization::{COLD, Cost, GATHERED},
     weight::Weight,
 };
 use crate::Reason;
@@ -18,18 +20,28 @@ use crate::Reason;
 /// The number of nodes that are tried for each replica.
 const TRIED_NODES: usize = 3;
 
+/// Measured loads are compared with at least this mean, because compactions and SQL make
+/// them vary by a few percent.
+const LEAST_MEASURED_MEAN: f64 = 0.25;
+
+/// How much even bytes count against an even load in a loaded cluster. They count fully in an idle
+/// one. Otherwise a slow node would keep as many rows as a fast one, and so too much load.
+const LEAST_IMPORTANCE_OF_BYTES: f64 = 0.05;
+
 /// Where a range or its leadership goes.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Target {
     Leader(PeerAddress),
     Shard(ShardId),
-    Node { from: PeerAddress, to: PeerAddress },
+    Nodes(Placement),
 }
 
 /// A move that makes the cluster more even.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Move {
     pub(super) target: Target,
+    /// One for each replica that moves, or one for the leadership.
+    pub(super) shifts: Vec<Shift>,
     gain: Weight,
 }
 
@@ -39,13 +51,22 @@ impl Move {
         let cost = |it: &Self| match it.target {
             Target::Leader(_) => 0,
             Target::Shard(_) => 1,
-            Target::Node { .. } => 2,
+            Target::Nodes(_) => 2,
         };
         cost(self).cmp(&cost(other)).then(other.gain.total().total_cmp(&self.gain.total()))
     }
 
+    pub(super) fn evens_load(&self) -> bool {
+        self.gain.load > 0.0
+    }
+
+    /// Returns true if it evens the load by taking some from a shard.
+    pub(super) fn relieves(&self, at: PeerAddress) -> bool {
+        self.evens_load() && self.shifts.iter().any(|shift| shift.from == at)
+    }
+
     pub(super) fn reason(&self, leader: PeerAddress) -> Reason {
-        let from = if let Target::Node { from, .. } = self.target { from } else { leader };
+        let from = if let Target::Nodes(_) = self.target { self.shifts[0].from } else { leader };
         if self.gain.load > self.gain.bytes { Reason::Busy(from) } else { Reason::Full(from) }
     }
 }
@@ -58,7 +79,10 @@ pub(super) struct Moves<'a> {
     thresholds: &'a Thresholds,
     zones: Zones<'a>,
     targets: ReplicaTargets<'a>,
+    mean_load: f64,
+    /// The mean weight, or a floor.
     mean: Weight,
+    importance_of_bytes: f64,
     /// A few nodes of each zone whose shard of this number has the least weight, lightest first.
     light_nodes: Vec<NodeId>,
 }
@@ -72,16 +96,21 @@ impl<'a> Moves<'a> {
         affinity: &'a Affinity,
         thresholds: &'a Thresholds,
     ) -> Self {
-        let sum: Weight = records.shards.values().map(|it| weight_of(it, thresholds)).sum();
+        let sum: Weight = records.shards.values().map(|it| it.weight(thresholds)).sum();
         let count = records.shards.len() as f64;
+        let is_measured = records.shards.values().any(|it| it.report.usage.is_some());
         // The floors keep an almost idle or empty cluster from following its noise.
         let mean = Weight {
-            load: (sum.load / count).max(thresholds.cold_work_per_s() as f64),
+            load: (sum.load / count).max(if is_measured { LEAST_MEASURED_MEAN } else { COLD }),
             bytes: (sum.bytes / count).max(thresholds.replica_bytes() as f64),
+        };
+        let importance_of_bytes = LEAST_IMPORTANCE_OF_BYTES.max(1.0 - sum.load / count / GATHERED);
+        let total = |record: &ShardRecord| {
+            let weight = record.most_weight(Cost::default(), thresholds).relative_to(mean);
+            weight.load + importance_of_bytes * weight.bytes
         };
         let peers =
             records.shards.iter().filter(|(at, it)| at.shard == leader.shard && it.accepts(0));
-        let total = |record| weight_of(record, thresholds).relative_to(mean).total();
         let mut nodes: Vec<_> = peers.map(|(at, record)| (total(record), at.node)).collect();
         nodes.sort_by(|one, other| one.0.total_cmp(&other.0));
         let zones = Zones::new(map);
@@ -93,38 +122,38 @@ impl<'a> Moves<'a> {
             thresholds,
             zones,
             targets: ReplicaTargets::new(map),
+            mean_load: sum.load / count,
             mean,
+            importance_of_bytes,
             light_nodes,
         }
     }
 
-    /// Returns the load of the leader's shard as a multiple of the mean.
-    pub(super) fn relative_load(&self) -> f64 {
-        self.records.shards[&self.leader].report.work_per_s as f64 / self.mean.load
+    pub(super) fn mean_load(&self) -> f64 {
+        self.mean_load
     }
 
     /// Returns the best move of a range, or `None` if none gains anything.
     pub(super) fn best(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Move> {
-        let keeps_leader = self.keeps_leader(known);
-        let is_allowed = |it: &Move| match it.target {
-            Target::Leader(_) => !keeps_leader,
-            Target::Shard(_) => true,
-            Target::Node { from, .. } => !keeps_leader || from != self.leader,
-        };
-        best(self.transfers(known, load).filter(is_allowed))
+        let transfer = (!self.keeps_leader(known)).then(|| self.best_transfer(known, load));
+        transfer
+            .flatten()
             .or_else(|| self.best_shard(known, load))
-            .or_else(|| best(self.node_moves(known, load).filter(is_allowed)))
+            .or_else(|| self.best_nodes(known, load))
     }
 
     /// Returns the best move of a range to other shards of its nodes.
     pub(super) fn best_shard(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Move> {
         let sibling = |shard| PeerAddress { shard: ShardId(shard), ..self.leader };
         let siblings = self.records.shards.range(sibling(0)..=sibling(u16::MAX));
-        best(siblings.filter_map(|(at, _)| {
+        let moves = siblings.filter_map(|(at, _)| {
             let pairs = known.members.iter().zip(known.members_on(at.shard));
-            let gain: Option<_> = pairs.map(|(from, to)| self.replica_gain(load, *from, to)).sum();
-            Some(Move { target: Target::Shard(at.shard), gain: gain? })
-        }))
+            let shifts = pairs.map(|(from, to)| self.shift_of_replica(load, *from, to));
+            let shifts = shifts.collect::<Option<Vec<_>>>()?;
+            let gain = shifts.iter().map(|shift| self.gain(shift)).sum();
+            Some(Move { target: Target::Shard(at.shard), shifts, gain })
+        });
+        moves.filter(|it| it.gain.total() > 0.0).min_by(Move::compare)
     }
 
     /// Returns true if a range must stay led on this node, so that no move undoes a gathering or
@@ -134,52 +163,94 @@ impl<'a> Moves<'a> {
         let is_near_clients = self.records.client_node(known.range) == Some(self.leader.node);
         (self.affinity.is_tied(known.range) || is_near_clients)
             && shard.accepts(0)
-            && !shard.is_busy(self.thresholds)
+            && !shard.is_busy()
     }
 
-    fn transfers(&self, known: &RangeDescriptor, load: &RangeLoad) -> impl Iterator<Item = Move> {
-        let has_load = load.work_per_s >= self.thresholds.active_work_per_s();
-        let moved = Weight { load: (load.work_per_s - load.applied_work_per_s) as f64, bytes: 0.0 };
-        known.members.iter().filter(move |_| has_load).filter_map(move |&to| {
-            Some(Move { target: Target::Leader(to), gain: self.gain(moved, self.leader, to)? })
-        })
+    fn best_transfer(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Move> {
+        if load.work_per_s < self.thresholds.active_work_per_s() {
+            return None;
+        }
+        let shifts = known.members.iter().filter_map(|&to| self.shift_of_leadership(load, to));
+        let (shift, gain) = self.best_of(shifts)?;
+        Some(Move { target: Target::Leader(shift.to), shifts: vec![shift], gain })
     }
 
-    fn node_moves(&self, known: &RangeDescriptor, load: &RangeLoad) -> impl Iterator<Item = Move> {
+    /// Returns one move of all replicas that gain anything on another node.
+    fn best_nodes(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Move> {
         // A range with few replicas receives more first.
-        let has_enough = known.members.len() >= self.targets.setting(known).min(REPLICAS);
-        known.members.iter().filter(move |_| has_enough).flat_map(move |&from| {
-            let admits = move |to: &&NodeId| self.zones.admits(&known.placement, from.node, **to);
-            self.light_nodes.iter().filter(admits).take(TRIED_NODES).filter_map(move |&node| {
-                let to = PeerAddress { node, ..from };
-                let gain = self.replica_gain(load, from, to)?;
-                Some(Move { target: Target::Node { from, to }, gain })
-            })
+        if known.members.len() < self.targets.setting(known).min(REPLICAS) {
+            return None;
+        }
+        let leader = (!self.keeps_leader(known)).then_some(self.leader);
+        let followers = known.members.iter().copied().filter(|at| *at != self.leader);
+        let is_new = |node| !known.is_on(node) && !self.records.has_left(known.range, node);
+        let mut placement = known.placement.clone();
+        let (mut shifts, mut total) = (Vec::new(), Weight::default());
+        for from in leader.into_iter().chain(followers) {
+            let admits =
+                |to: &&NodeId| is_new(**to) && self.zones.admits(&placement, from.node, **to);
+            let nodes = self.light_nodes.iter().filter(admits).take(TRIED_NODES);
+            let to = nodes.map(|&node| PeerAddress { node, ..from });
+            let tried = to.filter_map(|to| self.shift_of_replica(load, from, to));
+            if let Some((shift, gain)) = self.best_of(tried) {
+                placement = placement.moved(from.node, shift.to.node)?;
+                shifts.push(shift);
+                total = total + gain;
+            }
+        }
+        (!shifts.is_empty()).then_some(Move {
+            target: Target::Nodes(placement),
+            shifts,
+            gain: total,
         })
     }
 
-    /// Returns the gain of moving a replica. That of the leader counts with its leadership, which a
-    /// later transfer brings to the same place.
-    fn replica_gain(&self, load: &RangeLoad, from: PeerAddress, to: PeerAddress) -> Option<Weight> {
+    /// Returns the first shift with the highest gain, if it gains anything.
+    fn best_of(&self, shifts: impl Iterator<Item = Shift>) -> Option<(Shift, Weight)> {
+        let rated = shifts.map(|shift| (shift, self.gain(&shift)));
+        let gainful = rated.filter(|(_, gain)| gain.total() > 0.0);
+        gainful.min_by(|(_, one), (_, other)| other.total().total_cmp(&one.total()))
+    }
+
+    fn shift_of_leadership(&self, load: &RangeLoad, to: PeerAddress) -> Option<Shift> {
+        let shift = self.shift(self.leader, to, load.leader_work_per_s(), 0)?;
+        let [relief, burden] = [shift.relief, shift.burden].map(Cost::without_disk);
+        Some(Shift { relief, burden, ..shift })
+    }
+
+    /// The replica of the leader counts with its leadership, which a later transfer brings to the
+    /// same place.
+    fn shift_of_replica(
+        &self,
+        load: &RangeLoad,
+        from: PeerAddress,
+        to: PeerAddress,
+    ) -> Option<Shift> {
         let work = if from == self.leader { load.work_per_s } else { load.applied_work_per_s };
-        let bytes = load.data_bytes + self.thresholds.replica_bytes();
-        self.gain(Weight { load: work as f64, bytes: bytes as f64 }, from, to)
+        self.shift(from, to, work, load.data_bytes + self.thresholds.replica_bytes())
     }
 
-    /// Returns `None` if a shard has not reported, or if `to` can't take the weight.
-    fn gain(&self, moved: Weight, from: PeerAddress, to: PeerAddress) -> Option<Weight> {
-        let (from, to) = (self.records.shards.get(&from)?, self.records.shards.get(&to)?);
-        let relative = |record| weight_of(record, self.thresholds).relative_to(self.mean);
-        let gain = moved.relative_to(self.mean).gain(relative(from), relative(to));
-        to.accepts(moved.bytes as u64).then_some(gain)
+    /// Returns `None` if a shard has not reported, or if `to` can't take the bytes.
+    fn shift(&self, from: PeerAddress, to: PeerAddress, work: u64, bytes: u64) -> Option<Shift> {
+        let shards = &self.records.shards;
+        let (sender, receiver) = (shards.get(&from)?, shards.get(&to)?);
+        // A higher price at the sender may be that of this range, and then moves with it.
+        let relief = sender.cost_of(work);
+        let burden = receiver.cost_of(work).max(relief);
+        (from != to && receiver.accepts(bytes)).then_some(Shift { from, to, relief, burden, bytes })
     }
-}
 
-fn best(moves: impl Iterator<Item = Move>) -> Option<Move> {
-    moves.filter(|it| it.gain.total() > 0.0).min_by(Move::compare)
-}
-
-fn weight_of(ShardRecord { report, .. }: &ShardRecord, thresholds: &Thresholds) -> Weight {
-    let fixed_bytes = f64::from(report.replicas) * thresholds.replica_bytes() as f64;
-    Weight { load: report.work_per_s as f64, bytes: report.data_bytes as f64 + fixed_bytes }
+    fn gain(&self, shift: &Shift) -> Weight {
+        let (sender, receiver) =
+            (&self.records.shards[&shift.from], &self.records.shards[&shift.to]);
+        let least = |removed| sender.least_weight(removed, self.thresholds);
+        let most = |added| receiver.most_weight(added, self.thresholds);
+        let (from, to, bytes) = (least(Cost::default()), most(Cost::default()), shift.bytes as f64);
+        let relief = Weight { load: from.load - least(shift.relief).load, bytes };
+        let added = most(shift.burden).load - to.load;
+        let burden = Weight { load: added.max(receiver.cpu_share_of(shift.burden)), bytes };
+        let [gap, relief, burden] = [from - to, relief, burden].map(|it| it.relative_to(self.mean));
+        let gain = Weight::gain(gap, relief, burden);
+        Weight { bytes: self.importance_of_bytes * gain.bytes, ..gain }
+    }
 }

@@ -5,7 +5,16 @@ use std::collections::BTreeMap;
 use palisade_map::{Plan, RangeMap};
 use palisade_wire::{MAX_COUNT, NodeId, PeerAddress, RangeId};
 
-use super::{clients::Clients, report::LoadReport, sample::KeyPattern, thresholds::Thresholds};
+use super::{
+    action::Action,
+    clients::Clients,
+    prices::Price,
+    report::LoadReport,
+    sample::KeyPattern,
+    shard_record::{PendingChange, ShardRecord},
+    thresholds::Thresholds,
+    utilization::COLD,
+};
 
 /// A range is being imported while each report adds more than one part in so many to its size.
 const IMPORT_GROWTH: u64 = 32;
@@ -17,22 +26,16 @@ pub(super) struct Records {
     pub(super) ranges: BTreeMap<RangeId, RangeRecord>,
     /// For each range into which two partners have merged, the key at which they met.
     pub(super) seams: BTreeMap<RangeId, Vec<u8>>,
+    /// Until when no replica of a range moves to a node that the planner has moved one from.
+    departures: BTreeMap<(RangeId, NodeId), u64>,
+    /// That of all shards together.
+    price: Price,
+    /// Until when the last action for an even load counts as recent.
+    spreads_until_us: u64,
     /// The time of the first report.
     since_us: Option<u64>,
     /// A version of the map in which all ranges were in place.
     resting_version: Option<u64>,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct ShardRecord {
-    pub(super) report: LoadReport,
-    reported_us: u64,
-    /// When one of its ranges was last seen to change.
-    changed_us: Option<u64>,
-    /// True if it takes part in a plan.
-    pub(super) has_plan: bool,
-    /// Since when each of its settled reports has called for a change.
-    pub(super) uneven_since_us: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -43,6 +46,8 @@ pub(super) struct RangeRecord {
     /// The time of its first report, or of the last one in which it was not cold.
     warm_us: u64,
     reported_us: u64,
+    /// False until its second report. The first may cover only a part of an interval.
+    pub(super) has_full_report: bool,
     /// Until when it is not split by load.
     pub(super) hot_until_us: u64,
     /// Until when it splits only if it is large or its shard is busy.
@@ -57,28 +62,6 @@ pub(super) struct RangeRecord {
     pub(super) tries: u32,
     /// When it was last seen to change.
     changed_us: Option<u64>,
-}
-
-impl ShardRecord {
-    /// Returns true if the interval of its report began after the last change of its ranges.
-    pub(super) fn is_settled(&self, thresholds: &Thresholds) -> bool {
-        let after_us = thresholds.look_us() + thresholds.report_us;
-        self.changed_us.is_none_or(|us| us + after_us <= self.reported_us)
-    }
-
-    pub(super) fn is_busy(&self, thresholds: &Thresholds) -> bool {
-        self.report.work_per_s >= thresholds.busy_work_per_s
-    }
-
-    /// Returns its work with some more leaderships, or `None` if it should receive none.
-    pub(super) fn work_with(&self, added_work_per_s: u64) -> Option<u64> {
-        self.accepts(0).then(|| self.report.work_per_s.saturating_add(added_work_per_s))
-    }
-
-    /// Returns true if it may receive a copy of `bytes`, and then still has room to compact it.
-    pub(super) fn accepts(&self, bytes: u64) -> bool {
-        self.report.leaderships.is_some() && bytes <= self.report.free_bytes / 2
-    }
 }
 
 impl RangeRecord {
@@ -108,6 +91,15 @@ impl Records {
         self.since_us.is_none_or(|since_us| now_us < since_us + thresholds.patience_us())
     }
 
+    /// Returns true if an action for an even load has begun lately, so the load is no short burst.
+    pub(super) fn is_spreading(&self, now_us: u64) -> bool {
+        now_us < self.spreads_until_us
+    }
+
+    pub(super) fn has_left(&self, range: RangeId, node: NodeId) -> bool {
+        self.departures.contains_key(&(range, node))
+    }
+
     /// Returns the node that sends most requests of a range with load.
     pub(super) fn client_node(&self, range: RangeId) -> Option<NodeId> {
         self.ranges.get(&range)?.clients.node()
@@ -121,6 +113,7 @@ impl Records {
         now_us: u64,
     ) {
         self.since_us.get_or_insert(now_us);
+        let utilization = report.utilization(thresholds);
         for load in &report.ranges {
             let data_bytes = load.data_bytes;
             let first = RangeRecord { data_bytes, warm_us: now_us, ..RangeRecord::default() };
@@ -136,7 +129,10 @@ impl Records {
             record.unsampled_until_us = record.unsampled_until_us.max(Some(now_us + wait_us));
             record.grows = record.data_bytes < data_bytes;
             (record.data_bytes, record.reported_us) = (data_bytes, now_us);
-            if load.work_per_s >= thresholds.cold_work_per_s() {
+            record.has_full_report = !is_new;
+            // The few requests of an idle shard would otherwise bear the cost of its heartbeats.
+            let is_idle = load.work_per_s < thresholds.idle_work_per_s();
+            if !is_idle && utilization.share_of(load.work_per_s) >= COLD {
                 record.warm_us = now_us;
             }
             if matches!(load.pattern, KeyPattern::Hot(_)) {
@@ -150,8 +146,9 @@ impl Records {
                 record.tries = 0;
             }
         }
-        let record = self.shards.entry(from).or_default();
-        (record.report, record.reported_us) = (report, now_us);
+        let shards = self.shards.len().max(1);
+        let record = self.shards.entry(from).or_insert_with(|| ShardRecord::new(thresholds));
+        record.update(report, (&mut self.price, shards), thresholds, now_us);
     }
 
     /// Forgets the shards that can hold no replicas, and marks what is changing in the map.
@@ -164,8 +161,9 @@ impl Records {
     ) {
         self.shards.retain(|at, record| {
             record.has_plan = false;
-            is_usable(at.node) && now_us < record.reported_us + thresholds.expiry_us()
+            is_usable(at.node) && !record.has_expired(thresholds, now_us)
         });
+        self.departures.retain(|_, until_us| now_us < *until_us);
         // Rarely, because this looks up every range.
         if self.ranges.len() > 2 * map.ranges().len() {
             self.ranges.retain(|range, _| !map.is_retired(*range));
@@ -178,7 +176,8 @@ impl Records {
                 let numbers = plan.children.iter().map(|it| it.shard).chain([known.shard()]);
                 for at in numbers.flat_map(|shard| known.members_on(shard)) {
                     self.shards.entry(at).and_modify(|record| {
-                        (record.has_plan, record.changed_us) = (true, Some(now_us));
+                        record.has_plan = true;
+                        record.mark(known.range, now_us);
                     });
                 }
             }
@@ -195,7 +194,9 @@ impl Records {
             // A move that waits for a node keeps no shard waiting.
             if known.placement.nodes().all(&is_usable) {
                 self.mark_range(known.range, now_us);
-                self.mark_shards(known.members.iter().chain(&known.placement.replicas), now_us);
+                for at in known.members.iter().chain(&known.placement.replicas) {
+                    self.shards.entry(*at).and_modify(|record| record.mark(known.range, now_us));
+                }
             }
         }
     }
@@ -243,14 +244,25 @@ impl Records {
         self.ranges.entry(range).and_modify(|record| record.changed_us = Some(now_us));
     }
 
-    /// Records that the load of some shards changes, so that their reports are outdated.
-    pub(super) fn mark_shards<'a>(
-        &mut self,
-        shards: impl IntoIterator<Item = &'a PeerAddress>,
-        now_us: u64,
-    ) {
-        for at in shards {
-            self.shards.entry(*at).and_modify(|record| record.changed_us = Some(now_us));
+    /// Records that an action is proposed, so that the reports of its shards are outdated.
+    pub(super) fn begin(&mut self, action: &Action, thresholds: &Thresholds, now_us: u64) {
+        if action.evens_load {
+            self.spreads_until_us = now_us + thresholds.spreading_us();
+        }
+        for shift in action.shifts.iter().flatten().filter(|it| action.copiers.contains(&it.to)) {
+            self.departures
+                .insert((action.range, shift.from.node), now_us + thresholds.absence_us());
+        }
+        for &at in &action.shards {
+            let Some(record) = self.shards.get_mut(&at) else { continue };
+            record.has_plan |= action.is_plan();
+            let copies = action.copiers.contains(&at);
+            match &action.shifts {
+                Some(all) => {
+                    record.begin(PendingChange::new(action.range, at, all, copies, now_us));
+                }
+                None => record.disturb(now_us),
+            }
         }
     }
 }

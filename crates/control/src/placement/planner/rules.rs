@@ -1,72 +1,46 @@
 //! Decides what the report of one shard calls for.
 
+use std::ops::Range;
+
 use palisade_base::Planted;
 use palisade_map::{Change, MAX_RANGES, RangeDescriptor, RangeMap, ReplicaTargets, merge_or_move};
-use palisade_wire::{MAX_KEY_BYTES, Mode, PeerAddress, RangeId, RecordKey};
+use palisade_wire::{MAX_KEY_BYTES, Mode, PeerAddress, RecordKey};
 
 use super::{
-    affinity::{Affinity, Step},
+    action::{Action, Proposal, Step},
+    affinity::Affinity,
     moves::{Move, Moves, Target},
-    records::{Records, ShardRecord},
+    records::Records,
     report::RangeLoad,
-    sample::KeyPattern,
+    sample::{Border, KeyPattern},
+    shard_record::ShardRecord,
     thresholds::Thresholds,
+    utilization::{BUSY, COLD, Cost, GATHERED, LOADED},
 };
 use crate::Reason;
 
-/// A shard with this multiple of the mean load may split a range to give a half away.
-const OVERLOAD: f64 = 1.25;
+/// A shard with this multiple of the mean load may split a range to give a part away.
+const OVERLOAD: f64 = 1.2;
+
+/// A busy shard with this multiple of the mean load waits for only one further report, while the
+/// cluster spreads.
+const GROSS_OVERLOAD: f64 = 2.0;
+
+/// Limit on the parts of one split by load. A sample has about eight requests for each.
+const MAX_PARTS: u64 = 16;
+
+/// The same for a range that is not small. Each round of splits flushes its rows on shards that are
+/// short of time, so its parts split further once they have moved.
+const MAX_LARGE_PARTS: u64 = 4;
+
+/// If no half of a range can move, a smaller part is cut off, down to one in so many.
+const SMALLEST_PART: u64 = 8;
 
 /// A rule that the planner breaks on purpose, in tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlannerFault {
     /// A range merges below the size above which it splits.
     EqualThresholds,
-}
-
-/// What the planner wants done.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Proposal {
-    /// A change of the range map.
-    Change(Change, Reason),
-    /// A transfer of a Raft leadership, which the map does not record.
-    Transfer {
-        /// The range.
-        range: RangeId,
-        /// The next leader.
-        to: PeerAddress,
-        /// The number of recent proposals for the range, which may have been lost.
-        tries: u32,
-    },
-}
-
-/// A proposal, with the range and the shards that it affects.
-pub(super) struct Action {
-    pub(super) proposal: Proposal,
-    pub(super) range: RangeId,
-    pub(super) shards: Vec<PeerAddress>,
-}
-
-impl Action {
-    /// Returns the action that passes on a Raft leadership or the head of a chain.
-    pub(super) fn lead(known: &RangeDescriptor, step: Step, reason: Reason) -> Self {
-        let Step { range, from, to, tries } = step;
-        if known.mode == Mode::Chain {
-            let change = Change::SetHead { range, version: known.version, head: to.node };
-            return Self::of(known, change, reason);
-        }
-        Self { proposal: Proposal::Transfer { range, to, tries }, range, shards: vec![from, to] }
-    }
-
-    fn of(known: &RangeDescriptor, change: Change, reason: Reason) -> Self {
-        let mut shards = known.members.clone();
-        let numbers = change.layout_shards().unwrap_or_default();
-        shards.extend(numbers.iter().flat_map(|shard| known.members_on(*shard)));
-        if let Change::Place { placement, .. } = &change {
-            shards.extend(&placement.replicas);
-        }
-        Self { proposal: Proposal::Change(change, reason), range: known.range, shards }
-    }
 }
 
 /// The rules, applied to the ranges that one shard leads.
@@ -88,16 +62,12 @@ impl<'a> Rules<'a> {
     pub(super) fn new(
         leader: PeerAddress,
         map: &'a RangeMap,
-        records: &'a Records,
-        affinity: &'a Affinity,
+        range_count: usize,
+        (records, affinity): (&'a Records, &'a Affinity),
         thresholds: &'a Thresholds,
         planted: Planted<PlannerFault>,
         now_us: u64,
     ) -> Self {
-        let range_count =
-            map.layout().plans().iter().fold(map.ranges().len() - 1, |count, plan| {
-                count + plan.children.len() - plan.parents.len()
-            });
         let moves = Moves::new(leader, map, records, affinity, thresholds);
         Self { leader, map, records, affinity, thresholds, moves, range_count, planted, now_us }
     }
@@ -122,28 +92,56 @@ impl<'a> Rules<'a> {
         moves.find(|action| self.is_settled(action))
     }
 
-    /// Returns the actions that would make the cluster more even, the best first. A range is split
-    /// only if no move helps.
+    /// Returns the actions that would make the cluster more even, the best first.
     pub(super) fn even_out(&self) -> Vec<Action> {
-        let moves =
-            self.ranges().filter_map(|(known, load)| Some((known, self.moves.best(known, load)?)));
+        let moves = self
+            .ranges()
+            .filter_map(|(known, load)| Some((known, load, self.moves.best(known, load)?)));
         let mut moves: Vec<_> = moves.collect();
-        moves.sort_by(|(_, one), (_, other)| one.compare(other));
-        let mut actions: Vec<_> =
-            moves.iter().filter_map(|(known, it)| self.carry_out(known, it)).collect();
-        if actions.is_empty() {
-            let splits = self.ranges().filter_map(|(known, load)| {
-                Some((load.work_per_s, self.split_by_load(known, load)?))
-            });
-            actions.extend(splits.max_by_key(|(work, _)| *work).map(|(_, action)| action));
+        moves.sort_by(|(.., one), (.., other)| one.compare(other));
+        if self.is_overloaded(LOADED) {
+            // A move for bytes would make its range rest, and so delay its split.
+            moves.retain(|(_, load, it)| it.evens_load() || load.borders.is_empty());
         }
+        let has_relief = moves.iter().any(|(.., it)| it.relieves(self.leader));
+        let splits = self.ranges().filter_map(|(known, load)| {
+            Some((load.work_per_s, self.split_by_load(known, load, has_relief)?))
+        });
+        let busiest = splits.max_by_key(|(work, _)| *work);
+        let split = busiest.map(|(_, action)| Action { evens_load: true, ..action });
+        moves.retain(|(known, ..)| split.as_ref().is_none_or(|it| it.range != known.range));
+        let moves = moves.into_iter().filter_map(|(known, _, it)| self.carry_out(known, it));
+        let mut actions: Vec<_> = split.into_iter().chain(moves).collect();
         actions.extend(self.ranges().filter_map(|(known, load)| self.head_by_count(known, load)));
         actions
     }
 
+    /// Returns for how long the shard must have called for such actions. That is brief if the
+    /// cluster is spreading already, and no noise can explain the load of this shard.
+    pub(super) fn patience_us(&self) -> u64 {
+        let load = self.shard().weight(self.thresholds).load;
+        let is_urgent = self.records.is_spreading(self.now_us)
+            && self.shard().is_busy()
+            && load >= GROSS_OVERLOAD * self.moves.mean_load();
+        if is_urgent { self.thresholds.report_us } else { self.thresholds.patience_us() }
+    }
+
+    /// Returns true if an action for an even load can begin beside those in progress.
+    pub(super) fn may_begin(&self, action: &Action) -> bool {
+        if action.shifts.is_none() {
+            return self.is_settled(action);
+        }
+        let is_free = |shard: &ShardRecord| {
+            shard.is_predictable(action.range) && !(action.is_plan() && shard.has_plan)
+        };
+        self.is_ready(action, is_free)
+            && self.records.ranges[&action.range].has_full_report
+            && action.copiers.iter().all(|at| self.records.shards[at].may_copy(self.now_us))
+    }
+
     /// Returns true if an action can begin, and the reports of its shards are up to date.
-    pub(super) fn is_settled(&self, action: &Action) -> bool {
-        self.is_ready(action, |shard| shard.is_settled(self.thresholds))
+    fn is_settled(&self, action: &Action) -> bool {
+        self.is_ready(action, ShardRecord::is_settled)
     }
 
     fn is_ready(&self, action: &Action, is_free: impl Fn(&ShardRecord) -> bool) -> bool {
@@ -153,14 +151,15 @@ impl<'a> Rules<'a> {
 
     /// Returns the reported ranges that are at rest. Each has a record.
     fn ranges(&self) -> impl Iterator<Item = (&'a RangeDescriptor, &'a RangeLoad)> {
-        let loads = self.records.shards[&self.leader].report.ranges.iter();
+        let loads = self.shard().report.ranges.iter();
         let live = loads.filter_map(|load| Some((self.map.get(load.range)?, load)));
         live.filter(|(known, _)| self.map.is_at_rest(known) && known.members.contains(&self.leader))
     }
 
-    /// Returns the split size in a cluster with so many ranges.
-    fn split_bytes(&self, range_count: usize) -> u64 {
-        self.thresholds.split_bytes_with(range_count, self.records.shards.len())
+    /// Returns the split size in a cluster with so many ranges like one.
+    fn split_bytes(&self, range_count: usize, like: &RangeDescriptor) -> u64 {
+        self.thresholds
+            .split_bytes_with(range_count * like.members.len(), self.records.shards.len())
     }
 
     /// Returns the present split size of a range.
@@ -168,17 +167,24 @@ impl<'a> Rules<'a> {
         if self.records.ranges[&known.range].awaits_samples() {
             return self.thresholds.split_bytes;
         }
-        self.split_bytes(self.range_count)
+        self.split_bytes(self.range_count, known)
     }
 
-    fn is_busy(&self) -> bool {
-        self.records.shards[&self.leader].is_busy(self.thresholds)
+    fn shard(&self) -> &'a ShardRecord {
+        &self.records.shards[&self.leader]
+    }
+
+    /// Returns true if the shard keeps at least this utilization, and clearly more than the mean
+    /// load.
+    fn is_overloaded(&self, least: f64) -> bool {
+        let load = self.shard().least_weight(Cost::default(), self.thresholds).load;
+        self.shard().least_utilization() >= least && load >= OVERLOAD * self.moves.mean_load()
     }
 
     /// Returns true if a split would make many commits two-phase, and the load does not need it.
     fn stays_whole(&self, known: &RangeDescriptor) -> bool {
         let is_crossed = self.now_us < self.records.ranges[&known.range].crossed_until_us;
-        (is_crossed || self.records.seams.contains_key(&known.range)) && !self.is_busy()
+        (is_crossed || self.records.seams.contains_key(&known.range)) && !self.shard().is_busy()
     }
 
     fn split_by_size(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
@@ -189,54 +195,110 @@ impl<'a> Rules<'a> {
         // merges of earlier ones, so it waits until samples can show that the range is crossed.
         let may_be_merged = self.records.seams.contains_key(&known.range)
             || self.records.are_new(self.thresholds, self.now_us);
+        // A split by load makes all parts at once, and this one would only delay it.
+        let awaits_division = !load.borders.is_empty() && self.is_overloaded(LOADED);
+        let may_split_early = !may_be_merged && !awaits_division && !self.stays_whole(known);
         let (key, reason) = match load.newest_key(split_bytes) {
             Some(newest) if is_appended(newest) => (newest, Reason::Appended),
             _ if load.is_large(self.thresholds.split_bytes) => (middle, Reason::Large),
-            _ if load.is_large(split_bytes) && !may_be_merged && !self.stays_whole(known) => {
-                (middle, Reason::FewRanges)
-            }
+            _ if load.is_large(split_bytes) && may_split_early => (middle, Reason::FewRanges),
             _ => return None,
         };
-        self.split(known, load, key, reason)
+        self.halve(known, load, key, reason)
     }
 
-    fn split_by_load(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
-        let key = match &load.pattern {
+    /// A range with the load of three shards or more is divided. Another one splits only if no move
+    /// relieves its shard.
+    fn split_by_load(
+        &self,
+        known: &RangeDescriptor,
+        load: &RangeLoad,
+        has_relief: bool,
+    ) -> Option<Action> {
+        let middle = match &load.pattern {
             KeyPattern::Divisible(key) => key,
             _ => self.records.seams.get(&known.range)?,
         };
-        let helps = (self.is_busy() || load.data_bytes >= self.thresholds.small_bytes())
-            && !self.stays_whole(known)
-            && self.range_count / self.records.shards.len() < self.thresholds.ranges_per_shard
-            && self.moves.relative_load() > OVERLOAD
-            // Neither part is cold enough to merge again.
-            && load.work_per_s >= 4 * self.thresholds.cold_work_per_s()
-            && self.records.ranges[&known.range].hot_until_us <= self.now_us
-            && self.moves.best(known, &half_of(load)).is_some();
-        helps.then(|| self.split(known, load, key, Reason::Busy(self.leader)))?
+        let is_small = load.data_bytes < self.thresholds.small_bytes();
+        let needs_relief = self.is_overloaded(if is_small { BUSY } else { LOADED });
+        let most_ranges =
+            self.thresholds.ranges_per_shard.saturating_mul(self.records.shards.len());
+        let most_parts = 1 + most_ranges.min(MAX_RANGES).saturating_sub(self.range_count) as u64;
+        let is_hot = self.now_us < self.records.ranges[&known.range].hot_until_us;
+        if !needs_relief || most_parts < 2 || is_hot || self.stays_whole(known) {
+            return None;
+        }
+        // Its plans may keep failing, as for lack of room.
+        if has_relief && self.records.ranges[&known.range].tries >= 2 {
+            return None;
+        }
+        let reason = Reason::Busy(self.leader);
+        let helps = |parts: &u64| self.is_worth_moving(known, &load.part(*parts));
+        let deserved = self.deserved_shards(known, load).min(most_parts);
+        let deserved = deserved.min(if is_small { MAX_PARTS } else { MAX_LARGE_PARTS });
+        if let Some(parts) = (3..=deserved).rev().find(helps)
+            && let Some(action) = self.divide(known, load, 1..parts, parts)
+        {
+            return Some(action);
+        }
+        if has_relief {
+            return None;
+        }
+        if helps(&2) {
+            return self.halve(known, load, middle, reason);
+        }
+        self.divide(known, load, 1..2, (3..=SMALLEST_PART).find(helps)?)
+    }
+
+    /// Returns over how many shards the work of a range would spread, if all had the same.
+    fn deserved_shards(&self, known: &RangeDescriptor, load: &RangeLoad) -> u64 {
+        let shards = self.records.shards.values().filter(|it| it.accepts(0));
+        let works = self.records.shards.values().map(|it| it.report.work_per_s as f64);
+        let of_followers = load.applied_work_per_s as f64 * (known.members.len() - 1) as f64;
+        let share = (load.work_per_s as f64 + of_followers) / works.sum::<f64>().max(1.0);
+        (share.min(1.0) * shards.count() as f64).round() as u64
+    }
+
+    /// Returns true if the move of a part would gain something, and it would not merge again.
+    fn is_worth_moving(&self, known: &RangeDescriptor, part: &RangeLoad) -> bool {
+        part.work_per_s >= self.thresholds.active_work_per_s()
+            && self.shard().utilization.share_of(part.work_per_s) >= 2.0 * COLD
+            && self.moves.best(known, part).is_some()
+    }
+
+    /// Returns the splits behind some of so many equal parts of the requests. `None` if no border
+    /// is near any of these places.
+    fn divide(
+        &self,
+        known: &RangeDescriptor,
+        load: &RangeLoad,
+        behind: Range<u64>,
+        parts: u64,
+    ) -> Option<Action> {
+        let borders = behind.filter_map(|part| {
+            let distance = |it: &&Border| u64::from(it.percent_below).abs_diff(100 * part / parts);
+            load.borders.iter().min_by_key(distance).filter(|it| distance(it) <= 50 / parts)
+        });
+        let mut keys: Vec<_> = borders.filter_map(|it| split_key(known, &it.key)).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        (!keys.is_empty()).then(|| Action::divide(known, keys, Reason::Busy(self.leader)))
     }
 
     /// Returns a split whose upper part goes to another shard, if that gains anything.
-    fn split(
+    fn halve(
         &self,
         known: &RangeDescriptor,
         load: &RangeLoad,
         key: &[u8],
         reason: Reason,
     ) -> Option<Action> {
-        let key = RecordKey::public_bound(key);
-        let divides = known.holds(key) && known.start != key && key.len() <= MAX_KEY_BYTES;
-        if !divides || self.range_count >= MAX_RANGES {
-            return None;
-        }
-        let upper = match self.moves.best_shard(known, &half_of(load)) {
-            Some(Move { target: Target::Shard(shard), .. }) => shard,
-            _ => known.shard(),
+        let key = split_key(known, key).filter(|_| self.range_count < MAX_RANGES)?;
+        let (upper, shifts) = match self.moves.best_shard(known, &load.part(2)) {
+            Some(Move { target: Target::Shard(shard), shifts, .. }) => (shard, shifts),
+            _ => (known.shard(), Vec::new()),
         };
-        let RangeDescriptor { range, version, .. } = *known;
-        let (key, shards) = (key.to_vec(), [known.shard(), upper]);
-        let change = Change::Split { range, version, key, shards, is_chosen: false };
-        Some(Action::of(known, change, reason))
+        Some(Action::split(known, key, upper, reason).shifting(shifts))
     }
 
     /// Returns the next step of a merge of a range, which may be that of its neighbour. Prefers a
@@ -256,7 +318,7 @@ impl<'a> Rules<'a> {
         let [lower, upper] = pair.map(|known| self.records.ranges.get(&known.range));
         let (lower, upper, thresholds) = (lower?, upper?, self.thresholds);
         let bytes = lower.data_bytes + upper.data_bytes;
-        let split_bytes = self.split_bytes(self.range_count - 1);
+        let split_bytes = self.split_bytes(self.range_count - 1, pair[0]);
         let are_small = if self.planted.is(PlannerFault::EqualThresholds) {
             lower.data_bytes.max(upper.data_bytes) < split_bytes
         } else {
@@ -297,7 +359,7 @@ impl<'a> Rules<'a> {
         let stopovers = stays.members_on(joins.shard()).filter(|at| !self.map.lacks_shard(*at));
         let mut receivers = stopovers.chain(stays.members.iter().copied());
         (may_merge && receivers.all(accepts))
-            .then(|| Action::of(joins, merge_or_move(self.map, stays, joins), reason))
+            .then(|| Action::change(joins, merge_or_move(self.map, stays, joins), reason))
     }
 
     /// Returns the move of a leader to the node that sends most of its requests, if the shard there
@@ -305,9 +367,8 @@ impl<'a> Rules<'a> {
     fn move_to_clients(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
         let (node, tries) = self.records.ranges[&known.range].clients.target(self.now_us)?;
         let to = *known.members.iter().find(|at| at.node == node && **at != self.leader)?;
-        let added_work_per_s = load.work_per_s - load.applied_work_per_s;
-        let work_per_s = self.records.shards.get(&to)?.work_with(added_work_per_s)?;
-        let may_move = work_per_s <= self.thresholds.gathered_work_per_s()
+        let added = self.shard().utilization.cost_of(load.leader_work_per_s()).without_disk();
+        let may_move = self.records.shards.get(&to)?.utilization_with(added)? <= GATHERED
             && !self.affinity.has_team(known.range);
         let step = Step { range: known.range, from: self.leader, to, tries };
         may_move.then(|| Action::lead(known, step, Reason::Clients(node)))
@@ -333,26 +394,27 @@ impl<'a> Rules<'a> {
     }
 
     /// Returns the action for a move, or `None` if the range is about to merge.
-    fn carry_out(&self, known: &RangeDescriptor, chosen: &Move) -> Option<Action> {
-        let RangeDescriptor { range, version, ref placement, .. } = *known;
-        let reason = chosen.reason(self.leader);
-        let change = match chosen.target {
-            Target::Leader(to) => return Some(self.lead(known, to, reason)),
+    fn carry_out(&self, known: &RangeDescriptor, chosen: Move) -> Option<Action> {
+        let RangeDescriptor { range, version, .. } = *known;
+        let (reason, evens_load) = (chosen.reason(self.leader), chosen.evens_load());
+        let action = match chosen.target {
+            Target::Leader(to) => self.lead(known, to, reason),
             _ if self.next_merge(known).is_some() => return None,
-            Target::Shard(shard) => Change::ChangeShard { range, version, shard },
-            Target::Node { from, to } => {
-                Change::Place { range, version, placement: placement.moved(from.node, to.node)? }
+            Target::Shard(shard) => {
+                Action::change(known, Change::ChangeShard { range, version, shard }, reason)
             }
+            Target::Nodes(placement) => Action {
+                copiers: chosen.shifts.iter().map(|it| it.to).chain([self.leader]).collect(),
+                next_leader: chosen.shifts.iter().find(|it| it.from == self.leader).map(|it| it.to),
+                ..Action::change(known, Change::Place { range, version, placement }, reason)
+            },
         };
-        Some(Action::of(known, change, reason))
+        Some(Action { evens_load, ..action.shifting(chosen.shifts) })
     }
 }
 
-fn half_of(load: &RangeLoad) -> RangeLoad {
-    RangeLoad {
-        data_bytes: load.data_bytes / 2,
-        work_per_s: load.work_per_s / 2,
-        applied_work_per_s: load.applied_work_per_s / 2,
-        ..RangeLoad::default()
-    }
+/// Returns the bound at which a range splits for a key of a report, if that divides it.
+fn split_key(known: &RangeDescriptor, key: &[u8]) -> Option<Vec<u8>> {
+    let key = RecordKey::public_bound(key);
+    (known.holds(key) && known.start != key && key.len() <= MAX_KEY_BYTES).then(|| key.to_vec())
 }

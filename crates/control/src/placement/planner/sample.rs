@@ -19,6 +19,9 @@ const MIN_REQUESTS: usize = 32;
 /// Limit on the key of an automatic split, in bytes.
 const MAX_SPLIT_KEY_BYTES: usize = 128;
 
+/// The borders of a sample divide it into so many parts at most.
+const BORDER_STEPS: usize = 32;
+
 /// How the requests of a range spread over its keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyPattern {
@@ -31,6 +34,22 @@ pub enum KeyPattern {
     Ascending(Vec<u8>),
     /// Half of the requests or more have only this key.
     Hot(Vec<u8>),
+}
+
+/// A key at which a range may split for its load.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Border {
+    /// The key.
+    pub key: Vec<u8>,
+    /// The requests that begin below it, in percent.
+    pub percent_below: u8,
+}
+
+impl Border {
+    /// Returns true if a sample can have these borders.
+    pub(super) fn are_valid(borders: &[Self]) -> bool {
+        borders.len() < BORDER_STEPS && borders.is_sorted_by(|one, next| one.key < next.key)
+    }
 }
 
 /// The lowest and the highest key of some requests, in the order of their arrival.
@@ -107,6 +126,40 @@ impl RequestSample {
         let newest = later.last().filter(|_| ascends).and_then(|(key, _)| all.separator_below(key));
         newest.map_or(KeyPattern::Unknown, |key| KeyPattern::Ascending(key.to_vec()))
     }
+
+    /// Returns up to 31 keys with about equal parts of the requests between them, in ascending
+    /// order. Of neighbouring keys, the one that fewest requests cross is chosen, and none that
+    /// over a fifth cross. There are no borders if the requests wander over the keys.
+    pub fn borders(&self) -> Vec<Border> {
+        let count = self.spans.len();
+        if count < MIN_REQUESTS || self.wanders() {
+            return Vec::new();
+        }
+        let all = Sorted::of(&self.spans);
+        let step = count.div_ceil(BORDER_STEPS);
+        let best_of = |neighbours: &[&[u8]]| {
+            let keys = neighbours.iter().filter_map(|key| all.separator_below(key));
+            let key = keys.min_by_key(|key| (all.count_across(key), key.len()))?;
+            let percent_below = (100 * all.count_beginning_below(key) / count) as u8;
+            (5 * all.count_across(key) <= count).then(|| Border { key: key.into(), percent_below })
+        };
+        let windows = all.lowest[step.div_ceil(2)..].chunks_exact(step).take(BORDER_STEPS - 1);
+        let mut borders: Vec<_> = windows.filter_map(best_of).collect();
+        borders.sort_by(|one, other| one.key.cmp(&other.key));
+        borders.dedup_by(|one, other| one.key == other.key);
+        borders
+    }
+
+    /// Returns true if the earlier and the later half have different distributions, by the test of
+    /// Kolmogorov and Smirnov. One of a thousand steady samples of the usual size fails it.
+    fn wanders(&self) -> bool {
+        let (earlier, later) = self.spans.split_at(self.spans.len() / 2);
+        let halves = [earlier, later].map(Sorted::of);
+        self.spans.iter().any(|(key, _)| {
+            let [one, other] = halves.each_ref().map(|half| half.count_beginning_below(key));
+            3 * one.abs_diff(other) > earlier.len()
+        })
+    }
 }
 
 /// The lowest keys of some requests, and their highest keys, each in ascending order.
@@ -128,6 +181,14 @@ impl<'a> Sorted<'a> {
         self.highest.partition_point(|highest| *highest < key)
     }
 
+    fn count_beginning_below(&self, key: &[u8]) -> usize {
+        self.lowest.partition_point(|lowest| *lowest < key)
+    }
+
+    fn count_across(&self, key: &[u8]) -> usize {
+        self.count_beginning_below(key) - self.count_below(key)
+    }
+
     /// Returns the shortest prefix of `key` that is above all requests below `key`. `None` if there
     /// is no such request, or if the prefix is too long.
     fn separator_below<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
@@ -139,7 +200,7 @@ impl<'a> Sorted<'a> {
     /// Returns the number of requests on the smaller side of a key, if it divides them.
     fn smaller_side(&self, key: &[u8]) -> Option<usize> {
         let (all, below) = (self.lowest.len(), self.count_below(key));
-        let above = all - self.lowest.partition_point(|lowest| *lowest < key);
+        let above = all - self.count_beginning_below(key);
         let (smaller, crossing) = (below.min(above), all - below - above);
         (4 * smaller >= all && 5 * crossing <= all).then_some(smaller)
     }
@@ -149,14 +210,42 @@ impl<'a> Sorted<'a> {
 mod tests {
     use super::*;
 
-    /// Returns the pattern of requests such as `a` and `a..b`.
-    fn pattern(request: impl Fn(usize) -> String) -> KeyPattern {
+    /// Returns a sample of requests such as `a` and `a..b`.
+    fn sample(request: impl Fn(usize) -> String) -> RequestSample {
         let mut sample = RequestSample::default();
         for request in (0..RequestSample::REQUESTS).map(request) {
             let (lowest, highest) = request.split_once("..").unwrap_or((&request, &request));
             sample.push(lowest.as_bytes(), highest.as_bytes());
         }
-        sample.pattern()
+        sample
+    }
+
+    fn pattern(request: impl Fn(usize) -> String) -> KeyPattern {
+        sample(request).pattern()
+    }
+
+    fn borders(request: impl Fn(usize) -> String) -> Vec<(String, u8)> {
+        let borders = sample(request).borders();
+        assert!(Border::are_valid(&borders));
+        borders
+            .into_iter()
+            .map(|it| (String::from_utf8(it.key).unwrap(), it.percent_below))
+            .collect()
+    }
+
+    #[test]
+    fn borders_lie_between_transactions() {
+        let of_tenants = borders(|n| format!("{0}/a{n}..{0}/z", n % 4));
+        assert_eq!(of_tenants, [("1".into(), 25), ("2".into(), 50), ("3".into(), 75)]);
+        assert_eq!(borders(|n| format!("{:03}", n * 37 % 128)).len(), 31);
+        assert_eq!(borders(|n| if n % 3 == 0 { "0..9".into() } else { (n % 8).to_string() }), []);
+    }
+
+    #[test]
+    fn sequences_and_single_keys_have_no_borders() {
+        assert_eq!(borders(|n| format!("{n:03}")), []);
+        assert_eq!(borders(|n| format!("{}/{n:03}", n % 2)), []);
+        assert_eq!(borders(|_| "key".into()), []);
     }
 
     #[test]

@@ -30,7 +30,8 @@ fn leaderships(model: &Model) -> Vec<usize> {
 #[track_caller]
 fn assert_even(model: &Model, case: &str) {
     let (loads, leaderships) = (loads(model), leaderships(model));
-    let is_even = loads.iter().all(|load| *load <= 150) && !leaderships.contains(&0);
+    let has_share = |(&load, &led): (&u64, &usize)| load <= 150 && (led > 0 || load >= 60);
+    let is_even = loads.iter().zip(&leaderships).all(has_share);
     assert!(is_even, "{case}: loads {loads:?}, leaderships {leaderships:?}");
 }
 
@@ -54,8 +55,8 @@ fn splits_by_load_end_at_the_limit_for_each_shard() {
 }
 
 fn grow_and_shrink(seed: u64) {
-    let (mode, work) =
-        ([Mode::Raft, Mode::Chain][seed as usize % 2], [PUTS, GETS][seed as usize / 2 % 2]);
+    let works = [Work { per_s: 3_000_000, ..PUTS }, Work { per_s: 6_000_000, ..GETS }];
+    let (mode, work) = ([Mode::Raft, Mode::Chain][seed as usize % 2], works[seed as usize / 2 % 2]);
     let (mut model, case) = (Model::new(mode, 400, work, seed), format!("seed {seed}"));
     let mut changes = model.run(60).len();
     assert_even(&model, &case);
@@ -66,8 +67,13 @@ fn grow_and_shrink(seed: u64) {
     let has_share = loads[6].midpoint(loads[7]) >= 70 && loads.iter().all(|load| *load <= 150);
     assert!(has_share, "{case}: loads with a fourth node {loads:?}");
 
-    changes += model.run(180).len();
-    assert!(changes <= 50 && model.ranges().len() <= 16, "{case}: {changes} changes");
+    // A range that has changed often may rest for 512 s before its last move.
+    changes += model.run(520).len();
+    assert!(
+        changes <= 50 && model.ranges().len() <= 16,
+        "{case}: {changes} changes, {} ranges",
+        model.ranges().len()
+    );
     assert_eq!(model.run(300), [], "{case}: the map does not come to rest");
 
     (model.row_bytes, model.work) = (model.row_bytes / 10, IDLE);
@@ -106,7 +112,7 @@ fn ascending_keys_leave_full_ranges_behind() {
     (model.rows, model.keys) = (0, Keys::Ascending(400));
     let reasons = model.run(600);
     let splits = reasons.iter().filter(|reason| **reason == Some(Reason::Appended)).count();
-    assert_eq!((model.ranges().len(), splits), (10, 9), "{reasons:?}");
+    assert_eq!((model.ranges().len(), splits), (6, 5), "{reasons:?}");
     assert!(reasons.len() <= 20, "{reasons:?}");
 }
 
@@ -129,7 +135,7 @@ fn cancelled_plans_are_tried_ever_more_rarely() {
     assert_eq!([model.run(600).len(), model.run(600).len()], [8, 1]);
     model.cancels_plans = false;
     model.run(600);
-    assert_eq!(model.ranges().len(), 6);
+    assert_eq!(model.ranges().len(), 2);
 }
 
 #[test]
@@ -174,10 +180,18 @@ fn moves_respect_zones_and_unfit_nodes() {
     assert_eq!([0, 1].map(|node| held(&model, NodeId(node))), [model.ranges().len(); 2]);
 }
 
+/// Returns a cluster whose data has spread until each shard has a replica.
+fn six_idle_ranges() -> Model {
+    let mut model = Model::new(Mode::Raft, 400, IDLE, 0);
+    model.shards_per_node = 6;
+    model.run(60);
+    assert_eq!(model.ranges().len(), 6);
+    model
+}
+
 #[test]
 fn merges_wait_for_an_unfit_node() {
-    let mut model = Model::new(Mode::Raft, 400, IDLE, 0);
-    model.run(60);
+    let mut model = six_idle_ranges();
     model.row_bytes = 0;
     for (unfit, ranges) in [(Some(NodeId(1)), 6), (None, 1)] {
         model.unfit = unfit;
@@ -188,8 +202,7 @@ fn merges_wait_for_an_unfit_node() {
 
 #[test]
 fn merges_stop_at_the_bound_of_a_setting_that_is_not_chosen() {
-    let mut model = Model::new(Mode::Raft, 400, IDLE, 0);
-    model.run(60);
+    let mut model = six_idle_ranges();
     // As after a recovery that has undone the administrator's split.
     let (start, count) = (model.ranges()[3].start.clone(), 3.try_into().ok());
     let setting = ReplicaSetting::Span { start, end: None, count };
@@ -201,8 +214,7 @@ fn merges_stop_at_the_bound_of_a_setting_that_is_not_chosen() {
 
 #[test]
 fn merges_wait_until_ranges_have_their_replicas() {
-    let mut model = Model::new(Mode::Raft, 400, IDLE, 0);
-    model.run(60);
+    let mut model = six_idle_ranges();
     (model.row_bytes, model.dead) = (0, Some(model.add_node()));
     for (replicas, ranges) in [(5, 6), (3, 1)] {
         let setting = ReplicaSetting::Cluster(replicas.try_into().unwrap());
@@ -422,7 +434,7 @@ fn crossed_range_splits_only_if_it_is_large_or_busy() {
         model.run(30);
         assert_eq!(model.ranges().len() > 1, splits, "{megabytes} MB");
         model.is_crossed = false;
-        model.run(40);
+        model.run(50);
         assert!(model.ranges().len() > 1, "{megabytes} MB");
     }
 }
@@ -499,7 +511,7 @@ fn imported_range_spreads_only_after_small_commits() {
 #[test]
 fn parts_of_an_imported_range_wait_for_samples_too() {
     let mut model = imported();
-    model.work_per_local_commit = 100;
+    (model.shards_per_node, model.work_per_local_commit) = (4, 100);
     assert!((0..30).any(|_| !model.run(1).is_empty()));
     model.work_per_local_commit = 500;
     model.run(60);

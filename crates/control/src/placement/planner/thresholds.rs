@@ -7,14 +7,15 @@
 /// use palisade_control::Thresholds;
 ///
 /// let small = Thresholds { split_bytes: 16 << 20, ..Thresholds::default() };
-/// assert_eq!(small.split_bytes_with(2, 6), 1 << 20);
+/// assert_eq!(small.split_bytes_with(3, 6), 1 << 20);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Thresholds {
     /// The size above which a range splits, in bytes.
     pub split_bytes: u64,
-    /// The units of work from which on a shard is busy. They leave out sockets and syncs, so a core
-    /// is full at a few million.
+    /// The units of work from which on a shard is busy, unless it measures its
+    /// [usage](crate::ResourceUse). They leave out sockets and syncs, so a core is full at a few
+    /// million.
     pub busy_work_per_s: u64,
     /// How long neighbours must have been cold to merge, in microseconds. `u64::MAX` for never.
     pub merge_after_us: u64,
@@ -38,9 +39,10 @@ impl Default for Thresholds {
 }
 
 impl Thresholds {
-    /// Returns the split size in a cluster with so many ranges of keys, and shards of all nodes.
-    pub fn split_bytes_with(&self, ranges: usize, shards: usize) -> u64 {
-        if ranges < shards { self.split_bytes / 16 } else { self.split_bytes }
+    /// Returns the split size in a cluster with so many replicas of keys, and shards of all nodes.
+    /// It is small only while a shard must be without rows.
+    pub fn split_bytes_with(&self, replicas: usize, shards: usize) -> u64 {
+        if replicas < shards { self.split_bytes / 16 } else { self.split_bytes }
     }
 
     /// Returns the size below which only a busy shard splits a range.
@@ -59,23 +61,12 @@ impl Thresholds {
         2 * self.idle_work_per_s()
     }
 
-    /// Returns the work below which a range may merge.
-    pub(super) fn cold_work_per_s(&self) -> u64 {
-        5 * self.idle_work_per_s()
-    }
-
-    /// Returns the work up to which a shard gathers the leaders of ranges that commit together,
-    /// or whose clients run on its node.
-    pub(super) fn gathered_work_per_s(&self) -> u64 {
-        self.busy_work_per_s / 3 * 2
-    }
-
     /// Returns the bytes that a replica counts beside its rows, so that empty ones spread too.
     pub(super) fn replica_bytes(&self) -> u64 {
         (self.split_bytes / 1024).max(1)
     }
 
-    /// Returns the least time between two proposals.
+    /// Returns the least time between two looks.
     pub(super) fn look_us(&self) -> u64 {
         self.report_us / 8
     }
@@ -83,6 +74,11 @@ impl Thresholds {
     /// Returns how long a shard must have been above others before it gives anything away.
     pub(super) fn patience_us(&self) -> u64 {
         3 * self.report_us
+    }
+
+    /// Returns how long a cluster counts as spreading after an action for an even load.
+    pub(super) fn spreading_us(&self) -> u64 {
+        20 * self.report_us
     }
 
     /// Returns the age at which a report is forgotten.
@@ -98,6 +94,11 @@ impl Thresholds {
     /// Returns how long a range counts as crossed after a sample has shown that.
     pub(super) fn crossed_pause_us(&self) -> u64 {
         15 * self.report_us
+    }
+
+    /// Returns how long a range stays away from a node that it has left.
+    pub(super) fn absence_us(&self) -> u64 {
+        150 * self.report_us
     }
 
     /// Returns how long a range is not split by load after it had a hot key.

@@ -1,0 +1,167 @@
+//! How the planner spreads a modelled cluster whose nodes measure their use of the CPU.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use palisade_map::Change;
+use palisade_wire::{Mode, NodeId};
+
+use super::model::{Cpu, Model, Work};
+
+const PUTS: Work = Work { per_s: 100_000, applied_percent: 45 };
+const GETS: Work = Work { per_s: 100_000, applied_percent: 0 };
+
+/// It is full long before its units of work would make it busy.
+const EIGHTH: Cpu = Cpu { work_per_s: 3_000_000, quota: 0.125, sql: 0.0, disk: 0.0 };
+
+/// Returns nodes of one shard, whose only range has 30 MB and is saturated.
+fn cluster(mode: Mode, cpus: &[Cpu], work: Work, seed: u64) -> Model {
+    let mut model = Model::new(mode, 30, work, seed);
+    (model.shards_per_node, model.saturates, model.cpus) = (1, true, cpus.into());
+    for _ in 3..cpus.len() {
+        model.add_node();
+    }
+    model
+}
+
+/// Runs for ten seconds, and returns the highest utilization in them as a multiple of the mean.
+fn imbalance(model: &mut Model) -> f64 {
+    let mut sums = vec![0.0; model.cpus.len()];
+    for _ in 0..10 {
+        model.run(1);
+        sums.iter_mut().zip(model.utilizations()).for_each(|(sum, added)| *sum += added);
+    }
+    sums.iter().copied().fold(0.0, f64::max) * sums.len() as f64 / sums.iter().sum::<f64>()
+}
+
+#[track_caller]
+fn assert_even(model: &mut Model, case: &str) {
+    let imbalance = imbalance(model);
+    assert!(imbalance <= 1.3, "{case}: {imbalance} with {:?}", model.utilizations());
+}
+
+/// Checks that a cluster is even after some time, without many ranges and without a move back.
+fn spread(nodes: usize, work: Work, seconds: u64, seed: u64) -> Model {
+    let mode = [Mode::Raft, Mode::Chain][seed as usize % 2];
+    let case = format!("{nodes} nodes, {work:?}, seed {seed}");
+    let mut model = cluster(mode, &vec![EIGHTH; nodes], work, seed);
+    model.run(seconds);
+    assert_even(&mut model, &case);
+    assert!(model.ranges().len() <= 2 * nodes, "{case}: {} ranges", model.ranges().len());
+    assert_eq!(model.returns, 0, "{case}");
+    model
+}
+
+#[test]
+fn puts_spread_within_a_minute_and_rest() {
+    for (nodes, seed) in [(3, 0), (9, 0), (9, 1)] {
+        assert_eq!(spread(nodes, PUTS, 50, seed).run(120), [], "{nodes} nodes, seed {seed}");
+    }
+}
+
+#[test]
+fn gets_spread_within_two_minutes() {
+    for seed in 2..4 {
+        spread(9, GETS, 110, seed);
+    }
+}
+
+#[test]
+#[ignore = "nightly"]
+fn thirty_and_a_hundred_nodes_spread_within_two_minutes() {
+    for (nodes, seed) in [(30, 0), (30, 1), (100, 0), (100, 1)] {
+        spread(nodes, PUTS, 110, seed);
+    }
+}
+
+#[test]
+fn slow_nodes_and_nodes_beside_sql_get_less_work() {
+    let slow = Cpu { work_per_s: EIGHTH.work_per_s / 2, ..EIGHTH };
+    for weak in [
+        slow,
+        Cpu { quota: EIGHTH.quota / 2.0, ..EIGHTH },
+        Cpu { sql: EIGHTH.quota / 2.0, ..EIGHTH },
+    ] {
+        let mut model = cluster(Mode::Raft, &[EIGHTH, weak].repeat(4), PUTS, 0);
+        model.run(120);
+        let works = Vec::from_iter(model.works().into_values());
+        let [of_strong, of_weak] =
+            [0, 1].map(|first| works[first..].iter().step_by(2).sum::<u64>());
+        let share = of_weak as f64 / of_strong as f64;
+        // A weak node can do half as much.
+        assert!((0.35..0.7).contains(&share), "{weak:?}: {works:?}");
+        assert_even(&mut model, &format!("{weak:?}"));
+    }
+}
+
+#[test]
+fn load_wins_over_clients_at_one_node() {
+    let mut model = cluster(Mode::Raft, &[EIGHTH; 9], PUTS, 0);
+    model.client_node = Some(NodeId(0));
+    model.run(60);
+    assert_even(&mut model, "clients at n0");
+}
+
+#[test]
+fn moves_run_side_by_side_within_their_budget() {
+    let mut model = cluster(Mode::Raft, &[EIGHTH; 9], PUTS, 0);
+    let mut most_moves = 0;
+    for _ in 0..60 {
+        model.run(1);
+        let mut copies = BTreeMap::<_, usize>::new();
+        let mut moves = 0;
+        for change in model.pending() {
+            let Change::Place { range, placement, .. } = change else { continue };
+            let known = model.map.get(*range).unwrap();
+            let receivers = placement.replicas.iter().filter(|at| !known.members.contains(at));
+            for at in receivers.copied().chain([model.leader(known)]) {
+                *copies.entry(at).or_default() += 1;
+            }
+            moves += 1;
+        }
+        assert!(copies.values().all(|count| *count <= 2), "{copies:?}");
+        most_moves = moves.max(most_moves);
+    }
+    assert!(most_moves >= 3, "{most_moves}");
+}
+
+#[test]
+fn nothing_splits_that_no_shard_can_take() {
+    // The followers have as much work as their leader, or no CPU time is left beside SQL.
+    let beside_sql = Cpu { sql: EIGHTH.quota * 0.97, ..EIGHTH };
+    for (cpus, work) in [
+        ([EIGHTH; 3], Work { applied_percent: 95, ..PUTS }),
+        ([EIGHTH, beside_sql, beside_sql], GETS),
+    ] {
+        assert_eq!(cluster(Mode::Raft, &cpus, work, 0).run(60), [], "{work:?}");
+    }
+}
+
+#[test]
+fn leaderships_move_to_shards_whose_disks_have_more_load_than_their_cpus() {
+    let mut model = cluster(
+        Mode::Raft,
+        &[Cpu { disk: 0.5, ..EIGHTH }; 3],
+        Work { applied_percent: 10, ..PUTS },
+        0,
+    );
+    model.run(120);
+    let leaders: BTreeSet<_> = model.ranges().iter().map(|known| model.leader(known)).collect();
+    assert!(leaders.len() > 1);
+}
+
+#[test]
+fn three_nodes_with_spare_time_keep_one_range() {
+    let mut model = cluster(Mode::Raft, &[EIGHTH; 3], PUTS, 0);
+    (model.saturates, model.row_bytes) = (false, 400);
+    assert_eq!(model.run(120), []);
+}
+
+#[test]
+fn failed_division_ends() {
+    let mut model = cluster(Mode::Raft, &[EIGHTH; 9], PUTS, 0);
+    model.cancels_plans = true;
+    assert!(model.run(60).len() <= 4 && model.ranges().len() == 1);
+    model.cancels_plans = false;
+    model.run(120);
+    assert_even(&mut model, "after the failures");
+}
