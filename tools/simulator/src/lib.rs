@@ -15,6 +15,7 @@
 //! With [`Parameters::draw_sql`], production's sessions of SQL take the place of the callers.
 //! [`simulate_storage`] runs one shard with more rows, and compares each answer with a model.
 //! [`simulate_time`] runs the clocks of a cluster without its shards.
+//! [`ScalingModel`] runs up to a hundred nodes under load, with a model of their CPUs.
 //!
 //! Left out: the real log's files and the executor (they have tests of their own). Only
 //! [`simulate_recovery`] loses more than one node's disk in a run.
@@ -49,6 +50,7 @@ mod progress;
 mod replay;
 mod resizer;
 mod run;
+mod scaling;
 mod script;
 mod simulated_log;
 mod simulated_tables;
@@ -75,6 +77,7 @@ pub use plan_counts::PlanCounts;
 pub use planted::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault};
 pub use progress::Links;
 pub use run::{Failure, Summary, explain, simulate};
+pub use scaling::{Activity, ScalingModel, ScalingSetup, ScalingSummary};
 pub use sql::SqlCounts;
 pub use storage::{StorageSummary, simulate_storage};
 pub use time::simulate_time;

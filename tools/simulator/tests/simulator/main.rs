@@ -38,6 +38,7 @@ mod repair;
 mod replicas;
 mod restore;
 mod scale;
+mod scaling;
 mod scan_programs;
 mod sizes;
 mod speculative_reads;
