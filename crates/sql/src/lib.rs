@@ -48,6 +48,6 @@ pub use session::{
 };
 pub use spill::{SpillDirectory, SpillDisk, SpillUsage};
 pub use store::{
-    Fault, Shared, Store, StoredTable, cancel_in_cluster, cluster_sessions, of_client,
-    stored_tables,
+    Fault, KeyOwner, Shared, Store, StoredTable, cancel_in_cluster, cluster_sessions, of_client,
+    owner_of_key, stored_tables,
 };

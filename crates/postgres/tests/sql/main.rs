@@ -13,6 +13,7 @@ mod endings;
 mod executor;
 mod formats;
 mod generator;
+mod hash_sharding;
 mod large_tables;
 mod pipelines;
 mod plans;

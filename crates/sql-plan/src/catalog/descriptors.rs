@@ -18,6 +18,7 @@ use palisade_sql_values::{
 };
 
 use super::{
+    buckets::Buckets,
     builtin::collation_of,
     data_types::{DataType, Domain},
 };
@@ -61,6 +62,8 @@ pub struct Object {
     pub comments: BTreeMap<Item, String>,
     /// The parameters of PostgreSQL's storage, each as `name=value`. Only the catalog shows them.
     pub storage: Vec<String>,
+    /// `Some` if the rows of a table are sharded by the hash of their keys.
+    pub buckets: Option<Buckets>,
     /// Its kind, with what only that kind has.
     pub body: Body,
 }
@@ -149,6 +152,9 @@ pub struct Index {
     pub has_equal_nulls: bool,
     /// Like [`Object::storage`].
     pub storage: Vec<String>,
+    /// `Some` if its entries are sharded by the hash of their values. An index that holds the rows
+    /// has [those of its table](Object::buckets_of) instead.
+    pub buckets: Option<Buckets>,
     /// The entries of a deferrable key are those of a plain index.
     pub deferral: Deferral,
 }
@@ -333,6 +339,7 @@ impl Object {
             foreign_keys: Vec::new(),
             comments: BTreeMap::new(),
             storage: Vec::new(),
+            buckets: None,
             body,
         }
     }
@@ -421,6 +428,22 @@ impl Object {
     /// Returns its index with an id.
     pub fn index(&self, id: Oid) -> Option<&Index> {
         self.indexes.iter().find(|index| index.id == id)
+    }
+
+    /// Returns the buckets in the keys of one of its indexes.
+    #[inline]
+    pub fn buckets_of(&self, index: &Index) -> Option<Buckets> {
+        if index.holds_rows() { self.buckets } else { index.buckets }
+    }
+
+    /// Returns the parameters of storage of its index with an id, and otherwise its own. The
+    /// buckets of the rows are among its own.
+    pub fn parameters(&self, id: Oid) -> Vec<String> {
+        let (storage, buckets) = match self.index(id) {
+            Some(index) => (&index.storage, index.buckets),
+            None => (&self.storage, self.buckets),
+        };
+        storage.iter().cloned().chain(buckets.map(|buckets| buckets.to_string())).collect()
     }
 
     /// Returns its rule, if it is a sequence.

@@ -15,9 +15,15 @@
 //! database  object  1      row key     the columns that the key does not give
 //! database  object  index  columns     the row key, which also ends the key unless that is unique
 //! ```
+//!
+//! If the rows or an index are sharded by hash, a [bucket](super::Buckets) precedes the row key or
+//! the columns. It is no part of the row key.
 
 use bytes::{BufMut, Bytes};
-use palisade_sql_values::{integer_encoding::write_integer, types::Oid};
+use palisade_sql_values::{
+    integer_encoding::{read_integer, write_integer},
+    types::Oid,
+};
 use palisade_wire::SQL_PREFIX;
 
 /// The keys of the database with this id.
@@ -33,6 +39,14 @@ impl Keys {
             write_integer((*number).into(), &mut key);
         }
         key
+    }
+
+    /// Returns the database, the table and the number of the index of a row or an entry. Returns
+    /// `None` for any other key.
+    pub fn parse(key: &[u8]) -> Option<(Self, Oid, u32)> {
+        let mut rest = key.strip_prefix(SQL_PREFIX)?;
+        let mut number = || u32::try_from(read_integer(&mut rest)?).ok().filter(|it| *it > 0);
+        Some((Self(number()?), number()?, number()?))
     }
 
     /// Returns the key of a counter. Counters come first, so that no lock on a span of other keys

@@ -1,5 +1,6 @@
 //! The objects of a database: their descriptors, their keys and rows, and their names.
 
+mod buckets;
 pub mod builtin;
 mod changes;
 mod data_types;
@@ -14,6 +15,7 @@ pub mod rows;
 pub mod stored;
 mod type_names;
 
+pub use buckets::Buckets;
 pub use changes::CatalogLock;
 pub use data_types::{DataType, Domain};
 pub(crate) use dependencies::Dependency;

@@ -17,7 +17,7 @@ use palisade_sql_values::{
 };
 use palisade_wire::SQL_PREFIX;
 
-use super::{Catalog, Column, Index, Object, ROWS};
+use super::{Buckets, Catalog, Column, Index, Object, ROWS};
 
 /// A table, with the encoding of its rows.
 #[derive(Clone, Debug)]
@@ -34,25 +34,45 @@ pub(crate) fn is_stored(bits: &[u8], position: usize) -> bool {
     bits[position / 8] >> (position % 8) & 1 == 1
 }
 
+/// Returns the part of a key behind the numbers of the database, the table and the index, and
+/// behind its bucket.
+#[inline]
+fn columns_of(key: &[u8], buckets: Option<Buckets>) -> &[u8] {
+    let mut rest = &key[SQL_PREFIX.len()..];
+    for _ in 0..3 {
+        read_integer(&mut rest);
+    }
+    if buckets.is_some() {
+        rest.split_off_first();
+    }
+    rest
+}
+
 impl Table {
-    /// Returns the beginning of the keys of an index.
+    /// Returns the beginning of the keys of an index. A bucket follows it, if the index has any.
     pub fn prefix(&self, index_number: u32) -> Vec<u8> {
         self.catalog.keys.prefix(&[self.object.id, index_number])
     }
 
-    /// Returns the part of a row's key behind the numbers of the database, the table and the index.
+    /// Returns the part of a row's key that has its primary key, or its hidden one.
     pub fn row_key<'a>(&self, key: &'a [u8]) -> &'a [u8] {
-        let mut rest = &key[SQL_PREFIX.len()..];
-        for _ in 0..3 {
-            read_integer(&mut rest);
-        }
-        rest
+        columns_of(key, self.object.buckets)
+    }
+
+    /// Returns the bucket in the key of a row, or 0 if the rows have none.
+    pub(crate) fn bucket_of_row(&self, key: &[u8]) -> u8 {
+        let bucket = self.object.buckets.and_then(|_| columns_of(key, None).first());
+        bucket.copied().unwrap_or(0)
     }
 
     /// Returns the whole key for a [row key](Table::row_key).
     pub fn key_of_row(&self, row_key: &[u8]) -> Bytes {
         let mut key = self.prefix(ROWS);
+        let start = key.len();
         key.extend(row_key);
+        if let Some(buckets) = self.object.buckets {
+            buckets.insert_into(&mut key, start);
+        }
         key.into()
     }
 
@@ -64,9 +84,13 @@ impl Table {
         row_key: &[u8],
     ) -> (Bytes, bool) {
         let (mut key, mut is_unique) = (self.prefix(index.number), index.has_unique_entries());
+        let start = key.len();
         for (part, value) in index.keys.iter().zip(values) {
             write_key(value, part.direction, &mut key);
             is_unique &= !value.is_null() || index.has_equal_nulls;
+        }
+        if let Some(buckets) = self.object.buckets_of(index) {
+            buckets.insert_into(&mut key, start);
         }
         if !is_unique {
             key.extend(row_key);
@@ -108,7 +132,7 @@ impl Table {
     }
 
     /// Returns the first columns of an index, as long as its keys lose nothing of them.
-    fn columns_in_index<'a>(
+    pub(crate) fn columns_in_index<'a>(
         &'a self,
         index: &'a Index,
     ) -> impl Iterator<Item = (usize, Direction)> {
@@ -138,7 +162,7 @@ impl Table {
         (key, row_key): (&[u8], &[u8]),
         row: &mut [Value],
     ) -> Result<()> {
-        let mut key = self.row_key(key);
+        let mut key = columns_of(key, index.buckets);
         let decoded = self.columns_in_index(index).try_for_each(|(position, direction)| {
             row[position] = read_index_key(&mut key, self.object.columns[position].ty, direction)?;
             Some(())

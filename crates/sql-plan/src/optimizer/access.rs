@@ -4,6 +4,7 @@ use palisade_sql_values::types::{Type, Value};
 
 use super::paths::OrderKey;
 use crate::{
+    catalog::Buckets,
     expr::{Comparator, Expr, Kind},
     logical::TableScan,
     physical::{Access, Bound, KeyValues, Restriction, Span},
@@ -55,6 +56,18 @@ impl<'a> IndexMatcher<'a> {
             }
         }
         matched
+    }
+
+    /// Returns the number of its buckets, or 1 if it is not sharded by hash.
+    pub(super) fn bucket_count(&self) -> f64 {
+        let table = &self.scan.table.object;
+        table.buckets_of(&table.indexes[self.position]).map_or(1, Buckets::count) as f64
+    }
+
+    /// Returns at how many places the entries of a span lie, for each value of its list.
+    pub(super) fn buckets_read_for(&self, span: &Span) -> f64 {
+        let index = &self.scan.table.object.indexes[self.position];
+        if span.is_unbounded() || span.names_buckets(index) { 1.0 } else { self.bucket_count() }
     }
 
     fn add_equal<'e>(&self, key: &Expr, all: &[&'e Expr], matched: &mut MatchedSpan<'e>) -> bool {

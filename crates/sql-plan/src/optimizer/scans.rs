@@ -87,6 +87,9 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
             };
             if self.is_narrowed(&candidate) || direction.is_some() && !is_sorted_anyway {
                 candidate.access.is_backward = direction == Some(true);
+                if direction.is_some() && !is_sorted_anyway {
+                    self.merge_buckets(index, &mut candidate);
+                }
                 let path = self.filtered(candidate, rows, direction.is_some());
                 paths.merge(Paths::new(path, direction.is_some()), self.goal);
             }
@@ -103,6 +106,15 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
         self.conditions.iter().copied()
     }
 
+    /// Makes a candidate yield the order of its index, also if that is sharded by hash.
+    fn merge_buckets(&self, index: IndexMatcher<'_>, candidate: &mut Candidate<'_>) {
+        let access = &mut candidate.access;
+        access.is_merged = access.needs_merge(&self.scan.table);
+        if access.is_merged && access.spans.iter().all(Span::is_unbounded) {
+            candidate.seeks = index.bucket_count();
+        }
+    }
+
     /// Returns the lookup of one row by its primary key, which nothing can beat.
     fn primary_lookup(&self) -> Option<Candidate<'a>> {
         let position = self.scan.table.object.indexes.iter().position(Index::holds_rows)?;
@@ -110,7 +122,7 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
         let MatchedSpan { span, conditions: implied } = index.span(self.conditions);
         let conditions = implied.iter().copied().cloned().collect();
         let access =
-            Access { index: Some(position), spans: vec![span], is_backward: false, conditions };
+            Access { index: Some(position), spans: vec![span], conditions, ..Access::default() };
         let is_lookup = access.names_one_key(&self.scan.table);
         is_lookup.then_some(Candidate { access, implied, seeks: 1.0, entries: 1.0 })
     }
@@ -173,13 +185,14 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
         let (estimator, MatchedSpan { span, mut conditions }) = (self.planner.estimator, matched);
         let (predicate, equal_columns) =
             (&self.scan.indexes[index.position].predicate, span.equal.len());
-        let seeks = span.list().map_or(1.0, |list| estimator.list_length(list));
+        let seeks = span.list().map_or(1.0, |list| estimator.list_length(list))
+            * index.buckets_read_for(&span);
         let is_whole = span.is_unbounded() && predicate.is_empty();
         let access = Access {
             index: Some(index.position),
             spans: vec![span],
-            is_backward: false,
             conditions: conditions.iter().copied().cloned().collect(),
+            ..Access::default()
         };
         let further = predicate.iter().filter(|own| !conditions.contains(own));
         let selectivity =
@@ -225,7 +238,7 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
         let (mut of_locks, mut of_entries) = (0.0, entries * cost_of_entry);
         if *locks_reads || self.scan.lock.is_some() {
             of_locks = entries * LOCK_ROW + if is_narrowed { 0.0 } else { LOCK_TABLE };
-        } else if !is_secondary || is_index_only {
+        } else if (!is_secondary || is_index_only) && !access.is_merged {
             let read_ahead = (entries - seeks.max(1.0) * PAGE_ROWS).max(0.0);
             of_entries -= read_ahead * cost_of_entry * (1.0 - READ_AHEAD_SHARE);
         }
@@ -234,11 +247,15 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
             of_locks += LAST_RESORT;
         }
         let is_avoided = index.is_none() && namespace.settings.avoids_table_scans();
-        let is_shared = self.goal.is_batched && access.values().any(|value| value.uses(|_| true));
+        let is_shared = self.goal.is_batched
+            && !access.is_merged
+            && access.values().any(|value| value.uses(|_| true));
         let startup = self.planner.cost_of(access.values(), self.goal.runs.unwrap_or(1.0))
             + if is_shared { 0.0 } else { round_trips * ROUND_TRIP }
             + if is_avoided { LAST_RESORT } else { 0.0 };
         let total = startup + seeks * SEEK + of_entries + of_locks;
+        // The first row of a merge needs those of all buckets.
+        let first_seeks = if access.is_merged { seeks } else { 1.0 };
         let scan = Scan {
             source: self.scan.clone(),
             access,
@@ -246,7 +263,8 @@ impl<'a, 'p> ScanPlanner<'a, 'p> {
             wanted_rows: (wanted_rows < PAGE_ROWS).then_some(wanted_rows.ceil() as usize),
             is_wanted: Vec::new(),
         };
-        let estimate = Estimate::new(entries.min(self.table.rows), startup + SEEK, total);
+        let estimate =
+            Estimate::new(entries.min(self.table.rows), startup + first_seeks * SEEK, total);
         path(Algorithm::Scan(Box::new(scan)), estimate)
     }
 

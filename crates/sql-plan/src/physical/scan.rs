@@ -6,7 +6,7 @@ use palisade_sql_values::{error::Result, types::Value};
 use palisade_wire::Strength;
 
 use crate::{
-    catalog::{Index, rows::Table},
+    catalog::{Buckets, Index, ROWS, rows::Table},
     expr::{Expr, Slot},
     logical::TableScan,
     syntax::ast::Lock,
@@ -32,6 +32,8 @@ pub struct Access {
     /// The parts of the index. They may overlap.
     pub spans: Vec<Span>,
     pub is_backward: bool,
+    /// True if its spans lie in several buckets, and its reader needs the order of the index.
+    pub is_merged: bool,
     /// The conditions from which the spans stem.
     pub(crate) conditions: Vec<Expr>,
 }
@@ -75,8 +77,13 @@ impl Span {
     }
 
     /// Returns true if it has the whole index.
-    pub(crate) fn is_unbounded(&self) -> bool {
+    pub fn is_unbounded(&self) -> bool {
         self.equal.is_empty() && matches!(self.next, Restriction::None)
+    }
+
+    /// Returns true if it has all columns of its index, which give the bucket of an entry.
+    pub fn names_buckets(&self, index: &Index) -> bool {
+        self.equal.len() == index.keys.len()
     }
 
     fn values(&self) -> impl Iterator<Item = &Expr> {
@@ -104,6 +111,16 @@ impl Access {
         })
     }
 
+    /// Returns true if the order of the index needs a merge of buckets.
+    pub(crate) fn needs_merge(&self, table: &Table) -> bool {
+        self.index.map(|position| &table.object.indexes[position]).is_some_and(|index| {
+            let has_one_bucket = matches!(
+                &self.spans[..], [span] if span.list().is_none() && span.names_buckets(index)
+            );
+            table.object.buckets_of(index).is_some() && !has_one_bucket
+        })
+    }
+
     pub(crate) fn names_one_key(&self, table: &Table) -> bool {
         matches!(&self.spans[..], [span] if span.list().is_none()) && self.names_keys(table)
     }
@@ -120,6 +137,18 @@ impl Scan {
 
     pub fn index(&self) -> Option<&Index> {
         self.access.index.map(|position| &self.table().object.indexes[position])
+    }
+
+    /// Returns the buckets of the keys that it reads first.
+    pub fn buckets(&self) -> Option<Buckets> {
+        let table = &self.table().object;
+        self.index().map_or(table.buckets, |index| table.buckets_of(index))
+    }
+
+    /// Returns the length of the part of those keys that precedes their columns.
+    pub fn prefix_bytes(&self) -> usize {
+        let index_number = self.index().map_or(ROWS, |index| index.number);
+        self.table().prefix(index_number).len() + usize::from(self.buckets().is_some())
     }
 
     /// Returns true if it looks up a row for each entry of its index.

@@ -4,6 +4,7 @@
 //! unchanged table has the same statistics each time.
 
 use std::{
+    array,
     collections::BinaryHeap,
     hash::{DefaultHasher, Hasher},
 };
@@ -80,17 +81,21 @@ impl Sample {
         Ok(sample)
     }
 
-    /// Returns the share of the span of all keys that lies outside of the two middle ones.
+    /// Returns the share of the span of all keys that lies outside of the two middle ones. Each
+    /// bucket is taken to reach from the first row key to the last one.
     fn covered_share(&self, keys: [&[u8]; 4]) -> f64 {
+        let buckets = keys.map(|key| f64::from(self.table.bucket_of_row(key)));
         let (object, keys) = (&self.table.object, keys.map(|key| self.table.row_key(key)));
         let first_column = object.clustered_index().and_then(|index| index.columns().next());
         // The key of a table without a primary key begins with a counter.
         let is_integer = first_column.is_none_or(|at| object.columns[at].ty.is_integer());
         let skipped = common_length(keys[0], keys[3]);
-        let [first, low, high, last] = keys.map(|mut key| match is_integer {
+        let places = keys.map(|mut key| match is_integer {
             true => read_integer(&mut key).unwrap_or(0) as f64,
             false => place_of(key, skipped),
         });
+        let width = (places[3] - places[0] + 1.0).max(1.0);
+        let [first, low, high, last] = array::from_fn(|at| buckets[at] * width + places[at]);
         (low - first + last - high + 2.0) / (last - first + 1.0).max(1.0)
     }
 

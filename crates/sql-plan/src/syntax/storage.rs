@@ -1,11 +1,11 @@
 //! The clauses that tune PostgreSQL's storage and statistics. They are accepted, and change
-//! nothing.
+//! nothing. Only the parameter `hash_buckets`, which is Palisade's own, has an effect.
 
 use palisade_sql_values::error::{Result, unsupported};
 
 use super::{
     Parser,
-    ast::{Alteration, Ddl},
+    ast::{Alteration, Ddl, HASH_BUCKETS},
 };
 
 /// The parameters of tables, indexes and columns, except for those of the autovacuum daemon.
@@ -34,7 +34,10 @@ impl Parser<'_> {
         let mut parameters = Vec::new();
         for (name, value) in self.tuple(Self::option)? {
             let of_toast = name.strip_prefix("toast.");
-            if !PARAMETERS.contains(&of_toast.unwrap_or(&name)) && !name.contains("autovacuum_") {
+            let is_known = PARAMETERS.contains(&of_toast.unwrap_or(&name))
+                || name.contains("autovacuum_")
+                || name == HASH_BUCKETS;
+            if !is_known {
                 return unsupported(format_args!("the storage parameter {name}"));
             }
             if of_toast.is_none() {
@@ -100,6 +103,17 @@ impl Parser<'_> {
         Ok(self.after("set statistics", Self::number::<i32>)?.is_some()
             || self.after("set storage", Self::label)?.is_some()
             || self.after("set compression", Self::compression)?.is_some()
-            || self.change_of_parameters()?.is_some())
+            || self.column_parameters()?)
+    }
+
+    /// Parses `SET (…)` or `RESET (…)` of a column. Returns false if neither comes next.
+    fn column_parameters(&mut self) -> Result<bool> {
+        let change = self.change_of_parameters()?;
+        if let Some(Alteration::SetStorage(added)) = &change
+            && added.iter().any(|parameter| parameter.starts_with(HASH_BUCKETS))
+        {
+            fail!(InvalidParameter, "{HASH_BUCKETS} is a parameter of a table or an index");
+        }
+        Ok(change.is_some())
     }
 }

@@ -10,6 +10,7 @@ use palisade_sql_values::{
 
 use super::{
     keys::CatalogKey, listing::Listing, sessions::Sessions, statement_totals::StatementRecord,
+    stored_range::StoredRange,
 };
 use crate::{
     catalog::{Column, Database, Namespace, Object},
@@ -32,6 +33,8 @@ pub struct SystemTable {
     pub needs_sessions: bool,
     /// True if its rows need [`Source::statements`].
     pub needs_statements: bool,
+    /// True if its rows need [`Source::ranges`].
+    pub needs_ranges: bool,
     /// The columns whose values need [`Source::analyses`].
     pub(super) statistics: Statistics,
     /// Returns all its rows, or at least those with [`Source::key`].
@@ -92,6 +95,9 @@ pub struct Source<'a> {
     pub sessions: Rc<Sessions>,
     /// None unless the table [needs](SystemTable::needs_statements) them.
     pub statements: Vec<StatementRecord>,
+    /// Those with keys of the database, in their order. None unless the table
+    /// [needs](SystemTable::needs_ranges) them.
+    pub ranges: Vec<StoredRange>,
     /// That of the session.
     pub listing: &'a Listing,
     /// The long statements of this process in the database, each with the id of its session.
@@ -145,6 +151,7 @@ macro_rules! system_table {
             keys: &[],
             needs_sessions: false,
             needs_statements: false,
+            needs_ranges: false,
             statistics: $crate::system::declaration::Statistics::Columns(&[]),
             rows: |_| Ok(Vec::new()),
         }

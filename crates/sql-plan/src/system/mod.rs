@@ -6,7 +6,7 @@
 //! is a query in `views.sql`.
 //!
 //! Invariants:
-//! - Each table has the OID and the columns that it has in PostgreSQL 15.
+//! - Each table has the OID and the columns that it has in PostgreSQL 15, if that has it.
 //! - A table is empty only if Palisade has no such object. Any other table that PostgreSQL has
 //!   fails with `0A000`.
 
@@ -19,6 +19,7 @@ mod empty;
 mod extensions;
 mod keys;
 mod listing;
+mod ranges;
 mod registry;
 mod relations;
 mod routines;
@@ -28,6 +29,7 @@ mod sessions;
 mod statement_totals;
 mod statements;
 mod statistics;
+mod stored_range;
 mod types;
 
 pub use declaration::{Databases, Progress, Source, SystemTable};
@@ -37,3 +39,4 @@ pub(crate) use registry::{estimated_rows, rows_of_object};
 pub use registry::{new_catalog, table};
 pub use sessions::Sessions;
 pub use statement_totals::{StatementRecord, StatementTotals};
+pub use stored_range::StoredRange;

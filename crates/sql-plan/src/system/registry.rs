@@ -4,7 +4,7 @@ use palisade_sql_values::types::{Modifier, Oid};
 
 use super::{
     access_methods, activity, constraints, declaration::SystemTable, dependencies, empty,
-    extensions, relations, routines, server, session, statements, statistics, types,
+    extensions, ranges, relations, routines, server, session, statements, statistics, types,
 };
 use crate::catalog::{
     Body, Catalog, Column, Definition, INFORMATION_SCHEMA, Object, SYSTEM_SCHEMA, keys::Keys,
@@ -17,6 +17,7 @@ const TABLES: &[&[SystemTable]] = &[
     dependencies::TABLES,
     empty::TABLES,
     extensions::TABLES,
+    ranges::TABLES,
     relations::TABLES,
     routines::TABLES,
     server::TABLES,

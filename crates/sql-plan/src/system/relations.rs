@@ -92,8 +92,7 @@ const RELATIONS: SystemTable = system_table!(1259 pg_class |source|
         relfrozenxid: Xid = 0,
         relminmxid: Xid = 0,
         relacl: [Aclitem] = NULL,
-        reloptions: [Text] =
-            texts(object.index(id).map_or(&object.storage, |index| &index.storage)),
+        reloptions: [Text] = texts(&object.parameters(id)),
         relpartbound: NodeTree = NULL,
     }
 );

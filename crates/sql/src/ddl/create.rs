@@ -10,6 +10,7 @@ use palisade_sql_values::error::{Result, unsupported};
 use super::{
     columns::{check_column_count, check_columns},
     definer::Definer,
+    storage::buckets_in,
 };
 
 impl Definer<'_, '_> {
@@ -40,7 +41,7 @@ impl Definer<'_, '_> {
         }
         check_columns(&table.columns)?;
         table.columns.iter().try_for_each(|column| self.check_column_name(&column.name))?;
-        table.storage = self.kept_storage(storage)?;
+        (table.storage, table.buckets) = (self.kept_storage(storage)?, buckets_in(storage)?);
         let id = table.id;
         self.transaction.put_object(table).await?;
         for (position, definition) in definitions {

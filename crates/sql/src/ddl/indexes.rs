@@ -21,7 +21,7 @@ use palisade_sql_values::{
     types::Value,
 };
 
-use super::definer::Definer;
+use super::{definer::Definer, storage::buckets_in};
 use crate::{
     executor::WriteSet,
     store::{Cursor, Fault},
@@ -170,6 +170,7 @@ impl Definer<'_, '_> {
             included,
             has_equal_nulls: options.has_equal_nulls,
             storage: self.kept_storage(&options.storage)?,
+            buckets: buckets_in(&options.storage)?,
             deferral: options.deferral,
         })
     }
@@ -194,7 +195,8 @@ impl Definer<'_, '_> {
         Ok(rows > most[0] || bytes > most[1])
     }
 
-    /// An invalid index is left to later transactions.
+    /// An invalid index is left to later transactions. A primary key has the buckets of its table,
+    /// unless it names others.
     pub(super) async fn add_index(
         &mut self,
         table: &Rc<Object>,
@@ -206,10 +208,13 @@ impl Definer<'_, '_> {
             index.is_valid,
             index.is_valid && index.is_primary() && index.has_unique_entries(),
         );
-        if holds_rows {
-            index.number = ROWS;
+        if index.is_primary() {
+            index.buckets = index.buckets.or(table.buckets);
         }
         let add = |table: &mut Object| {
+            if holds_rows {
+                (index.number, table.buckets) = (ROWS, index.buckets.take());
+            }
             table.indexes.push(index);
             if is_valid {
                 publish(table, id);

@@ -145,6 +145,7 @@ impl Definer<'_, '_> {
         let options =
             IndexOptions { included, has_equal_nulls, storage: index.storage.clone(), deferral };
         let mut copy = self.new_index(&table, None, index.kind, keys, &options).await?;
+        copy.buckets = original.relation.buckets_of(index);
         if let Some(predicate) = &index.predicate {
             let text = self.text_of(original, predicate, Role::Condition)?;
             let (predicate, ..) = self.index_expression(&table, &text, Role::Condition)?;

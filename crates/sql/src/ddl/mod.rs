@@ -15,6 +15,7 @@ mod indexes;
 mod like;
 mod query_table;
 mod reindex;
+mod resharding;
 mod schemas;
 mod sequences;
 mod storage;

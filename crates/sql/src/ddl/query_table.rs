@@ -10,7 +10,7 @@ use palisade_sql_plan::{
 };
 use palisade_sql_values::{error::Result, types::Type};
 
-use super::{columns::check_columns, definer::Definer};
+use super::{columns::check_columns, definer::Definer, storage::buckets_in};
 use crate::{
     executor::{Execution, Inputs},
     planning::Plans,
@@ -49,10 +49,15 @@ impl Definer<'_, '_> {
             self.check_column_name(&column.name)?;
             self.check_storable(column.ty)?;
         }
-        let storage = self.kept_storage(&syntax.storage)?;
+        let (storage, buckets) =
+            (self.kept_storage(&syntax.storage)?, buckets_in(&syntax.storage)?);
         let id = self.new_id().await?;
-        let table =
-            Object { columns, storage, ..Object::new(id, schema, &syntax.name.name, Body::Table) };
+        let table = Object {
+            columns,
+            storage,
+            buckets,
+            ..Object::new(id, schema, &syntax.name.name, Body::Table)
+        };
         self.transaction.put_object(table).await?;
         if !syntax.has_data {
             // PostgreSQL reports `SELECT 0` only for `AS EXECUTE`.

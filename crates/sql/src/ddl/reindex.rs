@@ -129,7 +129,7 @@ impl Definer<'_, '_> {
     }
 
     /// Replaces the entries of an index within this transaction, and makes it valid.
-    async fn rebuild(&mut self, id: Oid) -> Result<()> {
+    pub(super) async fn rebuild(&mut self, id: Oid) -> Result<()> {
         let table = self.object(id);
         let number = table.index(id).expect("the id is that of an index").number;
         // The new descriptor makes all writers of the table wait.
@@ -142,6 +142,7 @@ impl Definer<'_, '_> {
     pub(super) async fn renew(&mut self, step: &BuildStep, renewal: &Renewal) -> Result<()> {
         let Renewal { index: old, waiting, is_concurrent } = renewal;
         let exists = |id| self.outer.catalog.get(id).is_some();
+        let buckets = |id| self.outer.catalog.get(id)?.index(id)?.buckets;
         match step.phase {
             BuildPhase::Abandon if step.index == *old => return Ok(()),
             // An earlier try or another statement has published or dropped the copy.
@@ -155,7 +156,8 @@ impl Definer<'_, '_> {
                 return self.add_copy(step).await;
             }
             BuildPhase::Renew => self.rebuild(*old).await?,
-            BuildPhase::Publish if !exists(*old) => {
+            // The entries of a copy that has got other buckets are of no use.
+            BuildPhase::Publish if !exists(*old) || buckets(*old) != buckets(step.index) => {
                 self.drop_items(&[Item::Object(step.index)], "the index", false).await?;
             }
             BuildPhase::Publish => self.take_entries(*old, step.index).await?,

@@ -1,6 +1,10 @@
-//! The parameters that tune PostgreSQL's storage. They have no effect, and dumps keep them.
+//! The parameters of storage. Those of PostgreSQL are hints without an effect, which dumps keep.
+//! `hash_buckets` shards a table or an index by hash.
 
-use palisade_sql_plan::catalog::{Oid, stored::Format};
+use palisade_sql_plan::{
+    catalog::{Buckets, Oid, stored::Format},
+    syntax::ast::HASH_BUCKETS,
+};
 use palisade_sql_values::error::Result;
 
 use super::definer::Definer;
@@ -22,6 +26,17 @@ fn check_parameter(parameter: &str, earlier: &[String]) -> Result<()> {
     Ok(())
 }
 
+/// Returns the buckets that some parameters set.
+pub(super) fn buckets_in(parameters: &[String]) -> Result<Option<Buckets>> {
+    let pairs = parameters.iter().filter_map(|parameter| parameter.split_once('='));
+    let mut values = pairs.filter(|(name, _)| *name == HASH_BUCKETS).map(|(_, value)| value);
+    let buckets = values.next().map(Buckets::parse).transpose()?;
+    if values.next().is_some() {
+        fail!(InvalidParameter, "parameter \"{HASH_BUCKETS}\" specified more than once");
+    }
+    Ok(buckets)
+}
+
 impl Definer<'_, '_> {
     /// Returns true if the catalog keeps the clauses that have no effect. Release 4 has accepted
     /// them without storing them, so they must not keep its programs out of its databases.
@@ -29,13 +44,13 @@ impl Definer<'_, '_> {
         self.outer.settings.is_strict() || self.transaction.catalog.format == Format::Tagged
     }
 
-    /// Returns those of some parameters that the catalog keeps.
+    /// Returns the hints among some parameters that the catalog keeps.
     pub(super) fn kept_storage(&self, parameters: &[String]) -> Result<Vec<String>> {
         if !self.keeps_hints() {
             return Ok(Vec::new());
         }
         let mut kept = Vec::new();
-        for parameter in parameters {
+        for parameter in parameters.iter().filter(|parameter| name_of(parameter) != HASH_BUCKETS) {
             match check_parameter(parameter, &kept) {
                 Ok(()) => kept.push(parameter.clone()),
                 Err(error) if self.outer.settings.is_strict() => return Err(error),
@@ -53,6 +68,9 @@ impl Definer<'_, '_> {
         removed: &[String],
         added: &[String],
     ) -> Result<()> {
+        if removed.iter().any(|parameter| name_of(parameter) == HASH_BUCKETS) {
+            Box::pin(self.set_buckets(id, buckets_in(added)?)).await?;
+        }
         let added = self.kept_storage(added)?;
         self.update(id, |table| {
             let storage = match table.indexes.iter_mut().find(|index| index.id == id) {

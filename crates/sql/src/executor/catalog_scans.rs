@@ -72,6 +72,7 @@ impl Execution<'_> {
             analyses: BTreeMap::new(),
             sessions,
             statements: Vec::new(),
+            ranges: Vec::new(),
             listing,
             progress: store.shared.progress(catalog.keys.0),
         };
@@ -85,6 +86,9 @@ impl Execution<'_> {
         }
         if declaration.needs_statements {
             source.statements = store.statements(activity, &self.namespace.settings.user).await;
+        }
+        if declaration.needs_ranges {
+            source.ranges = store.ranges(catalog.keys).await?;
         }
         let mut rows = (declaration.rows)(&source)?;
         // The last slot is that of `tableoid`.

@@ -35,16 +35,17 @@ fn nulls(index: &Index) -> &'static str {
     if index.has_equal_nulls { " NULLS NOT DISTINCT" } else { "" }
 }
 
-fn storage(index: &Index) -> String {
+fn storage(table: &Object, index: &Index) -> String {
     let show = |parameter: &String| {
         let (name, value) = parameter.split_once('=').expect("each has a value");
         let is_plain = quote_identifier(value) == value;
         format!("{name}={}", if is_plain { value.to_owned() } else { quote_literal(value) })
     };
-    if index.storage.is_empty() {
+    let parameters = table.parameters(index.id);
+    if parameters.is_empty() {
         return String::new();
     }
-    format!(" WITH ({})", index.storage.iter().map(show).collect::<Vec<_>>().join(", "))
+    format!(" WITH ({})", parameters.iter().map(show).collect::<Vec<_>>().join(", "))
 }
 
 impl<'a> Describer<'a> {
@@ -150,7 +151,7 @@ pub(super) fn index(namespace: &Namespace, arguments: &[Value]) -> Result<Value>
     );
     text += &included(table, index);
     text += nulls(index);
-    text += &storage(index);
+    text += &storage(table, index);
     if let Some(predicate) = &index.predicate {
         text += &format!(" WHERE {}", describer.show(predicate, Role::Condition)?);
     }

@@ -31,6 +31,7 @@ mod grouping;
 mod groups;
 mod hash_join;
 mod hash_lookup;
+mod merged_scan;
 mod mutation;
 mod nested_loop;
 mod nodes;

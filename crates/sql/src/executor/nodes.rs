@@ -59,6 +59,9 @@ impl Execution<'_> {
                 Box::pin(self.values(operator, rows, slots, demand))
             }
             Algorithm::Scan(scan) if scan.is_by_key() => Box::pin(self.scan_keys((operator, scan))),
+            Algorithm::Scan(scan) if scan.access.is_merged => {
+                Box::pin(self.scan_merged((operator, scan), demand))
+            }
             Algorithm::Scan(scan) => Box::pin(self.scan_spans((operator, scan), demand, pushdown)),
             Algorithm::System { table, slots, lookup } => {
                 Box::pin(self.system_table(operator, (table, slots), lookup.as_deref(), demand))

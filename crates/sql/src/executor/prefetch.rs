@@ -96,7 +96,10 @@ impl Execution<'_> {
         }
         if scan.is_by_key() && lookup.keys.len() < BATCH_ROWS {
             lookup.keys.extend(self.keys(scan).await?);
-        } else if !scan.is_by_key() && lookup.spans.len() < MAX_PAGE_ROWS as usize {
+        } else if !scan.is_by_key()
+            && !scan.access.is_merged
+            && lookup.spans.len() < MAX_PAGE_ROWS as usize
+        {
             lookup.spans.extend(self.cursors(scan).await?.into_iter().take(MAX_PAGE_ROWS as usize));
         }
         Ok(())

@@ -167,21 +167,28 @@ impl Execution<'_> {
     }
 
     /// Replaces each entry of the scan's index by its row, if the scan needs that.
-    pub(super) async fn rows_of_entries(
+    pub(super) fn rows_of_entries<'x>(
+        &'x self,
+        planned @ (operator, _): PlannedScan<'x>,
+        entries: Vec<Option<Pair>>,
+    ) -> impl Future<Output = Result<Vec<Option<Pair>>>> {
+        self.measure(operator, |own| own.keys_read += entries.iter().flatten().count() as u64);
+        self.follow_entries(planned, entries)
+    }
+
+    /// Like [`Execution::rows_of_entries`], for entries that are counted already.
+    pub(super) async fn follow_entries(
         &self,
         (operator, scan): PlannedScan<'_>,
         mut entries: Vec<Option<Pair>>,
     ) -> Result<Vec<Option<Pair>>> {
-        self.measure(operator, |own| {
-            own.keys_read +=
-                entries.iter().flatten().count() as u64 * (1 + u64::from(scan.follows_entries()));
-        });
         if !scan.follows_entries() {
             return Ok(entries);
         }
         let keys = Vec::from_iter(
             entries.iter().flatten().map(|(_, row_key)| scan.table().key_of_row(row_key)),
         );
+        self.measure(operator, |own| own.keys_read += keys.len() as u64);
         let transaction = &mut **self.transaction.borrow_mut();
         let values = transaction.get_many(&keys, scan.lock()).await?;
         for (place, (key, value)) in

@@ -5,7 +5,7 @@ use std::slice;
 use bytes::Bytes;
 use palisade_client::MAX_KEY_BYTES;
 use palisade_sql_plan::{
-    catalog::{Index, ROWS},
+    catalog::{Buckets, Index, ROWS},
     physical::{Bound, KeyValues, Restriction, Scan, Span},
 };
 use palisade_sql_values::{
@@ -19,6 +19,29 @@ use smallvec::SmallVec;
 use super::{buffers::Memory, execution::Execution};
 use crate::store::Cursor;
 
+/// Inserts its bucket into each prefix of a span. If the span does not name that, each prefix is
+/// repeated for all buckets.
+fn with_buckets(
+    mut prefixes: SmallVec<Vec<u8>, 1>,
+    buckets: Buckets,
+    (scan, span): (&Scan, &Span),
+    memory: &mut Memory,
+) -> Result<SmallVec<Vec<u8>, 1>> {
+    let index = scan.index().expect("a span is of an index");
+    let start = scan.table().prefix(index.number).len();
+    if span.names_buckets(index) {
+        prefixes.iter_mut().for_each(|prefix| buckets.insert_into(prefix, start));
+        return Ok(prefixes);
+    }
+    let mut all = SmallVec::new();
+    for prefix in &prefixes {
+        memory.grow(buckets.count() * (prefix.len() + size_of::<Cursor>()))?;
+        let (head, values) = prefix.split_at(start);
+        all.extend(buckets.all().map(|bucket| [head, &[bucket], values].concat()));
+    }
+    Ok(all)
+}
+
 impl Execution<'_> {
     /// Returns the keys of a lookup, in the order of the scan.
     pub(super) async fn keys(&self, scan: &Scan) -> Result<SmallVec<Bytes, 1>> {
@@ -26,19 +49,28 @@ impl Execution<'_> {
         for span in &scan.access.spans {
             keys.extend(self.prefixes(scan, span, &mut memory).await?.into_iter().map(Bytes::from));
         }
-        keys.sort_unstable_by(|a, b| if scan.access.is_backward { b.cmp(a) } else { a.cmp(b) });
+        let start = if scan.access.is_merged { scan.prefix_bytes() } else { 0 };
+        keys.sort_unstable_by(|one, other| {
+            let order = one[start..].cmp(&other[start..]);
+            if scan.access.is_backward { order.reverse() } else { order }
+        });
         keys.dedup();
         Ok(keys)
     }
 
-    /// Returns disjoint spans, in the order of the scan.
+    /// Returns disjoint spans, in the order of their keys or against it. Those of a merged scan lie
+    /// in one bucket each.
     pub(super) async fn cursors(&self, scan: &Scan) -> Result<Vec<Cursor>> {
         let Some(index) = scan.index() else {
             return Ok(vec![Cursor::over(scan.table().prefix(ROWS))]);
         };
         let (mut cursors, mut memory) = (Vec::new(), self.memory());
         for span in &scan.access.spans {
-            let Some(ends) = self.ends(index, span).await? else { continue };
+            let ends = match scan.access.is_merged && span.is_unbounded() {
+                true => Some([(vec![NULL_FIRST], true), (vec![NULL_LAST], true)]),
+                false => self.ends(index, span).await?,
+            };
+            let Some(ends) = ends else { continue };
             for prefix in self.prefixes(scan, span, &mut memory).await? {
                 let ends = ends
                     .each_ref()
@@ -74,6 +106,9 @@ impl Execution<'_> {
                 write_key(value, key.direction, prefix);
                 memory.grow(value.memory_bytes())?;
             }
+        }
+        if let Some(buckets) = scan.buckets() {
+            prefixes = with_buckets(prefixes, buckets, (scan, span), memory)?;
         }
         prefixes.retain(|it| it.len() <= MAX_KEY_BYTES);
         Ok(prefixes)

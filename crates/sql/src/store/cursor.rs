@@ -68,6 +68,12 @@ impl Cursor {
         ScanSpan { backward: self.is_backward, max_rows, ..ScanSpan::new(begin, Some(end)) }
     }
 
+    /// Returns the bound at which it goes on: the lowest key that may follow, or the end of those
+    /// keys if it reads backward.
+    pub(crate) fn position(&self) -> &Bytes {
+        &self.bounds[usize::from(self.is_backward)]
+    }
+
     pub(crate) fn has_ended(&self) -> bool {
         self.bounds[0] >= self.bounds[1]
     }

@@ -170,6 +170,7 @@ frozen_struct! {
         body: Body,
     }
     storage: "a parameter of storage",
+    buckets: "sharding by hash",
 }
 
 frozen_struct! {
@@ -202,6 +203,7 @@ frozen_struct! {
     has_equal_nulls: "NULLS NOT DISTINCT",
     deferral: "a deferrable unique key",
     storage: "a parameter of storage",
+    buckets: "sharding by hash",
 }
 
 frozen_struct! {

@@ -17,6 +17,7 @@ use palisade_sql_values::{
 use super::tagged::{Fields, Malformed, Tagged, choice, record, write_field, write_variant};
 use crate::{
     catalog::{
+        buckets::Buckets,
         data_types::Domain,
         descriptors::{
             Body, Check, Column, Definition, ForeignKey, Index, IndexKey, IndexKind, Item,
@@ -29,7 +30,7 @@ use crate::{
 
 record! { Object {
     1: id, 2: version, 3: schema, 4: name, 5: columns, 6: indexes, 7: checks, 8: foreign_keys,
-    9: comments, 10: body, 11: storage,
+    9: comments, 10: body, 11: storage, 12: buckets,
 }}
 
 choice! { Item {
@@ -59,7 +60,7 @@ choice! { Identity { 0: Always, 1: ByDefault }}
 
 record! { Index {
     1: id, 2: name, 3: kind, 4: number, 5: keys, 6: predicate, 7: is_valid, 8: included,
-    9: has_equal_nulls, 10: deferral, 11: storage,
+    9: has_equal_nulls, 10: deferral, 11: storage, 12: buckets,
 }}
 
 choice! { IndexKind { 0: Plain, 1: Unique, 2: UniqueConstraint, 3: PrimaryKey }}
@@ -178,6 +179,16 @@ impl Tagged for Collation {
 
     fn read(bytes: &[u8]) -> Result<Self, Malformed> {
         Self::with_oid(Oid::read(bytes)?).ok_or(Malformed::UnknownTag)
+    }
+}
+
+impl Tagged for Buckets {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.count().write(out);
+    }
+
+    fn read(bytes: &[u8]) -> Result<Self, Malformed> {
+        Self::new(usize::read(bytes)?).ok_or(Malformed::Damaged)
     }
 }
 

@@ -7,8 +7,8 @@ use palisade_sql_values::{
 use super::{Format, NewFeature, decode, tagged::Tagged};
 use crate::{
     catalog::{
-        Body, Check, Column, Definition, ForeignKey, Index, IndexKey, IndexKind, Item, KeyValue,
-        Mention, NamedObject, NamedPart, Object, PartId, Sequence,
+        Body, Buckets, Check, Column, Definition, ForeignKey, Index, IndexKey, IndexKind, Item,
+        KeyValue, Mention, NamedObject, NamedPart, Object, PartId, Sequence,
     },
     syntax::ast::{Deferral, Identity, Name, ReferenceOptions, ReferentialAction},
 };
@@ -54,6 +54,7 @@ fn table() -> Object {
         included: Vec::new(),
         has_equal_nulls: false,
         storage: Vec::new(),
+        buckets: None,
         deferral: Deferral::NotDeferrable,
     };
     let foreign_key = ForeignKey {
@@ -152,6 +153,8 @@ fn format_of_release_4_names_each_feature_that_it_lacks() {
     };
     assert_eq!(lacked(|table| table.indexes[0].included = vec![0]), "INCLUDE");
     assert_eq!(lacked(|table| table.indexes[0].has_equal_nulls = true), "NULLS NOT DISTINCT");
+    assert_eq!(lacked(|table| table.buckets = Buckets::new(256)), "sharding by hash");
+    assert_eq!(lacked(|table| table.indexes[0].buckets = Buckets::new(2)), "sharding by hash");
     assert_eq!(lacked(|table| table.columns[0].ty = Type::Composite(20_006)), "a composite type");
     assert_eq!(
         lacked(|table| table.columns[0].ty = Type::Array(Element::Enum(20_004))),

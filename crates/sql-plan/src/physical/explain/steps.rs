@@ -211,6 +211,9 @@ impl Describer<'_> {
         };
         let step = step.with_property("Relation Name", table).with_property("Alias", alias);
         let mut step = step.with_detail("Key", self.names.show_conditions(&scan.access.conditions));
+        if let Some(buckets) = scan.buckets().filter(|_| scan.access.is_merged) {
+            step.details.push(("Merged Buckets", Detail::Count(buckets.count() as u64)));
+        }
         step.details.extend(measurement.map(|own| ("Keys Read", Detail::Count(own.keys_read))));
         step
     }

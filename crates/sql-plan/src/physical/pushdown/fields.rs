@@ -4,7 +4,7 @@ use palisade_sql_values::{rows::is_stored_as_integer, types::Type};
 use palisade_wire::program::{Definition, Field, Format, Output, Step};
 
 use crate::{
-    catalog::{Column, ROWS},
+    catalog::Column,
     expr::{Expr, Kind},
     physical::scan::Scan,
 };
@@ -112,10 +112,9 @@ impl<'a> Fields<'a> {
 
     /// Returns the program that reads these fields.
     pub(super) fn define(self, filter: Vec<Step>, output: Output) -> Definition {
-        let index_number = self.scan.index().map_or(ROWS, |index| index.number);
-        let prefix_bytes = self.scan.table().prefix(index_number).len();
+        let prefix_bytes = self.scan.prefix_bytes();
         Definition {
-            key_prefix_bytes: prefix_bytes.try_into().expect("a prefix has three numbers"),
+            key_prefix_bytes: prefix_bytes.try_into().expect("a prefix has a few numbers"),
             key_fields: self.key_formats,
             value_fields: self.value_formats,
             filter,

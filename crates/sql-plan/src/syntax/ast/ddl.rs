@@ -131,6 +131,9 @@ impl ObjectKind {
     }
 }
 
+/// The parameter of storage that shards a table or an index by hash.
+pub const HASH_BUCKETS: &str = "hash_buckets";
+
 /// The name by which the checks of a domain know its value.
 pub const DOMAIN_VALUE: &str = "value";
 

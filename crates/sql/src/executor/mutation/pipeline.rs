@@ -100,11 +100,16 @@ impl<'a, 'x, 'plan> Pipeline<'a, 'x, 'plan> {
     async fn hidden_key(&self) -> Result<Bytes> {
         let (table, store) =
             (&self.write.target.table, self.execution.transaction.borrow().store.clone());
-        let (user, mut key) = (&self.execution.namespace.settings.user, table.prefix(ROWS));
+        let user = &self.execution.namespace.settings.user;
         let (count, tag) =
             store.count(table.catalog.keys, table.object.id, user, |_| i64::MAX).await?;
+        let mut key = table.prefix(ROWS);
+        let start = key.len();
         write_integer(count, &mut key);
         key.put_u32(tag);
+        if let Some(buckets) = table.object.buckets {
+            buckets.insert_into(&mut key, start);
+        }
         Ok(key.into())
     }
 

@@ -82,6 +82,10 @@ const CHANGES: &[&[&str]] = &[
         "CREATE TYPE pair AS (a int, b text)",
         "ALTER TABLE lists ADD COLUMN amount positive, ADD COLUMN parts pair DEFAULT '(1,x)'",
     ],
+    &["ALTER TABLE lists SET (hash_buckets = 3)", "ALTER TABLE parents SET (hash_buckets = 2)"],
+    &["ALTER TABLE lists RESET (hash_buckets)", "ALTER INDEX children_tag SET (hash_buckets = 4)"],
+    &["CREATE INDEX CONCURRENTLY IF NOT EXISTS lists_bucket ON lists (bucket) \
+        WITH (hash_buckets = 2)"],
     &STORE_NAN,
 ];
 
