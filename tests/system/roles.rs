@@ -135,16 +135,18 @@ async fn assert_hot_keys_need_reading(admin: &Client) {
     let (topology, nodes) = admin.internal().cluster_status().await.unwrap();
     let load = |key: Option<&str>| LoadStatus { hot_key: key.map(Vec::from), ..Default::default() };
     let loads = ["read", "written", "foreign"].map(Some).map(load).into();
-    let outcome = Outcome::Status(ShardStatus { loads, ..nodes[0].shards[0].clone() }.to_bytes());
+    let ascending_keys =
+        Some(palisade_wire::AscendingKeys { range: Default::default(), key: "written".into() });
+    let status = ShardStatus { loads, ascending_keys, ..nodes[0].shards[0].clone() };
+    let outcome = Outcome::Status(status.to_bytes());
     let [read, write] = [["read"], ["written"]].map(KeySet::of_prefixes);
     let view = UserView::of(&Rights { read, write, administers: false }).unwrap();
     let response = Response { request_id: 1, outcome };
     let shown = view.conceal(&response, &topology.ranges, &mut ViewCopies::default()).unwrap();
     let Outcome::Status(shown) = shown.outcome else { panic!("{shown:?}") };
-    assert_eq!(
-        ShardStatus::from_bytes(&shown).unwrap().loads,
-        [Some("read"), None, None].map(load)
-    );
+    let shown = ShardStatus::from_bytes(&shown).unwrap();
+    assert_eq!(shown.loads, [Some("read"), None, None].map(load));
+    assert_eq!(shown.ascending_keys, None);
 }
 
 async fn assert_healthy(user: &Client) {

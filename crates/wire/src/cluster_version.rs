@@ -96,6 +96,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "shards filter and aggregate the rows of SQL",
             "commits add to the columns of SQL without locked reads",
             "leaders move to the node whose SQL sends most of their requests",
+            "moves keep the changes that a feed has not read",
         ],
     },
 ];
@@ -179,8 +180,11 @@ impl ClusterVersion {
     pub const INCREMENTS: Self = Self(22);
 
     /// A report of load may have the use of CPU and disk, the borders of a range, and the node that
-    /// sends most of its requests.
+    /// sends most of its requests. A status may name ascending keys.
     pub const EXTENDED_LOAD: Self = Self(22);
+
+    /// Replicas ask each other for the beginning of their histories, before a move removes one.
+    pub const HISTORY_QUERIES: Self = Self(22);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

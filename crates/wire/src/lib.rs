@@ -102,7 +102,7 @@ pub use limits::{
     MAX_PREPARE_BYTES, MAX_READ_LEASES, MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES,
     MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, READ_LEASE_US,
 };
-pub use load_status::LoadStatus;
+pub use load_status::{AscendingKeys, LoadStatus};
 pub use map_transfer::{MapPage, MapQuery, MapReply};
 pub use node_problem::NodeProblem;
 pub use outcome::{Outcome, Response};

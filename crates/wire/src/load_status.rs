@@ -19,3 +19,13 @@ pub struct LoadStatus {
     /// The key that has half of its requests or more, if the replica is among the busiest.
     pub hot_key: Option<Vec<u8>>,
 }
+
+/// A range that takes most of a loaded shard's work, and whose commits write ever higher keys. No
+/// split can spread those.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AscendingKeys {
+    /// The id of the range.
+    pub range: RangeId,
+    /// One of the latest keys.
+    pub key: Vec<u8>,
+}

@@ -138,16 +138,21 @@ impl Outcome {
         }
     }
 
-    /// Returns the outcome that a client of version 19 or 20 gets, if it can't decode this one.
+    /// Returns the outcome that a client of an earlier version gets, if it can't decode this one.
     fn replacement_for(&self, version: ClusterVersion) -> Option<Self> {
         let is_oldest = version == ClusterVersion::OLDEST;
+        let knows_version_21 = version > ClusterVersion::RECORDED_VERSIONS;
         Some(match self {
             Self::Status(status) => {
                 let mut status = ShardStatus::from_bytes(status).ok()?;
-                status.lapses.clear();
+                status.ascending_keys = None;
+                if !knows_version_21 {
+                    status.lapses.clear();
+                }
                 status.clock.take_if(|_| is_oldest);
                 Self::Status(status.to_bytes())
             }
+            _ if knows_version_21 => return None,
             Self::Denied(_) => Self::Rejected(Rejection::NotPermitted),
             Self::Rejected(Rejection::OutOfResources) => Self::Rejected(Rejection::LogFull),
             Self::Rejected(Rejection::Installing) => Self::Rejected(Rejection::Locked),
@@ -191,7 +196,7 @@ impl From<ChangeFeedRefusal> for Outcome {
 impl Response {
     /// Appends the encoding for a client whose connection has this version.
     pub fn encode_for(&self, version: ClusterVersion, out: &mut BytesMut) {
-        if version <= ClusterVersion::RECORDED_VERSIONS
+        if version < ClusterVersion::EXTENDED_LOAD
             && let Some(outcome) = self.outcome.replacement_for(version)
         {
             return Self { request_id: self.request_id, outcome }.encode(out);

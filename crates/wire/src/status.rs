@@ -7,8 +7,8 @@ use palisade_clock::BoundSource;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ClockProblem, ClockStatus, ClusterVersion, Durations, Lapse, LoadStatus, Mode, NodeId,
-    NodeProblem, PeerAddress, RangeId, StorageStatus, WireError, codec::decode_cold,
+    AscendingKeys, ClockProblem, ClockStatus, ClusterVersion, Durations, Lapse, LoadStatus, Mode,
+    NodeId, NodeProblem, PeerAddress, RangeId, StorageStatus, WireError, codec::decode_cold,
 };
 
 /// The status of a node: the reports of its shards.
@@ -107,6 +107,9 @@ pub struct ShardStatus {
     /// From version 21 on. They are encoded after `loads`, if there are any.
     #[serde(skip)]
     pub lapses: Vec<Lapse>,
+    /// From version 22 on. It is encoded after `lapses`, if there is one.
+    #[serde(skip)]
+    pub ascending_keys: Option<AscendingKeys>,
 }
 
 /// The executor of a shard's thread.
@@ -253,6 +256,9 @@ impl ShardStatus {
         // About the size of the histograms.
         let mut out = Vec::with_capacity(2048);
         let encoded = match &self.clock {
+            Some(clock) if let Some(keys) = &self.ascending_keys => {
+                postcard::to_extend(&(of_version_20(clock), &self.lapses, keys), &mut out)
+            }
             Some(clock) if self.lapses.is_empty() => {
                 postcard::to_extend(&of_version_20(clock), &mut out)
             }
@@ -284,10 +290,15 @@ impl ShardStatus {
             return Ok(status);
         }
         let ((clock, cluster_version, loads), rest) = postcard::take_from_bytes(rest)?;
-        let lapses: Vec<_> = if rest.is_empty() { Vec::new() } else { decode_cold(rest)? };
-        if lapses.is_empty() && !rest.is_empty() {
+        let status = Self { clock: Some(clock), cluster_version, loads, ..status };
+        if rest.is_empty() {
+            return Ok(status);
+        }
+        let (lapses, rest): (Vec<_>, _) = postcard::take_from_bytes(rest)?;
+        if lapses.is_empty() && rest.is_empty() {
             return Err(WireError::Invalid("a status ends with an empty list of lapses"));
         }
-        Ok(Self { clock: Some(clock), cluster_version, loads, lapses, ..status })
+        let ascending_keys = (!rest.is_empty()).then(|| decode_cold(rest)).transpose()?;
+        Ok(Self { lapses, ascending_keys, ..status })
     }
 }

@@ -112,6 +112,7 @@ pub(super) fn status() -> ShardStatus {
         cluster_version: None,
         loads: Vec::new(),
         lapses: Vec::new(),
+        ascending_keys: None,
     }
 }
 
@@ -180,8 +181,10 @@ fn released_clients_get_the_status_without_later_fields() {
         loads: vec![LoadStatus::default()],
         ..status()
     };
-    let whole =
+    let with_lapses =
         ShardStatus { lapses: vec![palisade_wire::Duty::Audit.lapse("why")], ..released.clone() };
+    let ascending_keys = Some(palisade_wire::AscendingKeys { range: RangeId(1), key: vec![2] });
+    let whole = ShardStatus { ascending_keys, ..with_lapses.clone() };
     let response = |status: &ShardStatus| Response {
         request_id: 1,
         outcome: Outcome::Status(status.to_bytes()),
@@ -189,11 +192,15 @@ fn released_clients_get_the_status_without_later_fields() {
     for (version, expected) in [
         (ClusterVersion::OLDEST, &status()),
         (ClusterVersion::RECORDED_VERSIONS, &released),
+        (ClusterVersion(21), &with_lapses),
         (ClusterVersion::NEWEST, &whole),
     ] {
         let mut sent = bytes::BytesMut::new();
         response(&whole).encode_for(version, &mut sent);
         assert_eq!(decode_exact(sent.freeze()), Ok(response(expected)));
     }
-    assert_eq!(ShardStatus::from_bytes(&whole.to_bytes()), Ok(whole));
+    let without_lapses = ShardStatus { lapses: Vec::new(), ..whole.clone() };
+    for status in [whole, without_lapses] {
+        assert_eq!(ShardStatus::from_bytes(&status.to_bytes()), Ok(status));
+    }
 }

@@ -160,6 +160,7 @@ impl ShardStatus {
             cluster_version: _,
             loads: _,
             lapses: _,
+            ascending_keys: _,
         } = status;
         Self {
             at,

@@ -1,7 +1,7 @@
 //! Removes the keys of other users from the status of a shard.
 
 use palisade_access::KeySet;
-use palisade_wire::{Duty, LoadStatus, RangeStatus, ShardStatus, StorageStatus};
+use palisade_wire::{AscendingKeys, Duty, LoadStatus, RangeStatus, ShardStatus, StorageStatus};
 
 /// Leaves only keys in a status that its user may read.
 pub(super) fn mask_status(status: &mut ShardStatus, readable: &KeySet) {
@@ -9,6 +9,7 @@ pub(super) fn mask_status(status: &mut ShardStatus, readable: &KeySet) {
         decisions,
         loads,
         lapses,
+        ascending_keys,
         at: _,
         admission: _,
         log_syncs: _,
@@ -47,11 +48,13 @@ pub(super) fn mask_status(status: &mut ShardStatus, readable: &KeySet) {
     // They are in words, among which a key can't be recognized.
     decisions.clear();
     for lapse in lapses.iter_mut().filter(|lapse| lapse.duty == Duty::ChangeFeeds.name()) {
-        "a change feed has expired, or has lost changes".clone_into(&mut lapse.detail);
+        "a change feed has expired, has lost changes, or delays a move"
+            .clone_into(&mut lapse.detail);
     }
     for LoadStatus { hot_key, range: _, data_bytes: _, requests_per_s: _, work_per_s: _ } in loads {
         hot_key.take_if(|key| !readable.holds(key));
     }
+    ascending_keys.take_if(|AscendingKeys { key, range: _ }| !readable.holds(key));
 }
 
 /// These parts describe rows, and have no keys. A new field fails to build until it is listed.

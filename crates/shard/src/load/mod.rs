@@ -18,7 +18,7 @@ use palisade_control::{
     KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, RequestSample, ResourceUse, Thresholds,
 };
 use palisade_txn::TxnMessage;
-use palisade_wire::{LoadStatus, NodeId, Operation, RangeId};
+use palisade_wire::{AscendingKeys, LoadStatus, NodeId, Operation, RangeId};
 
 use crate::{replica::Replica, replicas::Replicas};
 use census::Census;
@@ -252,6 +252,14 @@ impl LoadMeter {
         replicas.iter().filter(|(range, _)| *range != RangeId::CONTROL).map(status).collect()
     }
 
+    /// Returns the range with most of the work, if its commits ascend and the shard is loaded.
+    pub(crate) fn ascending_keys(&self) -> Option<AscendingKeys> {
+        self.usage.filter(|usage| usage.is_loaded())?;
+        let all_work: u64 = self.rates.values().map(|rate| rate.work).sum();
+        let (&range, _) = self.rates.iter().find(|(_, rate)| 2 * rate.work > all_work)?;
+        Some(AscendingKeys { range, key: self.samples.get(&range)?.ascending_key()?.to_vec() })
+    }
+
     /// Returns the report of the last interval.
     pub(crate) fn report(
         &mut self,
@@ -397,6 +405,21 @@ mod tests {
         meter.count_turn(range, 0, 0);
         meter.end_interval(3 * REPORT_US);
         assert!(meter.is_idle(range) && meter.rates.is_empty() && meter.samplers.is_empty());
+    }
+
+    #[test]
+    fn ascending_keys_are_named_only_while_the_shard_is_loaded() {
+        let (mut meter, range) = (meter(), RangeId(1));
+        let sample = meter.samples.entry(range).or_default();
+        (0..100).for_each(|number| sample.push_commit(&[number], &[number]));
+        let mut named = |shard_cpu_us, other_work| {
+            meter.usage = Some(ResourceUse { shard_cpu_us, ..ResourceUse::default() });
+            meter.rates.entry(range).or_default().work = 100;
+            meter.rates.entry(RangeId(2)).or_default().work = other_work;
+            meter.ascending_keys()
+        };
+        assert_eq!(named(500_000, 90), Some(AscendingKeys { range, key: vec![99] }));
+        assert_eq!((named(400_000, 90), named(500_000, 110)), (None, None));
     }
 
     #[test]

@@ -80,7 +80,7 @@ impl Sampler {
 
     fn take_commit(&mut self, commit: &Commit) {
         if let Some((lowest, highest)) = commit.keys().min().zip(commit.keys().max()) {
-            self.sample.push(lowest, highest);
+            self.sample.push_commit(lowest, highest);
         }
     }
 }

@@ -84,6 +84,7 @@ impl Shard {
             cluster_version: Some(self.cluster.versions().cluster),
             loads: self.meter.status(&self.replicas),
             lapses: self.lapses(oldest_prepared_us, now_us),
+            ascending_keys: self.meter.ascending_keys(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! The output of `palisade status --json`.
 
 use palisade_clock::BoundSource;
-use palisade_wire::{ClockStatus, LoadStatus, NodeId, NodeStatus, ShardStatus};
+use palisade_wire::{AscendingKeys, ClockStatus, LoadStatus, NodeId, NodeStatus, ShardStatus};
 use serde::Serialize;
 
 use crate::cluster::{node_list::address_of, survey::Survey, upgrade::Versions};
@@ -20,6 +20,7 @@ struct Shard<'a> {
     status: &'a ShardStatus,
     clock: Option<&'a ClockStatus>,
     loads: &'a [LoadStatus],
+    ascending_keys: Option<&'a AscendingKeys>,
     /// Deprecated: `clock_bound_source` in the words of release 1.
     #[serde(rename = "clock_voucher")] // a released name
     deprecated_source: &'static str,
@@ -44,6 +45,7 @@ impl<'a> Shard<'a> {
             BoundSource::ClockBound => "clockbound",
             BoundSource::Unknown => "nobody", // a released name
         };
-        Self { status, clock: status.clock.as_ref(), loads: &status.loads, deprecated_source }
+        let (clock, ascending_keys) = (status.clock.as_ref(), status.ascending_keys.as_ref());
+        Self { status, clock, loads: &status.loads, ascending_keys, deprecated_source }
     }
 }

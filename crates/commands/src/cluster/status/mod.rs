@@ -1,5 +1,6 @@
 //! `palisade status`.
 
+mod advice;
 pub(crate) mod json;
 pub(crate) mod summary;
 
@@ -23,6 +24,7 @@ use crate::{
     connection::Connection,
     output::print_line,
 };
+use advice::print_advice;
 use json::to_json;
 use summary::summary;
 
@@ -57,6 +59,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         print_clocks(&survey.nodes, arguments.verbose)?;
         print_if_partial(&survey.topology.ranges)?;
         print_warnings(&survey)?;
+        print_advice(&client, &survey.nodes).await?;
     }
     check_health(&survey.problems)
 }

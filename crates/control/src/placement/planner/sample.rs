@@ -68,6 +68,8 @@ pub struct RequestSample {
     spans: Vec<(Vec<u8>, Vec<u8>)>,
     /// How many of them are reads of transactions.
     locked_reads: usize,
+    /// The positions of the commits among them.
+    commits: Vec<usize>,
 }
 
 impl RequestSample {
@@ -86,6 +88,23 @@ impl RequestSample {
         let before = self.spans.len();
         self.push(lowest, highest);
         self.locked_reads += self.spans.len() - before;
+    }
+
+    /// Adds a commit, unless the sample is full.
+    pub fn push_commit(&mut self, lowest: &[u8], highest: &[u8]) {
+        let before = self.spans.len();
+        self.push(lowest, highest);
+        self.commits.extend(before..self.spans.len());
+    }
+
+    /// Returns a key of the last commit, if the lowest keys of the commits ascend, or else their
+    /// highest ones. So it finds a table or its index, although each commit writes both.
+    pub fn ascending_key(&self) -> Option<&[u8]> {
+        let commits = self.commits.iter().map(|at| &self.spans[*at]);
+        let (lowest, highest): (Vec<_>, Vec<_>) =
+            commits.map(|(lowest, highest)| (&lowest[..], &highest[..])).unzip();
+        let ascending = [lowest, highest].into_iter().find(|keys| ascend(keys))?;
+        ascending.last().copied()
     }
 
     /// Returns true if over a sixteenth of the requests, and at least three, have keys on both
@@ -160,6 +179,20 @@ impl RequestSample {
             3 * one.abs_diff(other) > earlier.len()
         })
     }
+}
+
+/// Returns true if three quarters of the later half of some keys lie above as many of the earlier
+/// half. The others may be out of order, because each node draws its numbers in blocks.
+fn ascend(keys: &[&[u8]]) -> bool {
+    if keys.len() < MIN_REQUESTS {
+        return false;
+    }
+    let mut keys = keys.to_vec();
+    let middle = keys.len() / 2;
+    let (earlier, later) = keys.split_at_mut(middle);
+    earlier.sort_unstable();
+    later.sort_unstable();
+    earlier[earlier.len() * 3 / 4] < later[later.len() / 4]
 }
 
 /// The lowest keys of some requests, and their highest keys, each in ascending order.
@@ -254,6 +287,24 @@ mod tests {
         assert_eq!(pattern(|n| format!("{}", 999 - n)), KeyPattern::Unknown);
         let two = pattern(|n| format!("{}/{n:03}", ["events", "events", "orders"][n % 3]));
         assert_eq!(two, KeyPattern::Divisible(b"o".into()));
+    }
+
+    #[test]
+    fn commits_ascend_at_either_end_and_not_over_several_buckets() {
+        let ascending = |keys: fn(usize, usize) -> [String; 2]| {
+            let mut sample = RequestSample::default();
+            for number in 0..RequestSample::REQUESTS {
+                let [lowest, highest] = keys(number, number * 37 % 128);
+                sample.push_commit(lowest.as_bytes(), highest.as_bytes());
+                sample.push(format!("{number:03}").as_bytes(), b"");
+            }
+            sample.ascending_key().map(|key| String::from_utf8(key.into()).unwrap())
+        };
+        let of_rows = ascending(|next, any| [format!("a{next:03}"), format!("b{any:03}")]);
+        let of_index = ascending(|next, any| [format!("a{any:03}"), format!("b{next:03}")]);
+        assert_eq!((of_rows.as_deref(), of_index.as_deref()), (Some("a127"), Some("b127")));
+        assert_eq!(ascending(|next, _| [format!("{}{next:03}", next % 2), "b".into()]), None);
+        assert_eq!(ascending(|_, any| [format!("a{any:03}"), format!("b{any:03}")]), None);
     }
 
     #[test]

@@ -42,6 +42,9 @@ const LEAST_SLEEP: f64 = 0.1;
 /// The part of a shared core that a shard is assumed to regain with each report.
 const CORE_RECOVERY: f64 = 0.003;
 
+/// No smaller part of a core is remembered. A machine that has stood still is not that slow.
+const LEAST_LASTING_CORE: f64 = 0.2;
+
 /// What a shard and its process have used in an interval, in microseconds for each second.
 ///
 /// ```
@@ -54,7 +57,7 @@ const CORE_RECOVERY: f64 = 0.003;
 ///     cpu_limit_us: 125_000,
 ///     ..ResourceUse::default()
 /// };
-/// assert_eq!(usage.percent(), 96);
+/// assert!(usage.is_loaded());
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResourceUse {
@@ -73,9 +76,9 @@ pub struct ResourceUse {
 }
 
 impl ResourceUse {
-    /// Returns the utilization in percent. It may be a little above 100.
-    pub fn percent(self) -> u32 {
-        (100.0 * Utilization::measured(self, 0).value()).round() as u32
+    /// Returns true if the shard uses nearly half of its scarcest resource, or more.
+    pub fn is_loaded(self) -> bool {
+        Utilization::measured(self, 0).value() >= LOADED
     }
 }
 
@@ -94,6 +97,10 @@ pub(super) struct Utilization {
     unit: Cost,
     /// The part of a core that the shard's thread can get.
     core: f64,
+    /// That part in this report alone.
+    reported_core: f64,
+    /// That part as two reports in a row have shown it.
+    lasting_core: f64,
     process_cpu: f64,
     process_limit: f64,
 }
@@ -112,10 +119,13 @@ impl Utilization {
         };
         // Near the limit of its process, that explains the waits.
         let shares_core = sleep < LEAST_SLEEP && process_cpu < BUSY * process_limit;
+        let core = if shares_core { (own.cpu + sleep.max(0.0)).max(1e-6) } else { 1.0 };
         Self {
             own,
             unit: (own + -overhead) * (work_per_s.max(1) as f64).recip(),
-            core: if shares_core { (own.cpu + sleep.max(0.0)).max(1e-6) } else { 1.0 },
+            core,
+            reported_core: core,
+            lasting_core: 1.0,
             process_cpu,
             process_limit,
         }
@@ -125,7 +135,7 @@ impl Utilization {
     pub(super) fn counted(work_per_s: u64, thresholds: &Thresholds) -> Self {
         let unit = Cost { cpu: BUSY / thresholds.busy_work_per_s.max(1) as f64, disk: 0.0 };
         let own = unit * work_per_s as f64;
-        Self { own, unit, core: 1.0, process_cpu: 0.0, process_limit: f64::INFINITY }
+        Self { own, unit, ..Self::measured(ResourceUse::default(), 0) }
     }
 
     pub(super) fn value(&self) -> f64 {
@@ -150,10 +160,13 @@ impl Utilization {
         Self { own, unit, process_cpu: own.cpu + other_cpu, ..self }
     }
 
-    /// Returns it with little more of its core than it had one report earlier. The waits for a
-    /// shared core stop counting once the shard sleeps, so the work that it gave away would return.
+    /// Returns it with little more of its core than it has had for two reports in a row. The waits
+    /// for a shared core stop counting once the shard sleeps, so the work that it gave away would
+    /// return.
     pub(super) fn following(self, earlier: Self) -> Self {
-        Self { core: self.core.min(earlier.core + CORE_RECOVERY), ..self }
+        let shown = self.reported_core.max(earlier.reported_core).max(LEAST_LASTING_CORE);
+        let lasting_core = shown.min(earlier.lasting_core + CORE_RECOVERY);
+        Self { core: self.reported_core.min(lasting_core), lasting_core, ..self }
     }
 
     /// Returns the cost of some work at the prices of this shard.
@@ -225,24 +238,35 @@ mod tests {
                 ResourceUse { shard_cpu_us: cpu_us, run_queue_us: cpu_us, ..Default::default() };
             Utilization::measured(usage, 1)
         };
-        let (busy, relieved) = (with(460_000), with(360_000));
+        let (busy, relieved) = (with(460_000).following(with(460_000)), with(360_000));
         assert!(relieved.value() < 0.4 && relieved.following(busy).value() > 0.65);
         let much_later = (0..200).fold(busy, |earlier, _| relieved.following(earlier));
         assert!(much_later.value() < 0.4);
     }
 
     #[test]
+    fn short_starvation_is_forgotten_and_a_long_one_has_a_floor() {
+        let with = |shard_cpu_us, run_queue_us| {
+            let usage = ResourceUse { shard_cpu_us, run_queue_us, ..Default::default() };
+            Utilization::measured(usage, 1)
+        };
+        let (usual, starved) = (with(100_000, 0), with(10_000, 990_000));
+        assert!(usual.following(starved.following(usual)).value() < 0.11);
+        assert!(usual.following(starved.following(starved)).value() < 0.5);
+    }
+
+    #[test]
     fn scarcest_resource_counts() {
         let of = |[shard_cpu_us, run_queue_us, process_cpu_us, cpu_limit_us, disk_us]: [u32; 5]| {
-            ResourceUse {
+            let usage = ResourceUse {
                 shard_cpu_us,
                 run_queue_us,
                 process_cpu_us,
                 cpu_limit_us,
                 disk_us,
                 overhead_us: 0,
-            }
-            .percent()
+            };
+            (100.0 * Utilization::measured(usage, 0).value()).round() as u32
         };
         for (case, milliseconds, percent) in [
             ("a full core", [950, 0, 1_000, 4_000, 0], 95),
