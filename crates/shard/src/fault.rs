@@ -146,6 +146,8 @@ pub enum TestFault {
     ReceiveWithoutHold,
     /// A replica that can't take a checkpoint for a snapshot sends its rows without the history.
     RowsWithoutHistory,
+    /// A move removes a replica although no other one has the history of a change feed.
+    MoveWithoutHistory,
     /// Reads ignore the deadlines of rows.
     ReadExpiredRows,
     /// A leader proposes batches before the cluster has their version.

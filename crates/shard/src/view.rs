@@ -99,6 +99,11 @@ impl<'a> ReplicaView<'a> {
         self.replica.engine().status().history_ts
     }
 
+    /// Returns true if a change feed has not read changes that this replica lacks.
+    pub fn lacks_held_history(&self) -> bool {
+        self.replica.lacks_held_history()
+    }
+
     /// Returns the number of prepared transactions whose decision is not applied here, and of
     /// decisions that some participants may not know.
     pub fn undecided(&self) -> usize {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_shard::ConnectionId;
+use palisade_shard::{ConnectionId, Shard};
 use palisade_wire::{
     ChangeFeedPhase, ChangeFeedRecord, ChangeFeedReply, ChangeFeedRequest, ChangeFeedStep,
     ClusterVersion, Operation, Outcome, RangeId, Span,
@@ -20,6 +20,8 @@ pub(crate) struct FeedOwner {
     random: fastrand::Rng,
     next_us: u64,
     feed: Option<ChangeFeedRecord>,
+    /// All feeds that it has created. A range may have missed the removal of one.
+    created: Vec<ChangeFeedRecord>,
     /// The holds of that feed without an answer.
     asked: Vec<(ConnectionId, RangeId)>,
     /// The timestamp from which on each range has promised its history.
@@ -33,7 +35,8 @@ impl FeedOwner {
         let may_have_feed = !parameters.faults.is_empty() && !parameters.runs_sql;
         let has_feed = may_have_feed && random.u8(0..4) == 0;
         let next_us = if has_feed { 0 } else { u64::MAX };
-        Self { random, next_us, feed: None, asked: Vec::new(), held: BTreeMap::new() }
+        let (created, asked, held) = Default::default();
+        Self { random, next_us, feed: None, created, asked, held }
     }
 
     /// Sends the next step to all ranges, if it is due.
@@ -53,6 +56,9 @@ impl FeedOwner {
             position_ts: created_ts,
             phase: ChangeFeedPhase::Creating,
         });
+        if self.created.last().is_none_or(|last| last.name != feed.name) {
+            self.created.push(feed.clone());
+        }
         let step = match self.random.u8(0..12) {
             0 => ChangeFeedStep::Remove,
             1..4 => ChangeFeedStep::Advance,
@@ -87,12 +93,33 @@ impl FeedOwner {
         });
     }
 
-    /// Checks that a replica of each range has the promised history, unless a disk has lost it or
-    /// had no room for it. A snapshot that merely lacks it is no excuse.
+    /// Deletes all feeds after a last check, if a replica lacks their history. A move may wait for
+    /// their readers then.
+    pub(crate) fn release_moves(&mut self, world: &mut World) -> Result<(), Violation> {
+        let lacks_history =
+            |(_, shard): (_, &Shard)| shard.views().any(|it| it.lacks_held_history());
+        if self.created.is_empty() || !world.shards().any(lacks_history) {
+            return Ok(());
+        }
+        self.check(world)?;
+        self.feed = None;
+        let ranges: Vec<_> = world.latest_ranges().ranges().iter().map(|it| it.range).collect();
+        for range in ranges.into_iter().filter(|range| *range != RangeId::CONTROL) {
+            let Some(to) = world.sequencer(range) else { continue };
+            for feed in &self.created {
+                let request = ChangeFeedRequest::Change(ChangeFeedStep::Remove, feed.clone());
+                world.send(to, Operation::ChangeFeed { range, request: Box::new(request) });
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a replica of each range has the promised history, unless a disk has lost it, or
+    /// a replica has dropped its own. A move is no excuse, also not with a snapshot that lacks it.
     pub(crate) fn check(&self, world: &World) -> Result<(), Violation> {
         let may_be_lost = world.parameters.may_lose_node()
             || world.nodes.iter().any(Node::has_abandoned_history)
-            || world.parameters.first_version < ClusterVersion::HISTORY_BESIDE_ROWS
+            || world.parameters.first_version < ClusterVersion::HISTORY_QUERIES
                 && world.nodes.iter().any(Node::has_shortened_history);
         let Some(feed) = self.feed.as_ref().filter(|_| !may_be_lost) else { return Ok(()) };
         for (range, first_ts) in &self.held {

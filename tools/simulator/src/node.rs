@@ -161,7 +161,7 @@ impl Node {
         self.had_shortened_history || shards.any(is_shortened)
     }
 
-    /// Returns true if a shard has ever had a reason to drop a history, or to send none.
+    /// Returns true if a shard has ever dropped a history that it had.
     pub(crate) fn has_abandoned_history(&self) -> bool {
         let mut shards = self.shards.iter().filter_map(Slot::shard);
         self.had_abandoned_history || shards.any(|shard| shard.abandoned_histories() > 0)

@@ -269,6 +269,7 @@ pub(crate) fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violati
         if !stopped {
             continue;
         }
+        faults.feed_owner.release_moves(world)?;
         let missing = probes.advance(world).or_else(|| disagreement(world)).or(upgrading);
         let invariant = "a healed cluster works again";
         let violation = match missing {

@@ -19,13 +19,22 @@ impl Raft {
     /// Leader: takes the next step towards `wanted`, which must not be joint. Adds new voters as
     /// learners first. Then grows the group if it is too small, replaces surplus voters one by one,
     /// and removes the rest. Call it at each tick until [`Raft::has_members`] returns true.
-    pub fn move_to(&mut self, wanted: &Members, cx: Context<'_>, effects: &mut Effects<Message>) {
+    /// The `keepers` among the voters and the learners stay.
+    pub fn move_to(
+        &mut self,
+        wanted: &Members,
+        keepers: &[PeerAddress],
+        cx: Context<'_>,
+        effects: &mut Effects<Message>,
+    ) {
         let current = self.members().clone();
         if current.epoch == wanted.epoch && current.has_same_replicas(wanted) {
             return;
         }
+        let kept = keepers.iter().filter(|keeper| current.contains(**keeper));
         let with_voters = |voters: Vec<PeerAddress>| {
             let mut learners = wanted.all();
+            learners.extend(kept.clone().filter(|keeper| !wanted.contains(**keeper)));
             learners.retain(|replica| !voters.contains(replica));
             Members { voters, learners, ..wanted.clone() }
         };
@@ -45,7 +54,9 @@ impl Raft {
             steps.push(with_voters(current.voters.iter().chain(there).copied().collect()));
         } else {
             // Those that are lost leave first, and this leader last.
-            let surplus = current.voters.iter().filter(|voter| !wanted.voters.contains(voter));
+            let stays =
+                |voter: &PeerAddress| wanted.voters.contains(voter) || keepers.contains(voter);
+            let surplus = current.voters.iter().filter(|voter| !stays(voter));
             let leaves =
                 surplus.min_by_key(|voter| (**voter == self.me, cx.peers.is_heard(**voter)));
             steps.extend(new.filter_map(|voter| {
@@ -53,7 +64,9 @@ impl Raft {
                 *voters.iter_mut().find(|other| Some(&**other) == leaves)? = *voter;
                 Some(with_voters(voters))
             }));
-            if steps.is_empty() {
+            if steps.is_empty() && kept.clone().next().is_some() {
+                steps.push(with_voters(current.voters.iter().copied().filter(stays).collect()));
+            } else if steps.is_empty() {
                 steps.push(wanted.clone());
             }
         }

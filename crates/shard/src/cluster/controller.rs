@@ -16,7 +16,6 @@ use crate::{
     TestFault,
     config::ShardConfig,
     protocol::range_messages::RangeMessage,
-    replica::Replica,
     replicas::Replicas,
     turn::{ShardEffects, Turn},
 };
@@ -94,15 +93,14 @@ impl Controller {
             return;
         }
         let hears_control_range = cluster.hears_control_range();
-        let cx = turn.context();
         // Only active replicas have something to report.
         let replicas = replicas.active();
-        let me = self.me;
-        let reports = replicas.filter_map(|Replica { group, descriptor, .. }| {
+        let reports = replicas.filter_map(|replica| {
             // If the chain has stalled, no member with better links has had it repaired.
-            let may_blame =
-                || hears_control_range || group.is_stalled() && cluster.reaches_control_range();
-            group.report(descriptor, me, cx).filter(|report| !report.blames() || may_blame())
+            let may_blame = || {
+                hears_control_range || replica.group.is_stalled() && cluster.reaches_control_range()
+            };
+            replica.report(turn).filter(|report| !report.blames() || may_blame())
         });
         let ranges: Vec<_> = reports.take(MAX_REPORTS).collect();
         let lost = cluster.lost_nodes(hears_control_range, disk_waits_since_us, now);

@@ -246,12 +246,18 @@ impl Group {
         protocol.holds_proposals() && !protocol.members().voters.contains(&me)
     }
 
-    /// Leader of a Raft group that moves: takes the next step towards its placement.
-    pub(crate) fn move_on(&mut self, descriptor: &RangeDescriptor, cx: Context<'_>) {
+    /// Leader of a Raft group that moves: takes the next step towards its placement that removes
+    /// none of the `keepers`.
+    pub(crate) fn move_on(
+        &mut self,
+        descriptor: &RangeDescriptor,
+        keepers: &[PeerAddress],
+        cx: Context<'_>,
+    ) {
         if let Self::Raft(running) = self
             && descriptor.is_moving
         {
-            running.call(cx, |it, effects| it.move_to(&placed(descriptor), cx, effects));
+            running.call(cx, |it, effects| it.move_to(&placed(descriptor), keepers, cx, effects));
         }
     }
 

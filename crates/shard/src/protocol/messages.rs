@@ -322,6 +322,14 @@ pub enum SnapshotMessage {
         /// Index of the last entry that the sender has applied. An older state is of no use.
         applied_index: u64,
     },
+    /// Asks how far back the receiver's history reaches. From version 22 on.
+    HistoryQuery,
+    /// The reply to a [`SnapshotMessage::HistoryQuery`].
+    HistoryReply {
+        /// The beginning of the history that the sender holds for change feeds, or
+        /// [`Timestamp::MAX`] if it has none.
+        first_ts: Timestamp,
+    },
 }
 
 /// Messages between a follower that serves reads at timestamps and the replica that sequences the
@@ -584,6 +592,11 @@ impl Encode for SnapshotMessage {
                 out.put_u8(3);
                 out.put_u64_le(*applied_index);
             }
+            Self::HistoryQuery => out.put_u8(4),
+            Self::HistoryReply { first_ts } => {
+                out.put_u8(5);
+                out.put_u64_le(first_ts.to_bits());
+            }
         }
     }
 }
@@ -611,6 +624,8 @@ impl Decode for SnapshotMessage {
                 done: reader.bool()?,
             }),
             3 => Ok(Self::Wanted { applied_index: reader.count()? }),
+            4 => Ok(Self::HistoryQuery),
+            5 => Ok(Self::HistoryReply { first_ts: Timestamp::from_bits(reader.u64()?) }),
             tag => Err(WireError::UnknownTag { what: "snapshot message", tag }),
         }
     }

@@ -23,11 +23,13 @@ mod damage;
 mod fetching;
 mod hand_over;
 mod held_chunks;
+mod history_poll;
 mod immediate_reads;
 mod inheritance;
 mod inventory;
 mod leader;
 mod member;
+mod moving;
 mod pending_hand_over;
 mod pending_writes;
 mod proposals;
@@ -69,6 +71,7 @@ use checkpoint::Checkpoints;
 use comparison::Comparison;
 use damage::Repair;
 use fetching::Fetches;
+use history_poll::HistoryPoll;
 use inheritance::Inheritance;
 use inventory::{inventory, logged_control};
 use leader::{Leader, LeaderContext, Leading, TermCounters};
@@ -103,6 +106,8 @@ pub(crate) struct Replica {
     checked_commits: CheckedCommits,
     checkpoints: Checkpoints,
     transfers: Transfers,
+    /// Set while a move may remove a replica with the history of a change feed.
+    history_poll: Option<Box<HistoryPoll>>,
     comparison: Comparison,
     repair: Repair,
     plan_role: PlanRole,
@@ -210,6 +215,7 @@ impl Replica {
             checked_commits: CheckedCommits::default(),
             checkpoints: Checkpoints::new(schedule, config.part_bytes),
             transfers: Transfers::new(range, first_stream, config),
+            history_poll: None,
             comparison: Comparison::default(),
             repair: Repair::new(config.planted),
             plan_role: PlanRole::None,
@@ -304,7 +310,7 @@ impl Replica {
         self.progress.stalled_since_us = self.is_waiting_for_entries().then_some(since_us);
         self.progress.ticked_index = self.applied.index;
         self.group.tick(turn.context());
-        self.group.move_on(&self.descriptor, turn.context());
+        self.move_on(turn);
         self.tick_hand_over(turn);
         self.seal_if_due(turn);
         self.tick_requests(turn);
@@ -359,6 +365,7 @@ impl Replica {
             || self.repair.is_in_progress()
             || self.backlog.is_held()
             || self.comparison.wants_ticks()
+            || self.history_poll.is_some()
             || self.transfers.is_sending()
             || self.transfers.is_receiving()
             || self.engine().ticks() >= if has_new_writes { Ticks::Few } else { Ticks::Each }

@@ -119,7 +119,7 @@ impl Replica {
         bytes
     }
 
-    /// Handles a part of a snapshot, or the acknowledgement of one.
+    /// Handles a message about a snapshot, or about the history that it may lack.
     pub(crate) fn receive_snapshot(
         &mut self,
         from: PeerAddress,
@@ -154,6 +154,10 @@ impl Replica {
             }
             SnapshotMessage::Wanted { applied_index } => {
                 transfers.snapshot_wanted(from, applied_index, repair, &mut member, turn);
+            }
+            SnapshotMessage::HistoryQuery => self.answer_history_query(from),
+            SnapshotMessage::HistoryReply { first_ts } => {
+                self.take_history_reply(from, first_ts, turn);
             }
         }
     }

@@ -54,8 +54,8 @@ const RESEND_US: u64 = 200_000;
 /// How long the receiver of a snapshot may take to catch up after it, in microseconds.
 const CATCH_UP_US: u64 = 10_000_000;
 
-/// Resends without an acknowledgement after which a transfer is abandoned.
-const MAX_RESENDS: u64 = 10;
+/// A transfer is abandoned after so many intervals of resends without an acknowledgement.
+const MAX_SILENT_INTERVALS: u64 = 10;
 
 /// The snapshots that are being sent or received. Usually none, so the type is kept small.
 #[derive(Debug)]
@@ -269,7 +269,7 @@ impl Transfers {
         let mut again = Vec::new();
         // The sender has abandoned it by then.
         let resend_us = self.resend_us();
-        let receive_us = resend_us * (MAX_RESENDS + 1);
+        let receive_us = resend_us * (MAX_SILENT_INTERVALS + 1);
         let is_late =
             |incoming: &Receiving| incoming.expects_part_until_us() + receive_us <= now_us;
         if self.incoming.as_deref().is_some_and(is_late) {
@@ -277,7 +277,7 @@ impl Transfers {
         }
         self.outgoing.retain(|to, outgoing| {
             outgoing.resend_if_due(now_us, resend_us, |message| again.push((*to, message)));
-            outgoing.resends() < MAX_RESENDS
+            outgoing.unanswered_us(now_us) < (MAX_SILENT_INTERVALS - 1) * resend_us
         });
         again
     }
@@ -393,9 +393,6 @@ impl Transfers {
             if sends_tables && !has_failed {
                 self.send_probe(to, member, turn);
             } else {
-                if status.history_ts.is_some() {
-                    turn.disk.count_abandoned_history();
-                }
                 self.send_rows(to, ExportKind::Chunks, member, turn);
             }
         }
@@ -429,7 +426,7 @@ impl Transfers {
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) {
-        let Exported { kind, export, items } = member.applied.engine.export(kind, turn.disk);
+        let Exported { kind, export, items } = member.applied.engine.export(kind);
         let content = match kind {
             ExportKind::Chunks => Content::Rows(export),
             _ => Content::Tables(export),
@@ -484,8 +481,7 @@ impl Transfers {
                 self.send_rows_and_history(to, member, turn);
                 continue;
             }
-            let Exported { export, items, .. } =
-                member.applied.engine.export(ExportKind::Record, turn.disk);
+            let Exported { export, items, .. } = member.applied.engine.export(ExportKind::Record);
             let state = (checkpoint.snapshot.index, checkpoint.snapshot.reader.for_export(items));
             self.begin_transfer(to, state, Content::Tables(export), member, turn);
         }

@@ -13,6 +13,10 @@ const STALL_US: u64 = 10_000_000;
 /// A transaction that has been prepared for this long is stuck, in microseconds.
 const IN_DOUBT_US: u64 = 30_000_000;
 
+/// A move that has waited for a change feed for this long needs an operator, in microseconds. The
+/// position of a running reader reaches each range within a minute.
+const DELAYED_MOVE_US: u64 = 90_000_000;
+
 impl Shard {
     /// Sets the lapses of the node that [`Shard::status`] reports. It has no other effect.
     pub fn set_node_lapses(&mut self, lapses: Vec<Lapse>) {
@@ -59,7 +63,16 @@ impl Shard {
             }
         };
         let refusal = refusal.map(|cause| Duty::Writes.lapse(format!("takes no values: {cause}")));
-        let own = [stall, in_doubt, refusal].into_iter().flatten();
+        let delayed = self.replicas.iter().find(|(_, replica)| {
+            replica.move_delayed_since_us().is_some_and(|us| us + DELAYED_MOVE_US <= now_us)
+        });
+        let delayed = delayed.map(|(range, _)| {
+            Duty::ChangeFeeds.lapse(format!(
+                "the move of {range} waits, because its new replicas lack changes that a feed has \
+                 not read: let its reader catch up, or delete the feed"
+            ))
+        });
+        let own = [stall, in_doubt, refusal, delayed].into_iter().flatten();
         own.chain(self.metrics.node_lapses.iter().cloned()).collect()
     }
 }

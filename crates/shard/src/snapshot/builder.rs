@@ -312,7 +312,7 @@ mod tests {
             Command::Stage { request, has_outline: true }.to_payload(),
             Timestamp::MAX,
         );
-        let chunks = state.engine.export(palisade_storage::ExportKind::Chunks, &mut Disk::new(0));
+        let chunks = state.engine.export(palisade_storage::ExportKind::Chunks);
         let [whole, lacking] = [chunks.items, Vec::new()].map(|chunks| {
             let reader = StateReader::new(&state, SNAPSHOT_PART_BYTES, Planted::default());
             let (part, _) = reader.for_export(chunks).next_part(&state.engine).unwrap();

@@ -40,7 +40,8 @@ pub(crate) struct Sending {
     /// Parts that are sent and not acknowledged.
     in_flight: VecDeque<SnapshotPart>,
     resend_due_us: u64,
-    resends: u64,
+    /// The time of the first resend since the last acknowledgement.
+    late_since_us: Option<u64>,
     /// True while it waits for rows that are not in memory.
     is_waiting: bool,
 }
@@ -68,7 +69,7 @@ impl Sending {
             tables: Fragmenter::default(),
             in_flight: VecDeque::from([head]),
             resend_due_us,
-            resends: 0,
+            late_since_us: None,
             is_waiting: false,
         }
     }
@@ -87,14 +88,14 @@ impl Sending {
         self.snapshot.reader.protected_ts()
     }
 
-    /// Returns the resends since the last acknowledgement. A long wait counts up to three times.
-    pub(crate) fn resends(&self) -> u64 {
-        self.resends
+    /// Returns for how long it has resent parts without an acknowledgement, in microseconds.
+    pub(crate) fn unanswered_us(&self, now_us: u64) -> u64 {
+        self.late_since_us.map_or(0, |since_us| now_us - since_us)
     }
 
     /// Handles the acknowledgement of the first `parts` parts. Returns true if one was in flight.
     pub(crate) fn acknowledge(&mut self, parts: u32, resend_due_us: u64) -> bool {
-        self.resends = 0;
+        self.late_since_us = None;
         let before = self.in_flight.len();
         while self.in_flight.pop_front_if(|part| part.part < parts).is_some() {
             self.resend_due_us = resend_due_us;
@@ -118,8 +119,7 @@ impl Sending {
         if self.is_waiting || self.in_flight.is_empty() {
             return;
         }
-        // A receiver that has restarted must not wait for ten long timeouts.
-        self.resends += 1 + (transmission_us / interval_us).min(2);
+        self.late_since_us.get_or_insert(now_us);
         for part in &self.in_flight {
             send(SnapshotMessage::Part { stream: self.stream, part: part.clone() });
         }

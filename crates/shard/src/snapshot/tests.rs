@@ -73,8 +73,7 @@ impl Stored {
     fn transfer(mut self, record: &mut StateReader) -> Self {
         let head = SnapshotPart { index: 1, term: 1, part: 0, last: false, payload: Bytes::new() };
         let snapshot = SnapshotInProgress::new(&head, std::mem::take(record));
-        let content =
-            Content::Tables(self.applied.engine.export(ExportKind::Record, &mut self.disk).export);
+        let content = Content::Tables(self.applied.engine.export(ExportKind::Record).export);
         let mut sending = Sending::new(1, head.clone(), snapshot, content, 0);
         let mut receiving = Receiving::new((config().me, 1), head.clone(), RANGE, &config(), 0);
         let mut network = VecDeque::from([SnapshotMessage::Part { stream: 1, part: head }]);
@@ -131,12 +130,12 @@ fn large_parts_are_not_resent_before_a_slow_receiver_could_have_taken_them() {
         let mut resends_ms = Vec::new();
         for now_ms in (0..).step_by(10) {
             sending.resend_if_due(1_000 * now_ms, 200_000, |_| resends_ms.push(now_ms));
-            if sending.resends() >= 10 {
+            if sending.unanswered_us(1_000 * now_ms) >= 1_800_000 {
                 break;
             }
         }
         resends_ms
     };
     assert_eq!(resends_ms(0), Vec::from_iter((200..=2_000).step_by(200)));
-    assert_eq!(resends_ms(4_000_000), [1_200, 2_400, 3_600, 4_800]);
+    assert_eq!(resends_ms(4_000_000), [1_200, 2_400]);
 }

@@ -135,8 +135,8 @@ pub struct StorageCounters {
     pub scrubbed_tables: u64,
     /// How often a history has lost versions before their time.
     pub shortened_histories: u64,
-    /// How often versions were dropped or left out of a snapshot on purpose: for lack of room,
-    /// because of damage, or after failed transfers.
+    /// How often a replica has dropped versions that it had: for lack of room, because of damage,
+    /// or for a snapshot without those of its hold.
     pub abandoned_histories: u64,
     /// Steps that requested compactions and relocations have taken. Other work does not count.
     pub compaction_steps: u64,
@@ -174,11 +174,6 @@ impl Disk {
     /// Returns what the engines have done.
     pub fn counters(&self) -> StorageCounters {
         self.counters
-    }
-
-    /// Records that a snapshot leaves out a history on purpose.
-    pub fn count_abandoned_history(&mut self) {
-        self.counters.abandoned_histories += 1;
     }
 
     pub(crate) fn count(&mut self) -> &mut StorageCounters {

@@ -77,9 +77,15 @@ impl Engine {
     ///
     /// If a flush is in progress.
     pub fn replace(&mut self, data: StoredData, held_ts: Option<Timestamp>, disk: &mut Disk) {
+        let had_ts = self.retention.history_ts(&self.store).filter(|_| self.retention.is_held());
         let replaced = self.install(data);
         self.replaced.0.push(replaced);
         self.retention.resume_after_import(&self.store, held_ts, disk);
+        if let Some((had_ts, held_ts)) = had_ts.zip(held_ts)
+            && self.retention.history_ts(&self.store).is_none_or(|ts| ts > had_ts.max(held_ts))
+        {
+            disk.count().abandoned_histories += 1;
+        }
         if self.store.has_tables() {
             disk.count().flushed_bytes += self.store.rows_bytes();
         }
@@ -704,10 +710,10 @@ impl Engine {
     // Other replicas and ranges
 
     /// Returns the SSTables for another replica, and the items that go with them.
-    pub fn export(&mut self, kind: ExportKind, disk: &mut Disk) -> Exported {
+    pub fn export(&mut self, kind: ExportKind) -> Exported {
         let wanted = match kind {
             ExportKind::Record => Some(self.flusher.export(&mut self.store, &self.retention)),
-            ExportKind::ChunksAndHistory => self.retention.export_history(&mut self.store, disk),
+            ExportKind::ChunksAndHistory => self.retention.export_history(&mut self.store),
             ExportKind::Chunks => None,
         };
         let kind = if wanted.is_some() { kind } else { ExportKind::Chunks };

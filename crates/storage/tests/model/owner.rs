@@ -280,8 +280,7 @@ impl Owner {
             true
         };
         while !self.engine.read_rows(&mut record.rows, &mut take).unwrap() {}
-        let Exported { export, items: export_items, .. } =
-            self.engine.export(ExportKind::Record, &mut self.drive.borrow_mut().disk);
+        let Exported { export, items: export_items, .. } = self.engine.export(ExportKind::Record);
         self.engine.end_flush(record.rows);
         let mut logged = Record { items: items.clone().freeze(), ..self.flushing.take().unwrap() };
         if logged.is_exported && record.is_in_tables && logged.transactions == self.log.len() {

@@ -10,8 +10,8 @@ use palisade_clock::Timestamp;
 use palisade_shard::TableFormat;
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{
-    ChangeFeedReply, ChangeFeedRequest, ChangeFeedStep, ClusterVersion, MAX_SNAPSHOT_AGE_US, Mode,
-    Operation, Outcome, RangeId,
+    ChangeFeedReply, ChangeFeedRequest, ChangeFeedStep, ClusterVersion, Lapse, MAX_SNAPSHOT_AGE_US,
+    Mode, NodeId, Operation, Outcome, PeerAddress, RangeId, ShardId,
 };
 
 use crate::support::{
@@ -116,10 +116,14 @@ impl Script {
     }
 
     fn crash_all(&self) {
+        self.restart_all();
+        with_world(settle);
+    }
+
+    fn restart_all(&self) {
         with_world(|world| {
             (0..self.nodes).for_each(|node| world.crash(node));
             (0..self.nodes).for_each(|node| world.start(node));
-            settle(world);
         });
     }
 
@@ -236,6 +240,47 @@ fn move_from_full_files(parameters: Parameters, had_room: bool) -> Result<(), Ch
     script.read_and_acknowledge()
 }
 
+/// The new replica has room for the rows, but not for their history. So it gets none, and the move
+/// must wait for the reader, also over restarts and another change of the placement.
+fn move_without_the_history(parameters: Parameters) -> Result<(), ChangeFeedError> {
+    let mut script = Script::with_feed(parameters);
+    script.write(600);
+    script.write_and_wait();
+    let range = with_world(|world| world.range_of(&key(MIDDLE)));
+    let has_moved = |world: &World| {
+        let known = world.latest_ranges().get(range).expect("it exists");
+        known.is_in_place() && known.members.iter().map(|it| it.node.0).eq([3])
+    };
+    with_world(|world| {
+        world.limit_data(3, 60);
+        place(world, range, &[3], &[]);
+    });
+    wait(120 * SECOND_US);
+    let is_named = |lapse: &Lapse| lapse.detail.starts_with(&format!("the move of {range} waits"));
+    let is_reported =
+        with_world(|world| (0..4).any(|node| world.lapses(node).iter().any(is_named)));
+    // No replica has dropped a history that it had, so the reader's error would have no excuse.
+    let lacks_history = |world: &mut World| {
+        let at = PeerAddress { node: NodeId(3), shard: ShardId(0) };
+        world.view(at, range).is_some_and(|view| view.lacks_held_history())
+            && world.shards().all(|(_, shard)| shard.abandoned_histories() == 0)
+    };
+    assert!(with_world(lacks_history), "{:?}", histories());
+    script.restart_all();
+    wait(10 * SECOND_US);
+    with_world(|world| place(world, range, &[3], &[1]));
+    wait(3 * SECOND_US);
+    with_world(|world| place(world, range, &[3], &[]));
+    wait(3 * SECOND_US);
+    let mut feed = script.read()?;
+    assert!(is_reported && !with_world(|world| has_moved(world)));
+    feed.acknowledge(feed.seen_ts())?;
+    (script.position_ts, script.committed) = (feed.seen_ts(), Vec::new());
+    assert!(with_world(|world| world.wait_for(20 * SECOND_US, has_moved)));
+    script.write(3);
+    script.read_and_acknowledge()
+}
+
 /// Turns do so little work that a spill takes several of them.
 fn crash_after_creation(parameters: Parameters) -> Result<(), ChangeFeedError> {
     let mut script = Script::start(Parameters { turn_work: 200, ..parameters });
@@ -269,6 +314,11 @@ fn reader_gets_all_transactions_after_a_move_from_full_files() {
     for had_room in [false, true] {
         (0..2).for_each(|seed| move_from_full_files(parameters(seed, 4, 1), had_room).unwrap());
     }
+}
+
+#[test]
+fn move_waits_for_the_reader_if_the_new_replicas_lack_the_history() {
+    (0..2).for_each(|seed| move_without_the_history(parameters(seed, 4, 1)).unwrap());
 }
 
 #[test]
@@ -429,11 +479,20 @@ fn check_detects_a_hold_that_is_lost() {
         planted: Planted::new(fault),
         ..parameters(0, nodes, shards)
     };
+    // From version 22 on, these faults would only make the moves wait.
+    let in_version_21 =
+        |fault| Parameters { first_version: ClusterVersion(21), ..with(fault, 4, 1) };
+    let hasty = |seed| Parameters {
+        planted: Planted::new(TestFault::MoveWithoutHistory),
+        ..parameters(seed, 4, 1)
+    };
     let results = [
-        stay_away_during_moves(with(TestFault::ForgetChangeFeeds, 4, 1)),
-        stay_away_during_moves(with(TestFault::ReceiveWithoutHold, 4, 1)),
-        move_from_full_files(with(TestFault::RowsWithoutHistory, 4, 1), false),
-        move_from_full_files(with(TestFault::RowsWithoutHistory, 4, 1), true),
+        stay_away_during_moves(in_version_21(TestFault::ForgetChangeFeeds)),
+        stay_away_during_moves(in_version_21(TestFault::ReceiveWithoutHold)),
+        move_from_full_files(in_version_21(TestFault::RowsWithoutHistory), false),
+        move_from_full_files(in_version_21(TestFault::RowsWithoutHistory), true),
+        move_without_the_history(hasty(0)),
+        move_without_the_history(hasty(1)),
         stay_away_during_plans(with(TestFault::PendingChildWithoutHold, 3, 2), 0),
         stay_away_during_plans(with(TestFault::Storage(StorageFault::ExpireHeldVersions), 3, 2), 0),
     ];

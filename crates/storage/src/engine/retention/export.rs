@@ -4,7 +4,7 @@
 //! memtable or in a volatile history. An export then waits for a spill, and lists that history.
 
 use super::Retention;
-use crate::{disk::Disk, engine::store::Store, format::SharedItem, record::Export};
+use crate::{engine::store::Store, format::SharedItem, record::Export};
 
 /// An export beside rows may always have this many segments of the history in its items.
 const UNFLUSHED_SEGMENTS: u64 = 4;
@@ -30,13 +30,11 @@ impl Retention {
     pub(in crate::engine) fn export_history(
         &self,
         store: &mut Store,
-        disk: &mut Disk,
     ) -> Option<(Export, Vec<SharedItem>)> {
         self.history_ts(store).filter(|_| !self.history.is_volatile())?;
         let table_bytes = store.config.format.table_bytes as u64;
         let max_bytes = store.config.flush_bytes.max(UNFLUSHED_SEGMENTS * table_bytes);
         if self.history.memory_bytes() > max_bytes {
-            disk.count_abandoned_history();
             return None;
         }
         let (ticket, mut items) = (store.new_ticket(), store.staged.to_items());

@@ -200,8 +200,7 @@ fn import_of_rows_takes_chunks_and_writes_most_to_slots() {
     let mut chunks = stage(owner, 0..9, 500);
     settle(owner);
     chunks.extend(stage(owner, 9..20, 150));
-    let Exported { export, items, .. } =
-        owner.engine.export(ExportKind::Chunks, &mut owner.drive.borrow_mut().disk);
+    let Exported { export, items, .. } = owner.engine.export(ExportKind::Chunks);
     let mut bytes = BytesMut::new();
     items.iter().for_each(|item| item.put(&mut bytes));
     let ts = owner.next_ts();
