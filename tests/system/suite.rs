@@ -39,3 +39,21 @@ fn interrupted_suite_keeps_its_runs_and_fills_a_page() {
     assert!(read("page.md").contains("| put, 1 client |"), "{}", text(&output));
     assert_eq!(read("page/mine.json"), read("out/results.json"));
 }
+
+#[test]
+fn model_of_scaling_has_both_modes_a_chart_and_its_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
+    let arguments = "suite --only scaling-model --max-nodes 3 --spread-seconds 0 --out out";
+    let output = command.current_dir(&dir).args(arguments.split(' ')).output().unwrap();
+    let printed = text(&output);
+    assert!(output.status.success(), "{printed}");
+    assert!(printed.contains("What limits 3 modelled nodes (chain): "), "{printed}");
+
+    let read = |name: &str| fs::read_to_string(dir.path().join(name)).unwrap();
+    let results: Results = serde_json::from_str(&read("out/results.json")).unwrap();
+    let points = results.scaling.unwrap().points;
+    assert!(points.iter().map(|point| &point.mode).eq(["raft", "chain"]) && results.is_finished);
+    assert!(points.iter().all(|point| point.puts_per_s > Some(1_000.0) && point.model.is_some()));
+    assert!(read("out/report.html").contains("chain, model"));
+}

@@ -21,6 +21,7 @@ use tempfile::TempDir;
 use crate::{
     certificates::{Certificates, replace_private},
     cpu::CpuMeter,
+    cpu_quota::CpuQuota,
     error::{ClusterError, failed},
     machine::FaultyMachine,
     network::{Network, ProxyThread, Route},
@@ -45,6 +46,7 @@ pub struct Cluster {
     machines: Vec<FaultyMachine>,
     reserved: ReservedPorts,
     certificates: Option<Certificates>,
+    quotas: Vec<CpuQuota>,
 }
 
 impl Cluster {
@@ -127,7 +129,18 @@ impl Cluster {
             .then(|| route_through_proxies(&mut configs, &mut reserved))
             .transpose()?;
         let processes = (0..options.nodes).map(|_| None).collect();
-        Ok(Self { options, dir, configs, processes, links, machines, reserved, certificates })
+        let quotas = Vec::new();
+        Ok(Self {
+            options,
+            dir,
+            configs,
+            processes,
+            links,
+            machines,
+            reserved,
+            certificates,
+            quotas,
+        })
     }
 
     /// Starts a node that is not part of the cluster yet, and returns its addresses. `palisade node
@@ -555,6 +568,18 @@ impl Cluster {
     /// end, and does not count nodes that start later.
     pub fn cpu_meter(&self) -> CpuMeter {
         CpuMeter::new(self.processes.iter().flatten().map(Child::id).collect())
+    }
+
+    /// Limits each node that runs now to the CPU time of so many cores, until its process ends.
+    ///
+    /// # Errors
+    ///
+    /// As for [`CpuQuota::new`].
+    pub fn limit_cpu(&mut self, cores: f64) -> Result<(), ClusterError> {
+        for process in self.processes.iter().flatten() {
+            self.quotas.push_mut(CpuQuota::new(cores)?).add(process.id())?;
+        }
+        Ok(())
     }
 
     /// Returns the last 2,000 bytes of a node's standard error, or an empty string if unreadable.

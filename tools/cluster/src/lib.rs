@@ -12,6 +12,7 @@
 mod certificates;
 mod cluster;
 mod cpu;
+mod cpu_quota;
 mod error;
 mod floor;
 mod machine;
@@ -24,6 +25,7 @@ mod users;
 pub use certificates::Certificates;
 pub use cluster::Cluster;
 pub use cpu::{CpuMeter, own_cpu_us};
+pub use cpu_quota::CpuQuota;
 pub use error::ClusterError;
 pub use floor::{Floor, median_sync_us};
 pub use machine::{FaultHits, FaultyMachine};

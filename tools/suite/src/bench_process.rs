@@ -12,13 +12,16 @@ use std::{
 use palisade_bench::results::{Results, Run};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::{error::SuiteError, files};
 
 const RESULTS: &str = "results.json";
 const ERRORS: &str = "stderr";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The time after which a run is killed, without its warm-up.
+const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// How long the process may take to end its nodes, before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,8 +56,15 @@ impl BenchProcess {
         Ok(Self { child: child.map_err(SuiteError::io("run", program))?, dir })
     }
 
-    /// Waits for the run. The error is the one that the process has printed.
-    pub(crate) async fn finish(mut self) -> Result<Run, String> {
+    /// Waits for a run with such a warm-up. The error is the one that the process has printed.
+    pub(crate) async fn finish_after(self, warm_up: Duration) -> Result<Run, String> {
+        let limit = warm_up + RUN_TIMEOUT;
+        let run = timeout(limit, self.finish()).await;
+        let run = run.unwrap_or_else(|_| Err(format!("killed after {limit:?}")));
+        run.map_err(|cause| cause.trim().replace(char::is_control, " "))
+    }
+
+    async fn finish(mut self) -> Result<Run, String> {
         let status = loop {
             match self.child.try_wait().map_err(|error| error.to_string())? {
                 Some(status) => break status,

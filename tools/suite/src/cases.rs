@@ -1,6 +1,6 @@
 //! The standard set.
 
-use crate::error::SuiteError;
+use crate::{error::SuiteError, scaling::GROUPS};
 
 /// Cases that share a table.
 #[derive(Debug, PartialEq, Eq)]
@@ -113,7 +113,11 @@ impl Case {
             let list: String = Self::all()
                 .map(|case| format!("\n  {}: {}", case.section.name, case.name))
                 .collect();
-            let message = format!("no case matches {unknown:?}; the groups and cases are:{list}");
+            let message = format!(
+                "no case matches {unknown:?}; the groups and cases are:{list}\n  \
+                 only if they are named: {}",
+                GROUPS.join(", ")
+            );
             return Err(SuiteError::Invalid(message));
         }
         let is_chosen = |case: &Self| patterns.iter().any(|pattern| case.matches(pattern));

@@ -11,7 +11,7 @@ use palisade_report::format;
 use crate::{
     error::SuiteError,
     files, report,
-    results::{Results, Sample},
+    results::{Results, Sample, ScalingPoint},
 };
 
 const REPORT: &str = "report.html";
@@ -76,6 +76,17 @@ impl Recording {
         }
         self.save()?;
         Ok(line)
+    }
+
+    /// Adds a run to the section on scaling, and returns a line about it.
+    pub(crate) fn add_point(&mut self, point: ScalingPoint) -> Result<String, SuiteError> {
+        let outcome = match point.puts_per_s {
+            Some(rate) => format!("{}/s", format::count(rate)),
+            None => format!("failed: {}", point.failure.as_deref().unwrap_or_default()),
+        };
+        let line = format!("{}: {outcome}", point.name());
+        self.results.scaling.as_mut().expect("the plan has the section").points.push(point);
+        self.save().map(|()| line)
     }
 
     /// Marks the results as finished.

@@ -6,7 +6,7 @@ use palisade_report::{Axis, Dot, DotChart, DotRow, Estimate, Figure, Page, forma
 
 use crate::{
     results::{Cell, Group, Results},
-    tables,
+    scaling_report, tables,
 };
 
 const LEGEND: &str = "Throughputs and latencies are geometric means of the runs. Parentheses and \
@@ -21,6 +21,9 @@ pub(crate) fn html(results: &Results) -> String {
     }
     for group in &results.groups {
         add_group(&mut page, group);
+    }
+    if let Some(scaling) = &results.scaling {
+        scaling_report::add_section(&mut page, scaling);
     }
     if !results.extras.is_empty() {
         page.heading("Other measurements");
@@ -37,6 +40,10 @@ pub(crate) fn text(results: &Results) -> String {
     for group in &results.groups {
         parts.push(format!("{}\n{}", group.title, tables::details(group).text()));
         parts.extend((group.systems().len() > 1).then(|| tables::relative(group).text()));
+    }
+    if let Some(scaling) = &results.scaling {
+        parts.push(format!("{}\n{}", scaling_report::TITLE, scaling_report::table(scaling).text()));
+        parts.extend(scaling_report::remarks(scaling));
     }
     parts.extend(results.extras.iter().map(|texts| tables::extra(texts).text()));
     parts.extend(alerts(results));

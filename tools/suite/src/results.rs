@@ -25,6 +25,48 @@ pub struct Results {
     pub groups: Vec<Group>,
     /// Measurements other than runs of a workload.
     pub extras: Vec<TextTable>,
+    /// The section on scaling, if it was selected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scaling: Option<Scaling>,
+}
+
+/// The rates of puts in clusters of several sizes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Scaling {
+    /// The load and the times, in sentences.
+    pub method: String,
+    /// Why no real cluster is measured, although that was selected.
+    pub unsupported: Option<String>,
+    /// The runs that have ended.
+    pub points: Vec<ScalingPoint>,
+}
+
+/// One run of a real or a modelled cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ScalingPoint {
+    /// `raft` or `chain`.
+    pub mode: String,
+    /// The number of nodes.
+    pub nodes: u16,
+    /// The number of ranges at the end.
+    pub ranges: usize,
+    /// True if it began with these ranges, and not with one.
+    pub has_fixed_ranges: bool,
+    /// `None` if the run has failed.
+    pub puts_per_s: Option<f64>,
+    /// The cause of that.
+    pub failure: Option<String>,
+    /// `None` for real nodes.
+    pub model: Option<Modelled>,
+}
+
+/// What only the model shows of a run.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Modelled {
+    /// The load of the busiest node, relative to the mean.
+    pub highest_load: f64,
+    /// The parts of the nodes' CPU time that each activity has taken, the largest first.
+    pub activities: Vec<(String, f64)>,
 }
 
 /// Cases that share a table.
@@ -96,8 +138,22 @@ impl Results {
 
     /// Returns the name and the cause of each failed run.
     pub(crate) fn failures(&self) -> impl Iterator<Item = String> {
-        self.cells()
-            .flat_map(|cell| cell.failures.iter().map(|cause| format!("{}: {cause}", cell.name())))
+        let of_cells = self
+            .cells()
+            .flat_map(|cell| cell.failures.iter().map(|cause| format!("{}: {cause}", cell.name())));
+        let points = self.scaling.iter().flat_map(|scaling| &scaling.points);
+        let of_point = |point: &ScalingPoint| {
+            point.failure.as_ref().map(|cause| format!("{}: {cause}", point.name()))
+        };
+        of_cells.chain(points.filter_map(of_point))
+    }
+}
+
+impl ScalingPoint {
+    pub(crate) fn name(&self) -> String {
+        let kind = if self.model.is_some() { "modelled" } else { "real" };
+        let ranges = self.has_fixed_ranges.then(|| format!(" and {} ranges", self.ranges));
+        format!("{} {kind} nodes{} ({})", self.nodes, ranges.unwrap_or_default(), self.mode)
     }
 }
 

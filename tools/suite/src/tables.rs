@@ -5,7 +5,10 @@ use std::iter;
 use palisade_bench::results::Machine;
 use palisade_report::{Table, format, median};
 
-use crate::results::{Cell, Group, Results, Sample, TextTable};
+use crate::{
+    results::{Cell, Group, Results, Sample, TextTable},
+    scaling_report,
+};
 
 /// Returns all tables, with their names in the markers of a page.
 pub(crate) fn named(results: &Results) -> Vec<(String, Table)> {
@@ -21,6 +24,8 @@ pub(crate) fn named(results: &Results) -> Vec<(String, Table)> {
         }
     }
     tables.extend(standing(results).map(|table| ("standing".to_owned(), table)));
+    let of_scaling = results.scaling.as_ref().map(scaling_report::table);
+    tables.extend(of_scaling.map(|table| ("scaling".to_owned(), table)));
     tables.extend(results.extras.iter().map(|texts| (texts.name.clone(), extra(texts))));
     tables
 }

@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-use clap::Args;
-use palisade_suite::{Document, Recording, Results, Suite, SuiteError};
+use clap::{Args, value_parser};
+use palisade_suite::{Document, Recording, Results, ScalingLimits, Suite, SuiteError};
 use serde_json::json;
 
 use crate::{
@@ -18,17 +18,25 @@ use crate::{
 };
 
 /// The arguments that only a measurement takes.
-const MEASURING: [&str; 4] = ["minutes", "only", "data_dir", "out"];
+const MEASURING: [&str; 6] = ["minutes", "only", "max_nodes", "spread_seconds", "data_dir", "out"];
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Wall time of all runs, including their set-up
+    /// Wall time of all runs, including their set-up, without those of scaling
     #[arg(long, default_value = "10", value_parser = minutes)]
     minutes: Duration,
     /// Run only these groups, and the cases whose names contain one of these words; a wrong name
-    /// lists all
+    /// lists all. The group scaling runs only if it is named
     #[arg(long, value_name = "NAME", num_args = 1..)]
     only: Vec<String>,
+    /// For the group scaling, leave out the clusters with more nodes
+    #[arg(long, value_name = "NODES", default_value_t = ScalingLimits::default().max_nodes)]
+    #[arg(value_parser = value_parser!(u16).range(3..))]
+    max_nodes: u16,
+    /// For the group scaling, how long a cluster spreads its load before it is measured
+    #[arg(long, value_name = "SECONDS", default_value_t = ScalingLimits::default().spread_s)]
+    #[arg(value_parser = value_parser!(u64).range(..=3_600))]
+    spread_seconds: u64,
     /// Where to create a directory for the data of each run, which is removed at its end
     #[arg(long)]
     data_dir: Option<PathBuf>,
@@ -66,7 +74,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 fn measure(arguments: &Arguments) -> Result<(), Failure> {
-    let suite = Suite::new(&arguments.only, arguments.minutes).map_err(failure)?;
+    let limits =
+        ScalingLimits { max_nodes: arguments.max_nodes, spread_s: arguments.spread_seconds };
+    let suite = Suite::new(&arguments.only, arguments.minutes, limits).map_err(failure)?;
     let program = env::current_exe().map_err(failed)?;
     let data_dir = arguments.data_dir.clone().unwrap_or_else(env::temp_dir);
     fs::create_dir_all(&data_dir)
@@ -108,7 +118,8 @@ mod tests {
 
     #[test]
     fn bench_accepts_the_command_of_each_case() {
-        let plan = Suite::new(&[], Duration::from_secs(600)).unwrap().plan(&env::temp_dir());
+        let suite = Suite::new(&[], Duration::from_secs(600), ScalingLimits::default());
+        let plan = suite.unwrap().plan(&env::temp_dir());
         for cell in plan.groups.into_iter().flat_map(|group| group.cells) {
             crate::command_line().try_get_matches_from(cell.command.unwrap().split(' ')).unwrap();
         }

@@ -143,7 +143,9 @@ impl AllSteps {
             Kind::NewCluster => self.cluster.measure(runner, self.data.mode).await,
             Kind::Memory => {
                 let open = || palisade::DatabaseBuilder::new().open_memory().map_err(failed);
-                runner.measure_on_new(Path::new(""), |_| open().map(Servers::Embedded)).await?;
+                runner
+                    .measure_on_new(Path::new(""), None, |_| open().map(Servers::Embedded))
+                    .await?;
                 runner.report(None, None)
             }
             Kind::Existing => {

@@ -4,7 +4,7 @@ use std::{env, path::PathBuf};
 
 use clap::{Args, value_parser};
 use palisade_bench::{KeyLayout, Outage, Servers, Trial, results::Run};
-use palisade_cluster::{ClockConfig, ClusterOptions, Floor, TlsMode};
+use palisade_cluster::{ClockConfig, ClusterOptions, CpuQuota, Floor, TlsMode};
 use palisade_map::REPLICAS;
 
 use super::{
@@ -23,6 +23,10 @@ pub(super) struct NewCluster {
     #[arg(long, conflicts_with = "connect", default_value_t = 1)]
     #[arg(value_parser = value_parser!(u16).range(1..=64))]
     shards: u16,
+    /// Limit each node to this many cores, such as 0.125, once the rows are loaded; needs the right
+    /// to create control groups
+    #[arg(long, value_name = "CORES", value_parser = cores, conflicts_with = "connect")]
+    node_cpu: Option<f64>,
     /// Where to create a directory for the nodes' data, which is removed at the end
     #[arg(long, conflicts_with = "connect")]
     data_dir: Option<PathBuf>,
@@ -84,6 +88,9 @@ impl NewCluster {
         mut runner: Runner<'_>,
         mode: ClusterModeArgument,
     ) -> Result<(), Failure> {
+        if let Some(cores) = self.node_cpu {
+            CpuQuota::new(cores).map_err(|error| failed(format!("--node-cpu: {error}")))?;
+        }
         let data_dir = self.data_dir.clone().unwrap_or_else(env::temp_dir);
         let replicas = usize::from(self.nodes).min(REPLICAS);
         let floor = Floor::measure(&data_dir, replicas).map_err(|error| {
@@ -102,10 +109,15 @@ impl NewCluster {
             ..ClusterOptions::new(env::current_exe().map_err(failed)?)
         };
         let start = |trial: &Trial| Servers::start(options.clone(), trial.layout).map_err(failed);
-        runner.measure_on_new(&data_dir, start).await?;
+        runner.measure_on_new(&data_dir, self.node_cpu, start).await?;
         let remark = describe(&floor, replicas, runner.runs());
         runner.report(Some(options.log.backend), Some(remark))
     }
+}
+
+fn cores(text: &str) -> Result<f64, String> {
+    let cores = text.parse().ok().filter(|cores| (CpuQuota::MIN_CORES..=1024.0).contains(cores));
+    cores.ok_or_else(|| format!("must be a number from {} to 1024", CpuQuota::MIN_CORES))
 }
 
 /// Describes the least latency of a commit on this machine, and compares a single run with it.

@@ -123,10 +123,12 @@ impl<'a> Runner<'a> {
         count.reserve(testbed, prefix, &self.trial).await
     }
 
-    /// Gives each run a new database, so that none inherits the state of another.
+    /// Gives each run a new database, so that none inherits the state of another. Its nodes get
+    /// `node_cores` each once it is loaded.
     pub(super) async fn measure_on_new(
         &mut self,
         data_dir: &Path,
+        node_cores: Option<f64>,
         start: impl Fn(&Trial) -> Result<Servers, Failure>,
     ) -> Result<(), Failure> {
         let measure = async |trial: &Trial| {
@@ -134,6 +136,9 @@ impl<'a> Runner<'a> {
             let keys = testbed.arrange(trial).await.map_err(failed)?;
             let fill = async |rows: &Cell<_>| testbed.fill(trial, &keys, |it| rows.set(it)).await;
             with_progress(trial, fill).await.map_err(failed)?;
+            if let Some((cluster, cores)) = testbed.cluster().zip(node_cores) {
+                cluster.limit_cpu(cores).map_err(failed)?;
+            }
             testbed.measure(trial, &keys, async |_| {}).await.map_err(failed)
         };
         self.measure(data_dir, measure).await
