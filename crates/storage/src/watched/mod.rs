@@ -1,8 +1,8 @@
 //! The spans that watches follow, and when each was written.
 //!
-//! A write looks its key up in an interval tree, so it costs only the spans that hold the key. It
-//! leaves its timestamp there, and wakes their waiters. A read of changes then begins at the first
-//! write of its span, however many other keys were written meanwhile.
+//! A write looks its key up in an interval tree, unless a filter rules that out, so it costs only
+//! the spans that hold the key. It leaves its timestamp there, and wakes their waiters. A read of
+//! changes then begins at the first write of its span, however many other keys were written.
 //!
 //! Invariants:
 //! - A span lists the timestamps of all its writes above its `since_ts`, and no others.
@@ -10,6 +10,7 @@
 //!
 //! Left out: the changes themselves, which are read from the memtable or the history.
 
+mod prefix_filter;
 mod span_tree;
 
 use std::{
@@ -20,6 +21,7 @@ use std::{
 use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
+use prefix_filter::PrefixFilter;
 use span_tree::SpanTree;
 
 /// Timestamps that a span lists. A reader that is further behind examines all writes.
@@ -53,6 +55,8 @@ pub enum NextWrite {
 #[derive(Debug, Default)]
 pub(crate) struct WatchedSpans {
     spans: SpanTree<Watched>,
+    /// Has the same spans.
+    filter: PrefixFilter,
     /// Spans that had no waiter, each with the monotonic time at which it is looked at.
     unused: VecDeque<(u64, Span)>,
     /// The waiters whose spans were written.
@@ -136,6 +140,7 @@ impl WatchedSpans {
         let next = watched.next_write(after_ts);
         self.bytes += SPAN_BYTES + span.bytes();
         self.spans.insert(span.clone(), watched);
+        self.filter.insert(span);
         Some(next)
     }
 
@@ -175,7 +180,7 @@ impl WatchedSpans {
     /// Takes in the write of a key.
     #[inline]
     pub(crate) fn key_was_written(&mut self, ts: Timestamp, key: &[u8]) {
-        if self.is_empty() {
+        if self.is_empty() || !self.filter.may_hold(key) {
             return;
         }
         let (mut holding, mut surplus) = (0, Vec::new());
@@ -224,6 +229,7 @@ impl WatchedSpans {
             "a span is forgotten before its waiters are woken"
         );
         self.spans.remove(span);
+        self.filter.remove(span);
         self.bytes -= SPAN_BYTES + span.bytes();
     }
 
