@@ -19,7 +19,7 @@ impl Raft {
     /// Leader: takes the next step towards `wanted`, which must not be joint. Adds new voters as
     /// learners first. Then grows the group if it is too small, replaces surplus voters one by one,
     /// and removes the rest. Call it at each tick until [`Raft::has_members`] returns true.
-    /// The `keepers` among the voters and the learners stay.
+    /// The `keepers` among the voters and the learners stay as learners, so no majority needs them.
     pub fn move_to(
         &mut self,
         wanted: &Members,
@@ -54,9 +54,7 @@ impl Raft {
             steps.push(with_voters(current.voters.iter().chain(there).copied().collect()));
         } else {
             // Those that are lost leave first, and this leader last.
-            let stays =
-                |voter: &PeerAddress| wanted.voters.contains(voter) || keepers.contains(voter);
-            let surplus = current.voters.iter().filter(|voter| !stays(voter));
+            let surplus = current.voters.iter().filter(|voter| !wanted.voters.contains(voter));
             let leaves =
                 surplus.min_by_key(|voter| (**voter == self.me, cx.peers.is_heard(**voter)));
             steps.extend(new.filter_map(|voter| {
@@ -64,10 +62,8 @@ impl Raft {
                 *voters.iter_mut().find(|other| Some(&**other) == leaves)? = *voter;
                 Some(with_voters(voters))
             }));
-            if steps.is_empty() && kept.clone().next().is_some() {
-                steps.push(with_voters(current.voters.iter().copied().filter(stays).collect()));
-            } else if steps.is_empty() {
-                steps.push(wanted.clone());
+            if steps.is_empty() {
+                steps.push(with_voters(wanted.voters.clone()));
             }
         }
         steps.retain(|next| next.epoch > current.epoch || !current.has_same_replicas(next));

@@ -281,6 +281,29 @@ fn move_without_the_history(parameters: Parameters) -> Result<(), ChangeFeedErro
     script.read_and_acknowledge()
 }
 
+/// Returns a script whose range of the middle row, which is not the first one, moves from the nodes
+/// 0 and 3 to node 3 alone. Only node 0 has its history.
+fn shrink_away_from_the_history(seed: u64) -> (Script, RangeId) {
+    let mut script = Script::with_feed(parameters(seed, 4, 1));
+    with_world(|world| carry_out(world, Kind::Split));
+    script.write(600);
+    script.write_and_wait();
+    let range = with_world(|world| {
+        let range = world.range_of(&key(MIDDLE));
+        world.limit_data(3, 60);
+        move_range(world, range, &[0, 3], &[]);
+        place(world, range, &[3], &[]);
+        range
+    });
+    wait(5 * SECOND_US);
+    assert!(!with_world(|world| is_in_place(world, range)), "{:?}", histories());
+    (script, range)
+}
+
+fn is_in_place(world: &World, range: RangeId) -> bool {
+    world.latest_ranges().get(range).expect("it exists").is_in_place()
+}
+
 /// Turns do so little work that a spill takes several of them.
 fn crash_after_creation(parameters: Parameters) -> Result<(), ChangeFeedError> {
     let mut script = Script::start(Parameters { turn_work: 200, ..parameters });
@@ -319,6 +342,31 @@ fn reader_gets_all_transactions_after_a_move_from_full_files() {
 #[test]
 fn move_waits_for_the_reader_if_the_new_replicas_lack_the_history() {
     (0..2).for_each(|seed| move_without_the_history(parameters(seed, 4, 1)).unwrap());
+}
+
+#[test]
+fn replica_that_stays_only_for_its_history_is_not_needed_for_a_majority() {
+    let (mut script, _) = shrink_away_from_the_history(0);
+    with_world(|world| world.crash(0));
+    wait(5 * SECOND_US);
+    script.client.get(key(MIDDLE)).unwrap();
+    with_world(|world| world.start(0));
+    wait(5 * SECOND_US);
+    script.read_and_acknowledge().unwrap();
+}
+
+#[test]
+fn move_ends_once_a_reader_has_caught_up_in_several_steps() {
+    for seed in 0..2 {
+        let (mut script, range) = shrink_away_from_the_history(seed);
+        let mut feed = script.read().unwrap();
+        while feed.seen_ts() < feed.opened_ts() {
+            feed.next_transactions().unwrap();
+        }
+        feed.acknowledge(script.position_ts).unwrap();
+        feed.acknowledge(feed.seen_ts()).unwrap();
+        assert!(with_world(|world| world.wait_for(20 * SECOND_US, |it| is_in_place(it, range))));
+    }
 }
 
 #[test]

@@ -161,7 +161,8 @@ impl ChangeFeed {
     /// begins after it, and the database releases their history. A position below an earlier one
     /// has no effect.
     ///
-    /// This is a write in one range. The first call, and then one a minute, writes in all ranges.
+    /// This is a write in one range. The first call, the first one that reaches
+    /// [`ChangeFeed::opened_ts`], and then one a minute, write in all ranges.
     ///
     /// # Errors
     ///
@@ -184,7 +185,12 @@ impl ChangeFeed {
             Err(error) => return Err(error),
         }
         let interval_us = ADVANCE_US.min(self.record.max_age_us / 4);
-        if self.advanced_ts.saturating_add_us(interval_us) <= self.record.position_ts {
+        // A reader that has caught up may end now, while a move waits for its position.
+        let has_caught_up =
+            self.advanced_ts < self.opened_ts && self.opened_ts <= self.record.position_ts;
+        if has_caught_up
+            || self.advanced_ts.saturating_add_us(interval_us) <= self.record.position_ts
+        {
             self.advanced_ts = self.record.position_ts;
             // A range that misses this keeps more, and must not stop the feeds of other keys.
             let results = Records(&self.client).change_all(Step::Advance, &self.record).await;
