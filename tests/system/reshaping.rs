@@ -6,7 +6,7 @@
 #![allow(clippy::print_stdout, reason = "reports its progress")]
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     future::poll_fn,
     mem,
     ops::Bound,
@@ -26,7 +26,9 @@ use palisade_history::{Completion, Step, Transaction, check_appends};
 use palisade_load::{Buckets, Keys, LoadOptions, Moment, Workload};
 use tokio::{sync::Notify, time::timeout};
 
-use crate::support::{PATIENCE, last_words, load, options, pause, run, setting};
+use crate::support::{
+    PATIENCE, add, last_words, load, options, palisade, pause, run, setting, text,
+};
 
 const BUCKETS: u16 = 6;
 
@@ -125,6 +127,15 @@ impl Mirror {
         keys
     }
 
+    async fn advance_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let watching = async {
+            loop {
+                self.advance().await;
+            }
+        };
+        futures_lite::future::or(work, watching).await
+    }
+
     /// Checks that the watch has returned each commit whole and nothing else, and that the cluster
     /// has the same lists, those of earlier rounds included.
     async fn check(&mut self, client: &Client, transactions: &[Transaction]) {
@@ -150,6 +161,13 @@ impl Mirror {
 
 async fn rows(client: &Client) -> BTreeMap<Bytes, Bytes> {
     client.scan(..).all().await.unwrap().into_iter().map(|row| (row.key, row.value)).collect()
+}
+
+/// Returns the nodes with a replica of a range that has keys, and is in its place.
+async fn nodes_with_keys(admin: &Client) -> BTreeSet<u16> {
+    let map = admin.fetch_topology().await.unwrap().ranges;
+    let placed = map.ranges().iter().filter(|it| it.range != RangeId::CONTROL && it.is_in_place());
+    placed.flat_map(|range| &range.members).map(|member| member.node.0).collect()
 }
 
 /// Starts a cluster whose ranges alternate between the modes, and change only on request.
@@ -183,6 +201,21 @@ impl Reshaping {
 
     /// Makes `count` changes of each kind and as many kills under load, and checks the history.
     async fn round(&mut self, seed: u64, count: usize) {
+        let changes = async |reshaping: &mut Self| {
+            let mut random = Rng::with_seed(seed);
+            let mut kinds = KINDS.repeat(count);
+            random.shuffle(&mut kinds);
+            for (at, kind) in kinds.into_iter().enumerate() {
+                let kills = at % KINDS.len() == 1;
+                reshaping.change(kind, kills, &mut random).await;
+            }
+        };
+        self.check_beside(seed, changes).await;
+        self.cluster.check_running().unwrap();
+    }
+
+    /// Makes some changes under load, and checks the history.
+    async fn check_beside(&mut self, seed: u64, changes: impl AsyncFnOnce(&mut Self)) {
         let client = connect(&mut self.cluster).await;
         let keys = Keys::in_buckets(Buckets::USER, BUCKETS, 1).unwrap();
         let options = LoadOptions { seed, clients: 6, ..load(Workload::Append, Duration::ZERO) };
@@ -195,18 +228,11 @@ impl Reshaping {
         };
         let load = palisade_load::run(&client, &keys, options, Instant::now(), vec![], until_done);
         let changes = async {
-            let mut random = Rng::with_seed(seed);
-            let mut kinds = KINDS.repeat(count);
-            random.shuffle(&mut kinds);
-            for (at, kind) in kinds.into_iter().enumerate() {
-                let kills = at % KINDS.len() == 1;
-                self.change(kind, kills, &mut random).await;
-            }
+            changes(self).await;
             self.next_writes().await;
             done.notify_one();
         };
         let transactions = tokio::join!(load, changes).0.transactions;
-        self.cluster.check_running().unwrap();
         let in_order = check_appends(&transactions).unwrap_or_else(|violation| {
             panic!("seed {seed}: {violation}\n{}", last_words(&self.cluster))
         });
@@ -241,13 +267,37 @@ impl Reshaping {
             }
         };
         let changing = async { tokio::join!(timeout(PATIENCE, change.make(admin)), kill).0 };
-        let watching = async {
-            loop {
-                mirror.advance().await;
+        let made = mirror.advance_during(changing).await;
+        assert!(made.is_ok(), "{change:?} is stuck\n{}", last_words(cluster));
+    }
+
+    /// Adds nodes up to `count`, and waits until the planner has given each a range with keys.
+    async fn grow_to(&mut self, count: u16) {
+        let Self { cluster, admin, mirror } = self;
+        let growing = async {
+            while cluster.nodes() < count {
+                let node = cluster.start_new_node().unwrap();
+                let added = add(cluster, &node).await;
+                assert!(added.status.success(), "{}", text(&added));
+            }
+            while nodes_with_keys(admin).await.len() < count.into() {
+                pause(Duration::from_millis(200)).await;
             }
         };
-        let made = futures_lite::future::or(changing, watching).await;
-        assert!(made.is_ok(), "{change:?} is stuck\n{}", last_words(cluster));
+        let grown = mirror.advance_during(timeout(PATIENCE, growing)).await;
+        assert!(grown.is_ok(), "only {:?} have keys", nodes_with_keys(admin).await);
+    }
+
+    /// Drains and removes the nodes from `count` on.
+    async fn shrink_to(&mut self, count: u16) {
+        let Self { cluster, admin, mirror } = self;
+        for node in (count..cluster.nodes()).map(|node| node.to_string()) {
+            for step in ["drain", "remove"] {
+                let done = mirror.advance_during(palisade(cluster, &["node", step, &node])).await;
+                assert!(done.status.success(), "{step} {node}: {}", text(&done));
+            }
+        }
+        assert!(nodes_with_keys(admin).await.into_iter().eq(0..count));
     }
 }
 
@@ -269,6 +319,23 @@ fn long_run_of_random_changes_and_kills() {
                 break;
             }
         }
+    });
+}
+
+#[test]
+#[ignore = "nightly"]
+fn transactions_and_a_watch_go_on_while_three_nodes_become_nine_and_three_again() {
+    run(async {
+        let mut reshaping = Reshaping::start(3).await;
+        for bucket in 1..BUCKETS {
+            Change::Split(Buckets::USER.start(bucket).into()).make(&reshaping.admin).await;
+        }
+        reshaping.admin.set_automatic_ranges(true).await.unwrap();
+        let resize = async |reshaping: &mut Reshaping| {
+            reshaping.grow_to(9).await;
+            reshaping.shrink_to(3).await;
+        };
+        reshaping.check_beside(1, resize).await;
     });
 }
 
