@@ -1,7 +1,7 @@
 //! Rules out, without a search of the tree, that any span holds a key.
 //!
-//! All keys of a span begin with the common prefix of its bounds. The filter keeps these prefixes in
-//! a hash table, and looks a key up once for each of their lengths. A search among 10,000 spans
+//! All keys of a span begin with the common prefix of its bounds. The filter keeps these prefixes
+//! in a hash table, and looks a key up once for each of their lengths. A search among 10,000 spans
 //! compares about 30 bounds instead, each at another place in memory.
 
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@
 //! | call | first range | all ranges | first range |
 //! | --- | --- | --- | --- |
 //! | create | `Create` | `Hold` | `Activate` |
-//! | acknowledge | `Acknowledge` | `Advance`, once a minute | |
+//! | acknowledge | `Acknowledge` | `Advance`, when caught up and once a minute | |
 //! | delete | `Deactivate` | `Remove`, the first range last | |
 //!
 //! Invariants:
