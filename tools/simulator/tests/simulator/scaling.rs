@@ -5,19 +5,23 @@
 use palisade_simulator::{ScalingModel, ScalingSetup, ScalingSummary};
 use palisade_wire::Mode;
 
-/// Larger clusters have so many keys. The three nodes of the first range need most of two minutes
-/// to pass on ten times as many.
+/// The three nodes of the first range need most of two minutes to pass on ten times as many keys.
 const FEWER_KEYS: u32 = 30_000;
 
-/// Checks that the load is even after some seconds. Returns the last ten of them.
-#[track_caller]
-fn spread(setup: ScalingSetup, seconds: u64) -> ScalingSummary {
+/// Runs for two minutes, and returns the last ten seconds.
+fn spread(setup: ScalingSetup) -> ScalingSummary {
     let mut model = ScalingModel::start(setup);
-    model.run_for(seconds - 10);
+    model.run_for(110);
     let summary = model.run_for(10);
     println!("{setup:?}: {summary:.2?}");
-    assert!(summary.highest_load() <= 1.3 && summary.failed_puts == 0, "{summary:.2?}");
+    assert_eq!(summary.failed_puts, 0);
     summary
+}
+
+#[track_caller]
+fn assert_spreads_evenly(nodes: u16, mode: Mode, keys: u32) {
+    let summary = spread(ScalingSetup { keys, ..ScalingSetup::new(nodes, mode) });
+    assert!(summary.highest_load() <= 1.3, "{summary:.2?}");
 }
 
 #[test]
@@ -37,25 +41,33 @@ fn saturated_range_is_divided_and_reaches_all_nodes() {
 fn three_and_nine_nodes_reach_about_their_measured_rates() {
     // These are on the performance page.
     for (nodes, measured_per_s) in [(3, 8_100.0), (9, 15_300.0)] {
-        let ratio = spread(ScalingSetup::new(nodes, Mode::Raft), 120).puts_per_s / measured_per_s;
+        let ratio = spread(ScalingSetup::new(nodes, Mode::Raft)).puts_per_s / measured_per_s;
         assert!((0.75..1.25).contains(&ratio), "{nodes} nodes make {ratio:.2} of their rate");
     }
 }
 
 #[test]
 #[ignore = "the gate"]
-fn nine_nodes_with_chains_have_an_even_load_after_two_minutes() {
-    spread(ScalingSetup { keys: FEWER_KEYS, ..ScalingSetup::new(9, Mode::Chain) }, 120);
+fn nine_nodes_have_an_even_load_after_two_minutes() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        assert_spreads_evenly(9, mode, FEWER_KEYS);
+    }
 }
 
 #[test]
 #[ignore = "the gate"]
 fn thirty_nodes_have_an_even_load_after_two_minutes() {
-    spread(ScalingSetup { keys: FEWER_KEYS, ..ScalingSetup::new(30, Mode::Raft) }, 120);
+    assert_spreads_evenly(30, Mode::Raft, FEWER_KEYS);
+}
+
+#[test]
+#[ignore = "nightly"]
+fn nine_nodes_with_many_rows_have_an_even_load_after_two_minutes() {
+    assert_spreads_evenly(9, Mode::Raft, 10 * FEWER_KEYS);
 }
 
 #[test]
 #[ignore = "nightly"]
 fn hundred_nodes_have_an_even_load_after_two_minutes() {
-    spread(ScalingSetup { keys: FEWER_KEYS, ..ScalingSetup::new(100, Mode::Raft) }, 120);
+    assert_spreads_evenly(100, Mode::Raft, FEWER_KEYS);
 }
