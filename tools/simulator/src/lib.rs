@@ -78,7 +78,7 @@ pub use planted::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault};
 pub use progress::Links;
 pub use run::{Failure, Summary, explain, simulate};
 pub use scaling::{Activity, ScalingModel, ScalingSetup, ScalingSummary};
-pub use sql::SqlCounts;
+pub use sql::{SqlCounts, SqlRole};
 pub use storage::{StorageSummary, simulate_storage};
 pub use time::simulate_time;
 pub use trace::Trace;

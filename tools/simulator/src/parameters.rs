@@ -10,6 +10,8 @@ use palisade_shard::{
 };
 use palisade_wire::{ClusterVersion, Mode, NodeId};
 
+use crate::SqlRole;
+
 /// Returns an independent stream of random numbers for one purpose. Drawing more numbers from one
 /// stream does not change the others.
 pub(crate) fn stream(seed: u64, name: &str) -> fastrand::Rng {
@@ -150,6 +152,8 @@ pub struct Parameters {
     pub expires: bool,
     /// Sessions of SQL run on the nodes. Needs two clients a node and one more, and no callers.
     pub runs_sql: bool,
+    /// The role of each of these sessions. If there are none, the roles are drawn.
+    pub sql_roles: Vec<SqlRole>,
     /// An operator sets the number of replicas, for the cluster and for spans.
     pub resizes: bool,
     /// True if an administrator changes users and roles. Otherwise only shard 0 of a node follows
@@ -479,6 +483,7 @@ impl Parameters {
             expires: false,
             reaper_fault: Planted::default(),
             runs_sql: false,
+            sql_roles: Vec::new(),
             sql_fault: Planted::default(),
             trust_damage: false,
             cut_early: false,

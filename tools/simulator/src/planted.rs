@@ -18,7 +18,7 @@ use palisade_sql::Fault as SqlFault;
 use palisade_wire::{ClusterVersion, Mode};
 
 use crate::{
-    CommitMix, Failure, FaultKind, Parameters, Trace, parameters::NEVER_COMPARE, simulate,
+    CommitMix, Failure, FaultKind, Parameters, SqlRole, Trace, parameters::NEVER_COMPARE, simulate,
 };
 
 /// Every planted fault must be caught within this many seeds.
@@ -101,6 +101,27 @@ fn reaper(parameters: &mut Parameters, fault: ReaperFault) {
 fn sql(parameters: &mut Parameters, fault: SqlFault) {
     *parameters = Parameters::draw_sql(parameters.seed);
     parameters.sql_fault = Planted::new(fault);
+}
+
+/// Draws a short run of SQL without faults, whose sessions have only these roles. A fault that
+/// needs two sessions to meet begins with this: among all roles, that may take 200 seeds.
+fn focus_sql(parameters: &mut Parameters, roles: &[&[SqlRole]]) {
+    *parameters = Parameters {
+        sql_roles: roles.concat(),
+        faults: Vec::new(),
+        fault_us: 3_000_000,
+        think_us: 10_000,
+        ..Parameters::draw_sql(parameters.seed)
+    };
+}
+
+fn focused_sql(parameters: &mut Parameters, fault: SqlFault, roles: &[&[SqlRole]]) {
+    focus_sql(parameters, roles);
+    parameters.sql_fault = Planted::new(fault);
+}
+
+fn lists(parameters: &mut Parameters, fault: SqlFault) {
+    focused_sql(parameters, fault, &[&[SqlRole::Lists; 6]]);
 }
 
 fn planned_sql(parameters: &mut Parameters, fault: SqlFault) {
@@ -261,9 +282,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("incomplete-leader", "", 2, |p| protocol(p, ProtocolFault::IncompleteLeader)),
     fault("eager-tail", "", 2, |p| protocol(p, ProtocolFault::EagerTail)),
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
-    fault("any-epoch", "", 2, |p| removals(p, ProtocolFault::AnyEpoch)),
+    fault("any-epoch", "", 25, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 297, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("unfed-tail", "", 198, |p| removals(p, ProtocolFault::UnfedTail)),
     fault("hasty-tail", "", 56, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
@@ -350,7 +371,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         commits(p, TestFault::Txn(TxnFault::UnlockedLastPart), 0);
     }),
     fault("unchecked-last-part", "", 0, |p| commits(p, TestFault::UncheckedLastPart, 0)),
-    fault("forget-condition-locks", TRANSACTIONS, 65, |p| {
+    fault("forget-condition-locks", TRANSACTIONS, 106, |p| {
         commits(p, TestFault::Txn(TxnFault::ForgetConditionLocks), 0);
     }),
     fault("unlocked-stages", "", 0, |p| commits(p, TestFault::Txn(TxnFault::UnlockedStages), 70)),
@@ -408,7 +429,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.fault_us, p.fault_interval_us, p.operator_interval_us) = (40_000_000, 400_000, 100_000);
         (p.max_message_bytes, p.delay_us, p.think_us) = (1, 5_000, 200_000);
     }),
-    fault("forget-departures", "", 24, |p| {
+    fault("forget-departures", "", 65, |p| {
         plant(p, TestFault::ForgetDepartures);
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Pause, FaultKind::Partition, FaultKind::Operator];
@@ -537,28 +558,32 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         deadlines(p, TestFault::Txn(TxnFault::IgnoreVotedDeadlines));
     }),
     fault("sql-guard-checked-early", "", 7, |p| sql(p, SqlFault::GuardCheckedEarly)),
-    fault("sql-ignored-settings", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredSettings)),
+    fault("sql-ignored-settings", SQL_ORDER, 4, |p| lists(p, SqlFault::IgnoredSettings)),
     fault("sql-unfenced-commit", "advisory lock", 16, |p| {
         sql(p, SqlFault::UnfencedCommit);
         // The holder must be cut off for longer than its lease, without a crash.
         (p.fault_us, p.think_us, p.faults) = (28_000_000, 200_000, Vec::new());
     }),
     fault("sql-unchecked-guard", "each index", 1, |p| sql(p, SqlFault::UncheckedGuard)),
-    fault("sql-ignored-digest", SQL_ORDER, 4, |p| sql(p, SqlFault::IgnoredDigest)),
-    fault("sql-write-without-replay", SQL_ORDER, 3, |p| sql(p, SqlFault::WriteWithoutReplay)),
-    fault("sql-unchecked-program", SQL_ORDER, 42, |p| sql(p, SqlFault::UncheckedProgram)),
+    fault("sql-ignored-digest", SQL_ORDER, 4, |p| lists(p, SqlFault::IgnoredDigest)),
+    fault("sql-write-without-replay", SQL_ORDER, 3, |p| lists(p, SqlFault::WriteWithoutReplay)),
+    fault("sql-unchecked-program", SQL_ORDER, 42, |p| lists(p, SqlFault::UncheckedProgram)),
     fault("sql-unchecked-parent", "constraints", 1, |p| sql(p, SqlFault::UncheckedParent)),
-    fault("sql-unlocked-build", "", 11, |p| sql(p, SqlFault::UnlockedBuild)),
-    fault("sql-repeated-commit", SQL_ORDER, 80, |p| sql(p, SqlFault::RepeatedCommit)),
-    fault("sql-ignored-change", SQL_ORDER, 3, |p| sql(p, SqlFault::IgnoredChange)),
-    fault("sql-reused-snapshot", SQL_ORDER, 19, |p| sql(p, SqlFault::ReusedSnapshot)),
-    fault("sql-unlocked-check", "constraints", 33, |p| sql(p, SqlFault::UnlockedCheck)),
+    fault("sql-unlocked-build", "", 121, |p| {
+        focused_sql(p, SqlFault::UnlockedBuild, &[&[SqlRole::Schema], &[SqlRole::Lists; 6]]);
+    }),
+    fault("sql-repeated-commit", SQL_ORDER, 10, |p| lists(p, SqlFault::RepeatedCommit)),
+    fault("sql-ignored-change", SQL_ORDER, 3, |p| lists(p, SqlFault::IgnoredChange)),
+    fault("sql-reused-snapshot", SQL_ORDER, 3, |p| lists(p, SqlFault::ReusedSnapshot)),
+    fault("sql-unlocked-check", "constraints", 3, |p| {
+        focused_sql(p, SqlFault::UnlockedCheck, &[&[SqlRole::Families; 8]]);
+    }),
     fault("sql-unchecked-merge", "each name has one", 4, |p| sql(p, SqlFault::UncheckedMerge)),
-    fault("sql-ended-lease", "each index", 48, |p| {
-        *p = Parameters::draw_sql(p.seed);
+    fault("sql-ended-lease", "each index", 18, |p| {
+        focus_sql(p, &[&[SqlRole::Schema], &[SqlRole::Busy; 3]]);
         plant(p, TestFault::EndLeaseAtRecall);
     }),
-    fault("sql-unlocked-items", "", 0, |p| {
+    fault("sql-unlocked-items", "", 2, |p| {
         *p = Parameters::draw_sql(p.seed);
         plant(p, TestFault::UnlockedItems);
     }),
@@ -576,7 +601,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("sql-increment-before-read-set", "that it has read", 9, |p| {
         planned_sql(p, SqlFault::IncrementBeforeReadSet);
     }),
-    fault("sql-unseen-cycles", "every wait ends", 3, |p| planned_sql(p, SqlFault::UnseenCycles)),
+    fault("sql-unseen-cycles", "every wait ends", 0, |p| planned_sql(p, SqlFault::UnseenCycles)),
     fault("sql-deadlock-by-timeout", "no deadlock lacks a cycle", 1, |p| {
         planned_sql(p, SqlFault::DeadlockByTimeout);
     }),

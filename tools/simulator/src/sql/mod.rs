@@ -36,7 +36,7 @@ use crate::{
     parameters::stream,
 };
 use host::Process;
-pub use workload::SqlCounts;
+pub use workload::{Role as SqlRole, SqlCounts};
 use workload::{Role, Thread, Workload, run_operator, run_sessions};
 
 /// The router of the operator. The reapers have the next ones, and the nodes' processes the rest.
@@ -78,22 +78,9 @@ impl SqlLoad {
     pub(crate) fn new(parameters: &Parameters) -> Self {
         let (mut random, nodes) = (stream(parameters.seed, "sql"), usize::from(parameters.nodes));
         let workload = Rc::new(Workload::new(parameters));
-        let mut roles = FIRST_ROLES.to_vec();
-        for _ in 0..random.u8(0..=4) {
-            roles.extend(random.choice(FURTHER_ROLES));
-        }
-        let queues = if workload.has_only_planned_changes { 5 } else { random.usize(0..=3) };
-        roles.extend(vec![Role::Queues; queues]);
-        if workload.has_counters {
-            roles.extend([Role::Counters; 5]);
-        }
-        // The model of waits knows no DDL.
-        if !workload.has_only_planned_changes {
-            match stream(parameters.seed, "ddl").u8(..3) {
-                0 => roles.extend([Role::Migrations; 3]),
-                1 => roles.push(Role::Busy),
-                _ => {}
-            }
+        let mut roles = parameters.sql_roles.clone();
+        if roles.is_empty() {
+            roles = draw_roles(&workload, parameters.seed, &mut random);
         }
         let listener = |node| {
             let roles = roles.iter().copied().skip(node).step_by(nodes).collect();
@@ -178,6 +165,27 @@ impl SqlLoad {
         let keys = Vec::from_iter(self.processes().filter_map(Process::last_read_key));
         Some(RecordKey::public_bound(random.choice(keys)?).to_vec())
     }
+}
+
+fn draw_roles(workload: &Workload, seed: u64, random: &mut fastrand::Rng) -> Vec<Role> {
+    let mut roles = FIRST_ROLES.to_vec();
+    for _ in 0..random.u8(0..=4) {
+        roles.extend(random.choice(FURTHER_ROLES));
+    }
+    let queues = if workload.has_only_planned_changes { 5 } else { random.usize(0..=3) };
+    roles.extend(vec![Role::Queues; queues]);
+    if workload.has_counters {
+        roles.extend([Role::Counters; 5]);
+    }
+    // The model of waits knows no DDL.
+    if !workload.has_only_planned_changes {
+        match stream(seed, "ddl").u8(..3) {
+            0 => roles.extend([Role::Migrations; 3]),
+            1 => roles.push(Role::Busy),
+            _ => {}
+        }
+    }
+    roles
 }
 
 impl fmt::Debug for SqlLoad {

@@ -31,7 +31,8 @@ mod thread;
 mod tickets;
 
 pub(super) use operator::run_operator;
-pub(super) use sessions::{Role, run_sessions};
+pub use sessions::Role;
+pub(super) use sessions::run_sessions;
 pub use state::SqlCounts;
 pub(super) use state::Workload;
 pub(super) use thread::Thread;

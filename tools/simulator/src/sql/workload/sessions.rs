@@ -27,14 +27,20 @@ const BUSY_READS: u32 = 101;
 const BUSY_TRANSACTIONS: u32 = 40;
 const BUSY_PAUSE_US: u64 = 10_000;
 
-/// What a client does.
+/// What a client of SQL does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub enum Role {
+    /// Appends to lists, and reads them.
     Lists,
+    /// Races to break a foreign key and a unique column.
     Families,
+    /// Writes under an advisory lock.
     Tickets,
+    /// Waits for the locks of rows.
     Queues,
+    /// Adds to contended rows.
     Counters,
+    /// Creates and drops tables.
     Migrations,
     /// Uses `lists` so often that it gets a read lease, which changes of the schema recall.
     Busy,
