@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use palisade_map::{Change, Plan, PlanFailure, RangeMap};
-use palisade_wire::{NodeId, RangeId};
+use palisade_wire::{NodeId, PeerAddress, RangeId};
 use serde::{Deserialize, Serialize};
 
 use crate::Reason;
@@ -18,7 +18,11 @@ const SILENCE_US: u64 = 3_000_000;
 /// ranges serve nothing meanwhile.
 const SEALING_US: u64 = 600_000;
 
-/// Network round trips that are added to both limits.
+/// The same if one of their shards is short of time. Each step waits there as long as a request
+/// does, and a split is what relieves it.
+const BUSY_SEALING_US: u64 = 3_000_000;
+
+/// Network round trips that are added to these limits.
 const ROUND_TRIPS: u64 = 12;
 
 /// Interval between two proposals of the same change, in microseconds.
@@ -58,6 +62,8 @@ pub struct PlanProgress {
 struct Reports {
     /// Whether the plan was sealing at the last look, and since when it has been in that stage.
     stage: Option<(bool, u64)>,
+    /// True if a shard of its parents has been busy. It has less to do once they are sealed.
+    was_busy: bool,
     /// The last report of each parent on each node, with its arrival time.
     streams: BTreeMap<(RangeId, NodeId), (u64, CatchUpProgress)>,
     /// The last proposal, with its time.
@@ -83,16 +89,20 @@ impl PlanProgress {
         last.is_none_or(|(_, last)| last != progress)
     }
 
-    /// Returns the changes to propose now: at most one for each plan.
+    /// Returns the changes to propose now: at most one for each plan. `is_busy` returns true if a
+    /// shard is short of time.
     pub fn next_changes(
         &mut self,
         map: &RangeMap,
         is_live: impl Fn(NodeId) -> bool,
+        is_busy: impl Fn(PeerAddress) -> bool,
         now_us: u64,
     ) -> Vec<(Change, Reason)> {
         self.plans.retain(|id, _| map.layout().plan(*id).is_some());
         let next = |plan: &Plan| {
             let reports = self.plans.entry(plan.id()).or_default();
+            let parents = plan.parents.iter().filter_map(|it| map.get(it.range));
+            reports.was_busy |= parents.flat_map(|known| &known.members).any(|at| is_busy(*at));
             let slack_us = ROUND_TRIPS * self.round_trip_us;
             let (change, reason) = match reports.next_step(plan, map, &is_live, (now_us, slack_us))
             {
@@ -143,8 +153,9 @@ impl Reports {
                 streams.iter().all(|(.., progress)| *progress == CatchUpProgress::Following);
             return Ok(all_follow.then_some(Change::SealPlan(plan.id())));
         }
+        let limit_us = if self.was_busy { BUSY_SEALING_US } else { SEALING_US };
         match completion(plan, &streams) {
-            None if since_us + SEALING_US + slack_us <= now_us => Err(PlanFailure::Late),
+            None if since_us + limit_us + slack_us <= now_us => Err(PlanFailure::Late),
             change => Ok(change),
         }
     }
@@ -184,19 +195,38 @@ mod tests {
 
     const PLAN: RangeId = RangeId(3);
 
-    /// Returns the decision about a sealing plan, `after_us` after its three replicas reported.
     fn decision(reports: [CatchUpProgress; 3], after_us: u64) -> Option<Change> {
+        decision_with(None, reports, after_us)
+    }
+
+    /// Returns the decision about a sealing plan, `after_us` after it was sealed, when its three
+    /// replicas report. The shard of the node `busy` was busy before that.
+    fn decision_with(
+        busy: Option<NodeId>,
+        reports: [CatchUpProgress; 3],
+        after_us: u64,
+    ) -> Option<Change> {
         let nodes = (0..3).map(NodeId).collect();
         let mut map = Bootstrap { nodes, shards: 2, ranges_per_mode: 1, only: None }.range_map();
         map.apply(&Change::ChangeShard { range: RangeId(1), version: 1, shard: ShardId(1) })
             .unwrap();
         map.apply(&Change::SealPlan(PLAN)).unwrap();
         let mut progress = PlanProgress::new(0);
-        assert_eq!(progress.next_changes(&map, |_| true, 0), []);
+        assert_eq!(progress.next_changes(&map, |_| true, |at| Some(at.node) == busy, 0), []);
         for (report, node) in reports.into_iter().zip(0..) {
-            progress.report(PLAN, (RangeId(1), NodeId(node)), report, 0);
+            progress.report(PLAN, (RangeId(1), NodeId(node)), report, after_us);
         }
-        progress.next_changes(&map, |_| true, after_us).pop().map(|(change, _)| change)
+        progress.next_changes(&map, |_| true, |_| false, after_us).pop().map(|(change, _)| change)
+    }
+
+    #[test]
+    fn parents_on_a_busy_shard_have_longer_to_seal() {
+        let with = |busy, after_us| {
+            decision_with(Some(NodeId(busy)), [CatchUpProgress::Following; 3], after_us)
+        };
+        assert_eq!(with(2, BUSY_SEALING_US - 1), None);
+        assert_eq!(with(2, BUSY_SEALING_US), Some(Change::CancelPlan(PLAN)));
+        assert_eq!(with(3, SEALING_US), Some(Change::CancelPlan(PLAN)));
     }
 
     #[test]

@@ -103,6 +103,8 @@ pub(crate) struct Metrics {
     pub(crate) applied: u64,
     /// The units of work that applying them has taken.
     pub(crate) applied_work: u64,
+    /// The units of work for the snapshots and the catch-up streams that replicas have sent.
+    pub(crate) copy_work: u64,
     /// Keys and values of the chunks that were installed, in bytes.
     pub(crate) installed_bytes: u64,
     /// Reads that replicas have accepted, and those of them that waited for tables.

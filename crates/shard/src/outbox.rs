@@ -101,7 +101,12 @@ impl Outbox {
             return;
         }
         let sent_bytes = sends.iter().map(|send| send.message.log_bytes()).sum();
+        let used = turn.work.used();
         turn.work.send(sent_bytes);
+        // The entries beside a part of a snapshot hardly count.
+        if sends.iter().any(|send| matches!(send.message, PeerBody::Snapshot { .. })) {
+            turn.metrics.copy_work += turn.work.used() - used;
+        }
         for send in sends.drain(..) {
             match send.after {
                 After::Appends if self.durable_appends < last_unsynced => {

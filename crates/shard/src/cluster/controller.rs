@@ -279,7 +279,8 @@ impl Controller {
         self.planner.follow_plans(cluster.ranges());
         let silent = turn.peers.silent_nodes();
         let is_live = |node| !silent.contains(&node);
-        let changes = self.plans.next_changes(cluster.ranges(), is_live, turn.now.monotonic_us);
+        let (is_busy, now_us) = (|at| self.planner.is_short_of_time(at), turn.now.monotonic_us);
+        let changes = self.plans.next_changes(cluster.ranges(), is_live, is_busy, now_us);
         propose(changes, proposed_us, replicas, turn);
     }
 

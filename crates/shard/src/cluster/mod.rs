@@ -270,7 +270,7 @@ impl Cluster {
         now: Now,
     ) -> Vec<(RangeId, PeerAddress)> {
         // The planner chooses the leaders of ranges with load.
-        let is_planned = |range| self.ranges.layout().is_automatic() && !meter.is_idle(range);
+        let is_planned = |range| self.ranges.layout().is_automatic() && !meter.stays_idle(range);
         self.spreading.next_transfers(replicas, is_planned, &self.peers, random, now)
     }
 

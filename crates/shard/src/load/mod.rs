@@ -2,7 +2,8 @@
 //!
 //! Load is counted in the units of `work`: those of a replica's requests, of its messages from
 //! other ranges, and those at the end of its turns, where it applies and sends entries. Flushes and
-//! compactions are left out, because they come in bursts. A replica without work has no counters.
+//! compactions are left out, because they come in bursts, and so are the copies of moves and
+//! splits. A replica without work has no counters.
 
 mod census;
 mod client_nodes;
@@ -34,6 +35,11 @@ pub(crate) use resources::Overhead;
 /// not count them. Without them, such commits would fill a core before its shard is busy.
 const SHARED_COMMIT_WORK: u64 = 20;
 
+/// The units for proposing a commit of one range, for its wait, and for its answer. A turn does not
+/// count them. With them, a put takes about twice as much at its leader as at a follower, as it
+/// does by its instructions.
+const LOCAL_COMMIT_WORK: u64 = 8;
+
 /// A report has the borders of so many of its busiest ranges.
 const RANGES_WITH_BORDERS: usize = 2;
 
@@ -50,6 +56,8 @@ pub(crate) struct LoadMeter {
     samplers: BTreeMap<RangeId, Sampler>,
     /// The counts of the last interval, for each second.
     rates: BTreeMap<RangeId, Counts>,
+    /// The end of the last interval with load, for the replicas that have had one lately.
+    active_us: HashMap<RangeId, u64>,
     last_partners: HashMap<RangeId, Partners>,
     main_client_nodes: HashMap<RangeId, NodeId>,
     samples: BTreeMap<RangeId, RequestSample>,
@@ -93,6 +101,7 @@ impl LoadMeter {
             client_nodes: ClientNodes::default(),
             samplers: BTreeMap::new(),
             rates: BTreeMap::new(),
+            active_us: HashMap::new(),
             last_partners: HashMap::new(),
             main_client_nodes: HashMap::new(),
             samples: BTreeMap::new(),
@@ -128,8 +137,11 @@ impl LoadMeter {
         }
         let counts = self.counts.entry(request.range).or_default();
         counts.requests += 1;
-        counts.local_commits += u64::from(request.is_local_commit);
         counts.work += request.input_work + work.used() - request.used_work;
+        if request.is_local_commit {
+            counts.local_commits += 1;
+            counts.work += LOCAL_COMMIT_WORK;
+        }
     }
 
     /// Counts so many `reads` that took no turn. `drawn` is a random one of them.
@@ -223,6 +235,10 @@ impl LoadMeter {
         let requests = |range| counts[&range].requests;
         self.main_client_nodes = mem::take(&mut self.client_nodes).into_main(requests);
         self.rates = counts.iter().map(|(range, it)| (*range, it.per_second(length_us))).collect();
+        let idle_work_per_s = self.thresholds.idle_work_per_s();
+        let active = self.rates.iter().filter(|(_, rate)| rate.work >= idle_work_per_s);
+        self.active_us.extend(active.map(|(range, _)| (*range, now_us)));
+        self.active_us.retain(|_, us| now_us < *us + self.thresholds.lull_us());
         let served = counts.iter().filter(|(range, it)| it.requests > 0 && !self.is_idle(**range));
         let mut served: Vec<_> = served.collect();
         let busiest = highest(&mut served, |(_, it)| it.work).iter();
@@ -230,8 +246,13 @@ impl LoadMeter {
         true
     }
 
+    /// Returns true if a replica has been idle for longer than a lull.
+    pub(crate) fn stays_idle(&self, range: RangeId) -> bool {
+        self.is_idle(range) && !self.active_us.contains_key(&range)
+    }
+
     /// Returns true if a replica has had almost no load in this interval and the last one.
-    pub(crate) fn is_idle(&self, range: RangeId) -> bool {
+    fn is_idle(&self, range: RangeId) -> bool {
         let so_far = self.counts.get(&range).copied().unwrap_or_default();
         let work_per_s =
             self.rate(range).work.max(so_far.per_second(self.thresholds.report_us).work);
@@ -405,6 +426,10 @@ mod tests {
         meter.count_turn(range, 0, 0);
         meter.end_interval(3 * REPORT_US);
         assert!(meter.is_idle(range) && meter.rates.is_empty() && meter.samplers.is_empty());
+        for interval in 4..=12 {
+            assert!(!meter.stays_idle(range) && meter.end_interval(interval * REPORT_US));
+        }
+        assert!(meter.stays_idle(range) && meter.active_us.is_empty());
     }
 
     #[test]

@@ -361,6 +361,7 @@ impl Shard {
         let memory_bytes = self.config.memory_bytes;
         for range in self.replicas.take_due() {
             let (used, applied) = (self.work.used(), self.metrics.applied_work);
+            let copied = self.metrics.copy_work;
             let (mut turn, Parts { replicas, outbox, requests, maintenance, throttle, .. }) =
                 self.lend(now);
             turn.budget.holds_chunks = throttle.lags_behind_leaders(replicas, turn.disk);
@@ -369,13 +370,13 @@ impl Shard {
             if replica.engine().jobs().merge.is_running() {
                 maintenance.queue_merge(range);
             }
-            let mode = replica.group.mode();
+            let (mode, is_pending_child) = (replica.group.mode(), replica.is_pending_child());
             self.cluster.revoke(self.outbox.take_revoked(), mode);
-            self.meter.count_turn(
-                range,
-                self.work.used() - used,
-                self.metrics.applied_work - applied,
-            );
+            // A move or a split must not make its own range look busy.
+            if !is_pending_child {
+                let work = self.work.used() - used - (self.metrics.copy_work - copied);
+                self.meter.count_turn(range, work, self.metrics.applied_work - applied);
+            }
         }
     }
 

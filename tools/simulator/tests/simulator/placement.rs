@@ -1,14 +1,15 @@
-//! The leaders of ranges that commit together.
+//! The load that shards count, and the leaders of ranges that commit together.
 
 use std::collections::BTreeSet;
 
 use palisade_control::Thresholds;
 use palisade_map::Change;
 use palisade_simulator::{Parameters, Trace, World};
-use palisade_wire::{CommitProtocol, Mode, NodeId, Operation, RangeId};
+use palisade_wire::{Commit, CommitProtocol, Mode, NodeId, Operation, RangeId};
 
 use crate::support::{
-    SECOND_US, holds,
+    SECOND_US, holds, place,
+    plans::{self, Kind, MIDDLE},
     transactions::{COORDINATOR, FIRST, SECOND, commit_everywhere, is_committed},
 };
 
@@ -53,7 +54,48 @@ fn leaders_and_heads_share_a_node_while_their_ranges_commit_together() {
         assert_eq!(leading_nodes(&mut world), home);
     }
 
-    world.run_for(3 * SECOND_US);
+    for _ in 0..8 {
+        world.run_for(SECOND_US / 4);
+        assert_eq!(leading_nodes(&mut world), home, "a lull spreads the leaders");
+    }
+    world.run_for(4 * SECOND_US);
     assert!(leading_nodes(&mut world).len() > 1, "idle ranges do not spread");
     holds(world);
+}
+
+#[test]
+fn copies_of_a_move_and_of_a_split_are_no_load() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let mut world = plans::filled(Parameters { nodes: 4, ..plans::parameters(mode) });
+        let rows = (0..40).map(|row| [&plans::key(MIDDLE)[..], &[row]].concat());
+        let mut random = fastrand::Rng::with_seed(1);
+        for key in rows {
+            let value = Vec::from_iter((0..10_000).map(|_| random.u8(..)));
+            plans::commit(&mut world, Commit::new().put(key, value));
+        }
+        world.run_for(5 * SECOND_US);
+        let known = world.latest_ranges().get(world.range_of(&plans::key(MIDDLE))).unwrap().clone();
+        let stays = world.await_sequencer(known.range).node.0;
+        let other = (0..4).find(|node| !known.is_on(NodeId(*node))).unwrap();
+        let follower =
+            known.members.iter().map(|at| at.node.0).find(|node| *node != stays).unwrap();
+
+        // One copy takes over 3,000 units, and so 1,500 in each second of a report.
+        place(&mut world, known.range, &[stays, follower, other], &[]);
+        assert!(highest_work_per_s(&mut world) < 300, "{mode}: the move");
+        assert!(world.latest_ranges().get(known.range).unwrap().is_on(NodeId(other)));
+        assert!(plans::request(&mut world, Kind::SplitApart));
+        assert!(highest_work_per_s(&mut world) < 300, "{mode}: the split");
+        assert!(world.latest_ranges().is_retired(known.range));
+    }
+}
+
+/// Runs for six seconds, and returns the highest work that any replica has had in a report.
+fn highest_work_per_s(world: &mut World) -> u64 {
+    let after_second = |_| {
+        world.run_for(SECOND_US);
+        let loads = (0..4).flat_map(|node| world.statuses(node)).flat_map(|status| status.loads);
+        loads.map(|load| load.work_per_s).max().unwrap()
+    };
+    (0..6).map(after_second).max().unwrap()
 }

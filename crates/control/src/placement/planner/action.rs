@@ -95,6 +95,16 @@ impl Action {
         Self { shifts: Some(shifts), ..self }
     }
 
+    /// Returns the bytes that a shard receives, or that the leader sends to all new replicas.
+    pub(super) fn copied_bytes(&self, at: PeerAddress) -> u64 {
+        if !self.copiers.contains(&at) {
+            return 0;
+        }
+        let mut shifts = self.shifts.iter().flatten();
+        let all_bytes = shifts.clone().fold(0, |sum, it| it.bytes.saturating_add(sum));
+        shifts.find(|it| it.to == at).map_or(all_bytes, |it| it.bytes)
+    }
+
     /// Returns true if it replaces ranges by others on the same nodes.
     pub(super) fn is_plan(&self) -> bool {
         use Change::{ChangeShard, Merge, Split};

@@ -6,6 +6,7 @@
 //! - A shard takes part in at most one automatic plan, or in those of one division.
 //! - A move is judged by reports that began after the last change of its shards, corrected by the
 //!   moves that the planner has proposed since.
+//! - A move for an even load must gain more than the swing of the cluster's work can explain.
 //! - Each proposal for a range doubles the rest before the next one, up to a limit.
 //! - A range that commits with others gives its leader away only in a gathering, for a merge, or if
 //!   its shard is busy or unfit. So does one that is led on the node of its clients.
@@ -29,6 +30,7 @@ mod sample;
 #[cfg(test)]
 mod scaling_tests;
 mod shard_record;
+mod swing;
 #[cfg(test)]
 mod tests;
 mod thresholds;
@@ -114,6 +116,12 @@ impl Planner {
         self.records.report(from, report, &self.thresholds, now_us);
         // All other shards report within one interval.
         self.next_look_us.get_or_insert(now_us + self.thresholds.report_us);
+    }
+
+    /// Returns true if a shard measures its use of its machine, and has last reported that it is
+    /// busy.
+    pub fn is_short_of_time(&self, at: PeerAddress) -> bool {
+        self.records.shards.get(&at).is_some_and(|it| it.report.usage.is_some() && it.is_busy())
     }
 
     /// Passes the past of parents on to their children. Call it at each step of a plan: that

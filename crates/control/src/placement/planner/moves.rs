@@ -20,8 +20,8 @@ use crate::Reason;
 /// The number of nodes that are tried for each replica.
 const TRIED_NODES: usize = 3;
 
-/// Measured loads are compared with at least this mean, because compactions and SQL make
-/// them vary by a few percent.
+/// While the shards have time to spare, measured loads are compared with at least this mean,
+/// because compactions and SQL make them vary by a few percent.
 const LEAST_MEASURED_MEAN: f64 = 0.25;
 
 /// How much even bytes count against an even load in a loaded cluster. They count fully in an idle
@@ -98,13 +98,18 @@ impl<'a> Moves<'a> {
     ) -> Self {
         let sum: Weight = records.shards.values().map(|it| it.weight(thresholds)).sum();
         let count = records.shards.len() as f64;
+        // The loads leave out syncs and heartbeats, so they are low even in a saturated cluster.
+        let utilization =
+            records.shards.values().map(|it| it.utilization.value()).sum::<f64>() / count;
         let is_measured = records.shards.values().any(|it| it.report.usage.is_some());
         // The floors keep an almost idle or empty cluster from following its noise.
+        let least_mean =
+            if is_measured && utilization < GATHERED { LEAST_MEASURED_MEAN } else { COLD };
         let mean = Weight {
-            load: (sum.load / count).max(if is_measured { LEAST_MEASURED_MEAN } else { COLD }),
+            load: (sum.load / count).max(least_mean),
             bytes: (sum.bytes / count).max(thresholds.replica_bytes() as f64),
         };
-        let importance_of_bytes = LEAST_IMPORTANCE_OF_BYTES.max(1.0 - sum.load / count / GATHERED);
+        let importance_of_bytes = LEAST_IMPORTANCE_OF_BYTES.max(1.0 - utilization / GATHERED);
         let total = |record: &ShardRecord| {
             let weight = record.most_weight(Cost::default(), thresholds).relative_to(mean);
             weight.load + importance_of_bytes * weight.bytes
@@ -131,6 +136,12 @@ impl<'a> Moves<'a> {
 
     pub(super) fn mean_load(&self) -> f64 {
         self.mean_load
+    }
+
+    /// Returns by how much some load of a shard may be off, because the cluster's work swings. A
+    /// low load may be that of a lull, and so be off as much as the mean.
+    pub(super) fn uncertainty(&self, shard: &ShardRecord, load: f64) -> f64 {
+        shard.uncertain_part(self.records.swing.part()) * load.max(self.mean_load)
     }
 
     /// Returns the best move of a range, or `None` if none gains anything.
@@ -249,7 +260,9 @@ impl<'a> Moves<'a> {
         let relief = Weight { load: from.load - least(shift.relief).load, bytes };
         let added = most(shift.burden).load - to.load;
         let burden = Weight { load: added.max(receiver.cpu_share_of(shift.burden)), bytes };
-        let [gap, relief, burden] = [from - to, relief, burden].map(|it| it.relative_to(self.mean));
+        let uncertainty = self.uncertainty(sender, from.load) + self.uncertainty(receiver, to.load);
+        let gap = from - to - Weight { load: uncertainty, bytes: 0.0 };
+        let [gap, relief, burden] = [gap, relief, burden].map(|it| it.relative_to(self.mean));
         let gain = Weight::gain(gap, relief, burden);
         Weight { bytes: self.importance_of_bytes * gain.bytes, ..gain }
     }

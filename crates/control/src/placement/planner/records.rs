@@ -12,6 +12,7 @@ use super::{
     report::LoadReport,
     sample::KeyPattern,
     shard_record::{PendingChange, ShardRecord},
+    swing::Swing,
     thresholds::Thresholds,
     utilization::COLD,
 };
@@ -30,6 +31,7 @@ pub(super) struct Records {
     departures: BTreeMap<(RangeId, NodeId), u64>,
     /// That of all shards together.
     price: Price,
+    pub(super) swing: Swing,
     /// Until when the last action for an even load counts as recent.
     spreads_until_us: u64,
     /// The time of the first report.
@@ -45,6 +47,8 @@ pub(super) struct RangeRecord {
     pub(super) grows: bool,
     /// The time of its first report, or of the last one in which it was not cold.
     warm_us: u64,
+    /// The time of the last report in which it was not idle.
+    active_us: Option<u64>,
     reported_us: u64,
     /// False until its second report. The first may cover only a part of an interval.
     pub(super) has_full_report: bool,
@@ -77,6 +81,11 @@ impl RangeRecord {
     pub(super) fn may_join(&self, thresholds: &Thresholds) -> bool {
         let apart_us = self.parted_us.map_or(u64::MAX, |us| self.reported_us - us);
         apart_us > thresholds.merge_after_us
+    }
+
+    /// Returns true if it has been idle for longer than a lull.
+    pub(super) fn stays_idle(&self, thresholds: &Thresholds) -> bool {
+        self.active_us.is_none_or(|us| us + thresholds.lull_us() <= self.reported_us)
     }
 
     /// Returns true if it has been cold for long enough to merge.
@@ -132,6 +141,9 @@ impl Records {
             record.has_full_report = !is_new;
             // The few requests of an idle shard would otherwise bear the cost of its heartbeats.
             let is_idle = load.work_per_s < thresholds.idle_work_per_s();
+            if !is_idle {
+                record.active_us = Some(now_us);
+            }
             if !is_idle && utilization.share_of(load.work_per_s) >= COLD {
                 record.warm_us = now_us;
             }
@@ -163,6 +175,8 @@ impl Records {
             record.has_plan = false;
             is_usable(at.node) && !record.has_expired(thresholds, now_us)
         });
+        let work_per_s = self.shards.values().map(|it| it.latest_work_per_s as f64).sum();
+        self.swing.record(work_per_s, thresholds.report_us, now_us);
         self.departures.retain(|_, until_us| now_us < *until_us);
         // Rarely, because this looks up every range.
         if self.ranges.len() > 2 * map.ranges().len() {
@@ -256,10 +270,10 @@ impl Records {
         for &at in &action.shards {
             let Some(record) = self.shards.get_mut(&at) else { continue };
             record.has_plan |= action.is_plan();
-            let copies = action.copiers.contains(&at);
+            let bytes = action.copied_bytes(at);
             match &action.shifts {
                 Some(all) => {
-                    record.begin(PendingChange::new(action.range, at, all, copies, now_us));
+                    record.begin(PendingChange::new(action.range, at, all, bytes, now_us));
                 }
                 None => record.disturb(now_us),
             }

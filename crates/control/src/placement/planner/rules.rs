@@ -19,19 +19,29 @@ use super::{
 };
 use crate::Reason;
 
-/// A shard with this multiple of the mean load may split a range to give a part away.
-const OVERLOAD: f64 = 1.2;
+/// From which imbalance on ranges split by load.
+struct SplitRule {
+    /// A shard with this multiple of the mean load may split a range to give a part away.
+    overload: f64,
+    /// A range that deserves so many parts is divided, even if a move would relieve its shard.
+    least_parts: u64,
+}
+
+const FOR_MEASURED_LOAD: SplitRule = SplitRule { overload: 1.15, least_parts: 2 };
+
+/// Work that is only counted is not averaged, so it has more noise.
+const FOR_COUNTED_WORK: SplitRule = SplitRule { overload: 1.2, least_parts: 3 };
 
 /// A busy shard with this multiple of the mean load waits for only one further report, while the
 /// cluster spreads.
-const GROSS_OVERLOAD: f64 = 2.0;
+const GROSS_OVERLOAD: f64 = 1.5;
 
 /// Limit on the parts of one split by load. A sample has about eight requests for each.
 const MAX_PARTS: u64 = 16;
 
-/// The same for a range that is not small. Each round of splits flushes its rows on shards that are
-/// short of time, so its parts split further once they have moved.
-const MAX_LARGE_PARTS: u64 = 4;
+/// A division makes so many parts for each shard that the range could fill. The load becomes even
+/// only to within about one replica.
+const PARTS_PER_SHARD: f64 = 1.25;
 
 /// If no half of a range can move, a smaller part is cut off, down to one in so many.
 const SMALLEST_PART: u64 = 8;
@@ -112,7 +122,7 @@ impl<'a> Rules<'a> {
         moves.retain(|(known, ..)| split.as_ref().is_none_or(|it| it.range != known.range));
         let moves = moves.into_iter().filter_map(|(known, _, it)| self.carry_out(known, it));
         let mut actions: Vec<_> = split.into_iter().chain(moves).collect();
-        actions.extend(self.ranges().filter_map(|(known, load)| self.head_by_count(known, load)));
+        actions.extend(self.ranges().filter_map(|(known, _)| self.head_by_count(known)));
         actions
     }
 
@@ -134,9 +144,12 @@ impl<'a> Rules<'a> {
         let is_free = |shard: &ShardRecord| {
             shard.is_predictable(action.range) && !(action.is_plan() && shard.has_plan)
         };
+        let may_copy = |at: &PeerAddress| {
+            self.records.shards[at].may_copy(action.copied_bytes(*at), self.thresholds, self.now_us)
+        };
         self.is_ready(action, is_free)
             && self.records.ranges[&action.range].has_full_report
-            && action.copiers.iter().all(|at| self.records.shards[at].may_copy(self.now_us))
+            && action.copiers.iter().all(may_copy)
     }
 
     /// Returns true if an action can begin, and the reports of its shards are up to date.
@@ -178,7 +191,13 @@ impl<'a> Rules<'a> {
     /// load.
     fn is_overloaded(&self, least: f64) -> bool {
         let load = self.shard().least_weight(Cost::default(), self.thresholds).load;
-        self.shard().least_utilization() >= least && load >= OVERLOAD * self.moves.mean_load()
+        let sure_load = load - self.moves.uncertainty(self.shard(), load);
+        self.shard().least_utilization() >= least
+            && sure_load >= self.split_rule().overload * self.moves.mean_load()
+    }
+
+    fn split_rule(&self) -> SplitRule {
+        if self.shard().report.usage.is_some() { FOR_MEASURED_LOAD } else { FOR_COUNTED_WORK }
     }
 
     /// Returns true if a split would make many commits two-phase, and the load does not need it.
@@ -207,8 +226,8 @@ impl<'a> Rules<'a> {
         self.halve(known, load, key, reason)
     }
 
-    /// A range with the load of three shards or more is divided. Another one splits only if no move
-    /// relieves its shard.
+    /// A range with clearly more than the load of one shard is divided. Another one splits only if
+    /// no move relieves its shard.
     fn split_by_load(
         &self,
         known: &RangeDescriptor,
@@ -234,9 +253,8 @@ impl<'a> Rules<'a> {
         }
         let reason = Reason::Busy(self.leader);
         let helps = |parts: &u64| self.is_worth_moving(known, &load.part(*parts));
-        let deserved = self.deserved_shards(known, load).min(most_parts);
-        let deserved = deserved.min(if is_small { MAX_PARTS } else { MAX_LARGE_PARTS });
-        if let Some(parts) = (3..=deserved).rev().find(helps)
+        let deserved = self.deserved_parts(known, load).min(most_parts).min(MAX_PARTS);
+        if let Some(parts) = (self.split_rule().least_parts..=deserved).rev().find(helps)
             && let Some(action) = self.divide(known, load, 1..parts, parts)
         {
             return Some(action);
@@ -250,19 +268,33 @@ impl<'a> Rules<'a> {
         self.divide(known, load, 1..2, (3..=SMALLEST_PART).find(helps)?)
     }
 
-    /// Returns over how many shards the work of a range would spread, if all had the same.
-    fn deserved_shards(&self, known: &RangeDescriptor, load: &RangeLoad) -> u64 {
-        let shards = self.records.shards.values().filter(|it| it.accepts(0));
-        let works = self.records.shards.values().map(|it| it.report.work_per_s as f64);
+    /// Returns the number of parts that would spread the work of a range, if all shards had the
+    /// same. It is at most that of the shards.
+    fn deserved_parts(&self, known: &RangeDescriptor, load: &RangeLoad) -> u64 {
+        let shards = self.records.shards.values().filter(|it| it.accepts(0)).count() as f64;
         let of_followers = load.applied_work_per_s as f64 * (known.members.len() - 1) as f64;
-        let share = (load.work_per_s as f64 + of_followers) / works.sum::<f64>().max(1.0);
-        (share.min(1.0) * shards.count() as f64).round() as u64
+        let share = (load.work_per_s as f64 + of_followers) / self.all_work_per_s();
+        ((share * PARTS_PER_SHARD).min(1.0) * shards).round() as u64
+    }
+
+    /// Returns the work of all shards, which is at least 1.
+    fn all_work_per_s(&self) -> f64 {
+        self.records.shards.values().map(|it| it.report.work_per_s as f64).sum::<f64>().max(1.0)
+    }
+
+    /// Returns by which factor all work may grow once it is spread. A busy shard holds up the
+    /// clients of the whole cluster.
+    fn headroom(&self) -> f64 {
+        let mean_work_per_s = self.all_work_per_s() / self.records.shards.len() as f64;
+        let factor = self.shard().report.work_per_s as f64 / mean_work_per_s;
+        if self.shard().is_busy() { factor.max(1.0) } else { 1.0 }
     }
 
     /// Returns true if the move of a part would gain something, and it would not merge again.
     fn is_worth_moving(&self, known: &RangeDescriptor, part: &RangeLoad) -> bool {
-        part.work_per_s >= self.thresholds.active_work_per_s()
-            && self.shard().utilization.share_of(part.work_per_s) >= 2.0 * COLD
+        let work_per_s = (part.work_per_s as f64 * self.headroom()) as u64;
+        work_per_s >= self.thresholds.active_work_per_s()
+            && self.shard().utilization.share_of(work_per_s) >= 2.0 * COLD
             && self.moves.best(known, part).is_some()
     }
 
@@ -376,8 +408,8 @@ impl<'a> Rules<'a> {
 
     /// Returns another head for an idle chain. Idle Raft ranges spread their leaders themselves, by
     /// the same counts.
-    fn head_by_count(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
-        let is_idle = load.work_per_s < self.thresholds.idle_work_per_s()
+    fn head_by_count(&self, known: &RangeDescriptor) -> Option<Action> {
+        let is_idle = self.records.ranges[&known.range].stays_idle(self.thresholds)
             && self.records.client_node(known.range).is_none();
         if known.mode != Mode::Chain || !is_idle {
             return None;

@@ -20,8 +20,11 @@ use super::{
 /// Limit on the ranges whose data a shard sends or receives at once, for the planner's moves.
 const MAX_COPIES: usize = 2;
 
+/// The same while all these copies together are smaller than a small range.
+const MAX_SMALL_COPIES: usize = 8;
+
 /// The load of a shard that measures its use is a moving average over about so many reports.
-const AVERAGED_REPORTS: u64 = 4;
+const AVERAGED_REPORTS: u64 = 8;
 
 /// The load and the bytes that a move takes from one shard to another.
 #[derive(Clone, Copy, Debug)]
@@ -40,6 +43,8 @@ pub(super) struct ShardRecord {
     pub(super) report: LoadReport,
     /// That of the latest interval.
     pub(super) utilization: Utilization,
+    /// The work of that interval. The report has an average.
+    pub(super) latest_work_per_s: u64,
     load: Utilization,
     price: Price,
     /// The mean CPU time of the other threads of its process.
@@ -64,8 +69,8 @@ pub(super) struct PendingChange {
     range: RangeId,
     added: (Cost, u64),
     removed: (Cost, u64),
-    /// True if the shard sends or receives the data of the range.
-    copies: bool,
+    /// The bytes of the range that the shard sends or receives.
+    copied_bytes: u64,
     /// When it was last seen in progress.
     seen_us: u64,
 }
@@ -76,13 +81,13 @@ impl PendingChange {
         range: RangeId,
         at: PeerAddress,
         shifts: &[Shift],
-        copies: bool,
+        copied_bytes: u64,
         now_us: u64,
     ) -> Self {
         let added = shifts.iter().find(|it| it.to == at).map(|it| (it.burden, it.bytes));
         let removed = shifts.iter().find(|it| it.from == at).map(|it| (it.relief, it.bytes));
         let (added, removed) = (added.unwrap_or_default(), removed.unwrap_or_default());
-        Self { range, added, removed, copies, seen_us: now_us }
+        Self { range, added, removed, copied_bytes, seen_us: now_us }
     }
 }
 
@@ -93,6 +98,7 @@ impl ShardRecord {
         Self {
             report: LoadReport::default(),
             utilization: idle,
+            latest_work_per_s: 0,
             load: idle,
             price: Price::default(),
             other_cpu: None,
@@ -119,6 +125,7 @@ impl ShardRecord {
         self.pending.retain(|change| is_recent(change.seen_us));
         self.disturbed_us = self.disturbed_us.filter(|us| is_recent(*us));
         self.utilization = report.utilization(thresholds);
+        self.latest_work_per_s = report.work_per_s;
         self.steady_reports = if self.is_settled() { self.steady_reports + 1 } else { 0 };
         if report.usage.is_none() {
             self.load = self.utilization;
@@ -128,10 +135,19 @@ impl ShardRecord {
                 self.price.record(cost, report.work_per_s, 1);
                 of_cluster.record(cost, report.work_per_s, shards);
             }
-            report.average_with(&self.report, self.steady_reports.clamp(1, AVERAGED_REPORTS));
+            report.average_with(&self.report, self.averaged_reports());
             self.load = self.expected_utilization(report.work_per_s, of_cluster);
         }
         (self.report, self.reported_us) = (report, now_us);
+    }
+
+    fn averaged_reports(&self) -> u64 {
+        self.steady_reports.clamp(1, AVERAGED_REPORTS)
+    }
+
+    /// Returns the part by which its load may be off, if one report may be off by the part `swing`.
+    pub(super) fn uncertain_part(&self, swing: f64) -> f64 {
+        if self.report.usage.is_some() { swing / self.averaged_reports() as f64 } else { 0.0 }
     }
 
     fn expected_utilization(&mut self, work_per_s: u64, of_cluster: &Price) -> Utilization {
@@ -204,9 +220,13 @@ impl ShardRecord {
         self.disturbed_us.is_none() && self.pending.iter().all(|change| change.range != range)
     }
 
-    /// Returns true if it may send or receive one more range. `now_us` is the time of the look.
-    pub(super) fn may_copy(&self, now_us: u64) -> bool {
-        self.pending.iter().filter(|it| it.copies && it.seen_us == now_us).count() < MAX_COPIES
+    /// Returns true if it may send or receive one more range, with so many bytes. `now_us` is the
+    /// time of the look.
+    pub(super) fn may_copy(&self, bytes: u64, thresholds: &Thresholds, now_us: u64) -> bool {
+        let copies = self.pending.iter().filter(|it| it.copied_bytes > 0 && it.seen_us == now_us);
+        let all_bytes = copies.clone().fold(bytes, |sum, it| sum.saturating_add(it.copied_bytes));
+        let are_small = all_bytes < thresholds.small_bytes();
+        copies.count() < if are_small { MAX_SMALL_COPIES } else { MAX_COPIES }
     }
 
     pub(super) fn is_busy(&self) -> bool {

@@ -55,6 +55,12 @@ impl Thresholds {
         (self.busy_work_per_s / 300).max(1)
     }
 
+    /// Returns for how long a range must be idle before that choice. Its clients may all be waiting
+    /// for another range.
+    pub fn lull_us(&self) -> u64 {
+        10 * self.report_us
+    }
+
     /// Returns the work from which the planner chooses the leader of a range. The gap to idle keeps
     /// a range from alternating between that choice and the one by counts.
     pub(super) fn active_work_per_s(&self) -> u64 {

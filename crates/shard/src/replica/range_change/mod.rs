@@ -150,7 +150,9 @@ impl PlanRole {
     ) {
         if let Self::Parent(parent) = self {
             parent.check_state(repair.is_damaged(), member);
+            let used = turn.work.used();
             parent.advance(member, turn);
+            turn.metrics.copy_work += turn.work.used() - used;
         }
     }
 }
