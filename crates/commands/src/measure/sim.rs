@@ -3,17 +3,19 @@
 use std::{
     iter,
     num::NonZero,
+    panic,
     sync::atomic::{AtomicU64, Ordering},
     thread,
     time::Instant,
 };
 
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Args, value_parser};
 use palisade_replication::Planted;
 use palisade_simulator::{
-    Failure, Parameters, PlanCounts, SqlCounts, StorageSummary, Summary, Trace, Violation, explain,
-    simulate, simulate_storage, simulate_time,
+    Failure, Parameters, PlanCounts, ScalingModel, ScalingSetup, ScalingSummary, SqlCounts,
+    StorageSummary, Summary, Trace, Violation, explain, simulate, simulate_storage, simulate_time,
 };
+use palisade_wire::Mode;
 use serde_json::{Value, json};
 
 use crate::{
@@ -51,6 +53,11 @@ pub(crate) struct Arguments {
     /// First of the seeds that `--seeds` runs
     #[arg(long, value_name = "S", default_value_t = 0, requires = "seeds")]
     first: u64,
+    /// Check that a model of so many nodes spreads a uniform load, in both modes
+    #[arg(long, value_name = "NODES", group = "runs")]
+    #[arg(value_parser = value_parser!(u16).range(3..=100))]
+    #[arg(conflicts_with_all = ["storage", "time", "splits", "expiry", "sql"])]
+    scaling: Option<u16>,
     /// Search the first seed that catches a planted fault, or each of them with `all`
     #[cfg(feature = "planted-faults")]
     #[arg(long, value_name = "FAULT", group = "runs", conflicts_with_all = ["storage", "time"])]
@@ -78,6 +85,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), CommandFailure> {
     if let Some(name) = &arguments.planted {
         return search_planted(name, arguments.output);
     }
+    if let Some(nodes) = arguments.scaling {
+        return run_scaling(nodes, arguments.output);
+    }
     let Arguments { seed, seeds, first, output, .. } = *arguments;
     let (first, count, start) = (seed.unwrap_or(first), seeds.unwrap_or(1), Instant::now());
     let mut json = match seed {
@@ -88,6 +98,34 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), CommandFailure> {
     }?;
     json["first_seed"] = first.into();
     json["seeds"] = count.into();
+    output.result(format_args!("took {:.1?}; everything held", start.elapsed()), &json)
+}
+
+/// Spreads a load over so many modelled nodes, in both modes side by side.
+fn run_scaling(nodes: u16, output: Output) -> Result<(), CommandFailure> {
+    let start = Instant::now();
+    let spread = |mode| {
+        let setup = ScalingSetup { keys: ScalingSetup::FEW_KEYS, ..ScalingSetup::new(nodes, mode) };
+        (mode, ScalingModel::start(setup).spread())
+    };
+    let results = thread::scope(|scope| {
+        let runs = [Mode::Raft, Mode::Chain].map(|mode| scope.spawn(move || spread(mode)));
+        runs.map(|run| run.join().unwrap_or_else(|payload| panic::resume_unwind(payload)))
+    });
+    let mut json = json!({ "nodes": nodes });
+    for (mode, summary) in &results {
+        let ScalingSummary { puts_per_s, failed_puts, ranges, .. } = *summary;
+        let load = summary.highest_load();
+        output.step(format_args!(
+            "{mode}: {puts_per_s:.0} puts/s in {ranges} ranges, {failed_puts} failed; the busiest \
+             node has {load:.2} times the mean load"
+        ))?;
+        json[mode.to_string()] =
+            json!({ "puts_per_s": puts_per_s, "ranges": ranges, "highest_load": load });
+    }
+    if let Some((mode, _)) = results.iter().find(|(_, summary)| !summary.has_spread()) {
+        return Err(CommandFailure::Failed(format!("{mode} has not spread within two minutes")));
+    }
     output.result(format_args!("took {:.1?}; everything held", start.elapsed()), &json)
 }
 

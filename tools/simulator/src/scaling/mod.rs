@@ -47,6 +47,10 @@ pub struct ScalingSetup {
 }
 
 impl ScalingSetup {
+    /// The keys for 30 nodes or more. The three nodes of the first range would need most of two
+    /// minutes to pass on ten times as many.
+    pub const FEW_KEYS: u32 = 30_000;
+
     /// Returns a cluster that begins with one range, and whose nodes have an eighth of a core.
     pub fn new(nodes: u16, mode: Mode) -> Self {
         Self { seed: 1, nodes, mode, keys: 300_000, fixed_ranges: None, cpu_share: 0.125 }
@@ -87,6 +91,11 @@ impl ScalingSummary {
     /// Returns the load of the busiest node, relative to the mean.
     pub fn highest_load(&self) -> f64 {
         self.loads.iter().copied().fold(0.0, f64::max)
+    }
+
+    /// Returns true if no put has failed, and no node has over 1.3 times the mean load.
+    pub fn has_spread(&self) -> bool {
+        self.failed_puts == 0 && self.puts_per_s > 0.0 && self.highest_load() <= 1.3
     }
 }
 
@@ -136,6 +145,12 @@ impl ScalingModel {
         }
         model.callers.put_with(CLIENTS_PER_NODE * u64::from(setup.nodes));
         model
+    }
+
+    /// Runs for two minutes of virtual time, and returns the last ten seconds.
+    pub fn spread(mut self) -> ScalingSummary {
+        self.run_for(110);
+        self.run_for(10)
     }
 
     /// Runs for some seconds of virtual time, and returns what has happened in them.

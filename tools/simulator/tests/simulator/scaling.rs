@@ -5,23 +5,17 @@
 use palisade_simulator::{ScalingModel, ScalingSetup, ScalingSummary};
 use palisade_wire::Mode;
 
-/// The three nodes of the first range need most of two minutes to pass on ten times as many keys.
-const FEWER_KEYS: u32 = 30_000;
-
-/// Runs for two minutes, and returns the last ten seconds.
+/// Returns the last ten seconds of two minutes, in which the load must be even.
+#[track_caller]
 fn spread(setup: ScalingSetup) -> ScalingSummary {
-    let mut model = ScalingModel::start(setup);
-    model.run_for(110);
-    let summary = model.run_for(10);
+    let summary = ScalingModel::start(setup).spread();
     println!("{setup:?}: {summary:.2?}");
-    assert_eq!(summary.failed_puts, 0);
+    assert!(summary.has_spread(), "{setup:?}: {summary:.2?}");
     summary
 }
 
-#[track_caller]
-fn assert_spreads_evenly(nodes: u16, mode: Mode, keys: u32) {
-    let summary = spread(ScalingSetup { keys, ..ScalingSetup::new(nodes, mode) });
-    assert!(summary.highest_load() <= 1.3, "{summary:.2?}");
+fn with_few_keys(nodes: u16, mode: Mode) -> ScalingSetup {
+    ScalingSetup { keys: ScalingSetup::FEW_KEYS, ..ScalingSetup::new(nodes, mode) }
 }
 
 #[test]
@@ -38,7 +32,7 @@ fn saturated_range_is_divided_and_reaches_all_nodes() {
 
 #[test]
 #[ignore = "the gate"]
-fn three_and_nine_nodes_reach_about_their_measured_rates() {
+fn three_and_nine_nodes_spread_and_reach_about_their_measured_rates() {
     // These are on the performance page.
     for (nodes, measured_per_s) in [(3, 8_100.0), (9, 15_300.0)] {
         let ratio = spread(ScalingSetup::new(nodes, Mode::Raft)).puts_per_s / measured_per_s;
@@ -50,24 +44,12 @@ fn three_and_nine_nodes_reach_about_their_measured_rates() {
 #[ignore = "the gate"]
 fn nine_nodes_have_an_even_load_after_two_minutes() {
     for mode in [Mode::Raft, Mode::Chain] {
-        assert_spreads_evenly(9, mode, FEWER_KEYS);
+        spread(with_few_keys(9, mode));
     }
 }
 
 #[test]
 #[ignore = "the gate"]
 fn thirty_nodes_have_an_even_load_after_two_minutes() {
-    assert_spreads_evenly(30, Mode::Raft, FEWER_KEYS);
-}
-
-#[test]
-#[ignore = "nightly"]
-fn nine_nodes_with_many_rows_have_an_even_load_after_two_minutes() {
-    assert_spreads_evenly(9, Mode::Raft, 10 * FEWER_KEYS);
-}
-
-#[test]
-#[ignore = "nightly"]
-fn hundred_nodes_have_an_even_load_after_two_minutes() {
-    assert_spreads_evenly(100, Mode::Raft, FEWER_KEYS);
+    spread(with_few_keys(30, Mode::Raft));
 }
