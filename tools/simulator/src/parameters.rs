@@ -10,7 +10,7 @@ use palisade_shard::{
 };
 use palisade_wire::{ClusterVersion, Mode, NodeId};
 
-use crate::SqlRole;
+use crate::sql_role::SqlRole;
 
 /// Returns an independent stream of random numbers for one purpose. Drawing more numbers from one
 /// stream does not change the others.

@@ -34,26 +34,33 @@ use crate::{
     Parameters, Violation,
     expiry::{reapers::Reapers, stage::Stage},
     parameters::stream,
+    sql_role::SqlRole,
 };
 use host::Process;
-pub use workload::{Role as SqlRole, SqlCounts};
-use workload::{Role, Thread, Workload, run_operator, run_sessions};
+pub use workload::SqlCounts;
+use workload::{Thread, Workload, run_operator, run_sessions};
 
 /// The router of the operator. The reapers have the next ones, and the nodes' processes the rest.
 const OPERATOR: usize = 0;
 
 /// The roles that each run has. It gets up to four more at random.
-const FIRST_ROLES: [Role; 7] = [
-    Role::Schema,
-    Role::Lists,
-    Role::Lists,
-    Role::Tickets,
-    Role::Tickets,
-    Role::Families,
-    Role::Families,
+const FIRST_ROLES: [SqlRole; 7] = [
+    SqlRole::Schema,
+    SqlRole::Lists,
+    SqlRole::Lists,
+    SqlRole::Tickets,
+    SqlRole::Tickets,
+    SqlRole::Families,
+    SqlRole::Families,
 ];
-const FURTHER_ROLES: [Role; 6] =
-    [Role::Lists, Role::Lists, Role::Lists, Role::Families, Role::Tickets, Role::Schema];
+const FURTHER_ROLES: [SqlRole; 6] = [
+    SqlRole::Lists,
+    SqlRole::Lists,
+    SqlRole::Lists,
+    SqlRole::Families,
+    SqlRole::Tickets,
+    SqlRole::Schema,
+];
 
 /// The processes of a run with SQL.
 pub(crate) struct SqlLoad {
@@ -67,7 +74,7 @@ pub(crate) struct SqlLoad {
 /// The part of a node that serves SQL.
 struct Listener {
     /// One for each of its clients.
-    roles: Vec<Role>,
+    roles: Vec<SqlRole>,
     /// `None` while the node is down.
     process: Option<Process>,
     /// The life of the node in which that process has started.
@@ -167,21 +174,21 @@ impl SqlLoad {
     }
 }
 
-fn draw_roles(workload: &Workload, seed: u64, random: &mut fastrand::Rng) -> Vec<Role> {
+fn draw_roles(workload: &Workload, seed: u64, random: &mut fastrand::Rng) -> Vec<SqlRole> {
     let mut roles = FIRST_ROLES.to_vec();
     for _ in 0..random.u8(0..=4) {
         roles.extend(random.choice(FURTHER_ROLES));
     }
     let queues = if workload.has_only_planned_changes { 5 } else { random.usize(0..=3) };
-    roles.extend(vec![Role::Queues; queues]);
+    roles.extend(vec![SqlRole::Queues; queues]);
     if workload.has_counters {
-        roles.extend([Role::Counters; 5]);
+        roles.extend([SqlRole::Counters; 5]);
     }
     // The model of waits knows no DDL.
     if !workload.has_only_planned_changes {
         match stream(seed, "ddl").u8(..3) {
-            0 => roles.extend([Role::Migrations; 3]),
-            1 => roles.push(Role::Busy),
+            0 => roles.extend([SqlRole::Migrations; 3]),
+            1 => roles.push(SqlRole::Busy),
             _ => {}
         }
     }

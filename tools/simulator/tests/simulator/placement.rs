@@ -66,7 +66,10 @@ fn leaders_and_heads_share_a_node_while_their_ranges_commit_together() {
 #[test]
 fn copies_of_a_move_and_of_a_split_are_no_load() {
     for mode in [Mode::Raft, Mode::Chain] {
-        let mut world = plans::filled(Parameters { nodes: 4, ..plans::parameters(mode) });
+        // The log is cut, so the new replica needs a snapshot.
+        let parameters =
+            Parameters { nodes: 4, checkpoint_bytes: 4_000, ..plans::parameters(mode) };
+        let mut world = plans::filled(parameters);
         let rows = (0..40).map(|row| [&plans::key(MIDDLE)[..], &[row]].concat());
         let mut random = fastrand::Rng::with_seed(1);
         for key in rows {
@@ -82,10 +85,12 @@ fn copies_of_a_move_and_of_a_split_are_no_load() {
 
         // One copy takes over 3,000 units, and so 1,500 in each second of a report.
         place(&mut world, known.range, &[stays, follower, other], &[]);
-        assert!(highest_work_per_s(&mut world) < 300, "{mode}: the move");
+        let work_per_s = highest_work_per_s(&mut world);
+        assert!(work_per_s < 300, "{mode}: the move counts {work_per_s}");
         assert!(world.latest_ranges().get(known.range).unwrap().is_on(NodeId(other)));
         assert!(plans::request(&mut world, Kind::SplitApart));
-        assert!(highest_work_per_s(&mut world) < 300, "{mode}: the split");
+        let work_per_s = highest_work_per_s(&mut world);
+        assert!(work_per_s < 300, "{mode}: the split counts {work_per_s}");
         assert!(world.latest_ranges().is_retired(known.range));
     }
 }

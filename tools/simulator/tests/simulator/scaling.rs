@@ -24,7 +24,7 @@ fn saturated_range_is_divided_and_reaches_all_nodes() {
     let mut model = ScalingModel::start(setup);
     let first = model.run_for(4);
     assert!(first.ranges == 1 && first.highest_load() >= 2.0, "{first:.2?}");
-    let failed_puts = model.run_for(30).failed_puts;
+    let failed_puts = model.run_for(50).failed_puts;
     let later = model.run_for(4);
     assert!(failed_puts == 0 && later.loads.iter().all(|load| *load > 0.3), "{later:.2?}");
     assert!(later.puts_per_s > 1.2 * first.puts_per_s, "{first:.2?} {later:.2?}");

@@ -31,7 +31,6 @@ mod thread;
 mod tickets;
 
 pub(super) use operator::run_operator;
-pub use sessions::Role;
 pub(super) use sessions::run_sessions;
 pub use state::SqlCounts;
 pub(super) use state::Workload;

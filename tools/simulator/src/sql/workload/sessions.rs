@@ -9,6 +9,7 @@ use super::{
     thread::Thread,
     tickets,
 };
+use crate::sql_role::SqlRole;
 
 /// The interval at which a client looks whether the next epoch has begun.
 const EPOCH_LOOK_US: u64 = 10_000;
@@ -27,36 +28,15 @@ const BUSY_READS: u32 = 101;
 const BUSY_TRANSACTIONS: u32 = 40;
 const BUSY_PAUSE_US: u64 = 10_000;
 
-/// What a client of SQL does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    /// Appends to lists, and reads them.
-    Lists,
-    /// Races to break a foreign key and a unique column.
-    Families,
-    /// Writes under an advisory lock.
-    Tickets,
-    /// Waits for the locks of rows.
-    Queues,
-    /// Adds to contended rows.
-    Counters,
-    /// Creates and drops tables.
-    Migrations,
-    /// Uses `lists` so often that it gets a read lease, which changes of the schema recall.
-    Busy,
-    /// Changes the schema, and audits the tables.
-    Schema,
-}
-
 /// Runs one session after the other, until the faults end.
-pub(crate) async fn run_sessions(thread: Thread, role: Role, mut random: fastrand::Rng) {
+pub(crate) async fn run_sessions(thread: Thread, role: SqlRole, mut random: fastrand::Rng) {
     while thread.has_time_left() {
         let level = role.draw_level(&mut random);
         let Some(mut connection) = log_in(&thread, level, random.fork()).await else { continue };
         for _ in 0..random.u32(1..MAX_TRANSACTIONS) {
             let is_over = match role.act(&mut connection, level).await {
                 Ok(()) => false,
-                Err(_) if role == Role::Tickets => true,
+                Err(_) if role == SqlRole::Tickets => true,
                 // A listener ends the session. It must also be harmless until then.
                 Err(error) => error.code == Code::AdminShutdown && random.bool(),
             };
@@ -85,7 +65,7 @@ pub(super) async fn log_in(
     None
 }
 
-impl Role {
+impl SqlRole {
     /// An audit needs one snapshot, and the transactions of a busy session are serializable.
     fn draw_level(self, random: &mut fastrand::Rng) -> &'static str {
         let may_be_weak = !matches!(self, Self::Schema | Self::Busy);
