@@ -35,7 +35,17 @@ fn saturated_range_is_divided_and_reaches_all_nodes() {
 fn three_and_nine_nodes_spread_and_reach_about_their_measured_rates() {
     // These are on the performance page.
     for (nodes, measured_per_s) in [(3, 8_100.0), (9, 15_300.0)] {
-        let ratio = spread(ScalingSetup::new(nodes, Mode::Raft)).puts_per_s / measured_per_s;
+        let mut model = ScalingModel::start(ScalingSetup::new(nodes, Mode::Raft));
+        model.run_for(60);
+        let (earlier, last) = (model.run_for(50), model.run_for(10));
+        // Flushes make the rate of ten seconds vary by a fifth, so the second minute counts.
+        let puts_per_s = (5.0 * earlier.puts_per_s + last.puts_per_s) / 6.0;
+        println!(
+            "{nodes} nodes: {puts_per_s:.0} puts/s; the busiest has {:.2}",
+            last.highest_load()
+        );
+        assert!(last.has_spread(), "{last:.2?}");
+        let ratio = puts_per_s / measured_per_s;
         assert!((0.75..1.25).contains(&ratio), "{nodes} nodes make {ratio:.2} of their rate");
     }
 }
