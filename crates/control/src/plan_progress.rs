@@ -139,10 +139,13 @@ impl Reports {
                 let last = self.streams.get(&(known.range, node)).copied();
                 match last.unwrap_or((since_us, CatchUpProgress::Copying)) {
                     (_, CatchUpProgress::Failed(failure)) => return Err(failure),
-                    (at_us, progress)
-                        if is_live(node) && now_us < at_us + SILENCE_US + slack_us =>
-                    {
-                        streams.push((known.range, node, progress));
+                    (at_us, _) if at_us + SILENCE_US + slack_us <= now_us => {
+                        return Err(PlanFailure::Late);
+                    }
+                    (_, progress) if is_live(node) => streams.push((known.range, node, progress)),
+                    // A busy node is often suspected for a moment, and the parents still serve.
+                    _ if self.was_busy && !plan.is_sealing => {
+                        streams.push((known.range, node, CatchUpProgress::Copying));
                     }
                     _ => return Err(PlanFailure::Late),
                 }
@@ -195,6 +198,14 @@ mod tests {
 
     const PLAN: RangeId = RangeId(3);
 
+    fn map_with_plan() -> RangeMap {
+        let nodes = (0..3).map(NodeId).collect();
+        let mut map = Bootstrap { nodes, shards: 2, ranges_per_mode: 1, only: None }.range_map();
+        map.apply(&Change::ChangeShard { range: RangeId(1), version: 1, shard: ShardId(1) })
+            .unwrap();
+        map
+    }
+
     fn decision(reports: [CatchUpProgress; 3], after_us: u64) -> Option<Change> {
         decision_with(None, reports, after_us)
     }
@@ -206,10 +217,7 @@ mod tests {
         reports: [CatchUpProgress; 3],
         after_us: u64,
     ) -> Option<Change> {
-        let nodes = (0..3).map(NodeId).collect();
-        let mut map = Bootstrap { nodes, shards: 2, ranges_per_mode: 1, only: None }.range_map();
-        map.apply(&Change::ChangeShard { range: RangeId(1), version: 1, shard: ShardId(1) })
-            .unwrap();
+        let mut map = map_with_plan();
         map.apply(&Change::SealPlan(PLAN)).unwrap();
         let mut progress = PlanProgress::new(0);
         assert_eq!(progress.next_changes(&map, |_| true, |at| Some(at.node) == busy, 0), []);
@@ -227,6 +235,24 @@ mod tests {
         assert_eq!(with(2, BUSY_SEALING_US - 1), None);
         assert_eq!(with(2, BUSY_SEALING_US), Some(Change::CancelPlan(PLAN)));
         assert_eq!(with(3, SEALING_US), Some(Change::CancelPlan(PLAN)));
+    }
+
+    #[test]
+    fn suspicion_of_a_busy_replica_only_delays_the_seal() {
+        for is_busy in [false, true] {
+            let (map, mut progress) = (map_with_plan(), PlanProgress::new(0));
+            for node in 0..3 {
+                progress.report(PLAN, (RangeId(1), NodeId(node)), CatchUpProgress::Following, 0);
+            }
+            let mut decide = |suspected, now_us| {
+                let is_live = |node| Some(node) != suspected;
+                progress.next_changes(&map, is_live, |_| is_busy, now_us).pop().map(|it| it.0)
+            };
+            let cancel = Some(Change::CancelPlan(PLAN));
+            assert_eq!(decide(Some(NodeId(2)), 1), cancel.clone().filter(|_| !is_busy));
+            assert_eq!(decide(None, 2), Some(Change::SealPlan(PLAN)));
+            assert_eq!(decide(Some(NodeId(2)), SILENCE_US), cancel);
+        }
     }
 
     #[test]

@@ -121,7 +121,7 @@ impl Planner {
     /// Returns true if a shard measures its use of its machine, and has last reported that it is
     /// busy.
     pub fn is_short_of_time(&self, at: PeerAddress) -> bool {
-        self.records.shards.get(&at).is_some_and(|it| it.report.usage.is_some() && it.is_busy())
+        self.records.shards.get(&at).is_some_and(|it| it.is_measured() && it.is_busy())
     }
 
     /// Passes the past of parents on to their children. Call it at each step of a plan: that

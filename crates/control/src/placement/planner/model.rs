@@ -360,8 +360,8 @@ impl Model {
             let percent = random.u64(90..=110);
             (*work, *applied) = (*work * percent / 100, *applied * percent / 100);
         }
-        let is_loaded =
-            self.saturates || true_work_per_s > Thresholds::default().busy_work_per_s / 2;
+        let has_much_work = true_work_per_s > Thresholds::default().busy_work_per_s / 2;
+        let is_loaded = self.saturates || usage.map_or(has_much_work, ResourceUse::is_loaded);
         let load = |known: &RangeDescriptor| {
             let (numbers, (work_per_s, applied_work_per_s)) =
                 (self.numbers(known), measured[&known.range]);

@@ -79,6 +79,7 @@ pub(super) struct Moves<'a> {
     thresholds: &'a Thresholds,
     zones: Zones<'a>,
     targets: ReplicaTargets<'a>,
+    all_work_per_s: f64,
     mean_load: f64,
     /// The mean weight, or a floor.
     mean: Weight,
@@ -101,7 +102,7 @@ impl<'a> Moves<'a> {
         // The loads leave out syncs and heartbeats, so they are low even in a saturated cluster.
         let utilization =
             records.shards.values().map(|it| it.utilization.value()).sum::<f64>() / count;
-        let is_measured = records.shards.values().any(|it| it.report.usage.is_some());
+        let is_measured = records.shards.values().any(ShardRecord::is_measured);
         // The floors keep an almost idle or empty cluster from following its noise.
         let least_mean =
             if is_measured && utilization < GATHERED { LEAST_MEASURED_MEAN } else { COLD };
@@ -127,11 +128,17 @@ impl<'a> Moves<'a> {
             thresholds,
             zones,
             targets: ReplicaTargets::new(map),
+            all_work_per_s: records.shards.values().map(|it| it.report.work_per_s as f64).sum(),
             mean_load: sum.load / count,
             mean,
             importance_of_bytes,
             light_nodes,
         }
+    }
+
+    /// Returns the work of all shards, which is at least 1.
+    pub(super) fn all_work_per_s(&self) -> f64 {
+        self.all_work_per_s.max(1.0)
     }
 
     pub(super) fn mean_load(&self) -> f64 {

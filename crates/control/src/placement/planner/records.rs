@@ -47,7 +47,7 @@ pub(super) struct RangeRecord {
     pub(super) grows: bool,
     /// The time of its first report, or of the last one in which it was not cold.
     warm_us: u64,
-    /// The time of the last report in which it was not idle.
+    /// The time of its first report, or of the last one in which it was not idle.
     active_us: Option<u64>,
     reported_us: u64,
     /// False until its second report. The first may cover only a part of an interval.
@@ -85,7 +85,7 @@ impl RangeRecord {
 
     /// Returns true if it has been idle for longer than a lull.
     pub(super) fn stays_idle(&self, thresholds: &Thresholds) -> bool {
-        self.active_us.is_none_or(|us| us + thresholds.lull_us() <= self.reported_us)
+        self.active_us.is_some_and(|us| us + thresholds.lull_us() <= self.reported_us)
     }
 
     /// Returns true if it has been cold for long enough to merge.
@@ -141,7 +141,7 @@ impl Records {
             record.has_full_report = !is_new;
             // The few requests of an idle shard would otherwise bear the cost of its heartbeats.
             let is_idle = load.work_per_s < thresholds.idle_work_per_s();
-            if !is_idle {
+            if !is_idle || is_new {
                 record.active_us = Some(now_us);
             }
             if !is_idle && utilization.share_of(load.work_per_s) >= COLD {
@@ -217,8 +217,9 @@ impl Records {
 
     /// Gives the only child of a plan the past of its parents. So a merged range may merge
     /// again at once, and a range that keeps changing its shard rests ever longer. Marks the parts
-    /// of a range that should have stayed whole.
+    /// of a range that should have stayed whole. All children inherit the departures.
     pub(super) fn inherit(&mut self, plan: &Plan) {
+        self.inherit_departures(plan);
         let records = plan.parents.iter().map(|it| self.ranges.get(&it.range).copied());
         let seam = plan.parents.iter().find_map(|it| self.seams.get(&it.range)).cloned();
         let inherited = match (&records.collect::<Vec<_>>()[..], plan.children.len()) {
@@ -246,6 +247,15 @@ impl Records {
         };
         self.ranges.insert(plan.id(), inherited);
         self.seams.extend(seam.map(|seam| (plan.id(), seam)));
+    }
+
+    fn inherit_departures(&mut self, plan: &Plan) {
+        let all_nodes_of = |range| (range, NodeId(0))..=(range, NodeId(u16::MAX));
+        let left = plan.parents.iter().flat_map(|it| self.departures.range(all_nodes_of(it.range)));
+        let left: Vec<_> = left.map(|(&(_, node), &until_us)| (node, until_us)).collect();
+        for child in &plan.children {
+            self.departures.extend(left.iter().map(|&(node, us)| ((child.range, node), us)));
+        }
     }
 
     /// Counts a proposal for a range, which rests from now on.
@@ -277,6 +287,29 @@ impl Records {
                 }
                 None => record.disturb(now_us),
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_map::{Change, testing::map_of};
+    use palisade_wire::{Mode, ShardId};
+
+    use super::*;
+
+    #[test]
+    fn children_stay_away_from_the_nodes_that_their_parent_has_left() {
+        let (mut map, mut records) = (map_of(3, Mode::Raft), Records::default());
+        let (range, version) = (map.ranges()[1].range, map.ranges()[1].version);
+        records.departures.insert((range, NodeId(7)), 1);
+        let (key, shards) = (b"m".to_vec(), [ShardId(0); 2]);
+        map.apply(&Change::Split { range, version, key, shards, is_chosen: false }).unwrap();
+        let plan = &map.layout().plans()[0];
+        records.inherit(plan);
+        for child in &plan.children {
+            assert!(records.has_left(child.range, NodeId(7)));
+            assert!(!records.has_left(child.range, NodeId(8)));
         }
     }
 }

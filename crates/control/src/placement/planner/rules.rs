@@ -197,7 +197,7 @@ impl<'a> Rules<'a> {
     }
 
     fn split_rule(&self) -> SplitRule {
-        if self.shard().report.usage.is_some() { FOR_MEASURED_LOAD } else { FOR_COUNTED_WORK }
+        if self.shard().is_measured() { FOR_MEASURED_LOAD } else { FOR_COUNTED_WORK }
     }
 
     /// Returns true if a split would make many commits two-phase, and the load does not need it.
@@ -247,8 +247,9 @@ impl<'a> Rules<'a> {
         if !needs_relief || most_parts < 2 || is_hot || self.stays_whole(known) {
             return None;
         }
-        // Its plans may keep failing, as for lack of room.
-        if has_relief && self.records.ranges[&known.range].tries >= 2 {
+        // A split that can't begin, or whose plans keep failing, must not stand in for a move.
+        let lacks_member = !known.members.iter().all(|at| self.records.shards.contains_key(at));
+        if lacks_member || has_relief && self.records.ranges[&known.range].tries >= 2 {
             return None;
         }
         let reason = Reason::Busy(self.leader);
@@ -273,21 +274,17 @@ impl<'a> Rules<'a> {
     fn deserved_parts(&self, known: &RangeDescriptor, load: &RangeLoad) -> u64 {
         let shards = self.records.shards.values().filter(|it| it.accepts(0)).count() as f64;
         let of_followers = load.applied_work_per_s as f64 * (known.members.len() - 1) as f64;
-        let share = (load.work_per_s as f64 + of_followers) / self.all_work_per_s();
+        let share = (load.work_per_s as f64 + of_followers) / self.moves.all_work_per_s();
         ((share * PARTS_PER_SHARD).min(1.0) * shards).round() as u64
     }
 
-    /// Returns the work of all shards, which is at least 1.
-    fn all_work_per_s(&self) -> f64 {
-        self.records.shards.values().map(|it| it.report.work_per_s as f64).sum::<f64>().max(1.0)
-    }
-
-    /// Returns by which factor all work may grow once it is spread. A busy shard holds up the
-    /// clients of the whole cluster.
+    /// Returns by which factor all work may grow once it is spread. A shard that its own work keeps
+    /// busy holds up the clients of the whole cluster.
     fn headroom(&self) -> f64 {
-        let mean_work_per_s = self.all_work_per_s() / self.records.shards.len() as f64;
+        let mean_work_per_s = self.moves.all_work_per_s() / self.records.shards.len() as f64;
         let factor = self.shard().report.work_per_s as f64 / mean_work_per_s;
-        if self.shard().is_busy() { factor.max(1.0) } else { 1.0 }
+        let is_bottleneck = self.shard().is_busy() && self.shard().utilization.is_mostly_own();
+        if is_bottleneck { factor.max(1.0) } else { 1.0 }
     }
 
     /// Returns true if the move of a part would gain something, and it would not merge again.

@@ -171,6 +171,32 @@ fn three_nodes_with_spare_time_keep_one_range() {
     assert_eq!(model.run(120), []);
 }
 
+/// Returns nodes of which the first leads the only range, and is busy mainly with SQL.
+fn leader_beside_sql(nodes: usize, work_per_s: u64) -> Model {
+    let free = Cpu { quota: 1.0, ..EIGHTH };
+    let mut cpus = vec![free; nodes];
+    cpus[0].sql = 0.95 - work_per_s as f64 / free.work_per_s as f64;
+    let mut model = cluster(Mode::Raft, &cpus, Work { per_s: work_per_s, ..GETS }, 0);
+    (model.saturates, model.row_bytes) = (false, 10);
+    model
+}
+
+#[test]
+fn light_range_leaves_a_node_that_sql_keeps_busy_in_few_parts() {
+    let mut model = leader_beside_sql(9, 100_000);
+    model.run(120);
+    assert!(model.ranges().len() == 1, "{} ranges", model.ranges().len());
+    assert_ne!(model.leader(&model.ranges()[0]).node, NodeId(0));
+}
+
+#[test]
+fn leader_moves_while_a_dead_node_prevents_a_split() {
+    let mut model = leader_beside_sql(3, 600_000);
+    model.dead = Some(NodeId(2));
+    assert_eq!(model.run(25), [None]);
+    assert_eq!(model.leader(&model.ranges()[0]).node, NodeId(1));
+}
+
 #[test]
 fn failed_division_ends() {
     let mut model = cluster(Mode::Raft, &[EIGHTH; 9], PUTS, 0);

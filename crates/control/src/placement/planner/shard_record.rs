@@ -141,13 +141,18 @@ impl ShardRecord {
         (self.report, self.reported_us) = (report, now_us);
     }
 
+    /// Returns true if it measures its use of its machine, and does not only count its work.
+    pub(super) fn is_measured(&self) -> bool {
+        self.report.usage.is_some()
+    }
+
     fn averaged_reports(&self) -> u64 {
         self.steady_reports.clamp(1, AVERAGED_REPORTS)
     }
 
     /// Returns the part by which its load may be off, if one report may be off by the part `swing`.
     pub(super) fn uncertain_part(&self, swing: f64) -> f64 {
-        if self.report.usage.is_some() { swing / self.averaged_reports() as f64 } else { 0.0 }
+        if self.is_measured() { swing / self.averaged_reports() as f64 } else { 0.0 }
     }
 
     fn expected_utilization(&mut self, work_per_s: u64, of_cluster: &Price) -> Utilization {

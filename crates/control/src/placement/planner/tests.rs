@@ -151,7 +151,7 @@ fn nothing_is_planned_while_switched_off_or_without_a_replica() {
 }
 
 #[test]
-fn idle_heads_spread_and_chosen_keys_stay() {
+fn idle_heads_spread_after_a_lull_and_chosen_keys_stay() {
     let mut model = Model::new(Mode::Chain, 0, IDLE, 0);
     (1..12).for_each(|part| split(&mut model, part * KEYS / 12));
     for RangeDescriptor { range, version, members, .. } in model.ranges().to_vec() {
@@ -159,6 +159,9 @@ fn idle_heads_spread_and_chosen_keys_stay() {
             model.change(&Change::SetHead { range, version, head: NodeId(0) });
         }
     }
+    // A new planner can't tell yet whether the clients only wait.
+    let reasons = model.run(20);
+    assert!(!reasons.iter().any(|it| matches!(it, Some(Reason::ManyLeaders(_)))), "{reasons:?}");
     model.run(1_500);
     assert_eq!(leaderships(&model), [2; 6]);
 }

@@ -57,7 +57,7 @@ const LEAST_LASTING_CORE: f64 = 0.2;
 ///     cpu_limit_us: 125_000,
 ///     ..ResourceUse::default()
 /// };
-/// assert!(usage.is_loaded());
+/// assert!(usage.is_loaded() && usage.is_busy());
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResourceUse {
@@ -79,6 +79,11 @@ impl ResourceUse {
     /// Returns true if the shard uses nearly half of its scarcest resource, or more.
     pub fn is_loaded(self) -> bool {
         Utilization::measured(self, 0).value() >= LOADED
+    }
+
+    /// Returns true if the shard uses nine tenths of its scarcest resource, or more.
+    pub fn is_busy(self) -> bool {
+        Utilization::measured(self, 0).value() >= BUSY
     }
 }
 
@@ -152,6 +157,11 @@ impl Utilization {
     /// Returns the CPU time of the other threads of its process.
     pub(super) fn other_cpu(&self) -> f64 {
         (self.process_cpu - self.own.cpu).max(0.0)
+    }
+
+    /// Returns true if the shard's thread takes at least half of the CPU time of its process.
+    pub(super) fn is_mostly_own(&self) -> bool {
+        self.own.cpu >= self.other_cpu()
     }
 
     /// Returns what it would be with this work at this price, and this time of other threads.
