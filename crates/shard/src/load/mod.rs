@@ -246,6 +246,16 @@ impl LoadMeter {
         true
     }
 
+    /// Returns true if the shard had load in the last interval, and was busy by its measured use.
+    pub(crate) fn is_short_of_time(&self) -> bool {
+        self.usage.is_some_and(ResourceUse::is_busy)
+            && self.all_work_per_s() >= self.thresholds.idle_work_per_s()
+    }
+
+    fn all_work_per_s(&self) -> u64 {
+        self.rates.values().map(|rate| rate.work).sum()
+    }
+
     /// Returns true if a replica has been idle for longer than a lull.
     pub(crate) fn stays_idle(&self, range: RangeId) -> bool {
         self.is_idle(range) && !self.active_us.contains_key(&range)
@@ -276,7 +286,7 @@ impl LoadMeter {
     /// Returns the range with most of the work, if its commits ascend and the shard is loaded.
     pub(crate) fn ascending_keys(&self) -> Option<AscendingKeys> {
         self.usage.filter(|usage| usage.is_loaded())?;
-        let all_work: u64 = self.rates.values().map(|rate| rate.work).sum();
+        let all_work = self.all_work_per_s();
         let (&range, _) = self.rates.iter().find(|(_, rate)| 2 * rate.work > all_work)?;
         Some(AscendingKeys { range, key: self.samples.get(&range)?.ascending_key()?.to_vec() })
     }
@@ -291,7 +301,7 @@ impl LoadMeter {
         self.census.update(replicas);
         let chosen = self.choose(self.census.led.clone()).into_iter();
         LoadReport {
-            work_per_s: self.rates.values().map(|rate| rate.work).sum(),
+            work_per_s: self.all_work_per_s(),
             data_bytes: self.census.data_bytes,
             free_bytes,
             replicas: self.census.replicas,

@@ -149,7 +149,7 @@ impl Backlog {
             }
             for wanted in missing {
                 let engine = &mut member.applied.engine;
-                if let Some((rows, _)) = fetches.begin(wanted, Waiter::Entry, engine, turn.disk) {
+                if let Some((rows, _)) = fetches.begin(wanted, Waiter::Entry, engine, turn) {
                     self.fetched_for_entry(rows, repair, member, turn);
                 }
             }
@@ -222,7 +222,7 @@ fn fetch_ahead(
     turn: &mut Turn<'_>,
 ) {
     let engine = &mut member.applied.engine;
-    match fetches.begin(wanted, Waiter::LaterEntry, engine, turn.disk) {
+    match fetches.begin(wanted, Waiter::LaterEntry, engine, turn) {
         Some((Ok(rows), _)) => engine.keep(&rows),
         Some((Err(damaged), _)) => repair.begin_repair(damaged, member, turn),
         None => {}

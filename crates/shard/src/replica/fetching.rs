@@ -9,10 +9,10 @@
 
 use std::collections::BTreeMap;
 
-use palisade_storage::{Damaged, Disk, Engine, FetchedRows, Started, Ticket, Wanted};
+use palisade_storage::{Damaged, Engine, FetchedRows, Started, Ticket, Wanted};
 use palisade_wire::{Locking, PeerAddress, ScanRequest};
 
-use crate::turn::RequestOrigin;
+use crate::turn::{RequestOrigin, Turn};
 
 /// What waits for rows.
 #[derive(Debug)]
@@ -84,9 +84,12 @@ impl Fetches {
         wanted: Wanted,
         waiter: Waiter,
         engine: &mut Engine,
-        disk: &mut Disk,
+        turn: &mut Turn<'_>,
     ) -> Option<(Result<FetchedRows, Damaged>, Waiter)> {
-        match engine.fetch(wanted, waiter.is_urgent(), disk) {
+        if waiter.is_urgent() {
+            turn.budget.warm_up.record_miss();
+        }
+        match engine.fetch(wanted, waiter.is_urgent(), turn.disk) {
             Started::Done(rows) => Some((rows, waiter)),
             Started::Pending(ticket) => {
                 *self.count(&waiter) += 1;

@@ -242,7 +242,7 @@ impl Replica {
     /// Fetches rows for what waits for them.
     pub(super) fn fetch(&mut self, wanted: Wanted, waiter: Waiter, turn: &mut Turn<'_>) {
         let engine = &mut self.applied.engine;
-        if let Some((rows, waiter)) = self.fetches.begin(wanted, waiter, engine, turn.disk) {
+        if let Some((rows, waiter)) = self.fetches.begin(wanted, waiter, engine, turn) {
             self.fetched(rows, waiter, turn);
         }
     }

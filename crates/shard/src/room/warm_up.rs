@@ -3,6 +3,9 @@
 //! No request waits for these fetches. Their reads delay the syncs of commits, and their rows make
 //! turns long. So they run at full speed only while the shard applies no entries. Otherwise
 //! the ranges take turns, so that a small one does not wait for all rows of a large one.
+//!
+//! These pauses are no share of a quota: with an eighth of a core, the fetches would take a third
+//! of it. So a shard that is short of time fetches only while its requests miss rows.
 
 use palisade_wire::RangeId;
 
@@ -24,9 +27,23 @@ pub(crate) struct WarmUp {
     /// The range of the last load, and the first other range that was refused since.
     last: Option<RangeId>,
     next: Option<RangeId>,
+    /// True if a request or an entry has missed a row in the present interval of the load.
+    has_missed: bool,
+    is_postponed: bool,
 }
 
 impl WarmUp {
+    /// Records that a request or an entry needs a row that is not in memory.
+    pub(crate) fn record_miss(&mut self) {
+        (self.has_missed, self.is_postponed) = (true, false);
+    }
+
+    /// Decides whether fetches are postponed in the next interval of the load, by the last one.
+    pub(crate) fn end_interval(&mut self, was_short_of_time: bool) {
+        self.is_postponed = was_short_of_time && !self.has_missed;
+        self.has_missed = false;
+    }
+
     /// Returns true if a range may begin a load, in a shard that has applied so many entries.
     pub(crate) fn begin_fetch(
         &mut self,
@@ -34,6 +51,9 @@ impl WarmUp {
         applied_entries: u64,
         now_us: u64,
     ) -> bool {
+        if self.is_postponed {
+            return false;
+        }
         if applied_entries != self.applied_entries {
             (self.applied_entries, self.busy_until_us) = (applied_entries, now_us + BUSY_US);
         }
@@ -69,5 +89,19 @@ mod tests {
             );
         }
         assert_eq!(fetches, [1, 2, 3, 1, 2, 1, 2, 1]);
+    }
+
+    #[test]
+    fn shard_that_is_short_of_time_fetches_only_while_rows_are_missed() {
+        let mut warm_up = WarmUp::default();
+        let may_fetch = |warm_up: &mut WarmUp| warm_up.begin_fetch(RangeId(1), 0, 0);
+        warm_up.end_interval(true);
+        assert!(!may_fetch(&mut warm_up));
+        warm_up.record_miss();
+        assert!(may_fetch(&mut warm_up));
+        for (was_short_of_time, fetches) in [(true, true), (true, false), (false, true)] {
+            warm_up.end_interval(was_short_of_time);
+            assert_eq!(may_fetch(&mut warm_up), fetches);
+        }
     }
 }

@@ -30,6 +30,7 @@ impl Shard {
         if !meter.end_interval(now.monotonic_us) {
             return;
         }
+        self.warm_up.end_interval(meter.is_short_of_time());
         let is_automatic = cluster.ranges().layout().is_automatic();
         let decider = if is_automatic { Decider::Planner } else { Decider::Peer };
         let count = cluster.announced_leaderships(decider, replicas, throttle, outbox, now);

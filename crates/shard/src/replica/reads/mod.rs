@@ -352,6 +352,7 @@ impl Reads {
         }
         turn.metrics.cold_reads +=
             u64::from(pending.rows.as_ref().is_none_or(|rows| rows.is_empty()));
+        turn.budget.warm_up.record_miss();
         match cx.member.applied.engine.fetch(wanted, true, turn.disk) {
             Started::Done(rows) => self.continue_read(pending, rows, cx, turn),
             Started::Pending(ticket) => {
