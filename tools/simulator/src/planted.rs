@@ -105,7 +105,7 @@ fn sql(parameters: &mut Parameters, fault: SqlFault) {
 
 /// Draws a short run of SQL without faults, whose sessions have only these roles. A fault that
 /// needs two sessions to meet begins with this: among all roles, that may take 200 seeds.
-fn focus_sql(parameters: &mut Parameters, roles: &[&[SqlRole]]) {
+fn draw_roles(parameters: &mut Parameters, roles: &[&[SqlRole]]) {
     *parameters = Parameters {
         sql_roles: roles.concat(),
         faults: Vec::new(),
@@ -116,7 +116,7 @@ fn focus_sql(parameters: &mut Parameters, roles: &[&[SqlRole]]) {
 }
 
 fn focused_sql(parameters: &mut Parameters, fault: SqlFault, roles: &[&[SqlRole]]) {
-    focus_sql(parameters, roles);
+    draw_roles(parameters, roles);
     parameters.sql_fault = Planted::new(fault);
 }
 
@@ -580,7 +580,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("sql-unchecked-merge", "each name has one", 4, |p| sql(p, SqlFault::UncheckedMerge)),
     fault("sql-ended-lease", "each index", 18, |p| {
-        focus_sql(p, &[&[SqlRole::Schema], &[SqlRole::Busy; 3]]);
+        draw_roles(p, &[&[SqlRole::Schema], &[SqlRole::Busy; 3]]);
         plant(p, TestFault::EndLeaseAtRecall);
     }),
     fault("sql-unlocked-items", "", 2, |p| {

@@ -20,8 +20,8 @@ pub(crate) const GROUPS: [&str; 3] = ["scaling", "scaling-real", "scaling-model"
 const NODE_CORES: f64 = 0.125;
 const CLIENTS_PER_NODE: u32 = 64;
 
-/// The three nodes of the first range can pass so many rows on to 100 nodes within two minutes.
-const KEYS: u32 = 30_000;
+/// The real nodes have as many keys as the modelled ones.
+const KEYS: u32 = ScalingSetup::FEW_KEYS;
 
 const MEASURED_S: u64 = 10;
 
