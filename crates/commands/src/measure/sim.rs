@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
     first: u64,
     /// Check that a model of so many nodes spreads a uniform load, in both modes
     #[arg(long, value_name = "NODES", group = "runs")]
-    #[arg(value_parser = value_parser!(u16).range(3..=100))]
+    #[arg(value_parser = value_parser!(u16).range(4..=100))]
     #[arg(conflicts_with_all = ["storage", "time", "splits", "expiry", "sql"])]
     scaling: Option<u16>,
     /// Search the first seed that catches a planted fault, or each of them with `all`

@@ -32,7 +32,7 @@ fn saturated_range_is_divided_and_reaches_all_nodes() {
 
 #[test]
 #[ignore = "the gate"]
-fn three_and_nine_nodes_spread_and_reach_about_their_measured_rates() {
+fn three_and_nine_nodes_reach_about_their_measured_rates() {
     // These are on the performance page.
     for (nodes, measured_per_s) in [(3, 8_100.0), (9, 15_300.0)] {
         let mut model = ScalingModel::start(ScalingSetup::new(nodes, Mode::Raft));
@@ -44,7 +44,8 @@ fn three_and_nine_nodes_spread_and_reach_about_their_measured_rates() {
             "{nodes} nodes: {puts_per_s:.0} puts/s; the busiest has {:.2}",
             last.highest_load()
         );
-        assert!(last.has_spread(), "{last:.2?}");
+        // Three nodes have all replicas already, and would lose by smaller batches.
+        assert!(if nodes == 3 { last.ranges == 1 } else { last.has_spread() }, "{last:.2?}");
         let ratio = puts_per_s / measured_per_s;
         assert!((0.75..1.25).contains(&ratio), "{nodes} nodes make {ratio:.2} of their rate");
     }

@@ -206,6 +206,16 @@ impl<'a> Rules<'a> {
         (is_crossed || self.records.seams.contains_key(&known.range)) && !self.shard().is_busy()
     }
 
+    /// Returns true if every shard has a replica of a range, and little time to spare. Its parts
+    /// could then only spread their leaders, and their smaller batches cost more than that gains.
+    fn fills_all_shards(&self, known: &RangeDescriptor) -> bool {
+        self.records.shards.iter().all(|(at, shard)| {
+            known.members.contains(at)
+                && shard.is_measured()
+                && shard.utilization.value() > GATHERED
+        })
+    }
+
     fn split_by_size(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
         let (split_bytes, middle) = (self.split_bytes_of(known), load.middle_key.as_deref()?);
         // A client that reads or overwrites the rows in order has ascending keys too.
@@ -244,7 +254,8 @@ impl<'a> Rules<'a> {
             self.thresholds.ranges_per_shard.saturating_mul(self.records.shards.len());
         let most_parts = 1 + most_ranges.min(MAX_RANGES).saturating_sub(self.range_count) as u64;
         let is_hot = self.now_us < self.records.ranges[&known.range].hot_until_us;
-        if !needs_relief || most_parts < 2 || is_hot || self.stays_whole(known) {
+        let would_lose = self.stays_whole(known) || self.fills_all_shards(known);
+        if !needs_relief || most_parts < 2 || is_hot || would_lose {
             return None;
         }
         // A split that can't begin, or whose plans keep failing, must not stand in for a move.

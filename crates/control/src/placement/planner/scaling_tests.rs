@@ -141,10 +141,11 @@ fn most_copies(megabytes: u64) -> usize {
 
 #[test]
 fn nothing_splits_that_no_shard_can_take() {
-    // The followers have as much work as their leader, or no CPU time is left beside SQL.
+    // The followers have most of the work of their leader, or no CPU time is left beside SQL.
     let beside_sql = Cpu { sql: EIGHTH.quota * 0.97, ..EIGHTH };
     for (cpus, work) in [
         ([EIGHTH; 3], Work { applied_percent: 95, ..PUTS }),
+        ([EIGHTH; 3], Work { applied_percent: 70, ..PUTS }),
         ([EIGHTH, beside_sql, beside_sql], GETS),
     ] {
         assert_eq!(cluster(Mode::Raft, &cpus, work, 0).run(60), [], "{work:?}");
