@@ -454,7 +454,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("succeed-without-outcomes", "", 2, |p| {
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
-    fault("retire-prepared", "", 18, |p| plans(p, TestFault::RetirePrepared, &[])),
+    fault("retire-prepared", "", 2, |p| plans(p, TestFault::RetirePrepared, &[])),
     fault("unsynced-pending-child", "pending children are durable", 1, |p| {
         plans(p, TestFault::UnsyncedPendingChild, &[FaultKind::SlowDisk]);
     }),
