@@ -44,6 +44,7 @@ fn three_and_nine_nodes_reach_about_their_measured_rates() {
             "{nodes} nodes: {puts_per_s:.0} puts/s; the busiest has {:.2}",
             last.highest_load()
         );
+        assert_eq!(last.failed_puts, 0, "{last:.2?}");
         // Three nodes have all replicas already, and would lose by smaller batches.
         assert!(if nodes == 3 { last.ranges == 1 } else { last.has_spread() }, "{last:.2?}");
         let ratio = puts_per_s / measured_per_s;
